@@ -127,6 +127,13 @@ impl Index {
         }
     }
 
+    /// Counts the bytes of entries that are on the disk, and in memory as well.
+    pub(crate) fn cached_bytes(&self) -> u64 {
+        let entries = self.streams.values().flat_map(|stream| &stream.entries);
+        let cached = entries.filter(|entry| entry.at.is_some() && entry.payload.is_some());
+        cached.map(|entry| u64::from(entry.payload_len)).sum()
+    }
+
     /// Returns the first index that the index holds for `stream`.
     pub(crate) fn first(&self, stream: StreamId) -> Option<u64> {
         self.streams.get(&stream).filter(|e| !e.entries.is_empty()).map(|e| e.first)

@@ -84,6 +84,12 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_digest_is_read_back_from_its_bytes() {
+        let bytes = std::array::from_fn(|at| u8::try_from(at * 7).expect("a byte"));
+        assert_eq!(StateDigest::from_bytes(bytes).to_bytes(), bytes);
+    }
+
+    #[test]
     fn order_does_not_matter_and_removal_undoes() {
         let put = |digest: &mut StateDigest, key: &[u8], version| {
             digest.add(Table::Name, &Key(key.to_vec()), LogIndex(version), Some(b"v"));

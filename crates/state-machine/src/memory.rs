@@ -49,6 +49,12 @@ impl MemoryStore {
         states.current = Arc::clone(&states.flushed);
     }
 
+    /// Returns the last applied entry alone: the simulator asks after each step, and the membership would be copied each time.
+    #[must_use]
+    pub fn applied(&self) -> Option<AppliedEntry> {
+        self.with(|state| state.raft.applied)
+    }
+
     fn current(&self) -> Arc<State> {
         let states = self.states.read().unwrap_or_else(PoisonError::into_inner);
         Arc::clone(&states.current)
@@ -152,7 +158,7 @@ impl MetaStore for MemoryStore {
 
     fn commit(&self, batch: CommitBatch) -> Result<StateDigest, StoreError> {
         let raft = batch.raft.clone();
-        let resolved = resolve(self, self.digest(), self.raft().applied, batch)?;
+        let resolved = resolve(self, self.digest(), self.applied(), batch)?;
         let mut states = self.states.write().unwrap_or_else(PoisonError::into_inner);
         let state = Arc::make_mut(&mut states.current);
         for (at, write) in resolved.writes {

@@ -253,7 +253,7 @@ mod tests {
             assert!(matches!(error, crate::Error::Word { .. }), "{error}");
         }
         for role in Role::ALL {
-            assert_eq!(role.name().parse(), Ok(role));
+            assert_eq!(role.to_string().parse(), Ok(role));
         }
         assert!("owner".parse::<Role>().is_err_and(|error| error.to_string().contains("reader")));
     }
@@ -263,7 +263,8 @@ mod tests {
         let (view, other): (DatasetName, DatasetName) =
             ("v".parse().expect("a name"), "w".parse().expect("a name"));
         let grant = Grant { object: Object::View(view.clone()), role: Role::Reader };
-        let rights = Rights::of(None, vec![grant]);
+        let rights = Rights::of(None, vec![grant.clone()]);
+        assert_eq!(rights.grants(), [grant]);
         assert!(rights.on_view(&view, Role::Reader) && !rights.on_view(&view, Role::Writer));
         assert!(!rights.on_view(&other, Role::Reader));
         assert!(rights.somewhere(Role::Reader) && !rights.somewhere(Role::Writer));

@@ -11,7 +11,7 @@ use crate::{BucketName, Error};
 /// Where a bucket is, and how a node reaches it.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct BucketPlace {
-    /// `s3://BUCKET[/PREFIX]`, or `file:///DIRECTORY`.
+    /// `s3://BUCKET[/PREFIX]`, `file:///DIRECTORY`, or `memory://`.
     pub url: String,
     /// The address of another store than Amazon's.
     pub endpoint: Option<String>,
@@ -97,6 +97,10 @@ impl BucketPlace {
         if self.url.starts_with("file:") && (is_of_store || self.allow_http) {
             return refused("a directory has no endpoint, no region and no keys");
         }
+        // One spelling, so that nothing can be said anew of it: each member would begin an empty one.
+        if self.is_memory() && (self.url != "memory://" || is_of_store || self.allow_http) {
+            return refused("one in memory is memory:// and no more");
+        }
         match file {
             Some(path) if !path.starts_with('/') => {
                 refused("the file with the keys is named by its whole path")
@@ -104,6 +108,50 @@ impl BucketPlace {
             Some(_) | None => Ok(()),
         }
     }
+
+    /// Says whether each member has the bucket for itself, in its memory.
+    #[must_use]
+    pub fn is_memory(&self) -> bool {
+        self.url.starts_with("memory:")
+    }
+
+    /// Says whether one of two places is within the other, or is the other under another spelling: whoever deletes there what nobody needs would delete the other's objects.
+    #[must_use]
+    pub fn is_nested_with(&self, other: &Self) -> bool {
+        let steps = |text: &str| -> Vec<String> {
+            text.split('/').filter(|step| !step.is_empty()).map(str::to_owned).collect()
+        };
+        let endpoint = |place: &Self| place.endpoint.as_deref().map(steps);
+        let (one, another) = (plain_steps(&self.url), plain_steps(&other.url));
+        let is_within = one.starts_with(&another) || another.starts_with(&one);
+        endpoint(self) == endpoint(other) && steps(&self.url) != steps(&other.url) && is_within
+    }
+}
+
+/// Returns the steps of an address as whoever opens it reads them: `file://localhost/a/../%62` is `file:///b`.
+fn plain_steps(url: &str) -> Vec<Vec<u8>> {
+    let (scheme, rest) = url.trim().split_once(':').unwrap_or_default();
+    let (rest, fixed) = match scheme {
+        "file" => (rest.strip_prefix("//localhost/").unwrap_or(rest), 1),
+        // No step leads out of a bucket of a store.
+        _ => (rest, 2),
+    };
+    let mut parts = rest.split('%');
+    let mut decoded = parts.next().unwrap_or_default().as_bytes().to_vec();
+    for part in parts {
+        let byte = part.get(..2).and_then(|digits| u8::from_str_radix(digits, 16).ok());
+        decoded.push(byte.unwrap_or(b'%'));
+        decoded.extend(part.bytes().skip(byte.map_or(0, |_| 2)));
+    }
+    let mut steps = vec![scheme.to_ascii_lowercase().into_bytes()];
+    for step in decoded.split(|byte| matches!(byte, b'/' | b'\\')) {
+        match step {
+            b"" | b"." => {}
+            b".." => steps.truncate(fixed.max(steps.len() - 1)),
+            step => steps.push(step.to_vec()),
+        }
+    }
+    steps
 }
 
 #[cfg(test)]
@@ -164,6 +212,31 @@ mod tests {
         assert_eq!(directory(None, false), Ok(()));
         directory(Some("eu"), false).expect_err("a directory has no region");
         directory(None, true).expect_err("and nothing to encrypt");
+    }
+
+    #[test]
+    fn a_place_within_another_is_known_and_one_beside_it_is_none() {
+        let at = |url: &str| BucketPlace { url: url.to_owned(), ..place() };
+        for (one, other, is_nested) in [
+            ("s3://lake", "s3://lake/rescue", true),
+            ("s3://lake/a/", "s3://lake/a/b", true),
+            ("file:///mnt", "file:///mnt/lake", true),
+            ("file:///mnt", "file:///../x/../mnt/./lake", true),
+            ("file:///mnt", "file://localhost/%6dnt\\lake", true),
+            ("s3://lake/a", "S3://lake/../x/%2E%2e/a/b", true),
+            ("s3://lake/a", "s3://lake/./a", true),
+            ("file:///mnt/a", "file:///mnt/a/../b", false),
+            ("s3://lake/a", "s3://lake/ab", false),
+            ("s3://lake", "s3://lake-2/a", false),
+            ("s3://lake/a", "s3://lake/a/", false),
+            ("file:///lake", "s3://lake/a", false),
+        ] {
+            assert_eq!(at(one).is_nested_with(&at(other)), is_nested, "{one} {other}");
+            assert_eq!(at(other).is_nested_with(&at(one)), is_nested, "{other} {one}");
+        }
+        let elsewhere = BucketPlace { endpoint: None, ..at("s3://lake/data/a") };
+        assert!(place().is_nested_with(&at("s3://lake/data/a")));
+        assert!(!place().is_nested_with(&elsewhere), "another store has a bucket of that name");
     }
 
     #[test]

@@ -188,6 +188,12 @@ impl Entry {
         self.kind
     }
 
+    /// Returns the format that a program must know to read it.
+    #[must_use]
+    pub fn format(&self) -> u16 {
+        u16::from_le_bytes([self.bytes[4], self.bytes[5]])
+    }
+
     /// Returns the whole frame.
     #[must_use]
     pub fn as_bytes(&self) -> &Bytes {

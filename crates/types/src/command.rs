@@ -487,3 +487,6 @@ pub enum Step {
     /// Ends a dataset.
     Drop(Drop),
 }
+
+#[cfg(test)]
+mod tests;

@@ -202,6 +202,12 @@ mod tests {
     }
 
     #[test]
+    fn a_dot_at_the_end_is_named_by_its_place() {
+        let expect = Error::NameCharacter { character: '.', position: 3 };
+        assert_eq!("öde.".parse::<DatasetName>(), Err(expect));
+    }
+
+    #[test]
     fn path_tricks_are_refused() {
         let long = "x".repeat(129);
         let illegal = [

@@ -171,7 +171,7 @@ pub enum Rejection {
         dataset: DatasetKey,
     },
     /// The dataset changed since the caller read it.
-    #[error("the dataset last changed at index {actual}, not at {expected}")]
+    #[error("it last changed at index {actual}, not at {expected}")]
     ExpectedIndex {
         /// What the caller expected.
         expected: LogIndex,
@@ -463,5 +463,16 @@ mod tests {
         let reason = "a schema must have at least one column".to_owned();
         assert_eq!(illegal, Rejection::Illegal { command: CommandKind::Register, reason });
         assert_eq!(illegal.kind(), ErrorKind::InvalidArgument);
+    }
+    #[test]
+    fn what_is_in_the_way_is_named() {
+        let names = || ["a", "b"].map(|name| name.parse().expect("legal")).to_vec();
+        let bucket = || "lake".parse().expect("legal");
+        let needed = Rejection::ViewsNeed { what: "column \"x\"".to_owned(), views: names() };
+        assert_eq!(needed.to_string(), "views need column \"x\": a, b");
+        let in_use = |datasets| Rejection::BucketInUse { name: bucket(), datasets }.to_string();
+        assert_eq!(in_use(names()), "bucket \"lake\" is in use by a, b");
+        let files = "bucket \"lake\" is in use by files that are still to be deleted";
+        assert_eq!(in_use(Vec::new()), files);
     }
 }

@@ -104,4 +104,35 @@ mod tests {
         }
         assert_eq!(DataType::from_text(" BigInt "), Some(DataType::Int64));
     }
+    #[test]
+    fn what_a_type_displays_is_read_back_as_that_type() {
+        let (micros, zone) = (TimeUnit::Microsecond, Some("Europe/Berlin".to_owned()));
+        let types = [
+            DataType::Boolean,
+            DataType::Int8,
+            DataType::Int16,
+            DataType::Int32,
+            DataType::Int64,
+            DataType::UInt8,
+            DataType::UInt16,
+            DataType::UInt32,
+            DataType::UInt64,
+            DataType::Float32,
+            DataType::Float64,
+            DataType::Utf8,
+            DataType::Binary,
+            DataType::FixedSizeBinary(16),
+            DataType::Date32,
+            DataType::Time64Microsecond,
+            DataType::Timestamp(TimeUnit::Second, None),
+            DataType::Timestamp(micros, zone),
+            DataType::Decimal128(38, -2),
+        ];
+        for data_type in types {
+            let text = data_type.to_string();
+            assert_eq!(DataType::from_text(&text), Some(data_type), "{text}");
+        }
+        assert_eq!(DataType::from_text("time"), Some(DataType::Time64Microsecond));
+        assert_eq!(DataType::from_text("timestamp"), Some(DataType::Timestamp(micros, None)));
+    }
 }

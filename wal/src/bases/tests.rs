@@ -108,3 +108,51 @@ fn a_segment_is_needed_while_any_stream_has_an_entry_in_it() {
     at(&mut spans, truncate(2), 3);
     assert_eq!(spans.oldest(), None);
 }
+
+#[test]
+fn a_truncation_behind_the_end_changes_nothing() {
+    let base = applied(&[entry(1), entry(2), truncate(5)]).expect("fits");
+    assert_eq!(base.live.map(|live| (live.first, live.last)), Some((1, position(2))));
+}
+
+#[test]
+fn a_purge_that_would_leave_a_gap_before_the_entries_is_nonsense() {
+    assert_eq!(applied(&[entry(7), purge(3)]), Err(Refusal::Nonsense));
+    assert_eq!(live(&applied(&[entry(7), purge(6)]).expect("no gap")), Some((7, 7)));
+}
+
+#[test]
+fn a_base_that_no_stream_can_have_is_nonsense() {
+    let check = |payload: Bytes| {
+        let mut bases = Bases::default();
+        bases.apply(&draft(Kind::Base, STREAM, (8, 108), payload))
+    };
+    let base = |first, purged: Option<u64>| {
+        let live = Some(Live { first, last: position(8) });
+        Base { live, purged: purged.map(position), slots: BTreeMap::new() }.encode()
+    };
+    for good in [base(6, Some(5)), base(8, None)] {
+        assert_eq!(check(good), Ok(()));
+    }
+    for bad in [base(7, Some(5)), base(9, Some(8)), base(9, None)] {
+        assert_eq!(check(bad), Err(Refusal::Nonsense));
+    }
+    let mut reserved = base(8, None).to_vec();
+    reserved[2] = 1;
+    assert_eq!(check(reserved.into()), Err(Refusal::Nonsense));
+}
+
+#[test]
+fn there_is_room_for_as_many_streams_as_the_limit_says() {
+    let mut bases = Bases::default();
+    let limit = u32::try_from(limits::STREAMS_MAX).expect("small");
+    for stream in 0..limit {
+        assert!(bases.has_room_for(StreamId(stream)));
+        bases.apply(&Draft { stream: StreamId(stream), ..entry(1) }).expect("fits");
+    }
+    assert!(!bases.has_room_for(StreamId(limit)) && bases.has_room_for(StreamId(0)));
+}
+
+fn position(index: u64) -> Position {
+    Position { index, tag: 100 + u128::from(index) }
+}

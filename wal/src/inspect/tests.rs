@@ -1,9 +1,10 @@
 //! Inspecting and scrubbing logs, whole and damaged.
 
 use super::*;
+use crate::ids::Position;
 use crate::recovery::Notice;
-use crate::recovery::tests::{Built, append, build};
-use crate::sim::SimDisk;
+use crate::recovery::tests::{Built, another_history, append, build, three_segments};
+use crate::sim::{Faults, SimDisk};
 use crate::storage::Access;
 
 fn findings(disk: &SimDisk) -> Vec<Finding> {
@@ -190,4 +191,128 @@ fn a_scrub_asks_for_each_byte_that_it_reads_and_stops_when_it_is_told_to() {
     );
     let first = scrub(&wal.reader(), &mut |_| ControlFlow::Break(())).expect("reads");
     assert_eq!((first.segments, first.records < all.records), (0, true));
+}
+
+#[test]
+fn a_whole_log_of_several_segments_has_no_damage_and_ends_once_in_each() {
+    let found = findings(&three_segments().disk);
+    let ends = found.iter().filter(|finding| matches!(finding, Finding::End { .. })).count();
+    assert_eq!((ends, damage(&found)), (3, vec![]));
+}
+
+#[test]
+fn a_summary_says_where_its_streams_begin_and_end_and_no_other_record_does() {
+    let built = build(&[vec![append(1), append(2)]]);
+    drop(built.open().expect("opens"));
+    let mut told = Vec::new();
+    for finding in findings(&built.disk) {
+        if let Finding::Record { header, payload, .. } = finding {
+            told.extend(stream_state(&header, &payload));
+        }
+    }
+    let last = Some(Position { index: 2, tag: 2 });
+    assert_eq!(told, [StreamState { first_index: Some(1), last, purged: None }]);
+    assert_eq!(told[0].end(), last);
+}
+
+#[test]
+fn a_payload_is_read_again_from_its_place_unless_it_was_damaged_since() {
+    let built = build(&[vec![append(1)], vec![append(2)]]);
+    let (offset, _) = built.places[2];
+    let read = || read_payload(&built.disk, SegmentSeq(1), offset);
+    assert_eq!(read().expect("intact"), vec![2; 200]);
+    built.disk.flip_bit(&segment_name(SegmentSeq(1)), (offset + 130) * 8);
+    let damaged = read().expect_err("damaged");
+    assert!(damaged.is_corruption(), "{damaged}");
+}
+
+#[test]
+fn a_segment_with_a_damaged_header_is_reported_and_the_next_one_is_shown() {
+    let built = three_segments();
+    built.disk.flip_bit(&segment_name(SegmentSeq(2)), 100 * 8);
+    let found = findings(&built.disk);
+    assert_eq!(damage(&found).last(), Some(&(0, None, true)));
+    assert!(matches!(found.last(), Some(Finding::End { segment: SegmentSeq(3), .. })));
+}
+
+#[test]
+fn a_disk_that_cannot_be_read_is_no_damage() {
+    let built = three_segments();
+    let mut inspection = inspect(Arc::new(built.disk.clone()), Built::OWNER).expect("readable");
+    let next_read_fails = || {
+        let fail_read_at = Some(built.disk.reads() + 1);
+        built.disk.set_faults(Faults { fail_read_at, ..Faults::default() });
+    };
+    next_read_fails();
+    let found = inspection.next().expect("a segment");
+    assert!(matches!(found, Err(Error::Io { .. })), "{found:?}");
+    built.disk.set_faults(Faults::default());
+    let (wal, _) = built.open().expect("opens");
+    next_read_fails();
+    let scrubbed = scrub(&wal.reader(), &mut |_| ControlFlow::Continue(()));
+    assert!(matches!(scrubbed, Err(Error::Io { .. })), "{scrubbed:?}");
+}
+
+#[test]
+fn a_record_that_breaks_the_chain_is_not_taken_for_what_it_says() {
+    let built = build(&[vec![append(1)], vec![append(2)]]);
+    let (name, offset) = (segment_name(SegmentSeq(1)), usize_of(built.places[2].0));
+    let mut content = built.disk.content(&name).expect("exists");
+    let mut header = *content[offset..].first_chunk::<HEADER_LEN>().expect("whole");
+    // In the hash of the record before it.
+    header[80] ^= 1;
+    content[offset..offset + HEADER_LEN].copy_from_slice(&Header::reseal(&header));
+    built.disk.put(&name, &content);
+    let found = findings(&built.disk);
+    assert_eq!(damage(&found), [(3, None, true)]);
+    let says = |finding: &Finding| matches!(finding, Finding::Damage { header: Some(_), .. });
+    assert!(!found.iter().any(says), "{found:?}");
+}
+
+#[test]
+fn without_a_watermark_the_next_segment_says_what_the_one_before_must_have() {
+    let built = three_segments();
+    built.disk.erase("watermark");
+    let name = segment_name(SegmentSeq(1));
+    let content = built.disk.content(&name).expect("exists");
+    let (last, _) = *crate::model_records(&content).last().expect("has records");
+    built.disk.flip_bit(&name, (crate::number::u64_of(last) + 20) * 8);
+    assert_eq!(damage(&findings(&built.disk)), [(3, Some(Lsn(4)), true)]);
+}
+
+#[test]
+fn without_a_watermark_a_bad_last_record_is_the_end_of_the_log() {
+    let built = build(&[vec![append(1)], vec![append(2)]]);
+    built.disk.erase("watermark");
+    built.disk.flip_bit(&segment_name(SegmentSeq(1)), (built.places[2].0 + 130) * 8);
+    let found = findings(&built.disk);
+    assert_eq!(damage(&found), []);
+    assert!(matches!(found.last(), Some(Finding::End { next: Lsn(3), .. })), "{found:?}");
+}
+
+#[test]
+fn the_watermark_of_a_closed_log_covers_all_of_it() {
+    let built = build(&[vec![append(1)], vec![append(2)]]);
+    let inspection = inspect(Arc::new(built.disk), Built::OWNER).expect("readable");
+    assert_eq!(inspection.watermark().map(|watermark| watermark.lsn), Some(Lsn(3)));
+}
+
+#[test]
+fn a_scrub_asks_once_for_a_small_segment_and_sees_that_the_next_one_follows() {
+    let built = three_segments();
+    let (wal, _) = built.open().expect("opens");
+    let mut asked = 0;
+    let mut scrubbed = || {
+        let pace = &mut |_: u64| {
+            asked += 1;
+            ControlFlow::Continue(())
+        };
+        scrub(&wal.reader(), pace).expect("reads").damage
+    };
+    assert_eq!(scrubbed().len(), 0);
+    built.overwrite(1, &another_history().segment(1).1);
+    let damage = scrubbed();
+    let reason = Reason::ChainBroken;
+    assert!(matches!(damage[..], [Error::Corrupt { reason: found, .. }] if found == reason));
+    assert_eq!(asked, 2 * 2);
 }

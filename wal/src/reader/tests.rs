@@ -53,3 +53,16 @@ fn what_is_not_there_is_not_found() {
     }
     assert_eq!(wal.read(StreamId(99), 0..u64::MAX).expect("reads"), vec![]);
 }
+
+#[test]
+fn a_record_that_lies_in_the_place_of_another_is_not_handed_out() {
+    let built = build(&[vec![append(1), append(2)]]);
+    let (wal, _) = built.open().expect("opens");
+    let (_, mut content) = built.segment(1);
+    let [(from, len), (to, _)] = [built.places[1], built.places[2]];
+    content.copy_within(usize_of(from)..usize_of(from + len), usize_of(to));
+    built.overwrite(1, &content);
+    let error = wal.reader().read_record(STREAM, 2).expect_err("it is entry 1");
+    let reason = Reason::WrongRecord { found: Lsn(2) };
+    assert!(matches!(error, Error::Corrupt { reason: found, .. } if found == reason), "{error}");
+}

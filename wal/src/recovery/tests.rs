@@ -35,7 +35,7 @@ impl Built {
         Wal::open(Arc::new(self.disk.clone()), Self::options())
     }
 
-    fn segment(&self, seq: u64) -> (String, Vec<u8>) {
+    pub(crate) fn segment(&self, seq: u64) -> (String, Vec<u8>) {
         let name = segment_name(SegmentSeq(seq));
         let content = self.disk.content(&name).expect("exists");
         (name, content)
@@ -43,6 +43,17 @@ impl Built {
 
     fn flip(&self, seq: u64, byte: u64) {
         self.disk.flip_bit(&segment_name(SegmentSeq(seq)), byte * 8);
+    }
+
+    /// Changes a segment under an open log, bit by bit.
+    pub(crate) fn overwrite(&self, seq: u64, content: &[u8]) {
+        let (name, before) = self.segment(seq);
+        for (at, (old, new)) in before.iter().zip(content).enumerate() {
+            for bit in (0..8_u64).filter(|&bit| ((old ^ new) >> bit) & 1 == 1) {
+                self.disk.flip_bit(&name, u64_of(at) * 8 + bit);
+            }
+        }
+        assert!(self.segment(seq).1 == content, "every bit that differed was flipped");
     }
 
     /// Turns the watermark back to what it was before anything was written: as after a crash within
@@ -127,11 +138,22 @@ fn three() -> Built {
 }
 
 /// A log of two sealed segments and an open one, with live entries in each.
-fn three_segments() -> Built {
+pub(crate) fn three_segments() -> Built {
+    segments_after(append(1))
+}
+
+/// The same log with another first entry: its records lie at the same places.
+pub(crate) fn another_history() -> Built {
+    let payload = Bytes::from(vec![99; 200]);
+    segments_after(Operation::Append { stream: STREAM, index: 1, tag: 99, payload })
+}
+
+fn segments_after(first: Operation) -> Built {
     let built = Built { disk: SimDisk::new(1), places: Vec::new() };
     let (mut wal, _) = built.open().expect("a fresh directory opens");
     for index in 1..=6 {
-        wal.commit(vec![append(index)]).expect("writes");
+        let entry = if index == 1 { first.clone() } else { append(index) };
+        wal.commit(vec![entry]).expect("writes");
         if index.is_multiple_of(2) && index < 6 {
             wal.rotate().expect("rotates");
         }
@@ -550,4 +572,104 @@ fn segments_read_side_by_side_are_judged_in_their_order() {
         assert_eq!(named[0], named[1]);
         assert_eq!(named[0].0, SegmentSeq(damaged[0]));
     }
+}
+
+#[test]
+fn row_a_segment_of_another_history_is_named_by_the_one_behind_it() {
+    let built = three_segments();
+    let (name, content) = another_history().segment(1);
+    built.disk.put(&name, &content);
+    assert_eq!(built.refuses_as(2, 4), Reason::ChainBroken);
+}
+
+#[test]
+fn spares_of_the_right_size_are_kept_up_to_the_limit_and_others_are_given_back() {
+    let built = three();
+    built.disk.put(&spare_name(70), &[0; 8_192]);
+    for number in 71..80 {
+        let right = vec![0; usize_of(limits::SEGMENT_BYTES_MIN)];
+        built.disk.put(&spare_name(number), &right);
+    }
+    drop(built.open().expect("opens"));
+    let mut files = built.disk.files();
+    files.retain(|(name, _)| name.starts_with("spare-"));
+    let sizes: Vec<u64> = files.into_iter().map(|(_, len)| len).collect();
+    assert_eq!(sizes, vec![limits::SEGMENT_BYTES_MIN; usize_of(limits::SPARES_MAX)]);
+}
+
+#[test]
+fn row_another_history_up_to_the_watermark_is_named_where_the_watermark_is() {
+    let (built, other) = (three_segments(), another_history());
+    for seq in 1..=3 {
+        let (name, content) = other.segment(seq);
+        built.disk.put(&name, &content);
+    }
+    let watermark = |lsn| crate::watermark::Watermark {
+        owner: Built::OWNER,
+        generation: 2,
+        lsn: Lsn(lsn),
+        hash: 5,
+        segment: SegmentSeq(1),
+    };
+    let last = crate::watermark::read(&built.disk, Built::OWNER).expect("reads");
+    let last = last.watermark.expect("is whole").lsn.0;
+    assert_eq!(built.refuses_as(3, last), Reason::WatermarkMismatch);
+    // In a segment that has a successor.
+    built.disk.put("watermark", &[watermark(3).encode(), [0; 4096]].concat());
+    assert_eq!(built.refuses_as(1, 3), Reason::WatermarkMismatch);
+}
+
+#[test]
+fn what_an_opening_found_outlives_a_power_cut_although_its_sync_had_failed() {
+    for seed in 1..=20 {
+        let built = Built { disk: SimDisk::new(seed), places: Vec::new() };
+        let (mut wal, _) = built.open().expect("opens");
+        built.disk.set_faults(Faults { fail_sync_from: Some(0), ..Faults::default() });
+        let failed = wal.commit((1..=9).map(append).collect());
+        assert!(matches!(failed, Err(Error::Poisoned { .. })), "{failed:?}");
+        drop(wal);
+        // The pages show what the disk may lack.
+        let found = built.open().expect("opens").0.state(STREAM).expect("reads");
+        assert_eq!(found.last.map(|last| last.index), Some(9));
+        built.disk.crash();
+        let (wal, _) = built.open().expect("opens");
+        assert_eq!(wal.state(STREAM).expect("reads"), found, "seed {seed}");
+    }
+}
+
+#[test]
+fn row_segment_headers_that_do_not_follow_each_other_are_named() {
+    let header = |built: &Built, seq| {
+        let (_, content) = built.segment(seq);
+        SegmentHeader::decode(content.first_chunk().expect("long enough")).expect("whole")
+    };
+    let check = |seq, lsn, change: &dyn Fn(SegmentHeader) -> SegmentHeader| {
+        let built = three_segments();
+        let (name, mut content) = built.segment(seq);
+        content[..4096].copy_from_slice(&change(header(&built, seq)).encode());
+        built.disk.put(&name, &content);
+        assert_eq!(built.refuses_as(seq, lsn), Reason::ChainBroken);
+    };
+    // The first of all segments begins the log, and follows its owner's name alone.
+    check(1, 2, &|first| SegmentHeader { first_lsn: Lsn(2), ..first });
+    check(1, 1, &|first| SegmentHeader { prev_hash: 5, ..first });
+    check(2, 0, &|second| SegmentHeader { first_lsn: Lsn(0), ..second });
+}
+
+#[test]
+fn row_segment_cut_behind_its_header_is_named() {
+    let built = three_segments();
+    let (name, content) = built.segment(2);
+    built.disk.put(&name, &content[..4096]);
+    assert_eq!(built.refuses_as(2, 0), Reason::Truncated { len: 4096, expected: 16_384 });
+}
+
+#[test]
+fn row_a_crash_while_a_log_is_made_leaves_a_directory_that_opens_empty() {
+    let half_made = Built { disk: SimDisk::new(1), places: Vec::new() };
+    half_made.disk.put("watermark", &[0; 100]);
+    half_made.opens_with(&[]);
+    let without_a_segment = Built { disk: SimDisk::new(1), places: Vec::new() };
+    WatermarkFile::create(&without_a_segment.disk, Built::OWNER).expect("creates");
+    without_a_segment.opens_with(&[]);
 }

@@ -59,3 +59,19 @@ fn genesis_differs_between_owners() {
     let others = [Owner { node: 6, ..owner }, Owner { cluster: 1, ..owner }];
     assert!(others.iter().all(|other| genesis_hash(*other) != genesis_hash(owner)));
 }
+
+#[test]
+fn an_intact_header_that_holds_what_this_version_does_not_know_is_refused() {
+    let uneven = (limits::SEGMENT_BYTES_DEFAULT + 1).to_le_bytes();
+    let large = (limits::SEGMENT_BYTES_MAX + limits::ALIGNMENT).to_le_bytes();
+    // Version, reserved, header length, segment bytes twice, and what follows the last field.
+    let cases: [(usize, &[u8]); 6] =
+        [(8, &[0]), (10, &[1]), (12, &[1]), (56, &uneven), (56, &large), (200, &[1])];
+    for (offset, field) in cases {
+        let mut bytes = golden().encode();
+        bytes[offset..offset + field.len()].copy_from_slice(field);
+        let crc = header_crc(&bytes).to_le_bytes();
+        bytes[HEADER_LEN - CRC_LEN..].copy_from_slice(&crc);
+        assert_eq!(SegmentHeader::decode(&bytes), Err(HeaderDefect::UnknownField), "{offset}");
+    }
+}

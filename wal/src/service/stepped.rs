@@ -63,6 +63,18 @@ impl SteppedService {
         !self.gate.lock().queue.is_empty()
     }
 
+    /// Counts the appends that wait to be written.
+    #[must_use]
+    pub fn waiting(&self) -> usize {
+        self.gate.lock().queue.len()
+    }
+
+    /// Counts the bytes of written entries that are kept in memory.
+    #[must_use]
+    pub fn cached_bytes(&self) -> u64 {
+        self.gate.lock().index.cached_bytes()
+    }
+
     /// Says whether a segment is to be prepared.
     #[must_use]
     pub fn wants_spare(&self) -> bool {

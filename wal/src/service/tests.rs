@@ -45,6 +45,7 @@ fn what_was_acknowledged_is_there_after_reopening_over_many_segments() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let storage = || Arc::new(FsStorage::open(dir.path()).expect("directory"));
     let (handle, service) = open(storage());
+    assert_eq!(handle.segment_bytes(), limits::SEGMENT_BYTES_MIN);
     for index in 1..=200 {
         handle.append_blocking(vec![append(index)]).expect("durable");
     }
@@ -76,6 +77,32 @@ fn an_append_is_readable_before_it_is_durable_and_its_slot_only_after() {
     done.recv().expect("called").expect("durable");
     assert_eq!(handle.slot(STREAM, 1).expect("reads").as_deref(), Some(b"vote".as_slice()));
     service.shutdown().expect("clean");
+}
+
+#[test]
+fn who_waits_behind_a_write_that_fails_or_a_thread_that_panics_is_told() {
+    for panics in [false, true] {
+        let disk = SimDisk::new(1);
+        let (mut wal, _) = Wal::open(Arc::new(disk.clone()), options()).expect("opens");
+        let gate = Arc::clone(wal.gate());
+        let handle = WalHandle::new(Arc::clone(&gate));
+        let [(first, _first), (behind, told)] = [callback(), callback()];
+        handle.try_append(vec![append(1)], first).expect("there is room");
+        let batch = take_batch(&mut gate.lock());
+        handle.try_append(vec![append(2)], behind).expect("there is room");
+        if panics {
+            let writer = spawn::thread("writer", move || {
+                let _guard = PanicGuard(gate);
+                panic!("planted");
+            });
+            writer.expect("thread").join().expect_err("it panicked");
+        } else {
+            disk.set_faults(Faults { fail_write_from: Some(0), ..Faults::default() });
+            write_batch(&mut wal, &gate, batch).expect_err("the disk fails");
+        }
+        let told = told.try_recv();
+        assert!(matches!(told, Ok(Err(Error::Poisoned { .. }))), "{told:?}");
+    }
 }
 
 #[test]
@@ -177,6 +204,9 @@ fn a_full_disk_refuses_appends_until_there_is_room_and_keeps_what_it_has_museum_
     assert!(matches!(error, Error::Full { .. }), "{error}");
     assert_eq!(handle.state(STREAM).expect("reads").last.map(|last| last.index), Some(index));
     handle.append_blocking(vec![append(index + 1)]).map(|_| ()).expect_err("still full");
+    let mut files = disk.files();
+    files.retain(|(name, len)| name.starts_with("spare-") && *len != limits::SEGMENT_BYTES_MIN);
+    assert_eq!(files, [], "nothing is left of a segment that did not fit");
     disk.set_faults(Faults::default());
     handle.append_blocking(vec![append(index + 1)]).expect("there is room again");
     service.shutdown().expect("clean");
@@ -266,5 +296,18 @@ fn an_append_waits_for_room_in_the_queue_and_then_goes_on() {
     let (_handle, service) = WalService::start(wal).expect("threads");
     waiting.join().expect("no panic").expect("durable");
     assert_eq!(handle.slot(STREAM, 0).expect("reads").as_deref(), Some([2].as_slice()));
+    service.shutdown().expect("clean");
+}
+
+#[test]
+fn a_service_that_is_dropped_has_written_what_it_accepted_and_lets_go_of_the_log() {
+    let disk = SimDisk::new(3);
+    let (handle, service) = open(Arc::new(disk.clone()));
+    let (on_done, done) = callback();
+    handle.try_append(vec![append(1)], on_done).expect("there is room");
+    drop(service);
+    done.recv().expect("called").expect("durable");
+    let (handle, service) = open(Arc::new(disk));
+    assert_eq!(handle.read(STREAM, 0..9).expect("reads").len(), 1);
     service.shutdown().expect("clean");
 }

@@ -107,3 +107,16 @@ fn no_power_cut_leaves_an_older_value_than_the_acknowledged_one() {
         assert!(acknowledged <= found, "seed {seed}: {acknowledged} were told, {found} is kept");
     }
 }
+
+#[test]
+fn places_that_do_not_follow_each_other_say_nothing() {
+    let said = |generations: [u64; 2], opens: [u64; 2]| {
+        let disk = SimDisk::new(1);
+        let place =
+            |at: usize| Twin { generation: generations[at], opens: opens[at], ..golden() }.encode();
+        disk.put(TWIN_NAME, &[place(0), place(1)].concat());
+        read(&disk, OWNER).map(|twin| twin.generation)
+    };
+    assert_eq!([said([6, 7], [3, 3]), said([8, 7], [3, 3])], [Some(7), Some(8)]);
+    assert_eq!([said([6, 9], [3, 3]), said([6, 7], [2, 3])], [None, None]);
+}

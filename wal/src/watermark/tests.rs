@@ -48,3 +48,29 @@ fn another_owners_watermark_is_refused_by_name() {
     let error = read(&disk, Owner { node: 2, ..OWNER }).expect_err("foreign");
     assert!(matches!(error, Error::Foreign { file, .. } if file == "watermark"));
 }
+
+#[test]
+fn the_newer_slot_counts_wherever_it_lies() {
+    let (older, newer) = (golden(), Watermark { generation: 7, lsn: Lsn(78), ..golden() });
+    for slots in [[older, newer], [newer, older]] {
+        let disk = SimDisk::new(0);
+        disk.put(WATERMARK_NAME, &slots.map(|slot| slot.encode()).concat());
+        assert_eq!(read(&disk, OWNER).expect("reads").watermark, Some(newer));
+    }
+}
+
+#[test]
+fn an_intact_slot_that_holds_what_this_version_does_not_know_is_no_watermark() {
+    let decode = |offset: usize, value| {
+        let mut bytes = golden().encode();
+        bytes[offset] = value;
+        let crc = slot_crc(&bytes).to_le_bytes();
+        bytes[SLOT_LEN - CRC_LEN..].copy_from_slice(&crc);
+        Watermark::decode(&bytes)
+    };
+    // The version, what is reserved, and what follows the last field.
+    for (offset, value) in [(8, 0), (10, 1), (200, 1)] {
+        assert_eq!(decode(offset, value), SlotContent::Damaged, "{offset}");
+    }
+    assert_eq!(decode(8, 2), SlotContent::Newer(2));
+}

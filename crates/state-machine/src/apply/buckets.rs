@@ -35,7 +35,8 @@ pub(super) fn apply(draft: &mut Draft<'_>, change: &BucketChange) -> Result<Outc
                 return Err(Rejection::BucketExists { name: name.clone() }.into());
             }
             // A file that is put while its bucket moves would be left behind.
-            if before.is_some_and(|before| !is_same_place(&before, place)) {
+            // So would those of a bucket of the settings whose name one in memory takes.
+            if before.map_or(place.is_memory(), |before| !is_same_place(&before, place)) {
                 check_unused(draft, name)?;
             }
             check_alone(draft, name, place)?;
@@ -64,23 +65,29 @@ fn rescue(draft: &mut Draft<'_>, name: Option<&BucketName>) -> Result<Outcome, S
         return Ok(Outcome::BucketsChanged);
     };
     let found = catalog::bucket(draft.view(), name.as_str())?;
-    if found.is_none_or(|found| found.place.is_none()) {
+    let Some(place) = found.and_then(|found| found.place) else {
         return Err(Rejection::BucketNotFound { name: name.to_string() }.into());
+    };
+    if place.is_memory() {
+        return Err(draft.illegal("a bucket in memory keeps no copies of others"));
     }
     draft.put(Table::Rescue, Key::empty(), &name.to_string())?;
     Ok(Outcome::BucketsChanged)
 }
 
-/// Refuses a second name for a place: the files of the one would be strangers to the other.
+/// Refuses a second name for a place, and a place within another: the files of the one would be strangers to the other.
 fn check_alone(draft: &Draft<'_>, name: &BucketName, place: &BucketPlace) -> Result<(), Stop> {
-    let all = catalog::buckets(draft.view())?.into_iter();
-    let is_there =
-        |other: Option<BucketPlace>| other.is_some_and(|other| is_same_place(&other, place));
-    let mut others = all.filter(|(other, _)| other != name);
-    match others.find(|(_, record)| is_there(record.place.clone())) {
-        Some((other, _)) => Err(draft.illegal(&format!("bucket \"{other}\" is at that place"))),
-        None => Ok(()),
+    for (other, record) in catalog::buckets(draft.view())? {
+        let Some(its) = record.place.filter(|_| other != *name) else { continue };
+        if is_same_place(&its, place) && !place.is_memory() {
+            return Err(draft.illegal(&format!("bucket \"{other}\" is at that place")));
+        }
+        if its.is_nested_with(place) {
+            let reason = format!("bucket \"{other}\" is within that place, or around it");
+            return Err(draft.illegal(&reason));
+        }
     }
+    Ok(())
 }
 
 fn is_same_place(one: &BucketPlace, other: &BucketPlace) -> bool {

@@ -68,6 +68,20 @@ impl Machine {
         responses.pop().flatten().expect("a command is answered")
     }
 
+    /// Applies and commits entries without a body at once.
+    pub(crate) fn send_all(&mut self, envelopes: &[Envelope]) -> Vec<Response> {
+        let body = Bytes::new();
+        let mut batch = Vec::new();
+        for (index, envelope) in (self.last().0 + 1..).zip(envelopes) {
+            let payload_hash = payload_hash(&envelope.command, &body);
+            let content = EntryContent::Command { envelope, body: &body, payload_hash };
+            batch.push(BatchEntry { id: entry_id(LogIndex(index)), content });
+        }
+        let result = apply_batch(&self.store, &batch).expect("applies");
+        self.store.commit(result.commit).expect("commits");
+        result.responses.into_iter().flatten().collect()
+    }
+
     pub(crate) fn run_with(&mut self, command: Command, body: &Bytes) -> Outcome {
         let envelope = self.envelope(command);
         self.send(&envelope, body).outcome
@@ -310,4 +324,20 @@ fn payloads_differ_by_command_and_body() {
     ]);
     assert_eq!(all.len(), 3);
     assert_eq!(payload_hash(&one, b"x"), payload_hash(&one.clone(), b"x"));
+}
+
+#[test]
+fn a_predicate_is_the_same_command_whatever_keys_it_finds_and_no_other_one() {
+    let dataset = |incarnation| DatasetKey {
+        id: alluvium_types::DatasetId([7; 16]),
+        incarnation: alluvium_types::Incarnation(incarnation),
+    };
+    let hash = |incarnation, text: &str, keys: &[i64]| {
+        let (source, predicate) = (TombstoneSource::Inline, Some(text.to_owned()));
+        let command = Tombstone { dataset: dataset(incarnation), source, predicate };
+        payload_hash(&Command::Tombstone(command), block(keys).as_bytes())
+    };
+    assert_eq!(hash(1, "x = 1", &[1]), hash(1, "x = 1", &[]));
+    assert_ne!(hash(1, "x = 1", &[]), hash(1, "x = 2", &[]));
+    assert_ne!(hash(1, "x = 1", &[]), hash(2, "x = 1", &[]));
 }

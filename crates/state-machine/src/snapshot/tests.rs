@@ -157,3 +157,24 @@ fn a_newer_format_is_refused_by_name() {
     let expect = "the snapshot has format 2, this program reads up to 1";
     assert_eq!(error.to_string(), expect);
 }
+
+#[test]
+fn a_chunk_of_an_impossible_kind_or_length_is_refused_before_it_is_read() {
+    for (kind, length, is_refused) in [
+        (KIND_ROWS, CHUNK_BYTES_MAX, false),
+        (KIND_ROWS, CHUNK_BYTES_MAX + 1, true),
+        (KIND_FOOTER + 1, 1, true),
+    ] {
+        let mut stream = Vec::new();
+        SnapshotWriter::new(&mut stream).expect("memory takes it");
+        let mut header = [0; HEADER_BYTES];
+        header[0] = kind;
+        header[4..8].copy_from_slice(&u32::try_from(length).expect("fits").to_le_bytes());
+        seal_header(&mut header);
+        stream.extend(header);
+        let source = &mut stream.as_slice();
+        let read = SnapshotReader::new(source).expect("a header").read_chunk();
+        let error = read.expect_err("it has no payload").to_string();
+        assert_eq!(error.contains("impossible"), is_refused, "{kind} {length}: {error}");
+    }
+}

@@ -93,7 +93,38 @@ fn an_entry_has_the_oldest_format_that_knows_its_command() {
     over.command = crate::Command::PutViewOver(crate::PutViewOver { footing, put });
     let entry = Entry::command(&over, b"").expect("small");
     assert_eq!(entry.envelope(), Ok(over));
-    assert_eq!(version(entry), 7);
+    assert_eq!(Entry::parse(entry.as_bytes().clone()).as_ref(), Ok(&entry));
+    assert_eq!(version(entry), FORMAT_VERSION);
+}
+
+#[test]
+fn a_part_for_a_dataset_that_its_transaction_makes_has_the_format_of_transactions() {
+    let format = |incarnation| {
+        let dataset = DatasetKey { id: DatasetId([7; 16]), incarnation };
+        let schema_version = crate::SchemaVersion(1);
+        let (upload, content) =
+            (crate::UploadId(1), crate::StageContent::Rows { schema_version, rows: 1 });
+        version_of(&Command::Stage(crate::Stage { dataset, upload, part: 0, content }))
+    };
+    assert_eq!((format(Incarnation(3)), format(Incarnation::UNMADE)), (1, 3));
+}
+
+#[test]
+fn an_entry_of_each_kind_reads_back_as_that_kind() {
+    let command = Entry::command(&envelope(), b"").expect("small");
+    let membership = Entry::membership(b"members").expect("small");
+    let kinds = [EntryKind::Command, EntryKind::Blank, EntryKind::Membership];
+    for (entry, kind) in [command, Entry::blank(), membership].into_iter().zip(kinds) {
+        let parsed = Entry::parse(entry.as_bytes().clone()).expect("its own bytes");
+        assert_eq!((parsed.kind(), parsed.header()), (kind, entry.header()));
+    }
+}
+
+#[test]
+fn a_body_as_long_as_one_may_be_is_framed() {
+    let body = vec![1; BODY_BYTES_MAX as usize];
+    let entry = Entry::command(&envelope(), &body).expect("the limit itself is legal");
+    assert_eq!(entry.body().len(), body.len());
 }
 
 #[test]

@@ -108,11 +108,34 @@ fn a_key_as_long_as_one_may_be_is_taken_and_one_byte_more_is_not() {
 }
 
 #[test]
+fn a_key_is_measured_from_where_it_begins() {
+    let (short, long) = (vec![1; KEY_BYTES_MAX - 1], vec![2; KEY_BYTES_MAX]);
+    let both = block(&[&short, &long]).as_bytes().to_vec();
+    assert_eq!(KeyBlock::parse(both.clone().into()).map(|block| block.len()), Ok(2));
+    // The second key says that it is a byte longer, and is.
+    let mut longer = both;
+    let end = u32::try_from(short.len() + long.len() + 1).expect("small").to_le_bytes();
+    longer[12..16].copy_from_slice(&end);
+    longer.push(2);
+    let too_long = Error::KeyTooLong { limit: KEY_BYTES_MAX, length: KEY_BYTES_MAX + 1 };
+    assert_eq!(KeyBlock::parse(longer.into()), Err(too_long));
+}
+
+#[test]
 fn a_block_that_claims_more_keys_than_one_may_have_is_refused_by_its_count() {
     let claim = |count: u32| KeyBlock::parse(count.to_le_bytes().to_vec().into());
     let (limit, count) = (KEYS_PER_BLOCK_MAX, u64::from(KEYS_PER_BLOCK_MAX) + 1);
     assert_eq!(claim(limit + 1), Err(Error::TooManyKeys { limit, count }));
     assert_eq!(claim(limit), Err(Error::KeyBlock { reason: "it is shorter than its offsets" }));
+}
+
+#[test]
+fn a_block_of_as_many_keys_as_one_may_have_is_written_and_one_more_is_not() {
+    let (limit, count) = (KEYS_PER_BLOCK_MAX, KEYS_PER_BLOCK_MAX as usize);
+    let mut keys = vec![(Vec::new(), 0); count];
+    assert_eq!(write_block(&keys).map(|block| block.len()), Ok(limit));
+    keys.push((Vec::new(), 0));
+    assert_eq!(write_block(&keys), Err(Error::TooManyKeys { limit, count: count as u64 + 1 }));
 }
 
 #[test]

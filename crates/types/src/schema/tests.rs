@@ -186,3 +186,11 @@ fn a_decimal_widens_by_digits_and_never_by_its_scale() {
     assert!(widens((5, 2), (6, 2)));
     assert!(!widens((5, 2), (5, 2)) && !widens((5, 2), (4, 2)) && !widens((5, 2), (9, 3)));
 }
+
+#[test]
+fn a_struct_is_shown_with_its_fields_between_commas() {
+    let place = [("x", DataType::Float64), ("y", DataType::Float64), ("name", DataType::Utf8)];
+    let fields = place.map(|(name, data_type)| field(name, data_type, true)).to_vec();
+    let shown = DataType::Struct(fields).to_string();
+    assert_eq!(shown, "struct<x: float64, y: float64, name: utf8>");
+}

@@ -133,3 +133,39 @@ fn users_and_secrets_are_told_apart_by_name_and_are_few() {
     let admin = "illegal access command: an admin is one on everything";
     assert_rejected(machine.grant("ada", &object, Some(Role::Admin)), admin);
 }
+
+#[test]
+fn a_user_has_one_role_on_a_thing_and_keeps_those_on_others() {
+    let mut machine = Machine::new();
+    let (first, second) = (machine.register("a"), machine.register("b"));
+    assert_eq!(machine.create("ada", None), CHANGED);
+    assert_eq!(machine.grant("ada", &Object::Dataset(first), Some(Role::Writer)), CHANGED);
+    assert_eq!(machine.grant("ada", &Object::Dataset(second), Some(Role::Writer)), CHANGED);
+    assert_eq!(machine.grant("ada", &Object::Dataset(first), Some(Role::Reader)), CHANGED);
+    assert!(machine.may("ada", first, Role::Reader) && !machine.may("ada", first, Role::Writer));
+    assert!(machine.may("ada", second, Role::Writer));
+    let record = catalog::user(&machine.store, &user("ada")).expect("reads").expect("there");
+    assert_eq!((record.grants.len(), record.changed_at), (2, machine.last()));
+}
+
+#[test]
+fn a_user_has_roles_on_as_many_things_as_the_limit_says() {
+    let (mut machine, many) = (Machine::new(), limits::GRANTS_MAX);
+    assert_eq!(machine.create("ada", None), CHANGED);
+    let named = |number| machine.envelope(Command::Register(register(&format!("d{number}"))));
+    let registers: Vec<_> = (0..=many).map(named).collect();
+    let answers = machine.send_all(&registers);
+    let granted = answers.into_iter().map(|answer| match answer.outcome {
+        Outcome::Registered { dataset, .. } => {
+            let (user, object) = (user("ada"), Object::Dataset(dataset));
+            let role = Some(Role::Reader);
+            machine.envelope(Command::Access(AccessChange::Grant { user, object, role }))
+        }
+        other => panic!("{other:?}"),
+    });
+    let granted: Vec<_> = granted.collect();
+    let mut answers = machine.send_all(&granted);
+    let last = answers.pop().expect("there are some").outcome;
+    assert!(answers.iter().all(|answer| answer.outcome == CHANGED));
+    assert_rejected(last, "illegal access command: a user has a role on at most 512 things");
+}

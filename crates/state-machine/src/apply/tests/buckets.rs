@@ -82,3 +82,37 @@ fn a_bucket_stays_while_a_dataset_or_a_file_that_is_to_be_deleted_is_in_it() {
     assert_eq!(machine.run(put("s3://b", false)), Outcome::BucketsChanged);
     assert!(matches!(register_in_lake(&mut machine, "t"), Outcome::Registered { .. }));
 }
+
+fn put_other(url: &str) -> Command {
+    let name = "other".parse().expect("legal");
+    Command::Bucket(BucketChange::Put { name, place: place(url), replaces: true })
+}
+
+#[test]
+fn of_two_buckets_one_within_the_other_the_first_in_the_log_is_taken() {
+    let mut machine = Machine::new();
+    machine.run(put("s3://a/b", false));
+    let nested = "illegal bucket command: bucket \"lake\" is within that place, or around it";
+    assert_rejected(machine.run(put_other("s3://a")), nested);
+    assert_rejected(machine.run(put_other("s3://a/b/c")), nested);
+    assert_eq!(machine.run(put_other("s3://a/bc")), Outcome::BucketsChanged);
+    assert_rejected(machine.run(put_other("s3://a/b/c")), nested);
+    assert_eq!(machine.run(put("s3://a/b/c", true)), Outcome::BucketsChanged, "within itself");
+    machine.run(end());
+    assert_eq!(machine.run(put_other("s3://a")), Outcome::BucketsChanged);
+}
+
+#[test]
+fn buckets_in_memory_are_apart_and_rescue_nothing() {
+    let mut machine = Machine::new();
+    assert_eq!(machine.run(put("memory://", false)), Outcome::BucketsChanged);
+    assert_eq!(machine.run(put_other("memory://")), Outcome::BucketsChanged);
+    let rescue = Command::Bucket(BucketChange::Rescue { name: "lake".parse().ok() });
+    let refused = "illegal bucket command: a bucket in memory keeps no copies of others";
+    assert_rejected(machine.run(rescue), refused);
+    let more = "illegal bucket command: this is no place of a bucket: one in memory is memory:// and no more";
+    assert_rejected(machine.run(put("memory:///", true)), more);
+    let mut of_settings = Machine::new();
+    register_in_lake(&mut of_settings, "t");
+    assert_rejected(of_settings.run(put("memory://", false)), "bucket \"lake\" is in use by t");
+}

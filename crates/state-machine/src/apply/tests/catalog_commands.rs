@@ -169,17 +169,17 @@ fn the_expected_index_is_that_of_the_last_change_users_see() {
     };
     let new = Command::Register(register("a"));
     let outcome = expecting(&mut machine, new.clone(), 5);
-    assert_rejected(outcome, "the dataset last changed at index 0, not at 5");
+    assert_rejected(outcome, "it last changed at index 0, not at 5");
     let outcome = expecting(&mut machine, new.clone(), 0);
     let Outcome::Registered { dataset, .. } = outcome else { panic!("{outcome:?}") };
     let outcome = expecting(&mut machine, new, 0);
-    assert_rejected(outcome, "the dataset last changed at index 2, not at 0");
+    assert_rejected(outcome, "it last changed at index 2, not at 0");
     let appended = machine.append(dataset, 1);
     // A seal moves rows; it changes none.
     let file = machine.seal(dataset);
     machine.attest(dataset, file, 0);
     let outcome = expecting(&mut machine, Command::Drop(Drop { dataset }), appended.0 + 1);
-    assert_rejected(outcome, "the dataset last changed at index 4, not at 5");
+    assert_rejected(outcome, "it last changed at index 4, not at 5");
     let outcome = expecting(&mut machine, Command::Drop(Drop { dataset }), appended.0);
     assert_eq!(outcome, Outcome::Dropped);
     let outcome = expecting(&mut machine, Command::Drop(Drop { dataset }), 0);
@@ -218,4 +218,47 @@ fn drop_ends_everything_and_schedules_every_object() {
         let range = crate::ScanRange { table, prefix: &prefix, from: None, limit: usize::MAX };
         assert_eq!(machine.store.prunable(&range, LogIndex::MAX).expect("reads"), []);
     }
+}
+
+#[test]
+fn a_name_stands_for_its_dataset_from_its_registration_to_its_end() {
+    let mut machine = Machine::new();
+    let dataset = machine.register("a");
+    let registered = machine.last();
+    assert_eq!(machine.drop_dataset(dataset), Outcome::Dropped);
+    let name = "a".parse().expect("legal");
+    let key = |at| catalog::key_of(&machine.store, &name, at).expect("reads");
+    assert_eq!(
+        [key(LogIndex(0)), key(registered), key(LogIndex::MAX)],
+        [None, Some(dataset), None]
+    );
+}
+
+#[test]
+fn a_delta_that_was_sealed_is_found_in_the_file_that_has_it() {
+    let mut machine = Machine::new();
+    let dataset = machine.register("a");
+    let mut sealed = || {
+        let delta = machine.append(dataset, 1);
+        let file = machine.seal(dataset);
+        assert_eq!(machine.attest(dataset, file, 0), Outcome::Attested { file });
+        (delta, file)
+    };
+    let files = [sealed(), sealed(), sealed()];
+    for (delta, file) in files {
+        let found = catalog::sealed_in(&machine.store, dataset, delta, LogIndex::MAX);
+        assert_eq!(found.expect("reads").map(|record| record.file), Some(file));
+    }
+}
+
+#[test]
+fn the_next_tombstone_is_found_by_the_index_after_which_it_was_made() {
+    let mut machine = Machine::new();
+    let dataset = machine.register("a");
+    let (first, second) = (machine.tombstone(dataset, &[1]), machine.tombstone(dataset, &[2]));
+    let after =
+        |index, at| catalog::tombstone_after(&machine.store, dataset, index, at).expect("reads");
+    assert_eq!(after(LogIndex(0), LogIndex::MAX), Some(first));
+    assert_eq!(after(first, LogIndex::MAX), Some(second));
+    assert_eq!((after(first, first), after(second, LogIndex::MAX)), (None, None));
 }

@@ -332,3 +332,62 @@ fn no_expire_prunes_without_bound() {
     assert_eq!(machine.expire(dataset, floor.0), expired(10, false));
     assert_eq!(machine.expire(dataset, floor.0), expired(0, false));
 }
+
+#[test]
+fn a_compaction_names_as_many_files_as_the_limit_says() {
+    let mut machine = Machine::new();
+    let dataset = machine.register("a");
+    let files_max = limits::COMPACT_INPUTS_MAX as u64;
+    let mut refused = |count| {
+        let inputs: Vec<_> = (1..=count).map(FileId).collect();
+        match machine.compact(dataset, &inputs, LogIndex(0)) {
+            Outcome::Rejected(rejection) => rejection,
+            other => panic!("{other:?}"),
+        }
+    };
+    let reason = FileFault::NotFound;
+    assert_eq!(refused(files_max), Rejection::File { file: FileId(1), reason });
+    let rows_max = limits::COMPACT_ROWS_MAX;
+    assert_eq!(refused(files_max + 1), Rejection::CompactionTooLarge { files_max, rows_max });
+}
+
+#[test]
+fn the_floor_may_stay_where_it_is_and_never_falls_even_when_the_dataset_has_ended() {
+    let mut machine = Machine::new();
+    let dataset = machine.register("a");
+    machine.append(dataset, 1);
+    let mut versions = Vec::new();
+    for _ in 0..2 {
+        let outcome = machine.expire(dataset, 2);
+        assert!(matches!(outcome, Outcome::Expired { .. }), "{outcome:?}");
+        let found = machine.store.versions(Table::Dataset, &Key::dataset(dataset));
+        versions.push(found.expect("reads"));
+    }
+    assert_eq!(versions[0], versions[1], "the same floor is not written again");
+    assert_eq!(machine.drop_dataset(dataset), Outcome::Dropped);
+    let (low, index) = (machine.last(), LogIndex(machine.last().0 - 1));
+    let below = Rejection::IndexOutOfRange { index, low, high: low };
+    assert_eq!(machine.expire(dataset, index.0), Outcome::Rejected(below));
+}
+
+#[test]
+fn after_a_seal_nothing_is_counted_as_unsealed() {
+    let mut machine = Machine::new();
+    let dataset = machine.register("a");
+    let changed_at = machine.append(dataset, 5);
+    machine.seal(dataset);
+    let sealed = crate::record::DatasetCounters { changed_at, rows_added: 5, ..Default::default() };
+    assert_eq!(catalog::counters(&machine.store, dataset).expect("reads"), sealed);
+}
+
+#[test]
+fn a_sweep_names_as_many_files_as_the_limit_says() {
+    let mut machine = Machine::new();
+    let dataset = machine.register("a");
+    let files: Vec<_> = (1..=limits::SWEPT_FILES_MAX as u64 + 1).map(FileId).collect();
+    let many = "illegal swept command: it names more than 4,096 files";
+    assert_rejected(machine.swept(dataset, &files), many);
+    let reason = FileFault::NotSweepable;
+    let first = Rejection::File { file: FileId(2), reason };
+    assert_eq!(machine.swept(dataset, &files[1..]), Outcome::Rejected(first));
+}

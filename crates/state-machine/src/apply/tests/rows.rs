@@ -292,3 +292,25 @@ fn an_upload_that_becomes_visible_while_the_log_s_need_is_read_is_still_needed()
     assert!(moving.command.take().is_none(), "it was applied in between");
     assert_eq!(retained, Some(first));
 }
+
+#[test]
+fn an_entry_has_as_many_rows_as_the_limit_says() {
+    let mut machine = Machine::new();
+    let dataset = machine.register("a");
+    machine.append(dataset, limits::BATCH_ROWS_MAX);
+    let (command, body) = append(dataset, SchemaVersion(1), limits::BATCH_ROWS_MAX + 1);
+    let many = "illegal append command: an entry has at most 1,048,576 rows";
+    assert_rejected(machine.run_with(command, &body), many);
+}
+
+#[test]
+fn an_upsert_whose_body_ends_before_its_keys_is_refused() {
+    let mut machine = Machine::new();
+    let dataset = machine.register("a");
+    let (command, whole) = upsert(dataset, &[1]);
+    let mut refused = |length, expect| {
+        assert_rejected(machine.run_with(command.clone(), &whole.slice(..length)), expect);
+    };
+    refused(100, "illegal upsert command: its keys are not in its body");
+    refused(128, "illegal upsert command: a key block is damaged: it has no count");
+}

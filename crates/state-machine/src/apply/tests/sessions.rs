@@ -21,6 +21,16 @@ fn a_retry_returns_the_first_result_and_changes_nothing() {
 }
 
 #[test]
+fn a_retry_that_comes_after_later_commands_returns_the_first_result() {
+    let mut machine = Machine::new();
+    let session = machine.open_session(0);
+    let first = machine.in_session(session, 1, Command::Register(register("a")));
+    machine.in_session(session, 2, Command::Register(register("b")));
+    machine.in_session(session, 3, Command::Register(register("c")));
+    assert_eq!(machine.in_session(session, 1, Command::Register(register("a"))), first);
+}
+
+#[test]
 fn a_rejection_is_remembered_too() {
     let mut machine = Machine::new();
     let session = machine.open_session(0);

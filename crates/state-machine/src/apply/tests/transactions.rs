@@ -110,3 +110,16 @@ fn rows_replace_those_that_the_same_transaction_hides() {
     assert_eq!(hidden.last().map(|(index, _)| *index), Some(machine.last()));
     assert_eq!(machine.rows_of(dataset).last(), Some(&(machine.last(), 1)));
 }
+
+#[test]
+fn a_transaction_has_as_many_steps_as_the_limit_says() {
+    let mut machine = Machine::new();
+    let dataset = machine.register("a");
+    let changed_at = machine.last();
+    let unchanged = |count| vec![Step::Unchanged { dataset, changed_at }; count];
+    let most = limits::TRANSACTION_STEPS_MAX;
+    assert_eq!(machine.commit(unchanged(most)), Outcome::Committed { steps: 256 });
+    let many = "illegal transaction command: it has 1 to 256 steps";
+    assert_rejected(machine.commit(unchanged(most + 1)), many);
+    assert_rejected(machine.commit(Vec::new()), many);
+}

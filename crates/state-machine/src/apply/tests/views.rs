@@ -194,6 +194,7 @@ fn a_view_does_not_show_other_values_where_one_over_it_filters_by_them() {
     let dataset = machine.register("a");
     machine.evolve(dataset, vec![SchemaChange::Add(field("site", DataType::Utf8, true))]);
     let sites = |redaction| shows("a", &[("id", None), ("site", redaction)]);
+    assert_eq!(machine.put("before", shows("a", &[("id", None)]), false), MADE);
     assert_eq!(machine.put("v", sites(None), false), MADE);
     assert_eq!(machine.put("w", shows("v", &[("id", None), ("site", None)]), false), MADE);
     let mut filtered = shows("w", &[("id", None)]);
@@ -211,4 +212,14 @@ fn a_view_does_not_show_other_values_where_one_over_it_filters_by_them() {
     assert_eq!(machine.put("v", sites(None), true), replaced);
     assert_eq!(machine.end("x"), Outcome::ViewDropped);
     assert_eq!(machine.put("v", hashed(), true), replaced);
+}
+
+#[test]
+fn a_mask_shows_as_many_characters_as_the_limit_says() {
+    let mut machine = Machine::new();
+    machine.register("a");
+    let masked = |prefix, suffix| shows("a", &[("text", Some(Redaction::Mask { prefix, suffix }))]);
+    assert_eq!(machine.put("v", masked(32, 32), false), MADE);
+    let many = "illegal put_view command: a mask shows at most 64 characters";
+    assert_rejected(machine.put("w", masked(33, 32), false), many);
 }
