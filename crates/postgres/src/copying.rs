@@ -16,8 +16,8 @@ use pgwire::messages::{PgWireBackendMessage, PgWireFrontendMessage};
 
 use crate::failure::{Failure, Stop, state};
 use crate::rows::Rows;
-use crate::session::{Block, Session};
-use crate::statement::Answer;
+use crate::session::{Block, Session, idle};
+use crate::statement::{Answer, unknown, waited};
 
 mod binary;
 pub(crate) mod fuzz;
@@ -163,14 +163,30 @@ impl Session {
         let (is_binary, columns, formats) = told(format, intake.columns().len());
         let begin = CopyInResponse::new(is_binary, columns, formats);
         self.socket.send(PgWireBackendMessage::CopyInResponse(begin)).await?;
-        let mut is_sending = true;
-        let taken = self.take_rows(&intake, reader, &mut is_sending).await;
+        let mut appender = match &self.block {
+            Block::Open(_) => None,
+            Block::None | Block::Failed(_) => {
+                Some(self.node.appender(self.caller.clone(), intake.name(), false))
+            }
+        };
+        let mut over = std::pin::pin!(idle(self.settings.timeout()));
+        let (mut is_sending, mut given_up) = (true, self.listed.statement());
+        let taking = Box::pin(self.take_rows(&intake, reader, (&mut appender, &mut is_sending)));
+        let taken = waited(taking, over.as_mut(), &mut given_up).await;
+        // Nobody sees a part of the rows. The client, which may send for long, is told at once: what still comes is passed over.
+        let taken = taken.map_err(|why| Failure::new(state::CANCELLED, why))?;
         if let Err(Stop::Failed(_)) = &taken
             && is_sending
         {
             self.skip_rows().await?;
         }
-        taken
+        let count = taken?;
+        if let Some(appender) = appender.filter(|_| 0 < count) {
+            let adding = waited(Box::pin(appender.finish()), over, &mut given_up).await;
+            let added = adding.map_err(unknown)?;
+            added.map_err(|error| Failure::of_write(&error))?;
+        }
+        Ok(count)
     }
 
     /// Takes the rows that a client sends, up to their end; notes when the client has said that it sends no more.
@@ -178,14 +194,8 @@ impl Session {
         &mut self,
         intake: &Intake,
         mut reader: Reader,
-        is_sending: &mut bool,
+        (appender, is_sending): (&mut Option<Appender>, &mut bool),
     ) -> Result<u64, Stop> {
-        let mut appender = match &self.block {
-            Block::Open(_) => None,
-            Block::None | Block::Failed(_) => {
-                Some(self.node.appender(self.caller.clone(), intake.name(), false))
-            }
-        };
         let mut count = 0;
         loop {
             let message = self.socket.next().await.transpose()?;
@@ -201,13 +211,12 @@ impl Session {
                 Some(PgWireFrontendMessage::CopyData(sent)) => {
                     for piece in sent.data.chunks(PIECE_BYTES) {
                         reader.read(piece)?;
-                        count += self.add(intake, reader.take(false), &mut appender).await?;
+                        count += self.add(intake, reader.take(false), appender).await?;
                     }
                 }
                 Some(PgWireFrontendMessage::CopyDone(_)) => {
                     reader.end()?;
-                    count += self.add(intake, reader.take(true), &mut appender).await?;
-                    break;
+                    return Ok(count + self.add(intake, reader.take(true), appender).await?);
                 }
                 Some(PgWireFrontendMessage::CopyFail(fail)) => {
                     let message = format!("the client gave up the copy: {}", fail.message);
@@ -222,13 +231,6 @@ impl Session {
                 None => return Err(Stop::Broken(std::io::Error::other("it was closed").into())),
             }
         }
-        if let Some(appender) = appender
-            && 0 < count
-        {
-            let added = appender.finish().await;
-            added.map_err(|error| Failure::of_write(&error))?;
-        }
-        Ok(count)
     }
 
     /// Adds rows to where they go, if there are any now; returns how many.

@@ -18,7 +18,7 @@ use pgwire::messages::response::{CommandComplete, EmptyQueryResponse};
 use pgwire::messages::{PgWireBackendMessage, PgWireFrontendMessage};
 
 use crate::failure::{Failure, Stop, state};
-use crate::parameters::{sql_type, values};
+use crate::parameters::{told_type, values};
 use crate::rows::{Rows, description, fields, text_schema};
 use crate::session::{Block, Session};
 use crate::statement::{Answer, failed_transaction, no_transaction};
@@ -116,7 +116,8 @@ impl Session {
         match what {
             Control::Question | Control::Change => {}
             Control::Show { name } => {
-                return Ok(prepared(Vec::new(), Some(text_schema(name))));
+                let (name, _) = self.shown(name)?;
+                return Ok(prepared(Vec::new(), Some(text_schema(&name))));
             }
             Control::Fetch { name, .. } => {
                 let portal = self.portals.get(name).ok_or_else(|| no_portal(name))?;
@@ -125,7 +126,7 @@ impl Session {
             _ => return Ok(prepared(Vec::new(), None)),
         }
         let told = |(place, declared): (usize, &Option<Type>)| {
-            let sql_type = sql_type(declared.as_ref()?)?.to_owned();
+            let sql_type = told_type(declared.as_ref()?)?;
             Some(Literal::Parameter { number: place + 1, sql_type })
         };
         let count = alluvium_engine::parameters(text).map_err(alluvium_engine::Error::from)?;

@@ -6,7 +6,7 @@
 //! Does not: check who connects (it listens on this machine alone unless it is told otherwise), or encrypt.
 //!
 //! Reading order: `serving` (the port), `session` (one connection), `simple` and `extended` (the two ways to ask),
-//! `statement` (what each statement does), `rows`, `calendar`, `copying`, `parameters`, `numeric`, `settings`, `failure`, `cancel`,
+//! `statement` (what each statement does), `rows`, `calendar`, `copying`, `parameters`, `numeric`, `settings`, `configure`, `failure`, `cancel`,
 //! `codec`, `whole`.
 //! [`fuzz`]: what the fuzz targets call.
 
@@ -15,6 +15,7 @@
 mod calendar;
 mod cancel;
 mod codec;
+mod configure;
 mod copying;
 mod extended;
 mod failure;

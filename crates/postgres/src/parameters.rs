@@ -17,7 +17,7 @@ use crate::numeric;
 const DAY_US: i64 = 86_400_000_000;
 
 /// Returns what SQL calls a type whose parameters are cast to it where nothing else tells what they are.
-pub(crate) fn sql_type(data_type: &Type) -> Option<&'static str> {
+fn sql_type(data_type: &Type) -> Option<&'static str> {
     Some(match *data_type {
         Type::BOOL => "BOOLEAN",
         Type::INT2 => "SMALLINT",
@@ -30,9 +30,20 @@ pub(crate) fn sql_type(data_type: &Type) -> Option<&'static str> {
         Type::TIMESTAMP => "TIMESTAMP",
         Type::TIMESTAMPTZ => "TIMESTAMP WITH TIME ZONE",
         Type::BYTEA => "BYTEA",
+        Type::INTERVAL => "INTERVAL",
         // Text takes its type from where it stands, as a literal does.
         _ => return None,
     })
+}
+
+/// Returns the type that a parameter is cast to until its value is there, if the client said one.
+pub(crate) fn told_type(data_type: &Type) -> Option<String> {
+    let Kind::Array(element) = data_type.kind() else {
+        return sql_type(data_type).map(str::to_owned);
+    };
+    // One of decimals takes its digits from where it stands.
+    let is_told = *element != Type::NUMERIC;
+    is_told.then(|| format!("{}[]", sql_type(element).unwrap_or("VARCHAR")))
 }
 
 /// Returns the value of each parameter.
@@ -73,10 +84,14 @@ pub(crate) fn value(
         Type::FLOAT4 => decode.to(|number: f32| typed(number.to_string(), "REAL")),
         Type::FLOAT8 => decode.to(|number: f64| typed(number.to_string(), "DOUBLE")),
         Type::NUMERIC => return decode.decimal(),
+        Type::INTERVAL => return decode.interval(),
         Type::BYTEA => decode.to(Literal::Bytes),
         Type::DATE => decode.to(|date: NaiveDate| typed(date.to_string(), "DATE")),
         Type::TIME => decode.time().map(|time| time.map(|time| typed(time.to_string(), "TIME"))),
-        Type::TIMESTAMP => decode.to(|time: NaiveDateTime| typed(time.to_string(), "TIMESTAMP")),
+        Type::TIMESTAMP => match decode.day() {
+            Some(day) => Ok(Some(typed(format!("{day} 00:00:00"), "TIMESTAMP"))),
+            None => decode.to(|time: NaiveDateTime| typed(time.to_string(), "TIMESTAMP")),
+        },
         Type::TIMESTAMPTZ => decode
             .to(|time: DateTime<FixedOffset>| typed(time.to_rfc3339(), "TIMESTAMP WITH TIME ZONE")),
         Type::BOOL_ARRAY => decode.list(Literal::Boolean),
@@ -157,6 +172,13 @@ impl<'a> Decode<'a> {
         })
     }
 
+    /// Returns the day of a text that says no time.
+    fn day(&self) -> Option<NaiveDate> {
+        let Some(Some(text)) = self.portal.parameters.get(self.place) else { return None };
+        let text = std::str::from_utf8(text).ok().filter(|_| !self.is_binary())?;
+        NaiveDate::parse_from_str(text, "%Y-%m-%d").ok()
+    }
+
     /// Returns a time of day. As bytes it is a number of microseconds, which can say more than a day has.
     fn time(&self) -> Result<Option<NaiveTime>, Failure> {
         let Some(Some(bytes)) = self.portal.parameters.get(self.place) else { return Ok(None) };
@@ -173,6 +195,28 @@ impl<'a> Decode<'a> {
                 Err(Failure::new(state::BAD_TIME, message))
             }
         }
+    }
+
+    /// Returns a span of time. As bytes it is a number of microseconds, one of days and one of months.
+    fn interval(&self) -> Result<Literal, Failure> {
+        let Some(Some(bytes)) = self.portal.parameters.get(self.place) else {
+            return Ok(Literal::Null);
+        };
+        let parts = || {
+            let (time, rest) = bytes.split_first_chunk::<8>()?;
+            let (days, months) = rest.split_first_chunk::<4>()?;
+            let months = i32::from_be_bytes(months.try_into().ok()?);
+            let (time, days) = (i64::from_be_bytes(*time), i32::from_be_bytes(*days));
+            Some(format!("{months} months {days} days {time} microseconds"))
+        };
+        let text = match self.is_binary() {
+            true => parts().ok_or_else(|| self.bad("it is no interval"))?,
+            false => {
+                let Literal::Text(text) = self.text()? else { return Ok(Literal::Null) };
+                text
+            }
+        };
+        Ok(Literal::Of { text, sql_type: "INTERVAL".to_owned() })
     }
 
     /// Returns text as it was sent: both formats are the same, but for identities, which are bytes in one of them.

@@ -6,7 +6,9 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use alluvium_engine::{Error, QueryError, QueryStream, Returned};
-use arrow::array::{Array as _, ArrayRef, AsArray as _, RecordBatch, StringArray};
+use arrow::array::{
+    Array as _, ArrayRef, AsArray as _, DictionaryArray, Int32Array, RecordBatch, StringArray,
+};
 use arrow::compute::{CastOptions, can_cast_types, cast, cast_with_options};
 use arrow::datatypes::{DataType, Field, Float32Type, Float64Type, Schema, SchemaRef, TimeUnit};
 use arrow::error::ArrowError;
@@ -45,7 +47,10 @@ pub(crate) fn fields(schema: &SchemaRef, format: &Format) -> Result<Vec<FieldInf
         let message = format!("formats of {asked} columns were asked for, and there are {columns}");
         return Err(Failure::new(state::PROTOCOL, message));
     }
-    Ok(arrow_schema_to_pg_fields(schema, format, None)?)
+    arrow_schema_to_pg_fields(schema, format, None).map_err(|no_type| {
+        let message = Failure::from(no_type).into_info().message;
+        Failure::new(state::NOT_SUPPORTED, message).with_hint("cast such a column to TEXT")
+    })
 }
 
 /// Returns the message that describes columns.
@@ -238,15 +243,18 @@ fn as_told(batch: RecordBatch, told: &SchemaRef) -> Result<RecordBatch, Failure>
 /// Writes what is sent as text as Postgres does: times without zeros behind the last digit, and `Infinity` in full. As bytes, the
 /// shortest integer has two.
 fn spelled(batch: RecordBatch, told: &[FieldInfo]) -> Result<RecordBatch, Failure> {
-    let is_spelled = |values: &ArrayRef, told: &FieldInfo| match told.format() {
+    let is_written = |values: &ArrayRef, told: &FieldInfo| match told.format() {
         FieldFormat::Text => is_time(values) || is_unbounded(values),
         FieldFormat::Binary => *values.data_type() == DataType::Int8,
     };
+    let is_spelled =
+        |values: &ArrayRef, told: &FieldInfo| lacks_intervals(values) || is_written(values, told);
     let columns = || batch.columns().iter().zip(told);
     if !columns().any(|(values, told)| is_spelled(values, told)) {
         return Ok(batch);
     }
     let spelled = columns().map(|(values, told)| match is_spelled(values, told) {
+        true if lacks_intervals(values) => behind_keys(values),
         true if told.format() == FieldFormat::Binary => cast(values, &DataType::Int16),
         true if is_time(values) => times(values),
         true => floats(values),
@@ -261,6 +269,18 @@ fn spelled(batch: RecordBatch, told: &[FieldInfo]) -> Result<RecordBatch, Failur
         .map(|(field, values)| field.as_ref().clone().with_data_type(values.data_type().clone()))
         .collect::<Vec<_>>();
     RecordBatch::try_new(Arc::new(Schema::new(fields)), spelled).map_err(internal)
+}
+
+/// Says whether there are intervals that are not known: arrow-pg 0.15 would send them as no time at all.
+fn lacks_intervals(values: &ArrayRef) -> bool {
+    matches!(values.data_type(), DataType::Interval(_)) && values.null_count() > 0
+}
+
+/// Returns values behind keys: of these arrow-pg sees which are not known.
+fn behind_keys(values: &ArrayRef) -> Result<ArrayRef, ArrowError> {
+    let keys = (0_i32..).zip(0..values.len());
+    let keys: Int32Array = keys.map(|(key, row)| values.is_valid(row).then_some(key)).collect();
+    Ok(Arc::new(DictionaryArray::try_new(keys, Arc::clone(values))?))
 }
 
 fn is_time(values: &ArrayRef) -> bool {
@@ -332,9 +352,24 @@ pub(crate) fn cancelled() -> Failure {
 
 #[cfg(test)]
 mod tests {
-    use arrow::array::{Decimal128Array, TimestampMicrosecondArray};
+    use arrow::array::{Decimal128Array, IntervalMonthDayNanoArray, TimestampMicrosecondArray};
 
     use super::*;
+
+    #[test]
+    fn an_interval_that_is_not_known_is_no_interval_of_nothing() {
+        let values: ArrayRef = Arc::new(IntervalMonthDayNanoArray::from(vec![None]));
+        let field = Field::new("x", values.data_type().clone(), true);
+        let schema = Arc::new(Schema::new(vec![field]));
+        let batch = RecordBatch::try_new(Arc::clone(&schema), vec![values]).expect("it fits");
+        for format in [Format::UnifiedText, Format::UnifiedBinary] {
+            let rows = Returned { schema: Arc::clone(&schema), batches: vec![batch.clone()] };
+            let rows = Rows::returned(rows, &format, Cancelled::never()).expect("it has a type");
+            let row = rows.encoded(batch.clone()).expect("encodes").next().expect("a row");
+            // The length of what is NULL.
+            assert_eq!(row.expect("encodes").data.as_ref(), (-1_i32).to_be_bytes());
+        }
+    }
 
     #[test]
     fn a_value_without_a_text_is_found_before_its_row_is_written() {

@@ -75,7 +75,9 @@ pub(crate) struct Open {
     /// Whether nothing was asked in it yet.
     pub(crate) is_fresh: bool,
     /// Where it can go back to, the newest last.
-    pub(crate) savepoints: Vec<(String, Savepoint)>,
+    pub(crate) savepoints: Vec<(String, Savepoint, Settings)>,
+    /// What was set when it began, which holds again when it is rolled back.
+    pub(crate) settings: Settings,
 }
 
 /// What a client must do to have a session.
@@ -234,12 +236,12 @@ impl Session {
         self.feed(PgWireBackendMessage::Authentication(Authentication::Ok)).await?;
         for (name, value) in &startup.parameters {
             // What a driver proposes of itself is taken where it can be; what holds is said below.
-            drop(self.set(&name.to_lowercase(), Some(value)));
+            drop(self.set(&name.to_lowercase(), Some(value), false));
         }
         // What its user says there is kept to, or refused.
         let options = startup.parameters.get("options").map_or("", String::as_str);
         for (name, value) in settings_in(options)? {
-            self.set(&name, Some(&value))?;
+            self.set(&name, Some(&value), false)?;
         }
         for name in TOLD {
             let (_, value) = self.shown(name)?;
@@ -320,7 +322,10 @@ impl Session {
     async fn fail(&mut self, failure: Failure) -> Result<(), PgWireError> {
         self.block = match std::mem::replace(&mut self.block, Block::None) {
             Block::None => Block::None,
-            Block::Open(open) if open.is_implicit => Block::None,
+            Block::Open(open) if open.is_implicit => {
+                self.settings = open.settings;
+                Block::None
+            }
             Block::Open(open) | Block::Failed(open) => Block::Failed(open),
         };
         let told = ErrorResponse::from(failure.into_info());

@@ -8,9 +8,11 @@ use std::time::Duration;
 use crate::failure::{Failure, state};
 
 /// What a session has set, over what every session begins with.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub(crate) struct Settings {
     changed: BTreeMap<String, String>,
+    /// What holds to the end of the transaction, over the others.
+    local: BTreeMap<String, String>,
 }
 
 /// Which values a setting takes.
@@ -82,41 +84,71 @@ fn known(name: &str) -> Result<&'static (&'static str, &'static str, Takes), Fai
     found.ok_or_else(|| Failure::new(state::NO_SETTING, format!("there is no setting {name:?}")))
 }
 
+/// Returns the names of all settings.
+pub(crate) fn names() -> impl Iterator<Item = &'static str> {
+    KNOWN.iter().map(|(name, ..)| *name)
+}
+
+/// Returns a value that a setting takes, if it makes a difference.
+fn taken(name: &str, value: &str) -> Result<Option<String>, Failure> {
+    let (name, default, takes) = known(name)?;
+    let is_taken = match takes {
+        Takes::Any => true,
+        Takes::One(values) => {
+            values.iter().chain([default]).any(|other| other.eq_ignore_ascii_case(value))
+        }
+        Takes::Time => time(value).is_some(),
+        Takes::Nothing => default.eq_ignore_ascii_case(value),
+    };
+    match is_taken {
+        true => Ok((!matches!(takes, Takes::One(_))).then(|| value.to_owned())),
+        false => {
+            let message = format!("{name} cannot be {value:?}: it is {default:?} here");
+            Err(Failure::new(state::BAD_VALUE, message))
+        }
+    }
+}
+
 impl Settings {
     /// Returns the value of a setting.
     pub(crate) fn get(&self, name: &str) -> Result<&str, Failure> {
         let (name, default, _) = known(name)?;
-        Ok(self.changed.get(*name).map_or(default, String::as_str))
+        let found = self.local.get(*name).or_else(|| self.changed.get(*name));
+        Ok(found.map_or(default, String::as_str))
     }
 
     /// Changes a setting; without a value it is as it was in the beginning.
     pub(crate) fn set(&mut self, name: &str, value: Option<&str>) -> Result<(), Failure> {
-        let (name, default, takes) = known(name)?;
-        let Some(value) = value else {
-            self.changed.remove(*name);
-            return Ok(());
-        };
-        let is_taken = match takes {
-            Takes::Any => true,
-            Takes::One(values) => {
-                values.iter().chain([default]).any(|other| other.eq_ignore_ascii_case(value))
+        let (name, ..) = known(name)?;
+        match value {
+            Some(value) => {
+                if let Some(value) = taken(name, value)? {
+                    self.changed.insert((*name).to_owned(), value);
+                }
             }
-            Takes::Time => time(value).is_some(),
-            Takes::Nothing => default.eq_ignore_ascii_case(value),
-        };
-        if !is_taken {
-            let message = format!("{name} cannot be {value:?}: it is {default:?} here");
-            return Err(Failure::new(state::BAD_VALUE, message));
+            None => drop(self.changed.remove(*name)),
         }
-        if !matches!(takes, Takes::One(_)) {
-            self.changed.insert((*name).to_owned(), value.to_owned());
+        self.local.remove(*name);
+        Ok(())
+    }
+
+    /// Changes a setting up to the end of the transaction.
+    pub(crate) fn set_local(&mut self, name: &str, value: Option<&str>) -> Result<(), Failure> {
+        let (name, default, _) = known(name)?;
+        if let Some(value) = taken(name, value.unwrap_or(default))? {
+            self.local.insert((*name).to_owned(), value);
         }
         Ok(())
     }
 
+    /// Forgets what held for a transaction.
+    pub(crate) fn end_local(&mut self) {
+        self.local.clear();
+    }
+
     /// Forgets what was set.
     pub(crate) fn clear(&mut self) {
-        self.changed.clear();
+        (self.changed, self.local) = (BTreeMap::new(), BTreeMap::new());
     }
 
     /// Returns how long a statement may take, if the session limits it.
@@ -199,6 +231,19 @@ mod tests {
         assert_eq!(settings.get("application_name").expect("known"), "psql");
         settings.set("application_name", None).expect("any");
         assert_eq!(settings.get("application_name").expect("known"), "");
+    }
+
+    #[test]
+    fn what_is_set_for_a_transaction_ends_with_it() {
+        let mut settings = Settings::default();
+        settings.set("jit", Some("on")).expect("any");
+        settings.set_local("jit", None).expect("it is what it was at first");
+        assert_eq!(settings.get("jit").expect("known"), "off");
+        settings.end_local();
+        assert_eq!(settings.get("jit").expect("known"), "on");
+        settings.set_local("jit", Some("off")).expect("any");
+        settings.set("jit", Some("auto")).expect("any");
+        assert_eq!(settings.get("jit").expect("known"), "auto", "what is said later holds");
     }
 
     #[test]

@@ -2,9 +2,7 @@
 //!
 //! It must not say that something was done which was not. Invariant: in a transaction that failed, nothing runs but its end.
 
-use std::time::Duration;
-
-use alluvium_engine::{Control, Error, Executed, Isolation, Modes, Returned, SqlOptions};
+use alluvium_engine::{Control, Error, Executed, Modes, Returned, SqlOptions};
 use arrow::datatypes::SchemaRef;
 use pgwire::api::portal::Format;
 
@@ -26,7 +24,7 @@ pub(crate) enum Answer {
     Done(String),
 }
 
-fn done(tag: &str) -> Result<Answer, Stop> {
+pub(crate) fn done(tag: &str) -> Result<Answer, Stop> {
     Ok(Answer::Done(tag.to_owned()))
 }
 
@@ -52,11 +50,7 @@ impl Session {
             }
             Control::Begin(modes) => self.begin_block(modes).await,
             Control::Commit => self.commit().await,
-            Control::Rollback => {
-                self.block = Block::None;
-                self.portals.clear();
-                done("ROLLBACK")
-            }
+            Control::Rollback => self.roll_back(),
             Control::Savepoint(_) | Control::Release(_) | Control::RollbackTo(_) => {
                 self.savepoint(what)
             }
@@ -72,8 +66,9 @@ impl Session {
                 done("CLOSE CURSOR")
             }
             Control::SetTransaction { modes, is_for_all } => self.set_modes(modes, *is_for_all),
-            Control::Set { name, value } => {
-                self.set(name, value.as_deref())?;
+            Control::Set { name, value, is_local } => {
+                self.set(name, value.as_deref(), *is_local)?;
+                self.warn_of_local(*is_local).await?;
                 done("SET")
             }
             Control::Show { name } => {
@@ -99,39 +94,12 @@ impl Session {
         }
     }
 
-    /// Changes a setting, whose name is in small letters.
-    pub(crate) fn set(&mut self, name: &str, value: Option<&str>) -> Result<(), Failure> {
-        let said = value.map(str::to_lowercase);
-        if name == "default_transaction_isolation" {
-            self.modes.is_serializable = match said.as_deref() {
-                None => None,
-                Some("serializable") => Some(true),
-                // Each transaction reads at one index, which is more than these ask for.
-                Some("repeatable read" | "read committed" | "read uncommitted") => Some(false),
-                Some(_) => return self.settings.set(name, value),
-            };
-            return Ok(());
-        }
-        self.modes.is_read_only = match (name, said.as_deref()) {
-            ("default_transaction_read_only", Some("on" | "true")) => Some(true),
-            ("default_transaction_read_only", None | Some("off" | "false")) => None,
-            _ => return self.settings.set(name, value),
-        };
-        Ok(())
-    }
-
-    /// Gives every setting the value that it had at first.
-    fn reset(&mut self, tag: &'static str) -> Result<Answer, Stop> {
-        self.settings.clear();
-        self.modes = Modes::default();
-        done(tag)
-    }
-
     /// Asks a question; its rows are read when they are sent.
     pub(crate) async fn ask(&mut self, text: &str, format: &Format) -> Result<Rows, Stop> {
         // A session may give itself less time than the node gives, and never more.
         let timeout = self.settings.timeout().map(|own| own.min(self.node.statement_timeout()));
-        let options = SqlOptions { timeout, ..SqlOptions::default() };
+        let settings = self.set_within(text)?;
+        let options = SqlOptions { timeout, settings, ..SqlOptions::default() };
         let mut given_up = self.listed.statement();
         let asked = async {
             match &mut self.block {
@@ -157,7 +125,7 @@ impl Session {
         }
     }
 
-    fn is_read_only(&self) -> bool {
+    pub(crate) fn is_read_only(&self) -> bool {
         match &self.block {
             Block::Open(open) => open.is_read_only,
             Block::None | Block::Failed(_) => self.modes.is_read_only == Some(true),
@@ -170,23 +138,20 @@ impl Session {
         (told, format): (Option<&SchemaRef>, &Format),
     ) -> Result<Executed, Stop> {
         self.check_writes()?;
-        let (limit, given_up) = (self.settings.timeout(), self.listed.statement());
+        let (over, mut given_up) = (idle(self.settings.timeout()), self.listed.statement());
         let changed = match &mut self.block {
             Block::Open(open) => {
                 open.is_fresh = false;
                 let changing = Box::pin(open.transaction.execute(text));
                 // The log was told nothing yet.
-                let changed = waited(changing, limit, given_up).await;
+                let changed = waited(changing, over, &mut given_up).await;
                 changed.map_err(|why| Failure::new(state::CANCELLED, why))?
             }
             Block::None | Block::Failed(_) => {
                 #[expect(clippy::result_large_err, reason = "the engine takes its own error")]
                 let accepts = |rows: &Returned| check_returned(rows, told, format);
                 let changing = Box::pin(self.node.execute_if(&self.caller, text, accepts));
-                let done = waited(changing, limit, given_up).await.map_err(|why| {
-                    let hint = "it may have taken effect: look before you do it again";
-                    Failure::new(state::UNKNOWN_OUTCOME, why).with_hint(hint)
-                })?;
+                let done = waited(changing, over, &mut given_up).await.map_err(unknown)?;
                 // Only a question knows a place in the text.
                 return match done {
                     Err(error @ Error::Query(_)) => Err(Failure::of_text(&error, text).into()),
@@ -235,19 +200,21 @@ impl Session {
         let isolation = self.isolation(modes);
         let transaction = self.node.begin(self.caller.clone(), isolation).await?;
         let is_read_only = modes.is_read_only.or(self.modes.is_read_only).unwrap_or(false);
-        let (is_fresh, savepoints) = (true, Vec::new());
-        let open = Open { transaction, is_read_only, is_implicit, is_fresh, savepoints };
-        self.block = Block::Open(Box::new(open));
+        self.block = Block::Open(Box::new(Open {
+            transaction,
+            is_read_only,
+            is_implicit,
+            is_fresh: true,
+            savepoints: Vec::new(),
+            settings: self.settings.clone(),
+        }));
         Ok(())
     }
 
     /// Ends a transaction that nobody began by name, if there is one.
     pub(crate) async fn commit_together(&mut self) -> Result<(), Stop> {
         match std::mem::replace(&mut self.block, Block::None) {
-            Block::Open(open) if open.is_implicit => {
-                let committed = open.transaction.commit().await;
-                committed.map_err(|error| Failure::of_write(&error))?;
-            }
+            Block::Open(open) if open.is_implicit => self.end_transaction(*open).await?,
             block @ (Block::None | Block::Open(_) | Block::Failed(_)) => self.block = block,
         }
         Ok(())
@@ -262,12 +229,37 @@ impl Session {
                 done("COMMIT")
             }
             Block::Open(open) => {
-                let committed = open.transaction.commit().await;
-                committed.map_err(|error| Failure::of_write(&error))?;
+                self.end_transaction(*open).await?;
                 done("COMMIT")
             }
-            Block::Failed(_) => done("ROLLBACK"),
+            Block::Failed(open) => {
+                self.settings = open.settings;
+                done("ROLLBACK")
+            }
         }
+    }
+
+    /// Ends a transaction, and what was set in it.
+    fn roll_back(&mut self) -> Result<Answer, Stop> {
+        let ended = std::mem::replace(&mut self.block, Block::None);
+        if let Block::Open(open) | Block::Failed(open) = ended {
+            self.settings = open.settings;
+        }
+        self.portals.clear();
+        done("ROLLBACK")
+    }
+
+    /// Writes what a transaction did. What was set in it holds on, unless it comes to nothing.
+    async fn end_transaction(&mut self, open: Open) -> Result<(), Failure> {
+        let committed = open.transaction.commit().await;
+        match committed {
+            Ok(_) => self.settings.end_local(),
+            Err(error) => {
+                self.settings = open.settings;
+                return Err(Failure::of_write(&error));
+            }
+        }
+        Ok(())
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "only savepoints come here")]
@@ -279,12 +271,12 @@ impl Session {
             Block::Failed(open) => (open, true),
         };
         let place = |open: &Open, name: &String| {
-            open.savepoints.iter().rposition(|(known, _)| known == name)
+            open.savepoints.iter().rposition(|(known, ..)| known == name)
         };
         let said = match what {
             Control::Savepoint(name) => {
                 let saved = open.transaction.save();
-                open.savepoints.push((name.clone(), saved));
+                open.savepoints.push((name.clone(), saved, self.settings.clone()));
                 Some("SAVEPOINT")
             }
             Control::Release(name) => place(&open, name).map(|place| {
@@ -293,8 +285,9 @@ impl Session {
             }),
             Control::RollbackTo(name) => place(&open, name).map(|place| {
                 open.savepoints.truncate(place + 1);
-                let (_, saved) = open.savepoints[place].clone();
+                let (_, saved, settings) = open.savepoints[place].clone();
                 open.transaction.go_back(saved);
+                self.settings = settings;
                 "ROLLBACK"
             }),
             _ => unreachable!("only savepoints come here"),
@@ -306,61 +299,27 @@ impl Session {
         let missing = || Failure::new(state::NO_SAVEPOINT, "there is no such savepoint");
         said.map_or_else(|| Err(missing().into()), done)
     }
-
-    fn set_modes(&mut self, modes: &Modes, is_for_all: bool) -> Result<Answer, Stop> {
-        if is_for_all {
-            self.modes = modes.clone();
-            return done("SET");
-        }
-        let isolation = self.isolation(modes);
-        let Block::Open(open) = &mut self.block else { return done("SET") };
-        if !open.is_fresh && open.transaction.isolation() != isolation {
-            let message = "a transaction's isolation is set before anything is asked in it";
-            return Err(Failure::new(state::ACTIVE_TRANSACTION, message).into());
-        }
-        open.transaction.set_isolation(isolation);
-        open.is_read_only = modes.is_read_only.unwrap_or(open.is_read_only);
-        done("SET")
-    }
-
-    pub(crate) fn shown(&self, name: &str) -> Result<(String, String), Failure> {
-        let name = match name {
-            "transaction isolation level" => "transaction_isolation",
-            "time zone" => "timezone",
-            name => name,
-        };
-        let isolation = match &self.block {
-            Block::Open(open) => open.transaction.isolation(),
-            Block::None | Block::Failed(_) => self.isolation(&Modes::default()),
-        };
-        let value = match name {
-            "transaction_isolation" | "default_transaction_isolation"
-                if isolation == Isolation::Serializable =>
-            {
-                "serializable"
-            }
-            "transaction_read_only" if self.is_read_only() => "on",
-            "default_transaction_read_only" if self.modes.is_read_only == Some(true) => "on",
-            "session_authorization" => &self.caller.actor,
-            name => self.settings.get(name)?,
-        };
-        Ok((name.to_owned(), value.to_owned()))
-    }
 }
 
 /// Waits for a change until its time is over or its client gives it up, and says then which it was.
-async fn waited<T>(
+pub(crate) async fn waited<T>(
     changing: impl Future<Output = T>,
-    limit: Option<Duration>,
-    mut given_up: Cancelled,
+    over: impl Future<Output = ()>,
+    given_up: &mut Cancelled,
 ) -> Result<T, &'static str> {
     tokio::select! {
         // What is done is done, whoever gives it up at that moment.
         biased;
         done = changing => Ok(done),
         () = given_up.wait() => Err("the statement was cancelled"),
-        () = idle(limit) => Err("the statement took longer than statement_timeout"),
+        () = over => Err("the statement took longer than statement_timeout"),
     }
+}
+
+/// Tells that a change was given up when the log may have had it.
+pub(crate) fn unknown(why: &'static str) -> Failure {
+    let hint = "it may have taken effect: look before you do it again";
+    Failure::new(state::UNKNOWN_OUTCOME, why).with_hint(hint)
 }
 
 pub(crate) fn no_transaction() -> Failure {

@@ -13,7 +13,7 @@ use alluvium_types::Role;
 
 use crate::Error;
 use crate::change::{Change, unsupported};
-use crate::planner::Planner;
+use crate::planner::{Planner, check_main};
 use crate::sql::{Relation, without_found};
 use crate::table::QueryScope;
 use crate::words::{Words, words};
@@ -232,6 +232,7 @@ impl Planner {
             AccessText::Rights { gives, rights, on, user } => (gives, rights, on, user),
         };
         let relation = Relation { parts: on };
+        check_main(&relation)?;
         let named = relation.name();
         let found = self.named(&named.name, relation.is_quoted(), scope.at, scope)?;
         let missing = || Err(self.table_not_found(&named.name, scope.at, scope)?);

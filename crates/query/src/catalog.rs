@@ -14,7 +14,7 @@ use alluvium_state_machine::catalog;
 use alluvium_types::LogIndex;
 
 use crate::Error;
-use crate::pg_catalog::{PG_CATALOG, PgSchema};
+use crate::pg_catalog::{INFORMATION_SCHEMA, InformationSchema, PG_CATALOG, PgSchema};
 use crate::planner::Found;
 use crate::sql::split_version;
 use crate::system;
@@ -82,6 +82,7 @@ impl CatalogProvider for QueryCatalog {
             MAIN | MAIN_ALIAS => Some(Arc::new(MainSchema { scope })),
             SYSTEM => Some(Arc::new(SystemSchema { scope })),
             PG_CATALOG => Some(Arc::new(PgSchema::new(scope))),
+            INFORMATION_SCHEMA => Some(Arc::new(InformationSchema::new(scope))),
             _ => None,
         }
     }

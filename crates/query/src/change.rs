@@ -28,6 +28,7 @@ use crate::sql::{ChangeText, Relation, spell_versions};
 use crate::table::QueryScope;
 
 mod alter;
+mod drop;
 mod returning;
 mod table;
 mod values;
@@ -170,30 +171,10 @@ impl Planner {
                 Box::pin(self.alter(alter, scope, memory_bytes)).await
             }
             SqlStatement::Drop { object_type: ObjectType::Table, if_exists, names, .. } => {
-                let [name] = names.as_slice() else {
-                    return Err(unsupported("to drop several tables at once"));
-                };
-                match self.dataset(name, scope) {
-                    Ok(dataset) => Ok(Change::Drop { name: Some(dataset.name().to_owned()) }),
-                    Err(Error::TableNotFound { .. }) if if_exists => {
-                        Ok(Change::Drop { name: None })
-                    }
-                    Err(error) => Err(error),
-                }
+                self.drop_table(&names, if_exists, scope)
             }
             SqlStatement::Drop { object_type: ObjectType::View, if_exists, names, .. } => {
-                let [name] = names.as_slice() else {
-                    return Err(unsupported("to drop several views at once"));
-                };
-                let name =
-                    Relation::of(name).ok_or_else(|| unsupported("a view without a name"))?;
-                match self.view_named(&name.parts, scope) {
-                    Ok(name) => Ok(Change::DropView { name: Some(name) }),
-                    Err(Error::TableNotFound { .. }) if if_exists => {
-                        Ok(Change::DropView { name: None })
-                    }
-                    Err(error) => Err(error),
-                }
+                self.drop_view(&names, if_exists, scope)
             }
             other => {
                 let text = other.to_string();

@@ -4,7 +4,7 @@
 //! within a string or a comment.
 
 use datafusion::sql::sqlparser::ast::{
-    CloseCursor, Declare, Expr, FetchDirection, Ident, Reset, Set, Statement,
+    CloseCursor, ContextModifier, Declare, Expr, FetchDirection, Ident, Reset, Set, Statement,
     TransactionAccessMode, TransactionIsolationLevel, TransactionMode, Value,
 };
 use datafusion::sql::sqlparser::keywords::Keyword;
@@ -16,9 +16,15 @@ use crate::sql::{DIALECT, first_keyword, is_change, tokens_of};
 use crate::words::Words;
 
 mod copy;
+mod within;
 
 pub use copy::{Copy, CopyFormat, CopyRows};
 use copy::{copy, format};
+pub use within::{Setting, settings_within};
+
+/// What `SHOW ALL` asks.
+const ALL_SETTINGS: &str = "SELECT name, setting, short_desc AS description \
+                            FROM pg_catalog.pg_settings ORDER BY name";
 
 /// One statement of a text.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -79,6 +85,8 @@ pub enum Control {
         name: String,
         /// Its value.
         value: Option<String>,
+        /// Whether it holds to the end of the transaction alone.
+        is_local: bool,
     },
     /// `SHOW` of a setting.
     Show {
@@ -136,7 +144,12 @@ pub fn statements(text: &str) -> Result<Vec<Spoken>, Error> {
         let spoken = text.get(start..cut).expect("statements end where a letter begins");
         start = cut + 1;
         if tokens.iter().any(|token| !matches!(token.token, Token::Whitespace(_) | Token::EOF)) {
-            found.push(Spoken { text: spoken.trim().to_owned(), what: control(spoken, tokens)? });
+            let (text, what) = (spoken.trim().to_owned(), control(spoken, tokens)?);
+            let is_all = matches!(&what, Control::Show { name } if name == "all");
+            found.push(match is_all {
+                true => Spoken { text: ALL_SETTINGS.to_owned(), what: Control::Question },
+                false => Spoken { text, what },
+            });
         }
     }
     Ok(found)
@@ -234,7 +247,8 @@ fn of_statement(text: &str, statement: Statement) -> Result<Control, Error> {
         Statement::Reset(reset) => match reset.reset {
             Reset::ALL => Ok(Control::ResetAll),
             Reset::ConfigurationParameter(name) => {
-                Ok(Control::Set { name: name.to_string().to_lowercase(), value: None })
+                let name = name.to_string().to_lowercase();
+                Ok(Control::Set { name, value: None, is_local: false })
             }
         },
         Statement::ShowVariable { variable } => {
@@ -305,18 +319,19 @@ fn modes(said: &[TransactionMode]) -> Modes {
 #[expect(clippy::wildcard_enum_match_arm, reason = "other databases set other things")]
 fn of_set(set: Set) -> Result<Control, Error> {
     match set {
-        Set::SingleAssignment { variable, values, .. } => {
+        Set::SingleAssignment { scope, variable, values, .. } => {
+            let is_local = scope == Some(ContextModifier::Local);
             let name = variable.to_string().to_lowercase();
             let values = values.iter().map(value).collect::<Result<Vec<_>, _>>()?;
             let is_default = values.as_slice() == ["DEFAULT"];
-            Ok(Control::Set { name, value: (!is_default).then(|| values.join(", ")) })
+            Ok(Control::Set { name, value: (!is_default).then(|| values.join(", ")), is_local })
         }
-        Set::SetTimeZone { value: zone, .. } => {
-            Ok(Control::Set { name: "timezone".to_owned(), value: Some(value(&zone)?) })
+        Set::SetTimeZone { value: zone, local: is_local } => {
+            Ok(Control::Set { name: "timezone".to_owned(), value: Some(value(&zone)?), is_local })
         }
         Set::SetNames { charset_name, .. } => {
             let (name, value) = ("client_encoding".to_owned(), Some(charset_name.value));
-            Ok(Control::Set { name, value })
+            Ok(Control::Set { name, value, is_local: false })
         }
         Set::SetTransaction { modes: said, snapshot: None, session } => {
             Ok(Control::SetTransaction { modes: modes(&said), is_for_all: session })
@@ -352,7 +367,7 @@ mod tests {
     }
 
     fn set(name: &str, value: &str) -> Control {
-        Control::Set { name: name.to_owned(), value: Some(value.to_owned()) }
+        Control::Set { name: name.to_owned(), value: Some(value.to_owned()), is_local: false }
     }
 
     #[test]
@@ -404,11 +419,13 @@ mod tests {
         check("SET DateStyle TO 'ISO'", &[set("datestyle", "ISO")]);
         check("SET extra_float_digits = 3", &[set("extra_float_digits", "3")]);
         check("SET TIME ZONE 'UTC'", &[set("timezone", "UTC")]);
+        let (name, value) = ("jit".to_owned(), Some("off".to_owned()));
+        check("SET LOCAL jit = off", &[Control::Set { name, value, is_local: true }]);
         check(
             "SHOW transaction isolation level",
             &[Control::Show { name: "transaction isolation level".to_owned() }],
         );
-        check("SHOW TABLES", &[Control::Question]);
+        check("SHOW TABLES; SHOW ALL", &[Control::Question, Control::Question]);
         check(
             "DEALLOCATE ALL; DISCARD ALL; RESET ALL",
             &[Control::Deallocate(None), Control::Discard, Control::ResetAll],

@@ -39,15 +39,13 @@ use alluvium_types::{LogIndex, Schema};
 
 use crate::Error;
 use crate::metadata::{DatasetAt, under};
+use crate::portions::{BATCH_ROWS, cut};
 use crate::table::QueryScope;
 use crate::tombstones::{DeltaTarget, ScanTombstones, visible};
 
 mod rows;
 
 pub(crate) use rows::DeltaRows;
-
-/// Rows of a batch between operators: larger deltas are cut.
-const BATCH_ROWS: usize = 8_192;
 
 /// The deltas of one dataset for one scan.
 pub(crate) struct DeltaScan<'a> {
@@ -79,6 +77,18 @@ impl DeltaScan<'_> {
         let scan = DeltaScanExec::new(dataset, scope, self.projection, parts)?;
         Ok(Some(Arc::new(DeltaScanExec { tombstones, keep, ..scan })))
     }
+}
+
+/// Returns a scan without rows, for a dataset of which nothing is left to read.
+pub(crate) fn nothing(
+    dataset: &Arc<DatasetAt>,
+    scope: &Arc<QueryScope>,
+    columns: Vec<usize>,
+    files_pruned: usize,
+) -> PlanResult<Arc<dyn ExecutionPlan>> {
+    let scan = DeltaScanExec::new(dataset, scope, columns, vec![Arc::from(Vec::new())])?;
+    MetricBuilder::new(&scan.metrics).global_counter("files_pruned").add(files_pruned);
+    Ok(Arc::new(scan))
 }
 
 type Deltas = Arc<[(LogIndex, DeltaRecord)]>;
@@ -289,16 +299,20 @@ impl DeltaReader {
             }
         };
         let hidden = self.hidden_in_delta(index, &adapted)?;
-        let (mut cut, mut position) = (Vec::new(), 0);
+        let (mut parts, mut position) = (Vec::new(), 0);
         for batch in adapted {
             let batch = self.visible(&batch, &hidden, position, index)?;
             position += batch.read;
-            let rows = batch.rows.num_rows();
-            let starts = (0..rows).step_by(BATCH_ROWS);
-            let slice = |start: usize| batch.rows.slice(start, BATCH_ROWS.min(rows - start));
-            cut.extend(starts.map(|start| Ok(slice(start))));
+            match self.keep {
+                // These were cut when they were kept.
+                true => parts.push(batch.rows),
+                false => parts.extend(
+                    cut(&batch.rows, BATCH_ROWS).map_err(|source| self.failed(index, source))?,
+                ),
+            }
         }
-        Ok((stream::iter(cut).boxed(), 1))
+        parts.retain(|part| 0 < part.num_rows());
+        Ok((stream::iter(parts.into_iter().map(Ok)).boxed(), 1))
     }
 
     /// Returns the rows of a delta under its own schema.
@@ -316,10 +330,13 @@ impl DeltaReader {
         self.entries.add(delta.entries.len());
         self.bytes.add(usize::try_from(delta.bytes).unwrap_or(usize::MAX));
         self.scope.stats.note_bytes(delta.bytes);
-        let rows = Arc::new(rows);
-        if self.keep {
-            kept.put((dataset, index), &rows, own);
+        if !self.keep {
+            return Ok(Arc::new(rows));
         }
+        let parts = rows.iter().map(|rows| cut(rows, BATCH_ROWS)).collect::<Result<Vec<_>, _>>();
+        let parts = parts.map_err(|source| JobError::Entry { index, source: source.into() })?;
+        let rows: Arc<Vec<RecordBatch>> = Arc::new(parts.into_iter().flatten().collect());
+        kept.put((dataset, index), &rows, own);
         Ok(rows)
     }
 

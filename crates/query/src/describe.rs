@@ -45,22 +45,42 @@ impl Planner {
         if is_ours {
             return Ok(Described { parameters: vec![None; count], columns: None });
         }
-        let plans = match self.plans(sql, scope, memory_bytes).await {
+        let text = |number| Literal::Parameter { number, sql_type: "VARCHAR".to_owned() };
+        let described = match Box::pin(self.described(sql, scope, memory_bytes)).await {
             // Where nothing tells the type of a parameter, it is text, as in `SELECT $1`.
             Err(Error::Plan { .. }) if count > 0 => {
-                let text =
-                    |number| Some(Literal::Parameter { number, sql_type: "VARCHAR".to_owned() });
-                let typed = bind(sql, &(1..=count).map(text).collect::<Vec<_>>())?;
-                self.plans(&typed, scope, memory_bytes).await?
+                let typed = bind(sql, &(1..=count).map(text).map(Some).collect::<Vec<_>>())?;
+                Box::pin(self.described(&typed, scope, memory_bytes)).await?
             }
-            plans => plans?,
+            described => described?,
         };
+        if described.parameters.iter().all(Option::is_some) {
+            return Ok(described);
+        }
+        // It was planned as if such a one were NULL, and so was a column that is nothing else.
+        let untold = |(place, told): (usize, &Option<DataType>)| match told {
+            Some(_) => None,
+            None => Some(text(place + 1)),
+        };
+        let typed: Vec<_> = described.parameters.iter().enumerate().map(untold).collect();
+        let typed = bind(sql, &typed)?;
+        let typed = Box::pin(self.described(&typed, scope, memory_bytes)).await;
+        // What takes no text says so when it has its value.
+        Ok(typed.unwrap_or(described))
+    }
+
+    async fn described(
+        &self,
+        sql: &str,
+        scope: &Arc<QueryScope>,
+        memory_bytes: usize,
+    ) -> Result<Described, Error> {
+        let (plan, answer) = self.plans(sql, scope, memory_bytes).await?;
         let types = |plan: &LogicalPlan| {
             let types = plan.get_parameter_types();
             let types = types.map_err(|error| recover(error, &scope.stats, memory_bytes))?;
             Ok::<_, Error>(types.into_iter().collect::<BTreeMap<_, _>>())
         };
-        let (plan, answer) = plans;
         let planned = [&plan, &answer].into_iter().flatten();
         let known = planned.map(types).collect::<Result<Vec<_>, _>>()?;
         let of = |number: usize| {
@@ -68,7 +88,7 @@ impl Planner {
             known.iter().find_map(|types| types.get(&name)?.clone())
         };
         let columns = answer.map(|answer| as_called(answer.schema().inner()));
-        Ok(Described { parameters: (1..=count).map(of).collect(), columns })
+        Ok(Described { parameters: (1..=parameters(sql)?).map(of).collect(), columns })
     }
 
     /// Plans a change for the types of its parameters, if it has any, and what a statement answers, if it does.

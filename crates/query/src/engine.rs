@@ -23,6 +23,7 @@ use crate::deep::deep;
 use crate::deltas::DeltaRows;
 use crate::describe::Described;
 use crate::files::Footers;
+use crate::light::is_light;
 use crate::measures::{CacheBytes, CacheReads, Seconds};
 use crate::memory::{MemoryShare, SharedMemory};
 use crate::metadata::DatasetAt;
@@ -44,6 +45,11 @@ use crate::tombstones::Resolver;
 /// Bytes of Parquet footers that are kept decoded.
 const FOOTER_CACHE_BYTES: usize = 64 * 1024 * 1024;
 
+/// How many queries may hold the whole limit of one at once.
+const FULL_QUERIES: usize = 2;
+/// How many may hand rows on at once, for each thread that they have.
+const LIGHT_QUERIES: usize = 4;
+
 /// Bytes that a statement about running queries may hold.
 const SPARE_BYTES: usize = 16 * 1024 * 1024;
 /// And how long it may take, so that nobody keeps others from asking.
@@ -52,8 +58,8 @@ const SPARE_TIME_MAX: Duration = Duration::from_secs(5);
 /// How queries run.
 #[derive(Debug, Clone)]
 pub struct QueryConfig {
-    /// Bytes that one query may hold before it spills, unless its request says less. All that run hold at
-    /// most twice as much; the others wait, within their time.
+    /// Bytes that one query may hold before it spills, unless its request says less. Those that keep rows hold at most twice as much
+    /// together; the others of them wait, within their time.
     pub memory_bytes: usize,
     /// Where it spills to.
     pub spill_dir: PathBuf,
@@ -76,6 +82,8 @@ pub struct QueryEngine {
     config: QueryConfig,
     planner: Arc<Planner>,
     lane: Lane,
+    /// For those that only hand rows on, which would wait for nothing but others' memory.
+    light: Lane,
     /// For statements about those that run, which must be answered also when these have everything else.
     spare: Lane,
     resolver: Arc<Resolver>,
@@ -98,9 +106,10 @@ struct Lane {
 }
 
 impl Lane {
-    fn new(spawner: Arc<dyn Spawner>, memory_bytes: usize) -> Self {
-        let (memory, time_max) = (Arc::new(SharedMemory::new(memory_bytes)), Duration::MAX);
-        Self { spawner, memory, memory_bytes, time_max }
+    /// Returns a lane for so many at once that have `memory_bytes` each.
+    fn new(spawner: Arc<dyn Spawner>, memory_bytes: usize, queries: usize) -> Self {
+        let memory = Arc::new(SharedMemory::new(memory_bytes, queries));
+        Self { spawner, memory, memory_bytes, time_max: Duration::MAX }
     }
 
     fn memory_of(&self, request: &QueryRequest) -> usize {
@@ -134,8 +143,10 @@ impl QueryEngine {
         let cache_reads = CacheReads::default();
         let pins = Arc::new(Pins::new(config.pinned_bytes, &cache_reads, &spawner));
         let answers = Arc::new(Answers::new(config.answers_bytes, &cache_reads));
-        let lane = Lane::new(Arc::clone(&spawner), config.memory_bytes);
-        let spare = Lane::new(spawner, SPARE_BYTES.min(config.memory_bytes));
+        let lane = Lane::new(Arc::clone(&spawner), config.memory_bytes, FULL_QUERIES);
+        let light = LIGHT_QUERIES.saturating_mul(config.target_partitions.max(2));
+        let light = Lane::new(Arc::clone(&spawner), config.memory_bytes, light);
+        let spare = Lane::new(spawner, SPARE_BYTES.min(config.memory_bytes), FULL_QUERIES);
         let spare = Lane { time_max: SPARE_TIME_MAX, ..spare };
         let planner = Arc::new(Planner { sources, session });
         let queries = Arc::new(RunningQueries::new(Arc::clone(&planner.sources.clock)));
@@ -143,6 +154,7 @@ impl QueryEngine {
             config,
             planner,
             lane,
+            light,
             spare,
             resolver,
             footers,
@@ -161,11 +173,21 @@ impl QueryEngine {
         self
     }
 
+    /// Runs statements that only hand rows on in tasks of `spawner`: a join may keep the threads of others for minutes.
+    #[must_use]
+    pub fn with_light(mut self, spawner: Arc<dyn Spawner>) -> Self {
+        self.light.spawner = spawner;
+        self
+    }
+
     /// Returns where a statement runs. One that only looks as if it were about running queries keeps nobody but these waiting.
     fn lane_of(&self, sql: &str) -> &Lane {
-        let sql = sql.to_lowercase().replace('"', "");
-        match running::NAMES.iter().any(|name| sql.contains(name)) {
-            true => &self.spare,
+        let folded = sql.to_lowercase().replace('"', "");
+        if running::NAMES.iter().any(|name| folded.contains(name)) {
+            return &self.spare;
+        }
+        match is_light(sql, |function| self.planner.session.is_aggregate(function)) {
+            true => &self.light,
             false => &self.lane,
         }
     }
@@ -181,6 +203,7 @@ impl QueryEngine {
         let mut limits = Limits::new(timeout, request.cancel.cancelled());
         let asker = (request.rights.clone(), request.user.clone());
         let scope = self.scope(request.at, &request.pending, asker);
+        let scope = Arc::new(QueryScope { settings: request.settings.clone(), ..scope });
         let mut listed = self.list(sql, &request, &scope);
         let memory_bytes = lane.memory_of(&request);
         let stop = Stop::default();
@@ -263,7 +286,7 @@ impl QueryEngine {
         (pending, rights): (&Arc<Pending>, &Rights),
     ) -> Result<Described, Error> {
         let (planner, scope) =
-            (Arc::clone(&self.planner), self.scope(at, pending, (rights.clone(), None)));
+            (Arc::clone(&self.planner), Arc::new(self.scope(at, pending, (rights.clone(), None))));
         let (sql, memory_bytes) = (sql.to_owned(), self.config.memory_bytes);
         deep(move || async move { Box::pin(planner.describe(&sql, &scope, memory_bytes)).await })
             .await
@@ -281,7 +304,7 @@ impl QueryEngine {
         (pending, rights): (&Arc<Pending>, &Rights),
     ) -> Result<Change, Error> {
         let (planner, scope) =
-            (Arc::clone(&self.planner), self.scope(at, pending, (rights.clone(), None)));
+            (Arc::clone(&self.planner), Arc::new(self.scope(at, pending, (rights.clone(), None))));
         let (sql, memory_bytes) = (sql.to_owned(), self.config.memory_bytes);
         deep(move || async move {
             Box::pin(planner.change(ChangeText::new(&sql)?, &scope, memory_bytes)).await
@@ -304,11 +327,11 @@ impl QueryEngine {
         let request = QueryRequest::at(at);
         let default = Duration::from_millis(self.config.default_timeout_ms);
         let mut limits = Limits::new(default, request.cancel.cancelled());
-        let memory_bytes = self.lane.memory_of(&request);
+        let memory_bytes = self.light.memory_of(&request);
         // Nothing but the dataset's own columns can be named.
-        let scope = self.scope(at, pending, (Rights::default(), None));
+        let scope = Arc::new(self.scope(at, pending, (Rights::default(), None)));
         let resolved = self.resolve(dataset.clone(), scope, predicate, memory_bytes);
-        limits.hold(apart::run(self.lane.spawner.as_ref(), resolved)).await
+        limits.hold(apart::run(self.light.spawner.as_ref(), resolved)).await
     }
 
     /// Plans a statement once there is memory for it, and starts it.
@@ -340,7 +363,7 @@ impl QueryEngine {
         predicate: &str,
         memory_bytes: usize,
     ) -> impl Future<Output = Result<ResolvedKeys, Error>> + use<> {
-        let (memory, planner) = (Arc::clone(&self.lane.memory), Arc::clone(&self.planner));
+        let (memory, planner) = (Arc::clone(&self.light.memory), Arc::clone(&self.planner));
         let text = predicate.to_owned();
         async move {
             let memory = memory.take(memory_bytes).await;
@@ -364,12 +387,13 @@ impl QueryEngine {
         at: LogIndex,
         pending: &Arc<Pending>,
         (rights, user): (Rights, Option<UserName>),
-    ) -> Arc<QueryScope> {
-        Arc::new(QueryScope {
+    ) -> QueryScope {
+        QueryScope {
             at,
             pending: Arc::clone(pending),
             rights,
             user,
+            settings: None,
             queries: Arc::clone(&self.queries),
             sources: self.planner.sources.clone(),
             server: Arc::clone(&self.planner.session.server),
@@ -381,7 +405,7 @@ impl QueryEngine {
             answers: Arc::clone(&self.answers),
             subject: self.answers.subject(!pending.is_empty()),
             stats: Arc::new(QueryStats::default()),
-        })
+        }
     }
 }
 

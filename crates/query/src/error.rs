@@ -312,6 +312,11 @@ fn why_refused(statement: &str) -> &'static str {
         | "SET" | "RESET" | "DISCARD" | "DECLARE" | "FETCH" | "CLOSE" => {
             "it belongs to a session, such as one over the protocol of Postgres"
         }
+        "INSERT" | "UPDATE" | "DELETE" | "CREATE" | "ALTER" | "DROP" | "GRANT" | "REVOKE"
+            if !statement.contains(' ') =>
+        {
+            "a question only reads; what changes something is for the call that runs statements"
+        }
         _ => "no such statement reads or changes rows, tables, views, pins or rights here",
     }
 }

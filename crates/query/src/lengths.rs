@@ -14,12 +14,15 @@ use datafusion::logical_expr::{
 };
 
 mod call;
+mod copies;
 mod joint;
 mod planned;
 mod steps;
 mod string_agg;
 
 use call::Call;
+pub(crate) use call::{extent, values_in};
+pub(crate) use copies::{rows_beside_constants, to_unnest};
 pub(crate) use joint::BoundJoints;
 pub(crate) use planned::BoundFunctions;
 pub(crate) use string_agg::bounded_string_agg;

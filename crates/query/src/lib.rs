@@ -14,13 +14,15 @@
 //! `deltas`, `tombstones`, `pins` (files in memory), `answers` (those given before),
 //! [`predicate`] (keys of a predicate), `change` (statements that change something), `access` (those about users), `system` (tables about the log itself and this node),
 //! `pg_catalog` (the same for programs that expect Postgres), `checked` and `sums` (integers that do not wrap around),
-//! `lengths` (functions whose results no memory holds).
+//! `light` (questions that wait for nobody's memory), `lengths` (functions whose results no memory holds), `portions` (operators that count less than they keep),
+//! `repeats` and `attempt` (long values that joins copy), `written` (bytes that are written as text).
 
 #![deny(missing_docs)]
 
 mod access;
 mod answers;
 mod apart;
+mod attempt;
 mod bind;
 mod by_key;
 mod cache;
@@ -35,6 +37,7 @@ mod error;
 mod files;
 pub mod fuzz;
 mod lengths;
+mod light;
 mod listed;
 mod measures;
 mod memory;
@@ -43,9 +46,11 @@ mod pending;
 mod pg_catalog;
 mod pins;
 mod planner;
+mod portions;
 mod predicate;
 mod pruning;
 mod recover;
+mod repeats;
 mod request;
 mod running;
 mod schema_map;
@@ -61,6 +66,7 @@ mod table;
 mod tombstones;
 mod view;
 mod words;
+mod written;
 
 pub mod engine;
 
@@ -71,7 +77,8 @@ pub use access::{AccessStatement, Password};
 pub use bind::{Literal, bind, parameters};
 pub use change::{Change, NewRows, NewTable};
 pub use control::{
-    Control, Copy, CopyFormat, CopyRows, Modes, Spoken, is_transactional, statements,
+    Control, Copy, CopyFormat, CopyRows, Modes, Setting, Spoken, is_transactional, settings_within,
+    statements,
 };
 pub use describe::Described;
 pub use engine::{QueryConfig, QueryEngine};
@@ -84,3 +91,4 @@ pub use sources::{BucketSource, Sources, SystemSource};
 pub use sql::{is_change, list_of};
 pub use stream::{QueryStats, QueryStream};
 pub use system::{failure_rows, failures_in};
+pub use view::spell::NewView;

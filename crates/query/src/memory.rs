@@ -7,8 +7,6 @@ use std::sync::Arc;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// How many queries may hold the whole limit of one at once.
-const FULL_QUERIES: usize = 2;
 /// Bytes that one permit stands for: a share is rounded up to it.
 const UNIT_BYTES: usize = 64 * 1024;
 
@@ -23,9 +21,10 @@ pub(crate) struct SharedMemory {
 pub(crate) type MemoryShare = OwnedSemaphorePermit;
 
 impl SharedMemory {
-    pub(crate) fn new(query_bytes: usize) -> Self {
+    /// Returns memory for so many queries at once that hold the whole limit of one.
+    pub(crate) fn new(query_bytes: usize, queries: usize) -> Self {
         let query_units = units(query_bytes);
-        let all = FULL_QUERIES.saturating_mul(query_units as usize).min(Semaphore::MAX_PERMITS);
+        let all = queries.saturating_mul(query_units as usize).min(Semaphore::MAX_PERMITS);
         Self { units: Arc::new(Semaphore::new(all)), query_units }
     }
 

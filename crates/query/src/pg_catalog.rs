@@ -22,16 +22,29 @@ use crate::catalog::CATALOG;
 use crate::sql::{Relation, relations_in, tokenize};
 use crate::table::QueryScope;
 
+mod arithmetic;
+mod definitions;
 mod functions;
+mod names;
+mod privileges;
 mod relations;
+mod settings;
+mod sleep;
+mod standard;
 mod translate;
+mod types;
 
+pub(crate) use arithmetic::POWER;
+pub(crate) use definitions::definitions;
 pub(crate) use functions::who_asks;
+pub(crate) use privileges::privileges;
+pub(crate) use settings::settings;
+pub(crate) use standard::InformationSchema;
 
 /// The schema of Postgres' own tables.
 pub(crate) const PG_CATALOG: &str = "pg_catalog";
 /// The schema of the tables that SQL itself knows.
-const INFORMATION_SCHEMA: &str = "information_schema";
+pub(crate) const INFORMATION_SCHEMA: &str = "information_schema";
 
 /// Words of statements that ask about the server.
 const SERVER_WORDS: [&str; 9] = [
@@ -66,7 +79,8 @@ impl Server {
         let context = SessionContext::new_with_state(template);
         context.register_catalog(CATALOG, Arc::new(MemoryCatalogProvider::new()));
         setup_pg_catalog(&context, CATALOG, EmptyContextProvider).map_err(|error| setup(*error))?;
-        functions::all().into_iter().for_each(|function| context.register_udf(function));
+        let functions = functions::all().into_iter().chain(arithmetic::arithmetic());
+        functions.for_each(|function| context.register_udf(function));
         let constant = context.catalog(CATALOG).and_then(|catalog| catalog.schema(PG_CATALOG));
         let constant = constant.expect("it was just registered");
         Ok((context.state(), Self { parser: PostgresCompatibilityParser::new(), constant }))

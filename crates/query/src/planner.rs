@@ -6,13 +6,9 @@
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::SchemaRef;
-use datafusion::error::Result as PlanResult;
 use datafusion::execution::context::{SQLOptions, SessionState};
-use datafusion::execution::disk_manager::{DiskManagerBuilder, DiskManagerMode};
-use datafusion::execution::runtime_env::RuntimeEnv;
-use datafusion::execution::{FunctionRegistry as _, SendableRecordBatchStream, TaskContext};
+use datafusion::execution::{FunctionRegistry as _, SendableRecordBatchStream};
 use datafusion::logical_expr::LogicalPlan;
-use datafusion::physical_plan::execute_stream;
 use datafusion::sql::parser::Statement;
 
 use alluvium_state_machine::{View, catalog as metadata_catalog};
@@ -20,10 +16,12 @@ use alluvium_types::{DatasetName, Field, Footing, LogIndex, Role};
 
 use crate::Error;
 use crate::answers::{Asked, State};
+use crate::attempt::Attempts;
 use crate::by_key::is_by_key;
 use crate::catalog::{QueryCatalog, is_main};
+use crate::change::unsupported;
 use crate::metadata::DatasetAt;
-use crate::pg_catalog::who_asks;
+use crate::pg_catalog::{definitions, privileges, settings, who_asks};
 use crate::recover::{nearest, recover};
 use crate::running::{Asker, cancel_function};
 use crate::session::SharedSession;
@@ -54,7 +52,9 @@ impl Planner {
         let cancel = Arc::new(cancel_function(&scope.queries, asker));
         let installed = state.register_udf(cancel);
         installed.map_err(|source| Error::Setup { source: Arc::new(source) })?;
-        for function in scope.user.iter().flat_map(|user| who_asks(user.as_str())) {
+        let asker = scope.user.iter().flat_map(|user| who_asks(user.as_str()));
+        let about = definitions(scope).into_iter().chain(privileges(scope));
+        for function in asker.chain(about).chain(settings(&scope.settings)) {
             let installed = state.register_udf(Arc::new(function));
             installed.map_err(|source| Error::Setup { source: Arc::new(source) })?;
         }
@@ -85,13 +85,10 @@ impl Planner {
             state.config_mut().options_mut().execution.target_partitions = 1;
         }
         let asked = asked.filter(|asked| asked.is_lasting(&plan, scope));
-        let physical = state.create_physical_plan(&plan).await.map_err(recovered)?;
-        let (guarded, has_nested_loops) = stop.guard(physical).map_err(recovered)?;
-        let context = match has_nested_loops {
-            true => without_spilling(&state).map_err(recovered)?,
-            false => state.task_ctx(),
-        };
-        let batches = execute_stream(guarded, context).map(answer_as_called).map_err(recovered)?;
+        // The optimizer computes what is constant.
+        let plan = state.optimize(&plan).map_err(recovered)?;
+        let attempts = Attempts { state, plan, memory_bytes, stop: stop.clone() };
+        let batches = attempts.start().await.map(answer_as_called).map_err(recovered)?;
         Ok(match asked {
             Some(asked) => scope.answers.keep(asked, batches, &scope.stats),
             None => batches,
@@ -167,23 +164,7 @@ impl Planner {
         at: LogIndex,
         scope: &QueryScope,
     ) -> Result<Option<Found>, Error> {
-        if let Some(exact) = Found::by_name(name, at, scope)? {
-            return Ok(Some(exact));
-        }
-        if quoted {
-            return Ok(None);
-        }
-        let folded = name.to_lowercase();
-        // Names alone: what a dataset has expired must not hide that its name is meant.
-        let mut candidates = scope.pending.names(&self.sources.view, at)?;
-        let views = metadata_catalog::views(self.sources.view.as_ref())?;
-        candidates.extend(views.into_iter().map(|(name, _)| name.to_string()));
-        candidates.retain(|name| name.to_lowercase() == folded && Found::is_seen(name, at, scope));
-        match candidates.as_slice() {
-            [] => Ok(None),
-            [only] => Found::by_name(only, at, scope),
-            [_, ..] => Err(Error::TableAmbiguous { name: name.to_owned(), candidates }),
-        }
+        Found::named(name, quoted, at, scope)
     }
 
     pub(crate) fn table_not_found(
@@ -199,6 +180,16 @@ impl Planner {
     }
 }
 
+/// Refuses a name in another schema than that of tables and views: one of ours may be called the same, and is not meant.
+pub(crate) fn check_main(relation: &Relation) -> Result<(), Error> {
+    match relation.schema() {
+        Some(schema) if !is_main(schema) => {
+            Err(unsupported(format!("this statement about what is in schema {schema}")))
+        }
+        Some(_) | None => Ok(()),
+    }
+}
+
 /// What a name stands for.
 pub(crate) enum Found {
     Dataset(DatasetAt),
@@ -209,6 +200,32 @@ impl Found {
     /// Says whether the one who asks may know of a name.
     pub(crate) fn is_seen(name: &str, at: LogIndex, scope: &QueryScope) -> bool {
         scope.shows_all() || matches!(Self::by_name(name, at, scope), Ok(Some(_)))
+    }
+
+    /// Finds what a word means, as the catalog spells it.
+    pub(crate) fn named(
+        name: &str,
+        quoted: bool,
+        at: LogIndex,
+        scope: &QueryScope,
+    ) -> Result<Option<Self>, Error> {
+        if let Some(exact) = Self::by_name(name, at, scope)? {
+            return Ok(Some(exact));
+        }
+        if quoted {
+            return Ok(None);
+        }
+        let folded = name.to_lowercase();
+        // Names alone: what a dataset has expired must not hide that its name is meant.
+        let mut candidates = scope.pending.names(&scope.sources.view, at)?;
+        let views = metadata_catalog::views(scope.sources.view.as_ref())?;
+        candidates.extend(views.into_iter().map(|(name, _)| name.to_string()));
+        candidates.retain(|name| name.to_lowercase() == folded && Self::is_seen(name, at, scope));
+        match candidates.as_slice() {
+            [] => Ok(None),
+            [only] => Self::by_name(only, at, scope),
+            [_, ..] => Err(Error::TableAmbiguous { name: name.to_owned(), candidates }),
+        }
     }
 
     /// Looks a name up as it is written. A view is one now, whatever had its name before. What the one who asks may not read is
@@ -269,16 +286,6 @@ impl Found {
             Self::View(view) => Arc::clone(&view.arrow),
         }
     }
-}
-
-/// DataFusion 54 executes the left side of a nested-loop join again when it has to spill, and operators below it
-/// that have run once panic. Without a place to spill to, it says that memory ran out.
-fn without_spilling(state: &SessionState) -> PlanResult<Arc<TaskContext>> {
-    let disk = DiskManagerBuilder::default().with_mode(DiskManagerMode::Disabled).build()?;
-    let runtime =
-        RuntimeEnv { disk_manager: Arc::new(disk), ..state.runtime_env().as_ref().clone() };
-    let context = TaskContext::from(state).with_runtime(Arc::new(runtime));
-    Ok(Arc::new(context))
 }
 
 fn add_field(names: &mut Names, field: &Field) {

@@ -1,5 +1,6 @@
 //! What a caller asks for besides the text, and the way to give up.
 
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -31,6 +32,8 @@ pub struct QueryRequest {
     pub rights: Rights,
     /// Who asks, if they are known.
     pub user: Option<UserName>,
+    /// The settings of their session, if they have one.
+    pub settings: Option<Arc<BTreeMap<String, String>>>,
 }
 
 impl QueryRequest {
@@ -48,6 +51,7 @@ impl QueryRequest {
             pending,
             rights,
             user: None,
+            settings: None,
         }
     }
 }

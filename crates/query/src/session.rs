@@ -11,10 +11,12 @@ use datafusion::error::DataFusionError;
 use datafusion::execution::cache::cache_manager::{CacheManager, CacheManagerConfig};
 use datafusion::execution::context::SessionState;
 use datafusion::execution::disk_manager::{DiskManager, DiskManagerBuilder, DiskManagerMode};
-use datafusion::execution::memory_pool::{FairSpillPool, TrackConsumersPool};
+use datafusion::execution::memory_pool::{FairSpillPool, MemoryPool, TrackConsumersPool};
 use datafusion::execution::runtime_env::RuntimeEnv;
 use datafusion::execution::{FunctionRegistry as _, SessionStateBuilder};
 use datafusion::prelude::SessionConfig;
+
+use alluvium_stdx::durable;
 
 use crate::Error;
 use crate::catalog::QueryCatalog;
@@ -22,9 +24,11 @@ use crate::checked::CheckIntegers;
 use crate::lengths::{BoundFunctions, BoundJoints, bounded, bounded_string_agg};
 use crate::listed::ListedValues;
 use crate::pg_catalog::Server;
+use crate::portions::BATCH_ROWS;
 use crate::recover::find;
 use crate::stores::QueryStores;
 use crate::sums::{checked_sum, rules};
+use crate::written::WrittenBytes;
 
 /// The consumers that a memory error names.
 const CONSUMERS_NAMED: usize = 3;
@@ -37,8 +41,11 @@ const MERGE_BYTES_MAX: usize = 10 * 1024 * 1024;
 const PARTITION_BYTES: usize = 64 * 1024 * 1024;
 /// Files above this are read by several parts of a plan.
 const SPLIT_FILE_BYTES: usize = 1024 * 1024;
-/// Rows of a batch between operators.
-const BATCH_ROWS: usize = 8_192;
+
+/// The part of what is free on a disk that queries may spill together. The log and the metadata lie there as well.
+const SPILLED_SHARE: u64 = 4;
+/// With less than this nothing is spilled.
+const SPILLED_BYTES_MIN: u64 = 64 * 1024 * 1024;
 
 /// What all queries share.
 pub(crate) struct SharedSession {
@@ -58,7 +65,8 @@ impl SharedSession {
         let mut config = SessionConfig::new()
             .with_default_catalog_and_schema(crate::catalog::CATALOG, crate::catalog::MAIN)
             .with_create_default_catalog_and_schema(false)
-            .with_information_schema(true)
+            // The catalog has one that is closer to Postgres'.
+            .with_information_schema(false)
             .with_target_partitions(target_partitions.max(1))
             .with_batch_size(BATCH_ROWS);
         let options = config.options_mut();
@@ -77,6 +85,7 @@ impl SharedSession {
             .build();
         template.register_function_rewrite(Arc::new(CheckIntegers)).map_err(setup)?;
         template.register_function_rewrite(Arc::new(ListedValues)).map_err(setup)?;
+        template.register_function_rewrite(Arc::new(WrittenBytes)).map_err(setup)?;
         drop(template.register_udaf(Arc::new(checked_sum())).map_err(setup)?);
         drop(template.register_udaf(Arc::new(bounded_string_agg())).map_err(setup)?);
         let functions = bounded(&template).map_err(setup)?;
@@ -91,6 +100,11 @@ impl SharedSession {
         Ok(Self { template, server: Arc::new(server), caches, spill_dir, disk })
     }
 
+    /// Says whether a name in small letters is that of an aggregate.
+    pub(crate) fn is_aggregate(&self, function: &str) -> bool {
+        self.template.aggregate_functions().contains_key(function)
+    }
+
     /// Returns the session of one query.
     pub(crate) fn open(
         &self,
@@ -98,10 +112,8 @@ impl SharedSession {
         stores: Arc<QueryStores>,
         memory_bytes: usize,
     ) -> Result<SessionState, Error> {
-        let named = std::num::NonZeroUsize::new(CONSUMERS_NAMED).expect("it is not zero");
-        let pool = TrackConsumersPool::new(FairSpillPool::new(memory_bytes), named);
         let runtime = RuntimeEnv {
-            memory_pool: Arc::new(pool),
+            memory_pool: memory_pool(memory_bytes),
             disk_manager: self.disk()?,
             cache_manager: Arc::clone(&self.caches),
             object_store_registry: stores,
@@ -123,19 +135,34 @@ impl SharedSession {
     }
 
     /// Returns where queries spill to. They share one directory, and each file in it goes with the operator that made it.
-    fn disk(&self) -> Result<Arc<DiskManager>, Error> {
+    pub(crate) fn disk(&self) -> Result<Arc<DiskManager>, Error> {
         if let Some(disk) = self.disk.get() {
             return Ok(Arc::clone(disk));
         }
-        let build = |mode| DiskManagerBuilder::default().with_mode(mode).build();
-        let made = match build(DiskManagerMode::Directories(vec![self.spill_dir.clone()])) {
-            Ok(made) => Ok(Arc::clone(self.disk.get_or_init(|| Arc::new(made)))),
-            // A full disk takes no spill files, but most queries make none. The next one looks again.
-            Err(error) if is_full(&error) => build(DiskManagerMode::Disabled).map(Arc::new),
-            Err(error) => Err(error),
+        let setup = |source| Error::Setup { source: Arc::new(source) };
+        // A directory that somebody removed is made again below.
+        let spilled_max = durable::bytes_free(&self.spill_dir).unwrap_or(u64::MAX) / SPILLED_SHARE;
+        let build = |mode| {
+            let builder = DiskManagerBuilder::default().with_mode(mode);
+            builder.with_max_temp_directory_size(spilled_max).build()
         };
-        made.map_err(|source| Error::Setup { source: Arc::new(source) })
+        // A full disk takes no spill files, but most queries make none. The next one looks again.
+        let without = || build(DiskManagerMode::Disabled).map(Arc::new).map_err(setup);
+        if spilled_max < SPILLED_BYTES_MIN {
+            return without();
+        }
+        match build(DiskManagerMode::Directories(vec![self.spill_dir.clone()])) {
+            Ok(made) => Ok(Arc::clone(self.disk.get_or_init(|| Arc::new(made)))),
+            Err(error) if is_full(&error) => without(),
+            Err(error) => Err(setup(error)),
+        }
     }
+}
+
+/// Returns what counts the memory of a query's operators.
+pub(crate) fn memory_pool(memory_bytes: usize) -> Arc<dyn MemoryPool> {
+    let named = std::num::NonZeroUsize::new(CONSUMERS_NAMED).expect("it is not zero");
+    Arc::new(TrackConsumersPool::new(FairSpillPool::new(memory_bytes), named))
 }
 
 /// Says whether something failed for want of room on a disk.

@@ -32,6 +32,8 @@ mod queries;
 mod tables;
 mod views;
 
+pub(crate) use views::redaction;
+
 /// The tables there are.
 pub(crate) const NAMES: [&str; 11] = [
     "log",

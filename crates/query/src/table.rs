@@ -3,7 +3,7 @@
 //! Must not: touch an object store or the log while planning. Invariant INV-Q4: the hidden index column is in
 //! no schema that leaves this file, so no statement can name it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
@@ -27,7 +27,7 @@ use alluvium_types::{Incarnation, LogIndex, Rights, Role, UserName};
 
 use crate::Error;
 use crate::answers::{Answers, Subject};
-use crate::deltas::{DeltaRows, DeltaScan};
+use crate::deltas::{DeltaRows, DeltaScan, nothing};
 use crate::files::{FileScan, Footers};
 use crate::metadata::{DatasetAt, under};
 use crate::pending::{ChangedRows, NotHidden, Pending};
@@ -69,6 +69,8 @@ pub(crate) struct QueryScope {
     pub(crate) stats: Arc<QueryStats>,
     /// Who asks, if they are known.
     pub(crate) user: Option<UserName>,
+    /// The settings of their session, if they have one.
+    pub(crate) settings: Option<Arc<BTreeMap<String, String>>>,
     /// What else the node is asked now.
     pub(crate) queries: Arc<RunningQueries>,
 }
@@ -118,9 +120,15 @@ impl DatasetTable {
         let projected = &projection;
         let scan =
             FileScan { dataset, scope, projection: projected, predicate, partitions, is_pinned };
+        let total = files.len();
         let mut parts = scan.plan(files)?;
-        let scan = DeltaScan { dataset, scope, projection, predicate, partitions };
+        let columns = projection.clone();
+        let scan = DeltaScan { dataset, scope, projection: columns, predicate, partitions };
         parts.extend(scan.plan(dataset.deltas(&scope.sources.view)?)?);
+        if parts.is_empty() {
+            // So that EXPLAIN says at which index there is nothing, and of how many files.
+            parts.push(nothing(dataset, scope, projection, total)?);
+        }
         Ok(parts)
     }
 }

@@ -32,6 +32,7 @@ use crate::table::{DatasetTable, QueryScope};
 
 pub(crate) mod define;
 mod redact;
+pub(crate) mod spell;
 
 use redact::{Shown, ViewExec};
 

@@ -67,6 +67,13 @@ public class Jdbc {
             expect(rows(catalog.getColumns(null, null, "j", null), 4, 6, 18),
                 "id,int8,NO;name,text,YES;price,numeric,YES;at,timestamp,YES;");
             expect(rows(catalog.getPrimaryKeys(null, null, "j"), 4, 5), "id,1;");
+            expect(rows(catalog.getImportedKeys(null, null, "j")), "");
+            connection.setTransactionIsolation(Connection.TRANSACTION_SERIALIZABLE);
+            expect("" + connection.getTransactionIsolation(), "" + Connection.TRANSACTION_SERIALIZABLE);
+            connection.setTransactionIsolation(Connection.TRANSACTION_REPEATABLE_READ);
+            PreparedStatement text = connection.prepareStatement("SELECT ?, id FROM j WHERE id = 1");
+            text.setString(1, "x");
+            expect(rows(text.executeQuery()), "x,1;");
             expect(rows(catalog.getIndexInfo(null, null, "j", false, false)), "");
             if (!rows(catalog.getTypeInfo(), 1).contains("int8;")) {
                 throw new AssertionError("there is no int8");

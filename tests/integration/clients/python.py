@@ -70,6 +70,24 @@ def values_keep_their_types(connection):
     ]:
         found = connection.execute(f"SELECT count(*) FROM kinds WHERE {column} = ANY(%s)", (values,))
         expect((column, values, found.fetchone()), (column, values, (count,)))
+    at_night = connection.execute("SELECT id FROM kinds WHERE at > %s", ("2024-01-02",))
+    expect(at_night.fetchall(), [(1,)])
+    # A value that is a column of its own, whose type nothing else tells.
+    for value in (1, "x", None, 1.5, True, b"x", [1, 2], datetime.date(2024, 2, 3)):
+        for binary in (False, True):
+            cursor = connection.cursor(binary=binary)
+            alone = cursor.execute("SELECT %s AS value, id FROM kinds WHERE id = 1", (value,))
+            expect(alone.fetchone(), (value, 1))
+    chosen = connection.execute("SELECT CASE WHEN id = %s THEN %s ELSE %s END FROM kinds WHERE id = 1", (1, "a", "b"))
+    expect(chosen.fetchone(), ("a",))
+    cast = connection.execute("SELECT id, id::text, id::int FROM kinds WHERE id = 1")
+    expect(([column.name for column in cast.description], cast.fetchone()), (["id"] * 3, (1, "1", 1)))
+    span = datetime.timedelta(days=1, microseconds=5)
+    earlier = connection.execute("SELECT id FROM kinds WHERE at - %s < '2024-01-02'", (span,))
+    expect(earlier.fetchall(), [(1,)])
+    expect(connection.execute("SELECT %s AS span", (span,)).fetchone(), (span,))
+    zone = connection.execute("SELECT set_config('TimeZone', %s, false)", ("UTC",))
+    expect(zone.fetchone(), ("UTC",))
     gone = connection.execute("DELETE FROM kinds WHERE name = ANY(%s)", (["O'Neil", "NULL"],))
     expect(gone.rowcount, 1)
     connection.rollback()

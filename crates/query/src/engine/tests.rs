@@ -17,7 +17,9 @@ mod memory;
 mod model;
 mod museum;
 mod points;
+mod portions;
 mod refusals;
+mod repeats;
 mod stop;
 mod watched;
 
@@ -156,6 +158,16 @@ async fn explain_analyze_shows_files_and_hidden_rows() {
     assert_eq!(plan.matches(&format!("index={}", lake.at)).count(), 2, "{plan}");
     for expected in ["files_pruned=1", "rows_hidden=1", "tombstones=positions", "DeltaScanExec"] {
         assert!(plan.contains(expected), "{expected} is missing: {plan}");
+    }
+}
+
+#[tokio::test]
+async fn explain_analyze_shows_what_was_left_out_when_that_is_everything() {
+    let (mut lake, t) = small().await;
+    lake.seal(t).await.expect("a file");
+    let plan = lake.sql("EXPLAIN ANALYZE SELECT * FROM t WHERE id = 1000").await.join("\n");
+    for expected in [format!("index={}", lake.at), "files_pruned=2".to_owned()] {
+        assert!(plan.contains(&expected), "{expected} is missing: {plan}");
     }
 }
 

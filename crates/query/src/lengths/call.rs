@@ -18,7 +18,7 @@ use super::steps::steps;
 /// Bytes of the longest character.
 const CHAR_BYTES: u128 = 4;
 /// Bytes that a value in a list takes beside its own, on the way there.
-const VALUE_BYTES: u128 = 16;
+pub(super) const VALUE_BYTES: u128 = 16;
 /// Bytes that a sign for a part of a time becomes at most.
 const TIME_PART_BYTES: u128 = 20;
 
@@ -283,7 +283,7 @@ fn width_of_items(lists: &DataType) -> u128 {
 }
 
 /// Returns how many bytes values take, without others that they share memory with.
-fn extent(values: &dyn Array) -> u128 {
+pub(crate) fn extent(values: &dyn Array) -> u128 {
     if let Some(texts) = values.as_string_opt::<i32>() {
         return ends(texts.value_offsets()).len() as u128;
     }
@@ -320,7 +320,7 @@ fn within(values: &dyn Array) -> Option<ArrayRef> {
 }
 
 /// Returns how many values there are in lists, and in the lists within these.
-fn values_in(values: &ArrayRef) -> usize {
+pub(crate) fn values_in(values: &ArrayRef) -> usize {
     within(values.as_ref()).map_or(values.len(), |items| values_in(&items))
 }
 

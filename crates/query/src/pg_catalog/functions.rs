@@ -5,72 +5,36 @@
 use std::sync::Arc;
 
 use datafusion::arrow::array::{
-    Array as _, ArrayRef, AsArray, Int32Array, ListArray, StringArray, StructArray,
+    Array as _, ArrayRef, AsArray, BooleanArray, Int32Array, ListArray, StringArray, StructArray,
 };
-use datafusion::arrow::datatypes::{DataType, Field, Fields};
+use datafusion::arrow::datatypes::{DataType, Field, Fields, Int32Type};
 use datafusion::common::ScalarValue;
 use datafusion::error::Result as PlanResult;
+use datafusion::logical_expr::async_udf::AsyncScalarUDF;
 use datafusion::logical_expr::{
     ColumnarValue, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility, create_udf,
 };
+
+use super::relations::is_visible;
+use super::sleep::Sleep;
+use super::types;
 
 /// What programs read to know which dialect and catalog they meet.
 const VERSION: &str =
     concat!("PostgreSQL 16.6 (the protocol; this is Alluvium ", env!("CARGO_PKG_VERSION"), ")");
 
 /// Who has everything, and who asks where nobody says who they are.
-const OWNER: &str = "alluvium";
-
-/// Settings that programs ask for by name, and never change.
-const SETTINGS: [(&str, &str); 10] = [
-    ("client_encoding", "UTF8"),
-    ("datestyle", "ISO, MDY"),
-    ("integer_datetimes", "on"),
-    ("max_identifier_length", "128"),
-    ("max_index_keys", "16"),
-    ("search_path", "public"),
-    ("server_encoding", "UTF8"),
-    ("server_version", "16.6"),
-    ("server_version_num", "160006"),
-    ("standard_conforming_strings", "on"),
-];
-
-/// The types that columns have, by number and names.
-const TYPES: [(i32, &[&str]); 12] = [
-    (16, &["bool", "boolean"]),
-    (17, &["bytea"]),
-    (20, &["int8", "bigint"]),
-    (21, &["int2", "smallint"]),
-    (23, &["int4", "int", "integer"]),
-    (25, &["text"]),
-    (700, &["float4", "real"]),
-    (701, &["float8", "double precision"]),
-    (1_082, &["date"]),
-    (1_114, &["timestamp", "timestamp without time zone"]),
-    (1_184, &["timestamptz", "timestamp with time zone"]),
-    (1_700, &["numeric", "decimal"]),
-];
+pub(super) const OWNER: &str = "alluvium";
+/// The number that Postgres gives who made the server.
+pub(super) const OWNER_NUMBER: i32 = 10;
 
 pub(super) fn all() -> Vec<ScalarUDF> {
-    let text = DataType::Utf8;
     vec![
         constant("version", VERSION),
         constant("current_user", OWNER),
         constant("session_user", OWNER),
         // Pools of connections call it before they lend one again; it has no value.
         constant("pg_advisory_unlock_all", ""),
-        create_udf(
-            "current_setting",
-            vec![text.clone()],
-            text,
-            Volatility::Stable,
-            Arc::new(|arguments: &[ColumnarValue]| {
-                let arrays = ColumnarValue::values_to_arrays(arguments)?;
-                let names = arrays[0].as_string::<i32>();
-                let found: StringArray = names.iter().map(|name| name.and_then(setting)).collect();
-                Ok(ColumnarValue::Array(Arc::new(found)))
-            }),
-        ),
         create_udf(
             "to_regtype",
             vec![DataType::Utf8],
@@ -79,7 +43,8 @@ pub(super) fn all() -> Vec<ScalarUDF> {
             Arc::new(|arguments: &[ColumnarValue]| {
                 let arrays = ColumnarValue::values_to_arrays(arguments)?;
                 let names = arrays[0].as_string::<i32>();
-                let found: Int32Array = names.iter().map(|name| name.and_then(type_of)).collect();
+                let found: Int32Array =
+                    names.iter().map(|name| name.and_then(types::numbered)).collect();
                 Ok(ColumnarValue::Array(Arc::new(found)))
             }),
         ),
@@ -88,23 +53,27 @@ pub(super) fn all() -> Vec<ScalarUDF> {
         nothing("obj_description"),
         nothing("shobj_description"),
         nothing("col_description"),
-        nothing("pg_get_indexdef"),
+        nothing("pg_get_function_arguments"),
+        nothing("pg_get_function_identity_arguments"),
+        nothing("pg_get_function_result"),
         nothing("pg_get_serial_sequence"),
-        nothing("pg_get_viewdef"),
+        // Every node takes writes.
+        create_udf(
+            "pg_is_in_recovery",
+            Vec::new(),
+            DataType::Boolean,
+            Volatility::Stable,
+            Arc::new(|_: &[ColumnarValue]| {
+                Ok(ColumnarValue::Scalar(ScalarValue::Boolean(Some(false))))
+            }),
+        ),
+        visible("pg_table_is_visible"),
+        // Their numbers are none of a table about the log.
+        visible("pg_function_is_visible"),
+        visible("pg_type_is_visible"),
+        ScalarUDF::from(TypeOf { signature: Signature::any(1, Volatility::Stable) }),
+        AsyncScalarUDF::new(Arc::new(Sleep::new())).into_scalar_udf(),
     ]
-}
-
-/// Returns the number of a type that datasets have; others are none of this server's.
-fn type_of(name: &str) -> Option<i32> {
-    let folded = name.to_lowercase();
-    let folded = folded.strip_prefix("pg_catalog.").unwrap_or(&folded);
-    TYPES.iter().find(|(_, names)| names.contains(&folded)).map(|(oid, _)| *oid)
-}
-
-/// Returns the value of a setting that has one.
-fn setting(name: &str) -> Option<&'static str> {
-    let folded = name.to_lowercase();
-    SETTINGS.iter().find(|(known, _)| *known == folded).map(|(_, value)| *value)
 }
 
 /// Returns the functions that say who asks.
@@ -116,6 +85,18 @@ fn constant(name: &str, value: &str) -> ScalarUDF {
     let value = ScalarValue::Utf8(Some(value.to_owned()));
     let text = move |_: &[ColumnarValue]| Ok(ColumnarValue::Scalar(value.clone()));
     create_udf(name, Vec::new(), DataType::Utf8, Volatility::Stable, Arc::new(text))
+}
+
+/// Says of a number whether what has it is found without its schema.
+fn visible(name: &str) -> ScalarUDF {
+    let seen = |arguments: &[ColumnarValue]| {
+        let arrays = ColumnarValue::values_to_arrays(arguments)?;
+        let numbers = arrays[0].as_primitive::<Int32Type>();
+        let seen = numbers.iter().map(|number| number.map(is_visible));
+        Ok(ColumnarValue::Array(Arc::new(seen.collect::<BooleanArray>())))
+    };
+    let number = vec![DataType::Int32];
+    create_udf(name, number, DataType::Boolean, Volatility::Stable, Arc::new(seen))
 }
 
 /// A list of small numbers with their places, from one: what `_pg_expandarray` has in rows.
@@ -181,4 +162,29 @@ fn same(name: &'static str, answer: Option<&'static str>) -> ScalarUDF {
 /// A function of what no dataset has.
 fn nothing(name: &'static str) -> ScalarUDF {
     same(name, None)
+}
+
+/// `pg_typeof(value)`: what its type is called.
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct TypeOf {
+    signature: Signature,
+}
+
+impl ScalarUDFImpl for TypeOf {
+    fn name(&self) -> &str {
+        "pg_typeof"
+    }
+
+    fn signature(&self) -> &Signature {
+        &self.signature
+    }
+
+    fn return_type(&self, _arguments: &[DataType]) -> PlanResult<DataType> {
+        Ok(DataType::Utf8)
+    }
+
+    fn invoke_with_args(&self, arguments: ScalarFunctionArgs) -> PlanResult<ColumnarValue> {
+        let name = types::called(arguments.arg_fields[0].data_type()).name;
+        Ok(ColumnarValue::Scalar(ScalarValue::Utf8(Some(name))))
+    }
 }

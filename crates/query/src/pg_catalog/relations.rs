@@ -5,7 +5,6 @@
 
 use std::sync::Arc;
 
-use arrow_pg::datatypes::into_pg_type;
 use datafusion::arrow::array::{
     Array, ArrayRef, BooleanArray, Int16Array, Int32Array, ListBuilder, PrimitiveBuilder,
     RecordBatch, StringArray, new_null_array,
@@ -14,9 +13,11 @@ use datafusion::arrow::datatypes::{DataType, Field, Int16Type, Schema, SchemaRef
 use datafusion::common::ScalarValue;
 
 use alluvium_state_machine::catalog;
-use alluvium_types::{Incarnation, Role};
+use alluvium_types::{Incarnation, Object, Role};
 
-use super::{INFORMATION_SCHEMA, PG_CATALOG, planned};
+use super::definitions::view_definition;
+use super::functions::{OWNER, OWNER_NUMBER};
+use super::{INFORMATION_SCHEMA, PG_CATALOG, planned, settings, types};
 use crate::Error;
 use crate::catalog::{MAIN, SYSTEM};
 use crate::system;
@@ -36,14 +37,42 @@ const NAMESPACES: [(&str, i32); 4] =
 const FIRST_SYSTEM: i32 = 13_100;
 
 /// Something with columns.
-struct Relation {
-    oid: i32,
-    name: String,
+pub(super) struct Relation {
+    pub(super) oid: i32,
+    pub(super) name: String,
     namespace: i32,
-    kind: &'static str,
-    columns: SchemaRef,
+    /// A table, a view or an index, by the letter that Postgres has for it.
+    pub(super) kind: &'static str,
+    pub(super) columns: SchemaRef,
     /// Where its key columns stand, from one.
-    key: Vec<i16>,
+    pub(super) key: Vec<i16>,
+    /// What rights on it are on; nothing for a table about the log.
+    pub(super) object: Option<Object>,
+}
+
+impl Relation {
+    /// Returns the name of its schema.
+    pub(super) fn schema(&self) -> &'static str {
+        let named = NAMESPACES.iter().find(|(_, oid)| *oid == self.namespace);
+        named.expect("each relation is in one of them").0
+    }
+
+    /// Returns the names of its key columns, in their order.
+    pub(super) fn key_columns(&self) -> impl Iterator<Item = &str> {
+        let place = |place: &i16| usize::try_from(*place - 1).expect("places begin at one");
+        self.key.iter().map(move |key| self.columns.field(place(key)).name().as_str())
+    }
+}
+
+/// Returns the name of the schema that has a number.
+pub(super) fn namespace(number: i64) -> Option<&'static str> {
+    let named = NAMESPACES.iter().find(|(_, oid)| i64::from(*oid) == number);
+    named.map(|(name, _)| *name)
+}
+
+/// Says whether a table is found by its name alone: one about the log is found by that of its schema as well.
+pub(super) fn is_visible(oid: i32) -> bool {
+    !(FIRST_SYSTEM..).zip(system::NAMES).any(|(system, _)| system == oid)
 }
 
 /// Returns the rows of a table that depends on datasets; `schema` is what Postgres' has.
@@ -55,10 +84,12 @@ pub(super) fn table(
     let columns = match name {
         "pg_namespace" => namespaces(),
         "pg_class" => classes(&relations(scope)?),
-        "pg_attribute" => attributes(&relations(scope)?)?,
+        "pg_attribute" => attributes(&relations(scope)?),
         "pg_constraint" => constraints(&relations(scope)?),
         "pg_index" => indexes(&relations(scope)?),
+        "pg_settings" => settings::rows(&scope.settings),
         "pg_tables" => tables(&relations(scope)?),
+        "pg_views" => views(&relations(scope)?, scope)?,
         _ => return Ok(None),
     };
     fill(schema, columns).map(Some)
@@ -70,11 +101,12 @@ fn oid_of(incarnation: Incarnation) -> i32 {
 }
 
 /// Returns what a dataset's key is called.
-fn key_name(dataset: &str) -> String {
+pub(super) fn key_name(dataset: &str) -> String {
     format!("{dataset}_pkey")
 }
 
-fn relations(scope: &QueryScope) -> Result<Vec<Relation>, Error> {
+/// Returns what the one who asks may know of.
+pub(super) fn relations(scope: &QueryScope) -> Result<Vec<Relation>, Error> {
     let [_, (_, main), _, (_, system)] = NAMESPACES;
     let view = &scope.sources.view;
     let mut found = Vec::new();
@@ -104,6 +136,7 @@ fn relations(scope: &QueryScope) -> Result<Vec<Relation>, Error> {
                 kind: "i",
                 columns: Arc::new(Schema::empty()),
                 key: Vec::new(),
+                object: Some(Object::Dataset(dataset.key())),
             });
         }
         found.push(Relation {
@@ -113,6 +146,7 @@ fn relations(scope: &QueryScope) -> Result<Vec<Relation>, Error> {
             kind: "r",
             columns: Arc::clone(&dataset.arrow),
             key: dataset.schema.key_columns.iter().map(place).collect(),
+            object: Some(Object::Dataset(dataset.key())),
         });
     }
     let mut views = catalog::views(view.as_ref())?;
@@ -122,21 +156,22 @@ fn relations(scope: &QueryScope) -> Result<Vec<Relation>, Error> {
         // One that is broken says so when it is read.
         if let Ok(shown) = ViewAt::of(scope, name, record, scope.at) {
             let (name, columns) = (shown.name.to_string(), shown.arrow);
-            let (kind, key) = ("v", Vec::new());
-            found.push(Relation { oid, name, namespace: main, kind, columns, key });
+            let (kind, key, object) = ("v", Vec::new(), Some(Object::View(shown.name)));
+            found.push(Relation { oid, name, namespace: main, kind, columns, key, object });
         }
     }
     for (oid, name) in (FIRST_SYSTEM..).zip(system::NAMES).filter(|_| scope.shows_all()) {
         let columns = system::schema(name).expect("each of the names has a table");
-        let (name, key) = (name.to_owned(), Vec::new());
-        found.push(Relation { oid, name, namespace: system, kind: "v", columns, key });
+        let (name, key, object) = (name.to_owned(), Vec::new(), None);
+        found.push(Relation { oid, name, namespace: system, kind: "v", columns, key, object });
     }
     Ok(found)
 }
 
-type Columns = Vec<(&'static str, ArrayRef)>;
+/// Columns of a table by their names.
+pub(super) type Columns = Vec<(&'static str, ArrayRef)>;
 
-fn numbers(values: impl Iterator<Item = i32>) -> ArrayRef {
+pub(super) fn numbers(values: impl Iterator<Item = i32>) -> ArrayRef {
     Arc::new(Int32Array::from_iter_values(values))
 }
 
@@ -144,7 +179,7 @@ fn small(values: impl Iterator<Item = i16>) -> ArrayRef {
     Arc::new(Int16Array::from_iter_values(values))
 }
 
-fn texts<T: AsRef<str>>(values: impl Iterator<Item = T>) -> ArrayRef {
+pub(super) fn texts<T: AsRef<str>>(values: impl Iterator<Item = T>) -> ArrayRef {
     Arc::new(StringArray::from_iter_values(values))
 }
 
@@ -162,6 +197,7 @@ fn namespaces() -> Columns {
     vec![
         ("oid", numbers(NAMESPACES.iter().map(|(_, oid)| *oid))),
         ("nspname", texts(NAMESPACES.iter().map(|(name, _)| name))),
+        ("nspowner", numbers(NAMESPACES.iter().map(|_| OWNER_NUMBER))),
     ]
 }
 
@@ -172,27 +208,27 @@ fn classes(relations: &[Relation]) -> Columns {
         ("oid", numbers(all().map(|relation| relation.oid))),
         ("relname", texts(all().map(|relation| &relation.name))),
         ("relnamespace", numbers(all().map(|relation| relation.namespace))),
+        ("relowner", numbers(all().map(|_| OWNER_NUMBER))),
         ("relkind", texts(all().map(|relation| relation.kind))),
         ("relnatts", small(all().map(|relation| columns(relation).expect("columns are few")))),
         ("relpersistence", texts(all().map(|_| "p"))),
+        ("relhasindex", flags(all().map(|relation| !relation.key.is_empty()))),
         ("relispopulated", flags(all().map(|_| true))),
         ("relreplident", texts(all().map(|_| "d"))),
         ("reloptions", new_null_array(&DataType::Utf8, relations.len())),
+        ("relacl", new_null_array(&DataType::Utf8, relations.len())),
     ]
 }
 
-fn attributes(relations: &[Relation]) -> Result<Columns, Error> {
+fn attributes(relations: &[Relation]) -> Columns {
     let mut all = Vec::new();
     for relation in relations {
         for (number, field) in (1_i16..).zip(relation.columns.fields()) {
-            let typed = into_pg_type(field.data_type());
-            let typed = typed.map_err(|source| Error::Rows { source: Arc::new(source) })?;
-            let oid = i32::try_from(typed.oid()).expect("types have small numbers");
-            all.push((relation.oid, number, field, oid));
+            all.push((relation.oid, number, field, types::called(field.data_type()).oid));
         }
     }
     let all = || all.iter();
-    Ok(vec![
+    vec![
         ("attrelid", numbers(all().map(|(relation, ..)| *relation))),
         ("attname", texts(all().map(|(_, _, field, _)| field.name()))),
         ("atttypid", numbers(all().map(|(.., oid)| *oid))),
@@ -200,7 +236,7 @@ fn attributes(relations: &[Relation]) -> Result<Columns, Error> {
         ("atttypmod", numbers(all().map(|(_, _, field, _)| modifier(field.data_type())))),
         ("attnotnull", flags(all().map(|(_, _, field, _)| !field.is_nullable()))),
         ("attislocal", flags(all().map(|_| true))),
-    ])
+    ]
 }
 
 /// Returns what Postgres says of a type besides its name: digits before and after the point; nothing is -1.
@@ -257,6 +293,18 @@ fn tables(relations: &[Relation]) -> Columns {
         ("schemaname", texts(tables().map(|_| MAIN))),
         ("tablename", texts(tables().map(|relation| &relation.name))),
     ]
+}
+
+fn views(relations: &[Relation], scope: &QueryScope) -> Result<Columns, Error> {
+    let views = || relations.iter().filter(|relation| relation.kind == "v");
+    let definitions = views().map(|view| view_definition(view, scope));
+    let definitions: ArrayRef = Arc::new(definitions.collect::<Result<StringArray, Error>>()?);
+    Ok(vec![
+        ("schemaname", texts(views().map(Relation::schema))),
+        ("viewname", texts(views().map(|view| &view.name))),
+        ("viewowner", texts(views().map(|_| OWNER))),
+        ("definition", definitions),
+    ])
 }
 
 /// Makes the rows of a table of which some columns are known; the others have what stands for nothing.

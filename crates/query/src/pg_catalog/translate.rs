@@ -5,7 +5,7 @@
 use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
-    AccessExpr, Expr, Function, Statement, Value, VisitMut, VisitorMut,
+    AccessExpr, Expr, Function, FunctionArguments, Statement, Value, VisitMut, VisitorMut,
 };
 use datafusion::sql::sqlparser::parser::Parser;
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
@@ -14,7 +14,7 @@ use crate::control::offsets;
 use crate::sql::DIALECT;
 
 /// Postgres' own tables, whose numbers are the same everywhere.
-const TABLES: [(&str, u32); 11] = [
+pub(super) const TABLES: [(&str, u32); 11] = [
     ("pg_attrdef", 2_604),
     ("pg_attribute", 1_249),
     ("pg_authid", 1_260),
@@ -82,7 +82,9 @@ impl VisitorMut for Simplify {
     fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
         #[expect(clippy::wildcard_enum_match_arm, reason = "the rest is planned as it is")]
         let written = match expr {
-            Expr::Function(function) => subscripts(function).or_else(|| expanded(function)),
+            Expr::Function(function) => {
+                subscripts(function).or_else(|| expanded(function)).or_else(|| unlisted(function))
+            }
             Expr::CompoundFieldAccess { root, access_chain } => match access_chain.as_slice() {
                 [AccessExpr::Dot(Expr::Identifier(field))] => {
                     Some(format!("get_field({root}, '{}')", field.value))
@@ -130,6 +132,14 @@ fn expanded(function: &Function) -> Option<String> {
     let name = function.name.to_string().to_lowercase();
     let arguments = function.args.to_string();
     (name == "_pg_expandarray").then(|| format!("unnest(pg_places{arguments})"))
+}
+
+/// `ARRAY(SELECT ..)` of roles within roles, and of options of a table's overflow: there are none.
+fn unlisted(function: &Function) -> Option<String> {
+    let FunctionArguments::Subquery(question) = &function.args else { return None };
+    let question = question.to_string();
+    let is_empty = ["pg_auth_members", "reloptions"].iter().any(|part| question.contains(part));
+    is_empty.then(|| "make_array()".to_owned())
 }
 
 /// Makes questions within an expression NULL.

@@ -13,13 +13,20 @@ use datafusion::sql::sqlparser::ast::{
 use super::question_mut;
 use crate::Error;
 
-/// Spells the lists of a statement value by value.
+mod digits;
+mod merged;
+mod wording;
+
+/// Spells the lists of a statement value by value, long numbers with all their digits, and what Postgres has other words for.
 pub(crate) fn spell_lists(statement: &mut Statement) -> Result<(), Error> {
     spell(question_mut(statement)?)
 }
 
-/// Spells the lists of a part of a statement.
+/// Spells those of a part of a statement.
 pub(super) fn spell(part: &mut impl VisitMut) -> Result<(), Error> {
+    wording::spell(part);
+    digits::keep(part);
+    merged::qualify(part)?;
     match part.visit(&mut Lists) {
         ControlFlow::Continue(()) => Ok(()),
         ControlFlow::Break(text) => {

@@ -54,7 +54,7 @@ pub(super) fn rows(scope: &QueryScope, at: LogIndex) -> Result<RecordBatch, Erro
 }
 
 /// Writes a redaction as a statement does.
-fn redaction(column: &ViewColumn) -> Option<String> {
+pub(crate) fn redaction(column: &ViewColumn) -> Option<String> {
     let how = match column.redaction? {
         Redaction::Null => "NULL".to_owned(),
         Redaction::Hash => "HASH".to_owned(),

@@ -19,7 +19,7 @@ use alluvium_types::{Footing, Redaction, RowFilter, ViewColumn, ViewDefinition};
 
 use crate::Error;
 use crate::change::{Change, Unqualified, plain_table, unsupported};
-use crate::planner::{Found, Planner};
+use crate::planner::{Found, Planner, check_main};
 use crate::predicate::condition;
 use crate::recover::{nearest, recover};
 use crate::sql::{Parsed, Relation, keep_printable};
@@ -180,6 +180,7 @@ impl Planner {
         scope: &Arc<QueryScope>,
     ) -> Result<String, Error> {
         let relation = Relation { parts: name.to_vec() };
+        check_main(&relation)?;
         let word = relation.name().name;
         match self.named(&word, relation.is_quoted(), scope.at, scope)? {
             Some(Found::View(view)) => Ok(view.name.to_string()),
@@ -204,8 +205,10 @@ impl Planner {
             return Err(too_much());
         };
         let SqlStatement::Query(query) = *statement else { return Err(too_much()) };
-        let is_whole =
-            query.with.is_none() && query.order_by.is_none() && query.limit_clause.is_none();
+        let is_whole = query.with.is_none()
+            && query.order_by.is_none()
+            && query.limit_clause.is_none()
+            && query.fetch.is_none();
         let SetExpr::Select(select) = *query.body else { return Err(too_much()) };
         if !is_whole || !is_plain(&select) {
             return Err(too_much());
@@ -213,6 +216,7 @@ impl Planner {
         let [from] = select.from.as_slice() else { return Err(too_much()) };
         let table = plain_table(from).map_err(|_not_one| too_much())?;
         let relation = Relation::of(table).ok_or_else(too_much)?;
+        check_main(&relation)?;
         let named = relation.name();
         // One with an index has an alias by now, and was refused above.
         assert!(named.version.is_none(), "a plain table has no index");
@@ -220,7 +224,7 @@ impl Planner {
         let missing = || Err(self.table_not_found(&named.name, scope.at, scope)?);
         let found = found.map_or_else(missing, Ok)?;
         let base = found.arrow();
-        let columns = columns_of(select.projection, &base)?;
+        let columns = columns_of(select.projection, found.name(), &base)?;
         let filter = select.selection.map(|mut filter| {
             let walked: ControlFlow<()> = filter.visit(&mut Unqualified { table });
             assert!(walked.is_continue(), "naming a column never stops the walk");
@@ -238,7 +242,11 @@ impl Planner {
 }
 
 /// Returns the columns that a question shows of a table.
-fn columns_of(projection: Vec<SelectItem>, base: &SchemaRef) -> Result<Vec<ViewColumn>, Error> {
+fn columns_of(
+    projection: Vec<SelectItem>,
+    table: &str,
+    base: &SchemaRef,
+) -> Result<Vec<ViewColumn>, Error> {
     let column = |name: &Ident, shown: &str| {
         if base.index_of(&name.value).is_err() {
             let suggestion =
@@ -260,11 +268,11 @@ fn columns_of(projection: Vec<SelectItem>, base: &SchemaRef) -> Result<Vec<ViewC
                 columns.extend(all);
             }
             SelectItem::UnnamedExpr(expr) => {
-                let name = only_name(&expr)?;
+                let name = only_name(&expr, table)?;
                 columns.push(column(name, &name.value)?);
             }
             SelectItem::ExprWithAlias { expr, alias } => {
-                columns.push(column(only_name(&expr)?, &spelled(&alias))?);
+                columns.push(column(only_name(&expr, table)?, &spelled(&alias))?);
             }
             _ => return Err(too_much()),
         }
@@ -289,10 +297,14 @@ fn spelled(name: &Ident) -> String {
 }
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "a view shows columns alone")]
-fn only_name(expr: &Expr) -> Result<&Ident, Error> {
+fn only_name<'a>(expr: &'a Expr, table: &str) -> Result<&'a Ident, Error> {
     match expr {
         Expr::Identifier(name) => Ok(name),
-        Expr::CompoundIdentifier(parts) => parts.last().ok_or_else(too_much),
+        Expr::CompoundIdentifier(parts) => match parts.as_slice() {
+            [.., of, name] if of.value.eq_ignore_ascii_case(table) => Ok(name),
+            // A field of a column is not the column that has the same name.
+            _ => Err(too_much()),
+        },
         _ => Err(too_much()),
     }
 }
@@ -309,6 +321,10 @@ fn is_plain(select: &Select) -> bool {
         && select.into.is_none()
         && select.lateral_views.is_empty()
         && select.named_window.is_empty()
+        && select.connect_by.is_empty()
+        && select.sort_by.is_empty()
+        && select.cluster_by.is_empty()
+        && select.distribute_by.is_empty()
 }
 
 fn too_much() -> Error {

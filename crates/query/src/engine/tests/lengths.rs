@@ -7,7 +7,8 @@ const LONG: &str = "repeat('a', 100000)";
 
 #[tokio::test]
 async fn what_no_memory_holds_is_refused() {
-    let lake = Lake::new();
+    // With less, a batch has fewer rows beside long constants, and there is room for the results.
+    let lake = Lake::with(|config| config.memory_bytes = 16 << 30, |view| view);
     let numbers = "range(0, 100000)";
     // What is one value for all rows is there for each of them in the end.
     let of_rows = [

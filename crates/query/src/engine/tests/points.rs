@@ -19,7 +19,7 @@ async fn a_question_for_a_key_passes_over_deltas_that_are_known_not_to_have_it()
     let second = explained(&lake, by_key).await;
     assert!(second.contains("deltas=1, rows=1"), "{second}");
     let none = explained(&lake, "SELECT * FROM t WHERE id = 9").await;
-    assert!(!none.contains("DeltaScanExec"), "{none}");
+    assert!(none.contains("deltas=0, rows=0"), "{none}");
     // What is not a key says nothing.
     assert!(explained(&lake, "SELECT * FROM t WHERE n = 9").await.contains("deltas=5, rows=5"));
     assert_eq!(lake.sql(by_key).await, ["3|10"]);

@@ -68,6 +68,15 @@ async fn a_statement_that_says_a_password_is_refused_without_repeating_it() {
 }
 
 #[tokio::test]
+async fn a_change_that_is_asked_as_a_question_is_told_where_to_go() {
+    let (lake, _) = small().await;
+    for sql in ["INSERT INTO t VALUES (1, 1, 'x')", "DROP TABLE t"] {
+        let said = lake.error(sql).await.to_string();
+        assert!(said.contains("the call that runs statements"), "{sql}: {said}");
+    }
+}
+
+#[tokio::test]
 async fn questions_about_the_catalog_are_answered() {
     let (lake, _) = small().await;
     let described = lake.sql("DESCRIBE t").await;

@@ -61,7 +61,8 @@ async fn a_reader_that_goes_ends_its_query() {
 
 #[tokio::test]
 async fn a_join_of_each_row_with_each_row_that_has_no_memory_says_so() {
-    let lake = many(60_000, |config| config.memory_bytes = 1 << 20).await;
+    // One column of a table has room, and a second one does not.
+    let lake = many(60_000, |config| config.memory_bytes = 1 << 18).await;
     for text in [
         "SELECT count(*) FROM t a, t b, t c WHERE a.n + b.n + c.n = 5",
         "SELECT count(*) FROM t a JOIN t b ON a.id < b.id - 59000 JOIN t c ON c.id < a.id",

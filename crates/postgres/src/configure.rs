@@ -1,0 +1,133 @@
+//! What a session is like: `SET` and `SHOW`, and the functions that do the same within a question.
+//!
+//! It must not keep what was set in a transaction that was rolled back. Invariant: what `SHOW` says is how the session behaves.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use alluvium_engine::{Error, Isolation, Modes, Setting, settings_within};
+use pgwire::error::PgWireError;
+
+use crate::failure::{Failure, Stop, state};
+use crate::session::{Block, Session};
+use crate::settings::names;
+use crate::statement::{Answer, done};
+
+/// What has settings in a question.
+const WITHIN: [&str; 3] = ["current_setting", "pg_settings", "set_config"];
+
+impl Session {
+    /// Changes a setting, whose name is in small letters.
+    pub(crate) fn set(
+        &mut self,
+        name: &str,
+        value: Option<&str>,
+        is_local: bool,
+    ) -> Result<(), Failure> {
+        let said = value.map(str::to_lowercase);
+        let mut modes = self.modes.clone();
+        match (name, said.as_deref()) {
+            ("default_transaction_isolation", None) => modes.is_serializable = None,
+            ("default_transaction_isolation", Some("serializable")) => {
+                modes.is_serializable = Some(true);
+            }
+            (
+                "default_transaction_isolation",
+                Some("repeatable read" | "read committed" | "read uncommitted"),
+            ) => {
+                // Each transaction reads at one index, which is more than these ask for.
+                modes.is_serializable = Some(false);
+            }
+            ("default_transaction_read_only", Some("on" | "true")) => {
+                modes.is_read_only = Some(true);
+            }
+            ("default_transaction_read_only", None | Some("off" | "false")) => {
+                modes.is_read_only = None;
+            }
+            _ if is_local => return self.settings.set_local(name, value),
+            _ => return self.settings.set(name, value),
+        }
+        // What the next transactions are like is nothing for this one.
+        if !is_local {
+            self.modes = modes;
+        }
+        Ok(())
+    }
+
+    /// Ends what was set for a transaction where there is none, and says so.
+    pub(crate) async fn warn_of_local(&mut self, is_local: bool) -> Result<(), PgWireError> {
+        if !is_local || !matches!(self.block, Block::None) {
+            return Ok(());
+        }
+        self.settings.end_local();
+        self.warn(state::NO_TRANSACTION, "SET LOCAL holds in a transaction alone").await
+    }
+
+    /// Gives every setting the value that it had at first.
+    pub(crate) fn reset(&mut self, tag: &'static str) -> Result<Answer, Stop> {
+        self.settings.clear();
+        self.modes = Modes::default();
+        done(tag)
+    }
+
+    /// Says what the open transaction is like, or all that follow.
+    pub(crate) fn set_modes(&mut self, modes: &Modes, is_for_all: bool) -> Result<Answer, Stop> {
+        if is_for_all {
+            self.modes = modes.clone();
+            return done("SET");
+        }
+        let isolation = self.isolation(modes);
+        let Block::Open(open) = &mut self.block else { return done("SET") };
+        if !open.is_fresh && open.transaction.isolation() != isolation {
+            let message = "a transaction's isolation is set before anything is asked in it";
+            return Err(Failure::new(state::ACTIVE_TRANSACTION, message).into());
+        }
+        open.transaction.set_isolation(isolation);
+        open.is_read_only = modes.is_read_only.unwrap_or(open.is_read_only);
+        done("SET")
+    }
+
+    /// Returns the name of a setting, and its value.
+    pub(crate) fn shown(&self, name: &str) -> Result<(String, String), Failure> {
+        let name = match name {
+            "transaction isolation level" => "transaction_isolation",
+            "time zone" => "timezone",
+            name => name,
+        };
+        let isolation = match &self.block {
+            Block::Open(open) => open.transaction.isolation(),
+            Block::None | Block::Failed(_) => self.isolation(&Modes::default()),
+        };
+        let value = match name {
+            "transaction_isolation" | "default_transaction_isolation"
+                if isolation == Isolation::Serializable =>
+            {
+                "serializable"
+            }
+            "transaction_read_only" if self.is_read_only() => "on",
+            "default_transaction_read_only" if self.modes.is_read_only == Some(true) => "on",
+            "session_authorization" => &self.caller.actor,
+            name => self.settings.get(name)?,
+        };
+        Ok((name.to_owned(), value.to_owned()))
+    }
+
+    /// Changes what a question says that it changes; returns the settings as it finds them, if it asks for them.
+    pub(crate) fn set_within(
+        &mut self,
+        question: &str,
+    ) -> Result<Option<Arc<BTreeMap<String, String>>>, Failure> {
+        let folded = question.to_lowercase();
+        if !WITHIN.iter().any(|name| folded.contains(name)) {
+            return Ok(None);
+        }
+        let found = names().map(|name| self.shown(name)).collect::<Result<BTreeMap<_, _>, _>>()?;
+        for Setting { name, value, is_local } in settings_within(question).map_err(Error::from)? {
+            self.set(&name, value.as_deref(), is_local)?;
+        }
+        if matches!(self.block, Block::None) {
+            self.settings.end_local();
+        }
+        Ok(Some(Arc::new(found)))
+    }
+}

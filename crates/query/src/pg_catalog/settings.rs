@@ -1,0 +1,132 @@
+//! `current_setting` and `set_config`: what a session of Postgres' protocol keeps to.
+//!
+//! Must not: change a setting; who holds the session has done that when a question runs. Invariant: without a session nothing
+//! is set, and it is said.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use datafusion::arrow::array::{ArrayRef, AsArray as _, StringArray};
+use datafusion::arrow::datatypes::DataType;
+use datafusion::error::Result as PlanResult;
+use datafusion::logical_expr::{
+    ColumnarValue, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, TypeSignature,
+    Volatility,
+};
+
+use super::relations::{Columns, texts};
+use crate::Error;
+
+/// Settings that programs ask for by name where there is no session.
+const FIXED: [(&str, &str); 10] = [
+    ("client_encoding", "UTF8"),
+    ("datestyle", "ISO, MDY"),
+    ("integer_datetimes", "on"),
+    ("max_identifier_length", "128"),
+    ("max_index_keys", "16"),
+    ("search_path", "public"),
+    ("server_encoding", "UTF8"),
+    ("server_version", "16.6"),
+    ("server_version_num", "160006"),
+    ("standard_conforming_strings", "on"),
+];
+
+type Values = Option<Arc<BTreeMap<String, String>>>;
+
+/// Returns the functions over the settings of a session, if there is one.
+pub(crate) fn settings(values: &Values) -> [ScalarUDF; 2] {
+    let (name, setting) = (DataType::Utf8, DataType::Utf8);
+    let asked = vec![
+        TypeSignature::Exact(vec![name.clone()]),
+        // Whether a setting may be missing, which is NULL in either case.
+        TypeSignature::Exact(vec![name.clone(), DataType::Boolean]),
+    ];
+    let changed = vec![name, setting, DataType::Boolean];
+    [
+        ScalarUDF::from(Current {
+            values: values.clone(),
+            signature: Signature::one_of(asked, Volatility::Stable),
+        }),
+        ScalarUDF::from(Changed {
+            has_session: values.is_some(),
+            signature: Signature::exact(changed, Volatility::Volatile),
+        }),
+    ]
+}
+
+/// Returns the rows of `pg_settings`.
+pub(super) fn rows(values: &Values) -> Columns {
+    let mut all = BTreeMap::from(FIXED);
+    for (name, value) in values.iter().flat_map(|values| values.iter()) {
+        all.insert(name, value);
+    }
+    vec![("name", texts(all.keys())), ("setting", texts(all.values()))]
+}
+
+/// `current_setting(name)`.
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct Current {
+    values: Values,
+    signature: Signature,
+}
+
+impl Current {
+    fn value(&self, name: &str) -> Option<&str> {
+        let folded = name.to_lowercase();
+        let said = self.values.as_ref().and_then(|values| values.get(&folded));
+        let fixed = || FIXED.iter().find(|(known, _)| *known == folded).map(|(_, value)| *value);
+        said.map(String::as_str).or_else(fixed)
+    }
+}
+
+impl ScalarUDFImpl for Current {
+    fn name(&self) -> &str {
+        "current_setting"
+    }
+
+    fn signature(&self) -> &Signature {
+        &self.signature
+    }
+
+    fn return_type(&self, _arguments: &[DataType]) -> PlanResult<DataType> {
+        Ok(DataType::Utf8)
+    }
+
+    fn invoke_with_args(&self, arguments: ScalarFunctionArgs) -> PlanResult<ColumnarValue> {
+        let names = arguments.args[0].to_array(arguments.number_rows)?;
+        let values = names.as_string::<i32>().iter().map(|name| self.value(name?));
+        let values: ArrayRef = Arc::new(values.collect::<StringArray>());
+        Ok(ColumnarValue::Array(values))
+    }
+}
+
+/// `set_config(name, value, is_local)`, which returns the value.
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct Changed {
+    has_session: bool,
+    signature: Signature,
+}
+
+impl ScalarUDFImpl for Changed {
+    fn name(&self) -> &str {
+        "set_config"
+    }
+
+    fn signature(&self) -> &Signature {
+        &self.signature
+    }
+
+    fn return_type(&self, _arguments: &[DataType]) -> PlanResult<DataType> {
+        Ok(DataType::Utf8)
+    }
+
+    fn invoke_with_args(&self, arguments: ScalarFunctionArgs) -> PlanResult<ColumnarValue> {
+        match self.has_session {
+            true => Ok(arguments.args[1].clone()),
+            false => {
+                let what = "set_config without a session of the protocol of Postgres";
+                Err(Error::NotSupported { what: what.to_owned() }.into())
+            }
+        }
+    }
+}

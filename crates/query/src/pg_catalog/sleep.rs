@@ -1,0 +1,63 @@
+//! `pg_sleep(seconds)`, by which programs try whether a statement can be given up.
+//!
+//! Must not: keep a thread. Invariant: it ends with its query, whoever ends that.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use datafusion::arrow::array::AsArray as _;
+use datafusion::arrow::datatypes::{DataType, Float64Type};
+use datafusion::common::ScalarValue;
+use datafusion::error::{DataFusionError, Result as PlanResult};
+use datafusion::logical_expr::async_udf::AsyncScalarUDFImpl;
+use datafusion::logical_expr::{
+    ColumnarValue, ScalarFunctionArgs, ScalarUDFImpl, Signature, Volatility,
+};
+
+/// Waits as long as it is told, for each row.
+#[derive(Debug, PartialEq, Eq, Hash)]
+pub(super) struct Sleep {
+    signature: Signature,
+}
+
+impl Sleep {
+    pub(super) fn new() -> Self {
+        Self { signature: Signature::exact(vec![DataType::Float64], Volatility::Volatile) }
+    }
+}
+
+impl ScalarUDFImpl for Sleep {
+    fn name(&self) -> &str {
+        "pg_sleep"
+    }
+
+    fn signature(&self) -> &Signature {
+        &self.signature
+    }
+
+    fn return_type(&self, _arguments: &[DataType]) -> PlanResult<DataType> {
+        Ok(DataType::Utf8)
+    }
+
+    fn invoke_with_args(&self, _arguments: ScalarFunctionArgs) -> PlanResult<ColumnarValue> {
+        Err(DataFusionError::Internal("nobody waits for a function that waits".to_owned()))
+    }
+}
+
+#[async_trait]
+impl AsyncScalarUDFImpl for Sleep {
+    async fn invoke_async_with_args(
+        &self,
+        arguments: ScalarFunctionArgs,
+    ) -> PlanResult<ColumnarValue> {
+        let rows = arguments.number_rows;
+        let seconds = arguments.args[0].to_array(rows)?;
+        let seconds: f64 = seconds.as_primitive::<Float64Type>().iter().flatten().sum();
+        // Longer than any statement may take, where it is no time; less than none is none.
+        let time = Duration::try_from_secs_f64(seconds.max(0.0)).unwrap_or(Duration::MAX);
+        tokio::time::sleep(time).await;
+        // It has no value, which is shown as an empty text; nothing is said to be unknown.
+        let nothing = ScalarValue::Utf8(Some(String::new()));
+        Ok(ColumnarValue::Array(nothing.to_array_of_size(rows)?))
+    }
+}

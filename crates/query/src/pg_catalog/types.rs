@@ -1,0 +1,115 @@
+//! The types of columns, as Postgres numbers and calls them.
+//!
+//! Must not: have a number that Postgres gives another type. Invariant: a type has the number with which the protocol tells of it.
+
+use arrow_pg::datatypes::into_pg_type;
+use datafusion::arrow::datatypes::DataType;
+
+/// Types by number: the short name that the catalog has, and those that SQL has, the first of which is shown.
+const TYPES: [(i32, &str, &[&str]); 15] = [
+    (16, "bool", &["boolean"]),
+    (17, "bytea", &["bytea"]),
+    (20, "int8", &["bigint"]),
+    (21, "int2", &["smallint"]),
+    (23, "int4", &["integer", "int"]),
+    (25, "text", &["text"]),
+    (700, "float4", &["real"]),
+    (701, "float8", &["double precision"]),
+    (1_082, "date", &["date"]),
+    (1_083, "time", &["time without time zone"]),
+    (1_114, "timestamp", &["timestamp without time zone"]),
+    (1_184, "timestamptz", &["timestamp with time zone"]),
+    (1_186, "interval", &["interval"]),
+    (1_700, "numeric", &["numeric", "decimal"]),
+    (2_249, "record", &["record"]),
+];
+
+/// What a type is called.
+pub(super) struct Called {
+    /// Its number.
+    pub(super) oid: i32,
+    /// The name that the catalog has.
+    pub(super) short: String,
+    /// The name that SQL has.
+    pub(super) name: String,
+    is_list: bool,
+}
+
+impl Called {
+    /// Returns what `information_schema` calls it, where all lists are alike.
+    pub(super) fn kind(&self) -> &str {
+        if self.is_list { "ARRAY" } else { &self.name }
+    }
+}
+
+/// Returns the number of a type that datasets have; others are none of this server's.
+pub(super) fn numbered(name: &str) -> Option<i32> {
+    let folded = name.to_lowercase();
+    let folded = folded.strip_prefix("pg_catalog.").unwrap_or(&folded);
+    let is_it = |short: &str, names: &[&str]| short == folded || names.contains(&folded);
+    TYPES.iter().find(|(_, short, names)| is_it(short, names)).map(|(oid, ..)| *oid)
+}
+
+/// Returns what the type of a column is called.
+pub(super) fn called(data_type: &DataType) -> Called {
+    let element = element(data_type);
+    if let Some(list) = element.filter(|inner| self::element(inner).is_some()) {
+        // A list of lists has more dimensions, and the same type.
+        return called(list);
+    }
+    let told = into_pg_type(data_type).map(|told| (told.oid(), told.name().to_owned()));
+    // What the protocol has no type for is read as text.
+    let (oid, short) = told.unwrap_or_else(|_no_type| (25, "text".to_owned()));
+    let oid = i32::try_from(oid).expect("types have small numbers");
+    let known = TYPES.iter().find(|(known, ..)| *known == oid);
+    let (short, name) = match (element, known) {
+        (Some(element), _) => (short, format!("{}[]", called(element).name)),
+        (None, Some((_, short, names))) => ((*short).to_owned(), names[0].to_owned()),
+        (None, None) => (short.clone(), short),
+    };
+    Called { oid, short, name, is_list: element.is_some() }
+}
+
+#[expect(clippy::wildcard_enum_match_arm, reason = "other types have no elements")]
+fn element(data_type: &DataType) -> Option<&DataType> {
+    match data_type {
+        DataType::List(field)
+        | DataType::LargeList(field)
+        | DataType::FixedSizeList(field, _)
+        | DataType::ListView(field)
+        | DataType::LargeListView(field) => Some(field.data_type()),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use datafusion::arrow::datatypes::{Field, TimeUnit};
+
+    use super::*;
+
+    #[test]
+    fn types_are_called_as_postgres_calls_them() {
+        let of = |element| DataType::List(Arc::new(Field::new_list_field(element, true)));
+        let cases = [
+            (DataType::Int64, (20, "int8", "bigint")),
+            (DataType::Utf8, (25, "text", "text")),
+            (DataType::Decimal128(10, 2), (1_700, "numeric", "numeric")),
+            (
+                DataType::Timestamp(TimeUnit::Nanosecond, Some("UTC".into())),
+                (1_184, "timestamptz", "timestamp with time zone"),
+            ),
+            (of(DataType::Int32), (1_007, "_int4", "integer[]")),
+            (of(of(DataType::Int32)), (1_007, "_int4", "integer[]")),
+            (DataType::Decimal256(50, 2), (25, "text", "text")),
+        ];
+        for (data_type, expect) in cases {
+            let Called { oid, short, name, .. } = called(&data_type);
+            assert_eq!((oid, short.as_str(), name.as_str()), expect, "{data_type}");
+        }
+        let numbers = ["pg_catalog.int4", "Double Precision", "decimal", "hstore"].map(numbered);
+        assert_eq!(numbers, [Some(23), Some(701), Some(1_700), None]);
+    }
+}

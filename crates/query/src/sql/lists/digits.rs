@@ -1,0 +1,89 @@
+//! Numbers with more digits than a floating-point number holds: they are decimals, as in Postgres.
+//!
+//! Must not: touch a number that loses nothing. Invariant: a number has the digits that were written.
+
+use std::ops::ControlFlow;
+
+use datafusion::sql::sqlparser::ast::{
+    CastKind, DataType, ExactNumberInfo, Expr, Value, ValueWithSpan, VisitMut, VisitorMut,
+};
+
+/// Digits that every floating-point number keeps.
+const FLOAT_DIGITS: usize = 15;
+/// Digits that a decimal has at most.
+const DECIMAL_DIGITS: usize = 38;
+
+/// Makes decimals of the numbers that would lose digits.
+pub(super) fn keep(part: &mut impl VisitMut) {
+    let walked = part.visit(&mut Digits);
+    assert!(walked.is_continue(), "rewriting never stops the walk");
+}
+
+struct Digits;
+
+impl VisitorMut for Digits {
+    type Break = ();
+
+    fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
+        if let Expr::Value(ValueWithSpan { value: Value::Number(text, _), .. }) = expr
+            && let Some(size) = size_of(text)
+        {
+            let text = Box::new(Expr::value(Value::SingleQuotedString(text.clone())));
+            let data_type = DataType::Decimal(size);
+            *expr = Expr::Cast {
+                kind: CastKind::Cast,
+                expr: text,
+                data_type,
+                array: false,
+                format: None,
+            };
+        }
+        ControlFlow::Continue(())
+    }
+}
+
+/// Returns how many digits a decimal needs for a number, if no other type keeps them.
+fn size_of(text: &str) -> Option<ExactNumberInfo> {
+    let (whole, behind) = text.split_once('.').unwrap_or((text, ""));
+    let is_plain = |part: &str| part.bytes().all(|letter| letter.is_ascii_digit());
+    // One without a point is an integer as long as there are such.
+    let is_kept = match behind {
+        "" => whole.parse::<u64>().is_ok(),
+        _ => [whole, behind].concat().trim_start_matches('0').len() <= FLOAT_DIGITS,
+    };
+    let digits = whole.trim_start_matches('0').len() + behind.len();
+    let is_decimal = is_plain(whole) && is_plain(behind) && digits <= DECIMAL_DIGITS;
+    let behind = i64::try_from(behind.len()).ok()?;
+    (is_decimal && !is_kept)
+        .then(|| ExactNumberInfo::PrecisionAndScale(digits.max(1) as u64, behind))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_numbers_that_would_lose_digits_are_decimals() {
+        let check = |text: &str, expect: Option<(u64, i64)>| {
+            let expect =
+                expect.map(|(all, behind)| ExactNumberInfo::PrecisionAndScale(all, behind));
+            assert_eq!(size_of(text), expect, "{text}");
+        };
+        for kept in [
+            "1",
+            "1.",
+            ".5",
+            "0.1",
+            "1e30",
+            "1.5e300",
+            "18446744073709551615",
+            "0.000000000000000000012",
+        ] {
+            check(kept, None);
+        }
+        check("18446744073709551616", Some((20, 0)));
+        check("123456789012345678.91", Some((20, 2)));
+        check("0.1234567890123456", Some((16, 16)));
+        check(&"9".repeat(39), None);
+    }
+}

@@ -1,0 +1,111 @@
+//! Bytes that are written as text, the way they are shown: `'\x01ff'::BYTEA`, and `raw = '\x01ff'` where `raw` has bytes.
+//!
+//! Must not: touch a text that is compared with text. Invariant: what is shown of a value finds it again.
+
+use datafusion::common::config::ConfigOptions;
+use datafusion::common::tree_node::Transformed;
+use datafusion::common::{DFSchema, ScalarValue};
+use datafusion::error::Result as PlanResult;
+use datafusion::logical_expr::expr::{BinaryExpr, InList};
+use datafusion::logical_expr::expr_rewriter::FunctionRewrite;
+use datafusion::logical_expr::{Expr, ExprSchemable as _};
+
+/// Puts bytes in the place of their text; DataFusion would take the bytes of the text.
+#[derive(Debug)]
+pub(crate) struct WrittenBytes;
+
+impl FunctionRewrite for WrittenBytes {
+    fn name(&self) -> &'static str {
+        "written_bytes"
+    }
+
+    #[expect(clippy::wildcard_enum_match_arm, reason = "nothing else says what a text stands for")]
+    fn rewrite(
+        &self,
+        mut part: Expr,
+        schema: &DFSchema,
+        _config: &ConfigOptions,
+    ) -> PlanResult<Transformed<Expr>> {
+        let has_bytes = |side: &Expr| side.get_type(schema).is_ok_and(|side| side.is_binary());
+        let is_changed = match &mut part {
+            Expr::Cast(cast) => {
+                let is_binary = cast.field.data_type().is_binary();
+                read(&mut cast.expr, || is_binary)
+            }
+            Expr::BinaryExpr(BinaryExpr { left, right, .. }) => {
+                read(right, || has_bytes(left)) || read(left, || has_bytes(right))
+            }
+            Expr::InList(InList { expr, list, .. }) => {
+                let mut is_changed = false;
+                for value in list {
+                    is_changed |= read(value, || has_bytes(expr));
+                }
+                is_changed
+            }
+            _ => false,
+        };
+        Ok(Transformed::new_transformed(part, is_changed))
+    }
+}
+
+/// Makes bytes of a text that has them, if bytes are wanted; says whether it did.
+fn read(text: &mut Expr, are_wanted: impl FnOnce() -> bool) -> bool {
+    let Expr::Literal(
+        ScalarValue::Utf8(Some(said))
+        | ScalarValue::LargeUtf8(Some(said))
+        | ScalarValue::Utf8View(Some(said)),
+        _,
+    ) = text
+    else {
+        return false;
+    };
+    // Types are looked up last: that takes as long as an expression is.
+    let Some(bytes) = bytes(said).filter(|_| are_wanted()) else { return false };
+    *text = Expr::Literal(ScalarValue::Binary(Some(bytes)), None);
+    true
+}
+
+fn bytes(text: &str) -> Option<Vec<u8>> {
+    let digits = text.strip_prefix("\\x")?.as_bytes();
+    let digit =
+        |digit: u8| char::from(digit).to_digit(16).and_then(|digit| u8::try_from(digit).ok());
+    let byte = |pair: &[u8]| Some((digit(pair[0])? << 4) | digit(pair[1])?);
+    digits.len().is_multiple_of(2).then(|| digits.chunks(2).map(byte).collect())?
+}
+
+#[cfg(test)]
+mod tests {
+    use datafusion::arrow::datatypes::DataType;
+    use datafusion::logical_expr::{cast, col, lit};
+
+    use super::*;
+
+    fn check(part: Expr, expect: Expr) {
+        let done = WrittenBytes.rewrite(part, &DFSchema::empty(), &ConfigOptions::new());
+        assert_eq!(done.expect("it is rewritten").data, expect);
+    }
+
+    #[test]
+    fn a_text_that_stands_for_bytes_is_them() {
+        let written = || lit("\\x01fF");
+        let bytes = || Expr::Literal(ScalarValue::Binary(Some(vec![1, 255])), None);
+        check(cast(written(), DataType::Binary), cast(bytes(), DataType::Binary));
+        check(bytes().eq(written()), bytes().eq(bytes()));
+        check(written().eq(bytes()), bytes().eq(bytes()));
+        check(
+            bytes().in_list(vec![written(), lit("x")], false),
+            bytes().in_list(vec![bytes(), lit("x")], false),
+        );
+    }
+
+    #[test]
+    fn any_other_text_stays_what_it_is() {
+        let same = |part: Expr| check(part.clone(), part);
+        same(cast(lit("\\x01fF"), DataType::Utf8));
+        same(lit("a").eq(lit("\\x01")));
+        same(col("unknown").eq(lit("\\x01")));
+        for text in ["\\x1", "\\xzz", "\\xé1", "x01", ""] {
+            same(cast(lit(text), DataType::Binary));
+        }
+    }
+}
