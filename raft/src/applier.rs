@@ -427,6 +427,9 @@ impl RaftStateMachine<TypeConfig> for Applier {
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<RaftSnapshot>> {
         let current = self.snapshots.current();
+        if current.as_ref().is_some_and(|current| !current.file.is_there()) {
+            self.health.findings().doubt_snapshots();
+        }
         current
             .map(|current| to_raft(&current))
             .transpose()

@@ -12,8 +12,8 @@ use crate::node::RaftNode;
 use crate::thread::on_thread;
 
 impl RaftNode {
-    /// Waits until the node stops; returns the fault that ended it, or nothing after a shutdown. After a fault the
-    /// process must end: nothing that it has not acknowledged may be.
+    /// Waits until the node stops; returns the fault that ended it, or nothing after a shutdown. After a fault
+    /// everything must be opened anew: nothing that it has not acknowledged may be.
     pub async fn stopped(&self) -> Option<Arc<Fault>> {
         use openraft::async_runtime::watch::WatchReceiver as _;
         // Not all of openraft's metrics: they change with every entry, and each change would wake whoever waits here.
@@ -31,7 +31,8 @@ impl RaftNode {
     /// # Errors
     /// [`Error::Poisoned`] when a fault had ended it, or ends it now.
     pub async fn shutdown(&self) -> Result<(), Error> {
-        self.finish().await?;
+        // Closed after a fault as well: the same process may open it anew.
+        let finished = self.finish().await;
         // Who writes a snapshot goes on when nobody waits for it, and has the directory until it is done.
         let turn = self.building.acquire().await.expect("the semaphore is never closed");
         // Other handles of this node, and calls of peers that were given up, may still read the store.
@@ -42,7 +43,7 @@ impl RaftNode {
         };
         let closed = on_thread("store-close", close).await;
         drop(turn);
-        closed.map_err(|fault| self.poison(fault))
+        finished.and(closed.map_err(|fault| self.poison(fault)))
     }
 
     async fn finish(&self) -> Result<(), Error> {

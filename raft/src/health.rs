@@ -8,18 +8,25 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
+use crate::damage::Findings;
 use crate::error::Fault;
 
 /// A shared place for the first fault.
 #[derive(Debug, Clone)]
 pub(crate) struct Health {
     first: watch::Sender<Option<Arc<Fault>>>,
+    findings: Arc<Findings>,
 }
 
 impl Health {
     /// Returns a place without a fault.
     pub(crate) fn new() -> Self {
-        Self { first: watch::Sender::new(None) }
+        Self { first: watch::Sender::new(None), findings: Arc::default() }
+    }
+
+    /// Returns the damage that was met and does not end the node.
+    pub(crate) fn findings(&self) -> &Findings {
+        &self.findings
     }
 
     /// Returns the first fault, if there was one.

@@ -9,7 +9,7 @@
 //! and `snapshots` (the state), `recovery` (what a start checks), `node` and `log_access` (what the engine calls),
 //! `outcome` (a leader that is one no more), `network` (the seam to peers), `peers` (what they ask), `members` (who they
 //! are), `succession` (a leader that is gone), `offline` (a log without a node), `repair` (a damaged log and those who
-//! have what is missing), [`fuzz`] (what the fuzz targets call).
+//! have what is missing), `damage` (what is met while a node runs), [`fuzz`] (what the fuzz targets call).
 
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
@@ -18,6 +18,7 @@ mod alone;
 mod applier;
 mod checkpoints;
 mod config;
+mod damage;
 mod encoding;
 mod ending;
 mod error;

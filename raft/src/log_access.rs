@@ -35,7 +35,8 @@ impl RaftNode {
     /// [`Error::NotInLog`]; [`Error::ReadLog`], [`Error::ReadSnapshot`] and [`Error::ReadEntry`] when it is damaged:
     /// ask another node.
     pub fn log_entry(&self, index: LogIndex) -> Result<Entry, Error> {
-        read_entry(self.wal.reader(), || self.snapshots.carried(), index)
+        let entry = read_entry(self.wal.reader(), || self.snapshots.carried(), index);
+        entry.inspect_err(|error| self.note_unread(error))
     }
 
     /// Returns the term of an entry that the log holds or the newest snapshot carries.
@@ -57,6 +58,7 @@ impl RaftNode {
         let reader = self.wal.reader();
         let numbers = range.start.0..range.end.0;
         let records = reader.read_limited(STREAM, numbers, limits::READ_BYTES_MAX);
+        let records = records.inspect_err(|error| self.note_log_damage(error));
         let records = records.map_err(|source| Error::ReadLog { source })?;
         // A hole at the front would read as "no rows": it is an error.
         if !range.is_empty() && records.first().is_none_or(|first| first.index != range.start.0) {
@@ -78,7 +80,7 @@ impl RaftNode {
         Ok(LogBounds {
             first: state.first_index.map(LogIndex),
             last: state.last.map(|last| LogIndex(last.index)),
-            committed: committed(&self.metrics()),
+            committed: self.look(committed),
         })
     }
 
@@ -104,7 +106,8 @@ impl RaftNode {
         let (log, room) = (self.wal.clone(), Room::Beside(self.config.snapshot_reserve_bytes));
         let build = move || {
             let _turn = turn;
-            let is_there = |current: &Current| Some(wanted) <= current.meta.applied;
+            let is_there =
+                |current: &Current| Some(wanted) <= current.meta.applied && current.file.is_there();
             match snapshots.current().is_some_and(|current| is_there(&current)) {
                 true => Ok(()),
                 false => snapshots.build(store.as_ref(), log.reader(), room).map(drop),
@@ -145,6 +148,8 @@ impl RaftNode {
         at_least: LogIndex,
     ) -> Result<SnapshotOf<TypeConfig, SnapshotFile>, Error> {
         self.check_trusted()?;
+        // Who asks does not say what became of the last one, and an idle node would give it again and again.
+        self.replace_damaged_snapshots().await?;
         if self.trigger_snapshot().await? < at_least {
             return Err(Error::Unavailable);
         }

@@ -42,7 +42,7 @@ impl RaftNode {
     /// Returns the newest membership that this node knows of, committed or not.
     #[must_use]
     pub fn membership(&self) -> Membership {
-        self.metrics().membership_config.membership().clone()
+        self.look(|metrics| metrics.membership_config.membership().clone())
     }
 
     /// Adds a node that listens and does not vote, under an id that no node ever had; returns the id. Adding it again
@@ -325,7 +325,7 @@ impl RaftNode {
     }
 
     /// Waits for what becomes of a change. A leader that was removed may never hear it once it leads no more, and openraft
-    /// waits for that for ever.
+    /// waits for that for ever. Where its successor made the last step, it does not even know that it was removed.
     async fn outcome<T>(
         &self,
         change: impl Future<Output = Result<T, ChangeError>>,
@@ -334,7 +334,8 @@ impl RaftNode {
             |metrics: &RaftMetrics<TypeConfig>| !metrics.state.is_leader() && !is_member(metrics);
         let wait = self.raft.wait(None);
         let (change, out) = (pin!(change), pin!(wait.metrics(is_out, "this node was removed")));
-        match self.unless_failed(select(change, out)).await {
+        let replaced = pin!(self.leads_no_more());
+        match self.unless_failed(select(change, select(out, replaced))).await {
             Ok(Either::Left((changed, _))) => changed.map_err(|error| self.change_error(error)),
             Ok(Either::Right(_)) | Err(_) => Err(Error::Ambiguous),
         }

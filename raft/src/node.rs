@@ -35,7 +35,6 @@ use crate::recovery;
 use crate::snapshots::Snapshots;
 use crate::status::Status;
 use crate::synced::Synced;
-use crate::thread::on_thread;
 use crate::traced::Awaited;
 use crate::type_config::{Address, TypeConfig};
 
@@ -104,7 +103,7 @@ impl RaftNode {
         let openraft_config = config.to_openraft()?;
         let health = Health::new();
         let poisoned = |fault| Error::Poisoned { fault: health.record(fault) };
-        let prepared = prepare(&config, &wal, &store).await;
+        let prepared = recovery::prepare(&config.snapshots_dir, &wal, &store).await;
         let snapshots = prepared.map_err(poisoned)?;
         let (node, alone) = (config.node_id, Alone::default());
         let log = LogStore::open(wal.clone(), health.clone(), node, alone.clone());
@@ -304,7 +303,14 @@ impl RaftNode {
         }
         let is_leased = is_awake("lease-read");
         let policy = if is_leased { ReadPolicy::LeaseRead } else { ReadPolicy::ReadIndex };
-        match self.unless_failed(self.raft.ensure_linearizable(policy)).await? {
+        // A leader that is replaced and removed before its first entry is committed never applies it.
+        let read = std::pin::pin!(self.raft.ensure_linearizable(policy));
+        let replaced = std::pin::pin!(self.leads_no_more());
+        let Either::Left((read, _)) = self.unless_failed(select(read, replaced)).await? else {
+            self.check_running()?;
+            return Err(Error::Unavailable);
+        };
+        match read {
             Ok(read) => {
                 let index = LogIndex(read.log_id().index);
                 self.wait_applied(index).await?;
@@ -354,7 +360,9 @@ impl RaftNode {
     /// Returns how the node stands.
     #[must_use]
     pub fn status(&self) -> Status {
-        Status::new(&self.metrics(), self.health.fault())
+        let status = self.look(Status::new);
+        // Asked afterwards: who sees that this node has stopped sees why.
+        Status { fault: self.health.fault(), ..status }
     }
 
     pub(crate) fn metrics(&self) -> RaftMetrics<TypeConfig> {
@@ -437,21 +445,6 @@ impl RaftNode {
         let elected = self.raft.trigger().elect(false).await;
         elected.map_err(|fatal| self.stopped_error(&fatal))
     }
-}
-
-/// Opens the snapshots and brings the state in line with them and the log.
-async fn prepare(
-    config: &RaftConfig,
-    wal: &WalHandle,
-    store: &Arc<dyn MetaStore>,
-) -> Result<Snapshots, Fault> {
-    let (dir, wal, store) = (config.snapshots_dir.clone(), wal.clone(), Arc::clone(store));
-    on_thread("raft-recover", move || {
-        let snapshots = Snapshots::open(&dir)?;
-        recovery::reconcile(store.as_ref(), &snapshots, &wal)?;
-        Ok(snapshots)
-    })
-    .await
 }
 
 fn consensus(fatal: &Fatal<TypeConfig>) -> Fault {

@@ -4,24 +4,40 @@
 //! together is refused. It must not adopt an index whose data was not restored. Invariant: when it succeeds, the
 //! log continues the state without a hole.
 
+use std::path::Path;
+use std::sync::Arc;
+
 use alluvium_state_machine::record::{AppliedEntry, RaftRecord};
 use alluvium_state_machine::{CommitBatch, MetaStore};
 use alluvium_stdx::plant::is_awake;
 use alluvium_types::LogIndex;
-use alluvium_wal::{Reader, WalHandle};
+use alluvium_wal::{Operation, Reader, WalHandle};
 
 use crate::applier::import;
-use crate::encoding::{log_id_of_applied, tag_of};
+use crate::encoding::{decode_log_id, log_id_of_applied, tag_of};
 use crate::error::Fault;
-use crate::log_store::STREAM;
+use crate::log_store::{COMMITTED_SLOT, STREAM};
 use crate::snapshots::{Room, Snapshots};
+use crate::thread::on_thread;
+
+/// Opens the snapshots and brings the state in line with them and the log.
+pub(crate) async fn prepare(
+    dir: &Path,
+    wal: &WalHandle,
+    store: &Arc<dyn MetaStore>,
+) -> Result<Snapshots, Fault> {
+    let (dir, wal, store) = (dir.to_owned(), wal.clone(), Arc::clone(store));
+    let snapshots = on_thread("raft-recover", move || Snapshots::open(&dir)).await?;
+    let newest = snapshots.current().and_then(|current| current.meta.applied);
+    if let Some(applied) = newest.filter(|_| store.raft().applied < newest) {
+        cut_what_lost(applied, &wal).await?;
+    }
+    let restore = move || reconcile(store.as_ref(), &snapshots, &wal).map(|()| snapshots);
+    on_thread("raft-recover", restore).await
+}
 
 /// Brings the state to the newest verified snapshot, and checks that the log continues both.
-pub(crate) fn reconcile(
-    store: &dyn MetaStore,
-    snapshots: &Snapshots,
-    wal: &WalHandle,
-) -> Result<(), Fault> {
+fn reconcile(store: &dyn MetaStore, snapshots: &Snapshots, wal: &WalHandle) -> Result<(), Fault> {
     let snapshot = snapshots.current();
     if let Some(snapshot) = &snapshot
         && store.raft().applied < snapshot.meta.applied
@@ -45,6 +61,32 @@ pub(crate) fn reconcile(
         tracing::warn!("the snapshots do not reach the log: a new one is made of the state");
         snapshots.build(store, wal.reader(), Room::Any)?;
     }
+    Ok(())
+}
+
+/// Cuts off the entries of the log that a snapshot shows to have lost: it has another one at their index, and only
+/// committed entries are in snapshots. openraft does the same for a snapshot that comes while it runs. This comes before the
+/// import, so that a crash between the two leaves a log that ends before the snapshot, and no state that contradicts it.
+async fn cut_what_lost(applied: AppliedEntry, wal: &WalHandle) -> Result<(), Fault> {
+    let index = applied.index;
+    match tag_at(index, wal.reader())? {
+        Some(tag) if tag != tag_of(&log_id_of_applied(&applied)) => {}
+        Some(_) | None => return Ok(()),
+    }
+    let committed = wal.slot(STREAM, COMMITTED_SLOT).map_err(Fault::Log)?;
+    let committed = committed.map(|bytes| decode_log_id(&bytes)).transpose();
+    let committed = committed.map_err(|source| Fault::Slot { slot: "committed index", source })?;
+    let purged = wal.state(STREAM).map_err(Fault::Log)?.purged;
+    let known = committed.map(|id| id.index).max(purged.map(|purged| purged.index));
+    if Some(index.0) <= known {
+        // Both were committed, so they are not of one history.
+        return Err(Fault::HistoryConflict { index });
+    }
+    tracing::warn!(%index, "the log has entries that were never committed, where the snapshot has others");
+    let after = index.0.checked_sub(1);
+    wal.append_durable(vec![Operation::Truncate { stream: STREAM, after }])
+        .await
+        .map_err(Fault::Log)?;
     Ok(())
 }
 
@@ -89,3 +131,6 @@ fn tag_at(index: LogIndex, reader: &Reader) -> Result<Option<u128>, Fault> {
         false => Ok(None),
     }
 }
+
+#[cfg(test)]
+mod tests;

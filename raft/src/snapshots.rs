@@ -55,6 +55,13 @@ pub struct SnapshotFile {
     pub digest: StateDigest,
 }
 
+impl SnapshotFile {
+    /// Says whether the file still has its name and its length.
+    pub(crate) fn is_there(&self) -> bool {
+        fs::metadata(&self.path).is_ok_and(|found| found.len() == self.bytes)
+    }
+}
+
 /// A verified snapshot.
 #[derive(Debug, Clone)]
 pub(crate) struct Current {
@@ -179,6 +186,13 @@ impl Snapshots {
         }
         let (dir, current) = (dir.to_path_buf(), Arc::new(Mutex::new(current)));
         Ok(Self { dir, current, outgrown: Arc::default() })
+    }
+
+    /// Reads all snapshots again, and sets those aside that are damaged. What the current one carries is still read from it, each
+    /// entry by its own checksum.
+    pub(crate) fn set_damaged_aside(&self) -> Result<(), Fault> {
+        let mut names = list(&self.dir)?.into_iter().filter(|name| name.ends_with(SUFFIX));
+        names.try_for_each(|name| set_aside_if_damaged(&self.dir.join(name)))
     }
 
     /// Returns the newest verified snapshot.
@@ -392,14 +406,39 @@ fn verified_or_set_aside(path: &Path) -> Result<Option<Current>, Fault> {
         }
         // Not damaged: the program that wrote it can read it, under the name that it gave it.
         Err(fault) if fault.is_newer_snapshot() => Err(fault),
-        Err(fault) => {
-            tracing::error!(path = %path.display(), error = %crate::health::chain(&fault),
-                "set a damaged snapshot aside");
-            let aside = path.with_extension(DAMAGED);
-            durable::rename(path, &aside).map_err(|source| file_fault(&aside, source))?;
-            Ok(None)
-        }
+        Err(fault) => set_aside(path, &fault).map(|()| None),
     }
+}
+
+/// Reads a snapshot of a node that runs, and sets it aside if it is damaged. One that is gone was replaced by a newer one.
+pub(crate) fn set_aside_if_damaged(path: &Path) -> Result<(), Fault> {
+    match verify(path) {
+        Ok(_) => Ok(()),
+        Err(Fault::SnapshotFile { source, .. }) if source.kind() == io::ErrorKind::NotFound => {
+            Ok(())
+        }
+        Err(fault) if is_of_the_system(&fault) => Err(fault),
+        Err(fault) => set_aside(path, &fault),
+    }
+}
+
+/// Says whether a call of the system failed: that tells nothing of the bytes.
+fn is_of_the_system(fault: &(dyn std::error::Error + 'static)) -> bool {
+    let causes = std::iter::successors(Some(fault), |error| error.source());
+    let mut causes = causes.filter_map(|cause| cause.downcast_ref::<io::Error>());
+    causes.any(|cause| cause.raw_os_error().is_some())
+}
+
+fn set_aside(path: &Path, fault: &Fault) -> Result<(), Fault> {
+    tracing::error!(path = %path.display(), error = %crate::health::chain(fault),
+        "set a damaged snapshot aside");
+    let aside = path.with_extension(DAMAGED);
+    durable::rename(path, &aside).map_err(|source| file_fault(&aside, source))
+}
+
+/// Says whether a snapshot that ended at an index was set aside.
+pub(crate) fn was_set_aside(dir: &Path, index: LogIndex) -> bool {
+    dir.join(format!("{:020}.{DAMAGED}", index.0)).exists()
 }
 
 /// Reads a snapshot to its end; checks every row against its digest, and the entries that it carries against its rows.

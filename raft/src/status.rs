@@ -71,7 +71,8 @@ pub struct LogBounds {
 }
 
 impl Status {
-    pub(crate) fn new(metrics: &RaftMetrics<TypeConfig>, fault: Option<Arc<Fault>>) -> Self {
+    /// Takes all but the fault, which openraft does not know.
+    pub(crate) fn new(metrics: &RaftMetrics<TypeConfig>) -> Self {
         let membership = metrics.membership_config.membership();
         Self {
             node: metrics.id,
@@ -85,7 +86,7 @@ impl Status {
             applied: index_of(metrics.last_applied.as_ref()).unwrap_or(LogIndex(0)),
             snapshot: index_of(metrics.snapshot.as_ref()),
             purged: index_of(metrics.purged.as_ref()),
-            fault,
+            fault: None,
         }
     }
 }
@@ -119,9 +120,9 @@ impl RaftNode {
         let silence =
             self.config.timings.heartbeat_ms.saturating_mul(limits::SILENT_HEARTBEATS_MAX);
         let silence = Duration::from_millis(silence);
-        let metrics = self.metrics();
-        match metrics.current_leader {
-            Some(leader) if leader == metrics.id => {
+        let (own, leader) = self.look(|metrics| (metrics.id, metrics.current_leader));
+        match leader {
+            Some(leader) if leader == own => {
                 // Nothing, when it needs nobody else for a majority.
                 self.quorum_silent_for().is_none_or(|silent| silent < silence)
             }

@@ -10,10 +10,12 @@ use crate::output::Format;
 
 mod bucket;
 mod log_format;
+mod peer;
 mod user;
 
 pub(crate) use bucket::{Bucket, NewBucket};
 pub(crate) use log_format::LogFormat;
+pub(crate) use peer::Peer;
 pub(crate) use user::{GrantRole, Role, RoleOrNone, User};
 
 /// A replicated lakehouse with one write path: a log.
@@ -161,6 +163,9 @@ pub(crate) struct Serve {
     /// The longest time between two comparisons of the states of all replicas, such as 10s
     #[arg(long, value_name = "TIME", default_value = "10s")]
     pub(crate) compare_every: String,
+    /// The time between two scrubs, which read everything that the node keeps and have damage repaired, such as 24h
+    #[arg(long, value_name = "TIME", default_value = "24h")]
+    pub(crate) scrub_every: String,
     #[command(flatten)]
     pub(crate) peer: Peer,
 }
@@ -203,38 +208,6 @@ pub(crate) enum Reinstall {
     Automatic,
     /// Stay in quarantine until `cluster reinstall`
     ByHand,
-}
-
-/// How a node takes part in a cluster.
-#[derive(Debug, Clone, Default, Args)]
-pub(crate) struct Peer {
-    /// Address for the other nodes of the cluster; without it, the node is alone
-    #[arg(long, value_name = "ADDRESS")]
-    pub(crate) peer: Option<String>,
-    /// Where the other nodes reach this one, when that is not where it listens
-    #[arg(long, value_name = "HOST:PORT", requires = "peer")]
-    pub(crate) advertise: Option<String>,
-    /// Peer address of any member: a new directory joins its cluster; repeat for more
-    #[arg(long, value_name = "HOST:PORT", requires = "peer")]
-    pub(crate) join: Vec<String>,
-    /// Id of a new node [default: the next free one, or that of the certificate]
-    #[arg(long, value_name = "ID", requires = "peer")]
-    pub(crate) node_id: Option<u64>,
-    /// Listen only: do not ask for a vote
-    #[arg(long, requires = "peer")]
-    pub(crate) learner: bool,
-    /// Certificate of the authority, in PEM
-    #[arg(long, value_name = "FILE", requires_all = ["peer", "peer_cert", "peer_key"])]
-    pub(crate) peer_ca: Option<PathBuf>,
-    /// This node's certificate, in PEM
-    #[arg(long, value_name = "FILE", requires = "peer_ca")]
-    pub(crate) peer_cert: Option<PathBuf>,
-    /// This node's key, in PEM
-    #[arg(long, value_name = "FILE", requires = "peer_ca")]
-    pub(crate) peer_key: Option<PathBuf>,
-    /// Use a peer address that other machines can reach without certificates
-    #[arg(long, requires = "peer")]
-    pub(crate) peer_insecure: bool,
 }
 
 #[derive(Debug, Args)]

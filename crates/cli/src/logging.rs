@@ -1,4 +1,6 @@
 //! Log lines on standard error: standard output belongs to results.
+//!
+//! Must not: lose who read what to a level that was chosen for something else.
 
 use std::io;
 
@@ -9,6 +11,9 @@ use crate::args::{Command, LogFormat};
 use crate::config::Settings;
 use crate::failure::Failure;
 use crate::traces;
+
+/// The lines that say who read what.
+const AUDIT: &str = "alluvium::audit";
 
 /// What a command logs when nobody says: a server tells what it does, the others only what is wrong.
 fn default_level(command: &Command) -> &'static str {
@@ -38,14 +43,21 @@ fn default_level(command: &Command) -> &'static str {
     }
 }
 
+/// Returns the filter of a server: who read what is written, unless the filter itself speaks of that.
+fn with_audit(level: &str) -> String {
+    if level.contains(AUDIT) { level.to_owned() } else { format!("{level},{AUDIT}=info") }
+}
+
 /// Starts logging for the whole program.
 pub(crate) fn start(settings: &Settings, command: &Command) -> Result<(), Failure> {
     let level = settings.log_level.as_deref().unwrap_or_else(|| default_level(command));
-    let filter = EnvFilter::try_new(level).map_err(|error| {
+    let is_server = matches!(command, Command::Serve(_));
+    let wanted = if is_server { with_audit(level) } else { level.to_owned() };
+    let filter = EnvFilter::try_new(wanted).map_err(|error| {
         Failure::usage(format!("log level {level:?} is not possible: {error}"))
             .with_hint("error, warn, info, debug, trace, or a filter such as alluvium_engine=debug")
     })?;
-    if matches!(command, Command::Serve(_)) && settings.otlp_endpoint.is_some() {
+    if is_server && settings.otlp_endpoint.is_some() {
         traces::subscriber(filter, settings.log_format, io::stderr).init();
         return Ok(());
     }
@@ -55,4 +67,16 @@ pub(crate) fn start(settings: &Settings, command: &Command) -> Result<(), Failur
         LogFormat::Text => builder.with_ansi(false).init(),
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn who_read_what_is_written_whatever_the_level() {
+        assert_eq!(with_audit("error"), "error,alluvium::audit=info");
+        assert_eq!(with_audit("info,alluvium::audit=off"), "info,alluvium::audit=off");
+        EnvFilter::try_new(with_audit("warn,openraft=error")).expect("a filter");
+    }
 }

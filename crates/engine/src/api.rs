@@ -229,6 +229,8 @@ pub struct SqlOptions {
     pub memory_bytes: Option<usize>,
     /// Rows after which the answer ends with an error.
     pub row_limit: Option<u64>,
+    /// The settings of the session that asks, by names in small letters: what `current_setting` returns.
+    pub settings: Option<Arc<BTreeMap<String, String>>>,
 }
 
 /// A dataset as the catalog shows it.

@@ -17,7 +17,7 @@ use bytes::{Bytes, BytesMut};
 use futures::StreamExt as _;
 use futures::stream::{self, BoxStream};
 
-use crate::buckets::{is_shared, place_of};
+use crate::buckets::{is_added, place_of};
 use crate::node::Node;
 use crate::pieces::{self, PIECE_BYTES, PIECES_MAX, Part};
 use crate::tasks::blocking;
@@ -163,7 +163,7 @@ impl Reader {
     /// Returns a part, and whether it is of the copy.
     async fn read(&self, part: Part) -> Result<(Bytes, bool), Error> {
         let read = part.read_rescued(&self.home, self.rescue.as_ref(), self.id);
-        self.node.unless_stopping(read).await
+        self.node.unless_stopping(Box::pin(read)).await
     }
 
     fn stream(self, parts: Vec<Part>) -> BoxStream<'static, Result<Bytes, Error>> {
@@ -250,7 +250,9 @@ impl Node {
         let place = shared_name(bucket)?;
         self.linearizable().await?;
         // Those of the settings may be elsewhere for each node.
-        place_of(self.view(), bucket)?;
+        if place_of(self.view(), bucket)?.0.is_memory() {
+            return Err(Error::NotForObjects);
+        }
         let (node, name, id) = (self.clone(), name.to_owned(), self.draw_id());
         let bucket = self.bucket_to_fill(bucket).await?;
         let (piece, hashes) = (BytesMut::new(), Vec::new());
@@ -338,7 +340,7 @@ impl Node {
 
 /// Refuses the bucket that each node has for itself: the others would not find what is put there.
 fn shared_name(bucket: &str) -> Result<BucketName, Error> {
-    match is_shared(bucket) {
+    match is_added(bucket) {
         true => Ok(bucket.parse()?),
         false => Err(Error::NotForObjects),
     }

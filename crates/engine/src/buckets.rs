@@ -1,4 +1,4 @@
-//! The buckets of a node: its own directory, and those that all members see.
+//! The buckets of a node: its own directory, those in its memory, and those that all members see.
 //!
 //! It must not write or delete data files. Invariant: whoever writes to a bucket, or deletes in it, has seen its marker.
 
@@ -119,7 +119,18 @@ impl Buckets {
         &self.outages
     }
 
+    /// Says how far the copies are; nothing when there are to be none. What was counted in another bucket tells nothing of this one.
     pub(crate) fn copies(&self) -> Option<Copies> {
+        let bucket = catalog::rescue(self.store.as_ref()).ok().flatten()?.to_string();
+        let known = self.noted_copies().filter(|known| known.bucket == bucket);
+        Some(known.unwrap_or_else(|| {
+            let problem = Some("nobody has looked for them yet".to_owned());
+            Copies { bucket, problem, ..Copies::default() }
+        }))
+    }
+
+    /// Returns what was noted last.
+    pub(crate) fn noted_copies(&self) -> Option<Copies> {
         self.copies.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
@@ -139,7 +150,9 @@ impl Buckets {
     }
 
     fn find_whole(&self, name: &str) -> Result<Found, Error> {
-        if let Some(bucket) = self.given.get(name) {
+        // A store of the settings must not be taken for this member's own: it would delete there what others read.
+        let is_given = |_: &&Bucket| !is_added(name) || is_shared(self.store.as_ref(), name);
+        if let Some(bucket) = self.given.get(name).filter(is_given) {
             return Ok((LogIndex(0), bucket.clone()));
         }
         let (place, changed_at) = place_of(self.store.as_ref(), name)?;
@@ -147,10 +160,27 @@ impl Buckets {
         if let Some(found) = opened().get(name).filter(|(at, _)| *at == changed_at) {
             return Ok(found.clone());
         }
-        let bucket = self.machine.shared_bucket(name, &place)?;
-        let bucket = bucket.watched_by(self.failures.journal());
-        opened().insert(name.to_owned(), (changed_at, bucket.clone()));
-        Ok((changed_at, bucket))
+        let bucket = match place.is_memory() {
+            true => Bucket::in_memory(name),
+            false => self.machine.shared_bucket(name, &place)?,
+        };
+        let new = (changed_at, bucket.watched_by(self.failures.journal()));
+        // Of two that are opened at once the first stays: a file may be in its memory already.
+        let mut opened = opened();
+        let found = opened.entry(name.to_owned()).or_insert_with(|| new.clone());
+        if found.0 < changed_at {
+            *found = new;
+        }
+        Ok(found.clone())
+    }
+
+    /// Lets go of buckets that the log has removed or replaced, and so of what is left in those in memory.
+    pub(crate) fn close_former(&self) {
+        let mut opened = self.opened.lock().unwrap_or_else(PoisonError::into_inner);
+        opened.retain(|name, (at, _)| {
+            let now = catalog::bucket(self.store.as_ref(), name);
+            !matches!(now, Ok(Some(record)) if *at < record.changed_at)
+        });
     }
 
     /// Checks that a bucket is this cluster's, or nobody's as long as nothing is in it.
@@ -196,7 +226,7 @@ impl Buckets {
 pub(crate) fn attested_in_shared(view: &dyn View) -> Result<BTreeSet<(DatasetKey, FileId)>, Error> {
     let mut found = BTreeSet::new();
     for dataset in catalog::list(view, LogIndex::MAX)? {
-        if !is_shared(&dataset.bucket) {
+        if !is_shared(view, &dataset.bucket) {
             continue;
         }
         let key = dataset.dataset;
@@ -210,7 +240,7 @@ pub(crate) fn attested_in_shared(view: &dyn View) -> Result<BTreeSet<(DatasetKey
 /// Returns a bucket, or the home within it that a name stands for.
 pub(crate) fn within(bucket: Bucket, name: &str) -> Result<Bucket, Error> {
     let Some((_, drawn)) = name.split_once('/') else { return Ok(bucket) };
-    let home = bucket.home(drawn).filter(|home| home.kind() == BucketKind::Shared);
+    let home = bucket.home(drawn).filter(|_| is_added(bucket.name()));
     home.ok_or_else(|| Error::BucketNotFound { name: name.to_owned() })
 }
 
@@ -222,10 +252,20 @@ pub(crate) fn check_whole(name: &str) -> Result<(), Error> {
     }
 }
 
-/// Says whether all members see a bucket: `local` is each one's own, and every other one is shared, also where a member was
-/// not told of it.
-pub(crate) fn is_shared(bucket: &str) -> bool {
+/// Says whether a bucket is another one than the directory that each node has.
+pub(crate) fn is_added(bucket: &str) -> bool {
     bucket != DEFAULT_BUCKET
+}
+
+/// Says whether all members see a bucket: `local` and those in memory are each one's own. Every other one is shared, also where a
+/// member was not told of it or cannot look it up: there it writes and deletes nothing by itself.
+pub(crate) fn is_shared(view: &dyn View, bucket: &str) -> bool {
+    is_added(bucket) && !is_in_memory(view, bucket)
+}
+
+/// Says whether the log has a bucket, or the one that a home is in, in the memory of each member.
+pub(crate) fn is_in_memory(view: &dyn View, bucket: &str) -> bool {
+    place_of(view, bucket_of(bucket)).is_ok_and(|(place, _)| place.is_memory())
 }
 
 impl BucketSource for Buckets {
@@ -263,14 +303,14 @@ impl Node {
     /// Says whether all members see the bucket of a dataset.
     pub(crate) fn is_shared(&self, dataset: DatasetKey) -> Result<bool, Error> {
         let record = catalog::dataset(self.view(), dataset, LogIndex::MAX)?;
-        Ok(record.is_some_and(|record| is_shared(&record.bucket)))
+        Ok(record.is_some_and(|record| is_shared(self.view(), &record.bucket)))
     }
 
     /// Looks for the markers of shared buckets that hold files and were not reached before.
     pub(crate) async fn find_buckets(&self) -> Result<(), Error> {
         for dataset in catalog::list(self.view(), LogIndex::MAX)? {
             let name = &dataset.bucket;
-            let is_unseen = is_shared(name) && !self.buckets().is_marked(name);
+            let is_unseen = is_shared(self.view(), name) && !self.buckets().is_marked(name);
             if is_unseen && opening_of(self.view(), name)? == Opening::Existing {
                 self.bucket_in_use(name).await?;
             }
@@ -282,7 +322,7 @@ impl Node {
     pub(crate) fn has_all_buckets(&self) -> Result<bool, Error> {
         for dataset in catalog::list(self.view(), LogIndex::MAX)? {
             let name = &dataset.bucket;
-            let is_seen = !is_shared(name) || self.buckets().is_marked(name);
+            let is_seen = !is_shared(self.view(), name) || self.buckets().is_marked(name);
             if !is_seen && opening_of(self.view(), name)? == Opening::Existing {
                 return Ok(false);
             }

@@ -264,8 +264,11 @@ impl Writer {
         for (key, bucket) in gone {
             self.dropped_in.insert(bucket.clone());
             let hidden = async {
-                let bucket = node.bucket_in_use(&bucket).await?;
-                node.unless_stopping(delete_delta_lake(&bucket, key)).await
+                match node.bucket_in_use(&bucket).await {
+                    Err(error) if is_without_tables(&error) => Ok(()),
+                    Err(error) => Err(error),
+                    Ok(bucket) => node.unless_stopping(delete_delta_lake(&bucket, key)).await,
+                }
             };
             if let Err(error) = hidden.await {
                 tracing::info!(dataset = %key, error = error_chain(&error), "its table stays");
@@ -286,7 +289,7 @@ impl Node {
     /// Says whether this node writes what other programs read of a bucket.
     fn shows(&self, bucket: &str) -> bool {
         let is_on = self.config().delta_lake != DeltaLake::Off && !self.raft().is_quarantined();
-        is_on && (!is_shared(bucket) || self.cluster().is_none() || self.leads())
+        is_on && (!is_shared(self.view(), bucket) || self.cluster().is_none() || self.leads())
     }
 
     /// Says whether a data file may be deleted as far as other programs go; if not, a table without it is asked for.
@@ -323,7 +326,7 @@ impl Node {
         let keys_hidden = if is_sealed { counters.keys_hidden } else { shown_keys };
         let (schema_version, files_live) = (dataset.schema_version, live.collect());
         let shows = Shows { schema_version, files: files_live, keys_hidden };
-        let is_own = self.cluster().is_some() && !is_shared(&dataset.bucket);
+        let is_own = self.cluster().is_some() && !is_shared(self.view(), &dataset.bucket);
         let is_here = |file: &FileId| !is_own || self.replica().is_ready((key, *file));
         if table.shows.as_ref() == Some(&shows) || !shows.files.iter().all(is_here) {
             return Ok(false);
@@ -342,7 +345,7 @@ impl Node {
             table.shows = Some(shows);
             return Ok(false);
         }
-        if is_shared(&dataset.bucket) && self.cluster().is_some() {
+        if is_shared(self.view(), &dataset.bucket) && self.cluster().is_some() {
             // Whoever wrote those versions led then; what it had applied is applied here behind this, if this node leads.
             self.linearizable().await?;
         }
@@ -444,13 +447,22 @@ impl Node {
     ) -> Result<(), Error> {
         let key = |one: &DatasetRecord| manifest_key(one.name.as_str(), one.dataset.id.uuid());
         let live: BTreeSet<_> = datasets.map(key).collect();
-        let bucket = self.bucket(name)?;
+        // By its marker: what another cluster has there is none of ours.
+        let bucket = match self.bucket_in_use(name).await {
+            Err(error) if is_without_tables(&error) => return Ok(()),
+            bucket => bucket?,
+        };
         let listed = self.unless_stopping(bucket.list_outside(&manifests())).await?;
         for old in listed.iter().filter_map(listed_manifest).filter(|key| !live.contains(key)) {
             self.unless_stopping(bucket.delete(old.path())).await?;
         }
         Ok(())
     }
+}
+
+/// Says of a bucket that was removed, or never had a file, that there is nothing to delete: others must not wait for it.
+fn is_without_tables(error: &Error) -> bool {
+    matches!(error, Error::BucketNotFound { .. }) || error.is_marker_missing()
 }
 
 fn nanos(duration: Duration) -> u64 {

@@ -6,13 +6,14 @@ use std::path::PathBuf;
 use alluvium_state_machine::{StoreError, ViewError};
 use alluvium_types::{ErrorKind, FileId, LogIndex, Rejection, Role};
 
-use crate::StatementFault;
+use crate::{PlaceFault, StatementFault};
 
+mod effect;
 mod hint;
 mod kinds;
 
-pub(crate) use kinds::raft_kind;
-use kinds::{invalid_kind, is_full, peer_kind, storage_kind, store_kind, wal_kind};
+use kinds::{invalid_kind, is_full, peer_kind, store_kind, wal_kind};
+pub(crate) use kinds::{raft_kind, storage_kind};
 
 /// An error of a node. [`Error::kind`] says what to do about it.
 #[derive(Debug, thiserror::Error)]
@@ -55,14 +56,36 @@ pub enum Error {
         /// The file.
         file: u64,
     },
+    /// Too few members have made a data file for it to be attested.
+    #[error(
+        "data file {file} is on nodes {holders:?} alone, and waits for a majority: see the job errors of the others"
+    )]
+    FewCopies {
+        /// The file.
+        file: FileId,
+        /// Those that have it.
+        holders: Vec<u64>,
+    },
+    /// A member was not removed, because those that stay still need a data file of it.
+    #[error(
+        "nobody was removed: too few of the voters that stay have data file {file} of {dataset} yet, and one that leaves may have it"
+    )]
+    CopyLeaves {
+        /// One such file.
+        file: FileId,
+        /// Its dataset.
+        dataset: String,
+    },
     /// A data file cannot be made on this node any more, and no other member gave it.
     #[error(
-        "data file {file} can neither be made here nor read from another member: {}",
+        "data file {file} can neither be made here nor read from another member: {}; it holds {rows}",
         if *.is_nowhere { "none has it" } else { "one does not answer, or has a damaged one" }
     )]
     NotHad {
         /// The file.
         file: FileId,
+        /// Which rows of which dataset are in it.
+        rows: Box<str>,
         /// Whether each other member said that it does not have it.
         is_nowhere: bool,
         /// Why it cannot be made.
@@ -72,8 +95,10 @@ pub enum Error {
     /// The node is not in quarantine: its state is that of the others, as far as anyone knows.
     #[error("this node is not in quarantine: there is nothing to reinstall")]
     NotInQuarantine,
-    /// The node shall be opened anew: it takes the state of another one then.
-    #[error("this node asks to be opened anew, to take the state of another one")]
+    /// The node shall be opened anew: it repairs what it found damaged then, or takes the state of another one.
+    #[error(
+        "this node asks to be opened anew, to repair damage or to take the state of another one"
+    )]
     Reopen,
     /// The state of another node could not be had.
     #[error("this node was not given the state of another one: {reason}")]
@@ -119,15 +144,12 @@ pub enum Error {
     /// The bucket that every node has for itself.
     #[error("bucket \"local\" is each node's own, and cannot be removed")]
     OwnBucket,
-    /// Objects of users in the bucket that every node has for itself.
-    #[error("bucket \"local\" is each node's own: objects are kept in a bucket that all nodes see")]
+    /// Objects of users in a bucket that every node has for itself.
+    #[error("that bucket is each node's own: objects are kept in a bucket that all nodes see")]
     NotForObjects,
-    /// A bucket within the directory of a node.
-    #[error("{path} is in the data directory of this node, where no bucket of others can be")]
-    DirectoryOfNode {
-        /// The place that was asked for.
-        path: PathBuf,
-    },
+    /// A place that is not made a bucket.
+    #[error(transparent)]
+    Place(#[from] PlaceFault),
     /// An index that is not applied here, or no longer readable.
     #[error("index {index} cannot be read: the readable range is {low} to {high}")]
     IndexOutOfRange {
@@ -399,6 +421,8 @@ impl Error {
             Self::Reopen
             | Self::Reinstall { .. }
             | Self::FileNotHere { .. }
+            | Self::FewCopies { .. }
+            | Self::CopyLeaves { .. }
             | Self::NotHad { is_nowhere: false, .. }
             | Self::InputsMissing { .. } => ErrorKind::Unavailable,
             Self::NotReached { .. } => ErrorKind::DeadlineExceeded,
@@ -417,9 +441,8 @@ impl Error {
             Self::DirectoryLocked { .. } | Self::Begun { .. } => ErrorKind::Unavailable,
             Self::NodeRuns { .. } => ErrorKind::Conflict,
             Self::NotPermitted { .. } | Self::OwnBucket => ErrorKind::PermissionDenied,
-            Self::BadSecret | Self::NotForObjects | Self::DirectoryOfNode { .. } => {
-                ErrorKind::InvalidArgument
-            }
+            Self::BadSecret | Self::NotForObjects => ErrorKind::InvalidArgument,
+            Self::Place(fault) => fault.kind(),
             Self::Statement(fault) => fault.kind(),
             Self::ForeignDirectory { .. }
             | Self::NewerDirectory { .. }
@@ -450,43 +473,6 @@ impl Error {
             Self::Rows(Rows::Null { .. } | Rows::NestedNull { .. }) => Some("23502"),
             Self::Rows(Rows::Inexact { .. }) => Some("22003"),
             _ => None,
-        }
-    }
-
-    /// Says whether the call ended before anything was proposed, for want of a leader that takes it: nothing of it will ever take effect.
-    #[must_use]
-    pub fn is_before_the_log(&self) -> bool {
-        use alluvium_raft::Error as Raft;
-        matches!(
-            self,
-            Self::Raft(
-                Raft::NotLeader { .. }
-                    | Raft::Unavailable
-                    | Raft::LeaderBusy { .. }
-                    | Raft::Removed { .. }
-            )
-        )
-    }
-
-    /// Returns the error of a later part of a call whose first entry is committed: that nothing happened is no longer so.
-    pub(crate) fn after_an_entry(self) -> Self {
-        if self.is_before_the_log() {
-            return Self::Raft(alluvium_raft::Error::Ambiguous);
-        }
-        match self.kind() {
-            ErrorKind::InvalidArgument
-            | ErrorKind::NotFound
-            | ErrorKind::Conflict
-            | ErrorKind::Precondition
-            | ErrorKind::Unauthenticated
-            | ErrorKind::PermissionDenied
-            | ErrorKind::ResourceExhausted
-            | ErrorKind::StorageFull => Self::Begun { source: Box::new(self) },
-            ErrorKind::Unavailable
-            | ErrorKind::DeadlineExceeded
-            | ErrorKind::Corrupt
-            | ErrorKind::OutOfRange
-            | ErrorKind::Internal => self,
         }
     }
 }

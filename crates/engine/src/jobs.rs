@@ -215,10 +215,9 @@ async fn round(node: &Node) -> bool {
             node.jobs().failed(dataset, file, &Error::InputsMissing { file });
         }
     }
-    // Of a follower's, each stays planned until the leader attests it, so that nothing tells which one is next.
     let (compactions, are_all) = match node.leads() {
         true => next_of(node, compactions),
-        false => (compactions, true),
+        false => node.next_to_copy(compactions),
     };
     failed |= make_files(node, compactions).await;
     if !are_all {
@@ -304,22 +303,24 @@ async fn make_file(node: &Node, dataset: DatasetKey, file: FileId) -> Result<(),
         return Ok(());
     };
     let home = node.home_of(dataset)?;
-    let is_in_shared = is_shared(&home);
+    let is_in_shared = is_shared(node.view(), &home);
     // Into a shared bucket one writes: whoever decides.
     if !node.leads() && is_in_shared {
         return Ok(());
     }
     let key = (dataset, file);
-    let outcome = match node.replica().made(key) {
+    let outcome = match node.still_made(dataset, &plan).await? {
         Some(outcome) => outcome,
         None if is_in_shared => node.unless_stopping(write_file(node, dataset, &plan)).await?,
         None => write_file(node, dataset, &plan).await?,
     };
     if node.cluster().is_some() {
-        if matches!(outcome, AttestOutcome::Written(_)) {
+        let is_written = matches!(outcome, AttestOutcome::Written(_));
+        if is_written {
             node.replica().note_made(key, outcome.clone());
         }
-        if !node.leads() {
+        let copies = || Box::pin(node.unless_stopping(node.await_copies(dataset, &plan)));
+        if !node.leads() || (is_written && !is_in_shared && !copies().await?) {
             return Ok(());
         }
     }
@@ -340,12 +341,7 @@ async fn write_file(
 ) -> Result<AttestOutcome, Error> {
     let context = node.file_context(dataset)?;
     node.bucket_to_fill(context.bucket.name()).await?;
-    let made = match &plan.content {
-        FileContent::Seal { .. } => alluvium_materialize::seal(&context, plan).await,
-        FileContent::Compaction { .. } => {
-            alluvium_materialize::compact(&context, plan, &|| node.is_stopping()).await
-        }
-    };
+    let made = node.make_planned(&context, plan).await;
     let damaged = made.as_ref().err().and_then(|error| damaged_input(node, &context, plan, error));
     if let Some(input) = damaged {
         // Before the next try.
@@ -379,7 +375,7 @@ fn damaged_input(
     if node.cluster().is_none() || context.bucket.kind() == BucketKind::Shared {
         return None;
     }
-    let key = alluvium_storage::Error::find_in(error)?.damaged_key()?;
+    let key = error.of_bucket()?.damaged_key()?;
     let file = FileId(DataFileName::parse(&key.into()).ok()?.file);
     inputs.contains(&file).then_some(file)
 }
@@ -403,7 +399,7 @@ async fn sweep(
             continue;
         }
         let is_given_up = everywhere.is_some_and(|everywhere| record.since <= everywhere);
-        let deletes = match is_shared(&record.bucket) {
+        let deletes = match is_shared(node.view(), &record.bucket) {
             // One that all members see is the leader's to delete, when every one of them has given it up and its state is
             // known to be that of the others. Until then there is nothing to do here, and nothing more to wait for.
             true => is_given_up && may_delete_for_all(node, record.since),
@@ -412,7 +408,7 @@ async fn sweep(
         if incomplete.contains(&dataset) {
             // A file that is missing here is perhaps made of it.
             left = left.min(Some(record.since)).or(Some(record.since));
-            if is_shared(&record.bucket) {
+            if is_shared(node.view(), &record.bucket) {
                 failed = Some(Error::InputsMissing { file });
             }
             continue;
@@ -430,7 +426,7 @@ async fn sweep(
             Ok(()) => {
                 node.replica().note_gone((dataset, file));
                 // The state forgets an object when no member has it any more.
-                if is_given_up && (deletes || !is_shared(&record.bucket)) {
+                if is_given_up && (deletes || !is_shared(node.view(), &record.bucket)) {
                     done.entry(dataset).or_default().push(file);
                 }
             }

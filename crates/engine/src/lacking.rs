@@ -11,6 +11,7 @@ use alluvium_state_machine::record::FileRecord;
 use alluvium_types::{DatasetKey, FileId, LogIndex};
 
 use crate::Error;
+use crate::buckets::is_shared;
 use crate::node::Node;
 use crate::replica::FileKey;
 
@@ -85,7 +86,7 @@ impl Node {
     fn look(&self, dataset: DatasetKey) -> Result<Vec<FileId>, Error> {
         let record = catalog::dataset(self.view(), dataset, LogIndex::MAX)?;
         let Some(record) = record.filter(|record| !record.dropped) else { return Ok(Vec::new()) };
-        self.replica().settle(dataset, &record.bucket);
+        self.replica().settle(dataset, &record.bucket, is_shared(self.view(), &record.bucket));
         let files = catalog::files(self.view(), dataset, LogIndex::MAX)?.into_iter();
         let attested = files.filter(|file| file.attested().is_some()).map(|file| file.file);
         Ok(attested.filter(|file| !self.replica().is_ready((dataset, *file))).collect())

@@ -12,7 +12,7 @@ use object_store::path::Path;
 
 use crate::access::drawn;
 use crate::blobs::{self, UNNAMED_MS};
-use crate::buckets::is_shared;
+use crate::buckets::is_added;
 use crate::jobs::error_chain;
 use crate::node::Node;
 use crate::{DEFAULT_BUCKET, Error};
@@ -70,7 +70,7 @@ impl Moves {
             return Some(copied.clone());
         }
         let number = u64::from_le_bytes(drawn());
-        let home = match is_shared(bucket) {
+        let home = match is_added(bucket) {
             true => home_in(bucket, number),
             false => bucket.to_owned(),
         };
@@ -139,6 +139,7 @@ impl Copied {
 
 /// Deletes what this node's own bucket has of datasets that are in another one. For the job task alone, which also puts files there.
 pub(crate) async fn tidy(node: &Node) {
+    node.buckets().close_former();
     let moves = node.replica().moves();
     if !moves.is_due(node.clock().monotonic_ns()) {
         return;
@@ -152,14 +153,14 @@ async fn tidy_own(node: &Node) -> Result<(), Error> {
     let (moves, own) = (node.replica().moves(), node.bucket(DEFAULT_BUCKET)?);
     for record in catalog::list(node.view(), LogIndex::MAX)? {
         let dataset = record.dataset;
-        if !is_shared(&record.bucket) || !moves.begin_emptying(dataset, node.clock().wall_ms()) {
+        if !is_added(&record.bucket) || !moves.begin_emptying(dataset, node.clock().wall_ms()) {
             continue;
         }
         let emptied = async {
             // It may have come here since the list was made. What it leaves behind here is deleted when nobody reads it.
             let leaves = catalog::kept(node.view(), dataset)?.leaves;
-            let is_elsewhere = is_shared(&node.home_of(dataset)?);
-            if is_elsewhere && leaves.is_none_or(|leaves| is_shared(&leaves.bucket)) {
+            let is_elsewhere = is_added(&node.home_of(dataset)?);
+            if is_elsewhere && leaves.is_none_or(|leaves| is_added(&leaves.bucket)) {
                 alluvium_materialize::leave(&own, dataset).await?;
             }
             Ok::<_, Error>(())
@@ -211,7 +212,7 @@ async fn sweep(node: &Node, unclaimed: &mut BTreeSet<String>) -> Result<(), Erro
     }
     let mut names: BTreeSet<String> = node.buckets().given().map(str::to_owned).collect();
     names.extend(blobs::places(node.view())?.into_iter().map(|(name, _)| name));
-    for name in names.iter().filter(|name| is_shared(name)) {
+    for name in names.iter().filter(|name| is_added(name)) {
         // One that is away keeps no other from being swept.
         if let Err(error) = sweep_in(node, name, &before, unclaimed).await {
             failed = Some(error);

@@ -71,6 +71,7 @@ mod blobs;
 mod buckets;
 mod caches;
 mod cluster;
+mod damage;
 mod delta_lake;
 mod dir;
 mod elsewhere;
@@ -100,10 +101,12 @@ mod places;
 mod pressure;
 mod read;
 mod reinstall;
+mod removal;
 mod repair;
 mod replica;
 mod rescue;
 mod scrub;
+mod spread;
 mod stage;
 mod supply;
 mod tasks;
@@ -120,9 +123,10 @@ pub use access::{
 pub use alluvium_peer::Security;
 pub use alluvium_query::Error as QueryError;
 pub use alluvium_query::{
-    Control, Copy, CopyFormat, CopyRows, Described, Literal, Modes, Spoken, bind, is_change,
-    is_transactional, list_of, parameters, statements,
+    Control, Copy, CopyFormat, CopyRows, Described, Literal, Modes, NewView, Setting, Spoken, bind,
+    is_change, is_transactional, list_of, parameters, settings_within, statements,
 };
+pub use alluvium_storage::patience::with_deadline;
 pub use alluvium_storage::s3::open as open_s3;
 pub use alluvium_storage::{Copies, Failure as BucketFailure, Health as BucketHealth};
 pub use api::{
@@ -139,9 +143,10 @@ pub use machine::{Machine, RealMachine, variables};
 pub use membership::Member;
 pub use node::Node;
 pub use offline::{Recovered, recover_directory, verify_directory};
-pub use places::BucketInfo;
+pub use places::{BucketInfo, PlaceFault};
 pub use prometheus_client;
 pub use read::QueryStream;
 pub use reinstall::Reinstall;
 pub use stage::Opening;
 pub use transaction::{Isolation, Returned, Savepoint, Transaction};
+pub use views::ViewInfo;

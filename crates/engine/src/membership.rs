@@ -140,9 +140,28 @@ impl Node {
     /// Removes nodes from the cluster, dead or alive.
     ///
     /// # Errors
-    /// When one is unknown or no voter would be left; when no leader takes the change.
+    /// When one is unknown or no voter would be left; when no leader takes the change; [`Error::CopyLeaves`].
     pub async fn remove(&self, nodes: &[u64]) -> Result<(), Error> {
+        self.check_role(Role::Admin)?;
+        let is_long = |silent: Duration| self.heartbeats(SILENT_MAX) <= silent;
+        // The dead give no file.
+        if !self.are_silent(nodes, |silent| silent.is_some_and(is_long)).await
+            && let Err(error) = Box::pin(self.check_removal(nodes)).await
+        {
+            // After that wait, a new leader has heard of those who live.
+            let has_waited = matches!(error, Error::CopyLeaves { .. });
+            if !has_waited || !self.are_silent(nodes, |silent| silent.is_none_or(is_long)).await {
+                return Err(error);
+            }
+        }
         self.change(Change::Remove(nodes.to_vec())).await.map(drop)
+    }
+
+    /// Says whether the leader tells of a long silence of each of these nodes; of one that it never heard, it tells no time.
+    async fn are_silent(&self, nodes: &[u64], is_long: impl Fn(Option<Duration>) -> bool) -> bool {
+        let mut silent = self.members_as_led().await;
+        silent.retain(|it| !it.leads && it.behind.is_some() && is_long(it.silent_for));
+        nodes.iter().all(|node| silent.iter().any(|member| member.node == *node))
     }
 
     /// Hands the leadership to a voter.

@@ -26,8 +26,9 @@ use crate::{Caller, Error, Written, leftovers};
 const TRIES_MAX: u32 = 100;
 /// How long the deletion of moved files may hold other jobs up.
 const EMPTY_MAX: Duration = Duration::from_secs(60);
-/// How long a bucket rests that did not let go of moved files.
-const STUCK_NS: u64 = 5 * 60 * 1_000_000_000;
+/// A bucket that did not let go of moved files rests so many times as long as it held other jobs up, and at least so long.
+const REST: u64 = 3;
+const REST_NS_MIN: u64 = 5_000_000_000;
 
 /// Deletes the files of moved datasets where they were before, as far as nobody reads them there any more. `incomplete` has the datasets that
 /// lack a file here, as of what was applied at `seen`. Returns the first index since which something waits to be deleted.
@@ -51,7 +52,7 @@ pub(crate) async fn leave(
             continue;
         }
         let is_given_up = everywhere.is_some_and(|everywhere| since <= everywhere);
-        let deletes = match is_shared(&leaves.bucket) {
+        let deletes = match is_shared(node.view(), &leaves.bucket) {
             true => is_given_up && may_delete_for_all(node, since),
             false => !node.replica().has_left((dataset, since)),
         };
@@ -59,13 +60,15 @@ pub(crate) async fn leave(
             if let Err(error) = empty(node, dataset, &leaves.bucket).await {
                 let (bucket, error) = (bucket_of(&leaves.bucket), error_chain(&error));
                 tracing::info!(%dataset, bucket, error, "moved files are not deleted yet, will try again");
-                node.replica().note_stuck(bucket, now.saturating_add(STUCK_NS));
+                let took = node.clock().monotonic_ns().saturating_sub(now);
+                let rests = took.saturating_mul(REST).max(REST_NS_MIN);
+                node.replica().note_stuck(bucket, (now + took).saturating_add(rests));
                 waits = waits.into_iter().chain([since]).min();
                 continue;
             }
             node.replica().note_left((dataset, since));
         }
-        if node.leads() && is_given_up && (deletes || !is_shared(&leaves.bucket)) {
+        if node.leads() && is_given_up && (deletes || !is_shared(node.view(), &leaves.bucket)) {
             let command = Command::Keep(Keep { dataset, change: KeepChange::Left });
             node.propose_leading(&Caller::named(ACTOR), command).await?;
         }
@@ -77,7 +80,8 @@ pub(crate) async fn leave(
 /// Deletes what a bucket has of a dataset. What one try does not end, the next one does: other files must not wait for it.
 async fn empty(node: &Node, dataset: DatasetKey, bucket: &str) -> Result<(), Error> {
     let emptied = async {
-        let bucket = node.bucket_in_use(bucket).await?;
+        // One that nothing was ever put into has no marker.
+        let bucket = node.bucket_to_fill(bucket).await?;
         Ok::<_, Error>(alluvium_materialize::leave(&bucket, dataset).await?)
     };
     let emptied = tokio::time::timeout(EMPTY_MAX, node.unless_stopping(emptied)).await;
@@ -92,7 +96,7 @@ impl Node {
     pub(crate) fn home_of(&self, dataset: DatasetKey) -> Result<String, Error> {
         let record = catalog::dataset(self.view(), dataset, LogIndex::MAX)?;
         let record = record.ok_or(Error::Rejected(Rejection::DatasetNotFound { dataset }))?;
-        self.replica().settle(dataset, &record.bucket);
+        self.replica().settle(dataset, &record.bucket, is_shared(self.view(), &record.bucket));
         Ok(record.bucket)
     }
 
@@ -132,6 +136,11 @@ impl Node {
             // Before the files are listed: one that comes meanwhile is not among the copies.
             let files = catalog::files_hash(self.view(), dataset)?;
             Box::pin(self.copy_files((dataset, bucket), &target, &mut copied.files)).await?;
+            // Before the entry: what is given up behind it may have readers in the new home, and is the sweep's.
+            let is_gone =
+                |file| matches!(catalog::file(self.view(), dataset, file, LogIndex::MAX), Ok(None));
+            let mut replaced = copied.files.clone();
+            replaced.retain(|file, _| is_gone(*file));
             let change = KeepChange::Move { bucket: copied.home, files };
             moves.propose((dataset, bucket), copied.number, true);
             tries += 1;
@@ -146,7 +155,7 @@ impl Node {
                     let index = moved?.index;
                     moves.end(dataset, bucket);
                     self.jobs().wake();
-                    self.forget_replaced(dataset, &target, &copied.files).await;
+                    self.forget_replaced(&target, &replaced).await;
                     return Ok(Written { index, count: copied.files.len() as u64 });
                 }
             }
@@ -154,17 +163,8 @@ impl Node {
     }
 
     /// Deletes copies of files that were replaced and given up before the dataset was moved: no sweep knows that they are there.
-    async fn forget_replaced(
-        &self,
-        dataset: DatasetKey,
-        target: &Bucket,
-        copied: &BTreeMap<FileId, Path>,
-    ) {
-        for (file, key) in copied {
-            let known = catalog::file(self.view(), dataset, *file, LogIndex::MAX);
-            if !matches!(known, Ok(None)) {
-                continue;
-            }
+    async fn forget_replaced(&self, target: &Bucket, replaced: &BTreeMap<FileId, Path>) {
+        for key in replaced.values() {
             if let Err(error) = self.unless_stopping(target.delete(key)).await {
                 tracing::info!(%key, error = error_chain(&error), "a copy that nobody needs stays");
             }

@@ -32,9 +32,7 @@ use crate::log::NodeLog;
 use crate::maintain;
 use crate::majority;
 use crate::measures::Measures;
-use crate::opening::{
-    self, PURGE_MARGIN, Start, is_metadata_damage, open_query, open_store, raft_config,
-};
+use crate::opening::{self, PURGE_MARGIN, Start, open_query, open_store, raft_config};
 use crate::pressure::Pressure;
 use crate::repair;
 use crate::replica::Replica;
@@ -134,14 +132,13 @@ impl Node {
             log: log.handle.clone(),
             store: Arc::clone(&store) as _,
             effects,
+            opening: config.opening.clone(),
         };
         let (is_alone, prng) = (port.is_none(), config.machine.prng());
         config.opening.begins("it applies what its log has");
         let (raft, cluster) = match port {
             // Alone it would found a cluster of its own, if its log were empty.
-            None if dir.identity().joined => {
-                return Err(Error::Member { path: config.data_dir.clone() });
-            }
+            None if dir.identity().joined => return Err(Error::Member { path: config.data_dir }),
             None => (start.alone().await?, None),
             Some(port) => {
                 let (jobs, reports) = (Arc::clone(&jobs), Arc::new(Reports::default()));
@@ -212,7 +209,7 @@ impl Node {
             rescue::run(self.clone(), self.parts.shutdown.subscribe()).boxed(),
         );
         delta_lake::start(self);
-        spawner.task("watch", self.clone().watch().boxed());
+        spawner.task("damage", self.clone().watch_damage().boxed());
         if let Some(peer) = self.config().peer.as_ref() {
             spawner.task("compare", self.clone().compare_replicas().boxed());
             spawner.task("digests", self.clone().tell_digests().boxed());
@@ -265,20 +262,6 @@ impl Node {
         tokio::select! {
             _ = caught_up.wait_for(|caught_up| *caught_up) => {}
             _ = shutdown.wait_for(|shutdown| *shutdown) => {}
-        }
-    }
-
-    /// Waits for a fault that ends the node, and leaves word when the metadata is at fault.
-    async fn watch(self) {
-        let mut shutdown = self.parts.shutdown.subscribe();
-        let fault = tokio::select! {
-            fault = self.parts.raft.stopped() => fault,
-            _ = shutdown.wait_for(|shutdown| *shutdown) => None,
-        };
-        let Some(fault) = fault.filter(|fault| is_metadata_damage(fault)) else { return };
-        tracing::error!(cause = jobs::error_chain(fault.as_ref()), "the metadata is damaged");
-        if let Err(error) = self.parts.dir.suspect_metadata() {
-            tracing::error!(error = jobs::error_chain(&error), "the next start will meet it again");
         }
     }
 

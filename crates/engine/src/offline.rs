@@ -172,6 +172,8 @@ impl Look {
             let name = bucket_of(&record.bucket);
             let bucket = match shared.get(name) {
                 _ if record.bucket == DEFAULT_BUCKET => bucket.clone(),
+                // No process has its files now: they are told as missing.
+                _ if buckets::is_in_memory(view.as_ref(), name) => Bucket::in_memory(name),
                 given => {
                     let shared = match given {
                         Some(shared) => shared.clone(),

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use alluvium_metastore::{OpenOptions, RocksStore};
 use alluvium_peer::{Host, PeerCalls, Peers};
 use alluvium_query::{QueryConfig, QueryEngine, Sources};
-use alluvium_raft::{EffectSender, Fault, RaftConfig, RaftNode, Timings};
+use alluvium_raft::{EffectSender, Fault, LeaderHint, RaftConfig, RaftNode, Timings};
 use alluvium_state_machine::{MetaStore, StoreError};
 use alluvium_stdx::{Spawner, durable};
 use alluvium_types::{ErrorKind, LogIndex};
@@ -49,6 +49,7 @@ pub(crate) struct Start {
     pub(crate) log: WalHandle,
     pub(crate) store: Arc<dyn MetaStore>,
     pub(crate) effects: EffectSender,
+    pub(crate) opening: crate::Opening,
 }
 
 impl Start {
@@ -73,10 +74,20 @@ impl Start {
     ) -> Result<(RaftNode, Cluster), Error> {
         let peers = port.peers(own);
         let calls = PeerCalls::new(peers.clone());
-        let Self { config, log, store, effects } = self;
+        let Self { config, log, store, effects, opening } = self;
         let dir = config.snapshots_dir.clone();
         let end = log.state(StreamId(0))?.end().map(|end| LogIndex(end.index));
-        let raft = RaftNode::start_with_peers(config, log, store, effects, peers.clone()).await;
+        let tell = |why: &Fault, others: &[LeaderHint]| {
+            let nodes: Vec<u64> = others.iter().map(|other| other.node).collect();
+            let why = jobs::error_chain(why);
+            let text =
+                format!("its snapshot is damaged, and it waits for one of nodes {nodes:?}: {why}");
+            if opening.waits(text.clone()) {
+                tracing::warn!("{text}");
+            }
+        };
+        let raft = RaftNode::start_as_member(config, log, store, effects, peers.clone(), &tell);
+        let raft = Box::pin(raft).await;
         let raft = raft.map_err(|error| not_started(&dir, error))?;
         // After a snapshot was installed the log may hold nothing of what is behind it yet.
         let end = end.max(raft.status().snapshot);
@@ -276,7 +287,7 @@ pub(crate) fn open_query(
         started.map(Arc::new).map_err(|source| unusable(&dir.spill(), source))
     };
     let engine = QueryEngine::new(query_config, sources, start(threads)?)?;
-    Ok(engine.with_spare(start(1)?))
+    Ok(engine.with_light(start(threads)?).with_spare(start(1)?))
 }
 
 fn unusable(path: &Path, source: std::io::Error) -> Error {

@@ -3,19 +3,21 @@
 //! It must not put a bucket into the log that this node has not reached. Invariants: a place is tried without a change to the objects in it; a
 //! directory that the log has a bucket in is never begun again, for it may be a mount point that shows because the mount is missing.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use alluvium_state_machine::catalog;
 use alluvium_storage::DurableLocal;
 use alluvium_storage::place::directory;
 use alluvium_types::{
-    BucketChange, BucketName, BucketPlace, Command, LogIndex, Outcome, Rejection, Role, bucket_of,
+    BucketChange, BucketName, BucketPlace, Command, ErrorKind, LogIndex, Outcome, Rejection, Role,
+    bucket_of,
 };
 use futures::future;
 
 use crate::access::drawn;
-use crate::buckets::opening_of;
+use crate::buckets::{is_in_memory, opening_of};
+use crate::error::storage_kind;
 use crate::jobs::error_chain;
 use crate::node::Node;
 use crate::tasks::blocking;
@@ -23,6 +25,62 @@ use crate::{Caller, DEFAULT_BUCKET, Error, Written};
 
 /// How long a bucket may take to answer when buckets are listed.
 const ANSWER_MAX: Duration = Duration::from_secs(5);
+
+/// Why a place is not made a bucket. Nothing was proposed.
+#[derive(Debug, thiserror::Error)]
+pub enum PlaceFault {
+    /// A place within the directory of a node.
+    #[error("{path} is in the data directory of this node, where no bucket of others can be")]
+    OfNode {
+        /// The place that was asked for.
+        path: PathBuf,
+    },
+    /// A place within another bucket, or around it.
+    #[error(
+        "bucket \"{name}\" is within that place, or around it: each would delete objects of the other"
+    )]
+    Nested {
+        /// The other bucket.
+        name: BucketName,
+    },
+    /// Nothing can be kept there, or it does not answer.
+    #[error(transparent)]
+    Unusable(Box<alluvium_storage::Error>),
+}
+
+impl PlaceFault {
+    /// Returns the kind by which every protocol reports it. What is not there, or not to be used, was named wrongly.
+    pub(crate) fn kind(&self) -> ErrorKind {
+        match self {
+            Self::OfNode { .. } | Self::Nested { .. } => ErrorKind::InvalidArgument,
+            Self::Unusable(source) if is_misnamed(source) => ErrorKind::InvalidArgument,
+            Self::Unusable(source) => storage_kind(source),
+        }
+    }
+}
+
+/// Says of a fault of a store that it came before the log heard of the place.
+fn untaken(error: Error) -> Error {
+    if let Error::Storage(source) = error { PlaceFault::Unusable(source).into() } else { error }
+}
+
+fn is_misnamed(error: &alluvium_storage::Error) -> bool {
+    use alluvium_storage::Error as Storage;
+    use object_store::Error as Store;
+    use std::io::ErrorKind as Io;
+    if let Storage::Io { source, .. } = error {
+        return matches!(source.kind(), Io::NotFound | Io::NotADirectory | Io::PermissionDenied);
+    }
+    let Storage::Store { source, .. } = error else { return false };
+    match Storage::find_in(source) {
+        Some(Storage::Keys { .. }) => true,
+        Some(own) => storage_kind(own) == ErrorKind::InvalidArgument || is_misnamed(own),
+        None => matches!(
+            source,
+            Store::NotFound { .. } | Store::PermissionDenied { .. } | Store::Unauthenticated { .. }
+        ),
+    }
+}
 
 /// A bucket, and how this node finds it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -66,15 +124,39 @@ impl Node {
             return Err(Error::Rejected(Rejection::BucketExists { name }));
         }
         self.linearizable().await?;
-        self.begin_directory(&place).await?;
-        let bucket = self.config().machine.shared_bucket(name.as_str(), &place)?;
+        if !place.is_memory() {
+            self.check_apart(&name, &place)?;
+            self.try_place(&name, &place).await.map_err(untaken)?;
+        }
+        self.change_buckets(caller, BucketChange::Put { name, place, replaces }).await
+    }
+
+    /// Finds out whether a place can be a bucket, without a change to the objects in it.
+    async fn try_place(&self, name: &BucketName, place: &BucketPlace) -> Result<(), Error> {
+        self.begin_directory(place).await?;
+        let bucket = self.config().machine.shared_bucket(name.as_str(), place)?;
         let opening = opening_of(self.view(), name.as_str())?;
         self.unless_stopping(async {
             self.buckets().check_marker(&bucket, opening).await?;
             bucket.try_conditional_put(u64::from_le_bytes(drawn())).await.map_err(Error::from)
         })
-        .await?;
-        self.change_buckets(caller, BucketChange::Put { name, place, replaces }).await
+        .await
+    }
+
+    /// Refuses a place that another bucket is in, or that is in one, before anything is tried there. The log has the last word.
+    fn check_apart(&self, name: &BucketName, place: &BucketPlace) -> Result<(), Error> {
+        let known = catalog::buckets(self.view())?.into_iter();
+        let known = known.filter_map(|(other, record)| Some((other, record.place?)));
+        let known: Vec<(BucketName, BucketPlace)> = known.collect();
+        if known.iter().any(|(other, its)| other == name && its.url == place.url) {
+            // It is there: only how it is reached is said anew.
+            return Ok(());
+        }
+        let mut others = known.into_iter().filter(|(other, _)| other != name);
+        match others.find(|(_, its)| its.is_nested_with(place)) {
+            Some((name, _)) => Err(PlaceFault::Nested { name }.into()),
+            None => Ok(()),
+        }
     }
 
     /// Removes a bucket that nothing is in. Its marker stays: an operator deletes it before another cluster gets the place.
@@ -108,7 +190,7 @@ impl Node {
         let begun = blocking(move || {
             let real = |path: &Path| path.canonicalize().unwrap_or_else(|_absent| path.to_owned());
             if real(&path).starts_with(real(&own)) {
-                return Err(Error::DirectoryOfNode { path });
+                return Err(Error::from(PlaceFault::OfNode { path }));
             }
             Ok(DurableLocal::begin_shared(&path)?)
         });
@@ -157,6 +239,9 @@ impl Node {
 
     /// Says why this node cannot use a bucket now, if it cannot.
     async fn problem_of(&self, name: &str) -> Option<String> {
+        if is_in_memory(self.view(), name) {
+            return None;
+        }
         let asked = async {
             let opening = opening_of(self.view(), name)?;
             self.buckets().check_marker(&self.bucket(name)?, opening).await

@@ -169,8 +169,7 @@ impl Guard {
 struct Damaged {
     dataset: String,
     file: FileId,
-    /// Whether all members see the one copy.
-    is_shared: bool,
+    bucket: String,
     is_missing: bool,
 }
 
@@ -185,7 +184,7 @@ impl Damaged {
         Some(Self {
             dataset: dataset.clone(),
             file: FileId(*file),
-            is_shared: is_shared(bucket),
+            bucket: bucket.clone(),
             is_missing: matches!(found, alluvium_storage::Error::Missing { .. }),
         })
     }
@@ -218,6 +217,7 @@ impl Node {
             timeout: options.timeout,
             memory_bytes: options.memory_bytes,
             row_limit: options.row_limit,
+            settings: options.settings,
             pending: Arc::clone(pending),
             rights: self.who().rights.clone(),
             user: self.who().user.clone(),
@@ -243,7 +243,8 @@ impl Node {
             let (Some(member), Some(damaged)) = (&member, Damaged::in_answer(&error)) else {
                 return error.into();
             };
-            let Damaged { dataset, file, is_shared, is_missing } = damaged;
+            let Damaged { dataset, file, bucket, is_missing } = damaged;
+            let is_shared = is_shared(member.view(), &bucket);
             match is_missing {
                 // It is no damage on a node that has not made it yet.
                 true => {

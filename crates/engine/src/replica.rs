@@ -14,11 +14,11 @@ use alluvium_storage::BucketKind;
 use alluvium_types::{AttestOutcome, DatasetKey, FileId, LogIndex, Rejection};
 
 use crate::Error;
-use crate::buckets::is_shared;
 use crate::jobs::error_chain;
 use crate::lacking::Lacking;
 use crate::leftovers::Moves;
 use crate::node::Node;
+use crate::spread::Spread;
 
 /// How long a file is waited for that no member gave while one of them did not answer, in nanoseconds.
 const SILENT_MAX_NS: u64 = 60_000_000_000;
@@ -47,6 +47,7 @@ pub(crate) struct Replica {
     // Buckets that did not let go of what was moved away, and when to ask again. The job task's alone.
     stuck: Mutex<BTreeMap<String, u64>>,
     moves: Moves,
+    spread: Spread,
     // What is attested and not ready; held while the files of datasets that changed are looked at.
     lacking: Mutex<Lacking>,
     // Datasets with files that were ready and are not any more.
@@ -80,6 +81,10 @@ impl Replica {
         });
         drop(ready);
         self.forgotten.lock().unwrap_or_else(PoisonError::into_inner).extend(datasets);
+    }
+
+    pub(crate) fn spread(&self) -> &Spread {
+        &self.spread
     }
 
     pub(crate) fn moves(&self) -> &Moves {
@@ -121,7 +126,7 @@ impl Replica {
     }
 
     /// Forgets what was made of a dataset in the bucket that it was moved from, and looks for its files anew in this node's own.
-    pub(crate) fn settle(&self, dataset: DatasetKey, bucket: &str) {
+    pub(crate) fn settle(&self, dataset: DatasetKey, bucket: &str, is_shared: bool) {
         let mut homes = self.homes.lock().unwrap_or_else(PoisonError::into_inner);
         if homes.get(&dataset).is_some_and(|home| home == bucket) {
             return;
@@ -131,7 +136,7 @@ impl Replica {
         let mut made = self.made.lock().unwrap_or_else(PoisonError::into_inner);
         made.retain(|(key, _), _| *key != dataset);
         drop(made);
-        if !is_shared(bucket) {
+        if !is_shared {
             self.forget_those(|(key, _)| *key == dataset);
         }
     }
@@ -341,10 +346,10 @@ mod tests {
     fn a_file_that_was_found_where_its_dataset_no_longer_is_does_not_count() {
         let dataset = DatasetKey { id: DatasetId([1; 16]), incarnation: Incarnation(1) };
         let (replica, key) = (Replica::default(), (dataset, FileId(7)));
-        replica.settle(dataset, "lake");
+        replica.settle(dataset, "lake", true);
         replica.note_ready(key, "lake");
         assert!(replica.is_ready(key));
-        replica.settle(dataset, DEFAULT_BUCKET);
+        replica.settle(dataset, DEFAULT_BUCKET, false);
         assert!(!replica.is_ready(key));
         // Whoever looked for it began before the move.
         replica.note_ready(key, "lake");

@@ -99,7 +99,7 @@ impl Copier {
         if problem.is_some() && problem != self.problem {
             tracing::warn!(problem, "copies are behind, will try again");
         }
-        let known = node.buckets().copies();
+        let known = node.buckets().noted_copies();
         let unlisted = || {
             let name = catalog::rescue(node.view()).ok().flatten();
             let bucket = name.map_or_else(String::new, |name| name.to_string());
@@ -275,7 +275,7 @@ pub(crate) async fn read_file(
 ) -> Result<Bytes, Error> {
     let file = VerifiedFile::new(bucket.clone(), key.clone(), Arc::new(digest))?;
     let file = file.rescued_by(rescue);
-    Ok(file.read(0..file.len_bytes()).await?)
+    Ok(file.read_in_time(0..file.len_bytes()).await?)
 }
 
 impl Node {

@@ -1,16 +1,16 @@
-//! The background scrub: every data file, every closed log segment and every snapshot is read again from time to
+//! The background scrub: every data file, every closed log segment, every snapshot and the metadata are read again from time to
 //! time, slowly, so that damage is known while another copy still exists.
 //!
-//! It must not change anything, or read faster than the configured rate; a member's job task replaces the data files that
-//! it finds damaged. Invariant: what one pass found stays in the status until the next pass ends.
+//! It must not change anything, or read faster than the configured rate; it tells those who repair what
+//! it finds damaged (`supply`, `damage`). Invariant: what one pass found stays in the status until the next pass ends.
 
 use std::ops::ControlFlow;
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use alluvium_raft::{CheckedSnapshot, check_snapshots};
-use alluvium_state_machine::catalog;
+use alluvium_raft::{CheckedSnapshot, RaftNode, check_snapshots};
+use alluvium_state_machine::{StoreError, catalog};
 use alluvium_types::{ErrorKind, LogIndex, Rejection};
 use alluvium_wal::Reader;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -20,6 +20,7 @@ use crate::buckets::is_shared;
 use crate::jobs::error_chain;
 use crate::node::Node;
 use crate::offline;
+use crate::supply::rows_in;
 use crate::tasks::blocking;
 
 /// Findings that are kept; a disk that has more is replaced, not listed.
@@ -89,12 +90,37 @@ async fn pass<F>(
 where
     F: Future<Output = ()> + Send,
 {
-    let reader = node.log_reader().clone();
-    let mut damage = paced(throttle, move |pace| log_damage(&reader, pace)).await?;
-    let snapshots = node.snapshots_dir();
-    damage.extend(paced(throttle, move |pace| snapshot_damage(&snapshots, pace)).await?);
+    let (snapshots, store) = (node.snapshots_dir(), Arc::clone(node.store()));
+    let (raft, reader) = (node.raft().clone(), node.log_reader().clone());
+    let mut damage = paced(throttle, move |pace| log_damage(&raft, &reader, pace)).await?;
+    let of_snapshots = paced(throttle, move |pace| snapshot_damage(&snapshots, pace)).await?;
+    if !of_snapshots.is_empty() {
+        node.raft().doubt_snapshots();
+    }
+    damage.extend(of_snapshots);
+    let metadata = paced(throttle, move |pace| store.scrub(pace)).await;
+    let files = file_damage(node, throttle, &mut damage).await;
+    match metadata {
+        // It may be why not all files were read.
+        Err(error @ StoreError::Corrupt { .. }) => {
+            damage.push(format!("metadata: {}", error_chain(&error)))
+        }
+        metadata => files.and(metadata.map_err(Error::from))?,
+    }
+    Ok(damage)
+}
+
+/// Reads the data files, has those replaced that are damaged, and adds them to `damage`.
+async fn file_damage<F>(
+    node: &Node,
+    throttle: &mut (impl FnMut(u64) -> F + Send),
+    damage: &mut Vec<String>,
+) -> Result<(), Error>
+where
+    F: Future<Output = ()> + Send,
+{
     for record in catalog::list(node.view(), LogIndex::MAX)? {
-        if is_shared(&record.bucket) && !node.leads() {
+        if is_shared(node.view(), &record.bucket) && !node.leads() {
             // One reads it for all.
             continue;
         }
@@ -113,24 +139,28 @@ where
             // A file that was replaced meanwhile may be deleted: that is no damage.
             let now = catalog::file(node.view(), record.dataset, report.file, LogIndex::MAX)?;
             let is_moved = node.home_of(record.dataset).is_ok_and(|home| home != record.bucket);
-            if now.is_some_and(|file| file.is_live()) && !is_moved {
+            let live = now.filter(|file| file.is_live() && !is_moved);
+            if let Some(rows) = live.and_then(|file| file.attested().map(rows_in)) {
                 let (name, file) = (&record.name, report.file);
                 if fault.kind() != ErrorKind::Corrupt {
                     let error = error_chain(&fault);
                     tracing::warn!(%name, %file, error, "the scrub could not read a file");
                     continue;
                 }
-                if node.cluster().is_some() && !is_shared(&record.bucket) {
+                if node.cluster().is_some() && !is_shared(node.view(), &record.bucket) {
                     node.mend(file);
                 } else if let Err(error) = node.put_back(record.dataset, file).await {
                     let error = error_chain(&error);
                     tracing::warn!(%name, %file, error, "a damaged file was not replaced by its copy");
                 }
-                damage.push(format!("{name}: data file {file}: {}", error_chain(&fault)));
+                damage.push(format!(
+                    "{name}: data file {file}: {}; it holds {rows}",
+                    error_chain(&fault)
+                ));
             }
         }
     }
-    Ok(damage)
+    Ok(())
 }
 
 /// Is told how many bytes were read, waits until more may be, and says whether more shall be.
@@ -175,8 +205,13 @@ pub(crate) fn unpaced(_bytes: u64) -> ControlFlow<()> {
 }
 
 /// Reads the log's closed segments from the disk; returns what is wrong.
-pub(crate) fn log_damage(reader: &Reader, pace: &mut Pace<'_>) -> Result<Vec<String>, Error> {
+pub(crate) fn log_damage(
+    raft: &RaftNode,
+    reader: &Reader,
+    pace: &mut Pace<'_>,
+) -> Result<Vec<String>, Error> {
     let scrubbed = alluvium_wal::inspect::scrub(reader, pace)?;
+    scrubbed.damage.iter().for_each(|damage| raft.note_log_damage(damage));
     Ok(scrubbed.damage.iter().map(|damage| format!("log: {}", error_chain(damage))).collect())
 }
 

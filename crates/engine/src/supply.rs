@@ -146,7 +146,7 @@ impl Node {
             let key = dataset.dataset;
             let files = catalog::files(self.view(), key, LogIndex::MAX)?;
             known.extend(files.iter().map(|record| (key, record.file)));
-            if is_shared(&dataset.bucket) {
+            if is_shared(self.view(), &dataset.bucket) {
                 shared.insert(key, bucket_of(&dataset.bucket).to_owned());
             }
         }
@@ -216,6 +216,29 @@ impl Node {
         Ok(())
     }
 
+    /// Makes a file that is not attested yet. What an earlier try left in a member's own bucket may have rotted since; nobody reads
+    /// it, and it gives way.
+    pub(crate) async fn make_planned(
+        &self,
+        context: &FileContext,
+        plan: &FileRecord,
+    ) -> Result<AttestOutcome, alluvium_materialize::Error> {
+        let is_stopping = || self.is_stopping();
+        let made = make(context, plan, &is_stopping).await;
+        let cause = made.as_ref().err().and_then(alluvium_materialize::Error::of_bucket);
+        let is_own = self.cluster().is_some() && context.bucket.kind() == BucketKind::PerNode;
+        if !is_own || !matches!(cause, Some(alluvium_storage::Error::Conflict { .. })) {
+            return made;
+        }
+        let (dataset, file) = (context.dataset.dataset, plan.file);
+        tracing::error!(%dataset, %file, "a data file is damaged, it is set aside and made anew");
+        let object = object_key(dataset, file, plan.generation);
+        context.bucket.set_aside(&object).await?;
+        let made = make(context, plan, &is_stopping).await?;
+        context.bucket.forget_aside(&object).await?;
+        Ok(made)
+    }
+
     /// Puts the attested bytes of a file under its name, in a bucket of this node's own.
     async fn put_right(
         &self,
@@ -230,13 +253,7 @@ impl Node {
             tracing::error!(%dataset, %file, "a data file is damaged, it is set aside and made anew");
             context.bucket.set_aside(&object).await?;
         }
-        let made = match &record.content {
-            FileContent::Seal { .. } => alluvium_materialize::seal(context, record).await,
-            FileContent::Compaction { .. } => {
-                alluvium_materialize::compact(context, record, &|| false).await
-            }
-        };
-        match made {
+        match make(context, record, &|| false).await {
             Ok(outcome) => check_equal(record, attested, &outcome)?,
             Err(source) => {
                 tracing::debug!(%dataset, %file, %source, "not made here, a peer is asked");
@@ -251,7 +268,8 @@ impl Node {
                     }
                 };
                 let Some(bytes) = bytes else {
-                    return Err(Error::NotHad { file, is_nowhere, source: Box::new(source) });
+                    let rows = format!("{} to {}", rows_in(attested), context.dataset.name).into();
+                    return Err(Error::NotHad { file, rows, is_nowhere, source: Box::new(source) });
                 };
                 context.bucket.put_new(&object, bytes).await?;
             }
@@ -263,6 +281,25 @@ impl Node {
         }
         Ok(())
     }
+}
+
+async fn make(
+    context: &FileContext,
+    record: &FileRecord,
+    is_stopping: &(dyn Fn() -> bool + Send + Sync),
+) -> Result<AttestOutcome, alluvium_materialize::Error> {
+    match &record.content {
+        FileContent::Seal { .. } => alluvium_materialize::seal(context, record).await,
+        FileContent::Compaction { .. } => {
+            alluvium_materialize::compact(context, record, is_stopping).await
+        }
+    }
+}
+
+/// Says which rows a file holds, for whoever must load them again.
+pub(crate) fn rows_in(attested: &Attested) -> String {
+    let Attested { rows, first_index, last_index, .. } = attested;
+    format!("{rows} rows that entries {first_index} to {last_index} wrote")
 }
 
 /// Reads a file that somebody found damaged. It may have been mended since, or be out of reach.

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use alluvium_query::Change;
+use alluvium_query::{Change, NewView};
 use alluvium_state_machine::catalog;
 use alluvium_types::{
     Command, DatasetName, DropView, LogIndex, Outcome, PutView, PutViewOver, Rejection, Role,
@@ -17,7 +17,29 @@ use crate::execute::TRIES_MAX;
 use crate::node::Node;
 use crate::{Caller, Error, Written};
 
+/// A view, as the one who asks may know it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ViewInfo {
+    /// Its name.
+    pub name: DatasetName,
+    /// The names of its columns.
+    pub columns: Vec<String>,
+    /// What it shows, for one who may read everything: it tells of what the view hides.
+    pub definition: Option<ViewDefinition>,
+    /// The index of the entry that defined it.
+    pub changed_at: LogIndex,
+}
+
 impl Node {
+    /// Defines a view as `CREATE VIEW` does.
+    ///
+    /// # Errors
+    /// Those of the statement.
+    pub async fn define_view(&self, caller: &Caller, view: &NewView) -> Result<Written, Error> {
+        let index = self.execute(caller, &view.statement()?).await?.index;
+        Ok(Written { index, count: 1 })
+    }
+
     /// Defines a view; with `replaces` also in the place of one that has the name.
     ///
     /// # Errors
@@ -89,14 +111,22 @@ impl Node {
         Ok(Written { index, count: 1 })
     }
 
-    /// Returns the views there are on this node, by name, each with the index that defined it.
+    /// Returns the views that may be read, by name, and an index up to which the list has every change.
     ///
     /// # Errors
-    /// A fault of this node.
-    pub fn views(&self) -> Result<Vec<(DatasetName, LogIndex, ViewDefinition)>, Error> {
-        let may_read = |(name, _): &(DatasetName, _)| self.who().rights.on_view(name, Role::Reader);
+    /// A fault of this node, or no majority.
+    pub async fn views(&self) -> Result<(LogIndex, Vec<ViewInfo>), Error> {
+        let index = self.linearizable().await?;
+        let rights = &self.who().rights;
+        let may_read = |(name, _): &(DatasetName, _)| rights.on_view(name, Role::Reader);
         let views = catalog::views(self.view())?.into_iter().filter(may_read);
-        Ok(views.map(|(name, record)| (name, record.changed_at, record.definition)).collect())
+        let views = views.map(|(name, record)| ViewInfo {
+            name,
+            columns: record.definition.columns.iter().map(|column| column.name.clone()).collect(),
+            changed_at: record.changed_at,
+            definition: rights.everywhere(Role::Reader).then_some(record.definition),
+        });
+        Ok((index, views.collect()))
     }
 }
 

@@ -117,6 +117,16 @@ impl std::fmt::Display for Sums {
 }
 
 impl Error {
+    /// Returns what the bucket said, if that is the cause. The chain of sources leaves it out where it is told as this error.
+    #[must_use]
+    pub fn of_bucket(&self) -> Option<&alluvium_storage::Error> {
+        if let Self::Storage(error) = self {
+            Some(error)
+        } else {
+            alluvium_storage::Error::find_in(self)
+        }
+    }
+
     /// Returns the kind by which protocols report it.
     #[must_use]
     pub fn kind(&self) -> ErrorKind {

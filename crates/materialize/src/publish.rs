@@ -157,7 +157,7 @@ pub(crate) async fn read_whole(
     let len_bytes = digest.len_bytes;
     check_length(context, &key, len_bytes).await?;
     let file = VerifiedFile::new(context.bucket.clone(), key, Arc::new(digest))?;
-    Ok(file.read(0..len_bytes).await?)
+    Ok(file.read_in_time(0..len_bytes).await?)
 }
 
 /// Bytes behind the attested end would never be met by reading blocks.

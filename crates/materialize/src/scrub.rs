@@ -83,7 +83,7 @@ where
     while start < digest.len_bytes {
         let end = digest.len_bytes.min(start + SCRUB_READ_BYTES);
         throttle(end - start).await;
-        hasher.update(&file.read(start..end).await?);
+        hasher.update(&file.read_in_time(start..end).await?);
         start = end;
     }
     if hasher.finish().blake3 == digest.blake3 {

@@ -7,7 +7,7 @@
 use std::convert::Infallible;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::Sender;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
 use alluvium_state_machine::record::{AppliedEntry, RaftRecord};
 use alluvium_state_machine::{
@@ -16,12 +16,15 @@ use alluvium_state_machine::{
 };
 use alluvium_stdx::invariant;
 use alluvium_types::{LogIndex, codec};
-use rocksdb::{DB, DBRawIterator, ErrorKind, WriteBatch, WriteOptions};
+use rocksdb::{Cache, DB, DBRawIterator, ErrorKind, WriteBatch, WriteOptions};
 
 use crate::OpenOptions;
+use crate::database::Database;
 use crate::recent::{Latest, Quiet, Recent};
-use crate::tuning::{database_options, read_options};
+use crate::tuning::{block_cache, database_options, read_options};
 use crate::{layout, recent};
+
+mod damage;
 
 /// How RocksDB says that one of its files is not there.
 const FILE_GONE: &str = "No such file or directory";
@@ -34,7 +37,10 @@ const STEPS_BEFORE_SEEK: usize = 8;
 
 /// An open RocksDB.
 pub(crate) struct Generation {
-    db: DB,
+    db: Database,
+    cache: Cache,
+    /// The first damage that was met.
+    damage: OnceLock<String>,
     dir: PathBuf,
     state: Mutex<State>,
     recent: Recent,
@@ -84,7 +90,8 @@ impl Generation {
         mode: Mode<'_>,
         options: &OpenOptions,
     ) -> Result<Self, StoreError> {
-        let mut database = database_options(mode, options);
+        let cache = block_cache(options);
+        let mut database = database_options(mode, options, &cache);
         let db = match mode {
             Mode::Create | Mode::Existing => DB::open(&database, dir),
             Mode::ReadOnly { notes } => {
@@ -92,10 +99,11 @@ impl Generation {
                 DB::open_for_read_only(&database, dir, false)
             }
         };
-        let db = db.map_err(|error| open_error(dir, mode, error))?;
+        let db = Database::new(db.map_err(|error| open_error(dir, mode, error))?);
         let dir = dir.to_path_buf();
         let (state, recent) = (Mutex::default(), Recent::default());
-        let mut generation = Self { db, dir, state, recent, open: None };
+        let mut generation =
+            Self { db, cache, damage: OnceLock::new(), dir, state, recent, open: None };
         match mode {
             Mode::Create => generation.create()?,
             Mode::Existing | Mode::ReadOnly { .. } => generation.load()?,
@@ -185,7 +193,7 @@ impl Generation {
         let mut options = WriteOptions::default();
         options.disable_wal(true);
         let failed = |error| StoreError::Commit { path: self.dir.clone(), source: cause(error) };
-        self.db.write_opt(batch, &options).map_err(failed)
+        self.db.write_opt(batch, &options).map_err(|error| self.write_error(error, failed))
     }
 
     /// Makes everything written durable, and returns the last entry that it is certain of.
@@ -193,7 +201,7 @@ impl Generation {
         // Read before: an entry that is committed meanwhile may or may not be covered.
         let applied = self.state().raft.applied;
         let failed = |error| StoreError::Flush { path: self.dir.clone(), source: cause(error) };
-        self.db.flush().map_err(failed)?;
+        self.db.flush().map_err(|error| self.write_error(error, failed))?;
         Ok(applied)
     }
 
@@ -253,18 +261,6 @@ impl Generation {
             Some(_) | None => iterator.seek(prefix),
         }
         iterator
-    }
-
-    fn read_error(&self, error: rocksdb::Error) -> StoreError {
-        // RocksDB tells a file that is gone from one that cannot be read in words only.
-        if error.kind() == ErrorKind::Corruption || error.as_ref().contains(FILE_GONE) {
-            return self.corrupt(error);
-        }
-        StoreError::File { path: self.dir.clone(), source: std::io::Error::other(error) }
-    }
-
-    fn corrupt(&self, source: impl std::error::Error + Send + Sync + 'static) -> StoreError {
-        StoreError::Corrupt { path: self.dir.clone(), source: Box::new(source) }
     }
 
     fn view_error(&self, table: Table, error: rocksdb::Error) -> ViewError {

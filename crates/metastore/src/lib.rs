@@ -7,13 +7,14 @@
 //! Does not: interpret records (the state machine does), decide when to flush (the engine does),
 //! hold anything that the log and a snapshot could not give back.
 //!
-//! Reading order: `layout` (stored keys), `recent` (what is kept in memory), `tuning` and
+//! Reading order: `layout` (stored keys), `recent` (what is kept in memory), `tuning`, `database` and
 //! `generation` (one RocksDB), `pointer` (which one is current), `changes` (what is told of commits), `store` (commit, flush,
 //! import).
 
 #![deny(missing_docs)]
 
 mod changes;
+mod database;
 mod generation;
 mod layout;
 mod pointer;

@@ -6,6 +6,7 @@
 use std::convert::Infallible;
 use std::fmt;
 use std::io::{Read, Write};
+use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, Receiver, Sender};
@@ -175,6 +176,20 @@ impl RocksStore {
     #[must_use]
     pub fn changed_files(&self) -> Changed {
         self.changes.take()
+    }
+
+    /// Says where the store was found damaged, and how, if a read, a write or a scrub has.
+    #[must_use]
+    pub fn damage(&self) -> Option<String> {
+        self.generation().ok()?.damage()
+    }
+
+    /// Reads everything from the disk again, and compares it with the digest. `pace` is told of each mebibyte, and may wait.
+    ///
+    /// # Errors
+    /// [`StoreError::Corrupt`]; another one when the disk does not answer, or `pace` breaks.
+    pub fn scrub(&self, pace: &mut dyn FnMut(u64) -> ControlFlow<()>) -> Result<(), StoreError> {
+        self.generation()?.scrub(&self.options, pace)
     }
 
     /// Imports, and tells of each step: the crash tests copy the directory there.

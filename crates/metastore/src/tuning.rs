@@ -22,12 +22,16 @@ pub(crate) fn read_options() -> ReadOptions {
     options
 }
 
-pub(crate) fn database_options(mode: Mode<'_>, options: &OpenOptions) -> Options {
-    let mut blocks = BlockBasedOptions::default();
+pub(crate) fn block_cache(options: &OpenOptions) -> Cache {
     let mut cache = LruCacheOptions::default();
     cache.set_capacity(options.block_cache_bytes);
     cache.set_num_shard_bits(CACHE_SHARD_BITS);
-    blocks.set_block_cache(&Cache::new_lru_cache_opts(&cache));
+    Cache::new_lru_cache_opts(&cache)
+}
+
+pub(crate) fn database_options(mode: Mode<'_>, options: &OpenOptions, cache: &Cache) -> Options {
+    let mut blocks = BlockBasedOptions::default();
+    blocks.set_block_cache(cache);
     blocks.set_cache_index_and_filter_blocks(true);
     blocks.set_pin_l0_filter_and_index_blocks_in_cache(true);
     blocks.set_bloom_filter(10.0, false);

@@ -10,6 +10,7 @@ use alluvium_proto::peer::v1 as wire;
 use alluvium_raft::{AppliedState, Error, LeaderHint, MembershipFault, Progress};
 use alluvium_types::{Entry, LogIndex, Response, codec};
 use bytes::{Bytes, BytesMut};
+use futures::future::try_join_all;
 use tonic::{Code, Status};
 use tracing::Instrument as _;
 
@@ -78,6 +79,12 @@ pub struct PeerCalls {
 }
 
 impl PeerCalls {
+    /// Says whether a member runs, and does not repair its log.
+    pub async fn runs(&self, member: &LeaderHint) -> bool {
+        use alluvium_raft::{RepairPeers as _, Told};
+        matches!(self.peers.standing(member).await, Ok(Told::Stands(_)))
+    }
+
     /// Makes the calls of a node.
     #[must_use]
     pub fn new(peers: Peers) -> Self {
@@ -229,7 +236,8 @@ impl PeerCalls {
     ) -> Result<Option<Bytes>, Error> {
         let wire = self.peers.connect(member.node, &member.address);
         let mut wire = wire.map_err(|_reason| Error::Unavailable)?;
-        let request = wire::ReadFileRequest { key: key.to_owned(), bucket: bucket.to_owned() };
+        let request =
+            wire::ReadFileRequest { key: key.to_owned(), bucket: bucket.to_owned(), head: false };
         let opened = tokio::time::timeout(limits::FORWARD_MAX, wire.read_file(request)).await;
         let mut parts = match opened.map_err(|_elapsed| Error::Unavailable)? {
             Ok(parts) => parts.into_inner(),
@@ -250,6 +258,22 @@ impl PeerCalls {
         }
     }
 
+    /// Says of each object, named by bucket and key, whether a member has it; nothing when the member does not tell.
+    pub async fn has_files(
+        &self,
+        member: &LeaderHint,
+        objects: &[(String, String)],
+    ) -> Option<Vec<bool>> {
+        let wire = self.peers.connect(member.node, &member.address).ok()?;
+        let mut found = Vec::with_capacity(objects.len());
+        for some in objects.chunks(limits::HEADS_AT_ONCE) {
+            let asked = some.iter().map(|object| has_file(wire.clone(), object.clone()));
+            let answers = tokio::time::timeout(limits::REPLY_MAX, try_join_all(asked));
+            found.extend(answers.await.ok()?.ok()?);
+        }
+        Some(found)
+    }
+
     fn wire(&self, leader: &LeaderHint) -> Result<Wire, Error> {
         let mut known = self.leader.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((hint, wire)) = known.as_ref()
@@ -264,6 +288,15 @@ impl PeerCalls {
         })?;
         *known = Some((leader.clone(), wire.clone()));
         Ok(wire)
+    }
+}
+
+async fn has_file(mut wire: Wire, (bucket, key): (String, String)) -> Result<bool, Status> {
+    match wire.read_file(wire::ReadFileRequest { key, bucket, head: true }).await {
+        // Read to its end: HTTP/2 hangs up on who resets many streams.
+        Ok(parts) => parts.into_inner().message().await.map(|_none| true),
+        Err(status) if status.code() == Code::NotFound => Ok(false),
+        Err(status) => Err(status),
     }
 }
 

@@ -25,6 +25,8 @@ pub const OPENING_MAX: Duration = Duration::from_secs(5);
 pub const REPLY_MAX: Duration = Duration::from_secs(10);
 /// Appends that a follower has not answered yet.
 pub const APPENDS_UNDER_WAY_MAX: u64 = 16;
+/// Objects that a member is asked about at one time.
+pub const HEADS_AT_ONCE: usize = 16;
 /// Entries from which an append is large: the next one does not wait for its answer.
 pub const SMALL_APPEND_ENTRIES: usize = 256;
 /// Bytes of entries from which an append is large.

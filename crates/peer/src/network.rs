@@ -190,7 +190,13 @@ impl PeerLink {
         let parts = parts.map_err(|error| RPCError::Network(NetworkError::new(&error)))?;
         let peers = self.peers.clone();
         let parts = parts.into_stream().inspect(move |_part| peers.note_sending());
-        let installed = wire.send_snapshot(parts);
+        let installed = async {
+            let installed = wire.send_snapshot(parts).await;
+            if installed.as_ref().is_err_and(|refusal| refusal.code() == Code::DataLoss) {
+                snapshot.snapshot.doubt().await;
+            }
+            installed
+        };
         let installed = self.within(action, limits::INSTALL_MAX, installed).await?;
         let vote = convert::vote(installed.vote).map_err(|reason| malformed(&reason))?;
         Ok(SnapshotResponse::new(vote))

@@ -95,6 +95,10 @@ impl Receiver {
                 bytes: announced.bytes,
             })
             .await;
+        if let Err(error @ alluvium_raft::Error::Shutdown) = &installed {
+            // The state machine ends after consensus, and may be about to take the file.
+            return Err(refused(error));
+        }
         // It became a snapshot, or was not needed, or is damaged: it is not received further in any case.
         match tokio::fs::remove_file(&path).await {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => {

@@ -449,10 +449,13 @@ impl Peer for Service {
         &self,
         request: Request<wire::ReadFileRequest>,
     ) -> Result<Response<Self::ReadFileStream>, Status> {
-        let wire::ReadFileRequest { key, bucket } = request.into_inner();
+        let wire::ReadFileRequest { key, bucket, head } = request.into_inner();
         let found = self.host.open_file(&bucket, &key, limits::PART_BYTES as u64).await;
         let parts = found.map_err(Status::unavailable)?;
         let parts = parts.ok_or_else(|| Status::not_found("this node does not have the file"))?;
+        if head {
+            return Ok(Response::new(stream::empty().boxed()));
+        }
         let part = |part: Result<Bytes, String>| match part {
             Ok(content) => Ok(wire::FilePart { content }),
             Err(reason) => Err(Status::unavailable(reason)),

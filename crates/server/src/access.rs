@@ -12,12 +12,19 @@ use axum::http::{Extensions, HeaderMap};
 use axum::middleware::Next;
 use axum::response::Response;
 use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD as BASE64;
+use base64::alphabet::STANDARD;
+use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use tonic::Status;
 use tracing::Instrument as _;
 
 use crate::failures::{engine_status, status};
 use crate::traced;
+
+/// With or without signs that fill up the end: drivers of Flight SQL leave them out.
+const BASE64: GeneralPurpose = GeneralPurpose::new(
+    &STANDARD,
+    GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
+);
 
 /// What somebody needs to have a call taken.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -81,6 +88,9 @@ pub const TABLE: &[Line] = &[
     line("/alluvium.v1.Lake/DropBucket", RULES),
     line("/alluvium.v1.Lake/SetRescue", RULES),
     line("/alluvium.v1.Lake/MoveDataset", RULES),
+    line("/alluvium.v1.Lake/PutView", MAKES),
+    line("/alluvium.v1.Lake/DropView", MAKES),
+    line("/alluvium.v1.Lake/ListViews", READS),
     line("/arrow.flight.protocol.FlightService/Handshake", Needs::User),
     line("/arrow.flight.protocol.FlightService/ListFlights", Needs::User),
     line("/arrow.flight.protocol.FlightService/GetFlightInfo", READS),
@@ -311,6 +321,12 @@ mod tests {
         assert_eq!(read(&[]), Some(None));
         assert_eq!(read(&["Bearer ada.se:cr.et"]), ada());
         assert_eq!(read(&["basic YWRhOnNlOmNyLmV0"]), ada());
+        // The end of some is filled up, and need not be.
+        let bob = |secret: &str| Some(Some(("bob".to_owned(), secret.to_owned())));
+        for (value, secret) in [("Ym9iOnNl", "se"), ("Ym9iOnNlYw==", "sec"), ("Ym9iOnNlYw", "sec")]
+        {
+            assert_eq!(read(&[format!("Basic {value}").as_str()]), bob(secret), "{value}");
+        }
         let bad = ["", "Bearer", "Bearer ada", "Basic ???", "Basic YWRh", "Digest a.b"];
         for bad in bad {
             assert_eq!(read(&[bad]), None, "{bad:?}");

@@ -18,6 +18,7 @@ use crate::numbers::Refusal;
 use crate::{convert, replies, returned, rows_in};
 
 mod kept;
+mod views;
 
 /// The node, as clients may call it.
 #[derive(Debug, Clone)]
@@ -185,6 +186,7 @@ impl Calls {
             timeout: Some(limit.min(self.node.statement_timeout())),
             memory_bytes: memory_bytes.map_err(too_large)?,
             row_limit: request.row_limit,
+            ..SqlOptions::default()
         };
         let query = self.node.sql(&request.sql, options).await;
         Ok(Answer::new(self.node.clone(), query.map_err(|error| self.failed(&error))?))

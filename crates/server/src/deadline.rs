@@ -63,6 +63,7 @@ pub(crate) fn until<T, E: From<Status>>(
     // A write holds some 20 KB between its steps: they are put in one place, and not moved with every future around them.
     let call = Box::pin(call);
     async move {
+        let call = alluvium_engine::with_deadline(limit, call);
         tokio::time::timeout(limit, call).await.unwrap_or_else(|_elapsed| Err(passed(limit).into()))
     }
 }

@@ -9,6 +9,7 @@ use alluvium_engine::{
 use alluvium_proto::v1;
 use alluvium_types::{Field, FieldId, Role};
 
+use crate::access::needs_of;
 use crate::convert::{field_to, place_to, role_to};
 use crate::returned;
 
@@ -142,6 +143,8 @@ pub fn status(answer: Status) -> v1::StatusResponse {
 #[must_use]
 pub fn executed(answer: &Executed) -> v1::ExecuteResponse {
     let Executed { statement, index, count, rows } = answer;
+    // So that a new kind of statement fails the first test that has one done, until somebody says who may.
+    debug_assert!(needs_of(statement).is_some(), "{statement} has no line in the table of calls");
     let arrow_stream = rows.as_ref().map(returned::to_stream).unwrap_or_default();
     let statement = (*statement).to_owned();
     v1::ExecuteResponse { statement, count: *count, index: index.0, arrow_stream }

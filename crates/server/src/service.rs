@@ -202,6 +202,24 @@ impl Lake for Service {
         within(limit, calls.move_dataset(request.into_inner())).await
     }
 
+    async fn put_view(&self, request: Request<v1::PutViewRequest>) -> Answer<v1::WriteResponse> {
+        let (calls, limit) = admitted(&request)?;
+        within(limit, calls.put_view(request.into_inner())).await
+    }
+
+    async fn drop_view(&self, request: Request<v1::DropViewRequest>) -> Answer<v1::WriteResponse> {
+        let (calls, limit) = admitted(&request)?;
+        within(limit, calls.drop_view(request.into_inner())).await
+    }
+
+    async fn list_views(
+        &self,
+        request: Request<v1::ListViewsRequest>,
+    ) -> Answer<v1::ListViewsResponse> {
+        let (calls, limit) = admitted(&request)?;
+        within(limit, calls.list_views()).await
+    }
+
     async fn change_members(
         &self,
         request: Request<v1::ChangeMembersRequest>,

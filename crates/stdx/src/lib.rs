@@ -12,6 +12,7 @@
 pub mod allowance;
 pub mod clock;
 pub mod durable;
+pub mod exit;
 pub mod hash;
 pub mod invariant;
 pub mod loopback;

@@ -26,6 +26,8 @@ mod outside;
 
 /// The header that has the token of a session of S3.
 const TOKEN_HEADER: &str = "x-amz-security-token";
+/// The number of the trial before a claim: the same for all, so that the next one deletes what one left that was cut short.
+const CLAIM_TRIAL: u64 = 0;
 
 /// Where a bucket's objects are kept.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -100,6 +102,12 @@ impl Bucket {
         Self { name: Arc::from(name), store, kind }
     }
 
+    /// Returns an empty bucket in the memory of this process. It needs no marker: nobody can swap it.
+    #[must_use]
+    pub fn in_memory(name: &str) -> Self {
+        Self::over(name, Arc::new(InMemory::new()), BucketKind::PerNode)
+    }
+
     /// Has a journal take note of what becomes of its requests.
     #[must_use]
     pub fn watched_by(self, journal: &Journal) -> Self {
@@ -167,20 +175,39 @@ impl Bucket {
     /// `NoConditionalPut`; `Store` when the store failed, and then the object of the trial may be left.
     pub async fn try_conditional_put(&self, number: u64) -> Result<()> {
         let key = trial_key(number);
-        let create = || PutOptions { mode: PutMode::Create, ..PutOptions::default() };
-        let first = self.store.put_opts(&key, Bytes::from_static(b"first").into(), create()).await;
-        first.map_err(|source| self.failed(Operation::Put, &key, source))?;
-        let second =
-            self.store.put_opts(&key, Bytes::from_static(b"second").into(), create()).await;
+        self.create(&key, Bytes::from_static(b"first")).await?;
+        let second = self.create(&key, Bytes::from_static(b"second")).await;
         self.delete(&key).await?;
-        match second {
-            Err(object_store::Error::AlreadyExists { .. }) => Ok(()),
-            Err(source) => Err(self.failed(Operation::Put, &key, source)),
-            Ok(_) => Err(Error::NoConditionalPut { bucket: self.name.to_string() }),
+        match second? {
+            false => Ok(()),
+            true => Err(Error::NoConditionalPut { bucket: self.name.to_string() }),
         }
     }
 
+    /// A store that several nodes put objects into is tried before it gets its marker: wherever a claim is cut short, one that has a
+    /// marker has passed.
     async fn claim(&self, identity: &BucketIdentity) -> Result<()> {
+        if self.kind == BucketKind::PerNode {
+            return self.mark(identity).await;
+        }
+        let key = trial_key(CLAIM_TRIAL);
+        let overwrites = self.create(&key, Bytes::from_static(b"first")).await?
+            && self.create(&key, Bytes::from_static(b"second")).await?;
+        let claimed = match overwrites {
+            false => {
+                self.mark(identity).await?;
+                Ok(())
+            }
+            // Another member ended its trial between the two puts.
+            true if self.is_marked(identity).await? => Ok(()),
+            true => Err(Error::NoConditionalPut { bucket: self.name.to_string() }),
+        };
+        // A few bytes that stay are in nobody's way.
+        drop(self.delete(&key).await);
+        claimed
+    }
+
+    async fn mark(&self, identity: &BucketIdentity) -> Result<()> {
         match self.put_new(&marker_key(), identity.encode().into()).await {
             Ok(Put::Created | Put::AlreadyIdentical) => Ok(()),
             // Somebody else claimed it between our probe and our put.
@@ -189,7 +216,19 @@ impl Bucket {
         }
     }
 
-    /// Puts an object that must be new or identical. It is durable when this returns.
+    /// Puts an object unless the key has one; says whether the store took it.
+    async fn create(&self, key: &Path, bytes: Bytes) -> Result<bool> {
+        let options = PutOptions { mode: PutMode::Create, ..PutOptions::default() };
+        let len_bytes = bytes.len() as u64;
+        match self.in_time(key, len_bytes, self.store.put_opts(key, bytes.into(), options)).await? {
+            Ok(_) => Ok(true),
+            Err(object_store::Error::AlreadyExists { .. }) => Ok(false),
+            Err(source) => Err(self.failed(Operation::Put, key, source)),
+        }
+    }
+
+    /// Puts an object that must be new or identical. It is durable when this returns. What a shared store has kept of an upload
+    /// of the same data file that broke off is completed.
     ///
     /// # Errors
     /// `Conflict` when the key holds other bytes, which stay untouched; `Store` when the store failed, and
@@ -197,22 +236,31 @@ impl Bucket {
     pub async fn put_new(&self, key: &Path, bytes: Bytes) -> Result<Put> {
         check_key(key)?;
         assert!(bytes.len() as u64 <= OBJECT_BYTES_MAX, "{key} is over the object limit");
-        let options = PutOptions { mode: PutMode::Create, ..PutOptions::default() };
-        match self.store.put_opts(key, bytes.clone().into(), options).await {
-            Ok(_) => Ok(Put::Created),
-            Err(object_store::Error::AlreadyExists { .. }) => self.compare(key, &bytes).await,
-            Err(source) => Err(self.failed(Operation::Put, key, source)),
+        match self.create(key, bytes.clone()).await? {
+            true => Ok(Put::Created),
+            false => self.compare(key, &bytes).await,
         }
     }
 
     async fn compare(&self, key: &Path, bytes: &Bytes) -> Result<Put> {
         let conflict = || Error::Conflict { bucket: self.name.to_string(), key: key.to_string() };
         let found = self.head(key).await?.ok_or_else(|| self.gone(key))?;
-        if found.size != bytes.len() as u64 {
+        // A data file ends in its footer, so the beginning of one is no other one: an upload broke off there.
+        let may_be_part = found.size < bytes.len() as u64
+            && self.kind == BucketKind::Shared
+            && crate::DataFileName::parse(key).is_ok();
+        if found.size != bytes.len() as u64 && !may_be_part {
             return Err(conflict());
         }
         let found = self.get(key).await?.ok_or_else(|| self.gone(key))?;
-        if found == *bytes { Ok(Put::AlreadyIdentical) } else { Err(conflict()) }
+        if found == *bytes {
+            return Ok(Put::AlreadyIdentical);
+        }
+        if !may_be_part || !bytes.starts_with(&found) {
+            return Err(conflict());
+        }
+        let put = self.store.put(key, bytes.clone().into()).await;
+        put.map(|_| Put::Created).map_err(|source| self.failed(Operation::Put, key, source))
     }
 
     /// Reads a whole object without verifying it; `None` only when the store says it is not there.
@@ -221,13 +269,14 @@ impl Bucket {
     /// `Store` for every failure that is not a plain "not found"; `Length` for a short answer.
     pub async fn get(&self, key: &Path) -> Result<Option<Bytes>> {
         check_key(key)?;
-        let got = match self.store.get(key).await {
+        let got = match self.in_time(key, 0, self.store.get(key)).await? {
             Ok(got) => got,
             Err(object_store::Error::NotFound { .. }) => return Ok(None),
             Err(source) => return Err(self.failed(Operation::Get, key, source)),
         };
         let expected = got.meta.size;
-        let bytes = got.bytes().await.map_err(|e| self.failed(Operation::Get, key, e))?;
+        let bytes = self.in_time(key, expected, got.bytes()).await?;
+        let bytes = bytes.map_err(|e| self.failed(Operation::Get, key, e))?;
         let found = bytes.len() as u64;
         if found != expected {
             let (bucket, key) = (self.name.to_string(), key.to_string());
@@ -253,7 +302,7 @@ impl Bucket {
     /// `Store` for every failure that is not a plain "not found".
     pub async fn head(&self, key: &Path) -> Result<Option<ObjectMeta>> {
         check_key(key)?;
-        match self.store.head(key).await {
+        match self.in_time(key, 0, self.store.head(key)).await? {
             Ok(meta) => Ok(Some(meta)),
             Err(object_store::Error::NotFound { .. }) => Ok(None),
             Err(source) => Err(self.failed(Operation::Head, key, source)),
@@ -266,7 +315,7 @@ impl Bucket {
     /// `Store` when the store failed; the same call again is safe.
     pub async fn delete(&self, key: &Path) -> Result<()> {
         check_key(key)?;
-        match self.store.delete(key).await {
+        match self.in_time(key, 0, self.store.delete(key)).await? {
             Ok(()) | Err(object_store::Error::NotFound { .. }) => Ok(()),
             Err(source) => Err(self.failed(Operation::Delete, key, source)),
         }
@@ -294,6 +343,24 @@ impl Bucket {
     /// As [`Bucket::delete`].
     pub async fn forget_aside(&self, key: &Path) -> Result<()> {
         self.delete(&damaged_key(key)?).await
+    }
+
+    /// Waits for a request about so many bytes. A store that hangs is told as one that is away, before the deadline of whoever waits for it
+    /// passes. A node's own disk is waited for: nothing goes on without it.
+    pub(crate) async fn in_time<T>(
+        &self,
+        key: &Path,
+        len_bytes: u64,
+        request: impl Future<Output = T>,
+    ) -> Result<T> {
+        if self.kind == BucketKind::PerNode {
+            return Ok(request.await);
+        }
+        let limit = crate::patience::for_bytes(len_bytes);
+        Box::pin(crate::time::timeout(limit, request)).await.map_err(|_elapsed| {
+            let (bucket, key) = (self.name.to_string(), key.to_string());
+            Error::Silent { bucket, key, seconds: limit.as_secs() }
+        })
     }
 
     /// It was there for the put and is not for the look behind it: another put is under way, or was taken back. The same

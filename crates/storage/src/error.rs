@@ -42,6 +42,9 @@ pub enum Error {
     /// A directory that others write to, too, cannot be used at present.
     #[error("the bucket's directory {root} is away: {why}")]
     Away { root: PathBuf, why: &'static str },
+    /// The file of this node that is to have the keys of a store has none now.
+    #[error("the file with the keys, {path}: {reason}")]
+    Keys { path: PathBuf, reason: String },
     /// A symbolic link stands where a directory or an object should.
     #[error("{path} is a symbolic link; a bucket follows none")]
     SymbolicLink { path: PathBuf },
@@ -89,6 +92,9 @@ pub enum Error {
         #[source]
         source: object_store::Error,
     },
+    /// The store did not answer in time; what it did, or will do, is unknown.
+    #[error("bucket {bucket}: no answer about {key} within {seconds} s")]
+    Silent { bucket: String, key: String, seconds: u64 },
     /// The operation kept failing until its tries were used up.
     #[error("gave up after {attempts} tries")]
     Exhausted {
@@ -195,7 +201,7 @@ impl Error {
                     object_store::Error::Generic { .. } | object_store::Error::JoinError { .. }
                 ),
             },
-            Self::Away { .. } => true,
+            Self::Away { .. } | Self::Keys { .. } | Self::Silent { .. } => true,
             Self::Key { .. }
             | Self::Url { .. }
             | Self::Full { .. }

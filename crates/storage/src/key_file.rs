@@ -14,7 +14,7 @@ use object_store::CredentialProvider;
 use object_store::aws::AwsCredential;
 
 use crate::durable_local::blocking;
-use crate::error::STORE_NAME;
+use crate::error::Error;
 
 /// Bytes of such a file: three lines.
 const BYTES_MAX: u64 = 16 * 1024;
@@ -45,10 +45,7 @@ impl CredentialProvider for KeyFile {
     async fn get_credential(&self) -> object_store::Result<Arc<AwsCredential>> {
         let path = self.path.clone();
         blocking(move || {
-            read(&path).map(Arc::new).map_err(|reason| object_store::Error::Generic {
-                store: STORE_NAME,
-                source: format!("the file with the keys, {}: {reason}", path.display()).into(),
-            })
+            read(&path).map(Arc::new).map_err(|reason| Error::Keys { path, reason }.into())
         })
         .await
     }

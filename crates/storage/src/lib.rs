@@ -28,6 +28,7 @@ pub mod identity;
 pub mod journal;
 pub mod layout;
 pub mod limits;
+pub mod patience;
 #[cfg(not(simulation))]
 pub mod place;
 pub mod rescue;

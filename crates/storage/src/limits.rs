@@ -1,5 +1,7 @@
 //! Every bound of this crate, named once. Nothing here is configurable.
 
+use std::time::Duration;
+
 /// Bytes under one block hash: the least that a verified read fetches.
 pub const BLOCK_BYTES: u32 = 256 * 1024;
 /// Longest object key, in bytes.
@@ -14,6 +16,10 @@ pub const OBJECT_BYTES_MAX: u64 = 4 * 1024 * 1024 * 1024;
 pub const RETRY_ATTEMPTS_MAX: u32 = 8;
 /// Blocks that a streaming verified read holds at once.
 pub const STREAM_BLOCKS: u64 = 16;
+/// How long a shared store may take for a request, beside the time for its bytes: far less than a call may last.
+pub const ANSWER_MAX: Duration = Duration::from_secs(20);
+/// Bytes that a shared store takes or gives in a second, at least.
+pub const BYTES_PER_SECOND_MIN: u64 = 256 * 1024;
 /// Most links followed when an error's sources are searched.
 pub const ERROR_CHAIN_MAX: usize = 64;
 

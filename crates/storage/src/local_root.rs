@@ -222,6 +222,7 @@ impl Root {
 
     /// Makes a directory one that several machines may write to. It must be there; what dead writers left in it long ago goes.
     pub(crate) fn begin_shared(dir: &FsPath) -> Result<()> {
+        refuse_symlink(dir)?;
         let root = Self::shared(dir);
         root.make_dir(&root.temporary_dir)?;
         remove_old(&root.temporary_dir)

@@ -15,9 +15,6 @@ use url::Url;
 use crate::error::{Error, Result};
 use crate::key_file::KeyFile;
 
-/// How long one request may last, with its body, which may be a whole data file; and how long a connection may take.
-const CLIENT_DEFAULTS: [(ClientConfigKey, &str); 2] =
-    [(ClientConfigKey::Timeout, "600 seconds"), (ClientConfigKey::ConnectTimeout, "5 seconds")];
 /// Tries after the first one; whoever calls tries again in his own time.
 const RETRIES_MAX: usize = 3;
 /// How long all tries of one request may take.
@@ -83,13 +80,6 @@ pub fn open_with_keys(
     let is_allowed = allowed.is_some_and(|allowed| allowed == "true" || allowed == "1");
     if is_plain && !is_allowed {
         return Err(refused("its endpoint is not encrypted; AWS_ALLOW_HTTP=true allows that"));
-    }
-    // What the variables say of the client holds; only what they leave open is set here.
-    for (key, value) in CLIENT_DEFAULTS {
-        let key = AmazonS3ConfigKey::Client(key);
-        if builder.get_config_value(&key).is_none() {
-            builder = builder.with_config(key, value);
-        }
     }
     if let Some(path) = key_file {
         builder = builder.with_credentials(Arc::new(KeyFile::new(path)));

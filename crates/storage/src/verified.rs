@@ -115,6 +115,14 @@ impl VerifiedFile {
         Ok(bytes.slice(start..start + len))
     }
 
+    /// As [`VerifiedFile::read`], as a step of a write. Not for a query, which may leave a read alone for longer than a store may take.
+    ///
+    /// # Errors
+    /// As that, and `Silent`.
+    pub async fn read_in_time(&self, range: Range<u64>) -> Result<Bytes> {
+        self.bucket.in_time(&self.key, range.end - range.start, Box::pin(self.read(range))).await?
+    }
+
     /// Returns the bytes of every range, each block fetched once.
     ///
     /// # Errors
@@ -151,7 +159,7 @@ impl VerifiedFile {
         }
         let mut whole = blake3::Hasher::new();
         for run in self.runs(0..self.digest.len_bytes) {
-            whole.update(&self.fetch_one(&run).await?);
+            whole.update(&self.read_in_time(run).await?);
         }
         if *whole.finalize().as_bytes() == self.digest.blake3 {
             return Ok(());

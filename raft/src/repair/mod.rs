@@ -39,6 +39,7 @@ mod rebuild;
 mod remains;
 mod salvage;
 mod standing;
+mod state;
 #[cfg(test)]
 mod tests;
 
@@ -234,11 +235,13 @@ impl Repair {
         peers: &impl RepairPeers,
         tell: &(dyn Fn(RepairStep) + Send + Sync),
     ) -> Result<Repaired, Fault> {
-        let mut others = Others::known(&self.log, &self.salvage);
+        let mut others = Others::of(self.log.options.owner.node, &self.log.members);
+        others.note(self.salvage.membership.iter());
         let mut is_asked = false;
         loop {
             let base = self.snapshots.current().and_then(|current| current.last_log_id());
             let decision = decide(others.own, base.as_ref(), &self.salvage, &others.answers);
+            tracing::debug!(?decision, answers = ?others.answers, "the repair decides");
             let step = match decision {
                 Decision::Make(plan) => {
                     let is_sure = !matches!(plan.entries, Entries::Own { source: None, .. });
@@ -299,6 +302,8 @@ async fn read(
         salvage.damage.push(log.damage.clone());
         salvage.doubt();
     }
+    tracing::debug!(damage = ?salvage.damage, end = ?salvage.end, vote = ?salvage.vote, snapshot,
+        certain = ?salvage.certain(), intact = ?salvage.held(), "this is left of the log");
     Ok(Arc::new(salvage))
 }
 
@@ -312,13 +317,14 @@ struct Others {
 }
 
 impl Others {
-    fn known(log: &DamagedLog, salvage: &Salvage) -> Self {
-        let own = log.options.owner.node;
-        let members = log.members.iter().map(|member| (member.node, member.address.clone()));
-        let (answers, repairing) = (Answers::default(), BTreeMap::new());
-        let mut others = Self { own, addresses: members.collect(), answers, repairing };
-        others.note(salvage.membership.iter());
-        others
+    fn of(own: u64, members: &[LeaderHint]) -> Self {
+        let others = members.iter().filter(|member| member.node != own);
+        let addresses = others.map(|member| (member.node, member.address.clone())).collect();
+        Self { own, addresses, answers: Answers::default(), repairing: BTreeMap::new() }
+    }
+
+    fn all(&self) -> Vec<LeaderHint> {
+        self.addresses.keys().map(|&id| self.hint(id)).collect()
     }
 
     fn note<'a>(&mut self, memberships: impl Iterator<Item = &'a Membership>) {
@@ -329,7 +335,7 @@ impl Others {
 
     /// Asks all of them at once.
     async fn ask(&mut self, peers: &impl RepairPeers) {
-        let members: Vec<LeaderHint> = self.addresses.keys().map(|&id| self.hint(id)).collect();
+        let members = self.all();
         let answers = join_all(members.iter().map(|member| peers.standing(member))).await;
         self.answers = Answers::default();
         self.repairing.clear();
@@ -382,7 +388,7 @@ impl Others {
     /// Returns those of `wanted` with their addresses, or all that are known.
     fn wanted(&self, wanted: &BTreeSet<u64>) -> Vec<LeaderHint> {
         match wanted.is_empty() {
-            true => self.addresses.keys().map(|id| self.hint(*id)).collect(),
+            true => self.all(),
             false => wanted.iter().map(|id| self.hint(*id)).collect(),
         }
     }

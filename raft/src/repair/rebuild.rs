@@ -13,6 +13,7 @@ use super::decide::{Entries, Plan};
 use super::places::LogPlaces;
 use super::remains::Told;
 use super::salvage::Salvage;
+use super::state::fetch_snapshot;
 use super::{RepairPeers, Repaired};
 use crate::encoding::{encode_vote, log_id_of, tag_of};
 use crate::error::{Fault, LeaderHint};
@@ -56,7 +57,8 @@ impl Rebuild<'_> {
             && self.base.map(|base| base.index) < Some(purged.index)
         {
             // With it there is a later beginning, and maybe nothing else to be fetched.
-            self.fetch_snapshot(peers, LogIndex(purged.index), snapshots).await?;
+            let members: Vec<_> = self.sources.iter().map(|(member, _)| member.clone()).collect();
+            fetch_snapshot(peers, &members, LogIndex(purged.index), snapshots).await?;
             return Ok(Outcome::Anew);
         }
         let storage = places.begin().map_err(Fault::ExchangeLog)?;
@@ -170,32 +172,6 @@ impl Rebuild<'_> {
             }
         }
         Vec::new()
-    }
-
-    /// Has a member send a snapshot. What does not come, or cannot be believed, is asked for again later.
-    async fn fetch_snapshot(
-        &self,
-        peers: &impl RepairPeers,
-        at_least: LogIndex,
-        snapshots: &Snapshots,
-    ) -> Result<(), Fault> {
-        for (member, _) in &self.sources {
-            let path = snapshots.receiving("repair")?;
-            if let Err(reason) = peers.snapshot(member, at_least, &path).await {
-                tracing::warn!(node = member.node, %reason, "a member sends no snapshot");
-                continue;
-            }
-            let snapshots = snapshots.clone();
-            let taken = on_thread("repair-snapshot", move || snapshots.take_in(&path)).await;
-            match taken {
-                Err(fault @ Fault::Snapshot { .. }) => {
-                    tracing::warn!(node = member.node, error = %crate::health::chain(&fault),
-                        "a member sends no snapshot that is whole");
-                }
-                taken => return taken.map(drop),
-            }
-        }
-        Ok(())
     }
 }
 

@@ -12,7 +12,7 @@ use bytes::Bytes;
 
 use alluvium_wal::inspect::{Finding, Inspection, inspect, read_payload, stream_state};
 use alluvium_wal::record::{Header, Kind, chain_hash};
-use alluvium_wal::{Error as Wal, Owner, Position, SegmentSeq, Storage};
+use alluvium_wal::{Error as Wal, Owner, Position, Reason, SegmentSeq, Storage};
 
 use crate::encoding::{decode_vote, log_id_of};
 use crate::error::Fault;
@@ -76,6 +76,8 @@ struct Walk {
     hole: Option<Hole>,
     /// How many times the log was opened, as far as it says.
     opens: u64,
+    /// The last record, until the one behind it has named its hash.
+    waiting: Option<Finding>,
 }
 
 impl Salvage {
@@ -98,7 +100,8 @@ impl Salvage {
             is_replaced: AtomicBool::new(false),
         };
         let twin = inspection.twin().cloned();
-        let mut walk = Walk { salvage, purged: None, snapshot, hole: None, opens: 0 };
+        let (purged, hole, waiting) = (None, None, None);
+        let mut walk = Walk { salvage, purged, snapshot, hole, opens: 0, waiting };
         let is_vouched = walk.all(&mut inspection)?;
         let (mut salvage, opens) = (walk.salvage, walk.opens);
         if salvage.vote.is_none() {
@@ -217,15 +220,16 @@ impl Salvage {
 }
 
 impl Walk {
-    /// Walks to the end, or to a torn write, which opening would cut. Says whether the log is known to have ended there.
+    /// Walks to the end, or to what looks like a torn write. Says whether the log is known to have ended there.
     fn all(&mut self, inspection: &mut Inspection) -> Result<bool, Fault> {
         let Some(watermark) = inspection.watermark() else {
             for finding in inspection {
-                self.take(&finding.map_err(Fault::Log)?);
+                self.follow(finding.map_err(Fault::Log)?);
             }
+            self.settle_waiting();
             return Ok(false);
         };
-        let mut is_vouched = true;
+        let (mut is_vouched, mut has_jumped) = (true, false);
         for finding in inspection {
             let finding = finding.map_err(Fault::Log)?;
             if let Finding::Record { header, .. } = &finding
@@ -234,12 +238,51 @@ impl Walk {
                 is_vouched = is_vouched && chain_hash(&header.encode()) == watermark.hash;
             }
             if let Finding::Damage { acknowledged: false, .. } = &finding {
+                // Behind damage in this segment the walk went on at the next header, which may be of a write that landed in the wrong place. Where
+                // such a copy ends, it looks torn, and the log goes on.
+                is_vouched = is_vouched && !has_jumped;
                 break;
             }
-            self.take(&finding);
+            match &finding {
+                Finding::Damage { .. } => has_jumped = true,
+                Finding::Segment(_) => has_jumped = false,
+                Finding::Record { .. } | Finding::End { .. } => {}
+            }
+            self.follow(finding);
         }
+        self.settle_waiting();
         // A hole that nothing follows may have held anything.
         Ok(is_vouched && self.hole.is_none())
+    }
+
+    /// Takes the record before a finding, and has one that is found wait.
+    ///
+    /// Where the chain breaks, either of two records may be another one than was written, whole as it is: both count as lost.
+    fn follow(&mut self, finding: Finding) {
+        match &finding {
+            // The chain goes on in the next segment.
+            Finding::End { .. } => return,
+            Finding::Damage { error: Wal::Corrupt { reason: Reason::ChainBroken, .. }, .. } => {
+                if self.waiting.take().is_some() {
+                    self.open_hole(Some(1));
+                }
+            }
+            Finding::Segment(_) | Finding::Record { .. } | Finding::Damage { .. } => {
+                self.settle_waiting();
+            }
+        }
+        match finding {
+            Finding::Record { .. } => self.waiting = Some(finding),
+            Finding::Segment(_) | Finding::Damage { .. } | Finding::End { .. } => {
+                self.take(&finding);
+            }
+        }
+    }
+
+    fn settle_waiting(&mut self) {
+        if let Some(record) = self.waiting.take() {
+            self.take(&record);
+        }
     }
 
     fn take(&mut self, finding: &Finding) {
@@ -291,6 +334,7 @@ impl Walk {
                         self.salvage.live.clear();
                     }
                     self.salvage.end = Some(state.end());
+                    self.salvage.live.extend(state.last.map(|last| (last.index, last.tag)));
                 }
             }
             Kind::Checkpoint => self.opens = self.opens.max(header.index),

@@ -153,6 +153,7 @@ impl RaftNode {
     pub fn raft_entries(&self, range: Range<LogIndex>) -> Result<Vec<RaftEntry>, Error> {
         let range = range.start.0..range.end.0;
         let records = self.wal.reader().read_limited(STREAM, range, limits::READ_BYTES_MAX);
+        let records = records.inspect_err(|error| self.note_log_damage(error));
         let parse = |Record { index, tag, payload }: Record| {
             let payload = Frame::parse(payload);
             let unread = |source| Error::ReadEntry { index: LogIndex(index), source };

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use alluvium_wal::inspect::{Finding, inspect};
-use alluvium_wal::record::{Header, Kind};
+use alluvium_wal::record::{Header, Kind, payload_hash};
 use alluvium_wal::sim::SimDisk;
 use alluvium_wal::twin::TWIN_NAME;
 use alluvium_wal::{Lsn, Operation, Position, Wal};
@@ -115,6 +115,38 @@ fn a_vote_that_may_be_in_the_damage_is_what_its_twin_says_and_not_guessed_withou
 }
 
 #[test]
+fn a_record_that_the_one_behind_it_does_not_know_is_not_believed() {
+    let disk = log(vec![vote(5), entry(5, 0), entry(5, 1), entry(5, 2), entry(5, 3)]);
+    let (name, mut content) = { disk.files().into_iter() }
+        .filter(|(name, _)| name.starts_with("segment-"))
+        .find_map(|(name, _)| Some((name.clone(), disk.content(&name)?)))
+        .expect("a log has a segment");
+    let findings = inspect(Arc::new(disk.clone()), OWNER).expect("readable");
+    let is_it = |header: &Header| header.kind == Kind::Entry && header.index == 1;
+    let found = { findings }.find_map(|finding| match finding.expect("readable") {
+        Finding::Record { offset, header, payload } if is_it(&header) => {
+            Some((offset, header, payload))
+        }
+        Finding::Record { .. }
+        | Finding::Segment(_)
+        | Finding::Damage { .. }
+        | Finding::End { .. } => None,
+    });
+    let (offset, mut header, payload) = found.expect("it was written");
+    let other = vec![8; payload.len()];
+    header.payload_hash = payload_hash(&other);
+    let record = [header.encode().to_vec(), other].concat();
+    let at = usize::try_from(offset).expect("segments are small");
+    content[at..at + record.len()].copy_from_slice(&record);
+    disk.put(&name, &content);
+    let found = salvage(&disk, None);
+    let holds = [0, 1, 2, 3].map(|index| found.holds(index, position(5, index).tag));
+    assert_eq!(holds, [true, false, false, true], "either of the two may be the wrong one");
+    assert_eq!(found.end, Some(Some(position(5, 3))));
+    assert_eq!(found.vote, Some(Some(Vote::new(5, 2))));
+}
+
+#[test]
 fn an_end_that_is_damaged_is_not_guessed() {
     let disk = log(vec![vote(5), entry(5, 0), entry(5, 1)]);
     damage(&disk, HEADER, |header| header.kind == Kind::Entry && header.index == 1);
@@ -125,6 +157,40 @@ fn an_end_that_is_damaged_is_not_guessed() {
     disk.erase("watermark");
     let found = salvage(&disk, None);
     assert_eq!((found.end, found.vote), (None, None));
+}
+
+#[test]
+fn a_last_entry_that_is_gone_is_named_by_the_next_opening() {
+    let disk = log(vec![vote(5), entry(5, 0), entry(5, 1)]);
+    let (wal, _) = Wal::open(Arc::new(disk.clone()), options()).expect("opens");
+    wal.close().expect("closes");
+    damage(&disk, HEADER, |header| header.kind == Kind::Entry && header.index == 1);
+    let found = salvage(&disk, None);
+    assert_eq!((found.forgets(), found.tag(1)), (false, Some(position(5, 1).tag)));
+}
+
+#[test]
+fn the_end_of_a_write_in_the_wrong_place_is_not_taken_for_the_end_of_the_log() {
+    let disk = log([vote(5)].into_iter().chain((0..6).map(|index| entry(5, index))).collect());
+    let (mut wal, _) = Wal::open(Arc::new(disk.clone()), options()).expect("opens");
+    for index in [6, 7] {
+        wal.commit(vec![entry(5, index)]).expect("writes");
+    }
+    // Before the watermark has the last entry, which is acknowledged.
+    disk.kill();
+    let place = |index| {
+        let mut findings = inspect(Arc::new(disk.clone()), OWNER).expect("readable");
+        let place = findings.find_map(|finding| {
+            let Ok(Finding::Record { offset, header, .. }) = finding else { return None };
+            (header.kind == Kind::Entry && header.index == index).then_some(offset)
+        });
+        usize::try_from(place.expect("it was written")).expect("segments are small")
+    };
+    let name = "segment-00000000000000000001.wal";
+    let mut content = disk.content(name).expect("the log has one segment");
+    content.copy_within(place(6)..place(7), place(1) + 64);
+    disk.put(name, &content);
+    assert_eq!(salvage(&disk, None).end, None, "entry 7 stands behind the copy of entry 6");
 }
 
 fn membership(at: LogId, configs: &[&[u64]], learners: &[u64]) -> StoredMembership {

@@ -44,7 +44,7 @@ pub(crate) enum Bucket {
 pub(crate) struct NewBucket {
     /// What datasets call it: small letters, digits and dashes
     pub(crate) name: String,
-    /// Where it is: s3://BUCKET[/PREFIX], or file:///DIRECTORY for one that all nodes see
+    /// Where it is: s3://BUCKET[/PREFIX], file:///DIRECTORY for one that all nodes see, or memory:// for files that are lost when all nodes stop
     pub(crate) url: String,
     /// The address of another store than Amazon's
     #[arg(long, value_name = "URL")]

@@ -34,6 +34,7 @@ pub(super) async fn run(arguments: &Serve, settings: &Settings) -> Result<(), Fa
     size_log(&mut config, &arguments.log)?;
     config.heartbeat = parse_duration(&arguments.heartbeat)?;
     config.compare_every = parse_duration(&arguments.compare_every)?;
+    config.scrub_every = parse_duration(&arguments.scrub_every)?;
     config.reinstall = match arguments.reinstall {
         args::Reinstall::Automatic => Reinstall::Automatic,
         args::Reinstall::ByHand => Reinstall::ByHand,
@@ -64,7 +65,7 @@ pub(super) async fn run(arguments: &Serve, settings: &Settings) -> Result<(), Fa
         listen = server.address();
         let sessions = postgres.map(|address| Postgres::bind(options(address))).transpose()?;
         postgres = sessions.as_ref().map(Postgres::address);
-        let opened = Box::pin(open(config.clone(), &mut signals, &mut server));
+        let opened = Box::pin(open((config.clone(), is_first), &mut signals, &mut server));
         let Some(node) = opened.await? else { break };
         if let Some(collector) = collector.take() {
             collector.begin(node.node_id());
@@ -90,6 +91,8 @@ pub(super) async fn run(arguments: &Serve, settings: &Settings) -> Result<(), Fa
 
 /// Bytes of answers that a server keeps when nobody says.
 const ANSWER_CACHE_BYTES: usize = 64 * 1024 * 1024;
+/// Between two tries to open a node anew whose directory is not free yet.
+const UNLOCKED_AGAIN: Duration = Duration::from_millis(200);
 /// How long a node that is told to stop may go on opening.
 const OPENING_GRACE: Duration = Duration::from_secs(10);
 /// How long calls may go on, and how long closing may take, when the node has failed.
@@ -136,12 +139,22 @@ struct Signals {
 /// Opens the node; returns nothing when a signal came meanwhile. One whose log is damaged may wait for others as long as they are
 /// away, and says so at the port.
 async fn open(
-    config: Config,
+    (config, is_first): (Config, bool),
     signals: &mut Signals,
     server: &mut Server,
 ) -> Result<Option<Node>, Failure> {
     let stages = config.opening.clone();
-    let mut opening = Box::pin(Node::open(config));
+    let mut opening = Box::pin(async move {
+        loop {
+            match Node::open(config.clone()).await {
+                // A slow client still has a call with the node that was closed.
+                Err(alluvium_engine::Error::DirectoryLocked { .. }) if !is_first => {
+                    tokio::time::sleep(UNLOCKED_AGAIN).await;
+                }
+                opened => return opened,
+            }
+        }
+    });
     let signal = tokio::select! {
         node = server.say_until(&stages, &mut opening) => {
             return node.map(Some).map_err(|error| Failure::from(error).of_read());

@@ -23,8 +23,8 @@ fn refused(lake: &Lake, (stale, actual): (u64, u64), command: &[&str]) {
     let error = lake.error(1, &[command, &["--expected-index", &condition]].concat());
     let expected = json!({
         "kind": "PRECONDITION",
-        "message": format!("the dataset last changed at index {actual}, not at {stale}"),
-        "hint": "read the dataset again, then decide",
+        "message": format!("it last changed at index {actual}, not at {stale}"),
+        "hint": "read it again, then decide",
         "ambiguous": false,
     });
     assert_eq!(error, expected, "{command:?}");

@@ -94,3 +94,28 @@ fn a_server_on_a_damaged_log_ends_with_code_1_and_announces_no_address() {
     assert!(named, "segment and offset: {message}");
     assert_eq!(std::fs::read(&segment).expect("readable"), before, "not a byte was changed");
 }
+
+#[tokio::test]
+async fn a_server_whose_metadata_rots_builds_it_anew_and_serves_on_at_its_address() {
+    use std::os::unix::fs::FileExt as _;
+    let (mut lake, _) = Lake::embedded().with_cities();
+    lake.start_server_with(&["--scrub-every", "50ms"]);
+    let dir = PathBuf::from(lake.dir());
+    let below =
+        |dir: PathBuf| std::fs::read_dir(dir).into_iter().flatten().flatten().map(|it| it.path());
+    for file in below(dir.join("meta")).flat_map(below) {
+        if file.extension().is_some_and(|kind| kind == "sst") {
+            // In place: the server has it open. A compaction may have taken it meanwhile.
+            let Ok(file) = std::fs::File::options().write(true).open(file) else { continue };
+            file.write_all_at(b"rotten", 20).expect("writable");
+        }
+    }
+    let mut tries = 0..600;
+    while !dir.join("meta.damaged.0").exists() || lake.run(&["status"]).code != Some(0) {
+        tries.next().expect("it is not built anew");
+        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+    }
+    assert_eq!(lake.ids(), [1, 2, 3]);
+    let (code, log) = lake.server().terminate();
+    assert!(code == Some(0) && log.contains("the metadata is damaged"), "{code:?}: {log}");
+}

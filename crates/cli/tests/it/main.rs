@@ -10,6 +10,7 @@ mod embedded;
 mod failures;
 mod faults;
 mod formats;
+mod readme;
 mod repair;
 mod rolling;
 mod rows;

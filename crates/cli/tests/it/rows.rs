@@ -99,13 +99,13 @@ fn a_condition_that_does_not_hold_changes_nothing() {
     ];
     for command in commands {
         let error = lake.error(1, &[command, &["--expected-index", &stale]].concat());
-        let message = format!("the dataset last changed at index {appended}, not at {stale}");
+        let message = format!("it last changed at index {appended}, not at {stale}");
         assert_eq!(
             error,
             json!({
                 "kind": "PRECONDITION",
                 "message": message,
-                "hint": "read the dataset again, then decide",
+                "hint": "read it again, then decide",
                 "ambiguous": false,
             }),
             "{command:?}"

@@ -428,6 +428,18 @@ impl Lake for Scripted {
         not_scripted()
     }
 
+    async fn put_view(&self, _: Request<v1::PutViewRequest>) -> Answers<v1::WriteResponse> {
+        not_scripted()
+    }
+
+    async fn drop_view(&self, _: Request<v1::DropViewRequest>) -> Answers<v1::WriteResponse> {
+        not_scripted()
+    }
+
+    async fn list_views(&self, _: Request<v1::ListViewsRequest>) -> Answers<v1::ListViewsResponse> {
+        not_scripted()
+    }
+
     async fn put_bucket(&self, _: Request<v1::PutBucketRequest>) -> Answers<v1::WriteResponse> {
         not_scripted()
     }

@@ -5,6 +5,7 @@
 use alluvium_types::Rejection;
 
 use super::Error;
+use crate::PlaceFault;
 
 impl Error {
     /// Returns what the caller can do, where that is not plain from the message.
@@ -18,11 +19,12 @@ impl Error {
             return Some(format!("compare with `alluvium dataset show {name}`"));
         }
         let fixed = match self {
-            Self::Rejected(Rejection::ExpectedIndex { .. }) => {
-                "read the dataset again, then decide"
-            }
+            Self::Rejected(Rejection::ExpectedIndex { .. }) => "read it again, then decide",
             Self::BucketNotFound { .. } | Self::Rejected(Rejection::BucketNotFound { .. }) => {
                 "`alluvium bucket add` adds one for all members; one of their settings must be said to each: --bucket NAME=s3://BUCKET[/PREFIX]"
+            }
+            Self::Place(PlaceFault::Unusable(source)) if is_of_another(source) => {
+                "a bucket that was removed leaves its marker: if it is none of another cluster, add it under the name that it had, or delete the object _alluvium/bucket there"
             }
             Self::Invalid(alluvium_types::Error::BucketName { .. }) => {
                 "up to 63 small letters, digits and dashes; `local` is each member's own"
@@ -42,9 +44,16 @@ impl Error {
             Self::OlderLog { .. } => {
                 "a member is replaced and never restored: remove it, and join with an empty directory"
             }
+            Self::CopyLeaves { .. } => {
+                "try again when `alluvium status` of those that stay shows no files_missing; their job errors say what is in the way"
+            }
             Self::Backlog { .. } => "look at the job errors of `alluvium status`; rows are safe",
             _ => return None,
         };
         Some(fixed.to_owned())
     }
+}
+
+fn is_of_another(error: &alluvium_storage::Error) -> bool {
+    matches!(error, alluvium_storage::Error::WrongBucket { .. })
 }

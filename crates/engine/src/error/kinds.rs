@@ -127,7 +127,7 @@ pub(super) fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
-pub(super) fn storage_kind(error: &alluvium_storage::Error) -> ErrorKind {
+pub(crate) fn storage_kind(error: &alluvium_storage::Error) -> ErrorKind {
     use alluvium_storage::Error as Storage;
     let is_unmarked =
         matches!(error, Storage::MarkerMissing { .. } | Storage::MarkerDamaged { .. });

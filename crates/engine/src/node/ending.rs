@@ -6,17 +6,19 @@ use std::sync::PoisonError;
 
 use super::Node;
 use crate::Error;
+use crate::opening::is_metadata_damage;
 use crate::tasks::blocking;
 
 impl Node {
     /// Stops the node: running jobs end, the metadata is flushed, the log is closed.
     ///
     /// # Errors
-    /// When the last flush fails; the log still has everything.
+    /// When the last flush fails, but for damage that the next opening mends; the log still has everything.
     pub async fn shutdown(self) -> Result<(), Error> {
         self.hand_over().await;
         self.parts.shutdown.send_replace(true);
         self.parts.tasks.join().await;
+        let was_damaged = self.store().damage().is_some();
         let stopped = self.parts.raft.shutdown().await;
         if let Some(cluster) = self.cluster() {
             cluster.calls.close();
@@ -26,18 +28,29 @@ impl Node {
             Some(log) => blocking(move || log.shutdown()).await,
             None => Ok(()),
         };
-        stopped?;
+        let fault = self.parts.raft.status().fault;
+        if was_damaged || fault.as_deref().is_some_and(is_metadata_damage) {
+            // It may have been met too late for the task that watches.
+            self.dir().suspect_metadata()?;
+        }
+        if !fault.is_some_and(|fault| self.is_mended_by_opening(&fault)) {
+            stopped?;
+        }
         Ok(closed?)
     }
 
     /// Waits until the node stops by itself, and says why; after [`Node::shutdown`] it returns nothing.
     ///
     /// A node whose log or metadata failed acknowledges nothing any more: end the process and open the
-    /// directory anew.
+    /// directory anew. After [`Error::Reopen`] the same process may shut it down and open it: that mends what it found damaged.
     pub async fn stopped(&self) -> Option<Error> {
         tokio::select! {
             fault = self.parts.raft.stopped() => {
-                Some(Error::Raft(alluvium_raft::Error::Poisoned { fault: fault? }))
+                let fault = fault?;
+                match self.is_mended_by_opening(&fault) {
+                    true => Some(Error::Reopen),
+                    false => Some(Error::Raft(alluvium_raft::Error::Poisoned { fault })),
+                }
             }
             task = self.parts.tasks.one_failed() => Some(Error::TaskFailed { task }),
             () = self.reopening() => Some(Error::Reopen),

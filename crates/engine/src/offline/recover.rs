@@ -11,7 +11,7 @@ use alluvium_storage::FileDigest;
 use alluvium_wal::{Wal, WalService};
 
 use super::*;
-use crate::buckets::is_shared;
+use crate::buckets::is_added;
 use crate::dir::{Claim, NewIdentity};
 use crate::tasks::blocking;
 
@@ -147,7 +147,7 @@ impl Look {
                 let key = object_key(dataset.dataset, file.file, file.generation);
                 let digest = alluvium_materialize::storage_digest(&attested.digest);
                 let why = match bucket.get(&key).await {
-                    _ if is_shared(&dataset.bucket) => {
+                    _ if is_added(&dataset.bucket) => {
                         format!(
                             "it is in bucket {}, which stays that of the old cluster",
                             dataset.bucket

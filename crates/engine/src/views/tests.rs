@@ -18,7 +18,8 @@ async fn late(node: &Node, text: &str, changes: &[&str]) -> Vec<String> {
         run(node, change).await;
     }
     node.create_view(&Caller::named("test"), text, checked).await.expect("is checked again");
-    let (_, _, definition) = node.views().expect("reads").pop().expect("a view");
+    let view = node.views().await.expect("reads").1.pop().expect("a view");
+    let definition = view.definition.expect("it may be known");
     definition.columns.into_iter().map(|column| column.source).collect()
 }
 

@@ -59,8 +59,71 @@ async fn a_newcomer_has_no_vote_before_it_has_a_file_that_another_can_give() {
     cluster.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_file_is_not_attested_while_its_leader_has_the_only_copy() {
+    let cluster = Three::start().await;
+    register(&cluster.nodes[0]).await;
+    let gates = [&cluster.members[1].gate, &cluster.members[2].gate];
+    let before = gates[0].asked();
+    gates.iter().for_each(|gate| gate.refuse_behind(0));
+    let mut sealed = Box::pin(seal(&cluster.nodes[0], 0..1));
+    let refused = until("the leader has it, and the others tried again and again", async || {
+        cluster.members[0].data_files().len() == 1 && before + 4 <= gates[0].asked()
+    });
+    tokio::select! {
+        () = &mut sealed => panic!("an expire would leave its rows on one disk"),
+        () = refused => gates[0].open(),
+    }
+    sealed.await;
+    assert_eq!(cluster.members[2].data_files().len(), 0, "a majority is enough");
+    gates[1].open();
+    cluster.check_same(10, (0..10).sum()).await;
+    cluster.stop().await;
+}
+
+/// Three members, of which the third lacks the last of so many files and cannot write it.
+async fn with_one_behind(files: u8) -> Three {
+    let cluster = Three::start().await;
+    register(&cluster.nodes[0]).await;
+    seal(&cluster.nodes[0], 1..files.into()).await;
+    let third = &cluster.members[2];
+    until("it has those", async || third.data_files().len() + 1 == usize::from(files)).await;
+    third.gate.refuse_behind(0);
+    seal(&cluster.nodes[0], 0..1).await;
+    cluster
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn members_are_not_removed_before_a_majority_of_those_that_stay_has_their_files() {
+    let cluster = with_one_behind(3).await;
+    // The only copies, and one of the two; asked of one that stays, and of one that leaves.
+    let (all, one) = tokio::join!(cluster.nodes[2].remove(&[1, 2]), cluster.nodes[1].remove(&[2]));
+    for refused in [all, one] {
+        let is_named = matches!(&refused, Err(Error::CopyLeaves { dataset, .. }) if dataset == "t");
+        assert!(is_named, "{refused:?}");
+    }
+    assert_eq!(cluster.nodes[0].members().len(), 3);
+    cluster.members[2].gate.open();
+    cluster.check_same(30, (0..30).sum()).await;
+    cluster.nodes[0].remove(&[2]).await.expect("both have all");
+    assert_eq!(cluster.nodes[0].members().len(), 2);
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_dead_member_is_removed_whatever_the_others_lack_and_a_living_one_not_beside_it() {
+    let mut cluster = with_one_behind(2).await;
+    cluster.nodes.remove(1).shutdown().await.expect("ends");
+    let refused = cluster.nodes[0].remove(&[3]).await.expect_err("one of two would answer");
+    assert!(refused.to_string().contains("[2] do not answer"), "{refused}");
+    cluster.nodes[0].remove(&[2]).await.expect("it gives nothing");
+    assert_eq!(cluster.nodes[0].members().len(), 2);
+    cluster.members[2].gate.open();
+    cluster.stop().await;
+}
+
 /// Writes until the logs of all begin behind an index.
-async fn purge_beyond(nodes: &[Node], index: LogIndex) {
+pub(crate) async fn purge_beyond(nodes: &[Node], index: LogIndex) {
     let mut next = 1_000_000;
     until("the logs begin later", async || {
         // Small ones: a purge leaves some behind, however long these are.
@@ -95,7 +158,11 @@ async fn a_newcomer_votes_without_a_file_that_no_member_has_and_says_so() {
     until("it has its vote", async || votes(&cluster.nodes[3])).await;
     let status = cluster.nodes[3].status().await.expect("status");
     assert_eq!(status.files_missing, 1, "{status:?}");
-    assert!(status.job_errors.iter().any(|error| error.contains("none has it")), "{status:?}");
+    let is_told = |error: &String| {
+        error.contains("none has it; it holds 10 rows that entries ")
+            && error.contains("wrote to t")
+    };
+    assert!(status.job_errors.iter().any(is_told), "{status:?}");
     let error = totals(&cluster.nodes[3], SqlOptions::default()).await.expect_err("rows are lost");
     assert!(matches!(error, Error::FileNotHere { .. }), "{error:?}");
     cluster.stop().await;
@@ -163,6 +230,22 @@ async fn a_damaged_or_missing_data_file_is_read_from_another_member_while_the_no
         assert_eq!((status.files_missing, status.job_errors), (0, vec![]));
     }
     cluster.check_same(20, (0..20).sum()).await;
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_damaged_data_file_that_a_compaction_meets_is_replaced_and_the_compaction_goes_on() {
+    let cluster = compacted().await;
+    damage(&data_file(&cluster.members[0]));
+    seal(&cluster.nodes[0], 2..3).await;
+    // Who asks may be told of the first try.
+    drop(Box::pin(cluster.nodes[0].compact(&caller(), "t")).await);
+    until("each has its inputs and what was made of them", async || {
+        let files = cluster.members[1].data_files();
+        files.len() == 3 && cluster.members[0].data_files() == files
+    })
+    .await;
+    cluster.check_same(30, (0..30).sum()).await;
     cluster.stop().await;
 }
 

@@ -165,7 +165,7 @@ pub(crate) struct Member {
     listen: SocketAddr,
     pub(crate) way: Way,
     pub(crate) gate: Gate,
-    log: LogBytes,
+    pub(crate) log: LogBytes,
     /// How often the node scrubs, from its next start on.
     pub(crate) scrub_every: Duration,
 }
@@ -196,7 +196,7 @@ impl Member {
         self.dir.path().join("node")
     }
 
-    async fn open(&self, join: &[String]) -> Node {
+    pub(crate) async fn open(&self, join: &[String]) -> Node {
         let mut config = Config::single(self.path());
         config.segment_bytes = self.log.segment;
         config.log_bytes_max = self.log.max;

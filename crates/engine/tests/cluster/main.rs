@@ -1,5 +1,6 @@
 //! Clusters of whole nodes in one process, held up where it hurts: museum bugs that need more than one node.
 
+mod damage;
 mod files;
 mod later;
 mod load;

@@ -189,6 +189,9 @@ pub struct ReadFileRequest {
     pub key: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub bucket: ::prost::alloc::string::String,
+    /// Asks only whether it is there: no part is sent. An earlier program sends them all the same.
+    #[prost(bool, tag = "3")]
+    pub head: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FilePart {

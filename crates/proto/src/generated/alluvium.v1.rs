@@ -796,7 +796,7 @@ pub struct Bucket {
 /// Where a bucket is, and how each node reaches it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BucketPlace {
-    /// s3://BUCKET\[/PREFIX\], or file:///DIRECTORY for one that all nodes see.
+    /// s3://BUCKET\[/PREFIX\], file:///DIRECTORY for one that all nodes see, or memory:// for files that are lost when all nodes stop.
     #[prost(string, tag = "1")]
     pub url: ::prost::alloc::string::String,
     /// The address of another store than Amazon's; absent: what each node's variables say.
@@ -852,6 +852,85 @@ pub struct MoveDatasetRequest {
     /// Where its files are from then on.
     #[prost(string, tag = "3")]
     pub bucket: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PutViewRequest {
+    #[prost(message, optional, tag = "1")]
+    pub caller: ::core::option::Option<Caller>,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(message, optional, tag = "3")]
+    pub definition: ::core::option::Option<ViewDefinition>,
+    /// Whether it may take the place of a view with the name. Its hashes are others then.
+    #[prost(bool, tag = "4")]
+    pub replaces: bool,
+}
+/// What a view shows. Names are taken as they are written, without quotes.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ViewDefinition {
+    /// The dataset or view that it is over.
+    #[prost(string, tag = "1")]
+    pub base: ::prost::alloc::string::String,
+    /// At least one.
+    #[prost(message, repeated, tag = "2")]
+    pub columns: ::prost::alloc::vec::Vec<ViewColumn>,
+    /// A condition in SQL over the columns of the base; absent: all rows.
+    #[prost(string, optional, tag = "3")]
+    pub filter: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ViewColumn {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The column of the base that it shows; absent: the one with the same name.
+    #[prost(string, optional, tag = "2")]
+    pub source: ::core::option::Option<::prost::alloc::string::String>,
+    /// Absent: the values as they are.
+    #[prost(message, optional, tag = "3")]
+    pub redaction: ::core::option::Option<Redaction>,
+}
+/// What is shown in the place of a value.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Redaction {
+    /// One that is not said, or that the node does not know, is refused.
+    #[prost(enumeration = "RedactionKind", tag = "1")]
+    pub kind: i32,
+    /// Of a mask alone: characters that are shown at the start and at the end, at most 255.
+    #[prost(uint32, tag = "2")]
+    pub prefix: u32,
+    #[prost(uint32, tag = "3")]
+    pub suffix: u32,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DropViewRequest {
+    #[prost(message, optional, tag = "1")]
+    pub caller: ::core::option::Option<Caller>,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListViewsRequest {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListViewsResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub views: ::prost::alloc::vec::Vec<View>,
+    /// The list has every change up to this index.
+    #[prost(uint64, tag = "2")]
+    pub index: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct View {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The names of its columns.
+    #[prost(string, repeated, tag = "2")]
+    pub columns: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Absent unless the caller may read everything: it tells of what the view hides.
+    #[prost(message, optional, tag = "3")]
+    pub definition: ::core::option::Option<ViewDefinition>,
+    /// The index of the entry that defined it.
+    #[prost(uint64, tag = "4")]
+    pub changed_at: u64,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -985,6 +1064,41 @@ impl Role {
             "ROLE_READER" => Some(Self::Reader),
             "ROLE_WRITER" => Some(Self::Writer),
             "ROLE_ADMIN" => Some(Self::Admin),
+            _ => None,
+        }
+    }
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum RedactionKind {
+    Unspecified = 0,
+    /// NULL, of the column's type.
+    Null = 1,
+    /// A hash with a key of the view's own.
+    Hash = 2,
+    /// Stars, and the ends of a text that hides at least as many characters.
+    Mask = 3,
+}
+impl RedactionKind {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "REDACTION_KIND_UNSPECIFIED",
+            Self::Null => "REDACTION_KIND_NULL",
+            Self::Hash => "REDACTION_KIND_HASH",
+            Self::Mask => "REDACTION_KIND_MASK",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "REDACTION_KIND_UNSPECIFIED" => Some(Self::Unspecified),
+            "REDACTION_KIND_NULL" => Some(Self::Null),
+            "REDACTION_KIND_HASH" => Some(Self::Hash),
+            "REDACTION_KIND_MASK" => Some(Self::Mask),
             _ => None,
         }
     }
@@ -1650,6 +1764,71 @@ pub mod lake_client {
                 .insert(GrpcMethod::new("alluvium.v1.Lake", "MoveDataset"));
             self.inner.unary(req, path, codec).await
         }
+        /// Defines a view, with the checks of CREATE VIEW.
+        pub async fn put_view(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PutViewRequest>,
+        ) -> std::result::Result<tonic::Response<super::WriteResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/PutView");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "PutView"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Ends a view that no other one is over.
+        pub async fn drop_view(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DropViewRequest>,
+        ) -> std::result::Result<tonic::Response<super::WriteResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/DropView",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "DropView"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lists the views that the caller may read, by name.
+        pub async fn list_views(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListViewsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListViewsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/ListViews",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "ListViews"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -1819,6 +1998,24 @@ pub mod lake_server {
             &self,
             request: tonic::Request<super::MoveDatasetRequest>,
         ) -> std::result::Result<tonic::Response<super::WriteResponse>, tonic::Status>;
+        /// Defines a view, with the checks of CREATE VIEW.
+        async fn put_view(
+            &self,
+            request: tonic::Request<super::PutViewRequest>,
+        ) -> std::result::Result<tonic::Response<super::WriteResponse>, tonic::Status>;
+        /// Ends a view that no other one is over.
+        async fn drop_view(
+            &self,
+            request: tonic::Request<super::DropViewRequest>,
+        ) -> std::result::Result<tonic::Response<super::WriteResponse>, tonic::Status>;
+        /// Lists the views that the caller may read, by name.
+        async fn list_views(
+            &self,
+            request: tonic::Request<super::ListViewsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListViewsResponse>,
+            tonic::Status,
+        >;
     }
     /// A lake of datasets behind one log. Every write is a log entry; every answer names an index of the log.
     ///
@@ -2991,6 +3188,132 @@ pub mod lake_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = MoveDatasetSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/alluvium.v1.Lake/PutView" => {
+                    struct PutViewSvc<T: Lake>(pub Arc<T>);
+                    impl<T: Lake> tonic::server::UnaryService<super::PutViewRequest>
+                    for PutViewSvc<T> {
+                        type Response = super::WriteResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PutViewRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Lake>::put_view(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PutViewSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/alluvium.v1.Lake/DropView" => {
+                    struct DropViewSvc<T: Lake>(pub Arc<T>);
+                    impl<T: Lake> tonic::server::UnaryService<super::DropViewRequest>
+                    for DropViewSvc<T> {
+                        type Response = super::WriteResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DropViewRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Lake>::drop_view(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DropViewSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/alluvium.v1.Lake/ListViews" => {
+                    struct ListViewsSvc<T: Lake>(pub Arc<T>);
+                    impl<T: Lake> tonic::server::UnaryService<super::ListViewsRequest>
+                    for ListViewsSvc<T> {
+                        type Response = super::ListViewsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListViewsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Lake>::list_views(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListViewsSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

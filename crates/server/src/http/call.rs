@@ -73,8 +73,9 @@ impl Call {
     /// Returns the body as a JSON document; no body is an empty one.
     pub(crate) fn document<T: DeserializeOwned>(&self) -> Result<T, Problem> {
         let bytes: &[u8] = match (accept::sent(&self.parts.headers).as_deref(), &*self.body.bytes) {
+            // Some clients say the type of a body that they do not send.
+            (Some("application/json") | None, b"") => b"{}",
             (Some("application/json"), bytes) => bytes,
-            (None, b"") => b"{}",
             (sent, _) => return Err(other_type(sent, &["application/json"])),
         };
         let Json(document) = Json::from_bytes(bytes).map_err(|error| {

@@ -25,7 +25,7 @@ const HEALTH_MINUTES: u32 = 5;
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct BucketPlace {
-    /// `s3://BUCKET[/PREFIX]`, or `file:///DIRECTORY`.
+    /// `s3://BUCKET[/PREFIX]`, `file:///DIRECTORY`, or `memory://` for files that are lost when all nodes stop.
     url: String,
     /// The address of another store than Amazon's; what each node's variables say, when it is not said.
     endpoint: Option<String>,

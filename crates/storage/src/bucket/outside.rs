@@ -21,7 +21,9 @@ impl Bucket {
     /// # Errors
     /// `Store` when the store failed; the same call again is safe.
     pub async fn put_outside(&self, key: &OutsideKey, bytes: Bytes) -> Result<()> {
-        let put = self.store.put(key.path(), bytes.into()).await;
+        let len_bytes = bytes.len() as u64;
+        let put = self.store.put(key.path(), bytes.into());
+        let put = self.in_time(key.path(), len_bytes, put).await?;
         put.map(drop).map_err(|source| self.failed(Operation::Put, key.path(), source))
     }
 

@@ -144,6 +144,25 @@ fn a_partial_object_left_by_a_broken_store_is_a_conflict_not_a_success() {
 }
 
 #[test]
+fn in_a_shared_bucket_the_beginning_of_the_same_data_file_is_completed_and_nothing_else() {
+    let whole = Bytes::from_static(b"whole content");
+    for (key, left, is_completed) in [
+        (key(1), "", true),
+        (key(1), "whole", true),
+        (key(1), "other", false),
+        (key(1), "whole content and more", false),
+        (marker_key(), "whole", false),
+    ] {
+        let bucket = Bucket::over("b", Arc::new(InMemory::new()), BucketKind::Shared);
+        block_on(bucket.put_new(&key, left.into())).expect("new");
+        let put = block_on(bucket.put_new(&key, whole.clone()));
+        assert_eq!(matches!(put, Err(Error::Conflict { .. })), !is_completed, "{left}: {put:?}");
+        let expected = if is_completed { whole.clone() } else { left.into() };
+        assert_eq!(block_on(bucket.get(&key)).expect("reads"), Some(expected));
+    }
+}
+
+#[test]
 fn a_home_is_a_bucket_within_the_bucket_and_goes_alone() {
     let (bucket, _store) = faulty(FaultRates::NONE, 1);
     assert!(bucket.home("1").is_none(), "it has one spelling");

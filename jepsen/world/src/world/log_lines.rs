@@ -220,6 +220,14 @@ const OURS: &[Allowed] = &[
         (Here, &[Did(Family::Enospc), Did(Family::Device)]),
         "a full disk keeps a node from applying, and ends it no more",
     ),
+    allowed("and waits for a majority", (Cluster, ANY_LOSS), "the others cannot make a file"),
+    allowed("a damaged snapshot was", (Disk, &[Did(Family::Bitflip)]), "it is replaced"),
+    allowed("its snapshot is damaged", (Disk, &[Did(Family::Bitflip)]), "a member gives one"),
+    allowed(
+        "the node is opened anew",
+        (Disk, &[Did(Family::Bitflip), Did(Family::Device)]),
+        "that repairs what was found damaged in use",
+    ),
     allowed(
         "set a damaged snapshot aside",
         (Disk, &[Did(Family::Bitflip)]),

@@ -54,7 +54,9 @@ async fn ask(address: SocketAddr, call: &str, user: Option<&str>) -> Reply {
             let path = path.replace("{name}", "none");
             let headers: Vec<_> =
                 [("content-type", "application/json")].into_iter().chain(bearer).collect();
-            Http(address).send(method, &path, &headers, b"").await
+            // What no call understands, so that none is done.
+            let body: &[u8] = if matches!(method, "POST" | "PUT") { b"-" } else { b"" };
+            Http(address).send(method, &path, &headers, body).await
         }
         None => {
             let headers: Vec<_> =
@@ -337,6 +339,15 @@ async fn who_may_read_a_view_reaches_neither_its_base_nor_what_tells_of_it() {
     assert_eq!(query_text(&guest, columns).await.expect("lists"), "masked\n");
     let classes = "SELECT relname FROM pg_catalog.pg_class WHERE relkind IN ('r', 'v', 'i')";
     assert_eq!(query_text(&guest, classes).await.expect("lists"), "masked\n");
+    // What it asks tells of its base, and of the rows that are hidden.
+    let definitions = "SELECT viewname, definition IS NULL, pg_get_viewdef('masked') IS NULL, \
+                       pg_get_viewdef('masked'::regclass) IS NULL FROM pg_views";
+    assert_eq!(query_text(&guest, definitions).await.expect("lists"), "masked,true,true,true\n");
+    let standard = "SELECT table_name, view_definition IS NULL FROM information_schema.views";
+    assert_eq!(query_text(&guest, standard).await.expect("lists"), "masked,true\n");
+    let reader = acting(node, "reader").await;
+    let said = query_text(&reader, "SELECT pg_get_viewdef('masked')").await.expect("a reader");
+    assert!(said.contains("SELECT key, value FROM t WHERE value < 2 WITH REDACTION"), "{said}");
     assert!(guest.datasets(None).await.expect("lists").1.is_empty());
     let denied = |error: alluvium_engine::Error| error.kind() == ErrorKind::PermissionDenied;
     assert!(guest.dataset("t", None).await.is_err_and(denied));
@@ -346,6 +357,41 @@ async fn who_may_read_a_view_reaches_neither_its_base_nor_what_tells_of_it() {
     grant(node, "guest", "masked", None).await;
     let later = acting(node, "guest").await;
     assert!(query_text(&later, "SELECT * FROM masked").await.is_err_and(denied));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn what_somebody_may_do_is_told_to_them_and_nothing_of_others() {
+    let lake = lake().await;
+    let node: &Node = &lake.node;
+    let view = "CREATE VIEW shown AS SELECT key FROM t";
+    node.execute(&caller(), view).await.expect("a view");
+    grant(node, "guest", "shown", Some(Role::Reader)).await;
+    let guest = acting(node, "guest").await;
+    let held = async |asked: &str| {
+        let answer = query_text(&guest, &format!("SELECT has_{asked}")).await;
+        answer.map(|text| text.trim().to_owned()).map_err(|error| error.kind())
+    };
+    for (asked, expect) in [
+        ("table_privilege('shown', 'SELECT')", "true"),
+        ("table_privilege('shown'::regclass, 'SELECT')", "true"),
+        ("table_privilege('guest', 'shown', 'SELECT')", "true"),
+        ("table_privilege('shown', 'INSERT')", "false"),
+        ("column_privilege('shown', 'key', 'SELECT')", "true"),
+        // One that is there is told from none by nothing.
+        ("table_privilege('t', 'SELECT')", "false"),
+        ("table_privilege('nowhere', 'SELECT')", "false"),
+        ("column_privilege('t', 'nothing', 'SELECT')", "false"),
+        ("table_privilege('system.log', 'SELECT')", "false"),
+        ("schema_privilege('public', 'USAGE')", "true"),
+        ("schema_privilege('public', 'CREATE')", "false"),
+        ("schema_privilege('system', 'USAGE')", "false"),
+    ] {
+        assert_eq!(held(asked).await, Ok(expect.to_owned()), "{asked}");
+    }
+    for other in ["admin", "nobody"] {
+        let asked = format!("table_privilege('{other}', 'shown', 'SELECT')");
+        assert_eq!(held(&asked).await, Err(ErrorKind::PermissionDenied), "{other}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -443,7 +489,9 @@ def ask(options, sql="SELECT count(*) FROM t"):
     with flight.connect(url, db_kwargs=options) as lake, lake.cursor() as cursor:
         cursor.execute(sql)
         return cursor.fetchall()
-assert ask({"username": "reader", "password": secret}) == [(2,)]
+# The driver sends them without the signs that fill up the end, which not every name needs.
+for name in ["reader", "admin"]:
+    assert ask({"username": name, "password": secret}) == [(2,)]
 assert ask({"adbc.flight.sql.authorization_header": "Bearer reader." + secret}) == [(2,)]
 for options, sql in [
     ({}, "SELECT 1"),

@@ -116,6 +116,7 @@ async fn a_place_that_is_another_clusters_or_whose_store_overwrites_is_refused_a
     let before = place.server.answered("PUT");
     let refused = place.add_to(&other).await.expect_err("it is the first one's");
     assert!(refused.to_string().contains("names another bucket or cluster"), "{refused}");
+    assert!(refused.hint().is_some_and(|hint| hint.contains("_alluvium/bucket")), "{refused}");
     assert_eq!(place.server.answered("PUT"), before, "nothing was put there");
     assert_eq!(other.bucket_list().await.expect("lists").len(), 1);
     other.shutdown().await.expect("stops");

@@ -4,21 +4,23 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use alluvium_engine::{Config, DeltaLake, Node, RegisterOptions, SqlOptions};
-use alluvium_types::{DataType, SchemaChange};
+use alluvium_types::{BucketPlace, Credentials, DataType, SchemaChange};
 use arrow::array::AsArray as _;
 use serde_json::{Value, json};
 
+use crate::cluster::until;
 use crate::outsiders::{file, python, run};
-use crate::support::{Lake, caller, schema};
+use crate::support::{Lake, batch, caller, schema};
+
+async fn opened(directory: PathBuf, delta_lake: DeltaLake) -> Node {
+    let segment_bytes = 16 * 1024 * 1024;
+    let config = Config { delta_lake, segment_bytes, ..Config::single(directory) };
+    Node::open(config).await.expect("the directory opens")
+}
 
 async fn lake(delta_lake: DeltaLake) -> Lake {
     let root = tempfile::tempdir().expect("temporary directory");
-    let config = Config {
-        delta_lake,
-        segment_bytes: 16 * 1024 * 1024,
-        ..Config::single(root.path().join("node"))
-    };
-    let node = Node::open(config).await.expect("a new directory opens");
+    let node = opened(root.path().join("node"), delta_lake).await;
     node.register(&caller(), "t", schema(), RegisterOptions::keyed(&["key"]))
         .await
         .expect("registers");
@@ -124,6 +126,64 @@ async fn polars_deltalake_and_duckdb_read_the_rows_of_an_index_where_they_lie() 
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     panic!("a dropped dataset is still shown");
+}
+
+/// Makes a directory a bucket that all members see.
+async fn add(lake: &Lake, name: &str, directory: &Path) {
+    std::fs::create_dir_all(directory).expect("makes it");
+    let (endpoint, region, allow_http) = (None, None, false);
+    let url = format!("file://{}", directory.display());
+    let credentials = Credentials::Environment;
+    let place = BucketPlace { url, endpoint, region, allow_http, credentials };
+    lake.node.put_bucket(&caller(), name, place, false).await.expect("adds it");
+}
+
+async fn register_in(lake: &Lake, name: &str, bucket: &str) {
+    let options = RegisterOptions { bucket: bucket.to_owned(), ..RegisterOptions::keyed(&["key"]) };
+    lake.node.register(&caller(), name, schema(), options).await.expect("registers");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_dropped_table_goes_although_another_was_in_a_bucket_that_never_had_a_file() {
+    let lake = lake(DeltaLake::Vectors).await;
+    add(&lake, "unused", &lake.root.path().join("unused")).await;
+    register_in(&lake, "u", "unused").await;
+    lake.append(&[("a", 1)]).await;
+    lake.node.seal(&caller(), "t").await.expect("seals");
+    let directory = directory(&lake).await;
+    // Whoever writes tables has seen both datasets by then.
+    shown(&directory, 1, |_| true).await;
+    lake.node.drop_dataset(&caller(), "u").await.expect("drops");
+    lake.node.drop_bucket(&caller(), "unused").await.expect("nothing is in it");
+    lake.node.drop_dataset(&caller(), "t").await.expect("drops");
+    until("nobody is shown the dropped rows", || async { versions(&directory).is_empty() }).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_another_cluster_shows_stays_when_its_bucket_is_in_the_place_of_ours() {
+    let (one, other) = (lake(DeltaLake::Vectors).await, lake(DeltaLake::Vectors).await);
+    let place = |lake: &Lake| lake.root.path().join("shared");
+    let manifest =
+        |lake: &Lake, name: &str| place(lake).join(format!("_catalog/manifests/{name}.parquet"));
+    for (lake, name) in [(&one, "a"), (&other, "b")] {
+        add(lake, "lake", &place(lake)).await;
+        register_in(lake, name, "lake").await;
+        lake.node.append(&caller(), name, vec![batch(&[("a", 1)])]).await.expect("appends");
+        lake.node.seal(&caller(), name).await.expect("seals");
+        until("it is shown", || async { manifest(lake, name).exists() }).await;
+    }
+    let Lake { node, root } = one;
+    node.shutdown().await.expect("stops");
+    std::fs::remove_dir_all(root.path().join("shared")).expect("unmounted");
+    alluvium_stdx::durable::rename(&place(&other), &root.path().join("shared")).expect("mounted");
+    // Buckets are tidied in the order of their names: when this is gone, the wrong one was looked at.
+    let old = root.path().join("node/buckets/local/_catalog/manifests/old.parquet");
+    std::fs::create_dir_all(old.parent().expect("in a directory")).expect("makes it");
+    alluvium_stdx::durable::write(&old, b"old").expect("writes");
+    let node = opened(root.path().join("node"), DeltaLake::Vectors).await;
+    until("ours are tidied", || async { !old.exists() }).await;
+    let one = Lake { node: node.into(), root };
+    assert!(manifest(&one, "b").exists());
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -311,6 +311,27 @@ async fn a_refusal_by_http_says_its_kind_and_what_can_be_done() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn no_body_is_one_without_fields_whatever_type_is_said() {
+    let lake = Lake::keyed().await;
+    with_http(&lake, async |http| {
+        let untold: &[(&str, &str)] = &[];
+        for headers in [untold, &[("content-type", "application/json")]] {
+            let opened = http.send("POST", "/sessions", headers, b"").await;
+            assert_eq!(opened.status, 201, "{headers:?}: {}", opened.text());
+            let sealed = http.send("POST", &format!("{T}/seal"), headers, b"").await;
+            assert_eq!(sealed.status, 200, "{headers:?}: {}", sealed.text());
+            // What has to be said is missed.
+            let problem = http.send("POST", "/query/sql", headers, b"").await.problem(400);
+            let detail = problem["detail"].as_str().unwrap_or_default();
+            assert!(detail.contains("missing field `sql`"), "{problem}");
+        }
+        let other = http.send("POST", "/sessions", &[("content-type", "text/plain")], b"").await;
+        other.problem(415);
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn what_a_request_misspells_is_refused_and_never_left_out() {
     let lake = Lake::keyed().await;
     with_http(&lake, async |http| {

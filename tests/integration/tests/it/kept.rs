@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use alluvium_engine::{Isolation, Node, RegisterOptions, SqlOptions};
+use alluvium_engine::{Copies, Isolation, Node, RegisterOptions, SqlOptions};
 use alluvium_types::{BucketPlace, Credentials, DatasetId, DatasetName, ErrorKind};
 use serde_json::json;
 
@@ -45,7 +45,8 @@ impl Places {
 async fn until_copied(node: &Node, objects: u64) {
     until("all has a copy", || async {
         let copies = node.copies().expect("known");
-        copies.is_some_and(|copies| copies.missing == 0 && copies.objects == objects)
+        let is_whole = |copies: Copies| copies.missing == 0 && copies.problem.is_none();
+        copies.is_some_and(|copies| copies.objects == objects && is_whole(copies))
     })
     .await;
 }
@@ -201,6 +202,61 @@ async fn a_bucket_that_is_lost_is_given_up_with_the_objects_that_users_keep_in_i
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_dataset_without_files_leaves_a_bucket_that_never_had_one() {
+    let lake = Lake::new().await;
+    let _places = Places::add_to(&lake.node).await;
+    let options = RegisterOptions { bucket: "cold".to_owned(), ..RegisterOptions::keyed(&["id"]) };
+    lake.node.register(&caller(), "t", schema(), options).await.expect("registers");
+    lake.node.append(&caller(), "t", vec![rows(0..10)]).await.expect("acknowledged");
+    lake.node.move_dataset(&caller(), "t", "local").await.expect("there is nothing to copy");
+    until("it can go, and the dataset move again", || async {
+        lake.node.drop_bucket(&caller(), "cold").await.is_ok()
+    })
+    .await;
+    lake.node.move_dataset(&caller(), "t", "lake").await.expect("moves again");
+    assert_eq!(lake.number("SELECT count(*) FROM t").await.expect("answers"), 10);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_place_that_cannot_be_a_bucket_is_refused_before_the_log_hears_of_it() {
+    let lake = Lake::new().await;
+    let places = Places::add_to(&lake.node).await;
+    let within = places.cold().join("rescue");
+    std::fs::create_dir_all(&within).expect("makes it");
+    let store = places.store.place(&places.dir.path().join("keys"));
+    let in_store = |url: &str| BucketPlace { url: url.to_owned(), ..store.clone() };
+    let refused = async |place: BucketPlace| {
+        let refused = lake.node.put_bucket(&caller(), "new", place, false).await;
+        let refused = refused.expect_err("it is refused");
+        assert!(refused.is_before_the_log(), "{refused}");
+        (refused.kind(), refused.to_string())
+    };
+    // What a bucket of copies does not know it deletes, the marker of a bucket in it as well.
+    for (place, other) in [
+        (directory(&within), "cold"),
+        (directory(places.dir.path()), "cold"),
+        (in_store("s3://lake/here/rescue"), "lake"),
+        (in_store("s3://lake"), "lake"),
+    ] {
+        let (kind, said) = refused(place).await;
+        let expected = format!("bucket \"{other}\" is within that place, or around it");
+        assert_eq!((kind, said.contains(&expected)), (ErrorKind::InvalidArgument, true), "{said}");
+    }
+    let link = places.dir.path().join("link");
+    std::os::unix::fs::symlink(&within, &link).expect("links");
+    for path in [places.dir.path().join("none"), link, lake.dir().join("in")] {
+        assert_eq!(refused(directory(&path)).await.0, ErrorKind::InvalidArgument, "{path:?}");
+    }
+    assert_eq!(std::fs::read_dir(&within).expect("lists").count(), 0, "something went there");
+    let without_keys = places.store.place(&places.dir.path().join("none"));
+    let without_keys = BucketPlace { url: "s3://lake/new".to_owned(), ..without_keys };
+    assert_eq!(refused(without_keys).await.0, ErrorKind::InvalidArgument);
+    places.store.cut(true);
+    assert_eq!(refused(in_store("s3://lake/new")).await.0, ErrorKind::Unavailable);
+    assert_eq!(lake.node.bucket_list().await.expect("lists").len(), 3);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_file_that_comes_while_a_dataset_is_copied_moves_with_it() {
     let lake = Lake::new().await;
     let places = Places::add_to(&lake.node).await;
@@ -266,9 +322,23 @@ async fn copies_that_cannot_even_be_listed_are_told_with_the_reason() {
     places.store.cut(true);
     // A node that starts now has never seen them.
     let lake = lake.restart().await;
-    let told = "SELECT count(*) FROM system.copies WHERE bucket = 'lake' AND problem IS NOT NULL";
+    let told = "SELECT count(*) FROM system.copies WHERE problem LIKE 'bucket lake: cannot%'";
     until("it says why", || async { lake.number(told).await.expect("answers") == 1 }).await;
     places.store.cut(false);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn how_far_copies_are_is_said_of_the_bucket_that_is_to_have_them_now() {
+    let lake = Lake::new().await;
+    let _places = Places::add_to(&lake.node).await;
+    for name in [Some("lake"), Some("cold"), None] {
+        lake.node.set_rescue(&caller(), name).await.expect("names it");
+        let told = lake.node.copies().expect("known").map(|copies| copies.bucket);
+        assert_eq!(told.as_deref(), name);
+        if name.is_some() {
+            until_copied(&lake.node, 0).await;
+        }
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -291,7 +361,9 @@ async fn objects_are_put_read_listed_and_ended_by_http_and_a_copy_says_that_it_i
         let only_new = [octets[0], ("if-none-match", "*")];
         put(&only_new, b"other").await.problem(412);
         assert_eq!(put(&[octets[0], ("if-match", &tag)], b"newer").await.status, 201);
-        put(&[octets[0], ("if-match", &tag)], b"late").await.problem(412);
+        let late = put(&[octets[0], ("if-match", &tag)], b"late").await.problem(412);
+        let said = late["detail"].as_str().expect("a text");
+        assert!(said.starts_with("it last changed at index"), "an object is no dataset: {said}");
         let listed = http.get(path).await.document();
         assert_eq!(listed["objects"][0]["name"], json!("raw/2026/a b.csv"));
         assert_eq!(

@@ -166,6 +166,26 @@ async fn a_bucket_that_is_another_ones_or_was_emptied_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_store_that_overwrites_gets_no_file_as_a_bucket_of_the_settings_either() {
+    let server = S3Server::start().await;
+    let directory = tempfile::tempdir().expect("temporary directory");
+    let config = with(&server)(Config::single(directory.path().join("node")));
+    let node = Node::open(config).await.expect("opens");
+    register_in_lake(&node).await;
+    node.append(&caller(), "t", vec![rows(0..10)]).await.expect("acknowledged");
+    server.be_careless(true);
+    let refused = node.seal(&caller(), "t").await.expect_err("two members could overwrite a file");
+    let causes = std::iter::successors(Some(&refused as &dyn std::error::Error), |it| it.source());
+    let said: Vec<String> = causes.map(ToString::to_string).collect();
+    let is_why = |text: &String| text.contains("ignores that an object must be new");
+    assert!(said.iter().any(is_why), "{said:?}");
+    assert!(server.data_files().await.is_empty());
+    server.be_careless(false);
+    until("the file is made after all", || async { server.data_files().await.len() == 1 }).await;
+    node.shutdown().await.expect("stops");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn names_that_no_bucket_can_have_and_buckets_that_a_node_lacks_are_refused() {
     let server = S3Server::start().await;
     let directory = tempfile::tempdir().expect("temporary directory");
@@ -302,6 +322,38 @@ async fn a_place_that_nobody_has_claimed_is_claimed_by_the_first_file_alone() {
     assert!(server.answered("PUT").is_empty(), "no member has written yet");
     three.nodes[2].seal(&caller(), "t").await.expect("seals");
     let puts = server.answered("PUT");
-    assert_eq!((puts.len(), puts.values().sum::<u64>()), (2, 2), "a marker and a file: {puts:?}");
+    assert_eq!(
+        (puts.len(), puts.values().sum::<u64>()),
+        (3, 3),
+        "a trial, a marker and a file: {puts:?}"
+    );
     three.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_store_whose_trial_was_cut_short_is_tried_again() {
+    let server = S3Server::start().await;
+    let directory = tempfile::tempdir().expect("temporary directory");
+    let config = with(&server)(Config::single(directory.path().join("node")));
+    let node = Node::open(config.clone()).await.expect("opens");
+    register_in_lake(&node).await;
+    node.append(&caller(), "t", vec![rows(0..10)]).await.expect("acknowledged");
+    server.be_careless(true);
+    // The member ends before it has taken back what it put.
+    server.keep(true);
+    let who = caller();
+    tokio::select! {
+        biased;
+        () = server.until_deleting(async || ()) => {}
+        sealed = node.seal(&who, "t") => panic!("{sealed:?}"),
+    }
+    node.shutdown().await.expect("stops");
+    let node = Node::open(config).await.expect("opens again");
+    let is_tried = || async { 3 <= server.answered("PUT").values().sum::<u64>() };
+    until("it has put more", is_tried).await;
+    assert!(server.data_files().await.is_empty(), "a store that overwrites got a file");
+    server.be_careless(false);
+    server.keep(false);
+    until("the file is made after all", || async { server.data_files().await.len() == 1 }).await;
+    node.shutdown().await.expect("stops");
 }

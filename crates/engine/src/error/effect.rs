@@ -1,0 +1,47 @@
+//! What an error says about the effect of its call.
+
+use alluvium_types::ErrorKind;
+
+use super::Error;
+
+impl Error {
+    /// Says whether the call ended before anything was proposed, for want of a leader that takes it, of a place or of copies: nothing of it will ever
+    /// take effect.
+    #[must_use]
+    pub fn is_before_the_log(&self) -> bool {
+        use alluvium_raft::Error as Raft;
+        matches!(
+            self,
+            Self::Place(_)
+                | Self::CopyLeaves { .. }
+                | Self::Raft(
+                    Raft::NotLeader { .. }
+                        | Raft::Unavailable
+                        | Raft::LeaderBusy { .. }
+                        | Raft::Removed { .. }
+                )
+        )
+    }
+
+    /// Returns the error of a later part of a call whose first entry is committed: that nothing happened is no longer so.
+    pub(crate) fn after_an_entry(self) -> Self {
+        if self.is_before_the_log() {
+            return Self::Raft(alluvium_raft::Error::Ambiguous);
+        }
+        match self.kind() {
+            ErrorKind::InvalidArgument
+            | ErrorKind::NotFound
+            | ErrorKind::Conflict
+            | ErrorKind::Precondition
+            | ErrorKind::Unauthenticated
+            | ErrorKind::PermissionDenied
+            | ErrorKind::ResourceExhausted
+            | ErrorKind::StorageFull => Self::Begun { source: Box::new(self) },
+            ErrorKind::Unavailable
+            | ErrorKind::DeadlineExceeded
+            | ErrorKind::Corrupt
+            | ErrorKind::OutOfRange
+            | ErrorKind::Internal => self,
+        }
+    }
+}

@@ -1,0 +1,132 @@
+//! Damage that is met while the node runs, by a read or by a scrub.
+//!
+//! A snapshot is made anew of the state, while the node goes on. A log is repaired when it is opened, so its damage is only told. It
+//! must not change the log. Invariant: a snapshot is set aside only when it was opened here and did not verify.
+
+use std::convert::Infallible;
+use std::sync::{Arc, OnceLock};
+
+use openraft::type_config::TypeConfigExt as _;
+use tokio::sync::Notify;
+
+use alluvium_wal::Error as Wal;
+
+use crate::error::{Error, Fault};
+use crate::health::chain;
+use crate::limits;
+use crate::node::RaftNode;
+use crate::snapshots::{SnapshotFile, set_aside_if_damaged};
+use crate::thread::on_thread;
+use crate::type_config::TypeConfig;
+
+/// What readers have met.
+#[derive(Debug, Default)]
+pub(crate) struct Findings {
+    log: OnceLock<Wal>,
+    of_log: Notify,
+    of_snapshots: Notify,
+}
+
+impl Findings {
+    /// Has the snapshots be read again.
+    pub(crate) fn doubt_snapshots(&self) {
+        self.of_snapshots.notify_one();
+    }
+}
+
+impl SnapshotFile {
+    /// Reads a snapshot that its receiver did not believe, and sets it aside if it is damaged here. Its node makes another one
+    /// when it misses it.
+    pub async fn doubt(&self) {
+        let path = self.path.clone();
+        if let Err(fault) = on_thread("snapshot-check", move || set_aside_if_damaged(&path)).await {
+            tracing::debug!(error = chain(&fault), "a snapshot that was refused is not read again");
+        }
+    }
+}
+
+impl Fault {
+    /// Says whether a node ended on damage of its log or its snapshot: other members have what its next start lacks.
+    #[must_use]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "few of many faults are damage")]
+    pub fn is_repaired_by_peers(&self) -> bool {
+        match self {
+            Self::Log(error) => matches!(error, Wal::Corrupt { .. }),
+            Self::Uncarried { source, .. } => matches!(
+                source.as_ref(),
+                Error::ReadLog { source: Wal::Corrupt { .. } }
+                    | Error::ReadEntry { .. }
+                    | Error::ReadSnapshot { .. }
+            ),
+            _ => false,
+        }
+    }
+}
+
+impl RaftNode {
+    /// Takes note of what a scrub, or a read, found in the log.
+    pub fn note_log_damage(&self, damage: &Wal) {
+        let findings = self.health.findings();
+        if matches!(damage, Wal::Corrupt { .. }) && findings.log.set(damage.clone()).is_ok() {
+            findings.of_log.notify_waiters();
+        }
+    }
+
+    /// Waits until the log is found damaged while the node goes on; returns the first finding.
+    pub async fn log_damage(&self) -> Wal {
+        let findings = self.health.findings();
+        loop {
+            let found = findings.of_log.notified();
+            match findings.log.get() {
+                Some(damage) => return damage.clone(),
+                None => found.await,
+            }
+        }
+    }
+
+    /// Has [`RaftNode::tend_snapshots`] read the snapshots again.
+    pub fn doubt_snapshots(&self) {
+        self.health.findings().doubt_snapshots();
+    }
+
+    /// Sets snapshots aside that are found damaged, and makes the newest one anew, as long as it is polled. Where that had rows
+    /// which the log lacks, the node ends with a fault that [`Fault::is_repaired_by_peers`].
+    pub async fn tend_snapshots(&self) -> Infallible {
+        loop {
+            self.health.findings().of_snapshots.notified().await;
+            while let Err(error) = self.replace_damaged_snapshots().await {
+                tracing::debug!(error = chain(&error), "a damaged snapshot is not replaced yet");
+                TypeConfig::sleep(limits::ROOM_AGAIN).await;
+            }
+        }
+    }
+
+    pub(crate) async fn replace_damaged_snapshots(&self) -> Result<(), Error> {
+        // Held by the work itself: a shutdown waits for it.
+        let turn = Arc::clone(&self.building).acquire_owned().await;
+        self.check_running()?;
+        let snapshots = self.snapshots.clone();
+        let check = move || {
+            let _turn = turn;
+            snapshots.set_damaged_aside()
+        };
+        if let Err(fault) = on_thread("snapshot-check", check).await {
+            tracing::warn!(error = chain(&fault), "the snapshots cannot be read");
+        }
+        if self.snapshots.current().is_some_and(|current| !current.file.is_there()) {
+            let index = self.trigger_snapshot().await?;
+            tracing::warn!(%index, "a damaged snapshot was made anew");
+        }
+        Ok(())
+    }
+
+    /// Takes note of why an entry could not be read.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the others tell of no damage")]
+    pub(crate) fn note_unread(&self, error: &Error) {
+        match error {
+            Error::ReadLog { source } => self.note_log_damage(source),
+            Error::ReadEntry { .. } | Error::ReadSnapshot { .. } => self.doubt_snapshots(),
+            _ => {}
+        }
+    }
+}
