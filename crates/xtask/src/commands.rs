@@ -14,6 +14,7 @@ const BENCH: &str = "crates/bench/Cargo.toml";
 /// Peers that are programs of their own, with dependencies that the product must not share.
 const BENCH_PEERS: [&str; 1] = ["crates/bench/peers/raft-engine/Cargo.toml"];
 const FUZZ: &str = "fuzz/Cargo.toml";
+const TRANSPORT: &str = "tests/transport/Cargo.toml";
 const CODEGEN: &str = "crates/proto/codegen/Cargo.toml";
 
 /// How long the sweeps of a full run are, unless their variables say otherwise.
@@ -56,7 +57,9 @@ pub(crate) fn test(args: &[String]) -> Result<()> {
         .run("deny", deny::check())
         .run("clippy", clippy())
         .run("fuzz targets", fuzz_targets())
+        .run("peers of the benchmarks", bench_peers())
         .run("doc tests", doc_tests())
+        .run("simulated transport", sim_transport(&["--kept", "--iterations=6"]))
         .run("jepsen", jepsen::in_ci())
         .run("tests", child::run(&mut tests))
         .conclude("test")
@@ -90,7 +93,7 @@ pub(crate) fn tidy() -> Result<()> {
     reason = "a page under version control need not survive a crash"
 )]
 pub(crate) fn fix() -> Result<()> {
-    child::run(&mut child::cargo(&["fmt", "--all"])?)?;
+    format(&[])?;
     let root = child::root()?;
     let tree = Tree::read(&root)?;
     for (path, text) in doc_hash::refreshed(&tree) {
@@ -115,6 +118,12 @@ pub(crate) fn sim(args: &[String]) -> Result<()> {
     let is_planted = args.iter().any(|arg| arg == "--self-proof");
     let features = if is_planted { &["--features", "planted"][..] } else { &[] };
     child::run(child::cargo(&run)?.args(features).arg("--").args(args))
+}
+
+/// Runs clusters that speak gRPC on a simulated network, with debug assertions.
+pub(crate) fn sim_transport(args: &[impl AsRef<std::ffi::OsStr>]) -> Result<()> {
+    let run = ["run", "--quiet", "--locked", "--manifest-path", TRANSPORT, "--"];
+    child::run(child::cargo(&run)?.args(args))
 }
 
 /// Runs the load under which openraft's issue 2116 lost a quorum, for minutes.
@@ -182,7 +191,13 @@ pub(crate) fn stats() -> Result<()> {
 }
 
 fn format_check() -> Result<()> {
-    child::run(&mut child::cargo(&["fmt", "--all", "--check"])?)
+    format(&["--check"])
+}
+
+fn format(args: &[&str]) -> Result<()> {
+    ["Cargo.toml", TRANSPORT].into_iter().try_for_each(|manifest| {
+        child::run(child::cargo(&["fmt", "--all", "--manifest-path", manifest])?.args(args))
+    })
 }
 
 fn clippy() -> Result<()> {
@@ -199,6 +214,15 @@ fn clippy() -> Result<()> {
 fn fuzz_targets() -> Result<()> {
     let args = ["check", "--quiet", "--locked", "--no-default-features", "--manifest-path", FUZZ];
     child::run(&mut child::cargo(&args)?)
+}
+
+/// Checks that the peers of the benchmarks compile: they are workspaces of their own and share sources with ours.
+fn bench_peers() -> Result<()> {
+    for peer in BENCH_PEERS {
+        let args = ["check", "--quiet", "--locked", "--manifest-path", peer];
+        child::run(&mut child::cargo(&args)?)?;
+    }
+    Ok(())
 }
 
 fn core_tests() -> Result<()> {

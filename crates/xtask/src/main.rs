@@ -35,6 +35,8 @@ usage: cargo xtask <command>
   fault [-- args]   run the fault tests at every point (tests/fault): hours
   sim [-- args]     run simulated clusters from seeds (tests/simulation): `--seed N`, `--iterations K --jobs J`;
                     `--self-proof`: each planted bug must be found
+  sim-transport [-- args]
+                    run clusters over gRPC on a simulated network (tests/transport): `--seed N`, `--iterations K`
   jepsen [-- args]  run clients against a real cluster under real faults (jepsen); `--ci`: two minutes
   codegen           regenerate the committed protobuf code
   stats             print size tables of the tree
@@ -65,6 +67,7 @@ fn main() -> ExitCode {
         "bench-cluster" => commands::bench_cluster(rest),
         "fault" => commands::fault(rest),
         "load" => commands::load(rest),
+        "sim-transport" => commands::sim_transport(rest),
         "sim" => commands::sim(rest),
         "codegen" => commands::codegen(rest),
         "stats" => commands::stats(),

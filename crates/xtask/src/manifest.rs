@@ -63,14 +63,9 @@ impl Manifest {
         self.get("package", "name")
     }
 
-    /// Whether this is the root, where versions and features are named.
-    pub(crate) fn is_workspace_root(&self) -> bool {
-        self.entries.iter().any(|entry| entry.table == "workspace.dependencies")
-    }
-
     /// Whether this manifest opens a workspace of its own, outside ours.
     pub(crate) fn is_outside_workspace(&self, text: &str) -> bool {
-        !self.is_workspace_root() && text.lines().any(|line| line.trim() == "[workspace]")
+        self.path != "Cargo.toml" && text.lines().any(|line| line.trim() == "[workspace]")
     }
 
     /// Every dependency of any kind: normal, dev, build, target-specific.

@@ -19,6 +19,8 @@ pub(crate) struct Tree {
     pub(crate) pages: Vec<Page>,
     /// Every file and directory, for links.
     pub(crate) paths: BTreeSet<String>,
+    /// Directories of workspaces of their own. `Cargo.toml` sorts before the directories of their members.
+    other_workspaces: Vec<String>,
 }
 
 /// A Markdown page.
@@ -80,9 +82,11 @@ impl Tree {
             self.sources.push(Source::new(path, text));
         } else if path.ends_with(".md") {
             self.pages.push(Page { path: path.to_owned(), text: text.to_owned() });
-        } else if path.ends_with("Cargo.toml") {
+        } else if let Some(directory) = path.strip_suffix("Cargo.toml") {
             let manifest = Manifest::new(path, text);
-            if !manifest.is_outside_workspace(text) {
+            if manifest.is_outside_workspace(text) {
+                self.other_workspaces.push(directory.to_owned());
+            } else if !self.other_workspaces.iter().any(|other| path.starts_with(other)) {
                 self.manifests.push(manifest);
             }
         }

@@ -28,6 +28,7 @@ mod lives;
 mod machine;
 mod mischief;
 mod operator;
+mod programs;
 mod rot;
 mod store;
 mod traffic;
@@ -100,8 +101,8 @@ enum Note {
     Mended(Process, Box<Mended>),
     /// A node has ended because it was told to; says whether all was well.
     Stopped(Process, bool),
-    /// Whether a snapshot came for a node that cannot start.
-    Fetched(Process, bool),
+    /// A node that goes on has found its log damaged.
+    Damaged(Process),
     Lake(Told),
 }
 
@@ -135,10 +136,14 @@ pub(crate) struct Cluster {
     notes: Notes,
     /// Where the operator waits for a step, if it does.
     operating: Option<Process>,
+    /// A leader that no other node reaches, but those who read.
+    alone: Option<u64>,
     /// The nodes that are to have a vote.
     wanted: BTreeSet<u64>,
     /// Whether they have it, and nobody else.
     is_settled: bool,
+    /// Whether an entry was proposed that the earlier program cannot read.
+    is_later_command_used: bool,
     /// Where snapshots are kept.
     dir: PathBuf,
     judge: Judge,
@@ -180,8 +185,10 @@ impl Cluster {
             wishes: Vec::new(),
             notes: Notes::default(),
             operating: None,
+            alone: None,
             wanted: (1..=plan.nodes).collect(),
             is_settled: false,
+            is_later_command_used: false,
             dir: dir.to_path_buf(),
             judge: Judge::default(),
             acknowledged: Acknowledged::default(),
@@ -284,7 +291,7 @@ impl Cluster {
             Event::Purge(node) => self.purge_before(node),
             Event::Return(node) => return self.come_back(node),
             Event::Operate => {
-                self.check_tasks(false)?;
+                self.check_bounds(false)?;
                 self.operate();
             }
             Event::Begin(client) => self.begin(client),
@@ -308,7 +315,7 @@ impl Cluster {
                 Note::Operated(operated) => self.operated(operated),
                 Note::Mended(process, mended) => self.mended(process, *mended)?,
                 Note::Stopped(process, is_well) => self.stopped(process, is_well)?,
-                Note::Fetched(process, is_there) => self.fetched(process, is_there)?,
+                Note::Damaged(process) => self.reopen(process)?,
                 Note::Lake(told) => self.told_of_lake(told)?,
             }
         }

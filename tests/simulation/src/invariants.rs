@@ -35,7 +35,7 @@ mod swept;
 
 pub(crate) use acknowledged::Acknowledged;
 pub(crate) use answers::Answers;
-pub(crate) use bounds::check_tasks;
+pub(crate) use bounds::{check_log, check_tasks};
 pub(crate) use files::Files;
 pub(crate) use model::{Model, Placed};
 pub(crate) use reads::{Life, Read, Reads};
@@ -151,15 +151,6 @@ impl Judge {
         self.nodes.get(&node).map(|seen| seen.on_disk.tags().clone()).unwrap_or_default()
     }
 
-    /// Says whether the last entry in the log of a node is committed.
-    pub(crate) fn ends_committed(&self, node: u64) -> bool {
-        let last = self.nodes.get(&node).and_then(|seen| {
-            let (tags, _) = seen.mirror.content();
-            tags.last_key_value().map(|(index, tag)| (*index, *tag))
-        });
-        last.is_some_and(|(index, tag)| self.committed.has(index, tag))
-    }
-
     /// Says whether each of `others` has let go of entries that a node lacks.
     pub(crate) fn lacks_purged(&self, node: u64, others: &[u64]) -> bool {
         let end = self.nodes.get(&node).and_then(|seen| seen.on_disk.end());
@@ -237,7 +228,7 @@ impl Judge {
         if let Ok(Some(slot)) = log.slot(STREAM, VOTE_SLOT) {
             seen.pointers.voted(node, &slot)?;
         }
-        let Some(entry) = store.raft().applied else { return Ok(moved) };
+        let Some(entry) = store.applied() else { return Ok(moved) };
         let applied = entry.index.0;
         if seen.pointers.has_applied(applied) {
             return Ok(moved);
@@ -261,18 +252,17 @@ impl Judge {
                 }
             }
         }
-        self.check_quorum(node, &fresh)?;
+        self.check_quorum(&fresh)?;
         self.digests.note(node, applied, store.digest())?;
         Ok(moved)
     }
 
     /// Judges entries that a node is the first to have applied.
-    fn check_quorum(&self, node: u64, fresh: &[(u64, u128)]) -> Result<(), Violation> {
+    fn check_quorum(&self, fresh: &[(u64, u128)]) -> Result<(), Violation> {
         for &(index, tag) in fresh {
             let holds = |seen: &Seen| seen.on_disk.has(index, tag);
             let holders = self.nodes.iter().filter(|(_, seen)| holds(seen)).map(|(id, _)| *id);
-            let log = &self.nodes.get(&node).expect("it was looked at").mirror;
-            quorum::check(&self.members, (index, tag), log, &holders.collect())?;
+            quorum::check(&self.members, (index, tag), &self.committed, &holders.collect())?;
         }
         Ok(())
     }

@@ -20,6 +20,8 @@ pub struct Less {
     pub right_clocks: bool,
     /// The kinds of faults that came later.
     pub first_faults: bool,
+    /// Moves of datasets, and leaders that are taken for gone.
+    pub at_rest: bool,
 }
 
 impl Less {
@@ -34,8 +36,14 @@ impl Less {
         if self.right_clocks {
             plan.skew = 0;
         }
+        if self.at_rest {
+            plan.is_restless = false;
+            plan.mischief.retain(|kind| *kind != Mischief::Alarm);
+        }
         if self.first_faults {
-            plan.mischief.retain(|kind| !Mischief::LATER.contains(kind));
+            plan.mischief.truncate(plan.first_kinds);
+            plan.is_worn = false;
+            plan.is_restless = false;
             plan.second_rots = 0;
         }
         plan
@@ -55,6 +63,7 @@ impl Less {
         attempt(Self { calm_network: true, ..least.clone() }, &mut least);
         attempt(Self { right_clocks: true, ..least.clone() }, &mut least);
         attempt(Self { first_faults: true, ..least.clone() }, &mut least);
+        attempt(Self { at_rest: true, ..least.clone() }, &mut least);
         attempt(Self { clients: Some(1), ..least.clone() }, &mut least);
         let mut length = faults;
         while length > 0 {
@@ -86,6 +95,9 @@ impl fmt::Display for Less {
         }
         if self.first_faults {
             f.write_str(" --first-faults")?;
+        }
+        if self.at_rest {
+            f.write_str(" --at-rest")?;
         }
         Ok(())
     }

@@ -9,6 +9,12 @@ use std::process::ExitCode;
 use alluvium_simulation::{Counts, Less, Plan, run, shrink, sweep};
 use alluvium_stdx::{Clock as _, SystemClock};
 use clap::Parser;
+use tracing_subscriber::EnvFilter;
+use tracing_subscriber::fmt::format::Writer;
+
+/// The product's: with that of the system, an eighth of a sweep is spent in it.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 /// Runs whole clusters in one process, each from a seed.
 #[derive(Debug, Parser)]
@@ -25,6 +31,9 @@ struct Arguments {
     /// Print everything that happens with the one seed.
     #[arg(long)]
     trace: bool,
+    /// Print what the nodes log, as a filter says: `info`, `alluvium=debug`. Lines begin with the time, as those of a trace do.
+    #[arg(long, value_name = "FILTER")]
+    log: Option<String>,
     /// Leave these faults out, by their numbers in the run.
     #[arg(long, value_delimiter = ',')]
     skip: Vec<u64>,
@@ -40,6 +49,12 @@ struct Arguments {
     /// Leave out the kinds of faults that came later: for seeds that failed before them.
     #[arg(long)]
     first_faults: bool,
+    /// Leave out moves of datasets, and leaders that are taken for gone.
+    #[arg(long)]
+    at_rest: bool,
+    /// Do not look for the least of the first seed that fails.
+    #[arg(long)]
+    no_shrink: bool,
     /// Look for each planted bug, in the seeds from `--seed` on; ends with an error unless all are found.
     #[cfg(any(feature = "planted", debug_assertions))]
     #[arg(long)]
@@ -56,10 +71,21 @@ fn main() -> io::Result<ExitCode> {
     if arguments.self_proof {
         return prove_all(&arguments);
     }
+    if let Some(filter) = &arguments.log {
+        print_logs(EnvFilter::try_new(filter).map_err(io::Error::other)?);
+    }
     match arguments.iterations {
         1 => run_one(&arguments),
         _ => run_many(&arguments),
     }
+}
+
+fn print_logs(filter: EnvFilter) {
+    let stamp: fn(&mut Writer<'_>) -> std::fmt::Result = |line| {
+        let (now, process) = alluvium_simulated_runtime::here_and_now();
+        write!(line, "{:>12} process {}", now.as_nanos(), process.0)
+    };
+    tracing_subscriber::fmt().with_env_filter(filter).with_timer(stamp).with_ansi(false).init();
 }
 
 fn run_one(arguments: &Arguments) -> io::Result<ExitCode> {
@@ -69,6 +95,7 @@ fn run_one(arguments: &Arguments) -> io::Result<ExitCode> {
         calm_network: arguments.calm_network,
         right_clocks: arguments.right_clocks,
         first_faults: arguments.first_faults,
+        at_rest: arguments.at_rest,
     };
     let plan = less.of(Plan::from_seed(arguments.seed));
     let mut out = io::stdout().lock();
@@ -107,6 +134,9 @@ fn run_many(arguments: &Arguments) -> io::Result<ExitCode> {
         writeln!(out, "seed {seed} fails: {violation}\n  cargo xtask sim --seed {seed}")?;
     }
     let Some((seed, violation)) = first else { return Ok(ExitCode::SUCCESS) };
+    if arguments.no_shrink {
+        return Ok(ExitCode::FAILURE);
+    }
     writeln!(out, "the least of seed {seed} that still fails so:")?;
     writeln!(out, "  cargo xtask sim --seed {seed}{}", shrink(seed, &violation))?;
     Ok(ExitCode::FAILURE)

@@ -2,7 +2,7 @@
 //!
 //! A call takes time before it has its effect, and again before it is answered, so that whoever calls can end in between. What may fail
 //! of the common one is the product's `FaultStore`. It must not judge: it notes what is put and deleted. Invariant: an object is there whole
-//! or not at all.
+//! or not at all, but for data files whose uploads are told to break off.
 
 use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use alluvium_simulated_runtime::time;
 use alluvium_stdx::Prng;
-use alluvium_storage::{FaultCounts, FaultRates, FaultStore};
+use alluvium_storage::{DataFileName, FaultCounts, FaultRates, FaultStore};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt as _};
@@ -40,6 +40,8 @@ pub(crate) enum Deed {
 pub(crate) struct Objects {
     plain: Arc<InMemory>,
     faulty: Arc<FaultStore>,
+    /// Above that one, for data files.
+    breaking: Arc<FaultStore>,
     state: Arc<Mutex<State>>,
     /// Who asks.
     node: u64,
@@ -65,7 +67,9 @@ impl Objects {
             raced: 0,
             deeds: Vec::new(),
         };
-        Self { plain, faulty: Arc::new(faulty), state: Arc::new(Mutex::new(state)), node }
+        let faulty = Arc::new(faulty);
+        let breaking = Arc::new(FaultStore::new(Arc::clone(&faulty) as _, !seed, FaultRates::NONE));
+        Self { plain, faulty, breaking, state: Arc::new(Mutex::new(state)), node }
     }
 
     /// Returns the same store, as another node sees it.
@@ -79,10 +83,17 @@ impl Objects {
         self.state().slow_one_in = slow_one_in;
     }
 
+    /// Says whether uploads of data files may break off and leave their beginnings behind.
+    pub(crate) fn break_uploads(&self, may_break: bool) {
+        let partial_put_one_in = if may_break { 4 } else { 0 };
+        self.breaking.set_rates(FaultRates { partial_put_one_in, ..FaultRates::NONE });
+    }
+
     /// Returns how often calls failed, how many were slow, and how many puts met an object.
     pub(crate) fn counts(&self) -> (FaultCounts, u64, u64) {
         let state = self.state();
-        (self.faulty.counts(), state.slow, state.raced)
+        let partial_puts = self.breaking.counts().partial_puts;
+        (FaultCounts { partial_puts, ..self.faulty.counts() }, state.slow, state.raced)
     }
 
     /// Takes note of what was done since this was asked last, each with who did it.
@@ -134,6 +145,14 @@ impl Objects {
     }
 }
 
+/// Splits a key into the home that a dataset was moved into, if any, and the key within that.
+pub(crate) fn in_home(key: &Path) -> (Option<&str>, Path) {
+    match key.as_ref().strip_prefix("moved/").and_then(|rest| rest.split_once('/')) {
+        Some((drawn, within)) => (Some(drawn), within.into()),
+        None => (None, key.clone()),
+    }
+}
+
 /// Takes what a store in memory answers, which never waits.
 fn done<T>(answer: impl Future<Output = T>) -> T {
     futures::executor::block_on(answer)
@@ -156,7 +175,9 @@ impl ObjectStore for Objects {
         self.pass().await;
         let hash = blake3::hash(&Bytes::from(payload.clone()));
         self.note(Deed::Put(key.clone(), *hash.as_bytes()));
-        let put = self.faulty.put_opts(key, payload, options).await;
+        let is_data = DataFileName::parse(&in_home(key).1).is_ok();
+        let store = if is_data { &self.breaking } else { &self.faulty };
+        let put = store.put_opts(key, payload, options).await;
         if matches!(put, Err(object_store::Error::AlreadyExists { .. })) {
             self.state().raced += 1;
         }

@@ -78,6 +78,22 @@ pub enum Mischief {
     Upload,
     /// Many commands come at once.
     Burst,
+    /// No other node reaches the one that leads, whose clock goes slow. Clients reach it.
+    LoneLeader,
+    /// A node is away while another one is replaced, and until the others have let go of what it lacks.
+    Estrange,
+    /// A node is off, and a record of its log becomes another one that is whole in itself.
+    Forge,
+    /// The metadata store of a node rots: it is found when the node reads it, or when it starts.
+    StoreRot,
+    /// A snapshot of a node rots while it runs.
+    LiveSnapshotRot,
+    /// A node reads its log and its snapshots again.
+    Scrub,
+    /// A node is given the later program, or the earlier one again; or a command is used that only the later one knows.
+    Upgrade,
+    /// Some nodes take the leader's process for gone, rightly or not, and do not wait for its lease.
+    Alarm,
 }
 
 impl Mischief {
@@ -121,6 +137,20 @@ impl Mischief {
         Self::Burst,
     ];
 
+    /// What takes several faults at once, which hardly ever meet. Only some seeds have these, and none that was kept before them.
+    pub const TOGETHER: [Self; 3] = [Self::LoneLeader, Self::Estrange, Self::Forge];
+
+    /// What comes with machines that are [`Plan::is_worn`].
+    pub const WORN: [Self; 7] = [
+        Self::StoreRot,
+        Self::LiveSnapshotRot,
+        Self::Scrub,
+        Self::Upgrade,
+        Self::LiveRot,
+        Self::Snapshot,
+        Self::Outage,
+    ];
+
     /// Returns its name.
     #[must_use]
     pub fn name(self) -> &'static str {
@@ -158,6 +188,14 @@ impl Mischief {
             Self::Recreate => "drop and make anew",
             Self::Upload => "append of several entries",
             Self::Burst => "burst",
+            Self::LoneLeader => "slow leader alone",
+            Self::Estrange => "members change in an outage",
+            Self::Forge => "forged record",
+            Self::StoreRot => "rot of metadata",
+            Self::LiveSnapshotRot => "rot of a snapshot while it runs",
+            Self::Scrub => "scrub",
+            Self::Upgrade => "upgrade",
+            Self::Alarm => "leader taken for gone",
         }
     }
 }
@@ -199,10 +237,16 @@ pub struct Plan {
     pub network: Network,
     /// The kinds of faults.
     pub mischief: Vec<Mischief>,
+    /// How many of them, from the front, every seed ever had.
+    pub first_kinds: usize,
     /// By how many thousandths clocks run wrong, at most.
     pub skew: u64,
     /// Spots that rot on a second disk, each time that one rots.
     pub second_rots: u64,
+    /// Whether logs keep little in memory, so that they read what rots, and uploads to the shared bucket break off.
+    pub is_worn: bool,
+    /// Whether datasets are moved between buckets, and leaders taken for gone.
+    pub is_restless: bool,
     /// Faults that are left out, by their numbers.
     pub skipped: BTreeSet<u64>,
 }
@@ -241,8 +285,20 @@ impl Plan {
         if seed % 4 < 2 {
             mischief.push(Mischief::Rot);
         }
+        let first_kinds = mischief.len();
         let mut later = Prng::from_seed(seed ^ 0x006c_6174_6572);
         mischief.extend(Mischief::LATER.into_iter().filter(|_| later.one_in(4)));
+        if matches!(seed % 16, 3 | 5 | 12) {
+            mischief.extend(Mischief::TOGETHER);
+        }
+        let is_worn = seed % 7 < 2;
+        if is_worn {
+            mischief.extend(Mischief::WORN.into_iter().filter(|_| !later.one_in(3)));
+        }
+        let is_restless = seed % 3 == 2;
+        if is_restless {
+            mischief.push(Mischief::Alarm);
+        }
         let skew = if prng.one_in(2) { prng.below(400) } else { 0 };
         Self {
             seed,
@@ -253,8 +309,11 @@ impl Plan {
             timings: Timings::of_heartbeat(heartbeat_ms),
             network: Network::draw(&mut prng),
             mischief,
+            first_kinds,
             skew,
             second_rots: SECOND_ROTS,
+            is_worn,
+            is_restless,
             skipped: BTreeSet::new(),
         }
     }

@@ -34,23 +34,30 @@ const fn plant(number: u8, name: &'static str, breaks: &'static [&'static str]) 
 const LOST: &[&str] = &["INV-R3", "INV-R4", "INV-R7", "INV-R12", "INV-R15", "INV-R16"];
 
 /// Every bug that the simulator finds. `docs/TESTING.md` names those that it has not shown yet.
-pub const PLANTS: [Plant; 19] = [
+pub const PLANTS: [Plant; 25] = [
     plant(1, "ack-before-fsync", LOST),
     plant(2, "unsynced-segment-name", LOST),
     plant(3, "truncate-at-first-bad-checksum", &["INV-R21"]),
     plant(4, "retry-failed-fsync", LOST),
     plant(5, "unsynced-vote", &["INV-R1", "INV-R6"]),
     plant(6, "apply-before-commit", &["INV-R3", "INV-R4", "INV-R15"]),
+    plant(7, "lease-read", &["INV-R9"]),
     plant(8, "stale-local-read", &["INV-R9"]),
     plant(9, "session-table-not-in-snapshot", &["INV-R5"]),
     plant(10, "session-expiry-by-local-clock", &["INV-R5"]),
     plant(11, "hash-order-in-apply", &["INV-R5"]),
     plant(12, "wall-clock-in-apply", &["INV-R5"]),
+    // What was never there is missed by a read, or waited for without an end.
+    plant(13, "attest-before-upload", &["INV-R34", "INV-R10"]),
+    plant(14, "sweep-under-readers", &["INV-R32"]),
+    plant(15, "early-tombstone-removal", &["INV-R35"]),
     plant(16, "purge-beyond-snapshot", &["INV-R17", "INV-R23"]),
     plant(17, "checksum-not-verified", &["INV-R2"]),
+    plant(18, "chain-not-verified", &["INV-R21"]),
     plant(19, "repair-from-a-stale-peer", &["INV-R3", "INV-R14"]),
     plant(20, "repaired-node-votes-again", &["INV-R6"]),
     plant(21, "membership-in-one-step", &["INV-R22"]),
+    plant(22, "stale-membership-after-install", &["INV-R25"]),
     plant(24, "half-installed-snapshot", &["INV-R5"]),
     plant(26, "dedup-accepts-other-payload", &["INV-R24"]),
     plant(27, "retry-under-a-new-number", &["INV-R7"]),

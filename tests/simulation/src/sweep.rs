@@ -2,6 +2,7 @@
 //!
 //! Invariant: what a seed comes to does not depend on which seeds ran before, or beside it.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -58,7 +59,10 @@ pub fn run(plan: Plan, has_text: bool) -> Outcome {
     let dir = scratch().expect("a directory for snapshots");
     seeded(plan.seed, || {
         let mut cluster = Cluster::new(plan, dir.path(), has_text);
-        let violation = cluster.run().err();
+        // Log and state are also read outside of tasks; a panic there must not take a long sweep with it.
+        let panicked = |_| Err(Violation { id: "INV-R11", text: "the run panicked".to_owned() });
+        let violation =
+            catch_unwind(AssertUnwindSafe(|| cluster.run())).unwrap_or_else(panicked).err();
         let (lasted, faults) = (cluster.lasted(), cluster.faults());
         let trace = cluster.into_trace();
         let (hash, counts, injected) = (trace.hash(), trace.counts.clone(), trace.injected.clone());

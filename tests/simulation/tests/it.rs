@@ -22,8 +22,12 @@ fn seeds_that_failed_once_do_not_fail_again() {
         let mut words = line.split_whitespace();
         let seed = words.next().and_then(|seed| seed.parse().ok());
         let seed = seed.expect("a line begins with its seed");
-        let first_faults = words.next() == Some("--first-faults");
-        let less = Less { first_faults, ..Less::default() };
+        let without = words.next();
+        let less = Less {
+            first_faults: without == Some("--first-faults"),
+            at_rest: without == Some("--at-rest"),
+            ..Less::default()
+        };
         let violation = run(less.of(Plan::from_seed(seed)), false).violation;
         assert_eq!(violation, None, "cargo xtask sim --seed {seed}{less}");
     }

@@ -11,7 +11,7 @@ use alluvium_simulated_raft::{AppliedState, Error, LeaderHint, RaftNode};
 use alluvium_types::{Entry, LogIndex, Response};
 use bytes::Bytes;
 use futures::FutureExt as _;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, try_join_all};
 use object_store::path::Path;
 
 use crate::agreement::Digests;
@@ -21,6 +21,8 @@ use crate::node::{Node, Parts};
 
 /// How long an answer is waited for.
 const ANSWER_MAX: Duration = Duration::from_secs(5);
+/// As in `alluvium-peer`.
+const HEADS_AT_ONCE: usize = 16;
 
 /// The nodes that run, by their ids. Clones share them.
 #[derive(Debug, Clone, Default)]
@@ -125,6 +127,19 @@ impl PeerCalls {
             .boxed()
         };
         self.ask(leader, "compare", answer).await
+    }
+
+    pub(crate) async fn has_files(
+        &self,
+        member: &LeaderHint,
+        objects: &[(String, String)],
+    ) -> Option<Vec<bool>> {
+        let mut found = Vec::new();
+        for some in objects.chunks(HEADS_AT_ONCE) {
+            let asked = some.iter().map(|(bucket, key)| self.read_file(member, bucket, key));
+            found.extend(try_join_all(asked).await.ok()?.iter().map(Option::is_some));
+        }
+        Some(found)
     }
 
     pub(crate) async fn read_file(

@@ -32,8 +32,17 @@ pub enum Error {
     Store(#[from] StoreError),
     #[error(transparent)]
     View(#[from] ViewError),
+    #[error("data file {file} is on nodes {holders:?} alone")]
+    FewCopies { file: FileId, holders: Vec<u64> },
+    #[error("data file {file} of {dataset} would leave")]
+    CopyLeaves { file: FileId, dataset: String },
     #[error("data file {file} can neither be made here nor read from another member: {is_nowhere}")]
-    NotHad { file: FileId, is_nowhere: bool, source: Box<alluvium_materialize::Error> },
+    NotHad {
+        file: FileId,
+        rows: Box<str>,
+        is_nowhere: bool,
+        source: Box<alluvium_materialize::Error>,
+    },
     #[error("data file {file} waits for files that it is made of")]
     InputsMissing { file: FileId },
     #[error("data file {file} is not the one that the log attests")]
@@ -79,9 +88,10 @@ impl Error {
             Self::Store(error) => store_kind(error),
             Self::View(error) => error.kind(),
             Self::DatasetNotFound { .. } | Self::BucketNotFound { .. } => ErrorKind::NotFound,
-            Self::NotHad { is_nowhere: false, .. } | Self::InputsMissing { .. } => {
-                ErrorKind::Unavailable
-            }
+            Self::NotHad { is_nowhere: false, .. }
+            | Self::FewCopies { .. }
+            | Self::CopyLeaves { .. }
+            | Self::InputsMissing { .. } => ErrorKind::Unavailable,
             Self::SweepFailed { kind, .. } => *kind,
             Self::TooLarge { .. } => ErrorKind::ResourceExhausted,
             Self::TaskFailed { .. } => ErrorKind::Internal,

@@ -66,10 +66,14 @@ mod maintain;
 mod moving;
 #[path = "../../../../crates/engine/src/pieces.rs"]
 mod pieces;
+#[path = "../../../../crates/engine/src/removal.rs"]
+mod removal;
 #[path = "../../../../crates/engine/src/replica.rs"]
 mod replica;
 #[path = "../../../../crates/engine/src/rescue.rs"]
 mod rescue;
+#[path = "../../../../crates/engine/src/spread.rs"]
+mod spread;
 #[path = "../../../../crates/engine/src/supply.rs"]
 mod supply;
 

@@ -206,6 +206,12 @@ impl Node {
         self.has_all_files() && self.has_all_buckets().unwrap_or(false)
     }
 
+    /// Says whether a member has no file that the others still need. The product also removes one that is silent, as dead; with
+    /// the faults here that would be more lost copies than a cluster is said to survive.
+    pub async fn can_spare(&self, node: u64) -> bool {
+        self.check_removal(&[node]).await.is_ok()
+    }
+
     /// Returns where the files of a dataset are, and its rows that are in none.
     ///
     /// # Errors

@@ -45,7 +45,10 @@ impl<S: Stream<Item = Request> + Send + Unpin + 'static> Appends<S> {
         let (from, to, wire) = (link.from, link.to, link.wire.clone());
         let back = link.wire.clone();
         let serve = move |node: RaftNode| {
-            let requests = asked.take_while(|request| future::ready(check_append(request).is_ok()));
+            let port = back.clone();
+            let requests = asked.take_while(move |request| {
+                future::ready(port.reads(to, &request.entries) && check_append(request).is_ok())
+            });
             let answers = node.append_stream(requests);
             let answer = answers.for_each(move |answer| {
                 let answer = answer.map_err(|error| unreachable(&error.to_string()));
@@ -79,10 +82,11 @@ impl<S: Stream<Item = Request> + Send + Unpin + 'static> Appends<S> {
 
     fn send(&mut self, request: Request) {
         let (from, to, number) = self.link;
-        let again = request.clone();
+        let (again, port) = (request.clone(), self.wire.clone());
         // An append that comes once more, late and on its own.
         let twin = move |node: RaftNode| {
-            let answers = node.append_stream(stream::iter([again]));
+            let again = port.reads(to, &again.entries).then_some(again);
+            let answers = node.append_stream(stream::iter(again));
             let unheard = |answer| {
                 drop(answer);
                 future::ready(())

@@ -20,7 +20,7 @@ use alluvium_wal::WalHandle;
 use futures::future::BoxFuture;
 
 pub use ask::ask;
-pub use repair::{fetch_snapshot, repair};
+pub use repair::repair;
 pub use wire::{Lane, Listener, Packet, Payload, Question, Wire};
 
 /// Starts a node whose peers are on a wire.
@@ -33,5 +33,5 @@ pub fn start(
     wire: Wire,
 ) -> BoxFuture<'static, Result<RaftNode, Error>> {
     let links = link::Links { from: config.node_id, wire };
-    Box::pin(RaftNode::start_with_peers(config, log, store, effects, links))
+    Box::pin(RaftNode::start_as_member(config, log, store, effects, links, &|_why, _whom| {}))
 }

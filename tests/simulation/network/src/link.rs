@@ -113,9 +113,14 @@ impl Link {
         snapshot: SnapshotOf<TypeConfig, SnapshotFile>,
     ) -> Result<SnapshotResponse<TypeConfig>, Failed> {
         let number = self.wire.connect();
-        let ask = move |node| receive(node, vote, snapshot.clone(), number).boxed();
+        let file = snapshot.snapshot.clone();
+        let ask = move |node| receive(node, vote, snapshot.clone(), number).map(Ok).boxed();
         let action = (RPCTypes::InstallSnapshot, INSTALL_MAX);
-        self.call(action, "snapshot", ask).await.map(SnapshotResponse::new)
+        let answer = self.call(action, "snapshot", ask).await?;
+        if matches!(answer, Err(Error::Receive { .. })) {
+            file.doubt().await;
+        }
+        answer.map(SnapshotResponse::new).map_err(|error| unreachable(&error.to_string()))
     }
 }
 
@@ -140,8 +145,10 @@ async fn receive(
     let membership = encode_membership_of(&snapshot.meta);
     let received = ReceivedSnapshot { vote, last, membership, path: installing.clone(), bytes };
     let installed = node.install(received).await;
-    // It became a snapshot, or was not needed.
-    drop(std::fs::remove_file(&installing));
+    if !matches!(installed, Err(Error::Shutdown)) {
+        // It became a snapshot, or was not needed.
+        drop(std::fs::remove_file(&installing));
+    }
     installed
 }
 

@@ -3,7 +3,7 @@
 //! It must not answer for them: one that does not run says nothing. Invariant: no call waits for ever.
 
 use std::ops::Range;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -39,26 +39,6 @@ pub fn repair<P: LogPlaces + 'static>(
         };
         let repaired = repaired.await;
         (places, repaired)
-    })
-}
-
-/// Fetches a snapshot of another member for a node that does not run; says whether one had it.
-#[must_use]
-pub fn fetch_snapshot(
-    node: u64,
-    members: Vec<LeaderHint>,
-    at_least: LogIndex,
-    path: PathBuf,
-    wire: Wire,
-) -> BoxFuture<'static, bool> {
-    let links = Links { from: node, wire };
-    Box::pin(async move {
-        for member in members.iter().filter(|member| member.node != node) {
-            if links.snapshot(member, at_least, &path).await.is_ok() {
-                return true;
-            }
-        }
-        false
     })
 }
 

@@ -2,9 +2,10 @@
 //!
 //! It must not deliver anything itself. Invariant: packets are taken in the order in which they were sent.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use alluvium_simulated_raft::{RaftNode, Remains};
+use alluvium_simulated_raft::{RaftEntry, RaftNode, Remains};
 use futures::future::BoxFuture;
 
 /// A question to whoever listens; the task runs in its process.
@@ -57,6 +58,8 @@ pub struct Wire(Arc<Mutex<Sent>>);
 struct Sent {
     packets: Vec<Packet>,
     connections: u64,
+    /// Nodes that run an earlier program, with the newest format of entries that it reads.
+    formats: BTreeMap<u64, u16>,
 }
 
 impl Wire {
@@ -78,6 +81,20 @@ impl Wire {
             sent.connections += 1;
             sent.connections
         })
+    }
+
+    /// Has a node read entries up to a format, as an earlier program does; all of them without one.
+    pub fn limit_format(&self, node: u64, format: Option<u16>) {
+        self.with(|sent| match format {
+            Some(format) => sent.formats.insert(node, format),
+            None => sent.formats.remove(&node),
+        });
+    }
+
+    /// Says whether a node decodes a message with these entries.
+    pub(crate) fn reads(&self, node: u64, entries: &[RaftEntry]) -> bool {
+        let newest = self.with(|sent| sent.formats.get(&node).copied());
+        newest.is_none_or(|newest| entries.iter().all(|one| one.payload.entry().format() <= newest))
     }
 
     fn with<T>(&self, change: impl FnOnce(&mut Sent) -> T) -> T {

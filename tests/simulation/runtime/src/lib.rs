@@ -24,4 +24,4 @@ pub use runtime::Runtime;
 pub use tasks::{Failure, Handle, Started, thread};
 /// For sources that know this crate as `tokio`.
 pub use tokio::{select, sync};
-pub use world::{Panic, Process, World};
+pub use world::{Panic, Process, World, here_and_now};

@@ -17,6 +17,8 @@ use futures::future::LocalBoxFuture;
 
 /// What a poll costs at most.
 const POLL_NS_MAX: u64 = 8_000;
+/// How late a timer may be that was set while its clock was slow.
+const LATE_NS_MAX: u64 = 10_000_000_000;
 /// The rate of a clock that is right.
 const RIGHT_RATE: u64 = 1_000;
 
@@ -167,6 +169,16 @@ impl State {
         Some(key)
     }
 
+    /// Takes out the timers that are due. At most steps none is, and dividing a map costs even then.
+    fn take_due(&mut self) -> BTreeMap<TimerKey, Waker> {
+        let first = self.timers.first_key_value();
+        if first.is_none_or(|((at, _), _)| self.now_ns < *at) {
+            return BTreeMap::new();
+        }
+        let later = self.timers.split_off(&(self.now_ns + 1, 0));
+        std::mem::replace(&mut self.timers, later)
+    }
+
     fn spawn(&mut self, process: Process, future: LocalBoxFuture<'static, ()>) {
         let place = self.free.pop().unwrap_or(self.tasks.len());
         self.lives += 1;
@@ -237,6 +249,12 @@ pub(crate) fn with<T>(look: impl FnOnce(&mut State) -> T) -> T {
     STATE.with_borrow_mut(look)
 }
 
+/// Returns the time of the world, and whose task runs now.
+#[must_use]
+pub fn here_and_now() -> (Duration, Process) {
+    with(|state| (Duration::from_nanos(state.now_ns), state.current))
+}
+
 /// Starts a task of the current process.
 pub(crate) fn spawn_here(future: LocalBoxFuture<'static, ()>) {
     with(|state| state.spawn(state.current, future));
@@ -286,14 +304,17 @@ impl World {
     }
 
     /// Has the clock of a process run at another rate from now on. Who sleeps may wake later than that clock says, as on a busy
-    /// machine, and never earlier.
+    /// machine, up to ten seconds, and never earlier.
     pub fn change_rate(&self, process: Process, thousandths: u64) {
         assert!(thousandths > 0, "a clock does not stand still");
-        with(|state| {
+        let far = with(|state| {
             let since = (state.now_ns, state.pace_of(process).shown(state.now_ns));
             let pace = Pace { rate: thousandths, since };
             state.conditions.entry(process).or_default().pace = Some(pace);
+            state.timers.split_off(&(state.now_ns + LATE_NS_MAX, 0))
         });
+        // They look at their clocks, and sleep on.
+        far.into_values().for_each(Waker::wake);
     }
 
     /// Returns how many tasks a process has.
@@ -350,11 +371,7 @@ impl World {
     /// # Errors
     /// Its panic, which ended the task.
     pub fn step(&mut self) -> Result<Option<Process>, Panic> {
-        let due = with(|state| {
-            let later = state.timers.split_off(&(state.now_ns + 1, 0));
-            std::mem::replace(&mut state.timers, later)
-        });
-        due.into_values().for_each(Waker::wake);
+        with(State::take_due).into_values().for_each(Waker::wake);
         let Some(Polled { id, process, waker, mut future }) = with(State::take_ready) else {
             return Ok(None);
         };

@@ -123,6 +123,8 @@ impl Cluster {
         let (drawn, conditional) = (self.prng.below(4), self.prng.one_in(4));
         let (is_varied, ttl_ms) = (self.is_varied(), self.session_ms());
         let misuses = is_varied && !is_calm && self.prng.one_in(8);
+        // Half of what is done while a leader is alone are reads, which alone reach it.
+        let reads = drawn == 0 || (drawn == 1 && self.alone.is_some());
         let Some(client) = self.clients.get_mut(at) else { return };
         if client.doing.is_some() || (is_calm && client.is_done()) {
             return;
@@ -132,7 +134,7 @@ impl Cluster {
             (None, _, _) => What::Open { ttl_ms },
             (Some(_), None, _) => What::Register { is_varied },
             (Some(_), Some(_), Some(session)) => What::Misuse { session },
-            (Some(_), Some(_), None) if drawn == 0 || (is_calm && client.served[0]) => What::Read,
+            (Some(_), Some(_), None) if reads || (is_calm && client.served[0]) => What::Read,
             (Some(id), Some(_), None) => {
                 client.sequence += 1;
                 let session = SessionRef { id, sequence: Sequence(client.sequence) };
@@ -170,6 +172,7 @@ impl Cluster {
         let drawn = *self.prng.pick(&nodes).expect("some are wanted");
         let way = self.way();
         let patience = Duration::from_millis(300 + self.prng.below(3_000));
+        let alone = self.alone;
         let Some(client) = self.clients.get_mut(at) else { return };
         let Some(doing) = &mut client.doing else { return };
         if let What::Append { session, .. } = &mut doing.what
@@ -182,6 +185,14 @@ impl Cluster {
         doing.tries += 1;
         client.attempt += 1;
         let (attempt, node) = (client.attempt, client.leader.take().unwrap_or(drawn));
+        // Who reads does not know that the others have another leader; who writes finds them.
+        let node = match alone {
+            Some(alone) if doing.what == What::Read => alone,
+            Some(alone) if alone == node => {
+                { nodes.into_iter() }.find(|id| *id != alone).unwrap_or(node)
+            }
+            Some(_) | None => node,
+        };
         self.after(way, Event::Reach(at, attempt, node));
         self.after(patience, Event::GiveUp(at, attempt));
     }

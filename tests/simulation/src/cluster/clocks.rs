@@ -14,6 +14,8 @@ use super::{Cluster, Event};
 const STEPS_MS: [u64; 4] = [1_000, 60_000, 3_600_000, 86_400_000];
 /// Thousandths of the right rate at which a clock may run for a while.
 const RATES: [u64; 2] = [300, 3_000];
+/// The rate of a clock that all but stands.
+const RATE_MIN: u64 = 100;
 
 impl Cluster {
     /// Returns the leader or a follower, as it is drawn, and which; `other` when there is neither.
@@ -52,8 +54,15 @@ impl Cluster {
         false
     }
 
+    /// Has a clock all but stand for a while.
+    pub(super) fn slow_clock(&mut self, id: u64, lasts: Duration) {
+        self.set_rate(id, RATE_MIN);
+        self.after(lasts, Event::Steady(id));
+    }
+
     /// Has a clock run as it did at first.
     pub(super) fn steady_clock(&mut self, id: u64) {
+        self.alone = self.alone.filter(|alone| *alone != id);
         let first = self.machines.get(&id).expect("machines stay").rates[0];
         self.set_rate(id, first);
     }

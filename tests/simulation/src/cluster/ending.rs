@@ -8,7 +8,7 @@ use alluvium_state_machine::{MemoryStore, MetaStore as _, catalog};
 use alluvium_types::{DatasetKey, LogIndex};
 
 use super::{Client, Cluster, Machine, PATIENCE, Phase};
-use crate::invariants::{Life, Violation, check_tasks, hold};
+use crate::invariants::{Life, Violation, check_log, check_tasks, hold};
 
 impl Cluster {
     /// Goes on to the next part of the run when it is time; says whether the last one is over.
@@ -48,16 +48,18 @@ impl Cluster {
 
     fn is_together(&self) -> bool {
         let mut states = self.members().map(|(_, machine)| {
-            let is_up = machine.serving().is_some();
-            is_up.then(|| (machine.store.raft().applied, machine.store.digest()))
+            let is_up = machine.running().is_some();
+            is_up.then(|| (machine.store.applied(), machine.store.digest()))
         });
         let first = states.next().flatten();
-        first.is_some() && states.all(|state| state == first)
+        // One that is about to be removed may lead, and have answered what these do not know yet.
+        let applied = first.and_then(|(applied, _)| applied).map(|applied| applied.index.0);
+        Some(self.reads.newest()) <= applied && states.all(|state| state == first)
     }
 
     /// Says whether all nodes name the same members.
     fn knows_its_members(&self) -> bool {
-        let nodes = self.members().filter_map(|(_, machine)| machine.serving());
+        let nodes = self.members().filter_map(|(_, machine)| machine.running());
         let mut named = nodes.map(|(_, node)| node.membership());
         let first = named.next();
         named.all(|members| Some(members) == first)
@@ -82,11 +84,18 @@ impl Cluster {
         format!("{phase:?} does not end; {waiting} clients wait for {wanted:?}; {machines}{lake}")
     }
 
-    /// Judges how much each node has under way.
-    pub(super) fn check_tasks(&self, is_idle: bool) -> Result<(), Violation> {
+    /// Judges how much each node has under way, and in memory.
+    pub(super) fn check_bounds(&self, is_idle: bool) -> Result<(), Violation> {
         for (id, machine) in &self.machines {
             if let Some(life) = &machine.life {
-                check_tasks(*id, self.world.tasks_of(life.process), is_idle)?;
+                // Each caller is a task there, and their number is the harness's doing.
+                let callers = self.answers.open_at(life.process);
+                check_tasks(
+                    *id,
+                    self.world.tasks_of(life.process).saturating_sub(callers),
+                    is_idle,
+                )?;
+                check_log(*id, &life.service.borrow(), machine.options().cache_bytes)?;
             }
         }
         Ok(())
@@ -111,7 +120,7 @@ impl Cluster {
         }
         self.acknowledged.check(self.judge.committed(), &effects)?;
         self.reads.check(&lives)?;
-        self.check_tasks(true)?;
+        self.check_bounds(true)?;
         let numbers = [self.acknowledged.count(), effects.len() as u64, self.world.polls()];
         self.trace.note(self.world.now(), "end", numbers);
         Ok(())

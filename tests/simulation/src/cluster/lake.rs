@@ -10,14 +10,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use alluvium_simulated_engine::{
-    Config, Error, Fullness, Machine as Seams, Node, Nodes, Reinstall, Setup,
+    Config, DEFAULT_BUCKET, Error, Fullness, Machine as Seams, Node, Nodes, Reinstall, Setup,
 };
 use alluvium_simulated_raft::RaftNode;
 use alluvium_simulated_runtime::{Process, time};
-use alluvium_state_machine::{Effect, MemoryStore, MetaStore as _, catalog};
+use alluvium_state_machine::{Effect, MetaStore as _, catalog};
 use alluvium_stdx::{Clock, Prng};
-use alluvium_storage::{Bucket, BucketKind, DataFileName, FaultRates};
-use alluvium_types::{BucketPlace, DatasetId, DatasetKey, FileId, Incarnation, LogIndex};
+use alluvium_storage::{Bucket, BucketKind, FaultRates};
+use alluvium_types::{BucketPlace, DatasetKey, LogIndex};
 use alluvium_wal::sim::Faults;
 use tokio::sync::mpsc;
 
@@ -25,6 +25,7 @@ use super::machine::{CLUSTER, Machine, chain, machine_of};
 use super::{Cluster, Event, Note, Phase};
 use crate::invariants::{Files, Life, Violation, hold};
 use crate::objects::Objects;
+use crate::plan::Mischief;
 
 mod errands;
 mod reading;
@@ -56,7 +57,8 @@ pub(super) struct Lake {
 
 /// What tasks have to say of files.
 pub(super) enum Told {
-    Opened(Process, Box<Result<Node, String>>, mpsc::Receiver<Vec<Effect>>),
+    /// With the part of the run in which it began.
+    Opened((Process, Phase), Box<Result<Node, String>>, mpsc::Receiver<Vec<Effect>>),
     Read(u64, Answer),
 }
 
@@ -132,7 +134,7 @@ impl Lake {
     }
 
     /// Returns the node that runs in a process.
-    fn node(&self, process: Process) -> Option<&Node> {
+    pub(super) fn node(&self, process: Process) -> Option<&Node> {
         let (its, node) = self.open.get(&machine_of(process))?;
         (*its == process).then_some(node)
     }
@@ -176,17 +178,17 @@ impl Cluster {
             nodes: lake.nodes.clone(),
             is_fresh,
         };
-        let notes = std::rc::Rc::clone(&self.notes);
+        let (notes, began) = (std::rc::Rc::clone(&self.notes), self.phase);
         self.world.spawn(process, async move {
             let opened = Node::open(setup).await.map_err(|error| chain(&error));
-            let told = Told::Opened(process, Box::new(opened), effects);
+            let told = Told::Opened((process, began), Box::new(opened), effects);
             notes.borrow_mut().push(Note::Lake(told));
         });
     }
 
     pub(super) fn told_of_lake(&mut self, told: Told) -> Result<(), Violation> {
         match told {
-            Told::Opened(process, opened, effects) => {
+            Told::Opened((process, began), opened, effects) => {
                 if self.life(process).is_none() {
                     return Ok(());
                 }
@@ -195,7 +197,7 @@ impl Cluster {
                     Ok(node) => node,
                     Err(error) => {
                         // A marker that was read wrong is not believed, and the node is started again.
-                        hold("INV-R11", self.phase == Phase::Chaos, || {
+                        hold("INV-R11", began != Phase::Calm, || {
                             format!("the buckets of node {id} do not open: {error}")
                         })?;
                         self.trace.count(self.world.now(), "bucket not believed", [id, 0, 0]);
@@ -229,7 +231,8 @@ impl Cluster {
             return Ok(());
         };
         // A damaged log lacks what its node is about to get from the others.
-        let node = life.node.as_ref().filter(|_| machine.had.is_none());
+        let node =
+            life.node.as_ref().filter(|_| machine.had.is_none() && !machine.has_bad_snapshot);
         let mut look = || lake.judge.look(id, &life.log, (node, &machine.store));
         if machine.is_harmed {
             machine.disk.aside(look)?
@@ -238,7 +241,7 @@ impl Cluster {
         }
         let is_alive = |process: Process| {
             let machine = self.machines.get(&machine_of(process));
-            machine.and_then(Machine::serving).is_some_and(|(serving, _)| serving == process)
+            machine.and_then(Machine::running).is_some_and(|(running, _)| running == process)
         };
         lake.reads.retain(|_, (process, _)| is_alive(*process));
         let own_reads = lake.reads.values().filter(|(reader, _)| *reader == process);
@@ -246,7 +249,7 @@ impl Cluster {
         if let Some(own) = lake.own.get(&id) {
             for (node, deed) in own.deeds() {
                 let readers = [(id, machine.store.as_ref())];
-                lake.judge.judge(node, &deed, (readers, own_oldest))?;
+                lake.judge.judge((node, DEFAULT_BUCKET), &deed, (readers, own_oldest))?;
             }
         }
         let deeds = lake.common.deeds();
@@ -268,7 +271,7 @@ impl Cluster {
         let reads = lake.reads.values().filter(|(reader, _)| is_member(*reader));
         let oldest = reads.map(|(_, at)| *at).min();
         for (node, deed) in deeds {
-            lake.judge.judge(node, &deed, (readers.iter().copied(), oldest))?;
+            lake.judge.judge((node, COMMON), &deed, (readers.iter().copied(), oldest))?;
         }
         Ok(())
     }
@@ -279,8 +282,13 @@ impl Cluster {
         let rates = if lake.prng.one_in(3) { FaultRates::NONE } else { FaultRates::BAD_DAY };
         let slow_one_in = if lake.prng.one_in(2) { 0 } else { 40 };
         lake.common.set_faults(rates, slow_one_in);
+        lake.common.break_uploads(self.plan.is_worn);
         for errand in [Errand::Write, Errand::Tend, Errand::Read, Errand::Spoil] {
             self.errand_within(500_000, errand);
+        }
+        // The earlier program knows no moves.
+        if self.plan.is_restless && !self.plan.mischief.contains(&Mischief::Upgrade) {
+            self.errand_within(1_000_000, Errand::Move);
         }
     }
 
@@ -288,6 +296,7 @@ impl Cluster {
     pub(super) fn calm_lake(&mut self) {
         let Some(lake) = &mut self.lake else { return };
         lake.common.set_faults(FaultRates::NONE, 0);
+        lake.common.break_uploads(false);
         lake.open.values().for_each(|(_, node)| node.fill_log(Fullness::Low));
         self.errand_within(100_000, Errand::Read);
     }
@@ -299,8 +308,8 @@ impl Cluster {
         let voters: BTreeSet<u64> = membership.voter_ids().collect();
         let newcomer = self.wanted.difference(&voters).next();
         newcomer.is_some_and(|id| {
-            let serving = self.machines.get(id).and_then(Machine::serving);
-            let node = serving.and_then(|(process, _)| lake.node(process));
+            let running = self.machines.get(id).and_then(Machine::running);
+            let node = running.and_then(|(process, _)| lake.node(process));
             membership.get_node(id).is_some() && !node.is_some_and(Node::may_vote)
         })
     }
@@ -312,7 +321,7 @@ impl Cluster {
             return Some("a file is damaged".to_owned());
         }
         for (id, machine) in self.machines.iter().filter(|(id, _)| self.wanted.contains(id)) {
-            let node = machine.serving().and_then(|(process, _)| lake.node(process));
+            let node = machine.running().and_then(|(process, _)| lake.node(process));
             let Some(node) = node else { return Some(format!("node {id} has no buckets")) };
             if let Some(why) = node.why_busy() {
                 return Some(format!("node {id}: {why}"));
@@ -320,10 +329,11 @@ impl Cluster {
             let store = machine.store.as_ref();
             let planned = catalog::planned(store).expect("a store in memory has no faults").len();
             let swept = catalog::sweepable(store).expect("a store in memory has no faults").len();
-            if planned + swept > 0 {
+            let moved = catalog::leaving(store).expect("a store in memory has no faults").len();
+            if planned + swept + moved > 0 {
                 let reads = &lake.reads;
                 return Some(format!(
-                    "node {id}: {planned} planned files, {swept} to be deleted, {reads:?} under way"
+                    "node {id}: {planned} planned files, {swept} to be deleted, {moved} moves to be ended, {reads:?} under way"
                 ));
             }
         }
@@ -334,7 +344,7 @@ impl Cluster {
     pub(super) fn count_lake(&mut self) {
         let Some(lake) = &self.lake else { return };
         let (faults, slow, raced) = lake.common.counts();
-        let [rows, files] = lake.judge.model.taken;
+        let [rows, files, moves] = lake.judge.model.taken;
         let counted = [
             ("lake: rows", rows),
             ("lake: attested files", files),
@@ -347,7 +357,9 @@ impl Cluster {
             ("bucket: lost reply", faults.lost_replies),
             ("bucket: damaged read", faults.damaged_reads),
             ("bucket: stale list", faults.stale_lists),
+            ("bucket: partial upload", faults.partial_puts),
             ("bucket: slow call", slow),
+            ("move of a dataset", moves),
         ];
         self.trace.injected.extend(injected.into_iter().filter(|(_, count)| 0 < *count));
     }
@@ -375,12 +387,4 @@ impl Cluster {
         self.lake = Some(lake);
         Ok(())
     }
-}
-
-/// Says whether a state has a data file, of any time that can be read.
-fn refers_to(store: &MemoryStore, name: &DataFileName) -> bool {
-    let id = DatasetId(*name.dataset.as_bytes());
-    let dataset = DatasetKey { id, incarnation: Incarnation(name.incarnation) };
-    let found = catalog::file(store, dataset, FileId(name.file), LogIndex::MAX);
-    found.expect("a store in memory has no faults").is_some()
 }

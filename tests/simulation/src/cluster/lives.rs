@@ -1,18 +1,14 @@
-//! How processes end other than by a power cut, nodes that are away for long, and one that needs the state of another.
+//! How processes end other than by a power cut, and nodes that are away for long.
 //!
 //! It must not take from a disk what it was told to keep. Invariant: every machine that is wanted runs again in the end.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use alluvium_simulated_network::fetch_snapshot;
-use alluvium_simulated_raft::{LeaderHint, replace_snapshots};
 use alluvium_simulated_runtime::Process;
-use alluvium_state_machine::{MemoryStore, MetaStore as _};
+use alluvium_state_machine::MetaStore as _;
 use alluvium_stdx::Prng;
-use alluvium_types::LogIndex;
 
-use super::machine::{address_of, machine_of};
+use super::machine::machine_of;
 use super::{Cluster, Event, Note};
 use crate::invariants::{Violation, hold};
 
@@ -60,6 +56,16 @@ impl Cluster {
         true
     }
 
+    /// Has a node be opened anew that found its log damaged, as the engine does.
+    pub(super) fn reopen(&mut self, process: Process) -> Result<(), Violation> {
+        let id = machine_of(process);
+        let is_damaged = self.machines.get(&id).is_some_and(|machine| machine.had.is_some());
+        hold("INV-R11", is_damaged, || format!("node {id} finds damage in a log that has none"))?;
+        self.trace.count(self.world.now(), "log found damaged in use", [id, 0, 0]);
+        self.restart(id);
+        Ok(())
+    }
+
     /// Starts a node anew that has ended in order.
     pub(super) fn stopped(&mut self, process: Process, is_well: bool) -> Result<(), Violation> {
         let id = machine_of(process);
@@ -88,6 +94,11 @@ impl Cluster {
         false
     }
 
+    /// Takes a node away, and has a new one take the place of another: who belongs to the cluster is part of what it misses.
+    pub(super) fn estrange(&mut self, id: u64, other: u64, prng: &mut Prng) -> bool {
+        id != other && self.is_settled && self.take_away(id, prng) && self.replace(other)
+    }
+
     /// Has all others make snapshots and let their logs go, before a node comes back.
     pub(super) fn purge_before(&mut self, id: u64) {
         for other in self.others(id) {
@@ -108,49 +119,5 @@ impl Cluster {
 
     fn others(&self, id: u64) -> Vec<u64> {
         self.wanted.iter().copied().filter(|other| *other != id).collect()
-    }
-
-    /// Gives a node that cannot start without its snapshot that of another one, as an operator does.
-    pub(super) fn reinstall(&mut self, id: u64) {
-        self.cut_power(id);
-        let address = |&node: &u64| LeaderHint { node, address: address_of(node) };
-        let members = self.wanted.iter().map(address).collect();
-        let machine = self.machines.get_mut(&id).expect("machines stay");
-        let process = machine.next_process();
-        machine.repairing = Some(process);
-        // Nothing is left to others of a log that is whole.
-        machine.remains = Arc::default();
-        let applied = machine.store.raft().applied.map_or(0, |applied| applied.index.0);
-        let path = machine.snapshots.join("reinstall.tmp");
-        let fetch = fetch_snapshot(id, members, LogIndex(applied), path, self.wire.clone());
-        let notes = std::rc::Rc::clone(&self.notes);
-        self.world.spawn(process, async move {
-            let is_there = fetch.await;
-            notes.borrow_mut().push(Note::Fetched(process, is_there));
-        });
-    }
-
-    /// Starts a node on the snapshot of another one, or asks again.
-    pub(super) fn fetched(&mut self, process: Process, is_there: bool) -> Result<(), Violation> {
-        let id = machine_of(process);
-        let machine = self.machines.get_mut(&id).expect("machines stay");
-        if machine.repairing != Some(process) {
-            return Ok(());
-        }
-        machine.repairing = None;
-        if is_there {
-            let dir = &machine.snapshots;
-            let aside = dir.with_extension(format!("aside-{}", process.0));
-            let replaced = replace_snapshots(dir, &dir.join("reinstall.tmp"), &aside);
-            hold("INV-R14", replaced.is_ok(), || {
-                format!("node {id} was sent a snapshot that it cannot believe: {replaced:?}")
-            })?;
-            machine.store = Arc::new(MemoryStore::new());
-            machine.has_bad_snapshot = false;
-            self.trace.count(self.world.now(), "reinstalled", [id, 0, 0]);
-        }
-        self.world.kill(process);
-        self.within(100_000, Event::Boot(id));
-        Ok(())
     }
 }

@@ -5,6 +5,7 @@
 use std::cell::{Cell, RefCell};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -17,6 +18,7 @@ use alluvium_state_machine::{Effect, MemoryStore, MetaStore};
 use alluvium_stdx::Prng;
 use alluvium_wal::sim::{Faults, SimDisk};
 use alluvium_wal::{Options, Owner, SteppedService, Wal, WalHandle};
+use futures::future::{Either, join, select};
 use tokio::sync::mpsc;
 
 use super::rot::Had;
@@ -31,6 +33,8 @@ pub(super) const CLUSTER: u128 = 7;
 const LIVES: u32 = 10_000;
 /// Small segments: the simulated disk holds every prepared byte in memory, and they are to be begun often.
 const SEGMENT_BYTES: u64 = 64 * 1024;
+/// What the log of a worn machine keeps in memory: a few entries.
+const WORN_CACHE_BYTES: u64 = 4 * 1024;
 
 /// What a disk is asked to do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,6 +64,13 @@ pub(super) struct Machine {
     pub(super) capacity_bytes: Option<u64>,
     /// Whether there is no room for metadata.
     pub(super) is_store_full: Arc<AtomicBool>,
+    /// Whether reads of its metadata find damage.
+    pub(super) is_store_damaged: Arc<AtomicBool>,
+    /// Whether no node has started since its metadata was damaged.
+    pub(super) lacks_store: bool,
+    /// The newest format that its next process reads, if that is of the earlier program.
+    pub(super) format: Option<u16>,
+    is_worn: bool,
     /// Which read of the next opening of its log fails.
     pub(super) fails_opening_at: Option<u64>,
     /// After how many of its steps its process ends.
@@ -68,8 +79,14 @@ pub(super) struct Machine {
     pub(super) stopping: Option<Process>,
     /// Whether it is away for long.
     pub(super) is_away: bool,
+    /// Whether its repair found that it is no member any more: it stays off.
+    pub(super) is_retired: bool,
+    /// Whether something has rotted that its log does without, as one of the two slots of its watermark.
+    pub(super) has_hidden_rot: bool,
     /// Whether its newest snapshot was damaged.
     pub(super) has_bad_snapshot: bool,
+    /// How many processes it had had by then.
+    pub(super) bad_snapshot_life: u32,
     /// What its log had before it was damaged; nothing when it is whole.
     pub(super) had: Option<Had>,
     /// Whether a process ran on it since: it may have let go of what was damaged.
@@ -87,7 +104,7 @@ pub(super) struct Life {
     /// Nothing while it starts.
     pub(super) node: Option<RaftNode>,
     pub(super) log: WalHandle,
-    service: Rc<RefCell<SteppedService>>,
+    pub(super) service: Rc<RefCell<SteppedService>>,
     /// Which works are under way: one of each kind.
     busy: [Rc<Cell<bool>>; 3],
     /// Held, so that hints find a reader, until jobs read them.
@@ -117,11 +134,18 @@ impl Machine {
             is_harmed: false,
             capacity_bytes: None,
             is_store_full: Arc::default(),
+            is_store_damaged: Arc::default(),
+            lacks_store: false,
+            format: None,
+            is_worn: plan.is_worn,
             fails_opening_at: None,
             steps_left: None,
             stopping: None,
             is_away: false,
+            is_retired: false,
+            has_hidden_rot: false,
             has_bad_snapshot: false,
+            bad_snapshot_life: 0,
             had: None,
             has_run_damaged: false,
             repairing: None,
@@ -153,7 +177,15 @@ impl Machine {
     /// Says whether its disk is a reason for its node to end.
     pub(super) fn may_fail(&self) -> bool {
         let is_full = self.capacity_bytes.is_some() || self.is_store_full.load(Ordering::Relaxed);
-        self.is_harmed || is_full || self.had.is_some()
+        // The next process must get over it.
+        let is_state_damaged = self.is_store_damaged.load(Ordering::Relaxed)
+            || self.has_bad_snapshot && self.bad_snapshot_life == self.lives;
+        self.is_harmed || is_full || self.had.is_some() || is_state_damaged
+    }
+
+    /// Says whether its snapshot or its metadata was damaged since a node started on it.
+    pub(super) fn has_bad_state(&self) -> bool {
+        self.has_bad_snapshot || self.lacks_store
     }
 
     /// Returns the number of its next process.
@@ -166,6 +198,9 @@ impl Machine {
     pub(super) fn options(&self) -> Options {
         let mut options = Options::new(Owner { cluster: CLUSTER, node: self.id });
         options.segment_bytes = SEGMENT_BYTES;
+        if self.is_worn {
+            options.cache_bytes = WORN_CACHE_BYTES;
+        }
         options
     }
 
@@ -175,9 +210,14 @@ impl Machine {
     }
 
     /// Returns the node that runs on it, if it has started.
-    pub(super) fn serving(&self) -> Option<(Process, RaftNode)> {
+    pub(super) fn running(&self) -> Option<(Process, &RaftNode)> {
         let life = self.life.as_ref()?;
-        Some((life.process, life.node.clone()?))
+        Some((life.process, life.node.as_ref()?))
+    }
+
+    /// Returns the same to take along. A handle has many parts, so who only looks does without one.
+    pub(super) fn serving(&self) -> Option<(Process, RaftNode)> {
+        self.running().map(|(process, node)| (process, node.clone()))
     }
 }
 
@@ -202,8 +242,13 @@ impl Cluster {
             purge_margin: 4,
             is_quarantined: false,
         };
+        if machine.is_store_damaged.swap(false, Ordering::Relaxed) {
+            machine.store = Arc::new(MemoryStore::new());
+        }
+        self.wire.limit_format(id, machine.format);
+        let is_damaged = Arc::clone(&machine.is_store_damaged);
         let (memory, is_full) = (Arc::clone(&machine.store), Arc::clone(&machine.is_store_full));
-        let store: Arc<dyn MetaStore> = Arc::new(Store { memory, is_full });
+        let store: Arc<dyn MetaStore> = Arc::new(Store { memory, is_full, is_damaged });
         let (wire, notes) = (self.wire.clone(), Rc::clone(&self.notes));
         machine.life = Some(Life {
             process,
@@ -225,7 +270,11 @@ impl Cluster {
     /// Opens the log for the next process, if there is to be one; has it repaired if that is what it needs.
     fn open_log(&mut self, id: u64) -> Result<Option<(Process, Wal)>, Violation> {
         let machine = self.machines.get_mut(&id).expect("machines stay");
-        if machine.life.is_some() || machine.repairing.is_some() || machine.is_away {
+        if machine.life.is_some()
+            || machine.repairing.is_some()
+            || machine.is_away
+            || machine.is_retired
+        {
             return Ok(None);
         }
         let process = machine.next_process();
@@ -249,6 +298,11 @@ impl Cluster {
                 return Ok(Some((process, wal)));
             }
             Err(error) if error.is_corruption() && machine.had.is_some() => {
+                self.mend(id, process, error);
+            }
+            // A write to the other slot was torn.
+            Err(error @ alluvium_wal::Error::CorruptWatermark) if machine.has_hidden_rot => {
+                machine.had = Some(self.judge.on_disk(id));
                 self.mend(id, process, error);
             }
             Err(error) => {
@@ -275,17 +329,12 @@ impl Cluster {
         }
         let node = match started {
             Ok(node) => node,
-            Err(error) => {
-                let id = machine_of(process);
-                if self.machines.get(&id).is_some_and(|machine| machine.has_bad_snapshot) {
-                    self.reinstall(id);
-                    return Ok(());
-                }
-                return self.failed(process, &chain(&error));
-            }
+            Err(error) => return self.failed(process, &chain(&error)),
         };
         let machine = self.machines.get_mut(&machine_of(process)).expect("machines stay");
-        machine.has_bad_snapshot = false;
+        // What rots while a node starts may have been read before.
+        machine.has_bad_snapshot &= machine.bad_snapshot_life == machine.lives;
+        machine.lacks_store = machine.is_store_damaged.load(Ordering::Relaxed);
         machine.life.as_mut().expect("it was there above").node = Some(node.clone());
         self.judge.started(machine_of(process));
         self.open_lake(process, &node);
@@ -295,7 +344,12 @@ impl Cluster {
                 // It fails when the node ends before, which is told below.
                 drop(node.initialize_single().await);
             }
-            let fault = node.stopped().await;
+            let damage = async {
+                node.log_damage().await;
+                notes.borrow_mut().push(Note::Damaged(process));
+            };
+            let tended = pin!(join(node.tend_snapshots(), damage));
+            let Either::Left((fault, _)) = select(pin!(node.stopped()), tended).await;
             let fault = fault.map_or_else(|| "nothing".to_owned(), |fault| chain(&*fault));
             notes.borrow_mut().push(Note::Failed(process, fault));
         };

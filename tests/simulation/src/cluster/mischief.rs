@@ -16,12 +16,15 @@ use crate::plan::{Mischief, Network};
 
 /// How long a fault lasts at most, in microseconds.
 const LASTS_US: u64 = 3_000_000;
+/// How long a leader is left alone: longer than the others need to elect another one.
+const ALONE: Duration = Duration::from_secs(2);
 
 impl Cluster {
     /// Begins with faults, and with clients.
     pub(super) fn begin_chaos(&mut self) {
         self.enter(Phase::Chaos);
         self.network = self.plan.network;
+        self.begin_with_earlier_program();
         self.within(self.plan.pause_ms * 1_000, Event::Mischief);
         for client in 0..self.clients.len() {
             self.within(50_000, Event::Begin(client));
@@ -46,6 +49,7 @@ impl Cluster {
         for id in nodes {
             self.free_disks(id);
             self.steady_clock(id);
+            self.upgrade(id);
             // What rots in a node that runs is found when it is read: here, at its next start.
             if self.machines.get(&id).is_some_and(|machine| machine.had.is_some()) {
                 self.cut_power(id);
@@ -105,7 +109,7 @@ impl Cluster {
             Mischief::SlowDisk => self.slow_disk(id, lasts),
             Mischief::Rot => self.rot_two(id, other, prng),
             Mischief::LiveRot => self.rot_live(id, prng),
-            Mischief::SnapshotRot => self.rot_snapshot(id, prng),
+            Mischief::SnapshotRot => self.rot_snapshot_and_cut_power(id, prng),
             Mischief::Pause => self.pause(id, lasts),
             Mischief::Kill => self.end_within_steps(id, prng),
             Mischief::Restart => self.restart(id),
@@ -128,6 +132,14 @@ impl Cluster {
             Mischief::Recreate => self.wish(Wish::Drop),
             Mischief::Upload => self.wish(Wish::upload(prng)),
             Mischief::Burst => self.burst(prng),
+            Mischief::LoneLeader => self.leave_leader_alone(),
+            Mischief::Estrange => self.estrange(id, other, prng),
+            Mischief::Forge => self.forge(id, prng),
+            Mischief::StoreRot => self.rot_store(id, prng),
+            Mischief::LiveSnapshotRot => self.rot_snapshot(id, prng),
+            Mischief::Scrub => self.scrub(id),
+            Mischief::Upgrade => self.change_program(id, prng),
+            Mischief::Alarm => self.raise_alarm(prng),
         }
     }
 
@@ -159,6 +171,14 @@ impl Cluster {
     fn divide(&mut self, lasts: Duration, prng: &mut Prng) -> bool {
         let side = self.wanted.iter().copied().filter(|_| prng.one_in(2)).collect();
         self.cut(self.between(&side), lasts)
+    }
+
+    /// Cuts the one that leads off from all others, and has its clock go slow: it goes on to believe that it leads.
+    fn leave_leader_alone(&mut self) -> bool {
+        let Some(leader) = self.leader_id() else { return false };
+        self.slow_clock(leader, ALONE);
+        self.alone = Some(leader);
+        self.cut(self.between(&BTreeSet::from([leader])), ALONE)
     }
 
     /// Leaves each node its two neighbors in a ring; of three, the one in the middle reaches both others.
@@ -203,6 +223,21 @@ impl Cluster {
             drop(node.purge(LogIndex::MAX).await);
         });
         true
+    }
+
+    /// Does what the peer port does when the leader's address refuses connections. Half of the time the leader lives.
+    fn raise_alarm(&mut self, prng: &mut Prng) -> bool {
+        let Some(leader) = self.leader_id() else { return false };
+        if prng.one_in(2) {
+            self.cut_power(leader);
+        }
+        let others = self.wanted.iter().filter(|id| **id != leader && !prng.one_in(4));
+        let others: Vec<_> = others.filter_map(|id| self.machines.get(id)?.serving()).collect();
+        let is_raised = !others.is_empty();
+        for (process, node) in others {
+            self.world.spawn(process, async move { drop(node.replace_leader(leader).await) });
+        }
+        is_raised
     }
 
     /// Tells a node to hand over; says whether it leads.

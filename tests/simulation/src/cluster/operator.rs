@@ -46,15 +46,22 @@ impl Cluster {
             }
             return;
         };
-        self.operating = Some(process);
         self.is_settled = false;
+        let keeper = self.lake.as_ref().and_then(|lake| lake.node(process)).cloned();
+        if matches!(step, Step::Remove(_)) && self.lake.is_some() && keeper.is_none() {
+            return;
+        }
+        self.operating = Some(process);
         let notes = Rc::clone(&self.notes);
         self.world.spawn(process, async move {
             // What fails is tried again at a later look.
             drop(match step {
                 Step::Add(id) => leader.add_learner(Some(id), &address_of(id)).await.map(drop),
                 Step::Promote(ids) => leader.promote(&ids).await,
-                Step::Remove(id) => leader.remove(&[id]).await,
+                Step::Remove(id) => match &keeper {
+                    Some(keeper) if !keeper.can_spare(id).await => Ok(()),
+                    _ => leader.remove(&[id]).await,
+                },
                 Step::Settle => leader.settle_voters().await,
             });
             notes.borrow_mut().push(Note::Operated(Operated));
@@ -132,10 +139,10 @@ impl Cluster {
 
     /// Returns the node that leads, as far as it knows: of several, the newest.
     pub(super) fn leader(&self) -> Option<(Process, RaftNode)> {
-        let nodes = self.machines.values().filter_map(Machine::serving);
+        let nodes = self.machines.values().filter_map(Machine::running);
         let leaders = nodes.map(|(process, node)| (node.status(), process, node));
         let leaders = leaders.filter(|(status, _, _)| status.role == Role::Leader);
         let newest = leaders.max_by_key(|(status, _, _)| status.term.0);
-        newest.map(|(_, process, node)| (process, node))
+        newest.map(|(_, process, node)| (process, node.clone()))
     }
 }

@@ -1,4 +1,4 @@
-//! Logs that rot while their machines are off or run, snapshots that rot, and nodes that repair theirs from the others.
+//! Logs that rot while their machines are off or run, and nodes that repair theirs from the others.
 //!
 //! It must not harm what nobody has any more: two machines at most are damaged at a time, and the second only where another one has
 //! what it had. Invariant: a node under repair gives what is intact, and promises nothing; its log afterwards has every committed
@@ -7,7 +7,6 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use alluvium_simulated_network::repair;
@@ -15,19 +14,30 @@ use alluvium_simulated_raft::{
     DamagedLog, Fault, Irreparable, LeaderHint, LogPlaces, Remains, Repaired,
 };
 use alluvium_simulated_runtime::Process;
-use alluvium_stdx::{Prng, durable};
+use alluvium_stdx::Prng;
 use alluvium_wal::inspect::{Finding, inspect, open_in_memory};
 use alluvium_wal::sim::SimDisk;
 use alluvium_wal::{Error, Options, Storage, Wal};
 
-use super::machine::{Life, address_of, machine_of};
+use super::machine::{Life, Machine, address_of, machine_of};
 use super::{Cluster, Note};
 use crate::invariants::{STREAM, Violation, hold};
+
+mod forgery;
+mod state;
 
 /// Machines whose logs are damaged at one time.
 const DAMAGED_MAX: usize = 2;
 /// The most bytes that one fault damages.
 const SPOT_BYTES: u64 = 4_096;
+/// What is said of a record that became another one.
+const FORGED: &str = "record with another past";
+
+/// How often one is looked for.
+const FORGE_TRIES: u64 = 8;
+
+/// Damages a file of a disk, of so many bytes; says how, if there was something to damage.
+type Harm = fn(&SimDisk, (&str, u64), &mut Prng) -> Option<&'static str>;
 
 /// What a log had before it was damaged: the tags of its entries, by index.
 pub(super) type Had = BTreeMap<u64, u128>;
@@ -86,7 +96,19 @@ impl Cluster {
             return false;
         }
         self.cut_power(id);
-        self.damage_log(id, prng)
+        self.damage_log(id, prng, damage)
+    }
+
+    /// Cuts the power of a node, and has a record of its log become another one.
+    ///
+    /// One machine at a time: what it gives to others looks as if it were intact.
+    pub(super) fn forge(&mut self, id: u64, prng: &mut Prng) -> bool {
+        if 0 < self.damaged() || !self.can_rot() {
+            return false;
+        }
+        self.cut_power(id);
+        // Not each file of a log has such a record.
+        (0..FORGE_TRIES).any(|_| self.damage_log(id, prng, forge))
     }
 
     /// Damages the log of a node that runs, and has synced all that it was given: it finds out when it reads that part, or
@@ -97,7 +119,7 @@ impl Cluster {
         if !is_quiet || machine.is_harmed || 0 < self.damaged() || !self.can_rot() {
             return false;
         }
-        self.damage_log(id, prng)
+        self.damage_log(id, prng, damage)
     }
 
     fn damaged(&self) -> usize {
@@ -106,12 +128,12 @@ impl Cluster {
 
     /// The others are to have what is damaged.
     fn can_rot(&self) -> bool {
-        let lacks_state = self.machines.values().any(|machine| machine.has_bad_snapshot);
+        let lacks_state = self.machines.values().any(Machine::has_bad_state);
         !lacks_state && self.is_settled && 2 <= self.wanted.len()
     }
 
     /// Says whether the damage is one that a log finds.
-    fn damage_log(&mut self, id: u64, prng: &mut Prng) -> bool {
+    fn damage_log(&mut self, id: u64, prng: &mut Prng, harm: Harm) -> bool {
         let damaged = self.damaged();
         let machine = self.machines.get_mut(&id).expect("machines stay");
         let (disk, options) = (machine.disk.clone(), machine.options());
@@ -121,7 +143,7 @@ impl Cluster {
         let picked = prng.pick(&disk.files()).cloned().filter(|(_, len_bytes)| 0 < *len_bytes);
         let Some((name, len_bytes)) = picked else { return false };
         let old = disk.content(&name).expect("it is in the list");
-        let kind = damage(&disk, (&name, len_bytes), prng);
+        let Some(kind) = harm(&disk, (&name, len_bytes), prng) else { return false };
         let Ok(found) = catch_unwind(AssertUnwindSafe(|| content(&disk, options))) else {
             // So will its node, which is judged then.
             machine.had = Some(before.0);
@@ -135,7 +157,10 @@ impl Cluster {
                 }
             }
             // Nobody can tell a last write that rots from one that was torn: see "Not covered" in `docs/formats/wal.md`.
-            Ok(after) if after == before => return false,
+            Ok(after) if after == before && kind != FORGED => {
+                machine.has_hidden_rot = true;
+                return false;
+            }
             // Somebody was told that it is durable: that this log opens is judged when its node starts.
             Ok(_) if lacks_acknowledged(&disk, options) => {}
             Ok(_) | Err(_) => {
@@ -148,30 +173,6 @@ impl Cluster {
         let what = if damaged == 0 { "damaged log" } else { "second damaged log" };
         self.trace.count(self.world.now(), what, [id, 0, 0]);
         self.trace.inject(kind);
-        true
-    }
-
-    /// Damages the newest snapshot of a node, which then starts anew.
-    ///
-    /// Not where the log ends in an entry that was never committed: with the state of another member, such a node refuses to
-    /// start, because the two differ.
-    pub(super) fn rot_snapshot(&mut self, id: u64, prng: &mut Prng) -> bool {
-        if 0 < self.damaged() || !self.can_rot() || !self.judge.ends_committed(id) {
-            return false;
-        }
-        let machine = self.machines.get_mut(&id).expect("machines stay");
-        let files = std::fs::read_dir(&machine.snapshots).into_iter().flatten().flatten();
-        let snapshots = files.map(|file| file.path());
-        let is_snapshot = |path: &PathBuf| path.extension().is_some_and(|kind| kind == "alvs");
-        let Some(newest) = snapshots.filter(is_snapshot).max() else { return false };
-        let Ok(mut bytes) = std::fs::read(&newest) else { return false };
-        let at = prng.below(u64::try_from(bytes.len()).expect("snapshots are small"));
-        if let Some(byte) = bytes.get_mut(usize::try_from(at).expect("snapshots are small")) {
-            *byte ^= 1 << prng.below(8);
-        }
-        durable::write(&newest, &bytes).expect("the machine has room");
-        machine.has_bad_snapshot = true;
-        self.cut_power(id);
         true
     }
 
@@ -238,7 +239,7 @@ impl Cluster {
             Ok(repaired) => repaired,
             Err(Fault::Irreparable { why: Irreparable::Removed { .. } }) => {
                 // It stays off, and nobody misses it.
-                machine.had = None;
+                (machine.had, machine.is_retired) = (None, true);
                 return hold("INV-R14", !self.wanted.contains(&id), || {
                     format!("node {id} was not repaired, as if it were no member")
                 });
@@ -281,8 +282,15 @@ impl Cluster {
     }
 }
 
+/// Has a record become another one that is whole in itself.
+fn forge(disk: &SimDisk, (name, _): (&str, u64), prng: &mut Prng) -> Option<&'static str> {
+    let forged = forgery::forged(&disk.content(name)?, prng)?;
+    disk.put(name, &forged);
+    Some(FORGED)
+}
+
 /// Flips a bit, or has a write of another place land here; says which.
-fn damage(disk: &SimDisk, (name, len_bytes): (&str, u64), prng: &mut Prng) -> &'static str {
+fn damage(disk: &SimDisk, (name, len_bytes): (&str, u64), prng: &mut Prng) -> Option<&'static str> {
     let content = disk.content(name).expect("the caller found it");
     // Most of a segment is empty: aim at what was written.
     let written = content.iter().rposition(|&byte| byte != 0).map_or(0, |last| last + 1);
@@ -290,7 +298,7 @@ fn damage(disk: &SimDisk, (name, len_bytes): (&str, u64), prng: &mut Prng) -> &'
     let at = prng.below(written);
     if prng.one_in(2) {
         disk.flip_bit(name, at * 8 + prng.below(8));
-        return "flipped bit";
+        return Some("flipped bit");
     }
     let (from, len) = (prng.below(written), 1 + prng.below(SPOT_BYTES));
     let place = |at: u64| usize::try_from(at).expect("files are small");
@@ -300,5 +308,5 @@ fn damage(disk: &SimDisk, (name, len_bytes): (&str, u64), prng: &mut Prng) -> &'
     let part = &part[..end - place(at)];
     content[place(at)..end].copy_from_slice(part);
     disk.put(name, &content);
-    "misdirected write"
+    Some("misdirected write")
 }

@@ -1,4 +1,4 @@
-//! The metadata store of a machine, on a disk that may have no room.
+//! The metadata store of a machine, on a disk that may have no room, or rot.
 //!
 //! It must not lose what it took. Invariant: what is refused for want of room has changed nothing.
 
@@ -12,7 +12,7 @@ use alluvium_state_machine::{
     CommitBatch, Key, MemoryStore, MetaStore, ScanRange, SnapshotMeta, StateDigest, StoreError,
     Table, Version, View, ViewError,
 };
-use alluvium_types::LogIndex;
+use alluvium_types::{ErrorKind, LogIndex};
 
 /// The store as a node has it.
 #[derive(Debug)]
@@ -20,9 +20,22 @@ pub(super) struct Store {
     pub(super) memory: Arc<MemoryStore>,
     /// Shared with the machine, which says when there is room.
     pub(super) is_full: Arc<AtomicBool>,
+    /// The same, of damage.
+    pub(super) is_damaged: Arc<AtomicBool>,
 }
 
 impl Store {
+    fn check_whole(&self, table: Table) -> Result<(), ViewError> {
+        if !self.is_damaged.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        Err(ViewError::Read {
+            table,
+            kind: ErrorKind::Corrupt,
+            source: "a block is damaged".into(),
+        })
+    }
+
     fn find_room(&self) -> Result<(), StoreError> {
         if !self.is_full.load(Ordering::Relaxed) {
             return Ok(());
@@ -34,6 +47,7 @@ impl Store {
 
 impl View for Store {
     fn get_at(&self, table: Table, key: &Key, at: LogIndex) -> Result<Option<Vec<u8>>, ViewError> {
+        self.check_whole(table)?;
         self.memory.get_at(table, key, at)
     }
 
@@ -42,6 +56,7 @@ impl View for Store {
         range: &ScanRange<'_>,
         at: LogIndex,
     ) -> Result<Vec<(Key, Vec<u8>)>, ViewError> {
+        self.check_whole(range.table)?;
         self.memory.scan_at(range, at)
     }
 

@@ -83,7 +83,7 @@ impl Cluster {
             }
             return self.within(5_000_000, Event::Vanish(payload));
         }
-        let machine = self.machines.get(&to);
+        let machine = self.machines.get(&to).filter(|_| !matches!(payload, Payload::Delivery(_)));
         match (payload, machine.and_then(super::Machine::serving)) {
             (Payload::Request(ask), Some((process, node))) => {
                 // Asked in its own process, so that what it starts meanwhile ends with it.

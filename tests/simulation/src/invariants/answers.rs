@@ -34,6 +34,11 @@ impl Answers {
         self.open.retain(|_, asked| *asked != process);
     }
 
+    /// Counts what a process has not answered yet.
+    pub(crate) fn open_at(&self, process: Process) -> usize {
+        self.open.values().filter(|asked| **asked == process).count()
+    }
+
     pub(crate) fn are_all_there(&self) -> bool {
         self.open.is_empty()
     }

@@ -3,7 +3,7 @@
 //! It must not look at a bucket by itself. Invariant: each committed entry and each deed of a store is judged once.
 
 use alluvium_simulated_raft::RaftNode;
-use alluvium_state_machine::{MemoryStore, MetaStore as _};
+use alluvium_state_machine::MemoryStore;
 use alluvium_types::LogIndex;
 use alluvium_wal::WalHandle;
 
@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use super::alike::Alike;
 use super::model::Model;
 use super::{STREAM, Violation, conserved, readable, swept};
-use crate::objects::Deed;
+use crate::objects::{Deed, in_home};
 
 /// Judges data files.
 #[derive(Debug, Default)]
@@ -33,7 +33,7 @@ impl Files {
         log: &WalHandle,
         (raft, store): (Option<&RaftNode>, &MemoryStore),
     ) -> Result<(), Violation> {
-        let applied = store.raft().applied.map_or(0, |applied| applied.index.0);
+        let applied = store.applied().map_or(0, |applied| applied.index.0);
         let next = self.model.applied() + 1;
         if next <= applied {
             // What came with a snapshot was applied by another node, and is known.
@@ -59,16 +59,19 @@ impl Files {
     /// Judges what a node did with an object of a bucket that `readers` read, the oldest of them as of an index.
     pub(crate) fn judge<'a>(
         &mut self,
-        node: u64,
+        (node, bucket): (u64, &str),
         deed: &Deed,
         (readers, oldest): (impl IntoIterator<Item = (u64, &'a MemoryStore)>, Option<LogIndex>),
     ) -> Result<(), Violation> {
         match deed {
-            Deed::Put(key, hash) => self.alike.put(node, key, *hash),
+            Deed::Put(key, hash) => self.alike.put(node, &in_home(key).1, *hash),
             Deed::Deleted(key) => {
                 self.deleted += 1;
-                swept::check(node, key, readers)?;
-                swept::check_reads(node, key, (&self.model, oldest))
+                let (drawn, key) = in_home(key);
+                let home =
+                    drawn.map_or_else(|| bucket.to_owned(), |drawn| format!("{bucket}/{drawn}"));
+                swept::check(node, (&home, &key), readers)?;
+                swept::check_reads(node, (&home, &key), (&self.model, oldest))
             }
         }
     }

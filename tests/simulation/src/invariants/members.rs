@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use alluvium_simulated_raft::Frame;
 
-use super::matching::{Logged, Mirror};
+use super::committed::Committed;
+use super::matching::Logged;
 use super::{Violation, hold};
 
 /// A majority of each set decides. While voters change, there are two.
@@ -35,10 +36,14 @@ impl Members {
         Ok(())
     }
 
-    /// Returns who may decide what stands at an index of a log: the last membership up to there, and every later one.
-    pub(super) fn deciding(&self, index: u64, log: &Mirror) -> impl Iterator<Item = &Voters> {
+    /// Returns who may decide what stands at an index of the log: the last committed membership up to there, and every later one.
+    pub(super) fn deciding(
+        &self,
+        index: u64,
+        committed: &Committed,
+    ) -> impl Iterator<Item = &Voters> {
         let mut earlier = self.0.range(..=(index, u128::MAX)).rev();
-        let before = earlier.find(|((at, tag), _)| log.has(*at, *tag));
+        let before = earlier.find(|((at, tag), _)| committed.has(*at, *tag));
         let later = self.0.range((index.saturating_add(1), 0)..);
         before.into_iter().chain(later).map(|(_, voters)| voters)
     }

@@ -11,8 +11,8 @@ use alluvium_state_machine::{
     BatchEntry, EntryContent, MemoryStore, MetaStore as _, apply_batch, catalog, payload_hash,
 };
 use alluvium_types::{
-    Command, DatasetKey, Drop, Entry, EntryKind, Envelope, FileId, KeyBlock, LogIndex, NodeId,
-    Outcome, RowSource, Stage, UploadId,
+    Command, DatasetKey, Drop, Entry, EntryKind, Envelope, FileId, Keep, KeepChange, KeyBlock,
+    LogIndex, NodeId, Outcome, RowSource, Stage, UploadId,
 };
 use bytes::Bytes;
 
@@ -39,8 +39,8 @@ pub(crate) struct Model {
     staged: BTreeMap<(DatasetKey, UploadId), BTreeMap<u32, Bytes>>,
     /// The rows of each file that was planned.
     files: BTreeMap<(DatasetKey, FileId), Vec<(u64, Bytes)>>,
-    /// Rows that were written, and files that were attested.
-    pub(crate) taken: [u64; 2],
+    /// Rows that were written, files that were attested, and datasets that were moved.
+    pub(crate) taken: [u64; 3],
 }
 
 /// A command that was taken, with the state before it.
@@ -52,7 +52,7 @@ pub(crate) struct Taken<'a> {
 impl Model {
     /// Returns the last entry that is in it.
     pub(crate) fn applied(&self) -> u64 {
-        self.store.raft().applied.map_or(0, |applied| applied.index.0)
+        self.store.applied().map_or(0, |applied| applied.index.0)
     }
 
     /// Applies the next entry; `look` sees a command that is taken before it has its effect.
@@ -96,7 +96,11 @@ impl Model {
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "the others change no rows")]
     fn take(&mut self, index: u64, command: &Command, body: &Bytes) {
-        let [rows, files] = &mut self.taken;
+        let [rows, files, moves] = &mut self.taken;
+        *moves += u64::from(matches!(
+            command,
+            Command::Keep(Keep { change: KeepChange::Move { .. }, .. })
+        ));
         *rows += u64::from(matches!(command, Command::Append(_) | Command::Upsert(_)));
         *files += u64::from(matches!(command, Command::Attest(_) | Command::AttestIn(_)));
         match command {
@@ -181,11 +185,21 @@ impl Model {
         found.expect("a store in memory has no faults")
     }
 
-    /// Returns since when nothing refers to a file whose object is to be deleted.
-    pub(crate) fn given_up_at(&self, wanted: (DatasetKey, FileId)) -> Option<LogIndex> {
+    /// Returns since when nothing refers to the object of a file in a home, if it is to be deleted there.
+    pub(crate) fn given_up_at(&self, wanted: (DatasetKey, FileId), home: &str) -> Option<LogIndex> {
         let all = catalog::sweepable(&self.store).expect("a store in memory has no faults");
         let found = all.into_iter().find(|(dataset, file, _)| (*dataset, *file) == wanted);
-        found.map(|(_, _, record)| record.since)
+        let swept = found.filter(|(_, _, record)| record.bucket == home);
+        swept.map(|(_, _, record)| record.since).or_else(|| {
+            let kept =
+                catalog::kept(&self.store, wanted.0).expect("a store in memory has no faults");
+            kept.leaves.filter(|leaves| leaves.bucket == home).map(|leaves| leaves.since)
+        })
+    }
+
+    /// Says whether a file is to be in a home.
+    pub(crate) fn refers(&self, file: (DatasetKey, FileId), home: &str) -> bool {
+        super::swept::refers(&self.store, file, home)
     }
 
     /// Returns the rows that a planned file must have.

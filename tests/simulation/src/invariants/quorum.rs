@@ -5,18 +5,18 @@
 
 use std::collections::BTreeSet;
 
-use super::matching::Mirror;
+use super::committed::Committed;
 use super::members::{Members, decides};
 use super::{Violation, hold};
 
-/// Judges an entry that was applied for the first time, from `log`, and is on the disks of `holders`.
+/// Judges an entry that was applied for the first time, and is on the disks of `holders`.
 pub(super) fn check(
     members: &Members,
     (index, tag): (u64, u128),
-    log: &Mirror,
+    committed: &Committed,
     holders: &BTreeSet<u64>,
 ) -> Result<(), Violation> {
-    let is_kept = members.deciding(index, log).any(|voters| decides(voters, holders));
+    let is_kept = members.deciding(index, committed).any(|voters| decides(voters, holders));
     hold("INV-R15", is_kept, || {
         format!("{tag:x} at index {index} is applied, and on the disks of {holders:?} alone")
     })

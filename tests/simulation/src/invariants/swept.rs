@@ -12,15 +12,15 @@ use super::{Violation, hold};
 /// Judges that a node deleted an object; `readers` are the nodes that read the bucket it was in.
 pub(super) fn check<'a>(
     node: u64,
-    key: &Path,
+    (home, key): (&str, &Path),
     readers: impl IntoIterator<Item = (u64, &'a MemoryStore)>,
 ) -> Result<(), Violation> {
     let Some((dataset, file)) = file_of(key) else { return Ok(()) };
     for (reader, store) in readers {
-        let found = catalog::file(store, dataset, file, LogIndex::MAX);
-        let found = found.expect("a store in memory has no faults");
-        hold("INV-R32", found.is_none(), || {
-            format!("node {node} deleted {key}, to which the state of node {reader} refers")
+        hold("INV-R32", !refers(store, (dataset, file), home), || {
+            format!(
+                "node {node} deleted {key} in {home}, to which the state of node {reader} refers"
+            )
         })?;
     }
     Ok(())
@@ -29,16 +29,28 @@ pub(super) fn check<'a>(
 /// Judges the same by those who read at that moment, the `oldest` of them as of an index.
 pub(super) fn check_reads(
     node: u64,
-    key: &Path,
+    (home, key): (&str, &Path),
     (model, oldest): (&Model, Option<LogIndex>),
 ) -> Result<(), Violation> {
     let (Some(file), Some(oldest)) = (file_of(key), oldest) else { return Ok(()) };
-    let since = model.given_up_at(file);
+    let since = model.given_up_at(file, home);
     hold("INV-R32", since.is_none_or(|since| since <= oldest), || {
         format!(
-            "node {node} deleted {key}, given up at {since:?}, while somebody reads as of {oldest}"
+            "node {node} deleted {key} in {home}, given up at {since:?}, while somebody reads as of {oldest}"
         )
     })
+}
+
+/// Says whether a state has a file, of a dataset that is in this home.
+pub(super) fn refers(
+    store: &MemoryStore,
+    (dataset, file): (DatasetKey, FileId),
+    home: &str,
+) -> bool {
+    let found = catalog::file(store, dataset, file, LogIndex::MAX);
+    let record = catalog::dataset(store, dataset, LogIndex::MAX);
+    found.expect("a store in memory has no faults").is_some()
+        && record.expect("a store in memory has no faults").is_none_or(|it| it.bucket == home)
 }
 
 fn file_of(key: &Path) -> Option<(DatasetKey, FileId)> {

@@ -42,6 +42,8 @@ pub(in crate::cluster) enum Errand {
     Read,
     /// Bytes rot on a disk.
     Spoil,
+    /// A dataset goes to the other bucket.
+    Move,
 }
 
 impl Cluster {
@@ -49,16 +51,17 @@ impl Cluster {
         let is_calm = self.phase == Phase::Calm;
         match errand {
             Errand::Read => self.read_somewhere(),
-            Errand::Write | Errand::Tend | Errand::Spoil if is_calm => return,
+            Errand::Write | Errand::Tend | Errand::Spoil | Errand::Move if is_calm => return,
             Errand::Write => self.write_row(),
             Errand::Tend => self.tend(),
             Errand::Spoil => self.spoil(),
+            Errand::Move => self.move_somewhere(),
         }
         let most_us = match errand {
             Errand::Write => 60_000,
             Errand::Tend => 400_000,
             Errand::Read => 600_000,
-            Errand::Spoil => 2_000_000,
+            Errand::Spoil | Errand::Move => 2_000_000,
         };
         self.errand_within(most_us, errand);
     }
@@ -123,6 +126,25 @@ impl Cluster {
         if let Some(command) = command {
             self.have_done(command, Vec::new());
         }
+    }
+
+    /// Asks any node to move a dataset, also while another one does.
+    fn move_somewhere(&mut self) {
+        let Some(store) = self.leading_store() else { return };
+        let Some(lake) = &mut self.lake else { return };
+        let all = catalog::list(store.as_ref(), LogIndex::MAX);
+        let all = all.expect("a store in memory has no faults");
+        let Some(record) = lake.prng.pick(&all).cloned() else { return };
+        let serving = self.wanted.iter().filter_map(|id| self.machines.get(id)?.serving());
+        let serving: Vec<Process> = serving.map(|(process, _)| process).collect();
+        let Some(&process) = lake.prng.pick(&serving) else { return };
+        let Some(node) = lake.node(process).cloned() else { return };
+        let to = if record.bucket == DEFAULT_BUCKET { super::COMMON } else { DEFAULT_BUCKET };
+        let numbers = [super::machine_of(process), record.dataset.incarnation.0, 0];
+        self.trace.count(self.world.now(), "move", numbers);
+        self.world.spawn(process, async move {
+            drop(node.move_dataset(&Caller::named("operator"), record.name.as_str(), to).await);
+        });
     }
 
     /// Has the log of a node be too long for a while.

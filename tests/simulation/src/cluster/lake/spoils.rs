@@ -6,8 +6,9 @@
 use bytes::Bytes;
 use object_store::path::Path;
 
+use alluvium_simulated_engine::DEFAULT_BUCKET;
 use alluvium_storage::DataFileName;
-use alluvium_types::FileId;
+use alluvium_types::{DatasetId, DatasetKey, FileId, Incarnation};
 
 use super::super::{Cluster, Phase};
 
@@ -60,8 +61,10 @@ impl Cluster {
         let content = own.and_then(|own| own.content(&spoiled.key));
         let is_right = content.is_some_and(|content| content == spoiled.was);
         let name = DataFileName::parse(&spoiled.key).expect("it is a data file");
-        let store = self.machines.get(&spoiled.node).map(|machine| &machine.store);
-        let is_needed = store.is_some_and(|store| super::refers_to(store, &name));
+        // By the log: the state of a node that has just ended may be from before the file.
+        let id = DatasetId(*name.dataset.as_bytes());
+        let dataset = DatasetKey { id, incarnation: Incarnation(name.incarnation) };
+        let is_needed = lake.judge.model.refers((dataset, FileId(name.file)), DEFAULT_BUCKET);
         if is_right || !is_needed || !self.wanted.contains(&spoiled.node) {
             let what =
                 if is_right { "file has its bytes again" } else { "damaged file not needed" };
