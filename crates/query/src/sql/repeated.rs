@@ -17,9 +17,11 @@ use super::question_mut;
 use crate::Error;
 
 mod called;
+mod recursive;
 mod series;
 
 use called::{MARK, columns_apart, name_casts};
+use recursive::name_recursions;
 use series::name_series;
 
 /// Gives columns that repeat a name one of their own, and those that are cast the names that Postgres gives them.
@@ -28,6 +30,7 @@ pub(crate) fn tell_apart(statement: &mut Statement) -> Result<(), Error> {
     let statement = question_mut(statement)?;
     name_series(statement);
     name_casts(statement);
+    name_recursions(statement);
     let query = match statement {
         SqlStatement::Query(query) => Some(query),
         SqlStatement::Insert(insert) => insert.source.as_mut(),
