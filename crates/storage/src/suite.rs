@@ -14,7 +14,9 @@ use uuid::Uuid;
 
 use crate::bucket::{Bucket, BucketKind, Put};
 use crate::error::Error;
+use crate::fault_store::{FaultRates, FaultStore};
 use crate::layout::DataFileName;
+use crate::{FileDigest, VerifiedFile};
 
 /// How many rounds of each check: a disk costs more than memory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,6 +48,23 @@ pub async fn run_shared(store: Arc<dyn ObjectStore>, seed: u64, rounds: Rounds) 
     Checks::of(store, BucketKind::Shared, seed).files_are_put_once(rounds).await;
 }
 
+/// Runs puts, reads and deletions against `store`, which must be empty, behind all faults that a store within the contract may have.
+///
+/// # Panics
+/// When what was acknowledged is not so afterwards, a read gives other bytes, or some kind of fault never struck.
+pub async fn run_on_a_bad_day(store: Arc<dyn ObjectStore>, seed: u64, rounds: u32) {
+    let rates = FaultRates { slow_one_in: 20, slow_ms_max: 2, ..FaultRates::BAD_DAY };
+    let faulty = Arc::new(FaultStore::new(Arc::clone(&store), seed, rates));
+    let bucket = Bucket::over("suite", Arc::clone(&faulty) as _, BucketKind::Shared);
+    let mut checks = Checks::of(store, BucketKind::Shared, seed);
+    for _ in 0..rounds {
+        checks.faults_are_told_and_change_no_byte(&bucket).await;
+    }
+    let counts = faulty.counts();
+    let struck = [counts.without_effect, counts.lost_replies, counts.damaged_reads];
+    assert!(!struck.contains(&0), "{counts:?}");
+}
+
 struct Checks {
     bucket: Bucket,
     prng: Prng,
@@ -53,6 +72,8 @@ struct Checks {
 }
 
 const RACERS: u64 = 4;
+/// How often a put is tried on a bad day.
+const TRIES_MAX: u32 = 20;
 
 impl Checks {
     fn of(store: Arc<dyn ObjectStore>, kind: BucketKind, seed: u64) -> Self {
@@ -85,6 +106,37 @@ impl Checks {
 
     async fn read(&self, key: &Path) -> Option<Bytes> {
         self.bucket.get(key).await.expect("a healthy store answers")
+    }
+
+    /// `faulty` is the bucket of these checks, behind faults. Any call to it may fail; none may say what is not so.
+    async fn faults_are_told_and_change_no_byte(&mut self, faulty: &Bucket) {
+        let (key, content) = (self.key(), self.content());
+        self.put_until_acknowledged(faulty, &key, &content).await;
+        let other = faulty.put_new(&key, Bytes::from_static(b"other")).await;
+        assert!(other.is_err(), "other bytes were taken: {other:?}");
+        let digest = Arc::new(FileDigest::of(&content));
+        let file = VerifiedFile::new(faulty.clone(), key.clone(), digest).expect("a data file");
+        if let Ok(read) = file.read(0..file.len_bytes()).await {
+            assert_eq!(read, content, "a damaged read was believed");
+        }
+        assert!(!matches!(faulty.head(&key).await, Ok(None)), "a failure was taken for absence");
+        assert_eq!(self.read(&key).await, Some(content), "faults changed the object");
+        if faulty.delete(&key).await.is_ok() {
+            assert!(self.read(&key).await.is_none(), "a deleted object is there");
+        }
+    }
+
+    async fn put_until_acknowledged(&self, faulty: &Bucket, key: &Path, content: &Bytes) {
+        for _ in 0..TRIES_MAX {
+            let put = faulty.put_new(key, content.clone()).await;
+            match self.read(key).await {
+                Some(found) => assert_eq!(found, *content, "a put that failed left other bytes"),
+                None => assert!(put.is_err(), "acknowledged and not there"),
+            }
+            if put.is_ok() {
+                break;
+            }
+        }
     }
 
     async fn absent_is_told_from_present(&mut self) {

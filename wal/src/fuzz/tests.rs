@@ -4,6 +4,7 @@
 //! check would find nothing.
 
 use alluvium_stdx::Prng;
+use alluvium_stdx::mangle::Corpus;
 
 use super::{EDIT_LEN, decode, recover};
 use crate::number::{u64_of, usize_of};
@@ -97,4 +98,13 @@ fn no_edit_of_a_log_makes_opening_panic_or_open_what_cannot_be_read() {
 #[test]
 fn a_log_without_edits_opens() {
     assert!(recover(&[]));
+}
+
+#[test]
+fn what_is_kept_for_searches_by_coverage_and_its_changes_break_no_promise() {
+    let decoded = Corpus::of("wal_decode").search(1, 500, |bytes| 0 < decode(bytes));
+    let recovered = Corpus::of("wal_recover").search(1, 30, recover);
+    for tried in [decoded, recovered] {
+        assert!(0 < tried.taken && 0 < tried.refused, "{tried:?}");
+    }
 }

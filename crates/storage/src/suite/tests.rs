@@ -1,10 +1,9 @@
-//! The contract suite on every backend: the disk's, memory's, and the simulator's without faults.
+//! The contract suite on every backend: the disk's, memory's, and the simulator's; and behind faults.
 
 use object_store::memory::InMemory;
 
 use super::*;
 use crate::durable_local::DurableLocal;
-use crate::fault_store::{FaultRates, FaultStore};
 
 fn block_on(future: impl Future<Output = ()>) {
     let mut builder = tokio::runtime::Builder::new_multi_thread();
@@ -36,4 +35,18 @@ fn museum_m19_the_fault_store_without_faults_keeps_the_contract() {
     let inner = Arc::new(InMemory::new());
     let store = Arc::new(FaultStore::new(inner, 3, FaultRates::NONE));
     block_on(run(store, 3, Rounds { races: 1_000, sequential: 1_000 }));
+}
+
+#[test]
+fn museum_m19_each_store_keeps_the_contract_on_a_bad_day() {
+    let dirs = [(); 2].map(|()| tempfile::tempdir().expect("temporary directory"));
+    DurableLocal::begin_shared(dirs[1].path()).expect("it is there");
+    let stores: [Arc<dyn ObjectStore>; 3] = [
+        Arc::new(DurableLocal::open(&dirs[0].path().join("root")).expect("open")),
+        Arc::new(DurableLocal::shared(dirs[1].path())),
+        Arc::new(InMemory::new()),
+    ];
+    for (seed, store) in (6..).zip(stores) {
+        block_on(run_on_a_bad_day(store, seed, 150));
+    }
 }

@@ -40,6 +40,8 @@ impl Place {
 async fn museum_m19_a_store_of_s3_keeps_the_contract() {
     let server = S3Server::start().await;
     suite::run_shared(server.client(), 5, Rounds { races: 100, sequential: 100 }).await;
+    let server = S3Server::start().await;
+    suite::run_on_a_bad_day(server.client(), 9, 150).await;
 }
 
 async fn register_in_lake(node: &Node, name: &str) -> Result<(), alluvium_engine::Error> {

@@ -117,7 +117,16 @@ async fn polars_deltalake_and_duckdb_read_the_rows_of_an_index_where_they_lie() 
     expect(&lake, &directory, fourth, true).await;
 
     let manifest = lake.dir().join("buckets/local/_catalog/manifests/t.parquet");
-    assert!(manifest.exists());
+    let read = "import sys, polars\n\
+        files = polars.read_parquet(sys.argv[1] + '/_catalog/manifests/t.parquet').to_dicts()\n\
+        held = [len(polars.read_parquet(sys.argv[1] + '/' + file['file'])) for file in files]\n\
+        assert held == [file['rows'] for file in files], files\n\
+        print(files[0]['log_index'], sum(held), sum(file['rows_hidden'] for file in files))";
+    let bucket = lake.dir().join("buckets/local").display().to_string();
+    let arguments = ["-c".to_owned(), read.to_owned(), bucket];
+    // It is written behind the table.
+    let expected = format!("{fourth} 4 1\n");
+    until("it is read", || async { run(&python(), &arguments).await == expected }).await;
     lake.node.drop_dataset(&caller(), "t").await.expect("drops");
     for _ in 0..600 {
         if versions(&directory).is_empty() && !manifest.exists() {

@@ -254,9 +254,16 @@ async fn a_store_on_a_bad_day_costs_time_and_no_row() {
         Box::pin(async move { node.compact(&caller(), "t").await.is_ok() })
     })
     .await;
+    // Few of the calls so far were reads, and which of them are struck depends on who came first.
+    until("a read is damaged", || async {
+        if let Ok((count, sum, _)) = totals(&nodes[2], SqlOptions::default()).await {
+            assert_eq!((count, sum), (800, (0..800).sum()));
+        }
+        0 < store.counts().damaged_reads
+    })
+    .await;
     let counts = store.counts();
     assert!(0 < counts.without_effect && 0 < counts.lost_replies, "nothing struck: {counts:?}");
-    assert!(0 < counts.damaged_reads, "nothing struck: {counts:?}");
     store.set_rates(FaultRates::NONE);
     check_same(nodes, 800, (0..800).sum()).await;
     for node in nodes {

@@ -105,6 +105,70 @@ async fn nonsense_is_hung_up_on_and_the_node_serves_on() {
     lake.node.shutdown().await.expect("stops");
 }
 
+/// Kinds of frames of HTTP/2, and the flag that ends a block of headers (RFC 9113, section 6).
+const HEADERS: u8 = 1;
+const RST_STREAM: u8 = 3;
+const CONTINUATION: u8 = 9;
+const END_HEADERS: u8 = 4;
+
+fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
+    let len = u32::try_from(payload.len()).expect("it is short").to_be_bytes();
+    [&len[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat()
+}
+
+/// Begins the `nth` call of a connection, whose request never comes.
+fn call(nth: u32, flags: u8) -> Vec<u8> {
+    let headers =
+        b"\x83\x86\x04\x17/alluvium.v1.Lake/Query\x01\x09localhost\x0f\x10\x10application/grpc";
+    frame(HEADERS, flags, 2 * nth + 1, headers)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn who_resets_calls_by_the_thousand_or_never_ends_its_headers_is_hung_up_on() {
+    let lake = Lake::keyed().await;
+    let reset = |nth| [call(nth, END_HEADERS), frame(RST_STREAM, 0, 2 * nth + 1, &[0, 0, 0, 8])];
+    let resets = (0..10_000).flat_map(reset).flatten().collect::<Vec<u8>>();
+    let more = frame(CONTINUATION, 0, 1, &b"\0\x01a\x01b".repeat(1_000));
+    let flood = [call(0, 0), more.repeat(2_000)].concat();
+    with_address(&lake, async |address| {
+        for frames in [resets, flood] {
+            let mut stream = reach(address).await;
+            drop(stream.write_all(&[PREFACE, &frames].concat()).await);
+            until_hung_up_on(&mut stream).await;
+        }
+        query(&mut LakeClient::new(connect(address).await), "SELECT 1", None).await;
+    })
+    .await;
+    lake.node.shutdown().await.expect("stops");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn ten_thousand_calls_that_say_nothing_keep_nobody_waiting_and_a_connection_has_no_more_than_its_share()
+ {
+    const CALLS_MAX: u32 = 256;
+    let lake = Lake::keyed().await;
+    let calls = (0..=CALLS_MAX).flat_map(|nth| call(nth, END_HEADERS)).collect::<Vec<u8>>();
+    with_address(&lake, async |address| {
+        let mut idle = Vec::new();
+        for _ in 0..40 {
+            let mut stream = reach(address).await;
+            stream.write_all(&[PREFACE, &calls].concat()).await.expect("writes");
+            let mut head = [0; 9];
+            while head[3] != RST_STREAM {
+                stream.read_exact(&mut head).await.expect("it is not hung up on");
+                let mut payload = vec![0; usize::from(u16::from_be_bytes([head[1], head[2]]))];
+                stream.read_exact(&mut payload).await.expect("a whole frame");
+            }
+            assert_eq!(head[5..], (2 * CALLS_MAX + 1).to_be_bytes(), "the last alone is refused");
+            idle.push(stream);
+        }
+        let (_, rows) = query(&mut LakeClient::new(connect(address).await), "SELECT 1", None).await;
+        assert_eq!((rows.len(), idle.len()), (1, 40));
+    })
+    .await;
+    lake.node.shutdown().await.expect("stops");
+}
+
 /// Asks for an answer, and leaves it where it is while the files that it reads are replaced.
 async fn leave_unread(lake: &Lake, mut client: LakeClient<Channel>) {
     let sql = "SELECT key, value FROM t".to_owned();
