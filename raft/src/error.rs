@@ -187,6 +187,12 @@ pub enum MembershipFault {
         /// The node.
         node: u64,
     },
+    /// It would not take over, and the leader would have given up for nothing.
+    #[error("node {node} is in quarantine, so it cannot lead")]
+    Quarantined {
+        /// The node.
+        node: u64,
+    },
     /// A cluster without a voter could decide nothing.
     #[error("no voter would be left")]
     LastVoter,

@@ -65,8 +65,8 @@ pub use peers::{ReceivedSnapshot, check_append, encode_membership_of};
 pub use refound::{Refounded, refound};
 pub use reinstall::{members_of, replace_snapshots};
 pub use repair::{
-    DamagedLog, DirectoryPlaces, Irreparable, LogPlaces, Remains, Remnant, Repair, RepairPeers,
-    RepairStep, Repaired, Standing, Told, Unanswered,
+    DamagedLog, DirectoryPlaces, Gap, Irreparable, LogPlaces, Remains, Remnant, Repair,
+    RepairPeers, RepairStep, Repaired, Standing, Told, Unanswered, WayOut,
 };
 pub use snapshots::{CheckedSnapshot, SnapshotFile, check_snapshots};
 pub use status::{LogBounds, Role, Status};

@@ -16,7 +16,7 @@ use alluvium_wal::{Operation, Reader, WalHandle};
 use crate::applier::import;
 use crate::encoding::{decode_log_id, log_id_of_applied, tag_of};
 use crate::error::Fault;
-use crate::log_store::{COMMITTED_SLOT, STREAM};
+use crate::log_store::{COMMITTED_SLOT, STREAM, position_of};
 use crate::snapshots::{Room, Snapshots};
 use crate::thread::on_thread;
 
@@ -32,8 +32,25 @@ pub(crate) async fn prepare(
     if let Some(applied) = newest.filter(|_| store.raft().applied < newest) {
         cut_what_lost(applied, &wal).await?;
     }
-    let restore = move || reconcile(store.as_ref(), &snapshots, &wal).map(|()| snapshots);
-    on_thread("raft-recover", restore).await
+    let (log, state) = (wal.clone(), Arc::clone(&store));
+    let restore = move || reconcile(state.as_ref(), &snapshots, &log).map(|()| snapshots);
+    let snapshots = on_thread("raft-recover", restore).await?;
+    if let Some(applied) = store.raft().applied {
+        close_hole(applied, &wal).await?;
+    }
+    Ok(snapshots)
+}
+
+/// Has a log that ends before the state begin behind it; `reconcile` has seen that a snapshot has that state. openraft does so only
+/// when the log's last entry is of no later leader than the state's. Else it would keep entries that lost, and use applied indexes again.
+async fn close_hole(applied: AppliedEntry, wal: &WalHandle) -> Result<(), Fault> {
+    let end = wal.state(STREAM).map_err(Fault::Log)?.end();
+    if end.map(|end| end.index) < Some(applied.index.0) {
+        let upto = position_of(&log_id_of_applied(&applied));
+        let purge = vec![Operation::Purge { stream: STREAM, upto }];
+        wal.append_durable(purge).await.map_err(Fault::Log)?;
+    }
+    Ok(())
 }
 
 /// Brings the state to the newest verified snapshot, and checks that the log continues both.

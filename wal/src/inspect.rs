@@ -269,6 +269,8 @@ pub struct Scrubbed {
     pub records: u64,
     /// The first damage of each damaged segment.
     pub damage: Vec<Error>,
+    /// Why segments could not be read. That is no proof of damage: the disk may answer the next time.
+    pub unread: Vec<Error>,
 }
 
 /// Rereads all sealed segments of a log that is open, and verifies every record and the chain.
@@ -278,7 +280,7 @@ pub struct Scrubbed {
 /// wait; when it breaks, the rest is left out.
 ///
 /// # Errors
-/// When the log is poisoned or closed, or a segment cannot be read.
+/// When the log is poisoned or closed.
 pub fn scrub(
     reader: &Reader,
     pace: &mut dyn FnMut(u64) -> ControlFlow<()>,
@@ -289,12 +291,9 @@ pub fn scrub(
         match scrub_segment(*seq, segment, next, &mut scrubbed.records, pace) {
             Ok(ControlFlow::Continue(())) => scrubbed.segments = sum(scrubbed.segments, 1),
             Ok(ControlFlow::Break(())) => return Ok(scrubbed),
-            Err(error) if error.is_corruption() => {
-                if reader.has_segment(*seq, segment.life)? {
-                    scrubbed.damage.push(error);
-                }
-            }
-            Err(error) => return Err(error),
+            Err(_) if !reader.has_segment(*seq, segment.life)? => {}
+            Err(error) if error.is_corruption() => scrubbed.damage.push(error),
+            Err(error) => scrubbed.unread.push(error),
         }
     }
     Ok(scrubbed)

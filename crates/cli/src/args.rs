@@ -163,7 +163,16 @@ pub(crate) struct Serve {
     /// The longest time between two comparisons of the states of all replicas, such as 10s
     #[arg(long, value_name = "TIME", default_value = "10s")]
     pub(crate) compare_every: String,
-    /// The time between two scrubs, which read everything that the node keeps and have damage repaired, such as 24h
+    /// Refuse answers that have more rows than this
+    #[arg(long, value_name = "ROWS")]
+    pub(crate) row_limit: Option<u64>,
+    /// How many queries that sort, group or join run at once, each with up to --query-memory
+    #[arg(long, value_name = "COUNT", default_value = "2")]
+    pub(crate) concurrent_queries: std::num::NonZeroUsize,
+    /// How many statements may wait for their turn; one more is refused
+    #[arg(long, value_name = "COUNT", default_value = "4096")]
+    pub(crate) query_queue: std::num::NonZeroUsize,
+    /// The time between two scrubs, which read everything that the node keeps and have damage repaired, such as 24h; the first is within an hour
     #[arg(long, value_name = "TIME", default_value = "24h")]
     pub(crate) scrub_every: String,
     #[command(flatten)]

@@ -30,6 +30,12 @@ pub struct Config {
     pub node_id: Option<u64>,
     /// Bytes that one query may hold in memory before it spills.
     pub query_memory_bytes: usize,
+    /// How many queries that sort, group or join hold so much at once; at least one.
+    pub concurrent_queries: usize,
+    /// How many statements of one kind may wait for their turn; one more is refused.
+    pub query_queue_len: usize,
+    /// Rows that an answer may have which leaves by a port or comes of `RETURNING`, whatever its caller allows. See [`crate::Node::row_limit`].
+    pub row_limit: Option<u64>,
     /// Bytes of files of pinned datasets that are kept in memory; the others are read where they are.
     pub pinned_memory_bytes: usize,
     /// Bytes of answers that are kept, to be given again while nothing changed that they are made of; none are with zero.
@@ -73,6 +79,9 @@ impl Config {
             data_dir: data_dir.into(),
             node_id: None,
             query_memory_bytes: 1024 * 1024 * 1024,
+            concurrent_queries: 2,
+            query_queue_len: 4_096,
+            row_limit: None,
             pinned_memory_bytes: 1024 * 1024 * 1024,
             answer_cache_bytes: 0,
             statement_timeout: Duration::from_secs(300),

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use alluvium_metastore::RocksStore;
 use alluvium_query::BucketSource;
+use alluvium_state_machine::record::FileRecord;
 use alluvium_state_machine::{View, catalog};
 use alluvium_stdx::durable;
 use alluvium_storage::{
@@ -288,8 +289,7 @@ impl BucketSource for Buckets {
 }
 
 impl Node {
-    /// Returns a bucket to put a file into, or to delete one from that was perhaps dropped before it was made. One that the state
-    /// has no file in is claimed by this: its caller decides.
+    /// Returns a bucket to put a file into. One that the state has no file in is claimed by this: its caller decides.
     pub(crate) async fn bucket_to_fill(&self, name: &str) -> Result<Bucket, Error> {
         let opening = opening_of(self.view(), name)?;
         self.unless_stopping(self.buckets().marked(name, opening)).await
@@ -298,6 +298,17 @@ impl Node {
     /// Returns a bucket to read or delete in: it was claimed before.
     pub(crate) async fn bucket_in_use(&self, name: &str) -> Result<Bucket, Error> {
         self.unless_stopping(self.buckets().marked(name, Opening::Existing)).await
+    }
+
+    /// Returns a bucket to delete in what was perhaps given up before it was made; nothing when nobody has put anything into it.
+    pub(crate) async fn bucket_to_empty(&self, name: &str) -> Result<Option<Bucket>, Error> {
+        match self.bucket_in_use(name).await {
+            Err(error) if error.is_marker_missing() => match opening_of(self.view(), name)? {
+                Opening::Claim => Ok(None),
+                Opening::Existing => Err(error),
+            },
+            found => found.map(Some),
+        }
     }
 
     /// Says whether all members see the bucket of a dataset.
@@ -378,7 +389,29 @@ pub(crate) fn opening_of(view: &dyn View, name: &str) -> Result<Opening, Error> 
             return Ok(Opening::Existing);
         }
     }
-    Ok(Opening::Claim)
+    let has_copies = catalog::rescue(view)?.is_some_and(|rescue| rescue.as_str() == name);
+    Ok(if has_copies || has_given_up(view, name)? { Opening::Existing } else { Opening::Claim })
+}
+
+/// Says whether a bucket has files that were attested, and are still to be deleted: to forget them would leave deleted rows in it.
+fn has_given_up(view: &dyn View, name: &str) -> Result<bool, Error> {
+    let before = |since: LogIndex| LogIndex(since.0.saturating_sub(1));
+    let is_attested = |file: &FileRecord| file.attested().is_some();
+    for (dataset, file, sweep) in catalog::sweepable(view)? {
+        if bucket_of(&sweep.bucket) == name
+            && catalog::file(view, dataset, file, before(sweep.since))?.iter().any(is_attested)
+        {
+            return Ok(true);
+        }
+    }
+    for (dataset, leaves) in catalog::leaving(view)? {
+        if bucket_of(&leaves.bucket) == name
+            && catalog::files(view, dataset, before(leaves.since))?.iter().any(is_attested)
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Returns what the marker of a node's bucket says.

@@ -309,7 +309,7 @@ async fn make_file(node: &Node, dataset: DatasetKey, file: FileId) -> Result<(),
         return Ok(());
     }
     let key = (dataset, file);
-    let outcome = match node.still_made(dataset, &plan).await? {
+    let outcome = match node.still_made(dataset, &home, &plan).await? {
         Some(outcome) => outcome,
         None if is_in_shared => node.unless_stopping(write_file(node, dataset, &plan)).await?,
         None => write_file(node, dataset, &plan).await?,
@@ -317,7 +317,7 @@ async fn make_file(node: &Node, dataset: DatasetKey, file: FileId) -> Result<(),
     if node.cluster().is_some() {
         let is_written = matches!(outcome, AttestOutcome::Written(_));
         if is_written {
-            node.replica().note_made(key, outcome.clone());
+            node.replica().note_made(key, &home, outcome.clone());
         }
         let copies = || Box::pin(node.unless_stopping(node.await_copies(dataset, &plan)));
         if !node.leads() || (is_written && !is_in_shared && !copies().await?) {
@@ -476,7 +476,7 @@ async fn sweep_file(
     (dataset, file): (DatasetKey, FileId),
     record: &SweepRecord,
 ) -> Result<(), Error> {
-    let bucket = node.bucket_to_fill(&record.bucket).await?;
+    let Some(bucket) = node.bucket_to_empty(&record.bucket).await? else { return Ok(()) };
     Ok(alluvium_materialize::sweep(&bucket, dataset, file, record).await?)
 }
 

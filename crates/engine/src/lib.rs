@@ -78,6 +78,7 @@ mod elsewhere;
 mod error;
 mod execute;
 mod fence;
+mod gaps;
 mod give_way;
 mod jobs;
 mod journal;

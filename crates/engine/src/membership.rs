@@ -8,7 +8,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use alluvium_peer::Change;
-use alluvium_raft::{Error as RaftError, LeaderHint, Progress, Role as RaftRole};
+use alluvium_raft::{Error as RaftError, LeaderHint, MembershipFault, Progress, Role as RaftRole};
 
 use alluvium_types::Role;
 
@@ -167,8 +167,15 @@ impl Node {
     /// Hands the leadership to a voter.
     ///
     /// # Errors
-    /// When it has no vote, or did not take over in time.
+    /// When it has no vote, is in quarantine, or did not take over in time.
     pub async fn transfer_leader(&self, to: u64) -> Result<(), Error> {
+        self.check_role(Role::Admin)?;
+        if let Some(member) = self.members().into_iter().find(|member| member.node == to)
+            && self.is_in_quarantine(&member, HAND_OVER_MAX).await
+        {
+            let fault = MembershipFault::Quarantined { node: to };
+            return Err(RaftError::Membership { fault }.into());
+        }
         self.change(Change::TransferTo(to)).await.map(drop)
     }
 
@@ -269,7 +276,16 @@ impl Node {
         self.config().heartbeat.saturating_mul(count)
     }
 
-    /// Returns the voter that answers and lacks least. One that leads since just now has heard of nobody yet, and waits
+    /// Says whether a member is in quarantine, as far as it tells within so many heartbeats. It takes entries like any other, and would not take over.
+    async fn is_in_quarantine(&self, member: &Member, within: u32) -> bool {
+        let Some(cluster) = self.cluster().filter(|_| member.node != self.node_id()) else {
+            return self.raft().is_quarantined();
+        };
+        let hint = LeaderHint { node: member.node, address: member.address.clone() };
+        cluster.calls.is_quarantined(&hint, self.heartbeats(within)).await
+    }
+
+    /// Returns the voter that answers, is believed and lacks least. One that leads since just now has heard of nobody yet, and waits
     /// for the first answer, within the time that a dead voter would be silent.
     async fn heir(&self) -> Option<Member> {
         let own = self.node_id();
@@ -281,9 +297,15 @@ impl Node {
                 |other: &Member| other.silent_for.is_some_and(|silent| silent < silent_max);
             let others =
                 self.members().into_iter().filter(|other| other.votes && other.node != own);
-            let next = { others }.filter(answers).min_by_key(|other| other.behind);
-            if next.is_some() || until <= self.clock().monotonic_ns() || !self.leads() {
-                return next;
+            let mut answering: Vec<Member> = others.filter(answers).collect();
+            answering.sort_by_key(|other| other.behind);
+            for other in answering {
+                if !self.is_in_quarantine(&other, FIRST_ANSWER_MAX).await {
+                    return Some(other);
+                }
+            }
+            if until <= self.clock().monotonic_ns() || !self.leads() {
+                return None;
             }
             tokio::time::sleep(LOOK_AGAIN).await;
         }

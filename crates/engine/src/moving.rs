@@ -80,8 +80,7 @@ pub(crate) async fn leave(
 /// Deletes what a bucket has of a dataset. What one try does not end, the next one does: other files must not wait for it.
 async fn empty(node: &Node, dataset: DatasetKey, bucket: &str) -> Result<(), Error> {
     let emptied = async {
-        // One that nothing was ever put into has no marker.
-        let bucket = node.bucket_to_fill(bucket).await?;
+        let Some(bucket) = node.bucket_to_empty(bucket).await? else { return Ok(()) };
         Ok::<_, Error>(alluvium_materialize::leave(&bucket, dataset).await?)
     };
     let emptied = tokio::time::timeout(EMPTY_MAX, node.unless_stopping(emptied)).await;
@@ -228,7 +227,7 @@ impl Node {
     }
 
     /// Puts a file back that is missing or damaged, from where its dataset was before or from its copy; says whether it did. In a bucket
-    /// that others see, only one that is missing: somebody may be reading the other.
+    /// that others see, a damaged one only where there are copies: whoever reads it meanwhile goes on from these.
     pub(crate) async fn put_back(&self, dataset: DatasetKey, file: FileId) -> Result<bool, Error> {
         let context = self.file_context(dataset)?;
         let record = catalog::file(self.view(), dataset, file, LogIndex::MAX)?;
@@ -237,17 +236,22 @@ impl Node {
         else {
             return Ok(false);
         };
-        if alluvium_materialize::check_file(&context, record).await.is_ok() {
-            return Ok(false);
+        match alluvium_materialize::check_file(&context, record).await {
+            Ok(()) => return Ok(false),
+            Err(error) if error.kind() != ErrorKind::Corrupt => return Err(error.into()),
+            Err(_damaged) => {}
         }
         let key = object_key(dataset, file, record.generation);
         let digest = storage_digest(&attested.digest);
         let place = (context.bucket.name(), &key);
+        // A place without its marker lacks every file, and is not ours.
+        self.bucket_in_use(place.0).await?;
         let Some(bytes) = self.read_copy(dataset, place, &digest).await else { return Ok(false) };
         match context.bucket.kind() {
             BucketKind::PerNode => context.bucket.set_aside(&key).await?,
-            BucketKind::Shared if context.bucket.head(&key).await?.is_some() => return Ok(false),
-            BucketKind::Shared => {}
+            BucketKind::Shared if context.bucket.head(&key).await?.is_none() => {}
+            BucketKind::Shared if self.rescue_of(place.0)?.is_none() => return Ok(false),
+            BucketKind::Shared => context.bucket.delete(&key).await?,
         }
         context.bucket.put_new(&key, bytes).await?;
         if context.bucket.kind() == BucketKind::PerNode {

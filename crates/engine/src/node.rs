@@ -271,6 +271,12 @@ impl Node {
         self.parts.config.statement_timeout
     }
 
+    /// Returns the rows that an answer to a client may have who allows `asked`: a client may have less than the node gives, and never more.
+    #[must_use]
+    pub fn row_limit(&self, asked: Option<u64>) -> Option<u64> {
+        asked.into_iter().chain(self.config().row_limit).min()
+    }
+
     pub(crate) fn note_quarantine(&self, why: String) {
         *self.parts.quarantine.lock().unwrap_or_else(PoisonError::into_inner) = Some(why);
     }

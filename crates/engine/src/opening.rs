@@ -266,6 +266,8 @@ pub(crate) fn open_query(
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
     let query_config = QueryConfig {
         memory_bytes: config.query_memory_bytes,
+        concurrent_queries: config.concurrent_queries,
+        queue_len: config.query_queue_len,
         spill_dir: dir.spill(),
         target_partitions: threads,
         default_timeout_ms: u64::try_from(config.statement_timeout.as_millis()).unwrap_or(u64::MAX),

@@ -448,7 +448,9 @@ impl Node {
         let undecided = undecided.map(|point| {
             format!("replicas differ at {point}, and too few answer to tell which is right")
         });
-        let of_node = snapshot.into_iter().chain(waiting).chain(undecided);
+        let sweep = self.jobs().sweep_failure();
+        let sweep = sweep.map(|failure| format!("files are not deleted: {}", failure.reason));
+        let of_node = snapshot.into_iter().chain(waiting).chain(undecided).chain(sweep);
         self.jobs().failures().into_iter().map(of_file).chain(of_node).collect()
     }
 

@@ -7,16 +7,19 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use alluvium_metastore::{OpenOptions, RocksStore};
-use alluvium_raft::{
-    DamagedLog, DirectoryPlaces, Fault, LeaderHint, Repair, RepairStep, Repaired, members_of,
-};
+use alluvium_raft::{DamagedLog, DirectoryPlaces, Fault, Repair, RepairStep, Repaired, members_of};
 use alluvium_state_machine::MetaStore;
 use alluvium_wal::Error as Wal;
 
 use crate::cluster::{Port, peer_identity};
 use crate::dir::DataDir;
+use crate::gaps::rows_in_gaps;
+use crate::jobs::error_chain;
 use crate::opening::{OpenLog, log_options};
 use crate::{Config, Error};
+
+/// Writes that are named in the line which says what a repair waits for.
+const WRITES_NAMED_MAX: usize = 8;
 
 /// Opens the log; waits for the other members as long as its repair needs them.
 pub(crate) async fn open_log(
@@ -68,16 +71,19 @@ async fn repair(
         }
     };
     say(&"the node looks at what is left of it");
+    // Where it cannot be read, log and snapshot name some members, and nothing names rows.
+    let state = RocksStore::open(&dir.metadata(), OpenOptions::standard()).ok();
+    let members = state.as_ref().and_then(|state| members_of(&state.raft()).ok());
     let log = DamagedLog {
         damage: damage.clone(),
         options: log_options(dir.identity(), config.segment_bytes),
         snapshots_dir: dir.snapshots(),
-        members: members(dir),
+        members: members.unwrap_or_default(),
     };
     let repair = Repair::begin(log, places).await?;
     let (own, remains) = (peer_identity(dir.identity()), repair.remains());
     let peers = port.peers(dir.identity());
-    let tell = |step: RepairStep| say(&step);
+    let tell = |step: RepairStep| say(&with_rows(&step, state.as_ref()));
     Box::pin(port.server.give_until(own, remains, repair.run(places, &peers, &tell))).await
 }
 
@@ -91,9 +97,17 @@ fn is_repaired(error: &Wal) -> bool {
     }
 }
 
-/// Returns the members that the metadata names. Where they cannot be read, log and snapshot name some.
-fn members(dir: &DataDir) -> Vec<LeaderHint> {
-    let store = RocksStore::open(&dir.metadata(), OpenOptions::standard());
-    let members = store.ok().and_then(|store| members_of(&store.raft()).ok());
-    members.unwrap_or_default()
+/// Says what a repair does, and which rows go with the entries that it finds nowhere.
+fn with_rows(step: &RepairStep, state: Option<&RocksStore>) -> String {
+    let lost = step.lost();
+    let Some(state) = state.filter(|_| !lost.is_empty()) else { return step.to_string() };
+    let mut rows = rows_in_gaps(state, &lost).unwrap_or_else(|error| vec![error_chain(&error)]);
+    if let Some(more) = rows.len().checked_sub(WRITES_NAMED_MAX).filter(|more| 0 < *more) {
+        rows.truncate(WRITES_NAMED_MAX);
+        rows.push(format!("{more} more, which `alluvium verify --data-dir` names"));
+    }
+    match rows.is_empty() {
+        true => format!("{step} (no rows were there alone)"),
+        false => format!("{step} ({})", rows.join("; ")),
+    }
 }

@@ -32,7 +32,7 @@ pub(crate) struct Replica {
     // Written by the job task, read by queries; held for a set operation only.
     ready: Mutex<BTreeSet<FileKey>>,
     // Files that were made before they were attested; the job task's alone.
-    made: Mutex<BTreeMap<FileKey, AttestOutcome>>,
+    made: Mutex<BTreeMap<FileKey, (String, AttestOutcome)>>,
     // Objects that were deleted here and that the state still knows, because another member may have them.
     gone: Mutex<BTreeSet<FileKey>>,
     // Files whose bytes somebody found damaged or missing; written by queries and scrubs, read by the job task.
@@ -91,12 +91,15 @@ impl Replica {
         &self.moves
     }
 
-    pub(crate) fn made(&self, key: FileKey) -> Option<AttestOutcome> {
-        self.made.lock().unwrap_or_else(PoisonError::into_inner).get(&key).cloned()
+    /// Returns what was made of a file in a bucket. Its dataset may have been moved while it was written: then it is not in the new one.
+    pub(crate) fn made(&self, key: FileKey, bucket: &str) -> Option<AttestOutcome> {
+        let made = self.made.lock().unwrap_or_else(PoisonError::into_inner);
+        made.get(&key).filter(|(home, _)| home == bucket).map(|(_, outcome)| outcome.clone())
     }
 
-    pub(crate) fn note_made(&self, key: FileKey, outcome: AttestOutcome) {
-        self.made.lock().unwrap_or_else(PoisonError::into_inner).insert(key, outcome);
+    pub(crate) fn note_made(&self, key: FileKey, bucket: &str, outcome: AttestOutcome) {
+        let made = (bucket.to_owned(), outcome);
+        self.made.lock().unwrap_or_else(PoisonError::into_inner).insert(key, made);
     }
 
     pub(crate) fn is_gone(&self, key: FileKey) -> bool {

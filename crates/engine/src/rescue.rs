@@ -194,7 +194,7 @@ fn bytes(all: &BTreeMap<Path, Wanted>) -> u64 {
 /// Lists the copies. A leader deletes those that nothing needs any more.
 async fn list(node: &Node, rescue: &Rescue) -> Result<BTreeMap<Path, u64>, Error> {
     let name = rescue.bucket().name();
-    node.bucket_to_fill(name).await?;
+    node.bucket_in_use(name).await?;
     let mut listed = rescue.list().await?;
     if !node.leads() || node.raft().is_quarantined() {
         return Ok(listed);

@@ -13,6 +13,7 @@ use alluvium_raft::{CheckedSnapshot, RaftNode, check_snapshots};
 use alluvium_state_machine::{StoreError, catalog};
 use alluvium_types::{ErrorKind, LogIndex, Rejection};
 use alluvium_wal::Reader;
+use alluvium_wal::inspect::Scrubbed;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::Error;
@@ -25,6 +26,8 @@ use crate::tasks::blocking;
 
 /// Findings that are kept; a disk that has more is replaced, not listed.
 const FINDINGS_MAX: usize = 100;
+/// How long after a start the first pass begins at the latest: a node that is started every day must be scrubbed, too.
+const FIRST_PASS_MAX: Duration = Duration::from_secs(60 * 60);
 
 /// What the last pass found.
 #[derive(Debug, Default)]
@@ -68,8 +71,8 @@ async fn passes(node: &Node) {
         let micros = bytes.saturating_mul(1_000_000) / rate;
         tokio::time::sleep(Duration::from_micros(micros))
     };
-    loop {
-        tokio::time::sleep(node.config().scrub_every).await;
+    for pause in pauses(node.config().scrub_every) {
+        tokio::time::sleep(pause).await;
         match pass(node, &mut throttle).await {
             Ok(damage) => {
                 for what in &damage {
@@ -82,6 +85,11 @@ async fn passes(node: &Node) {
     }
 }
 
+/// Returns the pause before each pass, without an end.
+fn pauses(every: Duration) -> impl Iterator<Item = Duration> {
+    std::iter::once(every.min(FIRST_PASS_MAX)).chain(std::iter::repeat(every))
+}
+
 /// Reads everything once; returns what is wrong. `throttle` is awaited with the number of bytes of each read.
 async fn pass<F>(
     node: &Node,
@@ -92,7 +100,9 @@ where
 {
     let (snapshots, store) = (node.snapshots_dir(), Arc::clone(node.store()));
     let (raft, reader) = (node.raft().clone(), node.log_reader().clone());
-    let mut damage = paced(throttle, move |pace| log_damage(&raft, &reader, pace)).await?;
+    let log = paced(throttle, move |pace| scrub_log(&raft, &reader, pace)).await?;
+    // What the disk does not give back keeps nothing else from being read.
+    let mut damage = log_findings(log.damage.iter().chain(&log.unread));
     let of_snapshots = paced(throttle, move |pace| snapshot_damage(&snapshots, pace)).await?;
     if !of_snapshots.is_empty() {
         node.raft().doubt_snapshots();
@@ -204,15 +214,20 @@ pub(crate) fn unpaced(_bytes: u64) -> ControlFlow<()> {
     ControlFlow::Continue(())
 }
 
-/// Reads the log's closed segments from the disk; returns what is wrong.
-pub(crate) fn log_damage(
-    raft: &RaftNode,
-    reader: &Reader,
-    pace: &mut Pace<'_>,
-) -> Result<Vec<String>, Error> {
+/// Reads the log's closed segments from the disk; returns what is wrong. One that cannot be read is an error.
+pub(crate) fn log_damage(raft: &RaftNode, reader: &Reader) -> Result<Vec<String>, Error> {
+    let Scrubbed { damage, unread, .. } = scrub_log(raft, reader, &mut unpaced)?;
+    unread.into_iter().next().map_or_else(|| Ok(log_findings(&damage)), |error| Err(error.into()))
+}
+
+fn scrub_log(raft: &RaftNode, reader: &Reader, pace: &mut Pace<'_>) -> Result<Scrubbed, Error> {
     let scrubbed = alluvium_wal::inspect::scrub(reader, pace)?;
     scrubbed.damage.iter().for_each(|damage| raft.note_log_damage(damage));
-    Ok(scrubbed.damage.iter().map(|damage| format!("log: {}", error_chain(damage))).collect())
+    Ok(scrubbed)
+}
+
+fn log_findings<'a>(errors: impl IntoIterator<Item = &'a alluvium_wal::Error>) -> Vec<String> {
+    errors.into_iter().map(|error| format!("log: {}", error_chain(error))).collect()
 }
 
 /// Reads the snapshots from the disk; returns what is wrong.

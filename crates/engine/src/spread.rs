@@ -47,13 +47,14 @@ impl Node {
         (Vec::from_iter(next), is_last)
     }
 
-    /// Returns what was made of a planned file here, unless it is gone from this node's own bucket: the leader would wait for it.
+    /// Returns what was made of a planned file in `home`, unless it is gone from this node's own bucket: the leader would wait for it.
     pub(crate) async fn still_made(
         &self,
         dataset: DatasetKey,
+        home: &str,
         plan: &FileRecord,
     ) -> Result<Option<AttestOutcome>, Error> {
-        let made = self.replica().made((dataset, plan.file));
+        let made = self.replica().made((dataset, plan.file), home);
         if made.is_none() || self.is_shared(dataset)? {
             return Ok(made);
         }

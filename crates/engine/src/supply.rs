@@ -187,7 +187,7 @@ impl Node {
         let attested = record.attested().expect("only attested files are missing");
         let context = self.file_context(dataset)?;
         let ready = || self.replica().note_ready(key, context.bucket.name());
-        if let Some(made) = self.replica().made(key) {
+        if let Some(made) = self.replica().made(key, context.bucket.name()) {
             check_equal(record, attested, &made)?;
             ready();
             return Ok(());

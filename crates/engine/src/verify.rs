@@ -28,8 +28,7 @@ impl Node {
         self.verify_digest(&mut report).await?;
         self.verify_log(&mut report).await?;
         let (raft, reader) = (self.raft().clone(), self.log_reader().clone());
-        let damage =
-            blocking(move || scrub::log_damage(&raft, &reader, &mut scrub::unpaced)).await?;
+        let damage = blocking(move || scrub::log_damage(&raft, &reader)).await?;
         report.damage.extend(damage);
         for record in catalog::list(self.view(), report.index)? {
             let context = match self.file_context(record.dataset) {

@@ -87,7 +87,8 @@ impl Node {
         pending: &Arc<Pending>,
     ) -> Result<ResolvedKeys, Error> {
         self.note_names(at, target.record.name.as_str());
-        Ok(self.query().resolve_predicate(&target.record, at, predicate, pending).await?)
+        let asker = (pending, self.who().user.clone());
+        Ok(self.query().resolve_predicate(&target.record, at, predicate, asker).await?)
     }
 
     /// Resolves a predicate at one index and proposes its keys on the condition that the dataset did not

@@ -13,6 +13,7 @@
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
 
+mod certificate;
 mod connection;
 mod counted;
 mod guests;

@@ -5,6 +5,7 @@
 
 use std::fmt;
 use std::io;
+use std::path::Path;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -12,13 +13,12 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use rustls::ServerConfig;
-use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use tonic::transport::server::Connected;
 
+use crate::certificate::CertificateFiles;
 use crate::connection::{Connection, Origin};
 use crate::counted::OpenCall;
 
@@ -37,25 +37,19 @@ impl fmt::Debug for Encryption {
 }
 
 impl Encryption {
-    /// Reads a certificate, with those that lead to its authority, and its key, both in PEM.
+    /// Reads a certificate, with those that lead to its authority, and its key, both in PEM. Each new connection is shown what the files
+    /// have then, so that they can be replaced while the server runs.
     ///
     /// # Errors
-    /// [`io::ErrorKind::InvalidInput`] with what is wrong with them.
-    pub fn of_pem(certificate: &[u8], key: &[u8]) -> io::Result<Self> {
-        let unusable =
-            |what: &str| io::Error::new(io::ErrorKind::InvalidInput, format!("it holds no {what}"));
-        let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(certificate).collect();
-        let chain = chain.ok().filter(|chain| !chain.is_empty());
-        let chain = chain.ok_or_else(|| unusable("certificate in PEM"))?;
-        let key =
-            PrivateKeyDer::from_pem_slice(key).map_err(|_malformed| unusable("key in PEM"))?;
+    /// Why a file cannot be read; [`io::ErrorKind::InvalidInput`] with what is wrong with what they hold.
+    pub fn of_files(certificate: &Path, key: &Path) -> io::Result<Self> {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let files = CertificateFiles::read([certificate, key], Arc::clone(&provider))?;
         let config = ServerConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .map_err(io::Error::other)?
             .with_no_client_auth()
-            .with_single_cert(chain, key)
-            .map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))?;
+            .with_cert_resolver(Arc::new(files));
         Ok(Self(Arc::new(config)))
     }
 

@@ -183,6 +183,13 @@ impl PeerCalls {
         }
     }
 
+    /// Says whether a member answers `within` that time that it is in quarantine.
+    pub async fn is_quarantined(&self, member: &LeaderHint, within: Duration) -> bool {
+        let Ok(mut wire) = self.peers.connect(member.node, &member.address) else { return false };
+        let answered = tokio::time::timeout(within, wire.progress(wire::ProgressRequest {})).await;
+        matches!(answered, Ok(Ok(reply)) if reply.get_ref().is_quarantined)
+    }
+
     /// Says whether a snapshot was on its way to a member a moment ago.
     #[must_use]
     pub fn sends_snapshot(&self) -> bool {

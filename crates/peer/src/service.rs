@@ -377,7 +377,8 @@ impl Peer for Service {
         };
         let members = self.node.progress().unwrap_or_default();
         let members = members.into_iter().map(member).collect();
-        Ok(Response::new(wire::ProgressReply { members }))
+        let is_quarantined = self.node.is_quarantined();
+        Ok(Response::new(wire::ProgressReply { members, is_quarantined }))
     }
 
     async fn report(

@@ -51,6 +51,13 @@ pub(crate) struct Portal {
     progress: Progress,
 }
 
+impl Portal {
+    /// Says whether rows can be read from it.
+    pub(crate) fn is_running(&self) -> bool {
+        matches!(self.progress, Progress::Running { .. })
+    }
+}
+
 enum Progress {
     Bound,
     Running { rows: Rows, tag: &'static str },

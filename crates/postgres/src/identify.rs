@@ -67,6 +67,8 @@ impl Session {
         let who = self.node.identity_of(proved)?.ok_or_else(gone)?;
         if who != *self.node.who() {
             self.node = self.node.acting_for(who);
+            // They were planned with the rights of before.
+            self.portals.retain(|_, portal| !portal.is_running());
             if let Block::Open(open) | Block::Failed(open) = &mut self.block {
                 open.transaction.act_as(&self.node);
             }

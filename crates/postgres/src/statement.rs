@@ -99,7 +99,8 @@ impl Session {
         // A session may give itself less time than the node gives, and never more.
         let timeout = self.settings.timeout().map(|own| own.min(self.node.statement_timeout()));
         let settings = self.set_within(text)?;
-        let options = SqlOptions { timeout, settings, ..SqlOptions::default() };
+        let row_limit = self.node.row_limit(None);
+        let options = SqlOptions { timeout, settings, row_limit, ..SqlOptions::default() };
         let mut given_up = self.listed.statement();
         let asked = async {
             match &mut self.block {

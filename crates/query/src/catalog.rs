@@ -144,7 +144,7 @@ impl SchemaProvider for MainSchema {
             None => None,
             Some(Found::Dataset(dataset)) => Some(Arc::new(DatasetTable::new(dataset, scope))),
             Some(Found::View(view)) => {
-                scope.stats.note_view(&view.name);
+                scope.stats.note_name(view.name.as_str(), at, scope.at);
                 Some(view.table(&scope))
             }
         })

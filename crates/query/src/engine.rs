@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 
 use alluvium_state_machine::record::DatasetRecord;
 use alluvium_stdx::Spawner;
-use alluvium_types::{LogIndex, Rights, UserName};
+use alluvium_types::{LogIndex, Rights, Role, UserName};
 
 use crate::Error;
 use crate::answers::Answers;
@@ -24,14 +24,14 @@ use crate::deltas::DeltaRows;
 use crate::describe::Described;
 use crate::files::Footers;
 use crate::light::is_light;
-use crate::measures::{CacheBytes, CacheReads, Seconds};
+use crate::measures::{CacheBytes, CacheReads, DONE, Seconds};
 use crate::memory::{MemoryShare, SharedMemory};
 use crate::metadata::DatasetAt;
 use crate::pending::Pending;
 use crate::pins::Pins;
 use crate::planner::Planner;
 use crate::predicate::{self, ResolvedKeys};
-use crate::request::QueryRequest;
+use crate::request::{CancelToken, QueryRequest};
 use crate::running::{self, Listed, RunningQueries, RunningQuery};
 use crate::session::SharedSession;
 use crate::sources::Sources;
@@ -45,22 +45,25 @@ use crate::tombstones::Resolver;
 /// Bytes of Parquet footers that are kept decoded.
 const FOOTER_CACHE_BYTES: usize = 64 * 1024 * 1024;
 
-/// How many queries may hold the whole limit of one at once.
-const FULL_QUERIES: usize = 2;
-/// How many may hand rows on at once, for each thread that they have.
+/// How many queries may hand rows on at once, for each thread that they have.
 const LIGHT_QUERIES: usize = 4;
 
 /// Bytes that a statement about running queries may hold.
 const SPARE_BYTES: usize = 16 * 1024 * 1024;
-/// And how long it may take, so that nobody keeps others from asking.
+/// How many of them run at once.
+const SPARE_QUERIES: usize = 2;
+/// And how long one may take, so that nobody keeps others from asking.
 const SPARE_TIME_MAX: Duration = Duration::from_secs(5);
 
 /// How queries run.
 #[derive(Debug, Clone)]
 pub struct QueryConfig {
-    /// Bytes that one query may hold before it spills, unless its request says less. Those that keep rows hold at most twice as much
-    /// together; the others of them wait, within their time.
+    /// Bytes that one query may hold before it spills, unless its request says less.
     pub memory_bytes: usize,
+    /// How many queries that keep rows hold so much at once; at least one. The others of them wait, within their time.
+    pub concurrent_queries: usize,
+    /// How many statements of one kind may wait; one more ends with [`Error::QueueFull`].
+    pub queue_len: usize,
     /// Where it spills to.
     pub spill_dir: PathBuf,
     /// How many parts of a plan run at once.
@@ -86,6 +89,8 @@ pub struct QueryEngine {
     light: Lane,
     /// For statements about those that run, which must be answered also when these have everything else.
     spare: Lane,
+    /// For changes of administrators, which are only planned: they must be able to remove who has all other places.
+    ruling: Lane,
     resolver: Arc<Resolver>,
     footers: Arc<Footers>,
     delta_rows: Arc<DeltaRows>,
@@ -99,6 +104,8 @@ pub struct QueryEngine {
 struct Lane {
     spawner: Arc<dyn Spawner>,
     memory: Arc<SharedMemory>,
+    /// Places for statements that are planned and not run: each takes a thread.
+    plans: SharedMemory,
     /// The most that one has.
     memory_bytes: usize,
     /// The longest that one may take.
@@ -106,10 +113,11 @@ struct Lane {
 }
 
 impl Lane {
-    /// Returns a lane for so many at once that have `memory_bytes` each.
-    fn new(spawner: Arc<dyn Spawner>, memory_bytes: usize, queries: usize) -> Self {
-        let memory = Arc::new(SharedMemory::new(memory_bytes, queries));
-        Self { spawner, memory, memory_bytes, time_max: Duration::MAX }
+    /// Returns a lane for so many at once that have `memory_bytes` each, and for so many that wait.
+    fn new(spawner: Arc<dyn Spawner>, memory_bytes: usize, [queries, waiting]: [usize; 2]) -> Self {
+        let memory = Arc::new(SharedMemory::new(memory_bytes, queries, waiting));
+        let plans = SharedMemory::new(1, queries, waiting);
+        Self { spawner, memory, plans, memory_bytes, time_max: Duration::MAX }
     }
 
     fn memory_of(&self, request: &QueryRequest) -> usize {
@@ -143,10 +151,14 @@ impl QueryEngine {
         let cache_reads = CacheReads::default();
         let pins = Arc::new(Pins::new(config.pinned_bytes, &cache_reads, &spawner));
         let answers = Arc::new(Answers::new(config.answers_bytes, &cache_reads));
-        let lane = Lane::new(Arc::clone(&spawner), config.memory_bytes, FULL_QUERIES);
+        let (full, waiting) = (config.concurrent_queries.max(1), config.queue_len);
+        let lane = Lane::new(Arc::clone(&spawner), config.memory_bytes, [full, waiting]);
         let light = LIGHT_QUERIES.saturating_mul(config.target_partitions.max(2));
-        let light = Lane::new(Arc::clone(&spawner), config.memory_bytes, light);
-        let spare = Lane::new(spawner, SPARE_BYTES.min(config.memory_bytes), FULL_QUERIES);
+        let places = [light.max(full), waiting];
+        let [light, ruling] =
+            [(); 2].map(|()| Lane::new(Arc::clone(&spawner), config.memory_bytes, places));
+        let spare =
+            Lane::new(spawner, SPARE_BYTES.min(config.memory_bytes), [SPARE_QUERIES, waiting]);
         let spare = Lane { time_max: SPARE_TIME_MAX, ..spare };
         let planner = Arc::new(Planner { sources, session });
         let queries = Arc::new(RunningQueries::new(Arc::clone(&planner.sources.clock)));
@@ -156,6 +168,7 @@ impl QueryEngine {
             lane,
             light,
             spare,
+            ruling,
             resolver,
             footers,
             delta_rows,
@@ -287,9 +300,12 @@ impl QueryEngine {
     ) -> Result<Described, Error> {
         let (planner, scope) =
             (Arc::clone(&self.planner), Arc::new(self.scope(at, pending, (rights.clone(), None))));
+        let lane = self.lane_of(sql);
         let (sql, memory_bytes) = (sql.to_owned(), self.config.memory_bytes);
-        deep(move || async move { Box::pin(planner.describe(&sql, &scope, memory_bytes)).await })
-            .await
+        self.plan(lane, move || async move {
+            Box::pin(planner.describe(&sql, &scope, memory_bytes)).await
+        })
+        .await
     }
 
     /// Takes a statement apart that changes something. Names are those of `at`, and of what the transaction has changed that
@@ -306,13 +322,38 @@ impl QueryEngine {
         let (planner, scope) =
             (Arc::clone(&self.planner), Arc::new(self.scope(at, pending, (rights.clone(), None))));
         let (sql, memory_bytes) = (sql.to_owned(), self.config.memory_bytes);
-        deep(move || async move {
+        let lane = if rights.everywhere(Role::Admin) { &self.ruling } else { &self.light };
+        self.plan(lane, move || async move {
             Box::pin(planner.change(ChangeText::new(&sql)?, &scope, memory_bytes)).await
         })
         .await
     }
 
-    /// Returns the distinct keys of the visible rows for which `predicate` is true.
+    /// Plans what is not run here, in its turn and within the time of a statement.
+    async fn plan<T, F>(
+        &self,
+        lane: &Lane,
+        work: impl FnOnce() -> F + Send + 'static,
+    ) -> Result<T, Error>
+    where
+        T: Send + 'static,
+        F: Future<Output = Result<T, Error>>,
+    {
+        let planned = async {
+            let place = lane.plans.take(1).await?;
+            // It goes with the work: planning that nobody waits for any more still counts.
+            deep(move || async move {
+                let _place = place;
+                work().await
+            })
+            .await
+        };
+        let timeout = Duration::from_millis(self.config.default_timeout_ms).min(lane.time_max);
+        let never = CancelToken::default();
+        Limits::new(timeout, never.cancelled()).hold(planned).await
+    }
+
+    /// Returns the distinct keys of the visible rows for which `predicate` is true. It is among the running queries, as one of `user`.
     ///
     /// # Errors
     /// [`Error::Predicate`] for one that replicas could answer differently, [`Error::KeyNotUnique`] when
@@ -322,16 +363,21 @@ impl QueryEngine {
         dataset: &DatasetRecord,
         at: LogIndex,
         predicate: &str,
-        pending: &Arc<Pending>,
+        (pending, user): (&Arc<Pending>, Option<UserName>),
     ) -> Result<ResolvedKeys, Error> {
-        let request = QueryRequest::at(at);
+        let request = QueryRequest { user, ..QueryRequest::at(at) };
         let default = Duration::from_millis(self.config.default_timeout_ms);
         let mut limits = Limits::new(default, request.cancel.cancelled());
         let memory_bytes = self.light.memory_of(&request);
         // Nothing but the dataset's own columns can be named.
         let scope = Arc::new(self.scope(at, pending, (Rights::default(), None)));
+        let shown = format!("DELETE FROM {} WHERE {predicate}", dataset.name);
+        let mut listed = self.list(&shown, &request, &scope);
+        listed.begin();
         let resolved = self.resolve(dataset.clone(), scope, predicate, memory_bytes);
-        limits.hold(apart::run(self.light.spawner.as_ref(), resolved)).await
+        let resolved = limits.hold(apart::run(self.light.spawner.as_ref(), resolved)).await;
+        listed.end(resolved.as_ref().map_or_else(|error| error.kind().name(), |_| DONE));
+        resolved
     }
 
     /// Plans a statement once there is memory for it, and starts it.
@@ -344,7 +390,7 @@ impl QueryEngine {
     ) -> impl Future<Output = Result<(SendableRecordBatchStream, MemoryShare), Error>> + use<> {
         let planner = Arc::clone(&self.planner);
         async move {
-            let memory = memory.take(memory_bytes).await;
+            let memory = memory.take(memory_bytes).await?;
             // The share goes with the work: planning that nobody waits for any more still counts.
             deep(move || async move {
                 let batches = planner.start(&sql, &scope, memory_bytes, &stop).await?;
@@ -366,7 +412,7 @@ impl QueryEngine {
         let (memory, planner) = (Arc::clone(&self.light.memory), Arc::clone(&self.planner));
         let text = predicate.to_owned();
         async move {
-            let memory = memory.take(memory_bytes).await;
+            let memory = memory.take(memory_bytes).await?;
             let (planned, _memory) = deep(move || async move {
                 let state = planner.state(&scope, memory_bytes)?;
                 let made = scope.pending.made(dataset.name.as_str());

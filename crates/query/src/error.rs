@@ -211,6 +211,14 @@ pub enum Error {
         /// The limit.
         limit: u64,
     },
+    /// Nothing of the statement was done; the same one is as good later.
+    #[error(
+        "{limit} statements wait for their turn already, which is all that may: ask again later"
+    )]
+    QueueFull {
+        /// The limit.
+        limit: usize,
+    },
     /// The time limit was met.
     #[error("the query took longer than its limit of {timeout_ms} ms")]
     Deadline {
@@ -355,6 +363,7 @@ impl Error {
             | Self::SchemaMissing { .. }
             | Self::Memory { .. }
             | Self::TooManyRows { .. }
+            | Self::QueueFull { .. }
             | Self::Deadline { .. }
             | Self::Predicate { .. }
             | Self::KeyNotUnique { .. }
@@ -397,9 +406,10 @@ impl Error {
             Self::Delta { source, .. } | Self::Tombstones { source, .. } => kind_below(source),
             Self::Metadata { source } => source.kind(),
             Self::Rows { .. } => ErrorKind::Corrupt,
-            Self::Memory { .. } | Self::TooComplex { .. } | Self::TooManyRows { .. } => {
-                ErrorKind::ResourceExhausted
-            }
+            Self::Memory { .. }
+            | Self::TooComplex { .. }
+            | Self::TooManyRows { .. }
+            | Self::QueueFull { .. } => ErrorKind::ResourceExhausted,
             Self::Deadline { .. } | Self::Cancelled => ErrorKind::DeadlineExceeded,
             Self::KeyNotUnique { .. } | Self::ViewBroken { .. } => ErrorKind::Precondition,
             // A disk that fails under the directory for spilled rows is no bug.

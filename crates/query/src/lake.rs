@@ -167,6 +167,8 @@ impl Lake {
         let spill = tempfile::tempdir().expect("a directory");
         let mut config = QueryConfig {
             memory_bytes: 256 << 20,
+            concurrent_queries: 2,
+            queue_len: 1_024,
             spill_dir: spill.path().to_owned(),
             target_partitions: 2,
             default_timeout_ms: 60_000,
@@ -333,7 +335,7 @@ impl Lake {
         at: LogIndex,
         predicate: &str,
     ) -> Result<ResolvedKeys, Error> {
-        self.engine.resolve_predicate(record, at, predicate, &Arc::default()).await
+        self.engine.resolve_predicate(record, at, predicate, (&Arc::default(), None)).await
     }
 
     pub(crate) async fn start(&self, sql: &str) -> Result<QueryStream, Error> {

@@ -1,11 +1,13 @@
 //! The memory that running queries share.
 //!
 //! Must not: let a query wait past its deadline; whoever takes a share does so within its limits. Invariant:
-//! the shares given out never sum up to more than the whole.
+//! the shares given out never sum up to more than the whole, and no more wait than the queue has places.
 
 use std::sync::Arc;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use crate::Error;
 
 /// Bytes that one permit stands for: a share is rounded up to it.
 const UNIT_BYTES: usize = 64 * 1024;
@@ -15,24 +17,33 @@ pub(crate) struct SharedMemory {
     units: Arc<Semaphore>,
     /// The most that one query takes.
     query_units: u32,
+    /// Places for those who wait, and how many there are.
+    queue: (Semaphore, usize),
 }
 
 /// What one query may hold, until it is dropped.
 pub(crate) type MemoryShare = OwnedSemaphorePermit;
 
 impl SharedMemory {
-    /// Returns memory for so many queries at once that hold the whole limit of one.
-    pub(crate) fn new(query_bytes: usize, queries: usize) -> Self {
+    /// Returns memory for so many queries at once that hold the whole limit of one, and a queue for so many more.
+    pub(crate) fn new(query_bytes: usize, queries: usize, waiting: usize) -> Self {
         let query_units = units(query_bytes);
         let all = queries.saturating_mul(query_units as usize).min(Semaphore::MAX_PERMITS);
-        Self { units: Arc::new(Semaphore::new(all)), query_units }
+        let queue = (Semaphore::new(waiting.min(Semaphore::MAX_PERMITS)), waiting);
+        Self { units: Arc::new(Semaphore::new(all)), query_units, queue }
     }
 
     /// Waits for a share; first come, first served, so that a large query is not starved by small ones.
-    pub(crate) async fn take(&self, bytes: usize) -> MemoryShare {
+    pub(crate) async fn take(&self, bytes: usize) -> Result<MemoryShare, Error> {
         let units = units(bytes).min(self.query_units);
+        // What is given back goes to those who wait first, so this passes nobody.
+        if let Ok(share) = Arc::clone(&self.units).try_acquire_many_owned(units) {
+            return Ok(share);
+        }
+        let (places, limit) = &self.queue;
+        let _place = places.try_acquire().map_err(|_none| Error::QueueFull { limit: *limit })?;
         let share = Arc::clone(&self.units).acquire_many_owned(units).await;
-        share.expect("the semaphore is never closed")
+        Ok(share.expect("the semaphore is never closed"))
     }
 }
 

@@ -129,9 +129,13 @@ impl Drop for Listed {
     }
 }
 
-/// Returns a statement as it is shown: its beginning, if it is long.
+/// Returns a statement as it is shown: its beginning, if it is long. One with a password is refused only when it has had its turn.
 pub(crate) fn shown(sql: &str) -> String {
-    sql.chars().take(TEXT_CHARS_MAX).collect()
+    let shown: String = sql.chars().take(TEXT_CHARS_MAX).collect();
+    match crate::sql::may_say_password(&shown) {
+        true => "(a statement that may have a password)".to_owned(),
+        false => shown,
+    }
 }
 
 /// Who wants a query to end.

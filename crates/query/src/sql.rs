@@ -38,7 +38,7 @@ pub(crate) use fold::Names;
 pub use lists::list_of;
 pub(crate) use lists::spell_lists;
 pub(crate) use repeated::{answer_as_called, as_called, tell_apart};
-pub(crate) use secret::without_found;
+pub(crate) use secret::{may_say_password, without_found};
 
 /// The dialect of every statement: what psql and its friends send.
 pub(crate) const DIALECT: PostgreSqlDialect = PostgreSqlDialect {};

@@ -15,7 +15,7 @@ use datafusion::execution::SendableRecordBatchStream;
 use futures::{Future, Stream, StreamExt};
 use tokio::time::Sleep;
 
-use alluvium_types::{DatasetKey, DatasetName, LogIndex};
+use alluvium_types::{DatasetKey, LogIndex};
 
 use crate::Error;
 use crate::measures::DONE;
@@ -35,14 +35,14 @@ pub struct QueryStats {
     /// For errors that know a dataset by its key alone; written by planning, read when something fails.
     datasets: Mutex<Vec<(DatasetKey, String)>>,
     /// Written by planning, and read once when the answer begins.
-    views: Mutex<Vec<DatasetName>>,
+    names: Mutex<Vec<String>>,
 }
 
 /// What an answer was read from: whoever gets it again has read that, too.
 #[derive(Debug, Clone)]
 pub(crate) struct ReadNames {
     datasets: Vec<(DatasetKey, String)>,
-    views: Vec<DatasetName>,
+    names: Vec<String>,
 }
 
 impl ReadNames {
@@ -50,9 +50,7 @@ impl ReadNames {
     pub(crate) fn len_bytes(&self) -> usize {
         let datasets = self.datasets.iter();
         let datasets = datasets.map(|(_, name)| size_of::<(DatasetKey, String)>() + name.len());
-        let views = self.views.iter();
-        let views = views.map(|name| size_of::<DatasetName>() + name.as_str().len());
-        datasets.chain(views).sum()
+        datasets.chain(self.names.iter().map(|name| size_of::<String>() + name.len())).sum()
     }
 }
 
@@ -95,15 +93,15 @@ impl QueryStats {
 
     pub(crate) fn note_repeated(&self, read: &ReadNames) {
         self.is_repeated.store(true, Ordering::Relaxed);
-        let ReadNames { datasets, views } = read.clone();
+        let ReadNames { datasets, names } = read.clone();
         *self.datasets.lock().unwrap_or_else(PoisonError::into_inner) = datasets;
-        *self.views.lock().unwrap_or_else(PoisonError::into_inner) = views;
+        *self.names.lock().unwrap_or_else(PoisonError::into_inner) = names;
     }
 
     pub(crate) fn read_names(&self) -> ReadNames {
         let datasets = self.datasets.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let views = self.views.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        ReadNames { datasets, views }
+        let names = self.names();
+        ReadNames { datasets, names }
     }
 
     pub(crate) fn note_hidden(&self, rows: usize) {
@@ -124,17 +122,17 @@ impl QueryStats {
         datasets.push((key, name.to_owned()));
     }
 
-    pub(crate) fn note_view(&self, name: &DatasetName) {
-        self.views.lock().unwrap_or_else(PoisonError::into_inner).push(name.clone());
+    /// Notes that a view or dataset is read as of `at`, by a query that is asked at `asked_at`.
+    pub(crate) fn note_name(&self, name: &str, at: LogIndex, asked_at: LogIndex) {
+        let name = if at == asked_at { name.to_owned() } else { format!("{name} AS OF {at}") };
+        self.names.lock().unwrap_or_else(PoisonError::into_inner).push(name);
     }
 
-    /// Returns the names of the views that the query names, and of the datasets that it reads, below them as well.
+    /// Returns the names of the views that the query names, and of the datasets that it reads, below them as well; each with `AS OF`
+    /// and its index where that is not the query's.
     #[must_use]
     pub fn names(&self) -> Vec<String> {
-        let views = self.views.lock().unwrap_or_else(PoisonError::into_inner);
-        let datasets = self.datasets.lock().unwrap_or_else(PoisonError::into_inner);
-        let views = views.iter().map(DatasetName::to_string);
-        views.chain(datasets.iter().map(|(_, name)| name.clone())).collect()
+        self.names.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Returns the datasets that the query names.

@@ -99,6 +99,7 @@ pub(crate) struct DatasetTable {
 impl DatasetTable {
     pub(crate) fn new(dataset: DatasetAt, scope: Arc<QueryScope>) -> Self {
         scope.stats.note_dataset(dataset.key(), dataset.name());
+        scope.stats.note_name(dataset.name(), dataset.at, scope.at);
         Self { dataset: Arc::new(dataset), scope }
     }
 

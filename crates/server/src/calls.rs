@@ -185,7 +185,7 @@ impl Calls {
             max_stale: request.max_stale_ms.map(Duration::from_millis),
             timeout: Some(limit.min(self.node.statement_timeout())),
             memory_bytes: memory_bytes.map_err(too_large)?,
-            row_limit: request.row_limit,
+            row_limit: self.node.row_limit(request.row_limit),
             ..SqlOptions::default()
         };
         let query = self.node.sql(&request.sql, options).await;

@@ -7,7 +7,7 @@ use alluvium_state_machine::MetaStore as _;
 use super::*;
 use crate::encoding::{encode_vote, log_id_of};
 use crate::frame::Frame;
-use crate::log_store::{VOTE_SLOT, append_operation, committed_operation, position_of};
+use crate::log_store::{VOTE_SLOT, append_operation, committed_operation};
 use crate::support::{Machine, command, open_wal, propose};
 use crate::type_config::{LogId, RaftEntry, Vote};
 use crate::{Error, replace_snapshots};
@@ -60,13 +60,15 @@ async fn entries_that_were_never_committed_give_way_to_a_snapshot_that_was_put_i
         prepare(&target.snapshots_dir(), &wal, &store).await.expect("the log gives way");
     assert_eq!(target.store.raft().applied, Some(applied));
     assert_eq!(target.store.digest(), source.store.digest());
-    let last = wal.state(STREAM).expect("readable").last;
-    assert_eq!(last, Some(position_of(&id(applied.index.0 - 1))));
+    let log = wal.state(STREAM).expect("readable");
+    let behind_snapshot = Some(position_of(&log_id_of_applied(&applied)));
+    assert_eq!((log.purged, log.end()), (behind_snapshot, behind_snapshot));
     drop((wal, service, snapshots));
 
     let running = target.start().await;
     let written = propose(&running.node, 1).await.pop().expect("one");
-    assert!(applied.index < written.index, "{written:?} follows {applied:?}");
+    // A new leader's first entry lies between them.
+    assert!(applied.index.0 + 2 <= written.index.0, "{written:?} follows {applied:?}");
     running.node.shutdown().await.expect("stops");
 }
 

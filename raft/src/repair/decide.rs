@@ -9,10 +9,11 @@ use alluvium_stdx::plant::is_awake;
 use alluvium_types::LogIndex;
 use alluvium_wal::Position;
 
-use super::irreparable::Irreparable;
+use super::irreparable::{Gap, Irreparable};
 use super::remains::Remnant;
 use super::salvage::Salvage;
 use super::standing::Standing;
+use super::step::WayOut;
 use crate::log_store::position_of;
 use crate::type_config::{LogId, StoredMembership, Vote};
 
@@ -74,6 +75,41 @@ impl Answers {
         };
         self.standing.values().any(is_kept)
             || self.repairing.values().any(|remnant| remnant.holds(index, tag))
+    }
+
+    /// Returns the parts of `gaps` at whose indexes nobody has anything intact, in a log or in a snapshot.
+    pub(crate) fn lacking(&self, gaps: &[Gap]) -> Vec<Gap> {
+        let is_had = |index: &u64| {
+            let ends = self.standing.values().filter_map(|standing| standing.last);
+            let runs = self.repairing.values().flat_map(|remnant| &remnant.held);
+            { ends }.any(|end| *index <= end.index) || { runs }.any(|run| run.has(*index))
+        };
+        let indexes = gaps.iter().flat_map(|(first, last)| first.0..=last.0);
+        let mut lacking: Vec<Gap> = Vec::new();
+        for index in indexes.filter(|index| !is_had(index)).map(LogIndex) {
+            match lacking.last_mut().filter(|(_, last)| last.next() == index) {
+                Some((_, last)) => *last = index,
+                None => lacking.push((index, index)),
+            }
+        }
+        lacking
+    }
+
+    /// Says what can be done for members that wait for each other, by those that run.
+    pub(crate) fn way_out(&self) -> WayOut {
+        let told = self.standing.values().map(|standing| &standing.newest);
+        let told = told.filter(|stored| stored.log_id().is_some());
+        let Some(newest) = told.max_by_key(|stored| *stored.log_id()) else {
+            return WayOut::Restore;
+        };
+        let has_majority = |voters: &BTreeSet<u64>| {
+            let running = voters.iter().filter(|voter| self.standing.contains_key(voter));
+            voters.len() / 2 < running.count()
+        };
+        match newest.membership().get_joint_config().iter().all(has_majority) {
+            true => WayOut::Remove,
+            false => WayOut::Recover,
+        }
     }
 }
 
@@ -181,7 +217,14 @@ fn begin_anew(
     let newest = memberships.iter().max_by_key(|stored| *stored.log_id());
     let configs = newest.map(|stored| stored.membership().get_joint_config());
     if configs.and_then(|configs| configs.last()).is_some_and(|voters| voters.iter().eq([&own])) {
-        return Decision::Refuse(alone(base, salvage));
+        // One that was removed tells of the members of its time: the damaged log may name later ones.
+        let named = salvage.membership.iter().flat_map(|membership| membership.nodes());
+        let silent = named.map(|(&id, _)| id).filter(|id| *id != own && !answers.contains_key(id));
+        let silent: BTreeSet<u64> = silent.collect();
+        return match silent.is_empty() {
+            true => Decision::Refuse(alone(base, salvage)),
+            false => Decision::Ask(silent),
+        };
     }
     let voters = memberships.iter().flat_map(|stored| stored.membership().voter_ids());
     let unsettled = voters.filter(|voter| {
@@ -213,7 +256,5 @@ fn longest(answers: &BTreeMap<u64, Standing>) -> Option<(&u64, &Standing)> {
 
 /// Says what is missing where nobody can be asked.
 pub(crate) fn alone(base: Option<u64>, salvage: &Salvage) -> Irreparable {
-    let gaps = salvage.gaps(base).into_iter();
-    let missing = gaps.map(|(first, last)| (LogIndex(first), LogIndex(last))).collect();
-    Irreparable::Alone { missing, is_end_known: salvage.end.is_some() }
+    Irreparable::Alone { missing: salvage.gaps(base), is_end_known: salvage.end.is_some() }
 }

@@ -4,6 +4,9 @@
 
 use alluvium_types::LogIndex;
 
+/// The first and the last of entries that are missing in a row.
+pub type Gap = (LogIndex, LogIndex);
+
 /// Why a damaged log is not repaired.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Irreparable {
@@ -14,8 +17,8 @@ pub enum Irreparable {
         end = if *.is_end_known { "" } else { ", and what may have followed" }
     )]
     Alone {
-        /// First and last index of each gap behind the newest snapshot.
-        missing: Vec<(LogIndex, LogIndex)>,
+        /// Each gap behind the newest snapshot.
+        missing: Vec<Gap>,
         /// Whether the last entry is known.
         is_end_known: bool,
     },
@@ -27,11 +30,11 @@ pub enum Irreparable {
     },
 }
 
-fn in_words(gaps: &[(LogIndex, LogIndex)]) -> String {
+pub(super) fn in_words(gaps: &[Gap]) -> String {
     if gaps.is_empty() {
         return "its vote or its last entries".to_owned();
     }
-    let gap = |(first, last): &(LogIndex, LogIndex)| match first == last {
+    let gap = |(first, last): &Gap| match first == last {
         true => first.to_string(),
         false => format!("{first} to {last}"),
     };

@@ -40,11 +40,11 @@ mod remains;
 mod salvage;
 mod standing;
 mod state;
+mod step;
 #[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::future::Future;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -66,10 +66,11 @@ use decide::{Answers, Decision, Entries, Plan, decide};
 use rebuild::{Outcome, Rebuild};
 use salvage::Salvage;
 
-pub use irreparable::Irreparable;
+pub use irreparable::{Gap, Irreparable};
 pub use places::{DirectoryPlaces, LogPlaces};
 pub use remains::{Remains, Remnant, Told};
 pub use standing::Standing;
+pub use step::{RepairStep, WayOut};
 
 /// Why a member did not answer.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -116,31 +117,6 @@ pub struct DamagedLog {
     pub members: Vec<LeaderHint>,
 }
 
-/// What a repair does now.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum RepairStep {
-    /// It waits for other members.
-    WaitsFor {
-        /// These do not answer.
-        silent: Vec<LeaderHint>,
-        /// These repair their own logs.
-        repairing: Vec<LeaderHint>,
-        /// This one and one of those may have forgotten promises, so that each waits for the other.
-        is_hopeless: bool,
-    },
-    /// It waits until these voters know of a leader that can be asked, too.
-    WaitsForLeader(Vec<u64>),
-    /// It waits until a member has this entry intact.
-    WaitsForEntry(LogIndex),
-    /// It writes the new log.
-    Writes {
-        /// The last entry.
-        end: LogIndex,
-        /// Who has what is missing here, if anything is.
-        source: Option<u64>,
-    },
-}
-
 /// What a repair has done.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Repaired {
@@ -154,48 +130,6 @@ pub struct Repaired {
     pub end: Option<LogIndex>,
     /// Whether promises may have been forgotten, so that the vote had to be a new one.
     pub is_vote_new: bool,
-}
-
-impl fmt::Display for RepairStep {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let list = |members: &[LeaderHint]| {
-            let named = |member: &LeaderHint| format!("{} at {}", member.node, member.address);
-            members.iter().map(named).collect::<Vec<_>>().join(", ")
-        };
-        match self {
-            Self::WaitsFor { silent, repairing, is_hopeless } => {
-                f.write_str("its repair waits for nodes")?;
-                if !silent.is_empty() {
-                    write!(f, " {}, which do not answer", list(silent))?;
-                }
-                if !repairing.is_empty() {
-                    let and = if silent.is_empty() { "" } else { "; and" };
-                    write!(f, "{and} {}, whose logs are damaged, too", list(repairing))?;
-                }
-                if *is_hopeless {
-                    f.write_str(
-                        ": each may have forgotten what the other one needs, and they wait for ever; \
-                         `alluvium cluster recover` on the node with the best log ends it",
-                    )?;
-                }
-                Ok(())
-            }
-            Self::WaitsForLeader(voters) => {
-                let voters = voters.iter().map(u64::to_string).collect::<Vec<_>>().join(", ");
-                write!(f, "its repair waits until nodes {voters} have a leader")
-            }
-            Self::WaitsForEntry(index) => {
-                write!(f, "its repair waits for entry {index}, which no member that answers has")
-            }
-            Self::Writes { end, source } => {
-                write!(f, "it is written anew up to entry {end}")?;
-                match source {
-                    Some(source) => write!(f, ", with what node {source} has"),
-                    None => Ok(()),
-                }
-            }
-        }
-    }
 }
 
 /// A repair that has read the damaged log, and changed nothing yet.
@@ -266,7 +200,9 @@ impl Repair {
                     let why = decide::alone(base.map(|base| base.index), &self.salvage);
                     return Err(Fault::Irreparable { why });
                 }
-                Decision::Ask(missing) => Some(others.step(&missing, &self.salvage)),
+                Decision::Ask(missing) => {
+                    Some(others.step(&missing, base.map(|base| base.index), &self.salvage))
+                }
                 Decision::Settle(voters) => {
                     Some(RepairStep::WaitsForLeader(voters.into_iter().collect()))
                 }
@@ -376,13 +312,19 @@ impl Others {
     }
 
     /// Says for whom it waits when `missing` have not said how they stand.
-    fn step(&self, missing: &BTreeSet<u64>, salvage: &Salvage) -> RepairStep {
+    fn step(&self, missing: &BTreeSet<u64>, base: Option<u64>, salvage: &Salvage) -> RepairStep {
         let wanted = self.wanted(missing).into_iter();
         let (repairing, silent): (Vec<_>, Vec<_>) =
             wanted.partition(|member| self.repairing.contains_key(&member.node));
         let is_hopeless = salvage.forgets()
             && repairing.iter().any(|other| self.repairing.get(&other.node) == Some(&true));
-        RepairStep::WaitsFor { silent, repairing, is_hopeless }
+        // Before anybody has answered, nothing is known of other copies.
+        let lost = match repairing.is_empty() {
+            true => Vec::new(),
+            false => self.answers.lacking(&salvage.gaps(base)),
+        };
+        let way_out = is_hopeless.then(|| self.answers.way_out());
+        RepairStep::WaitsFor { silent, repairing, lost, way_out }
     }
 
     /// Returns those of `wanted` with their addresses, or all that are known.

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use alluvium_types::{LogIndex, codec};
 use alluvium_wal::{Owner, Storage};
 
+use super::irreparable::Gap;
 use super::salvage::{Run, Salvage};
 use super::standing::Standing;
 use super::{RaftEntry, Unanswered};
@@ -110,6 +111,12 @@ impl Remains {
     /// When the storage cannot be read.
     pub fn look(storage: Arc<dyn Storage>, owner: Owner) -> Result<Self, Fault> {
         Ok(Self(Arc::new(Salvage::read(storage, owner, None)?)))
+    }
+
+    /// Returns the entries that are not intact, of those behind the last one of a `snapshot`.
+    #[must_use]
+    pub fn gaps(&self, snapshot: Option<LogIndex>) -> Vec<Gap> {
+        self.0.gaps(snapshot.map(|snapshot| snapshot.0))
     }
 
     /// Says whether the log may have forgotten a promise: then its member needs an answer of every other one.

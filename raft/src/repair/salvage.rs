@@ -10,10 +10,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 
+use alluvium_types::LogIndex;
 use alluvium_wal::inspect::{Finding, Inspection, inspect, read_payload, stream_state};
 use alluvium_wal::record::{Header, Kind, chain_hash};
 use alluvium_wal::{Error as Wal, Owner, Position, Reason, SegmentSeq, Storage};
 
+use super::irreparable::Gap;
 use crate::encoding::{decode_vote, log_id_of};
 use crate::error::Fault;
 use crate::frame::Frame;
@@ -205,13 +207,14 @@ impl Salvage {
         read_payload(self.storage.as_ref(), segment, offset).map_err(Fault::Log)
     }
 
-    /// Returns the first and the last index of each gap between intact entries behind `base`.
-    pub(crate) fn gaps(&self, base: Option<u64>) -> Vec<(u64, u64)> {
+    /// Returns the gaps between intact entries behind `base`, and the one before the end if that is known.
+    pub(crate) fn gaps(&self, base: Option<u64>) -> Vec<Gap> {
         let mut next = base.map_or(0, |base| base.saturating_add(1));
         let mut gaps = Vec::new();
-        for &(index, _) in self.held.keys() {
+        let behind = self.end.flatten().map(|end| end.index.saturating_add(1));
+        for index in self.held.keys().map(|(index, _)| *index).chain(behind) {
             if next < index {
-                gaps.push((next, index.saturating_sub(1)));
+                gaps.push((LogIndex(next), LogIndex(index.saturating_sub(1))));
             }
             next = next.max(index.saturating_add(1));
         }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use alluvium_types::LogIndex;
 use alluvium_wal::inspect::{Finding, inspect};
 use alluvium_wal::record::{Header, Kind, payload_hash};
 use alluvium_wal::sim::SimDisk;
@@ -17,6 +18,7 @@ use super::places::{DirectoryPlaces, LogPlaces as _};
 use super::remains::{Remains, Remnant, Told};
 use super::salvage::{Run, Salvage};
 use super::standing::Standing;
+use super::step::WayOut;
 use crate::encoding::{encode_vote, log_id_of, tag_of};
 use crate::log_store::{STREAM, VOTE_SLOT};
 use crate::support::{OWNER, options};
@@ -320,6 +322,43 @@ fn members_under_repair_name_and_give_what_others_lack() {
     assert_eq!(held(0..9), vec![], "the first is damaged");
     other.0.is_to_be_replaced();
     assert_eq!(held(1..9), vec![], "another log stands there");
+}
+
+#[test]
+fn entries_that_nobody_has_intact_are_named_and_no_others() {
+    let damaged = |indexes: &[u64]| {
+        // The vote behind the last entry tells that there is no other one.
+        let disk = log((0..8).map(|at| entry(5, at)).chain([vote(5)]).collect());
+        for index in indexes {
+            damage(&disk, PAYLOAD, |header| header.kind == Kind::Entry && header.index == *index);
+        }
+        Remains(Arc::new(salvage(&disk, None)))
+    };
+    let gap = |first, last| (LogIndex(first), LogIndex(last));
+    let here = damaged(&[1, 2, 3, 4, 7]);
+    assert_eq!(here.gaps(None), [gap(1, 4), gap(7, 7)]);
+    assert_eq!(here.gaps(Some(LogIndex(2))), [gap(3, 4), gap(7, 7)]);
+    let Told::Repairs(remnant) = damaged(&[1, 3, 4, 7]).told() else { panic!("it runs not") };
+    let mut answers = Answers { standing: BTreeMap::new(), repairing: [(2, remnant)].into() };
+    assert_eq!(answers.lacking(&here.gaps(None)), [gap(1, 1), gap(3, 4), gap(7, 7)]);
+    let three = membership(id(1, 0), &[&[1, 2, 3]], &[]);
+    answers.standing.insert(3, standing(Vote::new(5, 2), id(5, 3), three));
+    assert_eq!(answers.lacking(&here.gaps(None)), [gap(4, 4), gap(7, 7)]);
+}
+
+#[test]
+fn members_that_wait_for_each_other_name_a_new_cluster_only_where_no_majority_runs() {
+    let check = |configs: &[&[u64]], nodes: &[u64], expected: WayOut| {
+        let told = membership(id(1, 0), configs, &[9]);
+        let answer = |node: &u64| (*node, standing(Vote::new(7, 3), id(7, 5), told.clone()));
+        let answers = running(nodes.iter().map(answer).collect());
+        assert_eq!(answers.way_out(), expected, "{nodes:?} of {configs:?}");
+    };
+    check(&[&[1, 2, 3, 4, 5]], &[3, 4, 5], WayOut::Remove);
+    check(&[&[1, 2, 3]], &[2, 3], WayOut::Remove);
+    check(&[&[1, 2, 3, 4]], &[3, 4, 9], WayOut::Recover);
+    check(&[&[3, 4, 5], &[1, 2, 3]], &[3, 4, 5], WayOut::Recover);
+    check(&[&[1, 2, 3]], &[], WayOut::Restore);
 }
 
 #[test]

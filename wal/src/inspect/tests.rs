@@ -250,7 +250,9 @@ fn a_disk_that_cannot_be_read_is_no_damage() {
     let (wal, _) = built.open().expect("opens");
     next_read_fails();
     let scrubbed = scrub(&wal.reader(), &mut |_| ControlFlow::Continue(()));
-    assert!(matches!(scrubbed, Err(Error::Io { .. })), "{scrubbed:?}");
+    let scrubbed = scrubbed.expect("the log is open");
+    assert!(matches!(scrubbed.unread[..], [Error::Io { .. }]), "{scrubbed:?}");
+    assert_eq!((scrubbed.segments, scrubbed.damage.len()), (1, 0), "the other one is read");
 }
 
 #[test]

@@ -26,24 +26,7 @@ pub(super) async fn run(arguments: &Serve, settings: &Settings) -> Result<(), Fa
     let directory = settings.data_dir.as_deref().ok_or_else(|| {
         Failure::usage("a server needs a directory").with_hint("say --data-dir DIR")
     })?;
-    let mut config = node_config(directory, settings)?;
-    // Who asks a server asks again; a command that opens a node asks once.
-    config.answer_cache_bytes = settings.answer_cache.unwrap_or(ANSWER_CACHE_BYTES);
-    config.peer = peer_config(&arguments.peer)?;
-    config.node_id = arguments.peer.node_id;
-    size_log(&mut config, &arguments.log)?;
-    config.heartbeat = parse_duration(&arguments.heartbeat)?;
-    config.compare_every = parse_duration(&arguments.compare_every)?;
-    config.scrub_every = parse_duration(&arguments.scrub_every)?;
-    config.reinstall = match arguments.reinstall {
-        args::Reinstall::Automatic => Reinstall::Automatic,
-        args::Reinstall::ByHand => Reinstall::ByHand,
-    };
-    config.delta_lake = match arguments.delta_lake {
-        args::DeltaLake::Off => DeltaLake::Off,
-        args::DeltaLake::Vectors => DeltaLake::Vectors,
-        args::DeltaLake::Compacted => DeltaLake::Compacted,
-    };
+    let config = config_of(arguments, directory, settings)?;
     let mut collector = Collector::of(settings)?;
     let encryption = encryption_of(arguments)?;
     let scheme = if encryption.is_some() { "https" } else { "http" };
@@ -103,15 +86,40 @@ fn encryption_of(arguments: &Serve) -> Result<Option<Encryption>, Failure> {
     let (Some(certificate), Some(key)) = (&arguments.tls_cert, &arguments.tls_key) else {
         return Ok(None);
     };
-    let read = |path: &Path| {
-        let read = std::fs::read(path);
-        read.map_err(|error| Failure::io(&format!("read {}", path.display()), &error))
-    };
-    let encryption = Encryption::of_pem(&read(certificate)?, &read(key)?).map_err(|error| {
+    let encryption = Encryption::of_files(certificate, key).map_err(|error| {
+        if error.kind() != io::ErrorKind::InvalidInput {
+            return Failure::io("read the certificate and its key", &error);
+        }
         Failure::usage(format!("{} and its key cannot be used: {error}", certificate.display()))
             .with_hint("`alluvium certs DIR --server NAMES` makes both")
     });
     encryption.map(Some)
+}
+
+/// Returns how the node of a server is opened.
+fn config_of(arguments: &Serve, directory: &Path, settings: &Settings) -> Result<Config, Failure> {
+    let mut config = node_config(directory, settings)?;
+    // Who asks a server asks again; a command that opens a node asks once.
+    config.answer_cache_bytes = settings.answer_cache.unwrap_or(ANSWER_CACHE_BYTES);
+    config.peer = peer_config(&arguments.peer)?;
+    config.node_id = arguments.peer.node_id;
+    size_log(&mut config, &arguments.log)?;
+    config.heartbeat = parse_duration(&arguments.heartbeat)?;
+    config.compare_every = parse_duration(&arguments.compare_every)?;
+    config.scrub_every = parse_duration(&arguments.scrub_every)?;
+    config.row_limit = arguments.row_limit;
+    config.concurrent_queries = arguments.concurrent_queries.get();
+    config.query_queue_len = arguments.query_queue.get();
+    config.reinstall = match arguments.reinstall {
+        args::Reinstall::Automatic => Reinstall::Automatic,
+        args::Reinstall::ByHand => Reinstall::ByHand,
+    };
+    config.delta_lake = match arguments.delta_lake {
+        args::DeltaLake::Off => DeltaLake::Off,
+        args::DeltaLake::Vectors => DeltaLake::Vectors,
+        args::DeltaLake::Compacted => DeltaLake::Compacted,
+    };
+    Ok(config)
 }
 
 /// Between two tries to make the first administrator.

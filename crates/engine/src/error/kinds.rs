@@ -81,6 +81,7 @@ pub(crate) fn raft_kind(error: &alluvium_raft::Error) -> ErrorKind {
             | Membership::Used { .. }
             | Membership::Unreachable { .. }
             | Membership::NoVote { .. }
+            | Membership::Quarantined { .. }
             | Membership::LastVoter
             | Membership::NoMajority { .. }
             | Membership::Full

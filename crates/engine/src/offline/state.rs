@@ -7,11 +7,12 @@ use std::fs::File;
 use std::path::PathBuf;
 
 use alluvium_metastore::OpenOptions;
-use alluvium_raft::{check_snapshots, restore};
+use alluvium_raft::{Remains, check_snapshots, restore};
 use alluvium_state_machine::StateDigest;
 use alluvium_state_machine::record::AppliedEntry;
 
 use super::*;
+use crate::gaps::rows_in_gaps;
 use crate::scrub::{snapshot_fault, unpaced};
 
 /// A state that is stored somewhere, and was found whole.
@@ -50,7 +51,10 @@ impl Look {
                 None
             }
             Some(log) => self.remake(&log, stored.as_ref(), &known, newest)?,
-            None => None,
+            None => {
+                self.name_lost_rows(stored.as_deref(), newest)?;
+                None
+            }
         };
         let (view, digest) = match (made, stored) {
             (Some(made), _) => {
@@ -72,6 +76,28 @@ impl Look {
         self.report.digest_kept = view.digest().to_string();
         self.report.digest_recomputed = digest.map_or(String::new(), |digest| digest.to_string());
         self.view = Some(view);
+        Ok(())
+    }
+
+    /// Names the rows that a log which is refused does not have intact, behind the `newest` snapshot.
+    fn name_lost_rows(
+        &mut self,
+        stored: Option<&RocksStore>,
+        newest: Option<AppliedEntry>,
+    ) -> Result<(), Error> {
+        let storage = Arc::new(FsStorage::existing(&self.dir.wal()));
+        let owner = log_options(self.dir.identity(), 0).owner;
+        let (state, remains) = match (stored, Remains::look(storage, owner)) {
+            (Some(state), Ok(remains)) => (state, remains),
+            // Its damage is named.
+            (None, _) | (_, Err(_)) => return Ok(()),
+        };
+        let gaps = remains.gaps(newest.map(|newest| newest.index));
+        match rows_in_gaps(state, &gaps) {
+            Ok(rows) => self.report.damage.extend(rows),
+            Err(error) if error.kind() == ErrorKind::Corrupt => self.found("metadata", &error),
+            Err(error) => return Err(error),
+        }
         Ok(())
     }
 

@@ -108,3 +108,13 @@ async fn a_scrub_names_a_damaged_snapshot_and_a_damaged_segment() {
     assert!(snap.starts_with(&format!("snapshot {}: ", snapshot.display())), "{snap}");
     node.shutdown().await.expect("stops");
 }
+
+#[test]
+fn a_node_that_is_started_every_day_is_scrubbed_too() {
+    let minutes = |every: u64| {
+        let pauses = pauses(Duration::from_secs(every * 60)).take(3);
+        pauses.map(|pause| pause.as_secs() / 60).collect::<Vec<_>>()
+    };
+    assert_eq!(minutes(1_440), [60, 1_440, 1_440]);
+    assert_eq!(minutes(5), [5, 5, 5]);
+}

@@ -98,6 +98,9 @@ pub struct ProgressReply {
     /// Empty when the node that answers does not lead.
     #[prost(message, repeated, tag = "1")]
     pub members: ::prost::alloc::vec::Vec<MemberProgress>,
+    /// Whether the node that answers is in quarantine.
+    #[prost(bool, tag = "2")]
+    pub is_quarantined: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MemberProgress {

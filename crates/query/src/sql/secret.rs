@@ -29,6 +29,13 @@ pub(super) fn check(tokens: &[TokenWithSpan]) -> Result<(), Error> {
     }
 }
 
+/// Says whether a text, or the beginning of one, may be such a statement.
+pub(crate) fn may_say_password(text: &str) -> bool {
+    let is_word = |bytes: &[u8]| bytes.eq_ignore_ascii_case(b"password");
+    text.as_bytes().windows("password".len()).any(is_word)
+        && super::tokens_of(text).and_then(|tokens| check(&tokens)).is_err()
+}
+
 /// Takes what was found from an error that says what was expected in its place: it may be the password.
 pub(crate) fn without_found(mut error: Error) -> Error {
     if let Error::Syntax { message, .. } = &mut error

@@ -65,7 +65,8 @@ impl Flight {
     ) -> Result<Response<Rows>, Status> {
         // A client may have less time than the node gives, and never more.
         let timeout = Some(limit.min(self.node.statement_timeout()));
-        let options = SqlOptions { timeout, ..SqlOptions::default() };
+        let row_limit = self.node.row_limit(None);
+        let options = SqlOptions { timeout, row_limit, ..SqlOptions::default() };
         let answer =
             self.node.sql(handle.text(), options).await.map_err(|error| self.failed(&error))?;
         let (schema, node) = (answer.schema(), self.node.clone());

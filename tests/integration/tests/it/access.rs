@@ -2,7 +2,9 @@
 
 use std::net::SocketAddr;
 
-use alluvium_engine::{AccessRequest, Caller, Identity, NewSecret, Node, SqlOptions, token_of};
+use alluvium_engine::{
+    AccessRequest, Caller, Identity, Isolation, NewSecret, Node, SqlOptions, token_of,
+};
 use alluvium_server::access::{Needs, TABLE, needs_of};
 use alluvium_types::{ErrorKind, Role, Sequence};
 use futures::StreamExt as _;
@@ -354,6 +356,9 @@ async fn who_may_read_a_view_reaches_neither_its_base_nor_what_tells_of_it() {
     assert!(guest.preview_tombstone("t", "value > 0").await.is_err_and(denied));
     assert!(guest.log(None, 10).await.is_err_and(denied));
     assert!(guest.describe_statement("SELECT * FROM t").await.is_err_and(denied));
+    // With a table of the base's name before it, the view would be broken, and with any other not.
+    let mut begun = guest.begin(caller(), Isolation::default()).await.expect("anybody may");
+    assert!(begun.execute("CREATE TABLE t (x int)").await.is_err_and(denied));
     grant(node, "guest", "masked", None).await;
     let later = acting(node, "guest").await;
     assert!(query_text(&later, "SELECT * FROM masked").await.is_err_and(denied));

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use alluvium_engine::{Caller, Error, Node, Reinstall, SqlOptions};
 use alluvium_metastore::{OpenOptions, RocksStore};
+use alluvium_raft::MembershipFault;
 use alluvium_state_machine::record::AppliedEntry;
 use alluvium_state_machine::{BatchEntry, EntryContent, MetaStore, apply_batch, payload_hash};
 use alluvium_stdx::durable;
@@ -144,6 +145,46 @@ async fn a_replica_that_differs_is_kept_from_answering_and_voting_until_it_is_re
         status.agreed_at.is_some()
     })
     .await;
+    three.stop().await;
+}
+
+/// Starts three nodes, of which the first leads and the second is in quarantine.
+async fn three_with_the_second_in_quarantine() -> Three {
+    let mut three = Three::start().await;
+    register(&three.nodes[0]).await;
+    three.close(1).await;
+    durable::write(&three.path(1).join("quarantine"), b"it differed").expect("writes");
+    three.tuned[1].reinstall = Reinstall::ByHand;
+    three.open(1).await;
+    until("it leads", || async { three.nodes[0].transfer_leader(1).await.is_ok() }).await;
+    until("nobody lacks an entry", || async {
+        three.nodes[0].members().iter().all(|member| member.behind == Some(0))
+    })
+    .await;
+    three
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_leader_gives_up_for_a_member_in_quarantine() {
+    let three = three_with_the_second_in_quarantine().await;
+    for node in [&three.nodes[0], &three.nodes[2]] {
+        let error = node.transfer_leader(2).await.expect_err("it leads nothing");
+        let fault = MembershipFault::Quarantined { node: 2 };
+        let Error::Raft(alluvium_raft::Error::Membership { fault: said }) = &error else {
+            panic!("{error}");
+        };
+        assert_eq!((said, error.kind()), (&fault, ErrorKind::InvalidArgument));
+    }
+    three.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_that_ends_hands_over_to_the_one_that_is_not_in_quarantine() {
+    let mut three = three_with_the_second_in_quarantine().await;
+    three.close(0).await;
+    // No election could end now: the second grants no vote.
+    three.nodes[1].append(&caller(), "t", vec![rows(0..10)]).await.expect("the third leads");
+    assert_eq!(three.nodes[1].status().await.expect("status").leader, Some(3));
     three.stop().await;
 }
 

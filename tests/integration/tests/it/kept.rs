@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use alluvium_engine::{Copies, Isolation, Node, RegisterOptions, SqlOptions};
+use alluvium_engine::{Config, Copies, Isolation, Node, RegisterOptions, SqlOptions};
 use alluvium_types::{BucketPlace, Credentials, DatasetId, DatasetName, ErrorKind};
 use serde_json::json;
 
@@ -89,6 +89,77 @@ async fn reads_go_on_from_copies_while_a_bucket_is_away_and_writes_never_go_ther
     let found = three.nodes[0].blob("lake", "notes/a.txt").await.expect("reads");
     assert_eq!((&found.bytes[..], found.served_by.as_str()), (&b"two"[..], "lake"));
     three.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_scrub_puts_back_from_its_copy_what_is_missing_or_damaged_in_a_shared_bucket() {
+    let scrub_every = std::time::Duration::from_millis(100);
+    let three = Three::start_with(|config| Config { scrub_every, ..config }).await;
+    let node = &three.nodes[0];
+    let places = Places::add_to(node).await;
+    let options = RegisterOptions { bucket: "lake".to_owned(), ..RegisterOptions::keyed(&["id"]) };
+    node.register(&caller(), "t", schema(), options).await.expect("registers");
+    node.append(&caller(), "t", vec![rows(0..100)]).await.expect("acknowledged");
+    node.seal(&caller(), "t").await.expect("seals");
+    node.set_rescue(&caller(), Some("cold")).await.expect("names it");
+    until_copied(node, 1).await;
+    let whole = places.store.data_files().await;
+    let (key, bytes) = whole.first_key_value().expect("one file");
+    places.store.remove(key).await;
+    until("it is there again", || async { places.store.data_files().await == whole }).await;
+    let mut damaged = bytes.to_vec();
+    damaged[bytes.len() / 2] ^= 1;
+    places.store.overwrite(key, damaged).await;
+    until("it has its bytes again", || async { places.store.data_files().await == whole }).await;
+    check_same(&three.nodes, 100, (0..100).sum()).await;
+    three.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_place_without_its_marker_is_not_claimed_by_who_deletes_in_it_or_lists_copies() {
+    let lake = Lake::new().await;
+    let places = Places::add_to(&lake.node).await;
+    let options = RegisterOptions { bucket: "lake".to_owned(), ..RegisterOptions::keyed(&["id"]) };
+    lake.node.register(&caller(), "t", schema(), options).await.expect("registers");
+    lake.node.append(&caller(), "t", vec![rows(0..10)]).await.expect("acknowledged");
+    lake.node.seal(&caller(), "t").await.expect("seals");
+    // The next process meets another, empty place at the same address.
+    places.store.empty().await;
+    let lake = lake.restart().await;
+    let puts = places.store.answered("PUT");
+    lake.node.drop_dataset(&caller(), "t").await.expect("drops");
+    until("it can go", || async { lake.node.drop_bucket(&caller(), "lake").await.is_ok() }).await;
+    assert_eq!(places.store.answered("PUT"), puts);
+
+    let place = places.store.place(&places.dir.path().join("keys"));
+    lake.node.put_bucket(&caller(), "copies", place, false).await.expect("adds it");
+    lake.node.set_rescue(&caller(), Some("copies")).await.expect("names it");
+    places.store.empty().await;
+    let lake = lake.restart().await;
+    let told = "SELECT count(*) FROM system.copies WHERE problem LIKE '%marker is missing%'";
+    until("it says why", || async { lake.number(told).await.expect("answers") == 1 }).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn what_a_move_left_behind_is_not_forgotten_for_a_place_without_its_marker() {
+    let lake = Lake::new().await;
+    let places = Places::add_to(&lake.node).await;
+    let options = RegisterOptions { bucket: "lake".to_owned(), ..RegisterOptions::keyed(&["id"]) };
+    lake.node.register(&caller(), "t", schema(), options).await.expect("registers");
+    lake.node.append(&caller(), "t", vec![rows(0..10)]).await.expect("acknowledged");
+    lake.node.seal(&caller(), "t").await.expect("seals");
+    lake.node.set_rescue(&caller(), Some("cold")).await.expect("names it");
+    until_copied(&lake.node, 1).await;
+    places.store.cut(true);
+    lake.node.move_dataset(&caller(), "t", "local").await.expect("there are copies");
+    let lake = lake.restart().await;
+    places.store.empty().await;
+    places.store.cut(false);
+    let put = lake.node.put_blob(&caller(), ("lake", "a"), "one".into()).await;
+    let put = put.expect_err("it is another place");
+    assert!(put.to_string().contains("marker is missing"), "{put}");
+    let refused = lake.node.drop_bucket(&caller(), "lake").await.expect_err("a file is elsewhere");
+    assert!(refused.to_string().contains("still to be deleted"), "{refused}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -101,8 +101,9 @@ async fn psql_proves_who_its_user_is_and_does_what_that_one_may() {
         )
     };
     let read = "'SELECT value FROM t;'";
-    let said =
-        [&format!("'BEGIN;' {read}"), &wait(1), read, "'ROLLBACK;'", &wait(2), read].join(" ");
+    let begun = format!("'BEGIN;' {read} 'DECLARE c CURSOR FOR' {read} 'SAVEPOINT s;'");
+    let fetch = "'FETCH ALL FROM c;' 'ROLLBACK TO s;'";
+    let said = [&begun, &wait(1), fetch, read, "'ROLLBACK;'", &wait(2), read].join(" ");
     let psql = format!("psql '{url}' --no-psqlrc -qAt -v VERBOSITY=sqlstate 2>&1; true");
     let script = format!(r"printf '%s\n' {said} | {psql}");
     let words = ["-c", &script];
@@ -118,7 +119,7 @@ async fn psql_proves_who_its_user_is_and_does_what_that_one_may() {
         }
     };
     let (said, ()) = tokio::join!(session, taking);
-    assert!(said.starts_with("1\nERROR:  42501\nFATAL:  28P01\n"), "{said}");
+    assert!(said.starts_with("1\nERROR:  34000\nERROR:  42501\nFATAL:  28P01\n"), "{said}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -6,7 +6,7 @@ use alluvium_engine::{Node, SqlOptions};
 use futures::StreamExt as _;
 
 use crate::cluster::until;
-use crate::support::Lake;
+use crate::support::{Lake, caller};
 
 /// Each row with each row: nobody waits for its end.
 const ENDLESS: &str = "SELECT a.value FROM generate_series(1, 1000000) AS a \
@@ -66,4 +66,39 @@ async fn nobody_keeps_others_from_asking_what_runs() {
     let held = [ask().await.expect("begins"), ask().await.expect("begins")];
     until("others are answered", || async { ask().await.is_ok() }).await;
     drop(held);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_password_is_not_shown_while_its_statement_waits_and_a_delete_is_ended_like_a_query() {
+    let lake = Lake::keyed().await;
+    lake.append(&[("a", 1)]).await;
+    let threads = std::thread::available_parallelism().map_or(1, usize::from).max(2);
+    // All places of those that keep rows, and of those that hand them on.
+    let mut unread = Vec::new();
+    let sorted = ["SELECT value FROM generate_series(1, 100000) ORDER BY -value"; 2];
+    let plain = vec!["SELECT value FROM generate_series(1, 100000000)"; 4 * threads];
+    for long in sorted.into_iter().chain(plain) {
+        unread.push(lake.node.sql(long, SqlOptions::default()).await.expect("has its turn"));
+    }
+    let listed = async |like: &str| {
+        let text = format!("SELECT count(*) FROM system.queries WHERE sql LIKE '{like}'");
+        lake.number(&text).await.expect("answers")
+    };
+    let user = lake.node.sql("CREATE USER ada PASSWORD 'a-long-secret'", SqlOptions::default());
+    let delete = async { lake.node.execute(&caller(), "DELETE FROM t WHERE value = 1").await };
+    let watch = async {
+        let all = i64::try_from(unread.len()).expect("few") + 3;
+        until("both wait", || async { listed("%").await == all }).await;
+        assert_eq!(listed("CREATE%").await, 0);
+        let end = "SELECT CAST(count(cancel_query(id)) AS BIGINT) FROM system.queries \
+                   WHERE sql LIKE 'DELETE FROM t WHERE%' OR sql LIKE '(a statement%'";
+        assert_eq!(lake.number(end).await.expect("ends them"), 2);
+    };
+    let (user, delete, ()) = tokio::join!(user, delete, watch);
+    for ended in [user.map(drop), delete.map(drop)] {
+        let ended = ended.expect_err("it was ended");
+        assert!(ended.to_string().contains("cancelled"), "{ended}");
+    }
+    drop(unread);
+    assert_eq!(lake.rows().await.len(), 1);
 }

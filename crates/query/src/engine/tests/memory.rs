@@ -53,6 +53,34 @@ async fn a_query_that_waits_for_memory_runs_when_there_is_some() {
 }
 
 #[tokio::test]
+async fn so_many_run_and_so_many_wait_as_the_settings_say_and_one_more_is_refused() {
+    let few = |config: &mut QueryConfig| (config.concurrent_queries, config.queue_len) = (1, 2);
+    let lake = Lake::with(few, |view| view);
+    let long = || QueryRequest::at(lake.at);
+    let first = lake.engine.run(LONG, long()).await.expect("room");
+    let ask = async || lake.engine.run(SHORT, long()).await?.collect().await;
+    let three = [ask(), ask(), ask()].map(Box::pin);
+    let (refused, _, waiting) = futures::future::select_all(three).await;
+    assert!(matches!(refused, Err(Error::QueueFull { limit: 2 })), "{refused:?}");
+    drop(first);
+    for answer in futures::future::join_all(waiting).await {
+        assert_eq!(answer.expect("it has its turn").len(), 1);
+    }
+}
+
+#[tokio::test]
+async fn statements_that_are_only_planned_take_turns_too() {
+    let lake = Lake::with(|config| config.queue_len = 0, |view| view);
+    let (pending, rights) = (Arc::default(), QueryRequest::at(lake.at).rights);
+    let describe = || lake.engine.describe(SHORT, lake.at, (&pending, &rights));
+    let places = [lake.engine.lane.plans.take(1).await, lake.engine.lane.plans.take(1).await];
+    let refused = describe().await.expect_err("both places are taken");
+    assert!(matches!(refused, Error::QueueFull { limit: 0 }), "{refused:?}");
+    drop(places);
+    describe().await.expect("there is one");
+}
+
+#[tokio::test]
 async fn a_query_that_nobody_waits_for_any_more_does_not_wait_for_memory() {
     let lake = Lake::new();
     let long = || QueryRequest::at(lake.at);

@@ -3,9 +3,10 @@
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use alluvium_engine::Node;
+use alluvium_engine::{Node, verify_directory};
+use alluvium_types::LogIndex;
 
-use super::{Three, caller, check_same, register, rows};
+use super::{Three, caller, check_same, register, rows, until};
 
 /// Kinds of records, as `docs/formats/wal.md` numbers them.
 const ENTRY: u8 = 1;
@@ -95,4 +96,45 @@ async fn two_members_with_damaged_logs_complete_each_other_while_the_third_is_aw
     three.open(0).await;
     check_same(&three.nodes, 60, (0..60).sum()).await;
     three.stop().await;
+}
+
+/// Flips a bit in the payload of an entry.
+fn damage_entry(dir: &Path, index: LogIndex) {
+    let path = newest_segment(dir);
+    let mut bytes = std::fs::read(&path).expect("reads");
+    let is_it = |(kind, _, payload): &(u8, u8, Range<usize>)| {
+        *kind == ENTRY && bytes[payload.start - HEADER_BYTES + 48..][..8] == index.0.to_le_bytes()
+    };
+    let (_, _, payload) = records(&bytes).into_iter().rfind(is_it).expect("it was written");
+    bytes[payload.start] ^= 4;
+    alluvium_stdx::durable::write(&path, &bytes).expect("writes");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_entry_that_no_member_has_intact_is_named_with_its_dataset_and_rows() {
+    let mut three = Three::start().await;
+    register(&three.nodes[0]).await;
+    let mut written = Vec::new();
+    for numbers in [0..10, 10..17, 17..30] {
+        let appended = three.nodes[0].append(&caller(), "t", vec![rows(numbers)]).await;
+        written.push(appended.expect("acknowledged").index);
+    }
+    check_same(&three.nodes, 30, (0..30).sum()).await;
+    for place in [2, 1, 0] {
+        three.close(place).await;
+        damage_entry(&three.path(place), written[1]);
+    }
+    let lost = format!("t: 7 rows that entry {} wrote are in no data file", written[1]);
+    let report = verify_directory(&three.tuned[0]).await.expect("looks");
+    let of_rows: Vec<&String> = report.damage.iter().filter(|it| it.starts_with("t: ")).collect();
+    assert_eq!(of_rows, [&lost], "{:?}", report.damage);
+    let opened = three.tuned.iter().map(|config| Box::pin(Node::open(config.clone())));
+    let said = format!("no member that answers has entries {} ({lost})", written[1]);
+    let all_say_it = until("each says what is lost", || async {
+        three.tuned.iter().all(|config| config.opening.stage().contains(&said))
+    });
+    tokio::select! {
+        (opened, ..) = futures::future::select_all(opened) => panic!("{:?}", opened.map(drop)),
+        () = all_say_it => {}
+    }
 }

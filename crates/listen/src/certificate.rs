@@ -1,0 +1,90 @@
+//! A certificate and its key in files, which may be replaced while the server runs.
+//!
+//! It must not turn a client away because the files are being written. Invariant: what is shown is a certificate with the key that belongs to it.
+
+use std::fmt;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use rustls::crypto::CryptoProvider;
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::server::{ClientHello, ResolvesServerCert};
+use rustls::sign::CertifiedKey;
+
+/// Shows each client the last pair that the files had.
+pub(crate) struct CertificateFiles {
+    /// That of the certificate, and that of the key.
+    paths: [PathBuf; 2],
+    provider: Arc<CryptoProvider>,
+    // Read by each handshake; held to compare and to parse.
+    last: Mutex<Last>,
+}
+
+struct Last {
+    /// What the files had at the last look, usable or not; nothing when they could not be read.
+    contents: Option<[Vec<u8>; 2]>,
+    shown: Arc<CertifiedKey>,
+}
+
+impl CertificateFiles {
+    pub(crate) fn read(paths: [&Path; 2], provider: Arc<CryptoProvider>) -> io::Result<Self> {
+        let paths = paths.map(Path::to_owned);
+        let contents = contents_of(&paths)?;
+        let shown = pair_of(&contents, &provider)?;
+        Ok(Self { paths, provider, last: Mutex::new(Last { contents: Some(contents), shown }) })
+    }
+}
+
+impl ResolvesServerCert for CertificateFiles {
+    fn resolve(&self, _hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        // Two small files from the kernel's cache cost less than the signature that follows.
+        let read = contents_of(&self.paths);
+        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        if read.as_ref().ok() != last.contents.as_ref() {
+            last.contents = read.as_ref().ok().cloned();
+            match read.and_then(|contents| pair_of(&contents, &self.provider)) {
+                Ok(pair) => {
+                    tracing::info!("another certificate is shown from now on");
+                    last.shown = pair;
+                }
+                Err(error) => {
+                    tracing::warn!(%error, "the files of the certificate cannot be used: the one of before is shown");
+                }
+            }
+        }
+        Some(Arc::clone(&last.shown))
+    }
+}
+
+impl fmt::Debug for CertificateFiles {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // No key is printed.
+        f.debug_tuple("CertificateFiles").field(&self.paths).finish()
+    }
+}
+
+fn contents_of([certificate, key]: &[PathBuf; 2]) -> io::Result<[Vec<u8>; 2]> {
+    let read = |path: &Path| {
+        let named =
+            |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", path.display()));
+        std::fs::read(path).map_err(named)
+    };
+    Ok([read(certificate)?, read(key)?])
+}
+
+fn pair_of(
+    [certificate, key]: &[Vec<u8>; 2],
+    provider: &CryptoProvider,
+) -> io::Result<Arc<CertifiedKey>> {
+    let unusable =
+        |what: &str| io::Error::new(io::ErrorKind::InvalidInput, format!("it holds no {what}"));
+    let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(certificate).collect();
+    let chain = chain.ok().filter(|chain| !chain.is_empty());
+    let chain = chain.ok_or_else(|| unusable("certificate in PEM"))?;
+    let key = PrivateKeyDer::from_pem_slice(key).map_err(|_malformed| unusable("key in PEM"))?;
+    // It refuses the key of another certificate.
+    let pair = CertifiedKey::from_der(chain, key, provider);
+    pair.map(Arc::new).map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))
+}

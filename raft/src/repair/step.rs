@@ -1,0 +1,119 @@
+//! What a repair does now, in words for whoever watches it.
+//!
+//! It must not advise what loses entries while something else would do. Invariant: a new cluster is named only where no majority runs.
+
+use std::fmt;
+
+use alluvium_types::LogIndex;
+
+use super::irreparable::{Gap, in_words};
+use crate::error::LeaderHint;
+
+/// What a repair does now.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum RepairStep {
+    /// It waits for other members.
+    WaitsFor {
+        /// These do not answer.
+        silent: Vec<LeaderHint>,
+        /// These repair their own logs.
+        repairing: Vec<LeaderHint>,
+        /// Entries that are intact neither here nor with any member that answers.
+        lost: Vec<Gap>,
+        /// What ends it, if this one and one of those may have forgotten promises, so that each waits for the other.
+        way_out: Option<WayOut>,
+    },
+    /// It waits until these voters know of a leader that can be asked, too.
+    WaitsForLeader(Vec<u64>),
+    /// It waits until a member has this entry intact.
+    WaitsForEntry(LogIndex),
+    /// It writes the new log.
+    Writes {
+        /// The last entry.
+        end: LogIndex,
+        /// Who has what is missing here, if anything is.
+        source: Option<u64>,
+    },
+}
+
+/// What an operator can do for members that wait for each other.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum WayOut {
+    /// A majority runs, and can remove all of them but one. Nothing is lost.
+    Remove,
+    /// Fewer run: a new cluster can be made of one that does, unless more are started.
+    Recover,
+    /// None runs.
+    Restore,
+}
+
+impl RepairStep {
+    /// Returns the entries that nobody who answers has intact.
+    #[must_use]
+    pub fn lost(&self) -> Vec<Gap> {
+        match self {
+            Self::WaitsFor { lost, .. } => lost.clone(),
+            Self::WaitsForEntry(index) => vec![(*index, *index)],
+            Self::WaitsForLeader(_) | Self::Writes { .. } => Vec::new(),
+        }
+    }
+}
+
+impl fmt::Display for RepairStep {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let list = |members: &[LeaderHint]| {
+            let named = |member: &LeaderHint| format!("{} at {}", member.node, member.address);
+            members.iter().map(named).collect::<Vec<_>>().join(", ")
+        };
+        match self {
+            Self::WaitsFor { silent, repairing, lost, way_out } => {
+                f.write_str("its repair waits for nodes")?;
+                if !silent.is_empty() {
+                    write!(f, " {}, which do not answer", list(silent))?;
+                }
+                if !repairing.is_empty() {
+                    let and = if silent.is_empty() { "" } else { "; and" };
+                    write!(f, "{and} {}, whose logs are damaged, too", list(repairing))?;
+                }
+                if let Some(way_out) = way_out {
+                    write!(
+                        f,
+                        ": each may have forgotten what the other one needs, and they wait for ever; {way_out}"
+                    )?;
+                }
+                if !lost.is_empty() {
+                    write!(f, "; no member that answers has {}", in_words(lost))?;
+                }
+                Ok(())
+            }
+            Self::WaitsForLeader(voters) => {
+                let voters = voters.iter().map(u64::to_string).collect::<Vec<_>>().join(", ");
+                write!(f, "its repair waits until nodes {voters} have a leader")
+            }
+            Self::WaitsForEntry(index) => {
+                write!(f, "its repair waits for entry {index}, which no member that answers has")
+            }
+            Self::Writes { end, source } => {
+                write!(f, "it is written anew up to entry {end}")?;
+                match source {
+                    Some(source) => write!(f, ", with what node {source} has"),
+                    None => Ok(()),
+                }
+            }
+        }
+    }
+}
+
+impl fmt::Display for WayOut {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Remove => {
+                "a majority runs: `alluvium cluster remove` of all of them but one ends it, and loses nothing"
+            }
+            Self::Recover => {
+                "start the other members, or make a new cluster of one whose log is whole: `alluvium cluster recover`"
+            }
+            Self::Restore => "start a member whose log is whole, or restore a backup",
+        })
+    }
+}
