@@ -38,7 +38,7 @@ use clients::{Client, Said, Wish};
 use lake::{Errand, Lake, Told};
 use machine::{DiskWork, Machine, Started};
 use operator::Operated;
-use rot::Mended;
+use rot::{Lie, Mended};
 
 /// How long the making of a cluster, and its coming together, may take.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -74,6 +74,8 @@ enum Event {
     /// A node that was away is about to come back: the others let go of what it lacks.
     Purge(u64),
     Return(u64),
+    /// The power of a machine goes whose disk has lied.
+    Expose(Box<Lie>),
     Operate,
     /// A client begins its next operation.
     Begin(usize),
@@ -290,6 +292,7 @@ impl Cluster {
             Event::Steady(node) => self.steady_clock(node),
             Event::Purge(node) => self.purge_before(node),
             Event::Return(node) => return self.come_back(node),
+            Event::Expose(lie) => self.expose(&lie),
             Event::Operate => {
                 self.check_bounds(false)?;
                 self.operate();

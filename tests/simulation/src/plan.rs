@@ -94,6 +94,10 @@ pub enum Mischief {
     Upgrade,
     /// Some nodes take the leader's process for gone, rightly or not, and do not wait for its lease.
     Alarm,
+    /// Syncs of a log's newest segment say that they worked and write nothing for a while; then the power is cut.
+    LyingSync,
+    /// A machine is gone with all that it had, and a new one takes its place.
+    LostDisk,
 }
 
 impl Mischief {
@@ -151,6 +155,9 @@ impl Mischief {
         Self::Outage,
     ];
 
+    /// Disks that take back what they had promised. Only some seeds have these, and none that was kept before them.
+    pub const FAITHLESS: [Self; 3] = [Self::LyingSync, Self::LyingSync, Self::LostDisk];
+
     /// Returns its name.
     #[must_use]
     pub fn name(self) -> &'static str {
@@ -196,6 +203,8 @@ impl Mischief {
             Self::Scrub => "scrub",
             Self::Upgrade => "upgrade",
             Self::Alarm => "leader taken for gone",
+            Self::LyingSync => "lying sync",
+            Self::LostDisk => "lost disk",
         }
     }
 }
@@ -298,6 +307,9 @@ impl Plan {
         let is_restless = seed % 3 == 2;
         if is_restless {
             mischief.push(Mischief::Alarm);
+        }
+        if seed % 19 == 16 || seed % 25 == 3 {
+            mischief.extend(Mischief::FAITHLESS);
         }
         let skew = if prng.one_in(2) { prng.below(400) } else { 0 };
         Self {

@@ -84,7 +84,10 @@ impl Node {
             }
             (read, _) => read?,
         };
-        self.raft().wait_applied(index).await?;
+        // As in the product: a node that was removed meanwhile never applies it.
+        let patience = std::time::Duration::from_secs(5);
+        let applied = tokio::time::timeout(patience, self.raft().wait_applied(index)).await;
+        applied.unwrap_or(Err(RaftError::Unavailable))?;
         Ok(index)
     }
 

@@ -133,6 +133,11 @@ impl Lake {
         self.judge.model.life_of(dataset)
     }
 
+    /// Says whether a file is damaged on some node.
+    pub(super) fn has_spoiled(&self) -> bool {
+        self.spoiled.is_some()
+    }
+
     /// Returns the node that runs in a process.
     pub(super) fn node(&self, process: Process) -> Option<&Node> {
         let (its, node) = self.open.get(&machine_of(process))?;

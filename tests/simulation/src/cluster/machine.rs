@@ -79,7 +79,7 @@ pub(super) struct Machine {
     pub(super) stopping: Option<Process>,
     /// Whether it is away for long.
     pub(super) is_away: bool,
-    /// Whether its repair found that it is no member any more: it stays off.
+    /// Whether it stays off: its disk is lost, or its repair found that it is no member any more.
     pub(super) is_retired: bool,
     /// Whether something has rotted that its log does without, as one of the two slots of its watermark.
     pub(super) has_hidden_rot: bool,
@@ -93,6 +93,8 @@ pub(super) struct Machine {
     pub(super) has_run_damaged: bool,
     /// The process that repairs it.
     pub(super) repairing: Option<Process>,
+    /// How often its log was repaired.
+    pub(super) repairs: u32,
     /// What that process has for others, once it has read its log.
     pub(super) remains: Arc<OnceLock<Remains>>,
     pub(super) life: Option<Life>,
@@ -149,6 +151,7 @@ impl Machine {
             had: None,
             has_run_damaged: false,
             repairing: None,
+            repairs: 0,
             remains: Arc::default(),
             life: None,
         }

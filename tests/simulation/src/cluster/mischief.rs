@@ -140,6 +140,8 @@ impl Cluster {
             Mischief::Scrub => self.scrub(id),
             Mischief::Upgrade => self.change_program(id, prng),
             Mischief::Alarm => self.raise_alarm(prng),
+            Mischief::LyingSync => self.begin_to_lie(id, lasts),
+            Mischief::LostDisk => self.lose_disk(id),
         }
     }
 

@@ -23,8 +23,11 @@ use super::machine::{Life, Machine, address_of, machine_of};
 use super::{Cluster, Note};
 use crate::invariants::{STREAM, Violation, hold};
 
+mod faithless;
 mod forgery;
 mod state;
+
+pub(super) use faithless::Lie;
 
 /// Machines whose logs are damaged at one time.
 const DAMAGED_MAX: usize = 2;
@@ -38,6 +41,13 @@ const FORGE_TRIES: u64 = 8;
 
 /// Damages a file of a disk, of so many bytes; says how, if there was something to damage.
 type Harm = fn(&SimDisk, (&str, u64), &mut Prng) -> Option<&'static str>;
+
+/// A file that was changed, what it had, and how.
+struct Harmed {
+    name: String,
+    old: Vec<u8>,
+    kind: &'static str,
+}
 
 /// What a log had before it was damaged: the tags of its entries, by index.
 pub(super) type Had = BTreeMap<u64, u128>;
@@ -132,18 +142,26 @@ impl Cluster {
         !lacks_state && self.is_settled && 2 <= self.wanted.len()
     }
 
-    /// Says whether the damage is one that a log finds.
+    /// Damages any file of a log; says whether the damage is one that a log finds.
     fn damage_log(&mut self, id: u64, prng: &mut Prng, harm: Harm) -> bool {
+        self.damage_file(id, |disk| {
+            // One that was made just now has nothing yet that could rot.
+            let picked = prng.pick(&disk.files()).cloned().filter(|(_, len_bytes)| 0 < *len_bytes);
+            let (name, len_bytes) = picked?;
+            let old = disk.content(&name).expect("it is in the list");
+            let kind = harm(disk, (&name, len_bytes), prng)?;
+            Some(Harmed { name, old, kind })
+        })
+    }
+
+    /// Has `harm` change a file of a log, and takes that back unless a log can find it and others have what it took.
+    fn damage_file(&mut self, id: u64, harm: impl FnOnce(&SimDisk) -> Option<Harmed>) -> bool {
         let damaged = self.damaged();
         let machine = self.machines.get_mut(&id).expect("machines stay");
         let (disk, options) = (machine.disk.clone(), machine.options());
         machine.has_run_damaged = machine.life.is_some();
         let Ok(before) = content(&disk, options) else { return false };
-        // One that was made just now has nothing yet that could rot.
-        let picked = prng.pick(&disk.files()).cloned().filter(|(_, len_bytes)| 0 < *len_bytes);
-        let Some((name, len_bytes)) = picked else { return false };
-        let old = disk.content(&name).expect("it is in the list");
-        let Some(kind) = harm(&disk, (&name, len_bytes), prng) else { return false };
+        let Some(Harmed { name, old, kind }) = harm(&disk) else { return false };
         let Ok(found) = catch_unwind(AssertUnwindSafe(|| content(&disk, options))) else {
             // So will its node, which is judged then.
             machine.had = Some(before.0);
@@ -254,6 +272,7 @@ impl Cluster {
             }
         };
         machine.repairing = None;
+        machine.repairs += 1;
         machine.disk = disks.new.into_inner().unwrap_or_else(PoisonError::into_inner);
         let mut had = machine.had.take().unwrap_or_default();
         had.extend(self.judge.on_disk(id));

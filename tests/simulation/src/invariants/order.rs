@@ -18,7 +18,8 @@ impl Order {
     pub(super) fn check(&mut self, status: &Status) -> Result<(), Violation> {
         let (purged, snapshot) = (status.purged, status.snapshot);
         let (applied, committed, last) = (status.applied, status.committed, status.last);
-        let is_in_order = purged <= snapshot && snapshot <= Some(applied) && committed <= last;
+        let pointers = [purged, snapshot, Some(applied), Some(committed), Some(last)];
+        let is_in_order = pointers.is_sorted();
         hold("INV-R17", is_in_order, || {
             let node = status.node;
             format!(
