@@ -11,7 +11,7 @@ use tokio::sync::Notify;
 
 use alluvium_wal::Error as Wal;
 
-use crate::error::{Error, Fault};
+use crate::error::{EntryFault, Error, Fault};
 use crate::health::chain;
 use crate::limits;
 use crate::node::RaftNode;
@@ -125,6 +125,7 @@ impl RaftNode {
     pub(crate) fn note_unread(&self, error: &Error) {
         match error {
             Error::ReadLog { source } => self.note_log_damage(source),
+            Error::ReadEntry { source: EntryFault::Lost, .. } => {}
             Error::ReadEntry { .. } | Error::ReadSnapshot { .. } => self.doubt_snapshots(),
             _ => {}
         }

@@ -485,6 +485,9 @@ pub enum EntryFault {
     /// Its bytes in a snapshot changed since they were verified.
     #[error("its checksum in the snapshot does not match")]
     Checksum,
+    /// It was applied, and then damaged on every member.
+    #[error("no member had it intact, and its rows are lost")]
+    Lost,
     /// The value ends before its version.
     #[error("it is too short for a version")]
     Short,

@@ -10,10 +10,11 @@ use crate::encoding::{
     encode_log_id, encode_membership, encode_vote,
 };
 use crate::frame::Frame;
+use crate::repair::Told;
 use crate::snapshots::{read_to_end, resealed};
 
 /// Reads bytes as each value that consensus keeps or sends: a vote, the identity of an entry, a membership with and without
-/// the entry that set it, and the frame of an entry.
+/// the entry that set it, what a member says to a repair, and the frame of an entry.
 ///
 /// # Panics
 /// When reading does, or takes what encodes to other bytes.
@@ -28,6 +29,7 @@ pub fn consensus(bytes: &[u8]) -> bool {
             .ok()
             .filter(|_| !bytes.is_empty())
             .map(|kept| encode_kept_membership(&kept)),
+        Told::decode(bytes).ok().map(|told| told.encode().expect("it is no longer than it was")),
     ];
     let mut is_taken = false;
     for encoded in again.into_iter().flatten() {

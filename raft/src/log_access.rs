@@ -13,11 +13,11 @@ use openraft::storage::Snapshot;
 use openraft::type_config::alias::SnapshotOf;
 
 use alluvium_state_machine::record::AppliedEntry;
-use alluvium_types::{Entry, LogIndex, Term};
+use alluvium_types::{Entry, EntryKind, LogIndex, Term};
 use alluvium_wal::{Error as Wal, Reader, Record};
 
 use crate::encoding::{log_id_of, log_id_of_applied};
-use crate::error::{Error, Fault};
+use crate::error::{EntryFault, Error, Fault};
 use crate::frame::Frame;
 use crate::limits;
 use crate::log_store::STREAM;
@@ -37,6 +37,12 @@ impl RaftNode {
     pub fn log_entry(&self, index: LogIndex) -> Result<Entry, Error> {
         let entry = read_entry(self.wal.reader(), || self.snapshots.carried(), index);
         entry.inspect_err(|error| self.note_unread(error))
+    }
+
+    /// Returns the entries, ascending, that no member had intact and to which the newest snapshot refers: their rows are lost.
+    #[must_use]
+    pub fn lost_entries(&self) -> Vec<LogIndex> {
+        self.snapshots.carried().map_or_else(Vec::new, |carried| carried.lost().to_vec())
     }
 
     /// Returns the term of an entry that the log holds or the newest snapshot carries.
@@ -200,10 +206,15 @@ impl RaftNode {
 /// Returns an entry of a log, or one that a snapshot carries.
 pub(crate) fn read_entry(
     reader: &Reader,
-    carried: impl FnOnce() -> Option<Arc<Carried>>,
+    carried: impl Fn() -> Option<Arc<Carried>>,
     index: LogIndex,
 ) -> Result<Entry, Error> {
-    parse(index, read_record(reader, carried, index)?.payload)
+    let entry = parse(index, read_record(reader, &carried, index)?.payload)?;
+    let is_lost = || carried().is_some_and(|it| it.lost().binary_search(&index).is_ok());
+    match entry.kind() == EntryKind::Blank && is_lost() {
+        true => Err(Error::ReadEntry { index, source: EntryFault::Lost }),
+        false => Ok(entry),
+    }
 }
 
 /// Returns the record of an entry of a log, or of one that a snapshot carries.

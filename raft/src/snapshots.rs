@@ -29,12 +29,12 @@ use crate::log_access::read_record;
 use crate::type_config::{LogId, SnapshotMeta as RaftSnapshotMeta};
 
 use check::Checked;
-use write::Unfinished;
 
 pub(crate) use carried::Carried;
 pub(crate) use check::{open_state, read_to_end};
 pub(crate) use format::resealed;
 pub(crate) use room::check_room;
+pub(crate) use write::Unfinished;
 
 pub(crate) const SUFFIX: &str = ".alvs";
 const BUILDING: &str = "building.tmp";
@@ -267,6 +267,20 @@ impl Snapshots {
         tracing::info!(path = %newer.file.path.display(), "a newer snapshot was installed");
         durable::remove_file(path).map_err(|source| file_fault(path, source))?;
         Ok(newer)
+    }
+
+    /// Begins a snapshot of a node that has no log open.
+    pub(crate) fn begin(&self, store: &dyn MetaStore) -> Result<Unfinished, Fault> {
+        Unfinished::export(&self.dir.join(BUILDING), store, 0)
+    }
+
+    /// Gives what [`Snapshots::begin`] returned its entries, and makes it the current snapshot.
+    pub(crate) fn finish(
+        &self,
+        unfinished: Unfinished,
+        entry: &dyn Fn(LogIndex) -> Result<Record, Error>,
+    ) -> Result<Current, Fault> {
+        self.publish(&self.dir.join(BUILDING), unfinished.carry(entry)?)
     }
 
     /// Verifies a snapshot that came from elsewhere and makes it the current one.

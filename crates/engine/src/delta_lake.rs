@@ -384,7 +384,7 @@ impl Node {
 
     async fn ask_to_seal(&self, dataset: DatasetKey, table: &mut Written) -> Result<(), Error> {
         let now = self.clock().monotonic_ns();
-        if now < table.seals_from_ns {
+        if now < table.seals_from_ns || self.first_lost(dataset)?.is_some() {
             return Ok(());
         }
         table.seals_from_ns = now.saturating_add(nanos(SEAL_AGAIN));

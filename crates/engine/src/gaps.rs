@@ -1,16 +1,73 @@
-//! Which rows are gone with entries that no log has intact, in words for whoever must load them again.
+//! Which rows are gone with entries that no log has intact, in words for whoever must load them again, and what is refused for them.
 //!
 //! It must not guess: what an entry held that was never applied here, nobody can say. Invariant: it names only rows that are in no data file.
 
-use alluvium_raft::Gap;
-use alluvium_state_machine::{MetaStore, catalog};
-use alluvium_types::LogIndex;
+use alluvium_raft::{EntryFault, Gap};
+use alluvium_state_machine::record::UploadRecord;
+use alluvium_state_machine::{Key, MetaStore, Table, catalog, record_at};
+use alluvium_types::{Command, DatasetKey, LogIndex, RowSource, Step};
 
 use crate::Error;
+use crate::node::Node;
 
-/// Says what the entries of `gaps` held, by a state: a line for each write whose rows were there alone.
+impl Node {
+    /// Names the rows that were given up with entries which no member had intact, as long as their datasets are there.
+    pub(crate) fn lost_rows(&self) -> Result<Vec<String>, Error> {
+        let lost = self.raft().lost_entries().into_iter().map(|index| (index, index));
+        let lost: Vec<Gap> = lost.collect();
+        if lost.is_empty() {
+            return Ok(Vec::new());
+        }
+        let lines = rows_in_gaps(self.store().as_ref(), &lost)?.into_iter();
+        Ok(lines.map(|line| format!("{line}, and in no member's log: they are lost")).collect())
+    }
+
+    /// Refuses rows that nobody could read: those of a dataset that has lost some, and of an upload that may have.
+    pub(crate) fn check_readable(&self, command: &Command) -> Result<(), Error> {
+        let Some(&last) = self.raft().lost_entries().last() else { return Ok(()) };
+        for (dataset, source) in rows_of(command) {
+            self.check_none_lost(dataset)?;
+            let RowSource::Staged { upload, .. } = source else { continue };
+            let upload: Option<UploadRecord> =
+                record_at(self.view(), Table::Upload, &Key::upload(upload), LogIndex::MAX)?;
+            if upload.is_some_and(|upload| upload.first_index <= last) {
+                return Err(lost(last));
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails when a dataset has lost rows.
+    pub(crate) fn check_none_lost(&self, dataset: DatasetKey) -> Result<(), Error> {
+        self.first_lost(dataset)?.map_or(Ok(()), |index| Err(lost(index)))
+    }
+}
+
+fn lost(index: LogIndex) -> Error {
+    alluvium_raft::Error::ReadEntry { index, source: EntryFault::Lost }.into()
+}
+
+/// Returns the datasets in which a command makes rows visible, and where these are.
+#[expect(clippy::wildcard_enum_match_arm, reason = "few of many commands make rows visible")]
+fn rows_of(command: &Command) -> Vec<(DatasetKey, RowSource)> {
+    let of_step = |step: &Step| match step {
+        Step::Append(append) => Some((append.dataset, append.source)),
+        _ => None,
+    };
+    match command {
+        Command::Append(append) => vec![(append.dataset, append.source)],
+        Command::Upsert(upsert) => vec![(upsert.dataset, upsert.source)],
+        Command::Transaction(transaction) => transaction.steps.iter().filter_map(of_step).collect(),
+        _ => Vec::new(),
+    }
+}
+
+/// Says what the entries of `gaps`, which ascend, held, by a state: a line for each write whose rows were there alone.
 pub(crate) fn rows_in_gaps(state: &dyn MetaStore, gaps: &[Gap]) -> Result<Vec<String>, Error> {
-    let is_gone = |index| gaps.iter().any(|(first, last)| (*first..=*last).contains(&index));
+    let is_gone = |index| {
+        let before = gaps.partition_point(|(_, last)| *last < index);
+        gaps.get(before).is_some_and(|(first, _)| *first <= index)
+    };
     let mut lines = Vec::new();
     for dataset in catalog::list(state, LogIndex::MAX)? {
         for (index, delta) in catalog::deltas(state, dataset.dataset, LogIndex::MAX)? {

@@ -1,14 +1,14 @@
 //! Keeping the log short: flush, snapshot and purge, and sealing what is old.
 //!
 //! Invariant: an entry is purged only when no unsealed delta, planned seal or open upload needs it, its
-//! effect on the metadata survives a power cut, and a snapshot covers it.
+//! effect on the metadata survives a power cut, and a snapshot covers it. Deltas beside lost rows are in that snapshot alone.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use alluvium_state_machine::{MetaStore, catalog};
 use alluvium_stdx::durable;
-use alluvium_types::{Command, LogIndex, Seal, Swept};
+use alluvium_types::{Command, DatasetKey, LogIndex, Seal, Swept};
 use tokio::sync::watch;
 
 use crate::node::Node;
@@ -154,7 +154,8 @@ async fn seal_old(node: &Node, all: bool) -> Result<(), Error> {
     let middle = LogIndex(first.midpoint(bounds.committed.0));
     for record in catalog::list(node.view(), LogIndex::MAX)? {
         let counters = catalog::counters(node.view(), record.dataset)?;
-        if counters.unsealed_deltas > 0 && (all || counters.unsealed_first <= middle) {
+        let is_old = counters.unsealed_deltas > 0 && (all || counters.unsealed_first <= middle);
+        if is_old && node.first_lost(record.dataset)?.is_none() {
             let command = Command::Seal(Seal { dataset: record.dataset });
             node.propose(&Caller::named("alluvium"), command, &[]).await?;
         }
@@ -169,7 +170,7 @@ async fn shorten(node: &Node, progress: &mut Progress, is_over: bool) -> Result<
     }
     // Read before the state is: what is applied afterwards may be needed and is not looked for.
     let applied = node.applied();
-    let needed = catalog::retained_from(node.view(), LogIndex::MAX)?;
+    let needed = node.retained_from()?;
     let unmade = node.unmade_from()?;
     let needed = needed.into_iter().chain(unmade).min();
     let upto = needed.map_or(applied, |first| applied.min(LogIndex(first.0.saturating_sub(1))));
@@ -193,6 +194,35 @@ async fn shorten(node: &Node, progress: &mut Progress, is_over: bool) -> Result<
 }
 
 impl Node {
+    /// Returns the first entry that the log must keep for rows. Those of a dataset that has lost some will never be sealed: snapshots
+    /// carry them, so that the others can be written on.
+    fn retained_from(&self) -> Result<Option<LogIndex>, Error> {
+        if self.raft().lost_entries().is_empty() {
+            return Ok(catalog::retained_from(self.view(), LogIndex::MAX)?);
+        }
+        let uploads = catalog::open_uploads(self.view())?.into_iter();
+        let mut firsts: Vec<LogIndex> = uploads.map(|upload| upload.first_index).collect();
+        for record in catalog::list(self.view(), LogIndex::MAX)? {
+            if self.first_lost(record.dataset)?.is_none() {
+                firsts.extend(self.unsealed_entries(record.dataset)?.into_iter().min());
+            }
+        }
+        Ok(firsts.into_iter().min())
+    }
+
+    /// Returns an entry with rows of a dataset that no member had intact, if there is one.
+    pub(crate) fn first_lost(&self, dataset: DatasetKey) -> Result<Option<LogIndex>, Error> {
+        let lost = self.raft().lost_entries();
+        let entries = if lost.is_empty() { Vec::new() } else { self.unsealed_entries(dataset)? };
+        Ok(entries.into_iter().find(|index| lost.binary_search(index).is_ok()))
+    }
+
+    /// Returns the entries that have those rows of a dataset which no attested file has.
+    fn unsealed_entries(&self, dataset: DatasetKey) -> Result<Vec<LogIndex>, Error> {
+        let deltas = catalog::deltas(self.view(), dataset, LogIndex::MAX)?.into_iter();
+        Ok(deltas.flat_map(|(_, delta)| delta.entries).map(|entry| entry.index).collect())
+    }
+
     /// Says whether the log may lose its oldest entries now.
     fn may_shorten(&self, is_over: bool) -> bool {
         let Some(cluster) = self.cluster() else { return true };

@@ -491,7 +491,7 @@ impl Node {
             files_missing: self.files_missing()?,
             job_errors: told(self.job_errors()),
             scrubs: scrub.passes,
-            damage: told(scrub.damage),
+            damage: told([self.lost_rows()?, scrub.damage].concat()),
         })
     }
 }

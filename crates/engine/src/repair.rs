@@ -46,6 +46,10 @@ pub(crate) async fn open_log(
                 is_vote_new = repaired.is_vote_new,
                 "the log was damaged, and is repaired from the other members"
             );
+            for (first, last) in repaired.given_up {
+                tracing::error!(%first, %last,
+                    "no member had these entries intact, and a snapshot of the state stands for them");
+            }
             config.opening.begins("it reads its log, which was repaired");
             OpenLog::open(config, dir)
         }
@@ -72,18 +76,20 @@ async fn repair(
     };
     say(&"the node looks at what is left of it");
     // Where it cannot be read, log and snapshot name some members, and nothing names rows.
-    let state = RocksStore::open(&dir.metadata(), OpenOptions::standard()).ok();
+    let state = RocksStore::open(&dir.metadata(), OpenOptions::standard()).ok().map(Arc::new);
     let members = state.as_ref().and_then(|state| members_of(&state.raft()).ok());
+    let is_trusted = !dir.is_suspect() && dir.quarantined().is_ok_and(|why| why.is_none());
     let log = DamagedLog {
         damage: damage.clone(),
         options: log_options(dir.identity(), config.segment_bytes),
         snapshots_dir: dir.snapshots(),
         members: members.unwrap_or_default(),
+        state: state.clone().filter(|_| is_trusted).map(|state| state as Arc<dyn MetaStore>),
     };
     let repair = Repair::begin(log, places).await?;
     let (own, remains) = (peer_identity(dir.identity()), repair.remains());
     let peers = port.peers(dir.identity());
-    let tell = |step: RepairStep| say(&with_rows(&step, state.as_ref()));
+    let tell = |step: RepairStep| say(&with_rows(&step, state.as_deref()));
     Box::pin(port.server.give_until(own, remains, repair.run(places, &peers, &tell))).await
 }
 

@@ -204,6 +204,7 @@ impl Node {
     /// When the dataset does not exist, or a file cannot be made (the node goes on trying).
     pub async fn seal(&self, caller: &Caller, name: &str) -> Result<SealReport, Error> {
         let dataset = self.target(name).await?.record.dataset;
+        self.check_none_lost(dataset)?;
         let response = self.propose(caller, Command::Seal(Seal { dataset }), &[]).await?;
         let Outcome::Sealed { file, rows } = response.outcome else {
             unreachable!("seal answered {:?}", response.outcome)

@@ -69,22 +69,30 @@ pub(crate) struct Answers {
 impl Answers {
     /// Says whether somebody can send an entry.
     fn have(&self, index: u64, tag: u128) -> bool {
-        let is_kept = |standing: &Standing| {
-            standing.tag(index) == Some(tag)
-                && standing.purged.is_none_or(|purged| purged.index < index)
-        };
-        self.standing.values().any(is_kept)
+        self.standing.values().any(|standing| standing.holds(index, tag))
             || self.repairing.values().any(|remnant| remnant.holds(index, tag))
     }
 
-    /// Returns the parts of `gaps` at whose indexes nobody has anything intact, in a log or in a snapshot.
-    pub(crate) fn lacking(&self, gaps: &[Gap]) -> Vec<Gap> {
-        let is_had = |index: &u64| {
-            let ends = self.standing.values().filter_map(|standing| standing.last);
-            let runs = self.repairing.values().flat_map(|remnant| &remnant.held);
-            { ends }.any(|end| *index <= end.index) || { runs }.any(|run| run.has(*index))
+    /// Returns the entries behind `base` that are intact neither in `salvage` nor with anybody else, in a log or in a snapshot.
+    pub(crate) fn lacking(&self, base: Option<u64>, salvage: &Salvage) -> Vec<Gap> {
+        let purged = self.standing.values().filter_map(|standing| Some(standing.purged?.index));
+        let covered = self.repairing.values().filter_map(|remnant| remnant.snapshot);
+        let first = purged.chain(covered).chain(base).max().map_or(0, |it| it.saturating_add(1));
+        let gaps = salvage.gaps(base);
+        let is_had = |index: &u64| match salvage.tag(*index) {
+            Some(tag) => salvage.holds(*index, tag) || self.have(*index, tag),
+            // Whatever stands at this index anywhere may be it.
+            None => {
+                let ends = self.standing.values().filter_map(|standing| standing.last);
+                let runs = self.repairing.values().flat_map(|remnant| &remnant.held);
+                !gaps.iter().any(|(first, last)| (first.0..=last.0).contains(index))
+                    || { ends }.any(|end| *index <= end.index)
+                    || { runs }.any(|run| run.has(*index))
+            }
         };
-        let indexes = gaps.iter().flat_map(|(first, last)| first.0..=last.0);
+        let end = salvage.end.flatten().map(|end| end.index);
+        let indexes = end.max(gaps.last().map(|(_, last)| last.0)).map(|last| first..=last);
+        let indexes = indexes.into_iter().flatten();
         let mut lacking: Vec<Gap> = Vec::new();
         for index in indexes.filter(|index| !is_had(index)).map(LogIndex) {
             match lacking.last_mut().filter(|(_, last)| last.next() == index) {
@@ -162,8 +170,10 @@ fn complete(
     };
     let purged = |standing: &Standing| standing.purged.map(|purged| purged.index);
     let holds = |standing: &&Standing| {
-        // Whatever stood there was committed, if they have purged more than this log has.
-        let is_behind = purged(standing).is_some_and(|purged| wanted.end <= purged);
+        // Their snapshot stands for all that is missing. What this log has behind it stays or goes by the entry at which it ends.
+        let is_behind = purged(standing).is_some_and(|purged| {
+            wanted.end <= purged || last <= purged && salvage.tag(purged).is_some()
+        });
         is_behind || shares(&|index| standing.tag(index))
     };
     let unnamed = { wanted.start..=last }.filter(|index| salvage.tag(*index).is_none());
@@ -218,7 +228,7 @@ fn begin_anew(
     let configs = newest.map(|stored| stored.membership().get_joint_config());
     if configs.and_then(|configs| configs.last()).is_some_and(|voters| voters.iter().eq([&own])) {
         // One that was removed tells of the members of its time: the damaged log may name later ones.
-        let named = salvage.membership.iter().flat_map(|membership| membership.nodes());
+        let named = salvage.membership.iter().flat_map(|stored| stored.membership().nodes());
         let silent = named.map(|(&id, _)| id).filter(|id| *id != own && !answers.contains_key(id));
         let silent: BTreeSet<u64> = silent.collect();
         return match silent.is_empty() {

@@ -29,9 +29,13 @@
 //!   lead a moment longer; so each voter must know of a leader that answered, or of a later one, before its answer counts.
 //! - *Nobody else.* Where this node alone was ever a quorum, nobody can know what it had decided: it is refused.
 //!
+//! **Entries that nobody has.** Where this node had applied them, a snapshot of its state takes their place, as soon as every
+//! member has said that it lacks them (`bridge`). Else it waits, and names them.
+//!
 //! Two members with amnesia wait for each other: what both had forgotten, a majority of three may have forgotten. Why no term
 //! that they agree on would be high enough is in ADR 0037.
 
+mod bridge;
 mod decide;
 mod irreparable;
 mod places;
@@ -53,15 +57,21 @@ use std::sync::Arc;
 use futures::future::join_all;
 use openraft::type_config::TypeConfigExt as _;
 
+use alluvium_state_machine::MetaStore;
+use alluvium_state_machine::record::RaftRecord;
 use alluvium_types::LogIndex;
 use alluvium_wal::{Error as Wal, Options, Storage};
 
+use crate::encoding::{decode_kept_membership, log_id_of_applied};
 use crate::error::{Fault, LeaderHint};
+use crate::health::chain;
 use crate::limits;
+use crate::log_store::position_of;
 use crate::snapshots::Snapshots;
 use crate::thread::on_thread;
-use crate::type_config::{LogId, Membership, RaftEntry, TypeConfig};
+use crate::type_config::{LogId, Membership, RaftEntry, StoredMembership, TypeConfig};
 
+use bridge::{Bridge, to_give_up};
 use decide::{Answers, Decision, Entries, Plan, decide};
 use rebuild::{Outcome, Rebuild};
 use salvage::Salvage;
@@ -115,6 +125,8 @@ pub struct DamagedLog {
     pub snapshots_dir: PathBuf,
     /// Members of the cluster, as far as they are known from elsewhere.
     pub members: Vec<LeaderHint>,
+    /// The state beside the log, unless it is in doubt. It is only read.
+    pub state: Option<Arc<dyn MetaStore>>,
 }
 
 /// What a repair has done.
@@ -130,6 +142,8 @@ pub struct Repaired {
     pub end: Option<LogIndex>,
     /// Whether promises may have been forgotten, so that the vote had to be a new one.
     pub is_vote_new: bool,
+    /// Entries that no member had intact: a snapshot of this node's state stands for them.
+    pub given_up: Vec<Gap>,
 }
 
 /// A repair that has read the damaged log, and changed nothing yet.
@@ -138,6 +152,8 @@ pub struct Repair {
     log: DamagedLog,
     snapshots: Snapshots,
     salvage: Arc<Salvage>,
+    /// The newest membership of log, state and snapshot.
+    newest: Option<StoredMembership>,
 }
 
 impl Repair {
@@ -149,13 +165,15 @@ impl Repair {
         let dir = log.snapshots_dir.clone();
         let snapshots = on_thread("repair-snapshots", move || Snapshots::open(&dir)).await?;
         let salvage = read(&log, places.damaged(), &snapshots).await?;
-        Ok(Self { log, snapshots, salvage })
+        let newest = newest_membership(&log, &snapshots, &salvage);
+        Ok(Self { log, snapshots, salvage, newest })
     }
 
     /// Returns what other members under repair may ask for meanwhile.
     #[must_use]
     pub fn remains(&self) -> Remains {
-        Remains(Arc::clone(&self.salvage))
+        let (salvage, snapshot) = (Arc::clone(&self.salvage), self.base().map(|base| base.index));
+        Remains { salvage, snapshot, newest: self.newest.clone() }
     }
 
     /// Makes a log of the damaged one and of what other members have, and puts it in its place. Waits for them as long as it
@@ -164,16 +182,16 @@ impl Repair {
     /// # Errors
     /// [`Fault::Irreparable`] when no other member can know what is missing; then nothing was changed. Or what of the disk failed.
     pub async fn run(
-        self,
+        mut self,
         places: &dyn LogPlaces,
         peers: &impl RepairPeers,
         tell: &(dyn Fn(RepairStep) + Send + Sync),
     ) -> Result<Repaired, Fault> {
         let mut others = Others::of(self.log.options.owner.node, &self.log.members);
-        others.note(self.salvage.membership.iter());
-        let mut is_asked = false;
+        others.note(self.salvage.membership.iter().map(StoredMembership::membership));
+        let (mut is_asked, mut given_up) = (false, Vec::new());
         loop {
-            let base = self.snapshots.current().and_then(|current| current.last_log_id());
+            let base = self.base();
             let decision = decide(others.own, base.as_ref(), &self.salvage, &others.answers);
             tracing::debug!(?decision, answers = ?others.answers, "the repair decides");
             let step = match decision {
@@ -185,7 +203,7 @@ impl Repair {
                     }
                     let rebuild = self.rebuild(plan, base, &others);
                     match rebuild.run(&self.log.options, places, peers, &self.snapshots).await? {
-                        Outcome::Done(repaired) => return Ok(repaired),
+                        Outcome::Done(repaired) => return Ok(Repaired { given_up, ..repaired }),
                         Outcome::Anew => None,
                         Outcome::Lacks(_) if !is_sure => {
                             // Those under repair do not have it: who runs may know better.
@@ -201,6 +219,10 @@ impl Repair {
                     return Err(Fault::Irreparable { why });
                 }
                 Decision::Ask(missing) => {
+                    if is_asked && let Some(lost) = self.bridge(&others, peers).await? {
+                        given_up = lost;
+                        continue;
+                    }
                     Some(others.step(&missing, base.map(|base| base.index), &self.salvage))
                 }
                 Decision::Settle(voters) => {
@@ -213,6 +235,41 @@ impl Repair {
             }
             others.ask(peers).await;
             is_asked = true;
+        }
+    }
+
+    /// Returns the last entry of the newest snapshot.
+    fn base(&self) -> Option<LogId> {
+        self.snapshots.current().and_then(|current| current.last_log_id())
+    }
+
+    /// Has a snapshot of the state stand for entries that no member has, where it can; returns these.
+    async fn bridge(
+        &mut self,
+        others: &Others,
+        peers: &impl RepairPeers,
+    ) -> Result<Option<Vec<Gap>>, Fault> {
+        let Some(state) = self.log.state.clone() else { return Ok(None) };
+        let RaftRecord { applied, membership } = state.raft();
+        let (Some(applied), Ok(kept)) = (applied, decode_kept_membership(&membership)) else {
+            return Ok(None);
+        };
+        let applied = position_of(&log_id_of_applied(&applied));
+        let ends = (self.base().map(|base| base.index), applied);
+        let lost = to_give_up((others.own, &kept.stored), ends, &self.salvage, &others.answers);
+        if lost.is_empty() {
+            return Ok(None);
+        }
+        let (salvage, sources) = (Arc::clone(&self.salvage), others.answered(None));
+        let bridge = Bridge { state, applied, lost: lost.clone(), salvage, sources };
+        match bridge.run(peers, &self.snapshots).await {
+            // Another member's may do, and that one may need what is intact here.
+            Err(fault @ Fault::Store(_)) => {
+                tracing::warn!(error = chain(&fault), "no snapshot can be made of the state");
+                self.log.state = None;
+                Ok(None)
+            }
+            is_made => Ok(is_made?.then_some(lost)),
         }
     }
 
@@ -241,6 +298,22 @@ async fn read(
     tracing::debug!(damage = ?salvage.damage, end = ?salvage.end, vote = ?salvage.vote, snapshot,
         certain = ?salvage.certain(), intact = ?salvage.held(), "this is left of the log");
     Ok(Arc::new(salvage))
+}
+
+/// Returns the membership of the later of state and snapshot, or one that the log has behind it.
+fn newest_membership(
+    log: &DamagedLog,
+    snapshots: &Snapshots,
+    left: &Salvage,
+) -> Option<StoredMembership> {
+    let of_state = log.state.iter().map(|state| state.raft()).map(|it| (it.applied, it.membership));
+    let of_snapshot = snapshots.current().map(|it| (it.meta.applied, it.meta.membership));
+    // A state that cannot be read is no reason to leave the log as it is.
+    let read = |(applied, kept): (_, Vec<u8>)| Some((applied, decode_kept_membership(&kept).ok()?));
+    let kept = of_state.chain(of_snapshot).filter_map(read).max_by_key(|(applied, _)| *applied);
+    let applied = kept.as_ref().and_then(|(applied, _)| applied.as_ref().map(log_id_of_applied));
+    let later = left.membership.clone().filter(|logged| applied < *logged.log_id());
+    later.or(kept.map(|(_, kept)| kept.stored))
 }
 
 /// The other members, and what they said when they were asked last.
@@ -278,6 +351,7 @@ impl Others {
         for (member, answer) in members.iter().zip(answers) {
             match answer {
                 Ok(Told::Repairs(remnant)) => {
+                    self.note([remnant.newest.membership()].into_iter());
                     self.repairing.insert(member.node, remnant.forgets);
                     self.answers.repairing.insert(member.node, remnant);
                 }
@@ -321,7 +395,7 @@ impl Others {
         // Before anybody has answered, nothing is known of other copies.
         let lost = match repairing.is_empty() {
             true => Vec::new(),
-            false => self.answers.lacking(&salvage.gaps(base)),
+            false => self.answers.lacking(base, salvage),
         };
         let way_out = is_hopeless.then(|| self.answers.way_out());
         RepairStep::WaitsFor { silent, repairing, lost, way_out }

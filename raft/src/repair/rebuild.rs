@@ -91,6 +91,7 @@ impl Rebuild<'_> {
             kept,
             end: end.checked_sub(1).map(LogIndex),
             is_vote_new: self.salvage.vote != Some(self.plan.vote),
+            given_up: Vec::new(),
         }))
     }
 

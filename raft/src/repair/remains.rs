@@ -11,7 +11,7 @@ use alluvium_wal::{Owner, Storage};
 
 use super::irreparable::Gap;
 use super::salvage::{Run, Salvage};
-use super::standing::Standing;
+use super::standing::{Standing, StoredRecord, record_of_stored, stored_of};
 use super::{RaftEntry, Unanswered};
 use crate::encoding::{
     LogIdRecord, log_id_of, log_id_of_record, record_of_log_id, tag_of, value_of,
@@ -19,13 +19,13 @@ use crate::encoding::{
 use crate::error::{EntryFault, Fault};
 use crate::frame::Frame;
 use crate::limits;
+use crate::type_config::StoredMembership;
 
 /// The version of what a member under repair says. What a [`Standing`] begins with is another one, so that a program that
 /// knows of these alone takes this for no answer.
-const REMNANT_VERSION: u16 = 2;
+const REMNANT_VERSION: u16 = 3;
 
 /// What a member says to one that repairs its log.
-#[expect(clippy::large_enum_variant, reason = "there is one for each member, and most of them run")]
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Told {
     /// It runs, and stands so.
@@ -43,7 +43,14 @@ pub struct Remnant {
     pub(crate) certain: Vec<Run>,
     /// Entries that are intact, in its log or cut off.
     pub(crate) held: Vec<Run>,
+    /// The last entry of its newest snapshot.
+    pub(crate) snapshot: Option<u64>,
+    /// The newest membership that it knows of, committed or not.
+    pub(crate) newest: StoredMembership,
 }
+
+/// The fields of a [`Remnant`], in their order.
+type RemnantRecord = (bool, Vec<RunRecord>, Vec<RunRecord>, Option<u64>, StoredRecord);
 
 /// The first entry and the last index.
 type RunRecord = (LogIdRecord, u64);
@@ -63,12 +70,14 @@ impl Told {
     /// # Errors
     /// When there are too many leaders to be told.
     pub fn encode(&self) -> Result<Vec<u8>, EntryFault> {
-        let Remnant { forgets, certain, held } = match self {
+        let Remnant { forgets, certain, held, snapshot, newest } = match self {
             Self::Stands(standing) => return standing.encode(),
             Self::Repairs(remnant) => remnant,
         };
         let records = |runs: &[Run]| runs.iter().map(record_of_run).collect::<Vec<RunRecord>>();
-        let encoded = codec::encode(&(*forgets, records(certain), records(held)))?;
+        let record: RemnantRecord =
+            (*forgets, records(certain), records(held), *snapshot, record_of_stored(newest));
+        let encoded = codec::encode(&record)?;
         Ok([&REMNANT_VERSION.to_le_bytes()[..], &encoded].concat())
     }
 
@@ -81,10 +90,26 @@ impl Told {
             value_of(bytes)?;
             return Standing::decode(bytes).map(Self::Stands);
         };
-        let (forgets, certain, held): (bool, Vec<RunRecord>, Vec<RunRecord>) =
-            codec::decode(value)?;
+        let (forgets, certain, held, snapshot, newest): RemnantRecord = codec::decode(value)?;
         let runs = |records: Vec<RunRecord>| records.into_iter().map(run_of_record).collect();
-        Ok(Self::Repairs(Remnant { forgets, certain: runs(certain), held: runs(held) }))
+        let (certain, held, newest) = (runs(certain), runs(held), stored_of(newest)?);
+        Ok(Self::Repairs(Remnant { forgets, certain, held, snapshot, newest }))
+    }
+
+    /// Returns the tag of an entry, if its log certainly has it.
+    pub(crate) fn tag(&self, index: u64) -> Option<u128> {
+        match self {
+            Self::Stands(standing) => standing.tag(index),
+            Self::Repairs(remnant) => remnant.tag(index),
+        }
+    }
+
+    /// Says whether it can send an entry.
+    pub(crate) fn holds(&self, index: u64, tag: u128) -> bool {
+        match self {
+            Self::Stands(standing) => standing.holds(index, tag),
+            Self::Repairs(remnant) => remnant.holds(index, tag),
+        }
     }
 }
 
@@ -102,7 +127,13 @@ impl Remnant {
 
 /// What is left of a damaged log, for other members while the repair lasts. Clones share it.
 #[derive(Debug, Clone)]
-pub struct Remains(pub(super) Arc<Salvage>);
+pub struct Remains {
+    pub(super) salvage: Arc<Salvage>,
+    /// The last entry of the newest snapshot when the repair began.
+    pub(super) snapshot: Option<u64>,
+    /// The newest membership of log, state and snapshot.
+    pub(super) newest: Option<StoredMembership>,
+}
 
 impl Remains {
     /// Reads what is left of the log of `owner`, which nobody has open.
@@ -110,26 +141,31 @@ impl Remains {
     /// # Errors
     /// When the storage cannot be read.
     pub fn look(storage: Arc<dyn Storage>, owner: Owner) -> Result<Self, Fault> {
-        Ok(Self(Arc::new(Salvage::read(storage, owner, None)?)))
+        let salvage = Arc::new(Salvage::read(storage, owner, None)?);
+        let newest = salvage.membership.clone();
+        Ok(Self { salvage, snapshot: None, newest })
     }
 
     /// Returns the entries that are not intact, of those behind the last one of a `snapshot`.
     #[must_use]
     pub fn gaps(&self, snapshot: Option<LogIndex>) -> Vec<Gap> {
-        self.0.gaps(snapshot.map(|snapshot| snapshot.0))
+        self.salvage.gaps(snapshot.map(|snapshot| snapshot.0))
     }
 
     /// Says whether the log may have forgotten a promise: then its member needs an answer of every other one.
     #[must_use]
     pub fn forgets(&self) -> bool {
-        self.0.forgets()
+        self.salvage.forgets()
     }
 
     /// Returns what this member says to one that repairs its log.
     #[must_use]
     pub fn told(&self) -> Told {
-        let (certain, held) = (self.0.certain(), self.0.held());
-        Told::Repairs(Remnant { forgets: self.forgets(), certain, held })
+        let (certain, held) = (self.salvage.certain(), self.salvage.held());
+        // Who knows of no members says what a newcomer says.
+        let nobody = StoredMembership::default();
+        let (snapshot, newest) = (self.snapshot, self.newest.clone().unwrap_or(nobody));
+        Told::Repairs(Remnant { forgets: self.forgets(), certain, held, snapshot, newest })
     }
 
     /// Returns the intact entries from the first of `range` on, as many as fit one answer.
@@ -138,7 +174,7 @@ impl Remains {
     /// When one cannot be read any more.
     pub fn raft_entries(&self, range: Range<LogIndex>) -> Result<Vec<RaftEntry>, Unanswered> {
         let unanswered = |reason: String| Unanswered { reason: reason.into_boxed_str() };
-        let intact = self.0.intact(range.start.0..range.end.0, limits::READ_BYTES_MAX);
+        let intact = self.salvage.intact(range.start.0..range.end.0, limits::READ_BYTES_MAX);
         let intact = intact.map_err(|fault| unanswered(crate::health::chain(&fault)))?;
         let parse = |((index, tag), payload)| {
             let payload = Frame::parse(payload).map_err(|error| unanswered(error.to_string()))?;

@@ -20,7 +20,7 @@ use crate::encoding::{decode_vote, log_id_of};
 use crate::error::Fault;
 use crate::frame::Frame;
 use crate::log_store::{STREAM, VOTE_SLOT};
-use crate::type_config::{Membership, Vote};
+use crate::type_config::{StoredMembership, Vote};
 
 /// Index and tag, which together name an entry for ever.
 type Name = (u64, u128);
@@ -54,7 +54,7 @@ pub(crate) struct Salvage {
     /// The highest term of anything that is intact.
     pub(crate) term: u64,
     /// The newest membership of an intact entry.
-    pub(crate) membership: Option<Membership>,
+    pub(crate) membership: Option<StoredMembership>,
     /// All that is damaged.
     pub(crate) damage: Vec<Wal>,
     /// Whether another log takes its place, so that what is read there now is of that one.
@@ -321,7 +321,8 @@ impl Walk {
                 if let Ok(frame) = Frame::parse(payload.clone())
                     && let Some(membership) = frame.membership()
                 {
-                    self.salvage.membership = Some(membership.clone());
+                    let at = Some(log_id_of(position.index, position.tag));
+                    self.salvage.membership = Some(StoredMembership::new(at, membership.clone()));
                 }
                 self.entry(position);
             }

@@ -26,8 +26,19 @@ type StandingRecord = (
     Option<LogIdRecord>,
     Option<LogIdRecord>,
     Vec<LogIdRecord>,
-    [(Option<LogIdRecord>, MembershipRecord); 2],
+    [StoredRecord; 2],
 );
+
+/// The entry that set a membership, and the membership.
+pub(super) type StoredRecord = (Option<LogIdRecord>, MembershipRecord);
+
+pub(super) fn record_of_stored(stored: &StoredMembership) -> StoredRecord {
+    (stored.log_id().as_ref().map(record_of_log_id), record_of(stored.membership()))
+}
+
+pub(super) fn stored_of((id, record): StoredRecord) -> Result<StoredMembership, EntryFault> {
+    Ok(StoredMembership::new(id.map(log_id_of_record), membership_of(record)?))
+}
 
 /// How a member stands.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -77,21 +88,23 @@ impl Standing {
         self.leaders.get(before.checked_sub(1)?).map(tag_of)
     }
 
+    /// Says whether the log has an entry.
+    pub(crate) fn holds(&self, index: u64, tag: u128) -> bool {
+        self.tag(index) == Some(tag) && self.purged.is_none_or(|purged| purged.index < index)
+    }
+
     /// Returns the bytes that travel.
     ///
     /// # Errors
     /// When there were too many leaders since the last purge.
     pub fn encode(&self) -> Result<Vec<u8>, EntryFault> {
         let vote = self.vote.leader_id;
-        let membership = |stored: &StoredMembership| {
-            (stored.log_id().as_ref().map(record_of_log_id), record_of(stored.membership()))
-        };
         let record: StandingRecord = (
             (vote.term, vote.node_id, self.vote.committed),
             self.purged.as_ref().map(record_of_log_id),
             self.last.as_ref().map(record_of_log_id),
             self.leaders.iter().map(record_of_log_id).collect(),
-            [membership(&self.committed), membership(&self.newest)],
+            [&self.committed, &self.newest].map(record_of_stored),
         );
         Ok(versioned(Ok(codec::encode(&record)?)))
     }
@@ -108,18 +121,14 @@ impl Standing {
             true => Vote::new_committed(term, node),
             false => Vote::new(term, node),
         };
-        let stored = |(id, record): (Option<LogIdRecord>, MembershipRecord)| {
-            let membership = membership_of(record)?;
-            Ok::<_, EntryFault>(StoredMembership::new(id.map(log_id_of_record), membership))
-        };
         let [committed, newest] = memberships;
         Ok(Self {
             vote,
             purged: purged.map(log_id_of_record),
             last: last.map(log_id_of_record),
             leaders: leaders.into_iter().map(log_id_of_record).collect(),
-            committed: stored(committed)?,
-            newest: stored(newest)?,
+            committed: stored_of(committed)?,
+            newest: stored_of(newest)?,
         })
     }
 }

@@ -12,8 +12,9 @@ use alluvium_wal::sim::SimDisk;
 use alluvium_wal::twin::TWIN_NAME;
 use alluvium_wal::{Lsn, Operation, Position, Wal};
 
+use super::bridge::to_give_up;
 use super::decide::{Answers, Decision, Entries, Plan, decide};
-use super::irreparable::Irreparable;
+use super::irreparable::{Gap, Irreparable};
 use super::places::{DirectoryPlaces, LogPlaces as _};
 use super::remains::{Remains, Remnant, Told};
 use super::salvage::{Run, Salvage};
@@ -223,7 +224,8 @@ fn who_may_have_forgotten_a_promise_waits_for_every_other_member() {
     let decided = |standing: &BTreeMap<u64, Standing>| {
         // One under repair is no answer, whatever it has.
         let run = Run { first: 0, last: 9, tag: position(7, 0).tag };
-        let remnant = Remnant { forgets: false, certain: vec![run], held: vec![run] };
+        let (certain, held) = (vec![run], vec![run]);
+        let remnant = Remnant { forgets: false, certain, held, snapshot: None, newest: three() };
         let answers = Answers { standing: standing.clone(), repairing: [(3, remnant)].into() };
         decide(1, None, &lost(), &answers)
     };
@@ -280,6 +282,11 @@ fn who_knows_its_end_needs_one_member_that_has_an_entry_behind_the_damage() {
             entries: Entries::Of(3),
         })
     );
+    // One that has purged what is missing gives its snapshot, also where the rest of this log was never committed.
+    let mut ahead = standing(Vote::new_committed(6, 3), id(6, 9), three());
+    ahead.purged = Some(id(6, 2));
+    let entries = Entries::Own { names: BTreeMap::new(), source: Some(3) };
+    assert_eq!(decided(&BTreeMap::from([(3, ahead)])), plan(entries));
     // A snapshot has what is damaged: nobody is needed.
     let decided = decide(1, Some(&id(5, 1)), &known, &Answers::default());
     assert_eq!(decided, plan(Entries::Here));
@@ -302,7 +309,7 @@ fn members_under_repair_name_and_give_what_others_lack() {
     // At the change of a leader the neighbors do not tell whose the entry was.
     let known = salvage(&disk(2), None);
     assert_eq!((known.tag(1), known.tag(2)), (Some(position(5, 1).tag), None));
-    let other = Remains(Arc::new(salvage(&disk(0), None)));
+    let other = Remains::look(Arc::new(disk(0)), OWNER).expect("readable");
     let told = Told::decode(&other.told().encode().expect("small")).expect("decodes");
     assert_eq!(told, other.told());
     let Told::Repairs(remnant) = told else { panic!("it runs not") };
@@ -316,34 +323,100 @@ fn members_under_repair_name_and_give_what_others_lack() {
         entries: Entries::Own { names, source: None },
     };
     assert_eq!(decide(1, None, &known, &answers), Decision::Make(plan));
-    let held = |range| other.0.intact(range, u64::MAX).expect("readable");
+    let held = |range| other.salvage.intact(range, u64::MAX).expect("readable");
     let indexes: Vec<u64> = held(1..9).into_iter().map(|((index, _), _)| index).collect();
     assert_eq!(indexes, [1, 2, 3]);
     assert_eq!(held(0..9), vec![], "the first is damaged");
-    other.0.is_to_be_replaced();
+    other.salvage.is_to_be_replaced();
     assert_eq!(held(1..9), vec![], "another log stands there");
+}
+
+/// Returns what is left of entries 0 to 7 when these are damaged.
+fn damaged(indexes: &[u64]) -> Remains {
+    // The vote behind the last entry tells that there is no other one.
+    let disk = log((0..8).map(|at| entry(5, at)).chain([vote(5)]).collect());
+    for index in indexes {
+        damage(&disk, PAYLOAD, |header| header.kind == Kind::Entry && header.index == *index);
+    }
+    Remains::look(Arc::new(disk), OWNER).expect("readable")
+}
+
+fn remnant(remains: &Remains) -> Remnant {
+    let Told::Repairs(remnant) = remains.told() else { panic!("it runs not") };
+    remnant
+}
+
+fn gap(first: u64, last: u64) -> Gap {
+    (LogIndex(first), LogIndex(last))
 }
 
 #[test]
 fn entries_that_nobody_has_intact_are_named_and_no_others() {
-    let damaged = |indexes: &[u64]| {
-        // The vote behind the last entry tells that there is no other one.
-        let disk = log((0..8).map(|at| entry(5, at)).chain([vote(5)]).collect());
-        for index in indexes {
-            damage(&disk, PAYLOAD, |header| header.kind == Kind::Entry && header.index == *index);
-        }
-        Remains(Arc::new(salvage(&disk, None)))
-    };
-    let gap = |first, last| (LogIndex(first), LogIndex(last));
     let here = damaged(&[1, 2, 3, 4, 7]);
     assert_eq!(here.gaps(None), [gap(1, 4), gap(7, 7)]);
     assert_eq!(here.gaps(Some(LogIndex(2))), [gap(3, 4), gap(7, 7)]);
-    let Told::Repairs(remnant) = damaged(&[1, 3, 4, 7]).told() else { panic!("it runs not") };
-    let mut answers = Answers { standing: BTreeMap::new(), repairing: [(2, remnant)].into() };
-    assert_eq!(answers.lacking(&here.gaps(None)), [gap(1, 1), gap(3, 4), gap(7, 7)]);
-    let three = membership(id(1, 0), &[&[1, 2, 3]], &[]);
-    answers.standing.insert(3, standing(Vote::new(5, 2), id(5, 3), three));
-    assert_eq!(answers.lacking(&here.gaps(None)), [gap(4, 4), gap(7, 7)]);
+    let other = remnant(&damaged(&[1, 3, 4, 7]));
+    let mut answers = Answers { standing: BTreeMap::new(), repairing: [(2, other.clone())].into() };
+    assert_eq!(answers.lacking(None, &here.salvage), [gap(1, 1), gap(3, 4), gap(7, 7)]);
+    // What another one has in a snapshot is not lost.
+    answers.repairing.insert(2, Remnant { snapshot: Some(1), ..other });
+    assert_eq!(answers.lacking(None, &here.salvage), [gap(3, 4), gap(7, 7)]);
+    // Nor does an entry of another leader at its index save one.
+    let three = || membership(id(1, 0), &[&[1, 2, 3]], &[]);
+    answers.standing.insert(3, standing(Vote::new(5, 2), id(4, 3), three()));
+    assert_eq!(answers.lacking(None, &here.salvage), [gap(3, 4), gap(7, 7)]);
+    answers.standing.insert(3, standing(Vote::new(5, 2), id(5, 3), three()));
+    assert_eq!(answers.lacking(None, &here.salvage), [gap(4, 4), gap(7, 7)]);
+}
+
+#[test]
+fn an_entry_is_given_up_only_by_one_that_applied_it_when_every_member_has_said_that_it_lacks_it() {
+    let (here, other) = (damaged(&[2, 3]), remnant(&damaged(&[3])));
+    let three = membership(id(2, 1), &[&[1, 2, 3]], &[]);
+    let given_up = |applied, salvage: &Salvage, others: &[(u64, &Remnant)]| {
+        let repairing = others.iter().map(|&(id, remnant)| (id, remnant.clone())).collect();
+        let answers = Answers { standing: BTreeMap::new(), repairing };
+        to_give_up((1, &three), (None, applied), salvage, &answers)
+    };
+    let (applied, both) = (position(5, 3), [(2, &other), (3, &other)]);
+    assert_eq!(given_up(applied, &here.salvage, &both), [gap(3, 3)]);
+    assert_eq!(given_up(applied, &here.salvage, &both[..1]), [], "node 3 may have it");
+    assert_eq!(given_up(position(5, 2), &here.salvage, &both), [], "nobody knows what it did");
+    assert_eq!(given_up(position(4, 3), &here.salvage, &both), [], "a state of another log");
+    assert_eq!(given_up(position(5, 8), &here.salvage, &both), [], "a state beyond its log");
+    let mut forgetful = Arc::into_inner(damaged(&[3]).salvage).expect("nobody shares it");
+    forgetful.vote = None;
+    assert_eq!(given_up(applied, &forgetful, &both), [], "it could not start");
+    let mut removing = Arc::into_inner(damaged(&[3]).salvage).expect("nobody shares it");
+    removing.membership = Some(membership(id(5, 6), &[&[1, 2]], &[]));
+    assert_eq!(given_up(applied, &removing, &both[..1]), [], "its removal may not be committed");
+    for (at, expected) in [(id(1, 0), vec![gap(3, 3)]), (id(5, 6), vec![])] {
+        let knowing = Remnant { newest: membership(at, &[&[1, 2, 3]], &[4]), ..other.clone() };
+        let found = given_up(applied, &here.salvage, &[(2, &other), (3, &knowing)]);
+        assert_eq!(found, expected, "node 4 was removed, or came later: {at}");
+    }
+}
+
+#[test]
+fn what_a_member_under_repair_says_has_its_golden_bytes() {
+    let newest = membership(id(1, 0), &[&[1]], &[]);
+    let told = Told::Repairs(Remnant { snapshot: Some(1), newest, ..remnant(&damaged(&[7])) });
+    let bytes = told.encode().expect("small");
+    let numbers = |numbers: &[u64]| numbers.iter().flat_map(|it| it.to_le_bytes()).collect();
+    let parts: [Vec<u8>; 6] = [
+        // The version; it has forgotten nothing.
+        vec![3, 0, 0],
+        // One run that is certain and one that is intact: term, leader, first and last index.
+        numbers(&[1, 5, 2, 0, 7, 1, 5, 2, 0, 6]),
+        // Its snapshot.
+        vec![1],
+        numbers(&[1]),
+        // The entry of the membership, one set of one voter, and one node with an empty address.
+        vec![1],
+        numbers(&[1, 2, 0, 1, 1, 1, 1, 1, 0]),
+    ];
+    assert_eq!(bytes, parts.concat());
+    assert_eq!(Told::decode(&bytes), Ok(told));
 }
 
 #[test]

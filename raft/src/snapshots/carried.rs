@@ -24,6 +24,8 @@ pub(crate) struct Carried {
     file: File,
     /// Where each entry is, by ascending index.
     places: Vec<Place>,
+    /// Those of them that are lost: each write asks.
+    lost: Vec<LogIndex>,
 }
 
 /// Where an entry is in the file.
@@ -32,6 +34,8 @@ pub(crate) struct Place {
     pub(super) head: EntryHead,
     /// The offset of its bytes.
     pub(super) at: u64,
+    /// Whether a blank entry stands for one that no member had intact. No state refers to one that was written blank.
+    pub(super) is_lost: bool,
 }
 
 impl Place {
@@ -46,7 +50,8 @@ impl Carried {
     pub(super) fn new(path: &Path, file: File, places: Vec<Place>) -> Self {
         let ascend = places.is_sorted_by(|one, next| one.head.index < next.head.index);
         assert!(ascend, "the verification of a snapshot lets entries of any order through");
-        Self { path: path.to_path_buf(), file, places }
+        let lost = places.iter().filter(|place| place.is_lost).map(|place| place.head.index);
+        Self { path: path.to_path_buf(), file, lost: lost.collect(), places }
     }
 
     /// Says under which name the file stands now.
@@ -58,6 +63,11 @@ impl Carried {
     pub(crate) fn find(&self, index: LogIndex) -> Option<Place> {
         let found = self.places.binary_search_by_key(&index, |place| place.head.index);
         found.ok().map(|found| self.places[found])
+    }
+
+    /// Returns the entries that are lost, ascending.
+    pub(crate) fn lost(&self) -> &[LogIndex] {
+        &self.lost
     }
 
     /// Returns an entry's bytes, which start at a multiple of 64 in memory, as those of the log do.

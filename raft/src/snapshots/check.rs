@@ -9,7 +9,7 @@ use std::io::{self, BufReader, Read};
 use std::path::Path;
 
 use alluvium_state_machine::{SnapshotMeta, references};
-use alluvium_types::LogIndex;
+use alluvium_types::{EntryKind, LogIndex};
 
 use crate::error::{Fault, SnapshotFault};
 use crate::frame::Frame;
@@ -106,15 +106,15 @@ impl Entries<'_> {
     }
 
     fn entry(&mut self, head: EntryHead) -> Result<Place, SnapshotFault> {
-        let place = Place { head, at: self.at };
+        let at = self.at;
         let mut payload = vec![0; usize::try_from(head.length).expect("an entry fits memory")];
         self.read_exact(&mut payload)?;
         if crc32c::crc32c(&payload) != head.checksum {
             return Err(self.damaged("its checksum does not match"));
         }
         let parsed = Frame::parse(payload.into());
-        parsed.map_err(|source| SnapshotFault::Entry { index: head.index, source })?;
-        Ok(place)
+        let frame = parsed.map_err(|source| SnapshotFault::Entry { index: head.index, source })?;
+        Ok(Place { head, at, is_lost: frame.entry().kind() == EntryKind::Blank })
     }
 
     fn end(&mut self) -> Result<(), SnapshotFault> {

@@ -22,7 +22,7 @@ use super::format::{EntryHead, HEADER_BYTES, Head, Header};
 use super::room::Sparing;
 
 /// A file that has its state and not yet its entries.
-pub(super) struct Unfinished {
+pub(crate) struct Unfinished {
     path: PathBuf,
     file: File,
     meta: SnapshotMeta,
@@ -63,6 +63,11 @@ impl Unfinished {
     /// Returns the last entry in the state.
     pub(super) fn applied(&self) -> Option<AppliedEntry> {
         self.meta.applied
+    }
+
+    /// Returns the entries that it must carry.
+    pub(crate) fn wanted(&self) -> &BTreeSet<LogIndex> {
+        &self.wanted
     }
 
     /// Adds the entries, each as `entry` returns it, one at a time; reads them back and syncs the file.

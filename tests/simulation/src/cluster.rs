@@ -146,6 +146,8 @@ pub(crate) struct Cluster {
     is_settled: bool,
     /// Whether an entry was proposed that the earlier program cannot read.
     is_later_command_used: bool,
+    /// Entries that were damaged in every log.
+    rotted_everywhere: BTreeSet<u64>,
     /// Where snapshots are kept.
     dir: PathBuf,
     judge: Judge,
@@ -191,6 +193,7 @@ impl Cluster {
             wanted: (1..=plan.nodes).collect(),
             is_settled: false,
             is_later_command_used: false,
+            rotted_everywhere: BTreeSet::new(),
             dir: dir.to_path_buf(),
             judge: Judge::default(),
             acknowledged: Acknowledged::default(),

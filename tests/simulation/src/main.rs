@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 use std::io::{self, Write as _};
 use std::process::ExitCode;
 
-use alluvium_simulation::{Counts, Less, Plan, run, shrink, sweep};
+use alluvium_simulation::{Counts, Less, Plan, Sweep, run, shrink, sweep};
 use alluvium_stdx::{Clock as _, SystemClock};
 use clap::Parser;
 use tracing_subscriber::EnvFilter;
@@ -15,6 +15,9 @@ use tracing_subscriber::fmt::format::Writer;
 /// The product's: with that of the system, an eighth of a sweep is spent in it.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+/// Seeds between two lines that tell how far a sweep is.
+const ROUND_SEEDS: u64 = 1_000;
 
 /// Runs whole clusters in one process, each from a seed.
 #[derive(Debug, Parser)]
@@ -117,7 +120,7 @@ fn run_one(arguments: &Arguments) -> io::Result<ExitCode> {
 
 fn run_many(arguments: &Arguments) -> io::Result<ExitCode> {
     let clock = SystemClock::new();
-    let swept = sweep(arguments.seed, arguments.iterations, arguments.jobs);
+    let swept = sweep_in_rounds(arguments)?;
     let took_ms = (clock.monotonic_ns() / 1_000_000).max(1);
     let mut out = io::stdout().lock();
     write_counts(&mut out, &swept.counts)?;
@@ -129,6 +132,7 @@ fn run_many(arguments: &Arguments) -> io::Result<ExitCode> {
     let hours = a_minute(simulated_s * 100) / 3_600;
     let (whole, part) = (hours / 100, hours % 100);
     writeln!(out, "{seeds} seeds, {rate} a minute; {whole}.{part:02} simulated hours a minute")?;
+    writeln!(out, "{simulated_s} simulated seconds in all")?;
     let first = swept.failed.first().cloned();
     for (seed, violation) in swept.failed {
         writeln!(out, "seed {seed} fails: {violation}\n  cargo xtask sim --seed {seed}")?;
@@ -140,6 +144,23 @@ fn run_many(arguments: &Arguments) -> io::Result<ExitCode> {
     writeln!(out, "the least of seed {seed} that still fails so:")?;
     writeln!(out, "  cargo xtask sim --seed {seed}{}", shrink(seed, &violation))?;
     Ok(ExitCode::FAILURE)
+}
+
+/// Sweeps, and says after each round how far it is and what has failed: a long sweep may be ended before its last seed.
+fn sweep_in_rounds(arguments: &Arguments) -> io::Result<Sweep> {
+    let end = arguments.seed.saturating_add(arguments.iterations);
+    let (mut swept, mut next) = (Sweep::default(), arguments.seed);
+    while next < end {
+        let count = ROUND_SEEDS.min(end - next);
+        let round = sweep(next, count, arguments.jobs);
+        next += count;
+        if next < end {
+            let failed: Vec<u64> = round.failed.iter().map(|(seed, _)| *seed).collect();
+            writeln!(io::stderr(), "swept up to seed {}; of these failed: {failed:?}", next - 1)?;
+        }
+        swept = swept.with(round);
+    }
+    Ok(swept)
 }
 
 /// Writes the table of faults, the most frequent first.

@@ -98,6 +98,8 @@ pub enum Mischief {
     LyingSync,
     /// A machine is gone with all that it had, and a new one takes its place.
     LostDisk,
+    /// One entry rots in the log of each node that has it.
+    RotEverywhere,
 }
 
 impl Mischief {
@@ -205,6 +207,7 @@ impl Mischief {
             Self::Alarm => "leader taken for gone",
             Self::LyingSync => "lying sync",
             Self::LostDisk => "lost disk",
+            Self::RotEverywhere => "rot of an entry everywhere",
         }
     }
 }
@@ -310,6 +313,10 @@ impl Plan {
         }
         if seed % 19 == 16 || seed % 25 == 3 {
             mischief.extend(Mischief::FAITHLESS);
+        }
+        // None that was kept before, and none by which a planted bug is found.
+        if 100 < seed && matches!(seed % 23, 4 | 15) {
+            mischief.extend([Mischief::RotEverywhere; 2]);
         }
         let skew = if prng.one_in(2) { prng.below(400) } else { 0 };
         Self {

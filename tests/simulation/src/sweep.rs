@@ -139,7 +139,9 @@ impl Sweep {
         add(&mut self.injected, outcome.injected);
     }
 
-    fn with(mut self, other: Self) -> Self {
+    /// Adds what came of later seeds.
+    #[must_use]
+    pub fn with(mut self, other: Self) -> Self {
         self.failed.extend(other.failed);
         self.lasted += other.lasted;
         add(&mut self.counts, other.counts);

@@ -40,3 +40,12 @@ fn no_seed_of_a_short_sweep_fails() {
     let swept = sweep(1, seeds, alluvium_stdx::spawn::workers());
     assert_eq!(swept.failed, [], "cargo xtask sim --seed N");
 }
+
+#[test]
+fn a_cluster_goes_on_when_an_applied_entry_rots_in_every_log() {
+    for seed in [119, 130, 142, 153] {
+        let outcome = run(Plan::from_seed(seed), false);
+        assert_eq!(outcome.violation, None, "cargo xtask sim --seed {seed}");
+        assert!(outcome.counts.contains_key("entry given up"), "seed {seed} gives nothing up");
+    }
+}

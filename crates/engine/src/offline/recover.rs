@@ -6,7 +6,7 @@
 use std::path::Path;
 
 use alluvium_materialize::object_key;
-use alluvium_raft::{Refounded, refound};
+use alluvium_raft::{EntryFault, Error as Raft, Refounded, refound};
 use alluvium_storage::FileDigest;
 use alluvium_wal::{Wal, WalService};
 
@@ -32,7 +32,7 @@ pub struct Recovered {
     pub committed: LogIndex,
     /// Data files that were taken over.
     pub files: u64,
-    /// Data files that the old node does not have as they were, each with why: their rows are lost.
+    /// Data files that the old node does not have as they were, and entries that no member had, each with why: their rows are lost.
     pub missing: Vec<String>,
     /// What of the old directory is damaged and was not needed: the rest had the same.
     pub notices: Vec<String>,
@@ -119,7 +119,11 @@ impl Look {
                 let unread = delta.entries.iter().find_map(|entry| log.entry(entry.index).err());
                 if let Some(error) = unread {
                     let (name, why) = (&dataset.name, error_chain(&error));
-                    recovered.damage.push(format!("{name}: the rows of entry {index}: {why}"));
+                    // The old cluster had gone on without them.
+                    let is_lost = matches!(error, Raft::ReadEntry { source: EntryFault::Lost, .. });
+                    let found =
+                        if is_lost { &mut recovered.missing } else { &mut recovered.damage };
+                    found.push(format!("{name}: the rows of entry {index}: {why}"));
                 }
             }
         }

@@ -12,7 +12,6 @@ use futures::future::BoxFuture;
 pub type Question<L> = Box<dyn FnOnce(L) -> BoxFuture<'static, ()> + Send>;
 
 /// Who answers on a machine.
-#[expect(clippy::large_enum_variant, reason = "there is one for a moment, at each question")]
 pub enum Listener {
     /// A node that runs.
     Node(RaftNode),

@@ -142,6 +142,7 @@ impl Cluster {
             Mischief::Alarm => self.raise_alarm(prng),
             Mischief::LyingSync => self.begin_to_lie(id, lasts),
             Mischief::LostDisk => self.lose_disk(id),
+            Mischief::RotEverywhere => self.rot_everywhere(prng),
         }
     }
 

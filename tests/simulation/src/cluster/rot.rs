@@ -1,7 +1,7 @@
 //! Logs that rot while their machines are off or run, and nodes that repair theirs from the others.
 //!
 //! It must not harm what nobody has any more: two machines at most are damaged at a time, and the second only where another one has
-//! what it had. Invariant: a node under repair gives what is intact, and promises nothing; its log afterwards has every committed
+//! what it had (but see `everywhere`). Invariant: a node under repair gives what is intact, and promises nothing; its log afterwards has every committed
 //! entry that it had.
 
 use std::collections::BTreeMap;
@@ -23,6 +23,7 @@ use super::machine::{Life, Machine, address_of, machine_of};
 use super::{Cluster, Note};
 use crate::invariants::{STREAM, Violation, hold};
 
+mod everywhere;
 mod faithless;
 mod forgery;
 mod state;
@@ -233,6 +234,7 @@ impl Cluster {
             options: machine.options(),
             snapshots_dir: machine.snapshots.clone(),
             members,
+            state: (!machine.lacks_store).then(|| Arc::clone(&machine.store) as _),
         };
         let new = Mutex::new(SimDisk::new(seed));
         let disks = Disks { damaged: machine.disk.clone(), new, seed };
@@ -296,6 +298,7 @@ impl Cluster {
         }
         let numbers = [id, repaired.fetched, repaired.kept];
         self.trace.count(self.world.now(), what, numbers);
+        self.judge_given_up(id, &repaired.given_up)?;
         self.world.kill(process);
         self.boot(id)
     }

@@ -3,10 +3,12 @@
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use alluvium_engine::{Node, verify_directory};
-use alluvium_types::LogIndex;
+use alluvium_engine::{
+    Caller, Config, Error, Node, RegisterOptions, SqlOptions, recover_directory, verify_directory,
+};
+use alluvium_types::{ErrorKind, LogIndex, Sequence};
 
-use super::{Three, caller, check_same, register, rows, until};
+use super::{Three, caller, check_same, register, rows, schema, totals, until};
 
 /// Kinds of records, as `docs/formats/wal.md` numbers them.
 const ENTRY: u8 = 1;
@@ -110,9 +112,8 @@ fn damage_entry(dir: &Path, index: LogIndex) {
     alluvium_stdx::durable::write(&path, &bytes).expect("writes");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_entry_that_no_member_has_intact_is_named_with_its_dataset_and_rows() {
-    let mut three = Three::start().await;
+/// Appends 10, 7 and 13 rows to `t`; returns their entries.
+async fn append_thrice(three: &Three) -> Vec<LogIndex> {
     register(&three.nodes[0]).await;
     let mut written = Vec::new();
     for numbers in [0..10, 10..17, 17..30] {
@@ -120,21 +121,175 @@ async fn an_entry_that_no_member_has_intact_is_named_with_its_dataset_and_rows()
         written.push(appended.expect("acknowledged").index);
     }
     check_same(&three.nodes, 30, (0..30).sum()).await;
+    written
+}
+
+/// Closes all members, and damages an entry in the log of each.
+async fn damage_everywhere(three: &mut Three, index: LogIndex) {
     for place in [2, 1, 0] {
         three.close(place).await;
-        damage_entry(&three.path(place), written[1]);
+        damage_entry(&three.path(place), index);
     }
-    let lost = format!("t: 7 rows that entry {} wrote are in no data file", written[1]);
-    let report = verify_directory(&three.tuned[0]).await.expect("looks");
-    let of_rows: Vec<&String> = report.damage.iter().filter(|it| it.starts_with("t: ")).collect();
-    assert_eq!(of_rows, [&lost], "{:?}", report.damage);
+}
+
+/// Opens all members at once: each waits for the others.
+async fn open_all(three: &mut Three) {
     let opened = three.tuned.iter().map(|config| Box::pin(Node::open(config.clone())));
-    let said = format!("no member that answers has entries {} ({lost})", written[1]);
+    three.nodes = futures::future::try_join_all(opened).await.expect("they open");
+}
+
+/// Opens members until each has said why it waits. None of them may start.
+async fn check_waiting(configs: &[Config], said: &str) {
+    let opened = configs.iter().map(|config| Box::pin(Node::open(config.clone())));
     let all_say_it = until("each says what is lost", || async {
-        three.tuned.iter().all(|config| config.opening.stage().contains(&said))
+        configs.iter().all(|config| config.opening.stage().contains(said))
     });
     tokio::select! {
         (opened, ..) = futures::future::select_all(opened) => panic!("{:?}", opened.map(drop)),
         () = all_say_it => {}
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_entry_that_no_member_has_intact_is_named_with_its_dataset_and_rows() {
+    let mut three = Three::start().await;
+    let written = append_thrice(&three).await;
+    damage_everywhere(&mut three, written[1]).await;
+    let lost = format!("t: 7 rows that entry {} wrote are in no data file", written[1]);
+    let report = verify_directory(&three.tuned[0]).await.expect("looks");
+    let of_rows: Vec<&String> = report.damage.iter().filter(|it| it.starts_with("t: ")).collect();
+    assert_eq!(of_rows, [&lost], "{:?}", report.damage);
+    // The third one may have it: nothing is given up.
+    let said = format!("no member that answers has entries {} ({lost})", written[1]);
+    check_waiting(&three.tuned[..2], &said).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_entry_that_no_log_has_and_no_state_keeps_every_member_from_starting() {
+    let mut three = Three::start().await;
+    let written = append_thrice(&three).await;
+    damage_everywhere(&mut three, written[1]).await;
+    for place in 0..3 {
+        std::fs::remove_dir_all(three.path(place).join("meta")).expect("it has a state");
+    }
+    check_waiting(&three.tuned, &format!("no member that answers has entries {}", written[1]))
+        .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_entry_whose_rows_are_sealed_is_damaged_everywhere_and_nothing_is_lost() {
+    let mut three = Three::start().await;
+    let written = append_thrice(&three).await;
+    three.nodes[0].seal(&caller(), "t").await.expect("seals");
+    let unsealed = three.nodes[0].append(&caller(), "t", vec![rows(30..40)]).await;
+    check_same(&three.nodes, 40, (0..40).sum()).await;
+    damage_everywhere(&mut three, written[1]).await;
+    // Their snapshots must carry what the third one alone has.
+    for place in [0, 1] {
+        damage_entry(&three.path(place), unsealed.as_ref().expect("acknowledged").index);
+    }
+    std::fs::remove_dir_all(three.path(2).join("meta")).expect("it has a state");
+    open_all(&mut three).await;
+    three.nodes[1].append(&caller(), "t", vec![rows(40..50)]).await.expect("acknowledged");
+    check_same(&three.nodes, 50, (0..50).sum()).await;
+    for node in &three.nodes {
+        assert_eq!(node.status().await.expect("status").damage, [""; 0]);
+    }
+    three.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rows_that_no_member_has_are_named_and_never_left_out_and_the_rest_goes_on() {
+    let mut three = Three::start().await;
+    let written = append_thrice(&three).await;
+    let options = RegisterOptions::keyed(&["id"]);
+    three.nodes[0].register(&caller(), "u", schema(), options).await.expect("registers");
+    three.nodes[0].append(&caller(), "u", vec![rows(0..5)]).await.expect("acknowledged");
+    damage_everywhere(&mut three, written[1]).await;
+    let lost = format!(
+        "t: 7 rows that entry {} wrote are in no data file, and in no member's log: they are lost",
+        written[1]
+    );
+    // The second time from the snapshots.
+    for numbers in [5..10, 10..15] {
+        open_all(&mut three).await;
+        let count = u64::try_from(numbers.end).expect("positive");
+        three.nodes[1].append(&caller(), "u", vec![rows(numbers)]).await.expect("acknowledged");
+        for node in &three.nodes {
+            let refused = totals(node, SqlOptions::default()).await.expect_err("rows are missing");
+            assert_eq!(refused.kind(), ErrorKind::Corrupt, "{refused:?}");
+            assert!(format!("{refused:?}").contains("Lost"), "{refused:?}");
+            let before = SqlOptions { as_of: Some(written[0]), ..SqlOptions::default() };
+            assert_eq!(totals(node, before).await.expect("answers").0, 10);
+            assert_eq!(node.status().await.expect("status").damage, [lost.as_str()]);
+        }
+        let sealed = three.nodes[2].seal(&caller(), "t").await.map(drop);
+        let appended = three.nodes[2].append(&caller(), "t", vec![rows(30..31)]).await.map(drop);
+        for refused in [sealed, appended] {
+            assert_eq!(refused.map_err(|error| error.kind()), Err(ErrorKind::Corrupt));
+        }
+        three.nodes[2].seal(&caller(), "u").await.expect("seals");
+        let report = three.nodes[2].verify().await.expect("looks");
+        assert_eq!((report.rows, report.damage.len()), (23 + count, 1), "{report:?}");
+        for place in [2, 1, 0] {
+            three.close(place).await;
+        }
+    }
+    let found = recover_directory(&three.tuned[0], None).await.expect("looks");
+    assert_eq!((found.missing.len(), found.damage.len()), (1, 0), "{found:?}");
+    open_all(&mut three).await;
+    three.nodes[0].drop_dataset(&caller(), "t").await.expect("drops");
+    append_thrice(&three).await;
+    for node in &three.nodes {
+        assert_eq!(node.status().await.expect("status").damage, [""; 0]);
+    }
+    three.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_dataset_that_has_lost_rows_does_not_keep_the_log_from_being_shortened() {
+    let mut three = Three::start().await;
+    let written = append_thrice(&three).await;
+    damage_everywhere(&mut three, written[1]).await;
+    open_all(&mut three).await;
+    let node = &three.nodes[0];
+    node.register(&caller(), "u", schema(), RegisterOptions::keyed(&[])).await.expect("registers");
+    let began = node.status().await.expect("status").log.0;
+    until("the log begins later", || async {
+        match node.append(&caller(), "u", vec![rows(0..2_000)]).await {
+            Ok(_) | Err(Error::Backlog { .. }) => {}
+            Err(error) => panic!("{error:?}"),
+        }
+        began < node.status().await.expect("status").log.0
+    })
+    .await;
+    let before = SqlOptions { as_of: Some(written[0]), ..SqlOptions::default() };
+    assert_eq!(totals(node, before).await.expect("answers").0, 10);
+    let status = node.status().await.expect("status");
+    let is_sealed_in_vain = status.job_errors.iter().any(|error| error.contains("are lost"));
+    assert_eq!((status.damage.len(), is_sealed_in_vain), (1, false), "{status:?}");
+    three.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_upload_that_has_lost_a_part_is_not_committed() {
+    let (segment_bytes, log_bytes_max) = (32 * 1024 * 1024, 256 * 1024 * 1024);
+    let mut three = Three::start_with(|it| Config { segment_bytes, log_bytes_max, ..it }).await;
+    append_thrice(&three).await;
+    let session = three.nodes[0].open_session("test", None).await.expect("opens");
+    let numbered = Caller { session: Some((session, Sequence(1))), ..caller() };
+    let many = rows(30..300_000);
+    let mut appender = three.nodes[0].appender(numbered.clone(), "t", false);
+    appender.push(many.clone()).await.expect("stages");
+    drop(appender);
+    let part = three.nodes[0].log(None, 8).await.expect("reads").into_iter();
+    let part = { part }.rfind(|record| record.kind == "stage").expect("they fill an entry");
+    check_same(&three.nodes, 30, (0..30).sum()).await;
+    damage_everywhere(&mut three, part.index).await;
+    open_all(&mut three).await;
+    let retried = three.nodes[0].append(&numbered, "t", vec![many.clone()]).await;
+    assert_eq!(retried.map_err(|error| error.kind()), Err(ErrorKind::Corrupt));
+    three.nodes[0].append(&caller(), "t", vec![many]).await.expect("a new upload is whole");
+    check_same(&three.nodes, 300_000, (0..300_000).sum()).await;
+    three.stop().await;
 }

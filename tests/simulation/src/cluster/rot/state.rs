@@ -49,8 +49,10 @@ impl Cluster {
 
     /// Damages the metadata of a node, which finds out at its next read, or as it starts. One that is alone survives that, too.
     pub(in crate::cluster) fn rot_store(&mut self, id: u64, prng: &mut Prng) -> bool {
+        // What no log has any more, the states alone stand for.
+        let is_needed = !self.rotted_everywhere.is_empty() && 0 < self.damaged();
         let machine = self.machines.get_mut(&id).expect("machines stay");
-        if machine.has_bad_state() {
+        if machine.has_bad_state() || is_needed {
             return false;
         }
         machine.is_store_damaged.store(true, Ordering::Relaxed);

@@ -1,0 +1,143 @@
+//! Entries that no member has intact, and that this one had applied: a snapshot of its state takes their place.
+//!
+//! Their effect is in the state, so nothing is applied otherwise than it was. Rows that stood in such an entry alone are lost: the
+//! snapshot carries a blank entry for it, and who reads that is told so (ADR 0041). It must not stand in for an entry that was never
+//! applied here: nobody can know what that hid or dropped. Invariant: an entry is given up only when every member has said that it
+//! lacks it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use alluvium_state_machine::MetaStore;
+use alluvium_types::{Entry, LogIndex};
+use alluvium_wal::{Position, Record};
+
+use super::RepairPeers;
+use super::decide::Answers;
+use super::irreparable::Gap;
+use super::remains::Told;
+use super::salvage::Salvage;
+use crate::encoding::tag_of;
+use crate::error::{Error, Fault, LeaderHint};
+use crate::log_store::position_of;
+use crate::snapshots::Snapshots;
+use crate::thread::on_thread;
+use crate::type_config::StoredMembership;
+
+/// Returns the entries that are to be given up by `own`, whose state ends at `applied` and has the members in `known`.
+/// Its newest snapshot ends at `base`. There are none unless its state stands for all that nobody has.
+pub(crate) fn to_give_up(
+    (own, known): (u64, &StoredMembership),
+    (base, applied): (Option<u64>, Position),
+    salvage: &Salvage,
+    answers: &Answers,
+) -> Vec<Gap> {
+    let is_continued = salvage.end.flatten().is_some_and(|end| applied.index <= end.index)
+        && salvage.tag(applied.index).is_none_or(|tag| tag == applied.tag);
+    let of_running = answers.standing.values().map(|standing| &standing.newest);
+    let told = of_running.chain(answers.repairing.values().map(|remnant| &remnant.newest));
+    let told = told.chain(&salvage.membership);
+    // A later one may never be committed. An earlier one may name nodes that are gone for good.
+    let memberships = told.filter(|told| known.log_id() < told.log_id()).chain([known]);
+    let mut members = memberships.flat_map(|stored| stored.membership().nodes());
+    let have_answered = members.all(|(id, _)| {
+        *id == own || answers.standing.contains_key(id) || answers.repairing.contains_key(id)
+    });
+    if salvage.forgets() || !is_continued || known.log_id().is_none() || !have_answered {
+        return Vec::new();
+    }
+    let lost = answers.lacking(base, salvage);
+    match lost.iter().all(|(_, last)| last.0 <= applied.index) {
+        true => lost,
+        false => Vec::new(),
+    }
+}
+
+/// A snapshot to be written.
+pub(crate) struct Bridge {
+    pub(crate) state: Arc<dyn MetaStore>,
+    /// The last entry of the state.
+    pub(crate) applied: Position,
+    /// What [`to_give_up`] returned.
+    pub(crate) lost: Vec<Gap>,
+    pub(crate) salvage: Arc<Salvage>,
+    /// The other members, as they answered when they were asked.
+    pub(crate) sources: Vec<(LeaderHint, Told)>,
+}
+
+impl Bridge {
+    /// Writes the snapshot and makes it the current one; says whether it did. It does not while an entry that it must carry is
+    /// not lost, and nobody sends it.
+    pub(crate) async fn run(
+        self,
+        peers: &impl RepairPeers,
+        snapshots: &Snapshots,
+    ) -> Result<bool, Fault> {
+        let (state, directory) = (Arc::clone(&self.state), snapshots.clone());
+        let unfinished = on_thread("repair-bridge", move || directory.begin(&*state)).await?;
+        let before = snapshots.carried();
+        let is_carried =
+            |index: LogIndex| before.as_ref().is_some_and(|it| it.find(index).is_some());
+        let mut from_elsewhere = BTreeMap::new();
+        let mut here = BTreeMap::new();
+        for &index in unfinished.wanted().iter().filter(|index| !is_carried(**index)) {
+            let tag = self.tag(index.0);
+            if let Some(tag) = tag.filter(|tag| self.salvage.holds(index.0, *tag)) {
+                here.insert(index, tag);
+                continue;
+            }
+            let Some(record) = self.obtain(index, tag, peers).await else { return Ok(false) };
+            from_elsewhere.insert(index, record);
+        }
+        let (directory, Self { salvage, applied, .. }) = (snapshots.clone(), self);
+        let entry = move |index: LogIndex| {
+            if let Some(&tag) = here.get(&index) {
+                let read = salvage.payload(index.0, tag);
+                let payload = read.map_err(|fault| Error::Poisoned { fault: Arc::new(fault) })?;
+                return Ok(Record { index: index.0, tag, payload });
+            }
+            let carried = || before.as_ref().and_then(|it| Some(it.read(it.find(index)?)));
+            let found = from_elsewhere.get(&index).cloned().map(Ok).or_else(carried);
+            found.expect("each wanted entry has one of the three sources")
+        };
+        let made = on_thread("repair-bridge", move || directory.finish(unfinished, &entry)).await?;
+        let end = made.last_log_id().as_ref().map(position_of);
+        assert_eq!(end, Some(applied), "nothing is applied during a repair");
+        Ok(true)
+    }
+
+    /// Returns the tag of an entry that was applied here. Two logs with the same entry at an index are the same up to it.
+    fn tag(&self, index: u64) -> Option<u128> {
+        let Position { index: last, tag } = self.applied;
+        let mut alike = self.sources.iter().filter(|(_, told)| told.tag(last) == Some(tag));
+        self.salvage.tag(index).or_else(|| alike.find_map(|(_, told)| told.tag(index)))
+    }
+
+    /// Returns an entry that is not intact here, or the blank one that stands for it.
+    async fn obtain(
+        &self,
+        index: LogIndex,
+        tag: Option<u128>,
+        peers: &impl RepairPeers,
+    ) -> Option<Record> {
+        let record = |tag, entry: &Entry| {
+            Some(Record { index: index.0, tag, payload: entry.as_bytes().clone() })
+        };
+        if self.lost.iter().any(|(first, last)| (*first..=*last).contains(&index)) {
+            // Where its header is gone everywhere, nobody knows who wrote it.
+            return record(tag.unwrap_or(0), &Entry::blank());
+        }
+        let tag = tag?;
+        for (member, _) in self.sources.iter().filter(|(_, told)| told.holds(index.0, tag)) {
+            let sent = peers.entries(member, index..index.next()).await.inspect_err(|reason| {
+                tracing::warn!(node = member.node, %reason, "a member sends no entries");
+            });
+            if let Some(entry) = sent.iter().flatten().next()
+                && (entry.log_id.index, tag_of(&entry.log_id)) == (index.0, tag)
+            {
+                return record(tag, entry.payload.entry());
+            }
+        }
+        None
+    }
+}
