@@ -3,13 +3,13 @@
 cargo-mutants builds the crate once for each mutant, which takes hours for a thousand. Here each mutant lies behind a switch in one
 copy of the source: `a < b` becomes "if mutant 7 is on, `a <= b`, else `a < b`". The copy is built once, a run of the tests with all
 switches off says which test comes by which mutant, and then each mutant has to survive only those. What does not compile behind a
-switch is reported as left, for cargo-mutants itself.
+switch, such as a number in a constant, is built alone in the end, and has to survive all tests.
 
     cargo mutants --list --json -p alluvium-wal > wal.json
     python tests/mutants/run.py alluvium-wal wal.json /tmp/mutants
 
 It needs tree-sitter and tree-sitter-rust. MUTANTS_JOBS says how many run side by side, MUTANTS_SKIP is a regular expression of tests to
-leave out, MUTANTS_SECONDS the processor time that each may take at least. It must not write outside of the last argument. Invariant:
+leave out, MUTANTS_SECONDS the processor time that each may take at least; MUTANTS_ALONE=1 runs only those that are built alone. It must not write outside of the last argument. Invariant:
 with all switches off the copy does what the source does, and its tests pass.
 """
 
@@ -41,6 +41,9 @@ WALL_SECONDS = 600
 SLOW_SECONDS = 0.2
 # Tests to leave out, as a regular expression.
 SKIP = re.compile(os.environ.get("MUTANTS_SKIP", "$^"))
+ONLY_ALONE = bool(os.environ.get("MUTANTS_ALONE"))
+# A value of a type that has no default does not compile without a switch either.
+NO_DEFAULT = "E0277"
 JOBS = int(os.environ.get("MUTANTS_JOBS", os.cpu_count()))
 
 LINTS = "#![allow(warnings, arithmetic_overflow, unconditional_panic)]\n"
@@ -106,7 +109,7 @@ class Switches:
     def emit_block(self, node):
         returned = node.parent.child_by_field_name("return_type")
         # A second `return` would settle what an opaque type is.
-        if node.parent.type != "function_item" or (returned and returned.type == "abstract_type"):
+        if node.parent.type != "function_item" or (returned and returned.text.startswith(b"impl ")):
             return None
         first = next((child for child in node.named_children if "comment" not in child.type), None)
         found = self.take(first, "FnValue") if first else []
@@ -216,6 +219,7 @@ class Copy:
 
     def __init__(self, package, listed, work):
         self.package, self.work, self.tree = package, work, work / "tree"
+        self.root = pathlib.Path.cwd()
         self.mutants = dict(enumerate(listed, start=1))
         self.folder = listed[0]["file"].split("/src/")[0]
         self.known = work / "left.json"
@@ -268,6 +272,15 @@ class Copy:
             print(f"{len(self.left)} of {len(self.mutants)} do not compile behind a switch", flush=True)
             if len(self.left) == count:
                 sys.exit("".join(error["rendered"] for error in errors)[:5000])
+
+    def build_alone(self, mutant):
+        """Builds the tests with one mutant and no switches. Returns the program, if it compiles."""
+        for name in self.written():
+            source = (self.root / name).read_bytes()
+            if (self.tree / name).read_bytes() != source:
+                (self.tree / name).write_bytes(source)
+        subprocess.run(["patch", "--silent", self.tree / mutant["file"]], input=mutant["diff"], check=True, text=True)
+        return self.compile()[0]
 
     def compile(self):
         """Returns the program of the tests, or the errors of the compiler."""
@@ -358,17 +371,19 @@ def main():
         slowest = sorted(seconds, key=seconds.get)[-5:]
         print(f"{len(seconds)} tests, {sum(seconds.values()):.0f} s;", *(f"{t} {seconds[t]:.1f}" for t in slowest), flush=True)
 
-        def one(item):
-            number, mutant = item
-            left = copy.left.get(number)
-            return mutant["name"], f"left: {left}" if left else judge(program, reached[number], seconds, number)
-
         counts = collections.Counter()
         with open(work / "report.txt", "w") as report:
-            for done in concurrent.futures.as_completed(pool.submit(one, item) for item in copy.mutants.items()):
-                name, became = done.result()
+
+            def tell(number, became):
                 counts[became.split()[0].rstrip(":")] += 1
-                print(f"{became}\t{name}", file=report, flush=True)
+                print(f"{became}\t{copy.mutants[number]['name']}", file=report, flush=True)
+
+            switched = [number for number in copy.mutants if number not in copy.left and not ONLY_ALONE]
+            for number, became in zip(switched, pool.map(lambda it: judge(program, reached[it], seconds, it), switched)):
+                tell(number, became)
+            for number, why in sorted(copy.left.items()):
+                program = None if why.startswith(NO_DEFAULT) else copy.build_alone(copy.mutants[number])
+                tell(number, judge(program, list(seconds), seconds, 0) if program else "unviable")
     print(dict(counts))
 
 

@@ -5,7 +5,7 @@
 
 use crate::tidy::doc_hash;
 use crate::tree::Tree;
-use crate::{child, deny, jepsen, setup, stats as size_tables, tidy as rules, ui};
+use crate::{child, deny, jepsen, plants, setup, stats as size_tables, tidy as rules, ui};
 use anyhow::{Context as _, Result, bail, ensure};
 use std::process::Command;
 
@@ -61,6 +61,7 @@ pub(crate) fn test(args: &[String]) -> Result<()> {
         .run("doc tests", doc_tests())
         .run("simulated transport", sim_transport(&["--kept", "--iterations=6"]))
         .run("jepsen", jepsen::in_ci())
+        .run("planted bugs of the tests", plants::prove())
         .run("tests", child::run(&mut tests))
         .conclude("test")
 }

@@ -10,6 +10,7 @@ mod deny;
 mod jepsen;
 mod lexer;
 mod manifest;
+mod plants;
 mod setup;
 mod source;
 mod stats;
@@ -38,6 +39,7 @@ usage: cargo xtask <command>
   sim-transport [-- args]
                     run clusters over gRPC on a simulated network (tests/transport): `--seed N`, `--iterations K`
   jepsen [-- args]  run clients against a real cluster under real faults (jepsen); `--ci`: two minutes
+  plants            wake each planted bug that neither the simulator nor jepsen can meet: its test must fail
   codegen           regenerate the committed protobuf code
   stats             print size tables of the tree
 ";
@@ -69,6 +71,7 @@ fn main() -> ExitCode {
         "load" => commands::load(rest),
         "sim-transport" => commands::sim_transport(rest),
         "sim" => commands::sim(rest),
+        "plants" => plants::prove(),
         "codegen" => commands::codegen(rest),
         "stats" => commands::stats(),
         "help" | "-h" | "--help" => {

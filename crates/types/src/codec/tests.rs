@@ -225,3 +225,23 @@ fn an_element_takes_at_most_sixteen_times_its_encoding_so_that_what_encodes_also
 fn stats(column: u32) -> crate::ColumnStats {
     crate::ColumnStats { field: crate::FieldId(column), null_count: 0, min: None, max: None }
 }
+
+/// Two programs that differ in one of these would take other entries, or apply them otherwise.
+#[test]
+fn the_limits_that_are_computed_are_pinned() {
+    use crate::limits;
+    let bytes = [limits::ENTRY_BYTES_MAX, limits::BODY_BYTES_MAX, limits::FILE_BLOCK_BYTES];
+    assert_eq!(bytes, [8_388_608, 8_126_464, 262_144]);
+    assert_eq!((limits::KEY_BYTES_MAX, MEMORY_BYTES_MAX), (4_096, 6_291_456));
+    let times = [limits::UPLOAD_TTL_MS, limits::SESSION_TTL_MS_DEFAULT, limits::SESSION_TTL_MS_MAX];
+    assert_eq!(times, [600_000, 86_400_000, 2_592_000_000]);
+    let of_files = [limits::SEAL_BYTES, limits::SEAL_BYTES_MAX, limits::FILE_BYTES_MAX];
+    assert_eq!(of_files, [67_108_864, 1_610_612_736, 2_147_483_648]);
+    assert_eq!((limits::SEAL_ROWS, limits::COMPACT_ROWS_MAX), (4_194_304, 67_108_864));
+}
+
+#[test]
+fn a_kind_of_error_has_the_name_that_clients_know() {
+    let kinds = [crate::ErrorKind::InvalidArgument, crate::ErrorKind::Corrupt];
+    assert_eq!(kinds.map(crate::ErrorKind::name), ["INVALID_ARGUMENT", "CORRUPT"]);
+}

@@ -161,8 +161,9 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("bincode", &["types", "state-machine"]),
 ];
 
-/// Crates that never see a column: they move bytes, or decide.
-const WITHOUT_ARROW: [&str; 6] = ["stdx", "types", "state-machine", "wal", "raft", "metastore"];
+/// Crates that never see a column: they move bytes, or decide. Nor do those that the simulator is made of.
+const WITHOUT_ARROW: [&str; 8] =
+    ["stdx", "types", "state-machine", "wal", "raft", "metastore", "trace", "simulation"];
 
 pub(super) fn check(tree: &Tree) -> Vec<Violation> {
     let mut found = Vec::new();
@@ -189,7 +190,7 @@ pub(super) fn check(tree: &Tree) -> Vec<Violation> {
 /// Returns why crate `from` may not name the foreign crate `to`.
 fn foreign(from: &str, to: &str) -> Option<String> {
     let is_arrow = to == "arrow" || to.starts_with("arrow-");
-    if is_arrow && WITHOUT_ARROW.contains(&from) {
+    if is_arrow && (WITHOUT_ARROW.contains(&from) || from.starts_with("simulated-")) {
         return Some(format!("`{from}` must stay free of Arrow, and names `{to}`"));
     }
     let is_family = |owned: &str| {

@@ -1,9 +1,9 @@
 //! Power cuts: a process is recorded on real files, and what a cut may have left of them at any moment is opened.
 //!
-//! The log is opened on each of ten thousand such directories, the whole node on some. `alluvium_fault::crash` has the
+//! The log is opened on each of ten thousand such directories, the whole node on up to a hundred. `alluvium_fault::crash` has the
 //! model. Invariant: what was acknowledged is there, what nobody proposed is not, and it goes on without help.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::panic::AssertUnwindSafe;
 use std::path::{Path, PathBuf};
@@ -24,8 +24,8 @@ use crate::inside::runtime;
 const WORKER: &str = env!("CARGO_BIN_EXE_alluvium-fault-worker");
 /// Directories of one ordinary run; `ALLUVIUM_CRASH_STATES` asks for more.
 const STATES: usize = 10_000;
-/// Directories of a log for each one of a node, which takes a second.
-const LOGS_FOR_A_NODE: usize = 625;
+/// Directories of a log for each one of a node, which takes half a second.
+const LOGS_FOR_A_NODE: usize = 100;
 /// Ways that are tried at each moment before the next moment has its turn: all, where there are few.
 const WAYS_AT_ONCE: usize = crash::ALL_WAYS_MAX;
 /// Ways after which a trace is too short for what is wanted of it.
@@ -243,17 +243,17 @@ fn a_node_opens_with_what_was_acknowledged_whatever_a_power_cut_leaves_of_it() {
     let mut moments = Vec::new();
     crash::visit(&recording.events, Names::Journal, |moment| moments.push(moment.number));
     // One moment from each of as many equal stretches, so that start, middle and end are all met.
-    let stretch = (moments.len() * LOGS_FOR_A_NODE / states_wanted()).max(1);
+    let wanted = states_wanted().div_ceil(LOGS_FOR_A_NODE);
+    let (stretch, each) = (moments.len().div_ceil(wanted), wanted.div_ceil(moments.len()));
     let mut prng = Prng::from_seed(seed);
-    let chosen: BTreeSet<usize> =
-        moments.chunks(stretch).filter_map(|part| prng.pick(part).copied()).collect();
-    assert!(!chosen.is_empty());
-    crash::visit(&recording.events, Names::Journal, |moment| {
-        if !chosen.contains(&moment.number) {
+    let mut choose = |part: &[usize]| Some((*prng.pick(part)?, prng.next_u64()));
+    let chosen: BTreeMap<usize, u64> = moments.chunks(stretch).filter_map(&mut choose).collect();
+    let seen = Mutex::new(HashSet::default());
+    let open = |moment: &Moment<'_>, way: usize| {
+        let (_, state) = moment.states(way..way + 1).next().expect("there is such a way");
+        if !lock(&seen).insert((state.digest(), moment.acknowledged)) {
             return;
         }
-        let way = usize::try_from(prng.below(moment.ways().min(64) as u64)).expect("small");
-        let (_, state) = moment.states(way..way + 1).next().expect("there is such a way");
         let dir = path.join(format!("{}-{way}", moment.number));
         state.write(&dir).expect("there is room");
         let check = || runtime().block_on(check_node(&dir, &operations, moment.acknowledged));
@@ -263,5 +263,19 @@ fn a_node_opens_with_what_was_acknowledged_whatever_a_power_cut_leaves_of_it() {
             panic!("{error:#}\nmade again by: {command}");
         }
         std::fs::remove_dir_all(&dir).expect("removes");
+    };
+    let workers = spawn::workers();
+    spawn::side_by_side("power-cuts", workers, (0..workers).collect(), |worker| {
+        crash::visit(&recording.events, Names::Journal, |moment| {
+            let drawn = chosen.get(&moment.number).filter(|_| moment.number % workers == worker);
+            let Some(drawn) = drawn else { return };
+            let ways = moment.ways().min(WAYS_MAX);
+            let first = usize::try_from(drawn % ways as u64).expect("small");
+            (first..first + each.min(ways)).for_each(|way| open(moment, way % ways));
+        });
     });
+    let count = lock(&seen).len();
+    say(&format!("{count} directories of a node were opened, of {} moments", moments.len()));
+    // Some moments have few ways, and some ways are those of the moment before.
+    assert!(chosen.len() / 2 <= count, "only {count} of {wanted} states");
 }
