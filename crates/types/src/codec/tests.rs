@@ -230,7 +230,7 @@ fn stats(column: u32) -> crate::ColumnStats {
 #[test]
 fn the_limits_that_are_computed_are_pinned() {
     use crate::limits;
-    let bytes = [limits::ENTRY_BYTES_MAX, limits::BODY_BYTES_MAX, limits::FILE_BLOCK_BYTES];
+    let bytes = [ENTRY_BYTES_MAX, BODY_BYTES_MAX, limits::FILE_BLOCK_BYTES];
     assert_eq!(bytes, [8_388_608, 8_126_464, 262_144]);
     assert_eq!((limits::KEY_BYTES_MAX, MEMORY_BYTES_MAX), (4_096, 6_291_456));
     let times = [limits::UPLOAD_TTL_MS, limits::SESSION_TTL_MS_DEFAULT, limits::SESSION_TTL_MS_MAX];
