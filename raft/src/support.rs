@@ -7,7 +7,11 @@ use tempfile::TempDir;
 use tokio::sync::mpsc;
 
 use alluvium_state_machine::{Effect, MemoryStore, MetaStore};
-use alluvium_types::{Command, Entry, Envelope, LogIndex, OpenSession, Response};
+use alluvium_types::{
+    Append, Command, DataType, DatasetId, DatasetKey, DatasetOptions, Entry, Envelope, Field,
+    FieldId, Incarnation, LogIndex, OpenSession, Register, Response, RowSource, Schema,
+    SchemaVersion,
+};
 use alluvium_wal::sim::SimDisk;
 use alluvium_wal::{Options, Owner, Wal, WalHandle, WalService};
 
@@ -102,6 +106,40 @@ pub(crate) fn command(actor: &str) -> Entry {
         command: Command::OpenSession(OpenSession { ttl_ms: 60_000 }),
     };
     Entry::command(&envelope, b"").expect("a small command")
+}
+
+pub(crate) fn envelope(command: Command) -> Envelope {
+    let actor = "test".to_owned();
+    Envelope { session: None, actor, proposed_at_ms: 1, expected_index: None, command }
+}
+
+/// Registers the dataset `a`.
+pub(crate) fn register() -> Entry {
+    let data_type = DataType::Int32;
+    let id = Field { id: FieldId(0), name: "id".to_owned(), data_type, nullable: false };
+    let command = Command::Register(Register {
+        name: "a".parse().expect("a legal name"),
+        schema: Schema { fields: vec![id], key_columns: vec!["id".to_owned()] },
+        bucket: "main".to_owned(),
+        options: DatasetOptions::standard(),
+    });
+    Entry::command(&envelope(command), b"").expect("small")
+}
+
+pub(crate) fn append(dataset: DatasetKey, source: RowSource, body: &[u8]) -> Entry {
+    let command = Command::Append(Append { dataset, schema_version: SchemaVersion(1), source });
+    Entry::command(&envelope(command), body).expect("small")
+}
+
+/// Appends one row of such bytes.
+pub(crate) fn inline(dataset: DatasetKey, byte: u8) -> Entry {
+    append(dataset, RowSource::Inline { rows: 1, rows_bytes: 64 }, &[byte; 64])
+}
+
+/// Returns the dataset that [`register`] makes as the first entry.
+pub(crate) fn first_dataset() -> DatasetKey {
+    let id = DatasetId::of(&"a".parse().expect("a legal name"));
+    DatasetKey { id, incarnation: Incarnation(1) }
 }
 
 /// Proposes `count` commands, one after the other.

@@ -362,6 +362,14 @@ pub enum Error {
         /// The file.
         file: FileId,
     },
+    /// Rows of a dataset went with an entry that no member had intact: nobody could read what comes behind them.
+    #[error("dataset {dataset} has lost the rows of entry {index}, and takes no others")]
+    RowsLost {
+        /// The dataset's name.
+        dataset: String,
+        /// The first such entry.
+        index: LogIndex,
+    },
     /// Log, snapshots and metadata of a directory do not fit together, or an entry cannot be applied.
     #[error("{fault}")]
     Unfit {
@@ -459,6 +467,7 @@ impl Error {
             | Self::DamagedIdentity { .. }
             | Self::LogMissing { .. }
             | Self::OlderLog { .. }
+            | Self::RowsLost { .. }
             | Self::Unfit { .. } => ErrorKind::Corrupt,
         }
     }

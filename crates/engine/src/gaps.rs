@@ -31,7 +31,11 @@ impl Node {
             let upload: Option<UploadRecord> =
                 record_at(self.view(), Table::Upload, &Key::upload(upload), LogIndex::MAX)?;
             if upload.is_some_and(|upload| upload.first_index <= last) {
-                return Err(lost(last));
+                return Err(alluvium_raft::Error::ReadEntry {
+                    index: last,
+                    source: EntryFault::Lost,
+                }
+                .into());
             }
         }
         Ok(())
@@ -39,12 +43,11 @@ impl Node {
 
     /// Fails when a dataset has lost rows.
     pub(crate) fn check_none_lost(&self, dataset: DatasetKey) -> Result<(), Error> {
-        self.first_lost(dataset)?.map_or(Ok(()), |index| Err(lost(index)))
+        let Some(index) = self.first_lost(dataset)? else { return Ok(()) };
+        let record = catalog::dataset(self.view(), dataset, LogIndex::MAX)?;
+        // One that is gone by now refuses the command itself.
+        record.map_or(Ok(()), |it| Err(Error::RowsLost { dataset: it.name.to_string(), index }))
     }
-}
-
-fn lost(index: LogIndex) -> Error {
-    alluvium_raft::Error::ReadEntry { index, source: EntryFault::Lost }.into()
 }
 
 /// Returns the datasets in which a command makes rows visible, and where these are.

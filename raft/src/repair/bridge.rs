@@ -63,16 +63,24 @@ pub(crate) struct Bridge {
     pub(crate) salvage: Arc<Salvage>,
     /// The other members, as they answered when they were asked.
     pub(crate) sources: Vec<(LeaderHint, Told)>,
+    /// The entry for want of which the last try failed.
+    pub(crate) lacked: Option<LogIndex>,
 }
 
 impl Bridge {
-    /// Writes the snapshot and makes it the current one; says whether it did. It does not while an entry that it must carry is
-    /// not lost, and nobody sends it.
+    /// Writes the snapshot and makes it the current one. Or returns an entry that it must carry, which is not lost, and which
+    /// nobody sends.
     pub(crate) async fn run(
         self,
         peers: &impl RepairPeers,
         snapshots: &Snapshots,
-    ) -> Result<bool, Fault> {
+    ) -> Result<Option<LogIndex>, Fault> {
+        // To write a state takes long, and it refers to the same entries each time.
+        if let Some(index) = self.lacked
+            && self.obtain(index, self.tag(index.0), peers).await.is_none()
+        {
+            return Ok(Some(index));
+        }
         let (state, directory) = (Arc::clone(&self.state), snapshots.clone());
         let unfinished = on_thread("repair-bridge", move || directory.begin(&*state)).await?;
         let before = snapshots.carried();
@@ -86,7 +94,7 @@ impl Bridge {
                 here.insert(index, tag);
                 continue;
             }
-            let Some(record) = self.obtain(index, tag, peers).await else { return Ok(false) };
+            let Some(record) = self.obtain(index, tag, peers).await else { return Ok(Some(index)) };
             from_elsewhere.insert(index, record);
         }
         let (directory, Self { salvage, applied, .. }) = (snapshots.clone(), self);
@@ -103,7 +111,7 @@ impl Bridge {
         let made = on_thread("repair-bridge", move || directory.finish(unfinished, &entry)).await?;
         let end = made.last_log_id().as_ref().map(position_of);
         assert_eq!(end, Some(applied), "nothing is applied during a repair");
-        Ok(true)
+        Ok(None)
     }
 
     /// Returns the tag of an entry that was applied here. Two logs with the same entry at an index are the same up to it.

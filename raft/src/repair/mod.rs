@@ -154,6 +154,8 @@ pub struct Repair {
     salvage: Arc<Salvage>,
     /// The newest membership of log, state and snapshot.
     newest: Option<StoredMembership>,
+    /// The entry for want of which no snapshot could be made of the state.
+    lacked: Option<LogIndex>,
 }
 
 impl Repair {
@@ -166,7 +168,7 @@ impl Repair {
         let snapshots = on_thread("repair-snapshots", move || Snapshots::open(&dir)).await?;
         let salvage = read(&log, places.damaged(), &snapshots).await?;
         let newest = newest_membership(&log, &snapshots, &salvage);
-        Ok(Self { log, snapshots, salvage, newest })
+        Ok(Self { log, snapshots, salvage, newest, lacked: None })
     }
 
     /// Returns what other members under repair may ask for meanwhile.
@@ -261,7 +263,8 @@ impl Repair {
             return Ok(None);
         }
         let (salvage, sources) = (Arc::clone(&self.salvage), others.answered(None));
-        let bridge = Bridge { state, applied, lost: lost.clone(), salvage, sources };
+        let lacked = self.lacked.take();
+        let bridge = Bridge { state, applied, lost: lost.clone(), salvage, sources, lacked };
         match bridge.run(peers, &self.snapshots).await {
             // Another member's may do, and that one may need what is intact here.
             Err(fault @ Fault::Store(_)) => {
@@ -269,7 +272,10 @@ impl Repair {
                 self.log.state = None;
                 Ok(None)
             }
-            is_made => Ok(is_made?.then_some(lost)),
+            lacked => {
+                self.lacked = lacked?;
+                Ok(self.lacked.is_none().then_some(lost))
+            }
         }
     }
 

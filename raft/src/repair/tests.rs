@@ -1,10 +1,13 @@
 //! What a damaged log still tells, what is decided by it, and what a crash leaves of an exchange.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
 
+use alluvium_state_machine::MemoryStore;
 use alluvium_types::LogIndex;
 use alluvium_wal::inspect::{Finding, inspect};
 use alluvium_wal::record::{Header, Kind, payload_hash};
@@ -12,7 +15,7 @@ use alluvium_wal::sim::SimDisk;
 use alluvium_wal::twin::TWIN_NAME;
 use alluvium_wal::{Lsn, Operation, Position, Wal};
 
-use super::bridge::to_give_up;
+use super::bridge::{Bridge, to_give_up};
 use super::decide::{Answers, Decision, Entries, Plan, decide};
 use super::irreparable::{Gap, Irreparable};
 use super::places::{DirectoryPlaces, LogPlaces as _};
@@ -20,10 +23,15 @@ use super::remains::{Remains, Remnant, Told};
 use super::salvage::{Run, Salvage};
 use super::standing::Standing;
 use super::step::WayOut;
+use super::{RepairPeers, Unanswered};
+use crate::applier::apply_again;
 use crate::encoding::{encode_vote, log_id_of, tag_of};
+use crate::error::LeaderHint;
+use crate::frame::Frame;
 use crate::log_store::{STREAM, VOTE_SLOT};
-use crate::support::{OWNER, options};
-use crate::type_config::{Address, LogId, Membership, StoredMembership, Vote};
+use crate::snapshots::Snapshots;
+use crate::support::{OWNER, first_dataset, inline, options, register};
+use crate::type_config::{Address, LogId, Membership, RaftEntry, StoredMembership, Vote};
 
 fn id(term: u64, index: u64) -> LogId {
     log_id_of(index, u128::from(term) << 64 | 2)
@@ -397,6 +405,57 @@ fn an_entry_is_given_up_only_by_one_that_applied_it_when_every_member_has_said_t
     }
 }
 
+/// Members of which none answers.
+struct Silent;
+
+fn silence<T>() -> Result<T, Unanswered> {
+    Err(Unanswered { reason: "it is off".into() })
+}
+
+impl RepairPeers for Silent {
+    async fn standing(&self, _: &LeaderHint) -> Result<Told, Unanswered> {
+        silence()
+    }
+
+    async fn entries(
+        &self,
+        _: &LeaderHint,
+        _: Range<LogIndex>,
+    ) -> Result<Vec<RaftEntry>, Unanswered> {
+        silence()
+    }
+
+    async fn snapshot(&self, _: &LeaderHint, _: LogIndex, _: &Path) -> Result<(), Unanswered> {
+        silence()
+    }
+}
+
+#[tokio::test]
+async fn a_state_is_not_written_again_while_an_entry_that_it_must_carry_cannot_be_had() {
+    let store = Arc::new(MemoryStore::new());
+    for (index, entry) in
+        (1..).zip([register(), inline(first_dataset(), 1), inline(first_dataset(), 2)])
+    {
+        let payload = Frame::new(entry).expect("a command");
+        apply_again(&*store, &[RaftEntry { log_id: id(5, index), payload }]).expect("applies");
+    }
+    let dir = tempfile::tempdir().expect("temporary directory");
+    let snapshots = Snapshots::open(dir.path()).expect("opens");
+    let run = async |lost, lacked| {
+        let (state, salvage) = (Arc::<MemoryStore>::clone(&store), damaged(&[2, 3]).salvage);
+        let (applied, lost, sources) = (position(5, 3), vec![lost], Vec::new());
+        let bridge = Bridge { state, applied, lost, salvage, sources, lacked };
+        bridge.run(&Silent, &snapshots).await.expect("the disk works")
+    };
+    let lacked = run(gap(3, 3), None).await;
+    assert_eq!(lacked, Some(LogIndex(2)));
+    let unfinished = dir.path().join("building.tmp");
+    std::fs::remove_file(&unfinished).expect("the state was written");
+    assert_eq!((run(gap(3, 3), lacked).await, unfinished.exists()), (lacked, false));
+    assert_eq!(run(gap(2, 3), lacked).await, None);
+    assert_eq!(snapshots.current().and_then(|made| made.last_log_id()), Some(id(5, 3)));
+}
+
 #[test]
 fn what_a_member_under_repair_says_has_its_golden_bytes() {
     let newest = membership(id(1, 0), &[&[1]], &[]);
@@ -471,7 +530,7 @@ fn a_standing_travels_whole_and_knows_the_tags_of_its_log() {
 
 #[test]
 fn a_crash_at_any_step_of_an_exchange_leaves_the_damaged_log_or_the_new_one() {
-    let write = |path: &std::path::Path, what: &str| {
+    let write = |path: &Path, what: &str| {
         alluvium_stdx::durable::create_dir_all(path).expect("made");
         alluvium_stdx::durable::write(&path.join("what"), what.as_bytes()).expect("written");
     };

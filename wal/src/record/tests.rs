@@ -37,6 +37,12 @@ fn the_bytes_of_a_record_are_pinned() {
     assert_eq!((header, payload), (golden_header(), b"hello world".as_slice()));
 }
 
+/// A program with a lower limit would take the records of this one for damage.
+#[test]
+fn the_longest_payload_is_pinned() {
+    assert_eq!(limits::PAYLOAD_BYTES_MAX, 33_554_432);
+}
+
 #[test]
 fn every_flipped_bit_of_a_record_is_noticed() {
     let record = whole(&golden_header(), b"hello world");

@@ -26,9 +26,9 @@ fn the_bytes_of_a_place_are_pinned_and_every_flipped_bit_is_noticed() {
 
 #[test]
 fn a_value_that_has_no_room_is_not_kept_and_not_taken_for_another() {
-    let long = Twin { value: Some(Bytes::from(vec![1; VALUE_LEN_MAX + 1])), ..golden() };
+    let long = Twin { value: Some(Bytes::from(vec![1; 4_037])), ..golden() };
     assert_eq!(Twin::decode(&long.encode()), Some(Twin { value: None, ..golden() }));
-    let longest = Twin { value: Some(Bytes::from(vec![1; VALUE_LEN_MAX])), ..golden() };
+    let longest = Twin { value: Some(Bytes::from(vec![1; 4_036])), ..golden() };
     assert_eq!(Twin::decode(&longest.encode()), Some(longest));
 }
 

@@ -47,6 +47,9 @@ impl Error {
             Self::CopyLeaves { .. } => {
                 "try again when `alluvium status` of those that stay shows no files_missing; their job errors say what is in the way"
             }
+            Self::RowsLost { .. } => {
+                "load it again under another name, and drop it: `alluvium status` says what is lost"
+            }
             Self::Backlog { .. } => "look at the job errors of `alluvium status`; rows are safe",
             _ => return None,
         };

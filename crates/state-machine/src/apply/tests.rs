@@ -82,6 +82,15 @@ impl Machine {
         result.responses.into_iter().flatten().collect()
     }
 
+    /// Commits at the next index what too many entries would have to write.
+    pub(crate) fn commit_directly(&mut self, mutations: Vec<crate::Mutation>) -> LogIndex {
+        let index = self.last().next();
+        let raft = crate::record::RaftRecord { applied: Some(entry_id(index)), membership: vec![] };
+        let batch = crate::CommitBatch { mutations: vec![(index, mutations)], raft };
+        self.store.commit(batch).expect("commits");
+        index
+    }
+
     pub(crate) fn run_with(&mut self, command: Command, body: &Bytes) -> Outcome {
         let envelope = self.envelope(command);
         self.send(&envelope, body).outcome
@@ -311,6 +320,47 @@ fn a_rejection_that_would_be_large_is_shortened() {
     let text = rejection.to_string();
     assert!(text.starts_with("illegal evolve command: column \"ccc"), "{text}");
     assert!(text.len() < 600, "{} bytes", text.len());
+}
+
+#[test]
+fn a_rejection_is_whole_up_to_four_kibibytes() {
+    let mut machine = Machine::new();
+    let dataset = machine.register("a");
+    let mut longest = 0;
+    for length in 4_060..4_100 {
+        let changes = vec![SchemaChange::Drop { column: "c".repeat(length) }];
+        let envelope = machine.envelope(Command::Evolve(Evolve { dataset, changes }));
+        let response = machine.send(&envelope, &Bytes::new());
+        if matches!(response.outcome, Outcome::Rejected(Rejection::ColumnNotFound { .. })) {
+            longest = codec::encode(&response).expect("encodes").len();
+        }
+    }
+    assert_eq!(longest, 4_096);
+}
+
+#[test]
+fn an_upload_takes_256_mebibytes_of_keys_and_no_byte_more() {
+    use alluvium_types::{Stage, StageContent, UploadFault, UploadId};
+    let upload = UploadId(9);
+    let too_many = Rejection::Upload { upload, reason: UploadFault::TooManyParts };
+    for (over, outcome) in
+        [(0, Outcome::Staged { upload, part: 1 }), (1, Outcome::Rejected(too_many))]
+    {
+        let mut machine = Machine::new();
+        let dataset = machine.register("a");
+        let stage =
+            |part| Command::Stage(Stage { dataset, upload, part, content: StageContent::Keys });
+        machine.run_with(stage(0), block(&[1]).as_bytes());
+        // As if its first part had been that long: only the count decides.
+        let key = Key::upload(upload);
+        let found = crate::record_at(&machine.store, Table::Upload, &key, LogIndex::MAX);
+        let mut record: crate::record::UploadRecord = found.expect("reads").expect("it is open");
+        let next = block(&[2]);
+        record.key_bytes = 268_435_456 - next.as_bytes().len() as u64 + over;
+        let operation = crate::Operation::Put(codec::encode(&record).expect("encodes"));
+        machine.commit_directly(vec![crate::Mutation { table: Table::Upload, key, operation }]);
+        assert_eq!(machine.run_with(stage(1), next.as_bytes()), outcome);
+    }
 }
 
 #[test]

@@ -5,8 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use alluvium_state_machine::workload::Workload;
 use alluvium_state_machine::{catalog, references};
 use alluvium_types::{
-    Append, Command, DataType, DatasetKey, DatasetOptions, Entry, Envelope, Field, FieldId,
-    Outcome, Register, RowSource, Schema, SchemaVersion, Stage, StageContent, UploadId,
+    Command, DatasetKey, Entry, Outcome, RowSource, SchemaVersion, Stage, StageContent, UploadId,
 };
 use alluvium_wal::sim::SimDisk;
 use alluvium_wal::{Operation, WalHandle, WalService};
@@ -22,36 +21,10 @@ use crate::log_access::read_entry;
 use crate::log_store::{STREAM, VOTE_SLOT};
 use crate::node::RaftNode;
 use crate::offline::{OfflineLog, restore};
-use crate::support::OWNER;
+use crate::support::{OWNER, append, envelope, first_dataset, inline, register};
 use crate::type_config::{RaftEntry, Vote};
 
 const TAG: u128 = 1 << 64 | 1;
-
-fn envelope(command: Command) -> Envelope {
-    let actor = "test".to_owned();
-    Envelope { session: None, actor, proposed_at_ms: 1, expected_index: None, command }
-}
-
-fn register() -> Entry {
-    let data_type = DataType::Int32;
-    let id = Field { id: FieldId(0), name: "id".to_owned(), data_type, nullable: false };
-    let command = Command::Register(Register {
-        name: "a".parse().expect("a legal name"),
-        schema: Schema { fields: vec![id], key_columns: vec!["id".to_owned()] },
-        bucket: "main".to_owned(),
-        options: DatasetOptions::standard(),
-    });
-    Entry::command(&envelope(command), b"").expect("small")
-}
-
-fn append(dataset: DatasetKey, source: RowSource, body: &[u8]) -> Entry {
-    let command = Command::Append(Append { dataset, schema_version: SchemaVersion(1), source });
-    Entry::command(&envelope(command), body).expect("small")
-}
-
-fn inline(dataset: DatasetKey, byte: u8) -> Entry {
-    append(dataset, RowSource::Inline { rows: 1, rows_bytes: 64 }, &[byte; 64])
-}
 
 fn part(dataset: DatasetKey, upload: u128, part: u32) -> Entry {
     let content = StageContent::Rows { schema_version: SchemaVersion(1), rows: 1 };
@@ -81,9 +54,7 @@ fn append_to(wal: &WalHandle, index: u64, tag: u128, entry: &Entry) {
 
 fn small() -> Small {
     let store = MemoryStore::new();
-    let name = "a".parse().expect("a legal name");
-    let id = alluvium_types::DatasetId::of(&name);
-    let dataset = DatasetKey { id, incarnation: alluvium_types::Incarnation(1) };
+    let dataset = first_dataset();
     let staged = RowSource::Staged { upload: UploadId(1), parts: 2, content_hash: 0 };
     let entries = [
         register(),

@@ -13,22 +13,10 @@ use alluvium_types::{Command, Envelope, ErrorKind, NodeId, OpenSession};
 use bytes::Bytes;
 
 use crate::cluster::{Three, caller, check_same, register, rows, totals, until};
+use crate::support::copy_dir;
 
 /// A period that is short for a test and long enough for a cluster under load.
 const PERIOD: Duration = Duration::from_millis(500);
-
-fn copy_dir(from: &Path, to: &Path) {
-    durable::create_dir_all(to).expect("makes it");
-    for entry in std::fs::read_dir(from).expect("lists") {
-        let path = entry.expect("lists").path();
-        let name = path.file_name().expect("has one");
-        if path.is_dir() {
-            copy_dir(&path, &to.join(name));
-            continue;
-        }
-        std::fs::copy(&path, to.join(name)).expect("copies");
-    }
-}
 
 /// Applies to a copy of a node's metadata another command than the log has at the next index, as a replica does that is
 /// not deterministic.

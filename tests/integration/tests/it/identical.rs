@@ -7,7 +7,7 @@ use std::process::Command;
 use alluvium_engine::{Node, RegisterOptions};
 use alluvium_types::{Codec, Recipe};
 
-use crate::support::{batch, caller, open, schema};
+use crate::support::{batch, caller, copy_dir, open, schema};
 
 /// Where a child finds its own copy of the log.
 const DIR: &str = "ALLUVIUM_INTEGRATION_BYTES";
@@ -104,18 +104,6 @@ fn files_of(log: &Path, threads: usize) -> Files {
         .collect();
     assert_eq!(files.len(), 2, "a seal and its compaction: {text}");
     files
-}
-
-fn copy_dir(from: &Path, to: &Path) {
-    std::fs::create_dir_all(to).expect("creates");
-    for entry in std::fs::read_dir(from).expect("a directory") {
-        let path = entry.expect("an entry").path();
-        let target = to.join(path.file_name().expect("a name"));
-        match path.is_dir() {
-            true => copy_dir(&path, &target),
-            false => drop(std::fs::copy(&path, &target).expect("copies")),
-        }
-    }
 }
 
 #[test]

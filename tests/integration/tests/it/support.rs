@@ -166,3 +166,16 @@ pub(crate) fn tell_logs() {
     // A test that starts several clusters asks more than once.
     drop(subscriber.with_test_writer().try_init());
 }
+
+/// Copies a directory with all that is below it.
+pub(crate) fn copy_dir(from: &Path, to: &Path) {
+    alluvium_stdx::durable::create_dir_all(to).expect("makes it");
+    for entry in std::fs::read_dir(from).expect("lists") {
+        let path = entry.expect("lists").path();
+        let target = to.join(path.file_name().expect("has a name"));
+        match path.is_dir() {
+            true => copy_dir(&path, &target),
+            false => drop(std::fs::copy(&path, &target).expect("copies")),
+        }
+    }
+}

@@ -322,10 +322,7 @@ fn no_expire_prunes_without_bound() {
         let operation = crate::Operation::Delete;
         mutations.push(crate::Mutation { table: Table::Delta, key, operation });
     }
-    let index = machine.last().next();
-    let raft = crate::record::RaftRecord { applied: Some(entry_id(index)), membership: vec![] };
-    let batch = crate::CommitBatch { mutations: vec![(index, mutations)], raft };
-    machine.store.commit(batch).expect("commits");
+    let index = machine.commit_directly(mutations);
     let floor = LogIndex(index.0);
     let expired = |versions_pruned, more| Outcome::Expired { floor, versions_pruned, more };
     assert_eq!(machine.expire(dataset, floor.0), expired(65_536, true));

@@ -188,10 +188,7 @@ fn the_least_recently_active_session_makes_room_when_all_are_open() {
         key: Key::empty(),
         operation: crate::Operation::Put(full),
     };
-    let applied = Some(entry_id(LogIndex(3)));
-    let raft = crate::record::RaftRecord { applied, membership: Vec::new() };
-    let mutations = vec![(LogIndex(3), vec![mutation])];
-    machine.store.commit(crate::CommitBatch { mutations, raft }).expect("commits");
+    machine.commit_directly(vec![mutation]);
     machine.now_ms += limits::SESSION_ACTIVITY_STEP_MS;
     machine.in_session(oldest, 1, Command::Register(register("a")));
     machine.open_session(0);

@@ -4,11 +4,13 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use alluvium_engine::{
-    Caller, Config, Error, Node, RegisterOptions, SqlOptions, recover_directory, verify_directory,
+    Caller, Config, Error, Isolation, Node, RegisterOptions, SqlOptions, recover_directory,
+    verify_directory,
 };
 use alluvium_types::{ErrorKind, LogIndex, Sequence};
 
 use super::{Three, caller, check_same, register, rows, schema, totals, until};
+use crate::support::copy_dir;
 
 /// Kinds of records, as `docs/formats/wal.md` numbers them.
 const ENTRY: u8 = 1;
@@ -198,6 +200,55 @@ async fn an_entry_whose_rows_are_sealed_is_damaged_everywhere_and_nothing_is_los
     three.stop().await;
 }
 
+/// Tries each way to add rows to `t`, or to seal them. The transaction writes to `u`, too.
+async fn check_refused(node: &Node, lost: LogIndex) {
+    let mut both = node.begin(caller(), Isolation::Snapshot).await.expect("begins");
+    for table in ["u", "t"] {
+        both.execute(&format!("INSERT INTO {table} VALUES ('new', 1)")).await.expect("is kept");
+    }
+    let calls = [
+        node.seal(&caller(), "t").await.map(drop),
+        node.append(&caller(), "t", vec![rows(30..31)]).await.map(drop),
+        node.upsert(&caller(), "t", vec![rows(0..1)]).await.map(drop),
+        both.commit().await.map(drop),
+    ];
+    let said = format!("dataset t has lost the rows of entry {lost}, and takes no others");
+    for refused in calls.map(|call| call.expect_err("nobody could read them")) {
+        assert_eq!((refused.kind(), refused.to_string()), (ErrorKind::Corrupt, said.clone()));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_that_ends_between_its_snapshot_and_its_new_log_goes_on_at_the_next_start() {
+    let mut three = Three::start().await;
+    let written = append_thrice(&three).await;
+    damage_everywhere(&mut three, written[1]).await;
+    let damaged = |dir: &Path| dir.with_extension("damaged");
+    let dirs = [0, 1, 2].map(|place| three.path(place));
+    for dir in &dirs {
+        copy_dir(dir, &damaged(dir));
+    }
+    open_all(&mut three).await;
+    for place in [2, 1, 0] {
+        three.close(place).await;
+    }
+    // All are as they were, but that one has its snapshot. Without states none can make another.
+    copy_dir(&dirs[0].join("snapshots"), &damaged(&dirs[0]).join("snapshots"));
+    for dir in &dirs {
+        std::fs::remove_dir_all(dir).expect("removes");
+        alluvium_stdx::durable::rename(&damaged(dir), dir).expect("renames");
+        std::fs::remove_dir_all(dir.join("meta")).expect("it has a state");
+    }
+    open_all(&mut three).await;
+    for node in &three.nodes {
+        let before = SqlOptions { as_of: Some(written[0]), ..SqlOptions::default() };
+        assert_eq!(totals(node, before).await.expect("answers").0, 10);
+        let damage = node.status().await.expect("status").damage;
+        assert!(matches!(&damage[..], [line] if line.starts_with("t: 7 rows")), "{damage:?}");
+    }
+    three.stop().await;
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rows_that_no_member_has_are_named_and_never_left_out_and_the_rest_goes_on() {
     let mut three = Three::start().await;
@@ -223,11 +274,7 @@ async fn rows_that_no_member_has_are_named_and_never_left_out_and_the_rest_goes_
             assert_eq!(totals(node, before).await.expect("answers").0, 10);
             assert_eq!(node.status().await.expect("status").damage, [lost.as_str()]);
         }
-        let sealed = three.nodes[2].seal(&caller(), "t").await.map(drop);
-        let appended = three.nodes[2].append(&caller(), "t", vec![rows(30..31)]).await.map(drop);
-        for refused in [sealed, appended] {
-            assert_eq!(refused.map_err(|error| error.kind()), Err(ErrorKind::Corrupt));
-        }
+        check_refused(&three.nodes[2], written[1]).await;
         three.nodes[2].seal(&caller(), "u").await.expect("seals");
         let report = three.nodes[2].verify().await.expect("looks");
         assert_eq!((report.rows, report.damage.len()), (23 + count, 1), "{report:?}");
