@@ -370,6 +370,12 @@ pub enum Error {
         /// The first such entry.
         index: LogIndex,
     },
+    /// An upload had begun before an entry that no member had intact. Each try of a session's number goes on with the same upload.
+    #[error("an earlier try of this write may have lost a part with entry {index}")]
+    PartLost {
+        /// The last such entry.
+        index: LogIndex,
+    },
     /// Log, snapshots and metadata of a directory do not fit together, or an entry cannot be applied.
     #[error("{fault}")]
     Unfit {
@@ -468,6 +474,7 @@ impl Error {
             | Self::LogMissing { .. }
             | Self::OlderLog { .. }
             | Self::RowsLost { .. }
+            | Self::PartLost { .. }
             | Self::Unfit { .. } => ErrorKind::Corrupt,
         }
     }

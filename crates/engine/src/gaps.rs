@@ -2,13 +2,13 @@
 //!
 //! It must not guess: what an entry held that was never applied here, nobody can say. Invariant: it names only rows that are in no data file.
 
-use alluvium_raft::{EntryFault, Gap};
+use alluvium_raft::Gap;
 use alluvium_state_machine::record::UploadRecord;
 use alluvium_state_machine::{Key, MetaStore, Table, catalog, record_at};
-use alluvium_types::{Command, DatasetKey, LogIndex, RowSource, Step};
+use alluvium_types::{Command, DatasetKey, LogIndex, RowSource, StageContent, Step};
 
-use crate::Error;
 use crate::node::Node;
+use crate::{Caller, Error};
 
 impl Node {
     /// Names the rows that were given up with entries which no member had intact, as long as their datasets are there.
@@ -23,19 +23,25 @@ impl Node {
     }
 
     /// Refuses rows that nobody could read: those of a dataset that has lost some, and of an upload that may have.
-    pub(crate) fn check_readable(&self, command: &Command) -> Result<(), Error> {
+    pub(crate) fn check_readable(&self, caller: &Caller, command: &Command) -> Result<(), Error> {
         let Some(&last) = self.raft().lost_entries().last() else { return Ok(()) };
+        // A number that was answered is answered so again, and adds no rows.
+        if self.recorded_here(caller)?.is_some() {
+            return Ok(());
+        }
+        // At once: the parts of an upload that is refused at its end would keep the log long until they expire.
+        if let Command::Stage(stage) = command
+            && stage.content != StageContent::Keys
+        {
+            return self.check_none_lost(stage.dataset);
+        }
         for (dataset, source) in rows_of(command) {
             self.check_none_lost(dataset)?;
             let RowSource::Staged { upload, .. } = source else { continue };
             let upload: Option<UploadRecord> =
                 record_at(self.view(), Table::Upload, &Key::upload(upload), LogIndex::MAX)?;
             if upload.is_some_and(|upload| upload.first_index <= last) {
-                return Err(alluvium_raft::Error::ReadEntry {
-                    index: last,
-                    source: EntryFault::Lost,
-                }
-                .into());
+                return Err(Error::PartLost { index: last });
             }
         }
         Ok(())

@@ -348,7 +348,7 @@ impl Node {
     fn entry_of(&self, caller: &Caller, command: Command, body: &[u8]) -> Result<Entry, Error> {
         self.check_permitted(&command)?;
         self.check_writable(command.kind())?;
-        self.check_readable(&command)?;
+        self.check_readable(caller, &command)?;
         let envelope = Envelope {
             session: caller.session.map(|(id, sequence)| SessionRef { id, sequence }),
             actor: self.actor(caller),

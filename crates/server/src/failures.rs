@@ -87,7 +87,7 @@ pub const TABLE: [Row; 13] = [
     row(ErrorKind::StorageFull, Code::ResourceExhausted, (507, "53100"))
         .then(None, "Nothing happened. Free space on the node, then send it again."),
     row(ErrorKind::Corrupt, Code::DataLoss, (500, "XX001"))
-        .then(None, "Stored bytes are not what was written. Nothing wrong was returned. A write may or may not have happened. Ask another node, run `alluvium verify`."),
+        .then(None, "Stored bytes are not what was written. Nothing wrong was returned. A write may or may not have happened. Ask another node, run `alluvium verify`. With `effect: none`, rows of the dataset or of an earlier try are lost at all members, and the hint says what to do."),
     row(ErrorKind::OutOfRange, Code::OutOfRange, (410, "72000"))
         .then(None, "The index is below the retention floor or not reached yet, or a session or lease has ended. Start from a newer index or a new session; if a session ended, look what took effect."),
     row(ErrorKind::Internal, Code::Internal, (500, "XX000"))

@@ -5,8 +5,8 @@ use alluvium_types::ErrorKind;
 use super::Error;
 
 impl Error {
-    /// Says whether the call ended before anything was proposed, for want of a leader that takes it, of a place or of copies: nothing of it will ever
-    /// take effect.
+    /// Says whether the call ended before anything was proposed, for want of a leader that takes it, of a place or of copies, or because
+    /// rows are lost: nothing of it will ever take effect.
     #[must_use]
     pub fn is_before_the_log(&self) -> bool {
         use alluvium_raft::Error as Raft;
@@ -14,6 +14,8 @@ impl Error {
             self,
             Self::Place(_)
                 | Self::CopyLeaves { .. }
+                | Self::RowsLost { .. }
+                | Self::PartLost { .. }
                 | Self::Raft(
                     Raft::NotLeader { .. }
                         | Raft::Unavailable

@@ -215,6 +215,7 @@ async fn check_refused(node: &Node, lost: LogIndex) {
     let said = format!("dataset t has lost the rows of entry {lost}, and takes no others");
     for refused in calls.map(|call| call.expect_err("nobody could read them")) {
         assert_eq!((refused.kind(), refused.to_string()), (ErrorKind::Corrupt, said.clone()));
+        assert!(refused.is_before_the_log(), "{refused}");
     }
 }
 
@@ -318,13 +319,50 @@ async fn a_dataset_that_has_lost_rows_does_not_keep_the_log_from_being_shortened
     three.stop().await;
 }
 
+/// Starts members whose logs take the parts of an upload.
+async fn start_with_long_logs() -> Three {
+    let (segment_bytes, log_bytes_max) = (32 * 1024 * 1024, 256 * 1024 * 1024);
+    Three::start_with(|it| Config { segment_bytes, log_bytes_max, ..it }).await
+}
+
+/// Returns the caller of the first number of a new session.
+async fn first_number(node: &Node) -> Caller {
+    let session = node.open_session("test", None).await.expect("opens");
+    Caller { session: Some((session, Sequence(1))), ..caller() }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_write_that_took_effect_before_rows_were_lost_gets_its_first_answer() {
+    let mut three = Three::start().await;
+    let written = append_thrice(&three).await;
+    let numbered = first_number(&three.nodes[0]).await;
+    let first = three.nodes[0].append(&numbered, "t", vec![rows(30..40)]).await;
+    check_same(&three.nodes, 40, (0..40).sum()).await;
+    damage_everywhere(&mut three, written[1]).await;
+    open_all(&mut three).await;
+    let again = three.nodes[1].append(&numbered, "t", vec![rows(30..40)]).await;
+    assert_eq!(again.expect("is answered").index, first.expect("acknowledged").index);
+    three.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_upload_to_a_dataset_that_has_lost_rows_is_refused_at_its_first_part() {
+    let mut three = start_with_long_logs().await;
+    let written = append_thrice(&three).await;
+    damage_everywhere(&mut three, written[1]).await;
+    open_all(&mut three).await;
+    let refused = three.nodes[0].append(&caller(), "t", vec![rows(30..300_000)]).await;
+    assert!(matches!(refused, Err(Error::RowsLost { .. })), "{refused:?}");
+    let log = three.nodes[0].log(None, 8).await.expect("reads");
+    assert!(log.iter().all(|record| record.kind != "stage"), "parts keep the log long: {log:?}");
+    three.stop().await;
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_upload_that_has_lost_a_part_is_not_committed() {
-    let (segment_bytes, log_bytes_max) = (32 * 1024 * 1024, 256 * 1024 * 1024);
-    let mut three = Three::start_with(|it| Config { segment_bytes, log_bytes_max, ..it }).await;
+    let mut three = start_with_long_logs().await;
     append_thrice(&three).await;
-    let session = three.nodes[0].open_session("test", None).await.expect("opens");
-    let numbered = Caller { session: Some((session, Sequence(1))), ..caller() };
+    let numbered = first_number(&three.nodes[0]).await;
     let many = rows(30..300_000);
     let mut appender = three.nodes[0].appender(numbered.clone(), "t", false);
     appender.push(many.clone()).await.expect("stages");
@@ -335,7 +373,11 @@ async fn an_upload_that_has_lost_a_part_is_not_committed() {
     damage_everywhere(&mut three, part.index).await;
     open_all(&mut three).await;
     let retried = three.nodes[0].append(&numbered, "t", vec![many.clone()]).await;
-    assert_eq!(retried.map_err(|error| error.kind()), Err(ErrorKind::Corrupt));
+    let refused = retried.expect_err("a part is blank");
+    let said =
+        format!("an earlier try of this write may have lost a part with entry {}", part.index);
+    assert_eq!((refused.kind(), refused.to_string()), (ErrorKind::Corrupt, said));
+    assert!(refused.is_before_the_log(), "{refused}");
     three.nodes[0].append(&caller(), "t", vec![many]).await.expect("a new upload is whole");
     check_same(&three.nodes, 300_000, (0..300_000).sum()).await;
     three.stop().await;
