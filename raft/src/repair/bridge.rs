@@ -77,7 +77,8 @@ impl Bridge {
     ) -> Result<Option<LogIndex>, Fault> {
         // To write a state takes long, and it refers to the same entries each time.
         if let Some(index) = self.lacked
-            && self.obtain(index, self.tag(index.0), peers).await.is_none()
+            && self.intact_here(index).is_none()
+            && self.obtain(index, peers).await.is_none()
         {
             return Ok(Some(index));
         }
@@ -89,12 +90,11 @@ impl Bridge {
         let mut from_elsewhere = BTreeMap::new();
         let mut here = BTreeMap::new();
         for &index in unfinished.wanted().iter().filter(|index| !is_carried(**index)) {
-            let tag = self.tag(index.0);
-            if let Some(tag) = tag.filter(|tag| self.salvage.holds(index.0, *tag)) {
+            if let Some(tag) = self.intact_here(index) {
                 here.insert(index, tag);
                 continue;
             }
-            let Some(record) = self.obtain(index, tag, peers).await else { return Ok(Some(index)) };
+            let Some(record) = self.obtain(index, peers).await else { return Ok(Some(index)) };
             from_elsewhere.insert(index, record);
         }
         let (directory, Self { salvage, applied, .. }) = (snapshots.clone(), self);
@@ -121,13 +121,14 @@ impl Bridge {
         self.salvage.tag(index).or_else(|| alike.find_map(|(_, told)| told.tag(index)))
     }
 
+    /// Returns the tag of an entry that the damaged log still has.
+    fn intact_here(&self, index: LogIndex) -> Option<u128> {
+        self.tag(index.0).filter(|tag| self.salvage.holds(index.0, *tag))
+    }
+
     /// Returns an entry that is not intact here, or the blank one that stands for it.
-    async fn obtain(
-        &self,
-        index: LogIndex,
-        tag: Option<u128>,
-        peers: &impl RepairPeers,
-    ) -> Option<Record> {
+    async fn obtain(&self, index: LogIndex, peers: &impl RepairPeers) -> Option<Record> {
+        let tag = self.tag(index.0);
         let record = |tag, entry: &Entry| {
             Some(Record { index: index.0, tag, payload: entry.as_bytes().clone() })
         };

@@ -225,7 +225,9 @@ impl Repair {
                         given_up = lost;
                         continue;
                     }
-                    Some(others.step(&missing, base.map(|base| base.index), &self.salvage))
+                    let waits =
+                        || others.step(&missing, base.map(|base| base.index), &self.salvage);
+                    Some(self.lacked.map_or_else(waits, RepairStep::WaitsForEntry))
                 }
                 Decision::Settle(voters) => {
                     Some(RepairStep::WaitsForLeader(voters.into_iter().collect()))
@@ -251,6 +253,7 @@ impl Repair {
         others: &Others,
         peers: &impl RepairPeers,
     ) -> Result<Option<Vec<Gap>>, Fault> {
+        let lacked = self.lacked.take();
         let Some(state) = self.log.state.clone() else { return Ok(None) };
         let RaftRecord { applied, membership } = state.raft();
         let (Some(applied), Ok(kept)) = (applied, decode_kept_membership(&membership)) else {
@@ -263,7 +266,6 @@ impl Repair {
             return Ok(None);
         }
         let (salvage, sources) = (Arc::clone(&self.salvage), others.answered(None));
-        let lacked = self.lacked.take();
         let bridge = Bridge { state, applied, lost: lost.clone(), salvage, sources, lacked };
         match bridge.run(peers, &self.snapshots).await {
             // Another member's may do, and that one may need what is intact here.

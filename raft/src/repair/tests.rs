@@ -6,6 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use openraft::entry::RaftPayload as _;
 
 use alluvium_state_machine::MemoryStore;
 use alluvium_types::LogIndex;
@@ -22,8 +23,8 @@ use super::places::{DirectoryPlaces, LogPlaces as _};
 use super::remains::{Remains, Remnant, Told};
 use super::salvage::{Run, Salvage};
 use super::standing::Standing;
-use super::step::WayOut;
-use super::{RepairPeers, Unanswered};
+use super::step::{RepairStep, WayOut};
+use super::{DamagedLog, Repair, RepairPeers, Unanswered};
 use crate::applier::apply_again;
 use crate::encoding::{encode_vote, log_id_of, tag_of};
 use crate::error::LeaderHint;
@@ -405,16 +406,16 @@ fn an_entry_is_given_up_only_by_one_that_applied_it_when_every_member_has_said_t
     }
 }
 
-/// Members of which none answers.
-struct Silent;
+/// Members under repair that say what is left of their logs, and send nothing of it.
+struct Withholding(Remnant);
 
 fn silence<T>() -> Result<T, Unanswered> {
-    Err(Unanswered { reason: "it is off".into() })
+    Err(Unanswered { reason: "its link breaks".into() })
 }
 
-impl RepairPeers for Silent {
+impl RepairPeers for Withholding {
     async fn standing(&self, _: &LeaderHint) -> Result<Told, Unanswered> {
-        silence()
+        Ok(Told::Repairs(self.0.clone()))
     }
 
     async fn entries(
@@ -430,30 +431,66 @@ impl RepairPeers for Silent {
     }
 }
 
-#[tokio::test]
-async fn a_state_is_not_written_again_while_an_entry_that_it_must_carry_cannot_be_had() {
+/// Returns the state of a member of three that has applied entries 0 to 3. The last two have rows.
+fn state_with_rows() -> Arc<MemoryStore> {
+    let three = membership(id(5, 0), &[&[1, 2, 3]], &[]).membership().clone();
+    let commands = [register(), inline(first_dataset(), 1), inline(first_dataset(), 2)];
+    let frames =
+        [Frame::blank().with_membership(three)].into_iter().chain(commands.map(Frame::command));
     let store = Arc::new(MemoryStore::new());
-    for (index, entry) in
-        (1..).zip([register(), inline(first_dataset(), 1), inline(first_dataset(), 2)])
-    {
-        let payload = Frame::new(entry).expect("a command");
+    for (index, payload) in (0..).zip(frames) {
         apply_again(&*store, &[RaftEntry { log_id: id(5, index), payload }]).expect("applies");
     }
+    store
+}
+
+#[tokio::test]
+async fn a_repair_names_the_entry_that_its_state_must_carry_and_writes_that_state_once() {
     let dir = tempfile::tempdir().expect("temporary directory");
-    let snapshots = Snapshots::open(dir.path()).expect("opens");
-    let run = async |lost, lacked| {
-        let (state, salvage) = (Arc::<MemoryStore>::clone(&store), damaged(&[2, 3]).salvage);
-        let (applied, lost, sources) = (position(5, 3), vec![lost], Vec::new());
-        let bridge = Bridge { state, applied, lost, salvage, sources, lacked };
-        bridge.run(&Silent, &snapshots).await.expect("the disk works")
+    let salvage = damaged(&[2, 3]).salvage;
+    let log = DamagedLog {
+        damage: salvage.damage[0].clone(),
+        options: options(),
+        snapshots_dir: dir.path().to_owned(),
+        members: (1..=3).map(|node| LeaderHint { node, address: String::new() }).collect(),
+        state: Some(state_with_rows()),
     };
-    let lacked = run(gap(3, 3), None).await;
-    assert_eq!(lacked, Some(LogIndex(2)));
-    let unfinished = dir.path().join("building.tmp");
-    std::fs::remove_file(&unfinished).expect("the state was written");
-    assert_eq!((run(gap(3, 3), lacked).await, unfinished.exists()), (lacked, false));
-    assert_eq!(run(gap(2, 3), lacked).await, None);
-    assert_eq!(snapshots.current().and_then(|made| made.last_log_id()), Some(id(5, 3)));
+    let snapshots = Snapshots::open(dir.path()).expect("opens");
+    let repair = Repair { log, snapshots, salvage, newest: None, lacked: None };
+    let places = DirectoryPlaces::settle(&dir.path().join("wal")).expect("settles");
+    let peers = Withholding(remnant(&damaged(&[3])));
+    let (sender, mut steps) = tokio::sync::mpsc::channel(2);
+    let tell = |step| {
+        let was_written = std::fs::remove_file(dir.path().join("building.tmp")).is_ok();
+        sender.try_send((step, was_written)).expect("each is taken before the next");
+    };
+    let told = tokio::select! {
+        ended = repair.run(&places, &peers, &tell) => panic!("{ended:?}"),
+        told = async { [steps.recv().await, steps.recv().await] } => told,
+    };
+    let waits = |was_written| Some((RepairStep::WaitsForEntry(LogIndex(2)), was_written));
+    assert_eq!(told, [waits(true), waits(false)]);
+}
+
+#[tokio::test]
+async fn an_entry_that_was_lacked_and_is_lost_or_intact_here_keeps_no_snapshot_from_being_made() {
+    for (indexes, lost) in [(&[2, 3][..], gap(2, 3)), (&[3], gap(3, 3))] {
+        let dir = tempfile::tempdir().expect("temporary directory");
+        let snapshots = Snapshots::open(dir.path()).expect("opens");
+        let rows = inline(first_dataset(), 1).as_bytes().clone();
+        let intact =
+            Operation::Append { stream: STREAM, index: 2, tag: position(5, 2).tag, payload: rows };
+        let disk = log(vec![entry(5, 0), entry(5, 1), intact, entry(5, 3), vote(5)]);
+        for index in indexes {
+            damage(&disk, PAYLOAD, |header| header.kind == Kind::Entry && header.index == *index);
+        }
+        let (state, salvage) = (state_with_rows(), Arc::new(salvage(&disk, None)));
+        let (applied, lost, lacked) = (position(5, 3), vec![lost], Some(LogIndex(2)));
+        let bridge = Bridge { state, applied, lost, salvage, sources: Vec::new(), lacked };
+        let peers = Withholding(remnant(&damaged(&[3])));
+        assert_eq!(bridge.run(&peers, &snapshots).await.expect("the disk works"), None);
+        assert_eq!(snapshots.current().and_then(|made| made.last_log_id()), Some(id(5, 3)));
+    }
 }
 
 #[test]
