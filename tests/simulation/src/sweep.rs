@@ -17,6 +17,8 @@ use crate::trace::Counts;
 
 /// How many runs may look for what a failure needs.
 const SHRINK_TRIES: u64 = 300;
+/// A sweep runs one of so many seeds twice. A prime: remainders of a seed choose kinds of faults, and each is to be met.
+const TWICE_ONE_IN: u64 = 101;
 
 /// What came of a run.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -70,7 +72,7 @@ pub fn run(plan: Plan, has_text: bool) -> Outcome {
     })
 }
 
-/// Runs `count` seeds from `first`, as many at once as there are `jobs`.
+/// Runs `count` seeds from `first`, as many at once as there are `jobs`. About one in a hundred runs twice, and must do the same.
 ///
 /// # Panics
 /// As [`run`].
@@ -84,7 +86,12 @@ pub fn sweep(first: u64, count: u64, jobs: usize) -> Sweep {
             if first + count <= seed {
                 return sweep;
             }
-            sweep.add(seed, run(Plan::from_seed(seed), false));
+            let mut outcome = run(Plan::from_seed(seed), false);
+            if seed.is_multiple_of(TWICE_ONE_IN) && outcome != run(Plan::from_seed(seed), false) {
+                let text = "it did something else the second time".to_owned();
+                outcome.violation.get_or_insert(Violation { id: "INV-R27", text });
+            }
+            sweep.add(seed, outcome);
         }
     };
     let shares = side_by_side("simulation", jobs, vec![(); jobs.max(1)], share);

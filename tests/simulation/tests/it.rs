@@ -9,7 +9,8 @@ const SEEDS: u64 = 12;
 
 #[test]
 fn a_seed_gives_the_same_run_to_the_byte() {
-    for seed in [2, 3, 4] {
+    // 14 has upgrades, scrubs, data files and moves; in 119 an entry rots in every log.
+    for seed in [2, 3, 4, 14, 119] {
         let (first, second) = (run(Plan::from_seed(seed), true), run(Plan::from_seed(seed), true));
         assert!(!first.trace.is_empty(), "seed {seed} does nothing");
         assert_eq!(first, second, "seed {seed}");
