@@ -241,7 +241,7 @@ fn a_node_opens_with_what_was_acknowledged_whatever_a_power_cut_leaves_of_it() {
     let recording = record(&path.join("node"), (seed, AROUND), "purge");
     assert_eq!(recording.ended.acknowledged, operations.len());
     let mut moments = Vec::new();
-    crash::visit(&recording.events, Names::Journal, |moment| moments.push(moment.number));
+    crash::visit(&recording.events, Names::Free, |moment| moments.push(moment.number));
     // One moment from each of as many equal stretches, so that start, middle and end are all met.
     let wanted = states_wanted().div_ceil(LOGS_FOR_A_NODE);
     let (stretch, each) = (moments.len().div_ceil(wanted), wanted.div_ceil(moments.len()));
@@ -259,14 +259,14 @@ fn a_node_opens_with_what_was_acknowledged_whatever_a_power_cut_leaves_of_it() {
         let check = || runtime().block_on(check_node(&dir, &operations, moment.acknowledged));
         if let Err(error) = outcome(check) {
             let at = (moment.number, way);
-            let command = recording.command(Names::Journal, at).expect("the trace is copied");
+            let command = recording.command(Names::Free, at).expect("the trace is copied");
             panic!("{error:#}\nmade again by: {command}");
         }
         std::fs::remove_dir_all(&dir).expect("removes");
     };
     let workers = spawn::workers();
     spawn::side_by_side("power-cuts", workers, (0..workers).collect(), |worker| {
-        crash::visit(&recording.events, Names::Journal, |moment| {
+        crash::visit(&recording.events, Names::Free, |moment| {
             let drawn = chosen.get(&moment.number).filter(|_| moment.number % workers == worker);
             let Some(drawn) = drawn else { return };
             let ways = moment.ways().min(WAYS_MAX);

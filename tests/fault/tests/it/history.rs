@@ -1,7 +1,7 @@
 //! The golden history: what earlier programs wrote, read by this one.
 //!
-//! `tests/testdata/history` has a log for each entry format, with the digests that applying it came to, and the directory
-//! of a node for each format since the seventh. They must not be written again: who changes what they come to changes it
+//! `tests/testdata/history` has a log for each entry format, with the digests that applying it came to, and the directories
+//! of two nodes for each format since the seventh: the log of one was purged. They must not be written again: who changes what they come to changes it
 //! for every log that there is. Invariant: the newest format has both.
 
 use std::fmt::Write as _;
@@ -9,9 +9,11 @@ use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use alluvium_fault::model::{Model, operations};
+use alluvium_fault::model::{self, Model, operations, purged};
 use alluvium_fault::replay;
-use alluvium_fault::worker::{append_short, open_short, perform, register, visible};
+use alluvium_fault::worker::{
+    append_short, open_short, perform, register, visible, work_and_purge,
+};
 use alluvium_state_machine::workload::Workload;
 use alluvium_state_machine::{MemoryStore, MetaStore as _};
 use alluvium_types::codec::FORMAT_VERSION;
@@ -147,32 +149,58 @@ fn write_node(place: &Path) {
         }
         node.shutdown().await.expect("stops");
     });
+    keep_node(&dir, place);
+}
+
+fn write_purged_node(place: &Path) {
+    let root = tempfile::tempdir().expect("temporary directory");
+    let dir = root.path().join("node");
+    runtime().block_on(work_and_purge(&dir, SEED, OPERATIONS)).expect("works");
+    keep_node(&dir, place);
+}
+
+fn keep_node(dir: &Path, place: &Path) {
     // What a node makes again: its metadata are a cache, and a spare segment has no content.
     std::fs::remove_dir_all(dir.join("meta")).expect("a node has metadata");
-    for file in files_below(&dir) {
+    for file in files_below(dir) {
         let name = file.file_name().expect("a file").to_string_lossy().into_owned();
         if name.starts_with("spare-") || name.eq_ignore_ascii_case("lock") {
             std::fs::remove_file(file).expect("removes");
         }
     }
-    copy_dir(&dir, place);
+    copy_dir(dir, place);
+}
+
+/// Opens a node that has performed these operations; returns where its log began.
+fn check_node(place: &Path, performed: &[model::Operation]) -> LogIndex {
+    let root = tempfile::tempdir().expect("temporary directory");
+    let dir = root.path().join("node");
+    copy_dir(place, &dir);
+    runtime().block_on(async {
+        let node = open_short(&dir).await.expect("opens");
+        let first = node.status().await.expect("status").log.0;
+        let found = visible(&node).await.expect("reads");
+        assert_eq!(found, Model::after(performed, performed.len()));
+        append_short(&node, 100_000).await.expect("appends");
+        let report = node.verify().await.expect("it looks");
+        assert_eq!(report.damage, Vec::<String>::new(), "{}", place.display());
+        node.shutdown().await.expect("stops");
+        first
+    })
 }
 
 #[test]
 fn the_directories_of_earlier_programs_open_with_their_rows_and_take_more() {
     for format in NODES {
-        let place = place(&format!("node-{format}"), write_node);
-        let root = tempfile::tempdir().expect("temporary directory");
-        let dir = root.path().join("node");
-        copy_dir(&place, &dir);
-        runtime().block_on(async {
-            let node = open_short(&dir).await.expect("opens");
-            let found = visible(&node).await.expect("reads");
-            assert_eq!(found, Model::after(&operations(SEED, OPERATIONS), OPERATIONS));
-            append_short(&node, 100_000).await.expect("appends");
-            let report = node.verify().await.expect("it looks");
-            assert_eq!(report.damage, Vec::<String>::new(), "format {format}");
-            node.shutdown().await.expect("stops");
-        });
+        check_node(&place(&format!("node-{format}"), write_node), &operations(SEED, OPERATIONS));
+    }
+}
+
+#[test]
+fn a_purged_log_of_an_earlier_program_opens_on_its_snapshot() {
+    for format in NODES {
+        let place = place(&format!("purged-{format}"), write_purged_node);
+        let first = check_node(&place, &purged(SEED, OPERATIONS));
+        assert!(LogIndex(1) < first, "the state of format {format} was made of its log alone");
     }
 }
