@@ -13,7 +13,7 @@ use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast::{
     Assignment, AssignmentTarget, ColumnOption, ConflictTarget, CreateTable, DataType as SqlType,
     Delete, Expr, FromTable, Ident, Insert, ObjectName, ObjectType, OnConflictAction, OnInsert,
-    SetExpr, Statement as SqlStatement, TableObject, Update, VisitMut,
+    SetExpr, Statement as SqlStatement, TableObject, Update,
 };
 
 use alluvium_types::{Footing, SchemaChange, ViewDefinition};
@@ -38,6 +38,8 @@ use table::one_table;
 pub(crate) use table::{Unqualified, plain_table};
 pub(crate) use values::write_defaults;
 use values::{exact_float, is_constant, keep_digits};
+
+use crate::sql::walk::WalkMut as _;
 
 /// A statement that changes something. Names are as the catalog spells them.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -282,7 +284,7 @@ impl Planner {
         let mut which = delete.selection;
         if let Some(which) = &mut which {
             let called = alias.map_or(table, |alias| ObjectName::from(vec![alias]));
-            let walked = which.visit(&mut Unqualified { table: &called });
+            let walked = which.walk_mut(&mut Unqualified { table: &called });
             assert!(walked.is_continue(), "naming a column never stops the walk");
         }
         let predicate = which.map_or_else(|| "true".to_owned(), |all| all.to_string());

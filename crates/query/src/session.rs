@@ -4,6 +4,7 @@
 //! many datasets there are.
 
 use std::io::ErrorKind;
+use std::ops::Deref;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
@@ -49,7 +50,9 @@ const SPILLED_BYTES_MIN: u64 = 64 * 1024 * 1024;
 
 /// What all queries share.
 pub(crate) struct SharedSession {
-    template: SessionState,
+    /// Behind `dyn` for compile time. A session reaches every type of the SQL syntax tree, and each `async` trait method
+    /// that holds a node would otherwise have the compiler prove all of them `Send` and `Sync` again.
+    template: Box<dyn Deref<Target = SessionState> + Send + Sync>,
     /// What programs ask that expect Postgres.
     pub(crate) server: Arc<Server>,
     caches: Arc<CacheManager>,
@@ -96,7 +99,7 @@ impl SharedSession {
         template.register_function_rewrite(Arc::new(functions)).map_err(setup)?;
         template.register_function_rewrite(Arc::new(BoundJoints)).map_err(setup)?;
         let (template, server) = Server::install(template)?;
-        let disk = OnceLock::new();
+        let (template, disk) = (Box::new(Box::new(template)), OnceLock::new());
         Ok(Self { template, server: Arc::new(server), caches, spill_dir, disk })
     }
 

@@ -10,7 +10,7 @@ use datafusion::error::DataFusionError;
 use datafusion::sql::parser::{DFParserBuilder, Statement};
 use datafusion::sql::sqlparser::ast::{
     ExprWithAlias, Ident, ObjectName, Query, Statement as SqlStatement, TableAlias, TableFactor,
-    Visit, VisitMut, Visitor, VisitorMut,
+    Visit, Visitor, VisitorMut,
 };
 use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
 use datafusion::sql::sqlparser::keywords::Keyword;
@@ -23,6 +23,7 @@ use crate::Error;
 use crate::access::AccessText;
 use crate::pins::statement::{PinText, is_pin};
 use crate::view::define::ViewText;
+use walk::{Walk as _, WalkMut as _};
 
 mod as_of;
 mod depth;
@@ -31,6 +32,7 @@ mod ignored;
 mod lists;
 mod repeated;
 mod secret;
+pub(crate) mod walk;
 
 pub(crate) use as_of::{VersionedName, spell_versions, split_version};
 pub(crate) use depth::check_bytes;
@@ -78,7 +80,7 @@ impl Parsed {
     pub(crate) fn resolve(self, names: &Names) -> Result<Statement, Error> {
         let mut statement = parse_one(names.fold(self.tokens))?;
         let mut aliases = NameVersions;
-        let walked = question_mut(&mut statement)?.visit(&mut aliases);
+        let walked = question_mut(&mut statement)?.walk_mut(&mut aliases);
         assert!(walked.is_continue(), "naming a table never stops the walk");
         Ok(statement)
     }
@@ -109,7 +111,7 @@ impl AnyStatement {
     /// Returns the statement with every name folded by `names`.
     pub(crate) fn resolve(self, names: &Names) -> Result<Statement, Error> {
         let mut statement = parse_single(names.fold(self.tokens))?;
-        let walked = question_mut(&mut statement)?.visit(&mut NameVersions);
+        let walked = question_mut(&mut statement)?.walk_mut(&mut NameVersions);
         assert!(walked.is_continue(), "naming a table never stops the walk");
         Ok(statement)
     }
@@ -312,7 +314,7 @@ pub(crate) fn has_subquery(expr: &impl Visit) -> bool {
             ControlFlow::Break(())
         }
     }
-    expr.visit(&mut Stop).is_break()
+    expr.walk(&mut Stop).is_break()
 }
 
 fn parse_one(tokens: Vec<TokenWithSpan>) -> Result<Statement, Error> {
@@ -428,7 +430,7 @@ fn relations(statement: &Statement) -> Result<Vec<Relation>, Error> {
 /// Returns whatever a question names as a table.
 fn named(statement: &Statement) -> Result<Relations, Error> {
     let mut collector = Relations::default();
-    let walked = question(statement)?.visit(&mut collector);
+    let walked = question(statement)?.walk(&mut collector);
     assert!(walked.is_continue(), "collecting names never stops the walk");
     Ok(collector)
 }

@@ -5,13 +5,14 @@
 use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
-    AccessExpr, Expr, Function, FunctionArguments, Statement, Value, VisitMut, VisitorMut,
+    AccessExpr, Expr, Function, FunctionArguments, Statement, Value, VisitorMut,
 };
 use datafusion::sql::sqlparser::parser::Parser;
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
 
 use crate::control::offsets;
 use crate::sql::DIALECT;
+use crate::sql::walk::WalkMut as _;
 
 /// Postgres' own tables, whose numbers are the same everywhere.
 pub(super) const TABLES: [(&str, u32); 11] = [
@@ -61,7 +62,7 @@ pub(super) fn resolve_names(sql: &str, tokens: &[TokenWithSpan]) -> String {
 
 /// Rewrites what DataFusion does not plan.
 pub(super) fn simplify(statement: &mut Statement) {
-    let walked = statement.visit(&mut Simplify);
+    let walked = statement.walk_mut(&mut Simplify);
     assert!(walked.is_continue(), "rewriting never stops the walk");
 }
 
@@ -73,7 +74,7 @@ impl VisitorMut for Simplify {
     fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
         if let Expr::Case { .. } = expr {
             // Defaults, sequences and collations are asked for like this, and no dataset has one.
-            let walked = expr.visit(&mut WithoutQuestions);
+            let walked = expr.walk_mut(&mut WithoutQuestions);
             assert!(walked.is_continue(), "rewriting never stops the walk");
         }
         ControlFlow::Continue(())

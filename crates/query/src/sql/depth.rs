@@ -12,6 +12,7 @@ use datafusion::sql::sqlparser::ast::{
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
 
 use crate::Error;
+use crate::sql::walk::Walk as _;
 
 /// Bytes of a statement or predicate.
 const TEXT_BYTES_MAX: usize = 1024 * 1024;
@@ -72,7 +73,7 @@ fn nested(tokens: &[&Token]) -> usize {
 /// Checks what a text was parsed to. It stops at the first level too many, so it is never too deep itself.
 pub(super) fn check(parsed: &impl Visit) -> Result<(), Error> {
     let mut levels = Levels::default();
-    match parsed.visit(&mut levels) {
+    match parsed.walk(&mut levels) {
         ControlFlow::Continue(()) => Ok(()),
         ControlFlow::Break(()) => check_value("levels", levels.count(), LEVELS_MAX),
     }

@@ -10,9 +10,10 @@ use datafusion::sql::sqlparser::ast::{
 };
 
 use crate::Error;
+use crate::sql::walk::Walk as _;
 
 pub(super) fn check(statement: &impl Visit) -> Result<(), Error> {
-    match statement.visit(&mut Ignored) {
+    match statement.walk(&mut Ignored) {
         ControlFlow::Continue(()) => Ok(()),
         ControlFlow::Break(what) => Err(Error::NotSupported { what: what.to_owned() }),
     }

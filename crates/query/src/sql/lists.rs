@@ -12,6 +12,7 @@ use datafusion::sql::sqlparser::ast::{
 
 use super::question_mut;
 use crate::Error;
+use crate::sql::walk::WalkMut as _;
 
 mod digits;
 mod merged;
@@ -27,7 +28,7 @@ pub(super) fn spell(part: &mut impl VisitMut) -> Result<(), Error> {
     wording::spell(part);
     digits::keep(part);
     merged::qualify(part)?;
-    match part.visit(&mut Lists) {
+    match part.walk_mut(&mut Lists) {
         ControlFlow::Continue(()) => Ok(()),
         ControlFlow::Break(text) => {
             Err(Error::NotSupported { what: format!("{text:?} as a list, such as '{{a,b}}'") })

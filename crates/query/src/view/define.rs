@@ -11,7 +11,6 @@ use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast::{
     Distinct, Expr, GroupByExpr, Ident, Select, SelectItem, SetExpr, Statement as SqlStatement,
-    VisitMut,
 };
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
 
@@ -22,6 +21,7 @@ use crate::change::{Change, Unqualified, plain_table, unsupported};
 use crate::planner::{Found, Planner, check_main};
 use crate::predicate::condition;
 use crate::recover::{nearest, recover};
+use crate::sql::walk::WalkMut as _;
 use crate::sql::{Parsed, Relation, keep_printable};
 use crate::table::QueryScope;
 use crate::words::{Words, words};
@@ -226,7 +226,7 @@ impl Planner {
         let base = found.arrow();
         let columns = columns_of(select.projection, found.name(), &base)?;
         let filter = select.selection.map(|mut filter| {
-            let walked: ControlFlow<()> = filter.visit(&mut Unqualified { table });
+            let walked: ControlFlow<()> = filter.walk_mut(&mut Unqualified { table });
             assert!(walked.is_continue(), "naming a column never stops the walk");
             let predicate = filter.to_string();
             let state = self.state(scope, memory_bytes)?;

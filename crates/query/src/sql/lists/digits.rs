@@ -8,6 +8,8 @@ use datafusion::sql::sqlparser::ast::{
     CastKind, DataType, ExactNumberInfo, Expr, Value, ValueWithSpan, VisitMut, VisitorMut,
 };
 
+use crate::sql::walk::WalkMut as _;
+
 /// Digits that every floating-point number keeps.
 const FLOAT_DIGITS: usize = 15;
 /// Digits that a decimal has at most.
@@ -15,7 +17,7 @@ const DECIMAL_DIGITS: usize = 38;
 
 /// Makes decimals of the numbers that would lose digits.
 pub(super) fn keep(part: &mut impl VisitMut) {
-    let walked = part.visit(&mut Digits);
+    let walked = part.walk_mut(&mut Digits);
     assert!(walked.is_continue(), "rewriting never stops the walk");
 }
 

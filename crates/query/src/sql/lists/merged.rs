@@ -13,10 +13,11 @@ use datafusion::sql::sqlparser::ast::{
 };
 
 use crate::Error;
+use crate::sql::walk::WalkMut as _;
 
 /// Says in filters which table a merged column is of.
 pub(super) fn qualify(part: &mut impl VisitMut) -> Result<(), Error> {
-    match part.visit(&mut Merged) {
+    match part.walk_mut(&mut Merged) {
         ControlFlow::Continue(()) => Ok(()),
         ControlFlow::Break(join) => Err(Error::NotSupported {
             what: format!("{join} that merges columns: say ON, and coalesce() for the value"),
@@ -34,7 +35,7 @@ impl VisitorMut for Merged {
         if let ([table], Some(filter)) = (select.from.as_slice(), &mut select.selection) {
             let merged = merged(table);
             if !merged.is_empty() {
-                let walked = filter.visit(&mut Qualified { merged, queries: 0 });
+                let walked = filter.walk_mut(&mut Qualified { merged, queries: 0 });
                 assert!(walked.is_continue(), "naming never stops the walk");
             }
         }

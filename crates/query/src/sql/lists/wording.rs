@@ -11,10 +11,12 @@ use datafusion::sql::sqlparser::ast::{
 };
 
 use crate::pg_catalog::POWER;
+use crate::sql::walk::WalkMut as _;
 
 /// Says it as DataFusion does.
 pub(super) fn spell(part: &mut impl VisitMut) {
-    let walked = part.visit(&mut Order).is_continue() && part.visit(&mut Wording).is_continue();
+    let walked =
+        part.walk_mut(&mut Order).is_continue() && part.walk_mut(&mut Wording).is_continue();
     assert!(walked, "rewriting never stops the walk");
 }
 

@@ -8,15 +8,16 @@ use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
     Expr, Ident, OrderBy, OrderByKind, Query, SelectItem, SetExpr, VisitMut, VisitorMut,
-    visit_expressions,
 };
+
+use crate::sql::walk::{Walk as _, WalkMut as _};
 
 /// Between a column's name and its place.
 pub(super) const MARK: char = '\u{2}';
 
 /// Gives columns that are cast their names, in a question and those within it.
 pub(super) fn name_casts(statement: &mut impl VisitMut) {
-    let walked = statement.visit(&mut NameCasts);
+    let walked = statement.walk_mut(&mut NameCasts);
     assert!(walked.is_continue(), "naming never stops the walk");
 }
 
@@ -103,13 +104,8 @@ fn marked(name: &str, place: usize) -> String {
 fn is_within(name: &str, cast: &Expr, order: &OrderBy) -> bool {
     let OrderByKind::Expressions(parts) = &order.kind else { return false };
     parts.iter().map(|part| &part.expr).any(|expr| {
-        let is_column = |part: &Expr| match is_plain(part) && column(part) == Some(name) {
-            true => ControlFlow::Break(()),
-            false => ControlFlow::Continue(()),
-        };
-        !matches!(expr, Expr::Identifier(_))
-            && expr != cast
-            && visit_expressions(expr, is_column).is_break()
+        let is_column = |part: &Expr| is_plain(part) && column(part) == Some(name);
+        !matches!(expr, Expr::Identifier(_)) && expr != cast && expr.any_expr(is_column)
     })
 }
 
@@ -175,7 +171,7 @@ fn apart(items: &mut [SelectItem]) {
 /// Returns an expression as a plan calls it: by what is cast, not by the cast.
 fn without_casts(expr: &Expr) -> String {
     let mut bare = expr.clone();
-    let walked = bare.visit(&mut WithoutCasts);
+    let walked = bare.walk_mut(&mut WithoutCasts);
     assert!(walked.is_continue(), "rewriting never stops the walk");
     bare.to_string()
 }

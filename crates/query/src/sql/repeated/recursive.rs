@@ -12,13 +12,14 @@ use datafusion::sql::sqlparser::parser::Parser;
 
 use super::called::columns_apart;
 use crate::sql::DIALECT;
+use crate::sql::walk::WalkMut as _;
 
 /// What the first step of a recursion is called.
 const FIRST_STEP: &str = "first step";
 
 /// Makes a subquery of the first step of each recursion, with the names of its list.
 pub(super) fn name_recursions(statement: &mut impl VisitMut) {
-    let walked = statement.visit(&mut NameRecursions);
+    let walked = statement.walk_mut(&mut NameRecursions);
     assert!(walked.is_continue(), "naming never stops the walk");
 }
 

@@ -5,15 +5,17 @@
 use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
-    Expr, Query, SetExpr, TableAliasColumnDef, TableFactor, VisitMut, VisitorMut, visit_expressions,
+    Expr, Query, SetExpr, TableAliasColumnDef, TableFactor, VisitMut, VisitorMut,
 };
+
+use crate::sql::walk::{Walk as _, WalkMut as _};
 
 /// What the column of a series is called where nobody says otherwise.
 const VALUE: &str = "value";
 
 /// Names the columns of series that are asked for by the names of these.
 pub(super) fn name_series(statement: &mut impl VisitMut) {
-    let walked = statement.visit(&mut NameSeries);
+    let walked = statement.walk_mut(&mut NameSeries);
     assert!(walked.is_continue(), "naming never stops the walk");
 }
 
@@ -62,20 +64,19 @@ fn name_column(factor: &mut TableFactor) {
 #[expect(clippy::wildcard_enum_match_arm, reason = "others are no names")]
 fn is_column(query: &Query, name: &str) -> bool {
     let mut is_asked = false;
-    let found = visit_expressions(query, |expr| {
+    let has_value = query.any_expr(|expr| {
         if let Expr::Identifier(word) = expr {
             is_asked |= word.value == name;
         }
-        let is_value = match expr {
+        match expr {
             Expr::Identifier(word) => word.value == VALUE,
             Expr::CompoundIdentifier(parts) => {
                 matches!(parts.as_slice(), [of, part] if of.value == name && part.value == VALUE)
             }
             _ => false,
-        };
-        if is_value { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        }
     });
-    is_asked && found.is_continue()
+    is_asked && !has_value
 }
 
 #[cfg(test)]
