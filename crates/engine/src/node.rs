@@ -14,6 +14,7 @@ use alluvium_storage::Bucket;
 use alluvium_types::LogIndex;
 use alluvium_wal::{Reader, WalService};
 use futures::FutureExt;
+use futures::future::BoxFuture;
 use tokio::sync::{mpsc, watch};
 
 use crate::access::{Identity, SignIns};
@@ -113,6 +114,15 @@ impl Node {
     /// # Errors
     /// A directory that is locked, foreign, newer or damaged; each is named. A cluster that does not let the node in.
     pub async fn open(config: Config) -> Result<Self, Error> {
+        Self::open_boxed(config).await
+    }
+
+    /// An `async fn` is compiled in each crate that awaits it, and this one holds all of openraft. Boxed, it is compiled here.
+    fn open_boxed(config: Config) -> BoxFuture<'static, Result<Self, Error>> {
+        Box::pin(Self::open_parts(config))
+    }
+
+    async fn open_parts(config: Config) -> Result<Self, Error> {
         let mut port = config.peer.as_ref().map(Port::bind).transpose()?;
         let (dir, quarantine) = Box::pin(opening::enter(&config, port.as_ref())).await?;
         let log = Box::pin(repair::open_log(&config, &dir, port.as_mut())).await?;

@@ -13,6 +13,7 @@ use alluvium_proto::peer::v1::door_server::DoorServer;
 use alluvium_proto::peer::v1::peer_server::PeerServer as Generated;
 use alluvium_raft::{RaftNode, Remains};
 use futures::FutureExt;
+use futures::future::BoxFuture;
 use tokio::sync::oneshot;
 use tonic::service::interceptor::InterceptedService;
 
@@ -113,7 +114,30 @@ impl PeerServer {
         peers: Peers,
         shutdown: impl Future<Output = ()> + Send + 'static,
     ) -> Result<(), Error> {
-        let shutdown = shutdown.boxed().shared();
+        self.run_boxed(own, node, host, peers, shutdown.boxed()).await
+    }
+
+    /// Not generic and boxed, so that the services are compiled here and not in each caller's crate.
+    fn run_boxed(
+        self,
+        own: Identity,
+        node: RaftNode,
+        host: Arc<dyn Host>,
+        peers: Peers,
+        shutdown: BoxFuture<'static, ()>,
+    ) -> BoxFuture<'static, Result<(), Error>> {
+        Box::pin(self.serve_peers(own, node, host, peers, shutdown))
+    }
+
+    async fn serve_peers(
+        self,
+        own: Identity,
+        node: RaftNode,
+        host: Arc<dyn Host>,
+        peers: Peers,
+        shutdown: BoxFuture<'static, ()>,
+    ) -> Result<(), Error> {
+        let shutdown = shutdown.shared();
         let is_certified = self.security.is_mutual();
         let door = DoorServer::new(Doorkeeper { own, is_certified, node: node.clone() });
         let lifeline = Lifeline::default();

@@ -12,6 +12,7 @@ use alluvium_listen::{Counted, Encryption, Opening, Port, Secured, Terms};
 use alluvium_proto::v1::lake_server::LakeServer;
 use arrow_flight::flight_service_server::FlightServiceServer;
 use axum::middleware::from_fn_with_state;
+use futures::future::BoxFuture;
 use futures::{FutureExt as _, StreamExt as _};
 use tokio::sync::oneshot;
 use tonic::service::Routes;
@@ -149,7 +150,20 @@ impl Server {
         node: Node,
         shutdown: impl Future<Output = ()> + Send + 'static,
     ) -> Result<(), Error> {
-        let shutdown = shutdown.boxed().shared();
+        self.run_boxed(node, shutdown.boxed()).await
+    }
+
+    /// Not generic and boxed, so that the services are compiled here and not in each caller's crate.
+    fn run_boxed(
+        self,
+        node: Node,
+        shutdown: BoxFuture<'static, ()>,
+    ) -> BoxFuture<'static, Result<(), Error>> {
+        Box::pin(self.serve(node, shutdown))
+    }
+
+    async fn serve(self, node: Node, shutdown: BoxFuture<'static, ()>) -> Result<(), Error> {
+        let shutdown = shutdown.shared();
         let (health, health_service) = health_reporter();
         health.set_serving::<LakeServer<Service>>().await;
         let flight = FlightServiceServer::new(Flight::new(&node));
