@@ -11,7 +11,7 @@ use alluvium_storage::Bucket;
 use alluvium_types::{BucketPlace, Credentials, ErrorKind};
 use alluvium_wal::Storage;
 
-use crate::machines::{rows, schema, until};
+use crate::cluster::machines::{rows, schema, until};
 
 /// The clocks of the machine, ahead by as much as a test says.
 #[derive(Debug)]

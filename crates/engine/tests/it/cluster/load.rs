@@ -11,7 +11,7 @@ use futures::future::join_all;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::machines::{LogBytes, Numbered, Three, is_passing, register, wide_rows};
+use crate::cluster::machines::{LogBytes, Numbered, Three, is_passing, register, wide_rows};
 
 /// How long a run writes at least, in seconds. It goes on until each node has purged, so that it proves something.
 const SECONDS_VARIABLE: &str = "ALLUVIUM_LOAD_SECONDS";

@@ -12,7 +12,7 @@ use arrow::datatypes::{DataType as ArrowType, Field as ArrowField, Schema};
 use futures::future::join_all;
 use tokio::sync::watch;
 
-use crate::machines::{
+use crate::cluster::machines::{
     LogBytes, Numbered, Three, caller, insist, is_passing, register, rows, schema, totals, until,
     wide_rows,
 };

@@ -8,8 +8,10 @@ use alluvium_engine::{Error, SqlOptions};
 use alluvium_types::{ErrorKind, LogIndex};
 use futures::FutureExt as _;
 
-use crate::files::purge_beyond;
-use crate::machines::{LogBytes, Three, caller, insist, register, totals, until, wide_rows};
+use crate::cluster::files::purge_beyond;
+use crate::cluster::machines::{
+    LogBytes, Three, caller, insist, register, totals, until, wide_rows,
+};
 
 const OFTEN: Duration = Duration::from_millis(50);
 

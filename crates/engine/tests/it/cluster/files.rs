@@ -7,7 +7,7 @@ use alluvium_engine::{Error, Node, SqlOptions};
 use alluvium_stdx::durable;
 use alluvium_types::{ErrorKind, LogIndex};
 
-use crate::machines::{
+use crate::cluster::machines::{
     LogBytes, Member, Three, caller, insist, register, rows, totals, until, wide_rows,
 };
 

@@ -1,0 +1,4 @@
+//! Whole nodes in one process, through the public API. One binary, so that DataFusion is linked once.
+
+mod cluster;
+mod node;
