@@ -4,6 +4,7 @@
 //! asked. Invariant: a value that passes has the JSON kind of its type and no digits that the type would cut. What a JSON
 //! number cannot say to every reader is text: integers beyond 2^53, NaN, infinity.
 
+use alluvium_rows::text::{JSON_INTEGER_MAX, JSON_NOT_FINITE};
 use alluvium_types::{DataType, Field};
 use serde_json::Value;
 
@@ -23,12 +24,8 @@ pub(crate) enum Fault {
 /// Digits that survive a 64-bit float: a JSON number with more may already be rounded.
 const SAFE_DIGITS: usize = 15;
 
-/// The largest integer that every reader of JSON has exactly: 2^53 - 1.
-pub const JSON_INTEGER_MAX: u64 = (1 << 53) - 1;
 /// The smallest number that is nearer to infinity than to a 32-bit float: 2^128 - 2^103.
 const FLOAT32_INFINITE: f64 = 3.402_823_567_797_336_6e38;
-/// The numbers that JSON has no sign for, as texts.
-pub const JSON_NOT_FINITE: [&str; 3] = ["NaN", "Infinity", "-Infinity"];
 
 /// Checks one value of a column or of a field within one.
 pub(crate) fn check(value: &Value, field: &Field) -> Result<(), Fault> {

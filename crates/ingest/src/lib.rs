@@ -24,8 +24,8 @@ mod separated;
 mod source;
 mod text;
 
+pub use alluvium_rows::text::{JSON_INTEGER_MAX, JSON_NOT_FINITE};
 pub use error::{Error, Location};
-pub use json_values::{JSON_INTEGER_MAX, JSON_NOT_FINITE};
 pub use limits::{BATCH_BYTES, BATCH_ROWS, RECORD_BYTES_MAX, SAMPLE_BYTES};
 pub use reader::{Inferred, Progress, Reader, infer_schema, open};
 pub use source::{Format, Input, Source};

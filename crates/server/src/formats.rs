@@ -1,9 +1,10 @@
 //! Formats of rows, and their writers: a batch in, its bytes out.
 //!
 //! It must not change a value: what a format has no sign for is refused before the first byte, or written by the rules of
-//! `exact`. Invariant: the bytes of a writer are one document, from its head to its end.
+//! `alluvium_rows::text`. Invariant: the bytes of a writer are one document, from its head to its end.
 
 use alluvium_parquet::StreamedFile;
+use alluvium_rows::text::{JsonRows, LargeIntegers, flatten};
 use alluvium_types::ErrorKind;
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
@@ -15,8 +16,6 @@ use serde_json::json;
 use tonic::Status;
 
 use crate::failures::{chain, status};
-
-mod exact;
 
 /// A format of rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,9 +57,9 @@ pub(crate) struct Writer {
 }
 
 enum Encoder {
-    Json(exact::Rows<JsonArray>),
-    Ndjson(exact::Rows<LineDelimited>),
-    Csv(exact::Lines),
+    Json(JsonRows<JsonArray>),
+    Ndjson(JsonRows<LineDelimited>),
+    Csv(CsvLines),
     Arrow(Box<StreamWriter<Vec<u8>>>),
     Parquet(Box<StreamedFile>),
 }
@@ -73,13 +72,13 @@ impl Writer {
             Format::Json => {
                 refuse_same_names(schema)?;
                 ready = json_head(schema, index);
-                Encoder::Json(exact::Rows::new())
+                Encoder::Json(JsonRows::new(LargeIntegers::Strings))
             }
             Format::Ndjson => {
                 refuse_same_names(schema)?;
-                Encoder::Ndjson(exact::Rows::new())
+                Encoder::Ndjson(JsonRows::new(LargeIntegers::Strings))
             }
-            Format::Csv => Encoder::Csv(exact::Lines::new()),
+            Format::Csv => Encoder::Csv(CsvLines::default()),
             Format::ArrowStream => {
                 let writer = StreamWriter::try_new(Vec::new(), schema).map_err(|e| encoding(&e))?;
                 Encoder::Arrow(Box::new(writer))
@@ -158,12 +157,31 @@ impl Writer {
     }
 }
 
+/// Rows as lines of CSV, below a header.
+#[derive(Default)]
+struct CsvLines {
+    written: Vec<u8>,
+    has_header: bool,
+}
+
+impl CsvLines {
+    fn write(&mut self, batch: &RecordBatch) -> Result<(), ArrowError> {
+        let builder = arrow::csv::WriterBuilder::new().with_header(!self.has_header);
+        self.has_header = true;
+        builder.build(&mut self.written).write(&flatten(batch, LargeIntegers::Strings)?)
+    }
+
+    fn take(&mut self) -> Vec<u8> {
+        std::mem::take(&mut self.written)
+    }
+}
+
 /// Returns rows as a JSON array with an object for each.
 ///
 /// # Errors
 /// When a value has no text.
 pub(crate) fn json_rows(batches: &[RecordBatch]) -> Result<String, ArrowError> {
-    let mut rows = exact::Rows::<JsonArray>::new();
+    let mut rows = JsonRows::<JsonArray>::new(LargeIntegers::Strings);
     batches.iter().try_for_each(|batch| rows.write(batch))?;
     rows.finish()?;
     Ok(String::from_utf8(rows.take()).expect("JSON is text"))

@@ -1,8 +1,8 @@
 //! Rows as JSON and CSV, in which every reader finds the value that was there.
 //!
-//! JSON's numbers are 64-bit floats to most readers, and have no NaN. It must not write one that such a reader would change,
-//! or a time that it has no text for. Invariant: a value is a number when every reader has it exactly, else a text of its
-//! digits; rows that come back in this form are the same rows.
+//! JSON numbers are 64-bit floats to most readers, and have no NaN. So decimals, non-finite floats
+//! and, by [`LargeIntegers`], large integers are strings. A time outside the calendar is an error.
+//! Invariant: rows that are loaded back from this form are the same rows.
 
 #![expect(
     clippy::wildcard_enum_match_arm,
@@ -14,7 +14,6 @@ use std::io::Write as _;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use alluvium_ingest::{JSON_INTEGER_MAX, JSON_NOT_FINITE};
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, RecordBatchOptions, StringArray};
 use arrow::compute::cast;
 use arrow::datatypes::{
@@ -37,64 +36,70 @@ use chrono::NaiveDateTime;
 /// The zone in which instants are written.
 const UTC: &str = "+00:00";
 
+/// The largest integer that every reader of JSON has exactly: 2^53 - 1.
+pub const JSON_INTEGER_MAX: u64 = (1 << 53) - 1;
+/// The numbers that JSON cannot represent, as strings.
+pub const JSON_NOT_FINITE: [&str; 3] = ["NaN", "Infinity", "-Infinity"];
+
+/// How JSON holds integers beyond [`JSON_INTEGER_MAX`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LargeIntegers {
+    /// As strings, which JavaScript does not round.
+    Strings,
+    /// As numbers, so that a column has one JSON type, which readers of data files require.
+    Numbers,
+}
+
 /// Rows as JSON objects, in the frame that `F` puts around them.
-pub(super) struct Rows<F: JsonFormat> {
+pub struct JsonRows<F: JsonFormat> {
     writer: arrow::json::Writer<Vec<u8>, F>,
     texts: Arc<Texts>,
 }
 
-impl<F: JsonFormat> Rows<F> {
-    pub(super) fn new() -> Self {
-        let texts = Arc::new(Texts::default());
+impl<F: JsonFormat> JsonRows<F> {
+    /// Begins a document.
+    #[must_use]
+    pub fn new(integers: LargeIntegers) -> Self {
+        let texts = Texts::new(integers);
         let factory = Arc::clone(&texts) as Arc<dyn EncoderFactory>;
         let builder = WriterBuilder::new().with_explicit_nulls(true).with_encoder_factory(factory);
         Self { writer: builder.build::<_, F>(Vec::new()), texts }
     }
 
-    pub(super) fn write(&mut self, batch: &RecordBatch) -> Result<(), ArrowError> {
+    /// Adds rows.
+    ///
+    /// # Errors
+    /// When a type or a value has no JSON form.
+    pub fn write(&mut self, batch: &RecordBatch) -> Result<(), ArrowError> {
         self.writer.write(batch)?;
         self.texts.check()
     }
 
-    pub(super) fn take(&mut self) -> Vec<u8> {
+    /// Returns what was written since the last call.
+    pub fn take(&mut self) -> Vec<u8> {
         std::mem::take(self.writer.get_mut())
     }
 
-    pub(super) fn finish(&mut self) -> Result<(), ArrowError> {
+    /// Ends the document.
+    ///
+    /// # Errors
+    /// When the encoder fails.
+    pub fn finish(&mut self) -> Result<(), ArrowError> {
         self.writer.finish()
     }
 }
 
-/// Rows as lines of CSV, below a header.
-pub(super) struct Lines {
-    written: Vec<u8>,
-    has_header: bool,
-}
-
-impl Lines {
-    pub(super) fn new() -> Self {
-        Self { written: Vec::new(), has_header: false }
-    }
-
-    pub(super) fn write(&mut self, batch: &RecordBatch) -> Result<(), ArrowError> {
-        let builder = arrow::csv::WriterBuilder::new().with_header(!self.has_header);
-        self.has_header = true;
-        builder.build(&mut self.written).write(&flat(batch)?)
-    }
-
-    pub(super) fn take(&mut self) -> Vec<u8> {
-        std::mem::take(&mut self.written)
-    }
-}
-
 /// Returns the rows with every column of a type that CSV has a text for: lists and structs as JSON, instants in UTC.
-fn flat(batch: &RecordBatch) -> Result<RecordBatch, ArrowError> {
+///
+/// # Errors
+/// When a nested value has no JSON form.
+pub fn flatten(batch: &RecordBatch, integers: LargeIntegers) -> Result<RecordBatch, ArrowError> {
     let pairs = batch.schema_ref().fields().iter().zip(batch.columns());
     let columns = pairs.map(|(field, column)| match column.data_type() {
         DataType::Timestamp(unit, Some(_)) => {
             cast(column, &DataType::Timestamp(*unit, Some(UTC.into())))
         }
-        nested if nested.is_nested() => json_texts(field, column),
+        nested if nested.is_nested() => json_texts(field, column, integers),
         _ => Ok(ArrayRef::clone(column)),
     });
     let columns = columns.collect::<Result<Vec<_>, _>>()?;
@@ -106,8 +111,12 @@ fn flat(batch: &RecordBatch) -> Result<RecordBatch, ArrowError> {
     RecordBatch::try_new_with_options(schema, columns, &options)
 }
 
-fn json_texts(field: &FieldRef, column: &ArrayRef) -> Result<ArrayRef, ArrowError> {
-    let texts = Arc::new(Texts::default());
+fn json_texts(
+    field: &FieldRef,
+    column: &ArrayRef,
+    integers: LargeIntegers,
+) -> Result<ArrayRef, ArrowError> {
+    let texts = Texts::new(integers);
     let options = EncoderOptions::default().with_explicit_nulls(true);
     let options = options.with_encoder_factory(Arc::clone(&texts) as Arc<dyn EncoderFactory>);
     let mut encoder = make_encoder(field, column.as_ref(), &options)?;
@@ -123,13 +132,18 @@ fn json_texts(field: &FieldRef, column: &ArrayRef) -> Result<ArrayRef, ArrowErro
 }
 
 /// Makes texts of what a JSON number cannot carry, and of times.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Texts {
+    integers: LargeIntegers,
     /// Set when a value had no text: an encoder cannot fail by itself.
     has_none: Arc<AtomicBool>,
 }
 
 impl Texts {
+    fn new(integers: LargeIntegers) -> Arc<Self> {
+        Arc::new(Self { integers, has_none: Arc::default() })
+    }
+
     fn check(&self) -> Result<(), ArrowError> {
         match self.has_none.load(Ordering::Relaxed) {
             true => Err(ArrowError::JsonError("a value has no text: is it a time?".to_owned())),
@@ -192,13 +206,13 @@ impl EncoderFactory for Texts {
         _options: &'a EncoderOptions,
     ) -> Result<Option<NullableEncoder<'a>>, ArrowError> {
         let encoder = match array.data_type() {
-            DataType::Int64 => {
+            DataType::Int64 if self.integers == LargeIntegers::Strings => {
                 let values = array.as_primitive::<Int64Type>().values();
                 each(|row, out| {
                     put_integer(out, values[row].unsigned_abs() <= JSON_INTEGER_MAX, values[row]);
                 })
             }
-            DataType::UInt64 => {
+            DataType::UInt64 if self.integers == LargeIntegers::Strings => {
                 let values = array.as_primitive::<UInt64Type>().values();
                 each(|row, out| put_integer(out, values[row] <= JSON_INTEGER_MAX, values[row]))
             }
