@@ -9,18 +9,23 @@ use clap::{ArgAction, Args, Parser, Subcommand, ValueEnum};
 use crate::output::Format;
 
 mod bucket;
+mod export;
 mod log_format;
 mod peer;
 mod user;
 
 pub(crate) use bucket::{Bucket, NewBucket};
+pub(crate) use export::{Export, ExportFormat};
 pub(crate) use log_format::LogFormat;
 pub(crate) use peer::Peer;
 pub(crate) use user::{GrantRole, Role, RoleOrNone, User};
 
+/// What `--version` prints after the name.
+const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("ALLUVIUM_COMMIT"), ")");
+
 /// A replicated lakehouse with one write path: a log.
 #[derive(Debug, Parser)]
-#[command(name = "alluvium", disable_version_flag = true, max_term_width = 100)]
+#[command(name = "alluvium", version = VERSION, max_term_width = 100)]
 pub(crate) struct Arguments {
     #[command(flatten)]
     pub(crate) global: Global,
@@ -113,6 +118,8 @@ pub(crate) enum Command {
     Expire(Expire),
     /// Run SQL: one statement, a file, standard input, or a shell
     Sql(Sql),
+    /// Write a table or the result of a query as Parquet, Lance, CSV, JSON Lines or Arrow
+    Export(Export),
     /// Show entries of the log
     #[command(subcommand)]
     Log(Log),
@@ -476,9 +483,10 @@ pub(crate) enum Log {
 
 #[derive(Debug, Args)]
 pub(crate) struct Demo {
-    /// The flights, as Parquet
+    /// The flights, as Parquet [default: the 200,000 that are built in]
     #[arg(long, value_name = "FILE")]
-    pub(crate) sample: PathBuf,
+    pub(crate) sample: Option<PathBuf>,
 }
+
 #[cfg(test)]
 mod tests;

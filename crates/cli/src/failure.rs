@@ -187,6 +187,17 @@ impl From<alluvium_ingest::Error> for Failure {
     }
 }
 
+impl From<alluvium_export::Error> for Failure {
+    fn from(error: alluvium_export::Error) -> Self {
+        use alluvium_export::Error as E;
+        let kind = match error {
+            E::Exists { .. } | E::NotReplaceable { .. } | E::Io { .. } | E::Encode { .. } => IO,
+            E::Column { .. } | E::NoColumns => "FILE",
+        };
+        Self { hint: error.hint().map(str::to_owned), ..Self::plain(kind, failures::chain(&error)) }
+    }
+}
+
 impl From<alluvium_server::Error> for Failure {
     fn from(error: alluvium_server::Error) -> Self {
         let hint = error.hint().map(str::to_owned);

@@ -36,6 +36,7 @@ fn default_level(command: &Command) -> &'static str {
         | Command::Compact(_)
         | Command::Expire(_)
         | Command::Sql(_)
+        | Command::Export(_)
         | Command::Log(_)
         | Command::Verify
         | Command::Status

@@ -4,6 +4,7 @@
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use std::io::{self, BufRead, IsTerminal, Write};
+use std::time::Duration;
 
 use tokio::time::Instant;
 
@@ -24,12 +25,7 @@ pub(crate) struct Loading {
 
 impl Loading {
     pub(crate) fn start() -> Self {
-        let target = match io::stderr().is_terminal() {
-            true => ProgressDrawTarget::stderr(),
-            false => ProgressDrawTarget::hidden(),
-        };
-        let bar = ProgressBar::with_draw_target(None, target).with_style(style());
-        Self { bar, start: Instant::now() }
+        Self { bar: bar("{wide_bar} {percent:>3}% {msg} {eta} left"), start: Instant::now() }
     }
 
     /// Shows how far the file was read.
@@ -48,9 +44,39 @@ impl Loading {
     }
 }
 
-fn style() -> ProgressStyle {
-    ProgressStyle::with_template("{wide_bar} {percent:>3}% {msg} {eta} left")
-        .expect("the template is constant and right")
+/// Rows that are being exported, counted on a terminal. Their total is not known before the end.
+#[derive(Debug)]
+pub(crate) struct Exporting {
+    bar: ProgressBar,
+}
+
+impl Exporting {
+    pub(crate) fn start() -> Self {
+        let bar = bar("{spinner} {human_pos} rows exported in {elapsed} {msg}");
+        // A query that sorts returns no row for a long time.
+        bar.enable_steady_tick(Duration::from_millis(200));
+        Self { bar }
+    }
+
+    pub(crate) fn advance(&self, rows: u64) {
+        self.bar.set_position(rows);
+        self.bar.set_message(format!("({})", rate(rows, self.bar.elapsed().as_secs_f64())));
+    }
+
+    /// Clears the line and returns the seconds since the start.
+    pub(crate) fn finish(&self) -> f64 {
+        self.bar.finish_and_clear();
+        self.bar.elapsed().as_secs_f64()
+    }
+}
+
+fn bar(template: &'static str) -> ProgressBar {
+    let target = match io::stderr().is_terminal() {
+        true => ProgressDrawTarget::stderr(),
+        false => ProgressDrawTarget::hidden(),
+    };
+    let style = ProgressStyle::with_template(template).expect("the template is constant and right");
+    ProgressBar::with_draw_target(None, target).with_style(style)
 }
 
 /// Says what will happen and has somebody type `expected`, which is called `what`; returns whether they did.

@@ -5,17 +5,19 @@
 
 mod crash;
 mod files;
+mod lance;
 mod story;
 
 use std::path::{Path, PathBuf};
 
 use alluvium_engine::{Caller, DEFAULT_BUCKET, Node, TombstoneKeys};
-use alluvium_ingest::Source;
+use alluvium_ingest::{Input, Source};
 use alluvium_types::Schema;
+use bytes::Bytes;
 
 use crate::args::Demo;
 use crate::backend::{Backend, Moment, node_config, open_node};
-use crate::config::{Place, Settings};
+use crate::config::{Place, Settings, user_directory};
 use crate::failure::Failure;
 use crate::terminal::{grouped, rate};
 use story::{Story, counted};
@@ -27,14 +29,23 @@ const MARKER: &str = "alluvium-demo";
 const DATASET: &str = "flights";
 /// Airports that the first table shows.
 const SHOWN: u32 = 5;
+/// Built in, so that an installed binary needs no file of the repository.
+const FLIGHTS: &[u8] = include_bytes!("../../../../tests/testdata/flights-200k.parquet");
+const UNOPTIMIZED: &str = "this binary is not optimized, so its times mean little; \
+                           `cargo xtask demo --release` builds the fast one";
 
 pub(super) async fn run(arguments: &Demo, settings: &Settings) -> Result<(), Failure> {
     let directory = directory_of(settings)?;
     let mut story = Story::start(settings.output);
+    if env!("ALLUVIUM_OPT_LEVEL") == "0" {
+        story.step("build", UNOPTIMIZED)?;
+    }
+    let built_in = || Source { input: Input::Received(Bytes::from_static(FLIGHTS)), format: None };
+    let sample = arguments.sample.as_ref().map_or_else(built_in, Source::at);
     let node = open_empty(&directory, settings).await?;
     story.step("open", &format!("an empty node in {}", directory.display()))?;
     let backend = Backend::Embedded(node);
-    let telling = tell_of_deletion(&mut story, &backend, &directory, &arguments.sample);
+    let telling = tell_of_deletion(&mut story, &backend, &directory, &sample);
     let told = Box::pin(telling).await;
     backend.close().await?;
     told?;
@@ -46,7 +57,11 @@ pub(super) async fn run(arguments: &Demo, settings: &Settings) -> Result<(), Fai
     told?;
     let before = before?;
     let backend = Backend::Embedded(open_node(&directory, settings).await?);
-    let told = compare_and_verify(&mut story, &backend, &before.digest).await;
+    let told = Box::pin(async {
+        compare_and_verify(&mut story, &backend, &before.digest).await?;
+        lance::export_and_read_back(&mut story, &backend, &directory).await
+    });
+    let told = told.await;
     backend.close().await?;
     told?;
     let program = std::env::current_exe().map_err(|e| Failure::io("find this program", &e))?;
@@ -57,8 +72,11 @@ fn directory_of(settings: &Settings) -> Result<PathBuf, Failure> {
     match (&settings.place, &settings.data_dir) {
         (Place::Directory(directory), _) | (_, Some(directory)) => Ok(directory.clone()),
         (Place::Server(_) | Place::Unknown, None) => {
-            Err(Failure::usage("the demonstration needs a directory")
-                .with_hint("say --data-dir DIR"))
+            let cache = user_directory("XDG_CACHE_HOME", ".cache").ok_or_else(|| {
+                Failure::usage("the demonstration needs a directory, and HOME is not set")
+                    .with_hint("use --data-dir DIR")
+            })?;
+            Ok(cache.join("demo"))
         }
     }
 }
@@ -94,11 +112,10 @@ async fn tell_of_deletion(
     story: &mut Story,
     backend: &Backend,
     directory: &Path,
-    sample: &Path,
+    source: &Source,
 ) -> Result<(), Failure> {
     let caller = Caller::named("demo");
-    let source = Source::at(sample);
-    let schema = alluvium_ingest::infer_schema(&source, &["origin".to_owned()])?.schema;
+    let schema = alluvium_ingest::infer_schema(source, &["origin".to_owned()])?.schema;
     let registered = backend.register(&caller, DATASET, &schema, DEFAULT_BUCKET).await?;
     story.step(
         "register",
@@ -108,7 +125,7 @@ async fn tell_of_deletion(
             registered.index
         ),
     )?;
-    let rows = Box::pin(append(story, backend, &caller, &source, &schema)).await?;
+    let rows = Box::pin(append(story, backend, &caller, source, &schema)).await?;
     let counted = super::rows::count(backend, "SELECT count(*) FROM flights").await?;
     story.check(counted == rows, &format!("{} rows are counted", grouped(counted)))?;
     let top = format!(

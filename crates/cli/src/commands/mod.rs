@@ -6,6 +6,7 @@ mod cluster;
 mod dataset;
 mod demo;
 mod dev;
+mod export;
 mod maintain;
 mod observe;
 mod preview;
@@ -31,6 +32,7 @@ pub(crate) async fn run(command: Command, settings: &Settings) -> Result<(), Fai
         Command::Certs(arguments) => certs::run(&arguments, settings.output),
         Command::Cluster(command) => Box::pin(cluster::run(command, settings)).await,
         Command::Demo(arguments) => Box::pin(demo::run(&arguments, settings)).await,
+        Command::Export(arguments) => Box::pin(export::run(&arguments, settings)).await,
         Command::DemoWriter => demo::write_until_killed(settings).await,
         Command::Version => observe::version(settings.output),
         Command::Verify => observe::verify(settings).await,
@@ -83,6 +85,7 @@ async fn run_open(command: Command, backend: &Backend, settings: &Settings) -> R
         | Command::Cluster(_)
         | Command::Demo(_)
         | Command::DemoWriter
+        | Command::Export(_)
         | Command::Version
         | Command::Verify
         | Command::Dataset(_) => unreachable!("these commands open what they need themselves"),

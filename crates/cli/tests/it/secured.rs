@@ -47,7 +47,11 @@ fn an_administrator_lets_others_in_and_each_does_what_they_may() {
     let ada = ada["token"].as_str().expect("a token").to_owned();
     let denied = run(&lake, &ada, &["sql", "SELECT id FROM t"]).error(1);
     assert_eq!(denied["kind"], "PERMISSION_DENIED");
+    let export = ["export", "t", "t.csv"];
+    assert_eq!(run(&lake, &ada, &export).error(1)["kind"], "PERMISSION_DENIED");
+    assert!(!lake.root().join("t.csv").exists());
     run(&lake, &admin, &["user", "grant", "ada", "reader", "t"]).ok();
+    assert_eq!(run(&lake, &ada, &export).json()["rows"], 1);
     let rows = run(&lake, &ada, &["sql", "SELECT id FROM t"]).json();
     assert_eq!(rows["rows"], serde_json::json!([{ "id": 7 }]));
     assert_eq!(

@@ -1,0 +1,151 @@
+//! `alluvium export`: the rows of a table or a query, at one index, written to a local path.
+//!
+//! An export is an ordinary query, so the node checks privileges and applies tombstones as for any
+//! other.
+
+use std::path::Path;
+
+use alluvium_engine::is_change;
+use alluvium_export::{Destination, Existing, Export, Format};
+use alluvium_server::limits::DEADLINE_MAX;
+use futures::StreamExt as _;
+use serde_json::json;
+use tokio::signal::unix::{SignalKind, signal};
+
+use super::rows::quoted;
+use crate::args::{self, ExportFormat};
+use crate::backend::{Backend, Missing, Moment};
+use crate::config::Settings;
+use crate::failure::Failure;
+use crate::output::{Answer, print_record};
+use crate::terminal::{Exporting, grouped, note, rate};
+
+/// What an export wrote.
+pub(super) struct Exported {
+    pub(super) index: u64,
+    pub(super) rows: u64,
+    pub(super) bytes: u64,
+}
+
+pub(super) async fn run(arguments: &args::Export, settings: &Settings) -> Result<(), Failure> {
+    let (query, path) = query_and_path(arguments)?;
+    let format = format_of(arguments, path)?;
+    let existing = if arguments.overwrite { Existing::Replace } else { Existing::Refuse };
+    let interrupted = interruption()?;
+    let destination = Destination::prepare(path, existing)?;
+    // The default time limit is for interactive statements.
+    let statement_timeout = settings.statement_timeout.or(Some(DEADLINE_MAX));
+    let settings = Settings { statement_timeout, ..settings.clone() };
+    let backend = Backend::open(&settings, Missing::Refuse).await?;
+
+    let at = Moment { as_of: arguments.as_of.as_of, is_local: false };
+    let progress = Exporting::start();
+    let answer = backend.sql(&query, at);
+    let written = write(answer, (destination, format), &progress, interrupted).await;
+    let seconds = progress.finish();
+    let printed = written.and_then(|Exported { index, rows, bytes }| {
+        note(&format!("{} rows in {seconds:.2} s ({})", grouped(rows), rate(rows, seconds)));
+        let record = vec![
+            ("index", json!(index)),
+            ("rows", json!(rows)),
+            ("bytes", json!(bytes)),
+            ("path", json!(path.to_string_lossy())),
+        ];
+        print_record(settings.output, &record)
+    });
+    super::close(backend, printed).await
+}
+
+/// Writes the result of a query to its end, or leaves nothing when it fails or is interrupted.
+pub(super) async fn write(
+    answer: impl Future<Output = Result<Answer, Failure>>,
+    (destination, format): (Destination, Format),
+    progress: &Exporting,
+    interrupted: impl Future<Output = Failure>,
+) -> Result<Exported, Failure> {
+    let mut interrupted = std::pin::pin!(interrupted);
+    let mut answer = tokio::select! {
+        biased;
+        failure = &mut interrupted => return Err(failure),
+        answer = Box::pin(answer) => answer?,
+    };
+    let mut export = Export::begin(destination, format, &answer.schema)?;
+    let mut rows = 0;
+    let copy = async {
+        while let Some(batch) = answer.batches.next().await.transpose()? {
+            export.write(&batch).await?;
+            rows += batch.num_rows() as u64;
+            progress.advance(rows);
+            // A result that is always ready would keep the signals from being polled.
+            tokio::task::yield_now().await;
+        }
+        Ok(())
+    };
+    let copied = tokio::select! {
+        biased;
+        failure = &mut interrupted => Err(failure),
+        copied = copy => copied,
+    };
+    match copied {
+        Ok(()) => Ok(Exported { index: answer.index, rows, bytes: export.finish().await? }),
+        Err(failure) => {
+            export.abort().await;
+            Err(failure)
+        }
+    }
+}
+
+/// Catches the signals that would end the process before it has deleted its partial output.
+fn interruption() -> Result<impl Future<Output = Failure>, Failure> {
+    let catch = |kind| signal(kind).map_err(|error| Failure::io("catch signals", &error));
+    let mut interrupt = catch(SignalKind::interrupt())?;
+    let mut terminate = catch(SignalKind::terminate())?;
+    Ok(async move {
+        tokio::select! {
+            _ = interrupt.recv() => {}
+            _ = terminate.recv() => {}
+        }
+        Failure::io("finish the export", &std::io::Error::other("interrupted by a signal"))
+    })
+}
+
+fn query_and_path(arguments: &args::Export) -> Result<(String, &Path), Failure> {
+    let (query, path) = match (&arguments.sql, &arguments.first, &arguments.second) {
+        (None, Some(table), Some(path)) => (select_all(&table.to_string_lossy()), path),
+        (Some(query), Some(path), None) => (query.clone(), path),
+        (None | Some(_), _, _) => {
+            return Err(Failure::usage("export needs a table or --sql, and a path")
+                .with_hint("alluvium export TABLE PATH, or alluvium export --sql QUERY PATH"));
+        }
+    };
+    if is_change(&query) {
+        return Err(Failure::usage("--sql takes a query, not a statement that changes data"));
+    }
+    if path.as_os_str() == "-" || path.to_string_lossy().contains("://") {
+        return Err(Failure::usage(format!("{} is not a local path", path.display()))
+            .with_hint("for standard output, use `alluvium sql` with -o csv or -o jsonl"));
+    }
+    Ok((query, path))
+}
+
+/// Returns the query for all rows of a table. Any name but a system table's may contain dots.
+pub(super) fn select_all(table: &str) -> String {
+    match table.strip_prefix("system.") {
+        Some(name) => format!("SELECT * FROM system.{}", quoted(name, '"')),
+        None => format!("SELECT * FROM {}", quoted(table, '"')),
+    }
+}
+
+fn format_of(arguments: &args::Export, path: &Path) -> Result<Format, Failure> {
+    let named = arguments.format.map(|format| match format {
+        ExportFormat::Parquet => Format::Parquet,
+        ExportFormat::Lance => Format::Lance,
+        ExportFormat::Csv => Format::Csv,
+        ExportFormat::Jsonl => Format::Jsonl,
+        ExportFormat::Arrow => Format::Arrow,
+    });
+    named.or_else(|| Format::of_path(path)).ok_or_else(|| {
+        Failure::usage(format!("the extension of {} names no format", path.display()))
+            .with_hint("use --format parquet, lance, csv, jsonl or arrow")
+    })
+}

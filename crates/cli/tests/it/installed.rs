@@ -1,0 +1,38 @@
+//! The binary as it is installed: outside the repository, with no settings.
+
+use crate::support::{Lake, Ran, program};
+
+#[test]
+fn the_demonstration_needs_no_file_and_ends_with_a_lance_export() {
+    let lake = Lake::embedded();
+    let mut demo = program(lake.root());
+    let steps = Ran::of(demo.args(["demo", "-o", "json"]).output().expect("starts")).json();
+    let steps = steps.as_array().expect("records");
+    let told = steps.iter().filter(|step| step["result"] == "done");
+    let told: Vec<&str> = told.map(|step| step["step"].as_str().expect("a name")).collect();
+    let expected = "open register append query tombstone seal compact expire log crash recover \
+                    restart verify export end";
+    let build = if cfg!(debug_assertions) { "build " } else { "" };
+    assert_eq!(told.join(" "), format!("{build}{expected}"));
+    assert!(steps.iter().any(|step| step["text"] == "200,000 rows are counted"), "{steps:?}");
+
+    let directory = lake.root().join(".cache/alluvium/demo").display().to_string();
+    let mut export = program(lake.root());
+    export.args(["export", "flights", "flights.parquet", "--data-dir", &directory]);
+    Ran::of(export.output().expect("starts")).ok();
+    crate::export::python(
+        &lake,
+        &["same", "flights.parquet", &format!("{directory}/flights.lance")],
+    );
+}
+
+#[test]
+fn the_version_flag_prints_the_version_and_the_commit() {
+    let lake = Lake::embedded();
+    let printed = Ran::of(program(lake.root()).arg("--version").output().expect("starts")).ok();
+    let commit = printed.strip_prefix(concat!("alluvium ", env!("CARGO_PKG_VERSION"), " ("));
+    let commit = commit.and_then(|rest| rest.strip_suffix(")\n")).expect("name, version, commit");
+    let is_checkout = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../.git").exists();
+    let is_hash = 7 <= commit.len() && commit.chars().all(|digit| digit.is_ascii_hexdigit());
+    assert_eq!(is_hash, is_checkout, "{printed}");
+}
