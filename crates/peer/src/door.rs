@@ -67,7 +67,10 @@ impl Doorkeeper {
 
 /// Connects and hangs up. The newcomer listens and answers nothing yet: who it is, is proved when it is called.
 async fn reach(address: &str) -> Result<(), String> {
-    #[expect(clippy::disallowed_methods, reason = "nobody speaks there yet")]
+    #[cfg_attr(
+        not(simulation),
+        expect(clippy::disallowed_methods, reason = "nobody speaks there yet")
+    )]
     let connected = TcpStream::connect(address);
     match tokio::time::timeout(limits::CONNECT_MAX, connected).await {
         Ok(Ok(_stream)) => Ok(()),

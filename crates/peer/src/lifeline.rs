@@ -131,9 +131,12 @@ async fn finds_lost(mut other: Wire, leader: u64) -> bool {
 /// Says whether nothing listens at an address any more. A process that is about to end may still do so for a moment.
 async fn refuses(address: &str) -> bool {
     for _ in 0..limits::PROBES {
-        #[expect(
-            clippy::disallowed_methods,
-            reason = "whether anybody listens is all that is asked"
+        #[cfg_attr(
+            not(simulation),
+            expect(
+                clippy::disallowed_methods,
+                reason = "whether anybody listens is all that is asked"
+            )
         )]
         let connected = TcpStream::connect(address);
         match tokio::time::timeout(limits::PROBE_MAX, connected).await {

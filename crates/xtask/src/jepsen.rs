@@ -10,12 +10,22 @@ use std::process::{Command, ExitCode, Stdio};
 
 use anyhow::{Context as _, Result, bail};
 
-use crate::commands::PROGRAM;
+use crate::binary::RELEASE;
+use crate::checks::Extent;
 use crate::{child, setup, ui};
 
 const HARNESS: &str = "alluvium-jepsen";
 
-/// The run of continuous integration: about two minutes.
+/// The run of `cargo xtask test`: one fault of each of three families.
+const QUICK: [&str; 6] = [
+    "--nemesis",
+    "kill/leader,partition/leader-minority,powercut/all",
+    "--seconds",
+    "15",
+    "--seed",
+    "1",
+];
+/// The run of `cargo xtask test --all` and of `--ci`: about two minutes.
 const SHORT: [&str; 6] = [
     "--nemesis",
     "kill/leader,kill/all,pause/leader,partition/leader-minority,partition/oneway-in,wire/loss,\
@@ -25,7 +35,7 @@ const SHORT: [&str; 6] = [
     "--seed",
     "1",
 ];
-/// The planted bugs that continuous integration must see caught.
+/// The planted bugs that `cargo xtask test --all` must see caught.
 const SHORT_PROOF: [&str; 5] = [
     "--self-proof",
     "--plants",
@@ -37,7 +47,7 @@ const SHORT_PROOF: [&str; 5] = [
 /// What an optimized build needs to have the planted bugs; any other has them, asleep.
 const PLANTED: &str = "alluvium-cli/planted";
 const SIMULATOR: &str = "alluvium-simulation";
-/// The planted bugs that the simulator must find in continuous integration: each in seconds.
+/// The planted bugs that the simulator must find there: each in seconds.
 const SIMULATED_PROOF: [&str; 5] = [
     "--self-proof",
     "--plants",
@@ -60,7 +70,7 @@ pub(crate) fn run(args: &[String]) -> Result<ExitCode> {
     let is_planted = says("--self-proof") || says("--plant");
     // First, because both builds leave their program under one name.
     let previous = revision.map(|revision| build_previous(&revision)).transpose()?;
-    let program = build("release", is_planted)?;
+    let program = build(is_planted)?;
     let mut command = harness("release", Some(program.as_path()).filter(|_| !says("--binary")))?;
     if let Some(previous) = previous {
         command.arg("--previous").arg(previous);
@@ -94,35 +104,30 @@ fn previous_revision(args: &[String]) -> Result<(Option<String>, Vec<String>)> {
     Ok((revision, rest))
 }
 
-/// Runs the short version with the build that the tests have, and the short proofs that this harness and the simulator bite.
-pub(crate) fn in_ci() -> Result<()> {
-    let program = build("debug", false)?;
-    let target = child::target_dir()?;
-    let simulator = target.join("debug").join(SIMULATOR);
-    let simulated = child::run(Command::new(simulator).args(SIMULATED_PROOF));
-    let out = target.join("jepsen");
-    let mut short = harness("debug", Some(&program))?;
-    let judged = judge(short.args(SHORT).arg("--out").arg(out.join("short")));
-    simulated.and(judged)?;
-    let mut proof = harness("debug", Some(&program))?;
-    judge(proof.args(SHORT_PROOF).arg("--out").arg(out.join("proof")))
+/// Runs a short history on the build of the tests.
+pub(crate) fn short_run(extent: Extent) -> Result<()> {
+    let mut short = harness("debug", Some(&keep("debug", "alluvium-debug")?))?;
+    short.args(if extent == Extent::All { SHORT } else { QUICK });
+    judge(short.arg("--out").arg(child::target_dir()?.join("jepsen/short")))
 }
 
-/// Builds program and harness; returns a copy of the program.
-fn build(profile: &str, is_planted: bool) -> Result<PathBuf> {
+/// Shows, on the build of the tests, that the simulator and this harness find injected bugs.
+pub(crate) fn prove() -> Result<()> {
+    let target = child::target_dir()?;
+    let simulated =
+        child::run(Command::new(target.join("debug").join(SIMULATOR)).args(SIMULATED_PROOF));
+    let mut proof = harness("debug", Some(&keep("debug", "alluvium-debug")?))?;
+    simulated.and(judge(proof.args(SHORT_PROOF).arg("--out").arg(target.join("jepsen/proof"))))
+}
+
+/// Builds program and harness in release; returns a copy of the program.
+fn build(is_planted: bool) -> Result<PathBuf> {
     let features = if is_planted { &["--features", PLANTED][..] } else { &[] };
-    match profile {
-        "release" => {
-            // One after the other: together they would have the features of both, which is another program than the
-            // demonstration's, and its heavy libraries once more.
-            child::run(child::cargo(&PROGRAM)?.args(features))?;
-            child::run(&mut child::cargo(&["build", "--release", "--package", HARNESS])?)?;
-        }
-        // The build of the tests, which has both programs: one of the programs alone would have other features.
-        _ => child::run(&mut child::cargo(&["test", "--workspace", "--no-run"])?)?,
-    }
-    let name = if is_planted { "alluvium-planted" } else { "alluvium" };
-    keep(profile, &format!("{name}-{profile}"))
+    // One after the other: together they would have the features of both, which is another program than the
+    // one that is delivered, and its heavy libraries once more.
+    child::run(child::cargo(&RELEASE)?.args(features))?;
+    child::run(&mut child::cargo(&["build", "--release", "--package", HARNESS])?)?;
+    keep("release", if is_planted { "alluvium-planted-release" } else { "alluvium-release" })
 }
 
 /// Copies the program that was built last to a name of its own.
@@ -157,7 +162,7 @@ fn build_previous(revision: &str) -> Result<PathBuf> {
     }
     let tree = Worktree::add(kept("previous")?, commit)?;
     tree.tell_apart(commit)?;
-    child::run(child::cargo(&PROGRAM)?.current_dir(&tree.path))?;
+    child::run(child::cargo(&RELEASE)?.current_dir(&tree.path))?;
     keep("release", &name)
 }
 

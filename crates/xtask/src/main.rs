@@ -4,16 +4,21 @@
 //! alone and needs no system package itself. It must not hold knowledge that a crate under test should
 //! hold. Invariant: `tidy` and `verify` change nothing; only `fix`, `codegen` and the set-up steps write.
 
+mod binary;
+mod checks;
 mod child;
 mod commands;
 mod deny;
+mod dist;
 mod jepsen;
 mod lexer;
 mod manifest;
 mod plants;
+mod python;
 mod setup;
 mod source;
 mod stats;
+mod steps;
 mod tidy;
 mod tree;
 mod ui;
@@ -23,8 +28,12 @@ use std::process::ExitCode;
 const USAGE: &str = "\
 usage: cargo xtask <command>
 
-  demo  [-- args]   build `alluvium` in release and run its demonstration
-  test  [-- args]   install what the tests need, then run every check and every test
+  demo [--release] [-- args]
+                    build `alluvium` and run its demonstration; `--release` builds the optimized binary
+  test [--all] [-- args]
+                    install what the tests need, then run every check and the tests; `--all` adds the long ones
+  nextest [args]    run selected tests, long ones too, on the same build and without the checks
+  dist              build a tarball and a .deb of the stripped release binary
   verify            the gate before a commit: format, tidy, deny, clippy, core tests, doc links
   tidy              the repository's own rules (under a second)
   deny              hold .cargo/deny.toml: licenses, banned and second crates, sources
@@ -60,8 +69,10 @@ fn main() -> ExitCode {
     }
     let outcome = match command.as_str() {
         "demo" => commands::demo(rest),
-        "test" => commands::test(rest),
-        "verify" => commands::verify(),
+        "test" => checks::test(rest),
+        "nextest" => checks::only_tests(rest),
+        "dist" => dist::run(rest),
+        "verify" => checks::verify(),
         "tidy" => commands::tidy(),
         "deny" => deny::check(),
         "fix" => commands::fix(),

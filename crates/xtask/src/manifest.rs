@@ -83,7 +83,10 @@ impl Manifest {
             let (name, is_inherited) = match entry.key.split_once('.') {
                 Some((name, "workspace")) => (name, entry.value == "true"),
                 Some((name, _)) => (name, false),
-                None => (entry.key.as_str(), is_inherited_table(&entry.value)),
+                None => match substitute(&entry.value) {
+                    Some(package) => (package, true),
+                    None => (entry.key.as_str(), is_inherited_table(&entry.value)),
+                },
             };
             found.push(Dependency { name, line: entry.line, is_inherited });
         }
@@ -98,6 +101,13 @@ fn dependency_table(table: &str) -> Option<&str> {
     }
     let (_, after) = table.rsplit_once("dependencies")?;
     Some(after.trim_start_matches('.'))
+}
+
+/// Returns the crate of ours that a simulator puts under another crate's name. Cargo cannot rename
+/// an inherited dependency, and a path has no version or feature to disagree about.
+fn substitute(value: &str) -> Option<&str> {
+    let (package, path) = value.strip_prefix("{ package = \"")?.split_once("\", path = ")?;
+    (package.starts_with("alluvium-") && !path.contains(',')).then_some(package)
 }
 
 fn is_inherited_table(value: &str) -> bool {
@@ -124,6 +134,9 @@ mod tests {
         check("[dev-dependencies]\na = { workspace = true }\n", &[("a", true)]);
         check("[dependencies]\na = { workspace = true, optional = true }\n", &[("a", true)]);
         check("[dependencies]\na = { workspace = true, features = [\"x\"] }\n", &[("a", false)]);
+        let renamed = "[dependencies]\na = { package = \"alluvium-b\", path = \"../b\" }\n";
+        check(renamed, &[("alluvium-b", true)]);
+        check(&renamed.replace("alluvium-", ""), &[("a", false)]);
         check("[build-dependencies]\na = \"1\"\n", &[("a", false)]);
         check("[dependencies.a]\nversion = \"1\"\noptional = true\n", &[("a", false)]);
         check("[target.'cfg(unix)'.dependencies]\nlibc.workspace = true\n", &[("libc", true)]);

@@ -5,7 +5,7 @@
 
 use anyhow::{Context as _, Result};
 
-use crate::{child, ui};
+use crate::{binary, child, ui};
 
 /// The number in the catalogue of `docs/TESTING.md`, the plant, and the test.
 const PLANTS: [(u8, &str, &str); 3] = [
@@ -23,11 +23,10 @@ const TEST_FAILED: i32 = 100;
 
 /// Wakes each bug, and says how long its test took to fail.
 pub(crate) fn prove() -> Result<()> {
-    // The whole workspace, so that nothing is built with other features.
-    let tests = ["nextest", "run", "--workspace", "--profile", "ci"];
-    child::run(child::cargo(&tests)?.arg("--no-run"))?;
+    let tests = ["nextest", "run", "--profile", "all"];
+    child::run(binary::dev_cargo(&tests)?.arg("--no-run"))?;
     for (number, plant, test) in PLANTS {
-        let mut command = child::cargo(&tests)?;
+        let mut command = binary::dev_cargo(&tests)?;
         command.args([
             "--color",
             "never",

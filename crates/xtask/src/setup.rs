@@ -13,8 +13,11 @@ use std::process::Command;
 const NEXTEST_VERSION: &str = "0.9.143";
 
 /// Readers of Parquet, a server of S3 and clients of Postgres and Flight SQL that are not ours: the interoperability tests work with them.
-const PYTHON_PINS: [(&str, &str); 12] = [
+const PYTHON_PINS: [(&str, &str); 15] = [
+    ("ruff", "0.17.8"),
+    ("mypy", "2.5.0"),
     ("pyarrow", "26.0.1"),
+    ("pylance", "11.0.0"),
     ("polars", "2.1.0"),
     ("duckdb", "2.0.0"),
     ("moto[server]", "5.2.5"),
@@ -55,6 +58,25 @@ const LIBCLANG: Need = Need {
     reason: "RocksDB's Rust bindings are generated from its header at build time",
     is_present: has_libclang,
 };
+const PROTOC: Need = Need {
+    package: "protobuf-compiler",
+    reason: "Lance generates its file metadata from protobuf files at build time",
+    is_present: || is_protoc_given() || child::probe("protoc", &["--version"]).is_some(),
+};
+const PROTOBUF_TYPES: Need = Need {
+    package: "libprotobuf-dev",
+    reason: "Lance's protobuf files import the standard types",
+    is_present: || is_protoc_given() || has_protobuf_types(),
+};
+/// What every build of the binary needs.
+const BUILD: [Need; 4] = [CXX, LIBCLANG, PROTOC, PROTOBUF_TYPES];
+
+const DPKG_DEV: Need = Need {
+    package: "dpkg-dev",
+    reason: "it finds the libraries that the .deb depends on",
+    is_present: || child::probe("dpkg-shlibdeps", &["--version"]).is_some(),
+};
+
 const PYTHON: Need = Need {
     package: "python3",
     reason: "other Parquet readers check our files, and a server of S3 keeps them",
@@ -90,12 +112,17 @@ const ETCD: Need = Need {
 
 /// Makes sure that the workspace can be built.
 pub(crate) fn build_tools() -> Result<()> {
-    system_packages(&[CXX, LIBCLANG])
+    system_packages(&[])
+}
+
+/// Makes sure that the packages can be built.
+pub(crate) fn dist_tools() -> Result<()> {
+    system_packages(&[DPKG_DEV])
 }
 
 /// Makes sure that every test can run; returns the Python interpreter for the interoperability tests.
 pub(crate) fn test_tools() -> Result<PathBuf> {
-    system_packages(&[CXX, LIBCLANG, PYTHON, PYTHON_VENV, PSQL, JAVA, JDBC])?;
+    system_packages(&[PYTHON, PYTHON_VENV, PSQL, JAVA, JDBC])?;
     nextest()?;
     let interpreter = python()?;
     if given_python().is_none() {
@@ -106,17 +133,19 @@ pub(crate) fn test_tools() -> Result<PathBuf> {
 
 /// Makes sure that every peer of the benchmarks can run; returns the Python interpreter that has them.
 pub(crate) fn bench_tools() -> Result<PathBuf> {
-    system_packages(&[CXX, LIBCLANG, PYTHON, PYTHON_VENV])?;
+    system_packages(&[PYTHON, PYTHON_VENV])?;
     python()
 }
 
 /// Makes sure that the peers of the cluster benchmarks can run.
 pub(crate) fn bench_cluster_tools() -> Result<()> {
-    system_packages(&[CXX, LIBCLANG, ETCD])
+    system_packages(&[ETCD])
 }
 
-fn system_packages(needs: &[Need]) -> Result<()> {
-    let missing: Vec<&Need> = needs.iter().filter(|need| !(need.is_present)()).collect();
+/// Installs what is missing of [`BUILD`] and of `more`.
+fn system_packages(more: &[Need]) -> Result<()> {
+    let missing: Vec<&Need> =
+        BUILD.iter().chain(more).filter(|need| !(need.is_present)()).collect();
     if missing.is_empty() {
         return Ok(());
     }
@@ -164,6 +193,17 @@ fn apt(prefix: &[&str], args: &[&str]) -> Result<()> {
     let words = [prefix, &["env", "DEBIAN_FRONTEND=noninteractive", "apt-get"], args].concat();
     let (program, rest) = words.split_first().context("a command has a first word")?;
     child::run(Command::new(program).args(rest))
+}
+
+/// Whether the user chose a compiler of protobuf files, in the variable that Lance's build reads.
+fn is_protoc_given() -> bool {
+    std::env::var_os("PROTOC").is_some()
+}
+
+/// Whether protoc finds the standard types, wherever it is installed.
+fn has_protobuf_types() -> bool {
+    child::probe("protoc", &["--descriptor_set_out=/dev/null", "google/protobuf/empty.proto"])
+        .is_some()
 }
 
 /// Whether both libclang and its own C headers are installed; the library alone cannot parse anything.
@@ -285,7 +325,8 @@ fn has_locked(environment: &Path, lock: &Path) -> Result<bool> {
 fn pip_install(interpreter: &Path, pins: &[(&str, &str)]) -> Result<()> {
     let mut install = Command::new(interpreter);
     install.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check"]);
-    child::run(install.args(requirements(pins)))?;
+    // Most modules are never imported, and the others are compiled when they first are.
+    child::run(install.arg("--no-compile").args(requirements(pins)))?;
     let found = has_pins(interpreter, pins);
     ensure!(found, "pip ran, and {} does not find {pins:?}", interpreter.display());
     Ok(())

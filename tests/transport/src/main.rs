@@ -5,6 +5,8 @@
 //!
 //! Reading order: `run` (faults, and the end), `machine` (a node), `client` (who writes and reads there), `judge`.
 
+#![expect(clippy::print_stdout, reason = "its results are its output")]
+
 mod client;
 mod judge;
 mod machine;

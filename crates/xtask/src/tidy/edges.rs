@@ -67,8 +67,33 @@ const EDGES: &[(&str, &[&str])] = &[
     ("messages", &["types", "proto"]),
     ("listen", &["stdx"]),
     ("peer", &["stdx", "trace", "types", "state-machine", "wal", "raft", "proto", "listen"]),
+    // The sources of raft, listen and peer, on turmoil.
+    ("turmoil-tokio", &["stdx"]),
+    ("turmoil-tonic", &[]),
+    ("turmoil-raft", &["turmoil-tokio", "stdx", "trace", "types", "state-machine", "wal"]),
+    ("turmoil-listen", &["turmoil-tokio", "turmoil-tonic", "stdx"]),
+    (
+        "turmoil-peer",
+        &[
+            "turmoil-listen",
+            "turmoil-raft",
+            "turmoil-tokio",
+            "turmoil-tonic",
+            "stdx",
+            "trace",
+            "types",
+            "state-machine",
+            "proto",
+        ],
+    ),
+    (
+        "transport-simulation",
+        &["turmoil-peer", "turmoil-raft", "turmoil-tokio", "stdx", "types", "state-machine", "wal"],
+    ),
     ("rows", &["stdx", "types"]),
+    ("lance", &[]),
     ("parquet", &["stdx"]),
+    ("export", &["stdx", "rows", "parquet", "lance"]),
     ("materialize", &["stdx", "types", "state-machine", "storage", "rows", "parquet"]),
     ("query", &["stdx", "types", "state-machine", "storage", "rows", "parquet", "materialize"]),
     ("ingest", &["stdx", "types", "rows"]),
@@ -103,7 +128,7 @@ const EDGES: &[(&str, &[&str])] = &[
         "cli",
         &[
             "stdx", "trace", "types", "rows", "engine", "proto", "peer", "server", "postgres",
-            "ingest", "client",
+            "ingest", "client", "export", "lance",
         ],
     ),
     (
@@ -127,11 +152,15 @@ const EDGES: &[(&str, &[&str])] = &[
     ("bench", &["stdx", "bench-kit", "types", "wal", "ingest", "engine", "server", "postgres"]),
     ("bench-cluster", &["stdx", "bench-kit", "proto"]),
     ("jepsen", &["stdx", "proto", "checker", "world"]),
+    ("fuzz", &["types", "state-machine", "wal"]),
+    ("fuzz-heavy", &["raft", "storage", "rows", "query", "peer", "server", "postgres"]),
 ];
 
 /// Heavy dependencies and the only crates that may name them.
 const OWNERS: &[(&str, &[&str])] = &[
     ("rocksdb", &["metastore"]),
+    ("librocksdb", &["metastore"]),
+    ("lance", &["lance"]),
     // The benchmarks measure it alone, as the limit of a query.
     ("datafusion", &["query", "bench"]),
     (
@@ -148,9 +177,22 @@ const OWNERS: &[(&str, &[&str])] = &[
             "jepsen",
             "bench-cluster",
             "bench",
+            "turmoil-tonic",
         ],
     ),
-    ("openraft", &["raft", "peer", "simulated-runtime", "simulated-raft", "simulated-network"]),
+    (
+        "openraft",
+        &[
+            "raft",
+            "peer",
+            "simulated-runtime",
+            "simulated-raft",
+            "simulated-network",
+            "turmoil-tokio",
+            "turmoil-raft",
+            "turmoil-peer",
+        ],
+    ),
     // What is measured is `trace`'s to say; only the program sends it somewhere.
     ("opentelemetry", &["trace", "cli"]),
     ("opentelemetry_sdk", &["cli"]),

@@ -23,6 +23,7 @@ pub async fn remove_file(path: &Path) -> io::Result<()> {
 }
 
 impl OpenOptions {
+    #[expect(clippy::new_without_default, reason = "only what the product calls")]
     pub fn new() -> Self {
         Self(std::fs::OpenOptions::new())
     }

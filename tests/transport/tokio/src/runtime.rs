@@ -25,6 +25,7 @@ pub fn seed(seed: u64) {
 }
 
 /// Does the work of a thread in a task, a while later.
+#[expect(clippy::disallowed_methods, reason = "turmoil schedules the task")]
 pub fn thread(
     _name: &'static str,
     work: impl FnOnce() + Send + 'static,

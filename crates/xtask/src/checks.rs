@@ -1,0 +1,129 @@
+//! `cargo xtask test` and `cargo xtask verify`: which checks run, and in which order.
+//!
+//! `test` is what continuous integration runs, within the time budgets of docs/HACKING.md. `--all`
+//! adds what is long by nature; `.config/nextest.toml` lists those tests.
+
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::Result;
+
+use crate::commands::{self, BENCH_PEERS};
+use crate::steps::Steps;
+use crate::{binary, child, deny, dist, jepsen, plants, python, setup};
+
+/// How much a run tests.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Extent {
+    Quick,
+    All,
+}
+
+/// The lengths of the sweeps, unless the environment sets them: variable, quick, all.
+const SWEEPS: [(&str, &str, &str); 3] = [
+    // Of each of eight shards of the log's model.
+    ("ALLUVIUM_SEEDS", "125", "500"),
+    // Of each kill test.
+    ("ALLUVIUM_FAULT_POINTS", "24", "64"),
+    // Directories that a power cut may leave.
+    ("ALLUVIUM_CRASH_STATES", "2000", "10000"),
+];
+
+/// Installs what is missing, then runs every check and the tests. Other arguments go to nextest.
+pub(crate) fn test(args: &[String]) -> Result<()> {
+    let (is_all, args) = commands::take_flag(args, "--all");
+    let extent = if is_all { Extent::All } else { Extent::Quick };
+    let mut steps = Steps::default();
+    let Some(python) = steps.run("install tools", setup::test_tools) else {
+        return steps.conclude("test");
+    };
+    static_checks(&mut steps);
+    steps.run("Python lints", || python::lint(&python));
+    steps.run("fuzz targets", || lint_fuzz_targets("alluvium-fuzz"));
+    steps.run("peers of the benchmarks", bench_peers);
+    if steps.run("build, with clippy", binary::dev_with_tests).is_none() {
+        return steps.conclude("test");
+    }
+    steps.run("lints", binary::check_lints);
+    steps.run("doc tests", doc_tests);
+    steps.run("tests", || child::run(nextest(extent, &python)?.args(&args)));
+    steps.run("simulated transport", || {
+        commands::run_sim_transport(&[
+            "--kept",
+            if is_all { "--iterations=6" } else { "--iterations=1" },
+        ])
+    });
+    steps.run("jepsen", || jepsen::short_run(extent));
+    if is_all {
+        steps.run("injected bugs: simulator and jepsen", jepsen::prove);
+        steps.run("injected bugs: tests", plants::prove);
+        steps.run("packages", dist::check);
+        steps.run("heavy fuzz targets", || lint_fuzz_targets("alluvium-fuzz-heavy"));
+    }
+    steps.conclude("test")
+}
+
+/// Runs nextest alone on the build of `test`, with the long tests included. Arguments go to nextest.
+pub(crate) fn only_tests(args: &[String]) -> Result<()> {
+    let python = setup::test_tools()?;
+    child::run(nextest(Extent::All, &python)?.args(args))
+}
+
+/// The gate before a commit. Changes nothing.
+pub(crate) fn verify() -> Result<()> {
+    setup::build_tools()?;
+    let mut steps = Steps::default();
+    static_checks(&mut steps);
+    if steps.run("build, with clippy", binary::dev_with_tests).is_some() {
+        steps.run("lints", binary::check_lints);
+    }
+    steps.run("core tests", || child::run(&mut child::cargo(&["nextest", "run"])?));
+    steps.run("doc links", doc_links);
+    steps.conclude("verify")
+}
+
+fn static_checks(steps: &mut Steps) {
+    steps.run("format", || child::run(&mut child::cargo(&["fmt", "--all", "--check"])?));
+    steps.run("tidy", commands::tidy);
+    steps.run("deny", deny::check);
+}
+
+/// Fuzz targets link only with libFuzzer, so they are not in the dev build.
+fn lint_fuzz_targets(package: &str) -> Result<()> {
+    let mut clippy = child::cargo(&["clippy", "--locked", "--quiet", "--package", package])?;
+    child::run(clippy.args(["--features=targets", "--", "--no-deps", "-D", "warnings"]))
+}
+
+/// Compiles the peers of the benchmarks, which share sources with the workspace.
+fn bench_peers() -> Result<()> {
+    BENCH_PEERS.into_iter().try_for_each(|peer| {
+        child::run(&mut child::cargo(&["check", "--quiet", "--locked", "--manifest-path", peer])?)
+    })
+}
+
+fn nextest(extent: Extent, python: &Path) -> Result<Command> {
+    let profile = if extent == Extent::All { "all" } else { "ci" };
+    let mut tests =
+        binary::dev_cargo(&["nextest", "run", "--profile", profile, "--no-tests=fail"])?;
+    tests.env("ALLUVIUM_PYTHON", python);
+    if std::env::var_os("NEXTEST_TEST_THREADS").is_none() {
+        // More than there are cores: cluster tests mostly wait for timers and syncs.
+        let cores = std::thread::available_parallelism()?.get();
+        tests.env("NEXTEST_TEST_THREADS", (cores + 3).to_string());
+    }
+    for (name, quick, all) in SWEEPS {
+        if std::env::var_os(name).is_none() {
+            tests.env(name, if extent == Extent::All { all } else { quick });
+        }
+    }
+    Ok(tests)
+}
+
+fn doc_tests() -> Result<()> {
+    child::run(&mut binary::dev_cargo(&["test", "--doc", "--quiet"])?)
+}
+
+fn doc_links() -> Result<()> {
+    let mut command = child::cargo(&["doc", "--no-deps", "--quiet"])?;
+    child::run(command.env("RUSTDOCFLAGS", "-D rustdoc::broken_intra_doc_links"))
+}

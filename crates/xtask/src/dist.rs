@@ -1,0 +1,118 @@
+//! Packages of the binary: a tarball and a Debian package, for this machine's architecture.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context as _, Result, ensure};
+
+use crate::{binary, child, setup, ui};
+
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+const DOCUMENTS: [&str; 2] = ["README.md", "LICENSE"];
+
+struct Packages {
+    tarball: PathBuf,
+    deb: PathBuf,
+}
+
+/// Builds the release binary and packages it.
+pub(crate) fn run(args: &[String]) -> Result<()> {
+    ensure!(args.is_empty(), "usage: cargo xtask dist");
+    setup::dist_tools()?;
+    let packages = package(&binary::release()?, &child::target_dir()?.join("dist"))?;
+    for path in [packages.tarball, packages.deb] {
+        ui::say(&format!("{} ({} MB)", path.display(), path.metadata()?.len() / 1_000_000));
+    }
+    Ok(())
+}
+
+/// Packages the dev binary, unpacks both packages, and runs the demonstration from each.
+pub(crate) fn check() -> Result<()> {
+    setup::dist_tools()?;
+    let out = child::target_dir()?.join("dist-check");
+    let packages = package(&binary::dev("alluvium")?, &out)?;
+    child::run(Command::new("tar").arg("-xf").arg(&packages.tarball).arg("-C").arg(&out))?;
+    child::run(Command::new("dpkg-deb").arg("--extract").arg(&packages.deb).arg(out.join("root")))?;
+    for installed in [out.join(tarball_name()).join("alluvium"), out.join("root/usr/bin/alluvium")]
+    {
+        child::run(
+            Command::new(installed).arg("demo").env_clear().env("HOME", &out).current_dir(&out),
+        )?;
+    }
+    fs::remove_dir_all(&out).with_context(|| format!("remove {}", out.display()))
+}
+
+/// Replaces the directory `out` with one that has the packages of `binary`.
+fn package(binary: &Path, out: &Path) -> Result<Packages> {
+    if out.exists() {
+        fs::remove_dir_all(out).with_context(|| format!("remove {}", out.display()))?;
+    }
+    let work = out.join("work");
+    let contents = work.join(tarball_name());
+    let stripped = contents.join("alluvium");
+    install(binary, &stripped, "755")?;
+    child::run(Command::new("strip").arg(&stripped))?;
+    for name in DOCUMENTS {
+        install(&child::root()?.join(name), &contents.join(name), "644")?;
+    }
+    let tarball = out.join(format!("{}.tar.gz", tarball_name()));
+    let mut tar = Command::new("tar");
+    tar.args(["--owner=0", "--group=0", "--sort=name", "-czf"]).arg(&tarball);
+    child::run(tar.arg("-C").arg(&work).arg(tarball_name()))?;
+    let deb = deb(&contents, &work, out)?;
+    fs::remove_dir_all(&work).with_context(|| format!("remove {}", work.display()))?;
+    Ok(Packages { tarball, deb })
+}
+
+fn tarball_name() -> String {
+    format!("alluvium-{VERSION}-{}-{}", std::env::consts::ARCH, std::env::consts::OS)
+}
+
+#[expect(clippy::disallowed_methods, reason = "scratch files need not survive a crash")]
+fn deb(contents: &Path, work: &Path, out: &Path) -> Result<PathBuf> {
+    let root = work.join("debian/alluvium");
+    let binary = root.join("usr/bin/alluvium");
+    install(&contents.join("alluvium"), &binary, "755")?;
+    install(&contents.join("README.md"), &root.join("usr/share/doc/alluvium/README.md"), "644")?;
+    install(&contents.join("LICENSE"), &root.join("usr/share/doc/alluvium/copyright"), "644")?;
+    let metadata = root.join("DEBIAN");
+    fs::create_dir(&metadata)?;
+    // dpkg-deb refuses the mode that a strict umask gives.
+    fs::set_permissions(&metadata, fs::Permissions::from_mode(0o755))?;
+
+    // dpkg-shlibdeps works only in what looks like a source package.
+    fs::write(
+        work.join("debian/control"),
+        "Source: alluvium\n\nPackage: alluvium\nArchitecture: any\n",
+    )?;
+    let depends =
+        child::output(Command::new("dpkg-shlibdeps").arg("-O").arg(&binary).current_dir(work))?;
+    let depends = depends.trim().strip_prefix("shlibs:Depends=").context("no list of libraries")?;
+    let architecture = child::output(Command::new("dpkg").arg("--print-architecture"))?;
+    let architecture = architecture.trim();
+    let kibibytes = binary.metadata()?.len().div_ceil(1024);
+    let control = format!(
+        "Package: alluvium\n\
+         Version: {VERSION}\n\
+         Architecture: {architecture}\n\
+         Maintainer: The Alluvium project\n\
+         Installed-Size: {kibibytes}\n\
+         Depends: {depends}\n\
+         Section: database\n\
+         Priority: optional\n\
+         Description: replicated lakehouse on a Raft log\n \
+         The server and its command line, in one binary. Start with `alluvium demo`.\n"
+    );
+    fs::write(metadata.join("control"), control)?;
+    let deb = out.join(format!("alluvium_{VERSION}_{architecture}.deb"));
+    let mut build = Command::new("dpkg-deb");
+    child::run(build.args(["--root-owner-group", "-Zgzip", "--build"]).arg(&root).arg(&deb))?;
+    Ok(deb)
+}
+
+/// Copies a file and creates its directories, with modes that do not depend on the umask.
+fn install(from: &Path, to: &Path, mode: &str) -> Result<()> {
+    child::output(Command::new("install").args(["-D", "-m", mode]).arg(from).arg(to)).map(drop)
+}
