@@ -3,9 +3,13 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use arrow::array::RecordBatch;
+use arrow::array::{Array, AsArray as _, RecordBatch, make_array};
 use arrow::compute::{CastOptions, cast_with_options};
-use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef, TimeUnit};
+use arrow::datatypes::{
+    DataType, Decimal128Type, Decimal256Type, DurationMillisecondType, DurationSecondType, Field,
+    FieldRef, Schema, SchemaRef, TimeUnit,
+};
+use arrow::error::ArrowError;
 
 use crate::error::{CAST, Error};
 use crate::format::Format;
@@ -42,10 +46,40 @@ pub(crate) fn convert(
     let options = CastOptions { safe: false, ..CastOptions::default() };
     let columns = schema.fields().iter().zip(batch.columns()).map(|(field, column)| {
         cast_with_options(column, field.data_type(), &options)
+            .and_then(|column| check_values(column.as_ref(), format).map(|()| column))
             .map_err(|error| Error::value(format, field.name(), &error))
     });
     RecordBatch::try_new(SchemaRef::clone(schema), columns.collect::<Result<_, _>>()?)
         .map_err(|error| Error::encode(format, error))
+}
+
+/// Refuses values that an encoder would change without an error.
+#[expect(clippy::wildcard_enum_match_arm, reason = "Arrow has forty types")]
+fn check_values(values: &dyn Array, format: Format) -> Result<(), ArrowError> {
+    let is_text = matches!(format, Format::Csv | Format::Jsonl);
+    let is_too_long = match values.data_type() {
+        // Arithmetic can exceed the declared precision, and encoders cut such a value to it.
+        DataType::Decimal128(digits, _) => {
+            return values.as_primitive::<Decimal128Type>().validate_decimal_precision(*digits);
+        }
+        DataType::Decimal256(digits, _) => {
+            return values.as_primitive::<Decimal256Type>().validate_decimal_precision(*digits);
+        }
+        // Arrow prints these as `<invalid>`.
+        DataType::Duration(TimeUnit::Second) if is_text => {
+            let mut seconds = values.as_primitive::<DurationSecondType>().iter().flatten();
+            seconds.any(|seconds| seconds.checked_mul(1_000).is_none())
+        }
+        DataType::Duration(TimeUnit::Millisecond) if is_text => {
+            values.as_primitive::<DurationMillisecondType>().iter().any(|ms| ms == Some(i64::MIN))
+        }
+        _ => false,
+    };
+    if is_too_long {
+        return Err(ArrowError::CastError("a duration is out of range".to_owned()));
+    }
+    let data = values.to_data();
+    data.child_data().iter().try_for_each(|child| check_values(&make_array(child.clone()), format))
 }
 
 /// Leaves the metadata out: field ids mean nothing outside the node.

@@ -1,7 +1,7 @@
 //! CSV in which NULL and the empty string differ, as in PostgreSQL's `COPY`.
 //!
-//! The CSV writers of Arrow and of the `csv` crate decide on quotes by a field's text alone, so they
-//! write both the same.
+//! The CSV writers of Arrow and of the `csv` crate decide on quotes by a field's text alone, so
+//! they write both the same.
 
 use std::fmt::Write as _;
 
@@ -46,7 +46,8 @@ pub(crate) fn lines(batch: &RecordBatch) -> Result<String, Error> {
         for (position, (texts, nulls)) in columns.iter().enumerate() {
             out.push_str(if position == 0 { "" } else { "," });
             let is_null = nulls.as_ref().is_some_and(|nulls| nulls.is_null(row));
-            // A lone NULL is quoted too: most readers skip an empty line, and the row would be lost.
+            // A lone NULL is quoted too: most readers skip an empty line, and the row would be
+            // lost.
             if !is_null || columns.len() == 1 {
                 text.clear();
                 texts.value(row).write(&mut text).map_err(|error| failed(position, error))?;

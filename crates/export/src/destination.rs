@@ -10,23 +10,27 @@ use rustix::io::Errno;
 use tempfile::TempDir;
 
 use crate::error::Error;
+use crate::format::Format;
+
+const FILE: &str = "a regular file";
 
 /// What to do when the destination exists.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Existing {
     /// Fail.
     Refuse,
-    /// Replace it, if it is a regular file or a Lance dataset.
+    /// Replace a regular file with a file, and a Lance dataset with a dataset.
     Replace,
 }
 
-/// A place for an export. Dropping it deletes what was not published.
+/// The location and format of an export. Dropping it deletes what was not published.
 #[derive(Debug)]
 pub struct Destination {
     /// As the user named it, for messages.
     shown: PathBuf,
     /// Absolute, with symbolic links resolved.
     path: PathBuf,
+    pub(crate) format: Format,
     existing: Existing,
     staging: TempDir,
 }
@@ -36,18 +40,17 @@ impl Destination {
     ///
     /// # Errors
     /// When something is there that may not be replaced, or its directory is missing or read-only.
-    pub fn prepare(path: &Path, existing: Existing) -> Result<Self, Error> {
+    pub fn prepare(path: &Path, format: Format, existing: Existing) -> Result<Self, Error> {
         let failed = |source| Error::Io { path: path.to_owned(), source };
+        if format != Format::Lance && path.as_os_str().as_encoded_bytes().ends_with(b"/") {
+            return Err(Error::NotReplaceable { path: path.to_owned(), expected: FILE });
+        }
         let resolved = resolve(path).map_err(failed)?;
-        check_existing(path, &resolved, existing)?;
+        check_existing(path, &resolved, format, existing)?;
         let parent = resolved.parent().expect("the root exists and is not replaceable");
         let staging = tempfile::Builder::new().prefix(".alluvium-export-").tempdir_in(parent);
-        Ok(Self {
-            shown: path.to_owned(),
-            staging: staging.map_err(failed)?,
-            path: resolved,
-            existing,
-        })
+        let staging = staging.map_err(failed)?;
+        Ok(Self { shown: path.to_owned(), path: resolved, format, existing, staging })
     }
 
     /// Returns where the file or directory is written before it is published.
@@ -60,10 +63,10 @@ impl Destination {
     }
 
     /// Syncs the output and moves it to its path; returns its size in bytes.
-    pub(crate) fn publish(self) -> Result<u64, Error> {
+    pub(crate) fn publish(mut self) -> Result<u64, Error> {
         let bytes = sync_tree(&self.staged()).map_err(|error| self.failed(error))?;
         // Again: the export may have taken hours.
-        let is_taken = check_existing(&self.shown, &self.path, self.existing)?;
+        let is_taken = check_existing(&self.shown, &self.path, self.format, self.existing)?;
         let moved = if is_taken { self.replace() } else { self.create() };
         moved.map_err(|error| match error.kind() == io::ErrorKind::AlreadyExists {
             true => Error::Exists { path: self.shown.clone() },
@@ -82,16 +85,22 @@ impl Destination {
     }
 
     /// Leaves the old output in the staging directory, which is deleted.
-    fn replace(&self) -> io::Result<()> {
-        if self.path.is_file() && self.staged().is_file() {
+    fn replace(&mut self) -> io::Result<()> {
+        // What was private stays private.
+        fs::set_permissions(self.staged(), self.path.metadata()?.permissions())?;
+        if self.format != Format::Lance {
             return durable::rename(&self.staged(), &self.path);
         }
         match self.rename_with(RenameFlags::EXCHANGE) {
             Err(error) if error.kind() == io::ErrorKind::Unsupported => {
                 let old = self.staging.path().join("old");
-                durable::rename(&self.path, &old)?;
-                durable::rename(&self.staged(), &self.path)
-                    .or_else(|error| durable::rename(&old, &self.path).and(Err(error)))
+                let moved = durable::rename(&self.path, &old)
+                    .and_then(|()| durable::rename(&self.staged(), &self.path));
+                if !self.path.exists() && durable::rename(&old, &self.path).is_err() {
+                    // It has the only copy of the old dataset.
+                    self.staging.disable_cleanup(true);
+                }
+                moved
             }
             moved => moved,
         }
@@ -119,14 +128,23 @@ fn resolve(path: &Path) -> io::Result<PathBuf> {
 }
 
 /// Returns whether something is at `path` that may be replaced.
-fn check_existing(shown: &Path, path: &Path, existing: Existing) -> Result<bool, Error> {
+fn check_existing(
+    shown: &Path,
+    path: &Path,
+    format: Format,
+    existing: Existing,
+) -> Result<bool, Error> {
     let failed = |source| Error::Io { path: shown.to_owned(), source };
     let found = match path.symlink_metadata() {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
         found => found.map_err(failed)?,
     };
-    if !(found.is_file() || found.is_dir() && holds_only_lance(path).map_err(failed)?) {
-        return Err(Error::NotReplaceable { path: shown.to_owned() });
+    let (is_replaceable, expected) = match format == Format::Lance {
+        true => (found.is_dir() && holds_only_lance(path).map_err(failed)?, "a Lance dataset"),
+        false => (found.is_file(), FILE),
+    };
+    if !is_replaceable {
+        return Err(Error::NotReplaceable { path: shown.to_owned(), expected });
     }
     match existing {
         Existing::Refuse => Err(Error::Exists { path: shown.to_owned() }),
@@ -163,13 +181,15 @@ fn sync_tree(path: &Path) -> io::Result<u64> {
 #[cfg(test)]
 #[expect(clippy::disallowed_methods, reason = "files that only these tests read")]
 mod tests {
+    use std::os::unix::fs::PermissionsExt as _;
+
     use super::*;
 
     #[test]
     fn a_file_that_appears_during_the_export_is_not_overwritten() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("out.csv");
-        let destination = Destination::prepare(&path, Existing::Refuse).unwrap();
+        let destination = Destination::prepare(&path, Format::Csv, Existing::Refuse).unwrap();
         fs::write(destination.staged(), "ours").unwrap();
         fs::write(&path, "theirs").unwrap();
         let raced = destination.create().unwrap_err();
@@ -180,15 +200,17 @@ mod tests {
     }
 
     #[test]
-    fn a_symbolic_link_stays_and_its_target_is_replaced() {
+    fn a_symbolic_link_stays_and_its_target_is_replaced_with_the_same_mode() {
         let directory = tempfile::tempdir().unwrap();
         let (link, target) = (directory.path().join("link"), directory.path().join("target"));
         fs::write(&target, "old").unwrap();
+        fs::set_permissions(&target, fs::Permissions::from_mode(0o600)).unwrap();
         std::os::unix::fs::symlink(&target, &link).unwrap();
-        let destination = Destination::prepare(&link, Existing::Replace).unwrap();
+        let destination = Destination::prepare(&link, Format::Csv, Existing::Replace).unwrap();
         fs::write(destination.staged(), "newer").unwrap();
         assert_eq!(destination.publish().unwrap(), 5);
         assert!(link.is_symlink());
+        assert_eq!(target.metadata().unwrap().permissions().mode() & 0o777, 0o600);
         assert_eq!(fs::read_to_string(&target).unwrap(), "newer");
     }
 
@@ -198,7 +220,7 @@ mod tests {
             let directory = tempfile::tempdir().unwrap();
             let path = directory.path().join("out");
             entries.iter().for_each(|entry| fs::create_dir_all(path.join(entry)).unwrap());
-            let refused = Destination::prepare(&path, Existing::Replace);
+            let refused = Destination::prepare(&path, Format::Lance, Existing::Replace);
             assert!(matches!(refused, Err(Error::NotReplaceable { .. })), "{refused:?}");
         }
     }

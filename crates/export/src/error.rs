@@ -13,8 +13,8 @@ pub enum Error {
     #[error("{} already exists", path.display())]
     Exists { path: PathBuf },
     /// What is at the destination cannot be an earlier export.
-    #[error("cannot overwrite {}: it is neither a regular file nor a Lance dataset", path.display())]
-    NotReplaceable { path: PathBuf },
+    #[error("cannot export to {}: it is not {expected}", path.display())]
+    NotReplaceable { path: PathBuf, expected: &'static str },
     /// A file operation failed.
     #[error("cannot write {}", path.display())]
     Io {
@@ -60,7 +60,7 @@ impl Error {
 
     /// A value of `column` has no form in the format.
     pub(crate) fn value(format: Format, column: &str, cause: &dyn std::error::Error) -> Self {
-        let hint = "filter such values out in a query, or export as Arrow";
+        let hint = "cast the column or filter such values out, in a query";
         Self::Column { format, column: column.to_owned(), reason: cause.to_string(), hint }
     }
 }

@@ -10,11 +10,9 @@ use crate::columns;
 use crate::destination::Destination;
 use crate::encoder::Encoder;
 use crate::error::Error;
-use crate::format::Format;
 
 /// Writes batches to a destination. It blocks on the disk, so it needs a thread of its own.
 pub struct Export {
-    format: Format,
     schema: SchemaRef,
     sink: Sink,
     destination: Destination,
@@ -30,7 +28,8 @@ impl Export {
     ///
     /// # Errors
     /// When the format cannot hold a column, or the destination cannot be written.
-    pub fn begin(destination: Destination, format: Format, schema: &Schema) -> Result<Self, Error> {
+    pub fn begin(destination: Destination, schema: &Schema) -> Result<Self, Error> {
+        let format = destination.format;
         let schema = columns::output_schema(schema, format)?;
         let path = destination.staged();
         let sink = match Encoder::new(format, &schema)? {
@@ -39,7 +38,7 @@ impl Export {
             }
             None => Sink::Lance(alluvium_lance::Writer::create(&path, &schema)?),
         };
-        Ok(Self { format, schema, sink, destination })
+        Ok(Self { schema, sink, destination })
     }
 
     /// Adds rows.
@@ -47,7 +46,7 @@ impl Export {
     /// # Errors
     /// When the format cannot hold a value, or a write fails. Call [`Export::abort`] then.
     pub async fn write(&mut self, batch: &RecordBatch) -> Result<(), Error> {
-        let batch = columns::convert(batch, &self.schema, self.format)?;
+        let batch = columns::convert(batch, &self.schema, self.destination.format)?;
         match &mut self.sink {
             Sink::File(encoder, file) => {
                 let bytes = encoder.encode(&batch)?;

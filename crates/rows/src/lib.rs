@@ -8,8 +8,8 @@
 //! Does not: do input or output, read clocks, decide what is visible.
 //!
 //! Reading order: [`schema`] (Arrow's types and ours), [`conform`], [`ipc`] (the body of an entry),
-//! [`stream`] (what clients send), [`split`], [`keys`], [`adapt`] (older rows under a newer schema), [`text`]
-//! (JSON and CSV), [`fuzz`] (what the fuzz targets call).
+//! [`stream`] (what clients send), [`split`], [`keys`], [`adapt`] (older rows under a newer
+//! schema), [`text`] (JSON and CSV), [`fuzz`] (what the fuzz targets call).
 
 #![deny(missing_docs)]
 

@@ -146,7 +146,7 @@ impl Texts {
 
     fn check(&self) -> Result<(), ArrowError> {
         match self.has_none.load(Ordering::Relaxed) {
-            true => Err(ArrowError::JsonError("a value has no text: is it a time?".to_owned())),
+            true => Err(ArrowError::JsonError("a date or time is out of range".to_owned())),
             false => Ok(()),
         }
     }
@@ -234,7 +234,11 @@ impl EncoderFactory for Texts {
                     array,
                     &FormatOptions::new().with_display_error(false),
                 )?;
-                self.quoted(move |row, out| write!(out, "{}", texts.value(row)))
+                // Not `write!`, which panics when a value cannot be displayed.
+                self.quoted(move |row, out| {
+                    let text = texts.value(row).try_to_string().map_err(std::io::Error::other)?;
+                    out.write_all(text.as_bytes())
+                })
             }
             _ => return Ok(None),
         };

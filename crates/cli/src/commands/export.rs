@@ -31,8 +31,6 @@ pub(super) async fn run(arguments: &args::Export, settings: &Settings) -> Result
     let (query, path) = query_and_path(arguments)?;
     let format = format_of(arguments, path)?;
     let existing = if arguments.overwrite { Existing::Replace } else { Existing::Refuse };
-    let interrupted = interruption()?;
-    let destination = Destination::prepare(path, existing)?;
     // The default time limit is for interactive statements.
     let statement_timeout = settings.statement_timeout.or(Some(DEADLINE_MAX));
     let settings = Settings { statement_timeout, ..settings.clone() };
@@ -40,8 +38,12 @@ pub(super) async fn run(arguments: &args::Export, settings: &Settings) -> Result
 
     let at = Moment { as_of: arguments.as_of.as_of, is_local: false };
     let progress = Exporting::start();
-    let answer = backend.sql(&query, at);
-    let written = write(answer, (destination, format), &progress, interrupted).await;
+    let written = async {
+        let interrupted = interruption()?;
+        let destination = Destination::prepare(path, format, existing)?;
+        write(backend.sql(&query, at), destination, &progress, interrupted).await
+    };
+    let written = Box::pin(written).await.map_err(|failure| explain_deadline(failure, &backend));
     let seconds = progress.finish();
     let printed = written.and_then(|Exported { index, rows, bytes }| {
         note(&format!("{} rows in {seconds:.2} s ({})", grouped(rows), rate(rows, seconds)));
@@ -59,7 +61,7 @@ pub(super) async fn run(arguments: &args::Export, settings: &Settings) -> Result
 /// Writes the result of a query to its end, or leaves nothing when it fails or is interrupted.
 pub(super) async fn write(
     answer: impl Future<Output = Result<Answer, Failure>>,
-    (destination, format): (Destination, Format),
+    destination: Destination,
     progress: &Exporting,
     interrupted: impl Future<Output = Failure>,
 ) -> Result<Exported, Failure> {
@@ -69,7 +71,7 @@ pub(super) async fn write(
         failure = &mut interrupted => return Err(failure),
         answer = Box::pin(answer) => answer?,
     };
-    let mut export = Export::begin(destination, format, &answer.schema)?;
+    let mut export = Export::begin(destination, &answer.schema)?;
     let mut rows = 0;
     let copy = async {
         while let Some(batch) = answer.batches.next().await.transpose()? {
@@ -92,6 +94,16 @@ pub(super) async fn write(
             export.abort().await;
             Err(failure)
         }
+    }
+}
+
+fn explain_deadline(failure: Failure, backend: &Backend) -> Failure {
+    match (failure.kind, backend) {
+        ("DEADLINE", Backend::Remote(_)) => failure.with_hint(
+            "the shorter --statement-timeout of this command and of `alluvium serve` applies: \
+             raise it, or export in parts with --sql and --as-of",
+        ),
+        _ => failure,
     }
 }
 

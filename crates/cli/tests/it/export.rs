@@ -95,7 +95,7 @@ fn an_export_replaces_only_on_request_and_only_when_it_succeeds() {
     assert_eq!(bytes(path("parquet").as_ref()), bytes(&lake.root().join("expected.parquet")));
 
     let error = lake.error(1, &["export", "cities", &lake.dir(), "--format=lance", "--overwrite"]);
-    assert!(error["message"].as_str().expect("text").contains("neither a regular file"), "{error}");
+    assert!(error["message"].as_str().expect("text").contains("not a Lance dataset"), "{error}");
     assert_eq!(lake.ids(), [1, 2, 3]);
 }
 
@@ -105,7 +105,15 @@ fn a_column_that_the_format_cannot_hold_is_refused_by_name() {
     let before = names(lake.root());
     let offset = "arrow_cast(0, 'Timestamp(Second, Some(\"+05:30\"))') AS zoned";
     let far = "arrow_cast(9223372036854775807, 'Timestamp(Second, None)') AS far";
+    let day = "arrow_cast(2147483647, 'Date32') AS day";
+    let span = "arrow_cast(9223372036854775807, 'Duration(Second)') AS span";
+    let half = format!("CAST('6{}' AS DECIMAL(38, 0))", "0".repeat(37));
+    let sums = format!("[{half} + {half}] AS sums");
     for (format, columns, named) in [
+        ("jsonl", day, "day"),
+        ("csv", day, "day"),
+        ("csv", span, "span"),
+        ("csv", &sums, "sums"),
         ("lance", "id, 1 AS \"a.b\"", "a.b"),
         ("lance", "id, 1 AS \"a`b\"", "a`b"),
         ("lance", "id AS _rowid", "_rowid"),
@@ -138,6 +146,8 @@ fn an_export_that_is_requested_wrongly_changes_nothing() {
         (2, "USAGE", &["out.csv", "--sql", "DELETE FROM cities RETURNING id"]),
         (1, "NOT_FOUND", &["towns", "out.csv"]),
         (1, "IO", &["cities", "missing/out.csv"]),
+        (1, "IO", &["cities", "missing/", "--format", "csv"]),
+        (1, "IO", &["cities", ".", "--format", "csv", "--overwrite"]),
     ] {
         assert_eq!(lake.error(code, &[&["export"], args].concat())["kind"], kind, "{args:?}");
     }

@@ -1,4 +1,5 @@
-//! The last step of the demonstration: the flights exported as Lance, and read back without the node.
+//! The last step of the demonstration: the flights exported as Lance, and read back without the
+//! node.
 
 use std::path::Path;
 
@@ -22,7 +23,7 @@ pub(super) async fn export_and_read_back(
     let path = std::path::absolute(directory.join(format!("{DATASET}.lance")));
     let path = path.map_err(|error| Failure::io("resolve the directory", &error))?;
     let query = export::select_all(DATASET);
-    let target = (Destination::prepare(&path, Existing::Refuse)?, Format::Lance);
+    let target = Destination::prepare(&path, Format::Lance, Existing::Refuse)?;
     let (answer, progress) = (backend.sql(&query, Moment::default()), Exporting::start());
     let exported = export::write(answer, target, &progress, std::future::pending()).await;
     progress.finish();
