@@ -1,8 +1,9 @@
 //! Unity build of RocksDB: its 329 source files as a few translation units.
 //!
 //! `librocksdb-sys` compiles each file alone, which mostly parses the same headers again. In this
-//! repository `.cargo/config.toml` makes it skip that, and this script supplies the library. Elsewhere
-//! (`cargo install --git`, an embedding program) that file is not read, and this script does nothing.
+//! repository `.cargo/config.toml` makes it skip that, and this script supplies the library.
+//! Elsewhere (`cargo install --git`, an embedding program) that file is not read, and this script
+//! does nothing.
 //!
 //! The library is cached in the target directory, because Cargo runs this script again for a new
 //! checkout, another profile or other features.
@@ -61,7 +62,8 @@ fn main() -> Result<()> {
     Ok(())
 }
 
-/// Returns where the library is cached: beside the directories of the profiles, under the sources' version.
+/// Returns where the library is cached: beside the directories of the profiles, under the sources'
+/// version.
 fn cache_path(sources: &Path, out: &Path, level: &str) -> Result<PathBuf> {
     // OUT_DIR is <target>/<profile>/build/<package>/out.
     let target = out.ancestors().nth(4).ok_or("OUT_DIR is not inside a target directory")?;
@@ -91,7 +93,11 @@ fn compile(sources: &Path, out: &Path, platform: &[&str], level: &str) -> Result
     for name in common.iter().chain(platform).chain(&["ROCKSDB_SUPPORT_THREAD_LOCAL"]) {
         build.define(name, "1");
     }
-    build.cpp(true).std("c++17").opt_level_str(level).debug(false).warnings(false).flag("-w");
+    if level == "g" {
+        // At this level GCC cannot honor the `always_inline` of xxHash.
+        build.define("XXH_NO_INLINE_HINTS", "1");
+    }
+    build.cpp(true).std("c++17").opt_level_str(level).debug(false).warnings(false);
     build.cargo_metadata(false).try_compile("rocksdb")?;
     Ok(())
 }

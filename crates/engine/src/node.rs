@@ -117,7 +117,8 @@ impl Node {
         Self::open_boxed(config).await
     }
 
-    /// An `async fn` is compiled in each crate that awaits it, and this one holds all of openraft. Boxed, it is compiled here.
+    /// An `async fn` is compiled in each crate that awaits it, and this one holds all of openraft.
+    /// Boxed, it is compiled here.
     fn open_boxed(config: Config) -> BoxFuture<'static, Result<Self, Error>> {
         Box::pin(Self::open_parts(config))
     }

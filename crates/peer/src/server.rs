@@ -117,7 +117,8 @@ impl PeerServer {
         self.run_boxed(own, node, host, peers, shutdown.boxed()).await
     }
 
-    /// Not generic and boxed, so that the services are compiled here and not in each caller's crate.
+    /// Not generic and boxed, so that the services are compiled here and not in each caller's
+    /// crate.
     fn run_boxed(
         self,
         own: Identity,

@@ -50,8 +50,9 @@ const SPILLED_BYTES_MIN: u64 = 64 * 1024 * 1024;
 
 /// What all queries share.
 pub(crate) struct SharedSession {
-    /// Behind `dyn` for compile time. A session reaches every type of the SQL syntax tree, and each `async` trait method
-    /// that holds a node would otherwise have the compiler prove all of them `Send` and `Sync` again.
+    /// Behind `dyn` for compile time. A session reaches every type of the SQL syntax tree, and each
+    /// `async` trait method that holds a node would otherwise have the compiler prove all of them
+    /// `Send` and `Sync` again.
     template: Box<dyn Deref<Target = SessionState> + Send + Sync>,
     /// What programs ask that expect Postgres.
     pub(crate) server: Arc<Server>,

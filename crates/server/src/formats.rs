@@ -1,7 +1,8 @@
 //! Formats of rows, and their writers: a batch in, its bytes out.
 //!
 //! It must not change a value: what a format has no sign for is refused before the first byte, or written by the rules of
-//! `alluvium_rows::text`. Invariant: the bytes of a writer are one document, from its head to its end.
+//! `alluvium_rows::text`. Invariant: the bytes of a writer are one document, from its head to its
+//! end.
 
 use alluvium_parquet::StreamedFile;
 use alluvium_rows::text::{JsonRows, LargeIntegers, flatten};

@@ -153,7 +153,8 @@ impl Server {
         self.run_boxed(node, shutdown.boxed()).await
     }
 
-    /// Not generic and boxed, so that the services are compiled here and not in each caller's crate.
+    /// Not generic and boxed, so that the services are compiled here and not in each caller's
+    /// crate.
     fn run_boxed(
         self,
         node: Node,

@@ -41,7 +41,8 @@ pub(crate) fn dev_with_tests() -> Result<()> {
     child::run(&mut dev_cargo(&EVERY_TARGET)?)
 }
 
-/// Fails if rustc or clippy warned in the dev build. Cargo repeats the warnings of what is built already.
+/// Fails if rustc or clippy warned in the dev build. Cargo repeats the warnings of what is built
+/// already.
 pub(crate) fn check_lints() -> Result<()> {
     ensure!(has_clippy(), "clippy is not installed: run `rustup component add clippy`");
     let messages =

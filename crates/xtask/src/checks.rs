@@ -63,7 +63,8 @@ pub(crate) fn test(args: &[String]) -> Result<()> {
     steps.conclude("test")
 }
 
-/// Runs nextest alone on the build of `test`, with the long tests included. Arguments go to nextest.
+/// Runs nextest alone on the build of `test`, with the long tests included. Arguments go to
+/// nextest.
 pub(crate) fn only_tests(args: &[String]) -> Result<()> {
     let python = setup::test_tools()?;
     child::run(nextest(Extent::All, &python)?.args(args))

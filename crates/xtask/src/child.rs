@@ -69,10 +69,6 @@ pub(crate) fn cargo<S: AsRef<OsStr>>(args: &[S]) -> Result<Command> {
             command.env_remove(name);
         }
     }
-    // `cargo xtask` passes it on from .cargo/config.toml. A checkout of an older revision has no such build.
-    if non_empty_var("ROCKSDB_LIB_DIR").is_some_and(|value| value == "unity-build") {
-        command.env_remove("ROCKSDB_LIB_DIR");
-    }
     for name in FLAG_OVERRIDES {
         if non_empty_var(name).is_some() {
             OVERRIDE_NOTICE.call_once(|| {

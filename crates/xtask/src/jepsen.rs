@@ -35,7 +35,7 @@ const SHORT: [&str; 6] = [
     "--seed",
     "1",
 ];
-/// The planted bugs that `cargo xtask test --all` must see caught.
+/// The injected bugs that `cargo xtask test --all` must see caught.
 const SHORT_PROOF: [&str; 5] = [
     "--self-proof",
     "--plants",
@@ -47,7 +47,7 @@ const SHORT_PROOF: [&str; 5] = [
 /// What an optimized build needs to have the planted bugs; any other has them, asleep.
 const PLANTED: &str = "alluvium-cli/planted";
 const SIMULATOR: &str = "alluvium-simulation";
-/// The planted bugs that the simulator must find there: each in seconds.
+/// The injected bugs that the simulator must find there: each in seconds.
 const SIMULATED_PROOF: [&str; 5] = [
     "--self-proof",
     "--plants",
@@ -120,11 +120,11 @@ pub(crate) fn prove() -> Result<()> {
     simulated.and(judge(proof.args(SHORT_PROOF).arg("--out").arg(target.join("jepsen/proof"))))
 }
 
-/// Builds program and harness in release; returns a copy of the program.
+/// Builds the binary and the harness in release; returns a copy of the binary.
 fn build(is_planted: bool) -> Result<PathBuf> {
     let features = if is_planted { &["--features", PLANTED][..] } else { &[] };
-    // One after the other: together they would have the features of both, which is another program than the
-    // one that is delivered, and its heavy libraries once more.
+    // One after the other: together they would have the features of both, which is another program
+    // than the one that is delivered, and its heavy libraries once more.
     child::run(child::cargo(&RELEASE)?.args(features))?;
     child::run(&mut child::cargo(&["build", "--release", "--package", HARNESS])?)?;
     keep("release", if is_planted { "alluvium-planted-release" } else { "alluvium-release" })
@@ -162,7 +162,12 @@ fn build_previous(revision: &str) -> Result<PathBuf> {
     }
     let tree = Worktree::add(kept("previous")?, commit)?;
     tree.tell_apart(commit)?;
-    child::run(child::cargo(&RELEASE)?.current_dir(&tree.path))?;
+    let mut build = child::cargo(&RELEASE)?;
+    if !tree.path.join("crates/metastore/build.rs").exists() {
+        // That revision has no unity build, and may inherit the configuration that selects it.
+        build.env("ROCKSDB_COMPILE", "1");
+    }
+    child::run(build.current_dir(&tree.path))?;
     keep("release", &name)
 }
 

@@ -325,8 +325,7 @@ fn has_locked(environment: &Path, lock: &Path) -> Result<bool> {
 fn pip_install(interpreter: &Path, pins: &[(&str, &str)]) -> Result<()> {
     let mut install = Command::new(interpreter);
     install.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check"]);
-    // Most modules are never imported, and the others are compiled when they first are.
-    child::run(install.arg("--no-compile").args(requirements(pins)))?;
+    child::run(install.args(requirements(pins)))?;
     let found = has_pins(interpreter, pins);
     ensure!(found, "pip ran, and {} does not find {pins:?}", interpreter.display());
     Ok(())

@@ -1,4 +1,5 @@
-//! Whole nodes in one process, through the public API. One binary, so that DataFusion is linked once.
+//! Whole nodes in one process, through the public API. One binary, so that DataFusion is linked
+//! once.
 
 mod cluster;
 mod node;

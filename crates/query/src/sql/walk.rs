@@ -1,7 +1,8 @@
 //! Walks of a syntax tree that are compiled once, for all visitors.
 //!
 //! sqlparser's `visit` is generic over the visitor, and each instance is code for all of its node
-//! types. Use [`Walk::walk`] and [`WalkMut::walk_mut`] instead: they call the visitor through `dyn`.
+//! types. Use [`Walk::walk`] and [`WalkMut::walk_mut`] instead: they call the visitor through
+//! `dyn`.
 
 #![expect(clippy::disallowed_methods, reason = "the one instance of each walk")]
 
