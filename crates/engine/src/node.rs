@@ -120,10 +120,10 @@ impl Node {
     /// An `async fn` is compiled in each crate that awaits it, and this one holds all of openraft.
     /// Boxed, it is compiled here.
     fn open_boxed(config: Config) -> BoxFuture<'static, Result<Self, Error>> {
-        Box::pin(Self::open_parts(config))
+        Box::pin(Self::assemble(config))
     }
 
-    async fn open_parts(config: Config) -> Result<Self, Error> {
+    async fn assemble(config: Config) -> Result<Self, Error> {
         let mut port = config.peer.as_ref().map(Port::bind).transpose()?;
         let (dir, quarantine) = Box::pin(opening::enter(&config, port.as_ref())).await?;
         let log = Box::pin(repair::open_log(&config, &dir, port.as_mut())).await?;
