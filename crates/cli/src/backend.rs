@@ -50,6 +50,7 @@ pub(crate) fn node_config(directory: &Path, settings: &Settings) -> Result<Confi
     config.pinned_memory_bytes = settings.pinned_memory.unwrap_or(config.pinned_memory_bytes);
     config.answer_cache_bytes = settings.answer_cache.unwrap_or(config.answer_cache_bytes);
     config.statement_timeout = settings.statement_timeout.unwrap_or(config.statement_timeout);
+    config.segment_bytes = settings.segment_bytes.map_or(config.segment_bytes, |it| it as u64);
     for (name, url) in &settings.buckets {
         let store = alluvium_engine::open_s3(url, alluvium_engine::variables());
         let store = store.map_err(|error| Failure::usage(error.to_string()))?;

@@ -17,7 +17,7 @@ use crate::args::{Global, LogFormat};
 use crate::failure::Failure;
 use crate::output::Format;
 
-const KEYS: [&str; 15] = [
+const KEYS: [&str; 16] = [
     "data_dir",
     "listen",
     "connect",
@@ -26,6 +26,7 @@ const KEYS: [&str; 15] = [
     "pinned_memory",
     "answer_cache",
     "statement_timeout",
+    "segment_bytes",
     "buckets",
     "log_level",
     "log_format",
@@ -56,6 +57,7 @@ struct Written {
     pinned_memory: Option<toml_value::Text>,
     answer_cache: Option<toml_value::Text>,
     statement_timeout: Option<toml_value::Text>,
+    segment_bytes: Option<toml_value::Text>,
     buckets: Option<toml_value::Texts>,
     log_level: Option<String>,
     log_format: Option<LogFormat>,
@@ -123,6 +125,8 @@ pub(crate) struct Settings {
     /// For answers that may be given again.
     pub(crate) answer_cache: Option<usize>,
     pub(crate) statement_timeout: Option<Duration>,
+    /// The size of a log segment; the flag `--segment-bytes` overrides it.
+    pub(crate) segment_bytes: Option<usize>,
     /// Shared buckets: names and addresses.
     pub(crate) buckets: BTreeMap<String, String>,
     pub(crate) log_level: Option<String>,
@@ -200,6 +204,7 @@ fn settle(flags: &Global, written: Written) -> Result<Settings, Failure> {
     let pinned = flags.pinned_memory.clone().or(written.pinned_memory.map(text));
     let answers = flags.answer_cache.clone().or(written.answer_cache.map(text));
     let timeout = flags.statement_timeout.clone().or(written.statement_timeout.map(text));
+    let segment = written.segment_bytes.map(text);
     Ok(Settings {
         place,
         data_dir: flags.data_dir.clone().or(written.data_dir),
@@ -209,6 +214,7 @@ fn settle(flags: &Global, written: Written) -> Result<Settings, Failure> {
         pinned_memory: pinned.as_deref().map(parse_limit).transpose()?,
         answer_cache: answers.as_deref().map(parse_limit).transpose()?,
         statement_timeout: timeout.as_deref().map(parse_duration).transpose()?,
+        segment_bytes: segment.as_deref().map(parse_bytes).transpose()?,
         buckets: named_buckets(match flags.bucket.is_empty() {
             true => written.buckets.map(toml_value::Texts::into_texts).unwrap_or_default(),
             false => flags.bucket.clone(),

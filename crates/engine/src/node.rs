@@ -124,6 +124,7 @@ impl Node {
     }
 
     async fn assemble(config: Config) -> Result<Self, Error> {
+        opening::check_segment_bytes(&config)?;
         let mut port = config.peer.as_ref().map(Port::bind).transpose()?;
         let (dir, quarantine) = Box::pin(opening::enter(&config, port.as_ref())).await?;
         let log = Box::pin(repair::open_log(&config, &dir, port.as_mut())).await?;

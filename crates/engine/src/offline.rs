@@ -40,6 +40,7 @@ pub use recover::{Recovered, recover_directory};
 /// # Errors
 /// [`Error::DirectoryLocked`] when a process has the directory open, and whatever else kept it from looking.
 pub async fn verify_directory(config: &Config) -> Result<VerifyReport, Error> {
+    crate::opening::check_segment_bytes(config)?;
     let dir = DataDir::look(&config.data_dir, config.node_id)?;
     let scratch = tempfile::tempdir();
     let path = std::env::temp_dir();

@@ -166,6 +166,17 @@ impl OpenLog {
     }
 }
 
+/// Refuses a segment size that the log cannot have, before anything is created.
+pub(crate) fn check_segment_bytes(config: &Config) -> Result<(), Error> {
+    use alluvium_wal::limits::{SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN, SEGMENT_HEADER_BYTES};
+    let is_in_range = (SEGMENT_BYTES_MIN..=SEGMENT_BYTES_MAX).contains(&config.segment_bytes);
+    if is_in_range && config.segment_bytes.is_multiple_of(SEGMENT_HEADER_BYTES) {
+        return Ok(());
+    }
+    let reason = "segment_bytes must be a multiple of 4 KiB between 16 KiB and 1 GiB";
+    Err(alluvium_raft::Error::Config { reason }.into())
+}
+
 /// Returns how the log of a directory is opened.
 pub(crate) fn log_options(identity: Identity, segment_bytes: u64) -> Options {
     let owner = alluvium_wal::Owner { cluster: identity.cluster_id, node: identity.node_id };

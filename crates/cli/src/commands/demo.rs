@@ -253,6 +253,7 @@ mod tests {
             pinned_memory: None,
             answer_cache: None,
             statement_timeout: None,
+            segment_bytes: None,
             buckets: std::collections::BTreeMap::new(),
             log_level: None,
             log_format: LogFormat::Text,

@@ -250,6 +250,7 @@ mod tests {
             pinned_memory: None,
             answer_cache: None,
             statement_timeout: limit.map(Duration::from_secs),
+            segment_bytes: None,
             log_level: None,
             log_format: LogFormat::Text,
             otlp_endpoint: None,

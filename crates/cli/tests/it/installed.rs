@@ -6,6 +6,7 @@ use crate::support::{Lake, Ran, program};
 fn the_demonstration_needs_no_file_and_ends_with_a_lance_export() {
     let lake = Lake::embedded();
     let mut demo = program(lake.root());
+    demo.env_remove("ALLUVIUM_SEGMENT_BYTES");
     let steps = Ran::of(demo.args(["demo", "-o", "json"]).output().expect("starts")).json();
     let steps = steps.as_array().expect("records");
     let told = steps.iter().filter(|step| step["result"] == "done");

@@ -139,3 +139,21 @@ fn an_error_comes_in_the_format_that_results_come_in() {
         assert_eq!((ran.code, ran.out.as_str()), (Some(1), ""));
     }
 }
+
+#[test]
+fn the_segment_size_applies_without_a_server_and_a_wrong_one_creates_nothing() {
+    let lake = Lake::embedded();
+    let register = |size| run(lake.command(&REGISTER).env("ALLUVIUM_SEGMENT_BYTES", size));
+    for wrong in ["much", "100", "10MB"] {
+        let ran = register(wrong);
+        assert!(matches!(ran.code, Some(1 | 2)) && ran.err.starts_with("error: "), "{ran:?}");
+        assert!(wrong == "much" || ran.err.contains("a multiple of 4 KiB"), "{ran:?}");
+        assert!(!lake.root().join("node").exists(), "{wrong}");
+    }
+    register("20MiB").ok();
+    let files = std::fs::read_dir(lake.root().join("node/wal")).expect("a log").flatten();
+    let segments = files.filter(|file| file.file_name().to_string_lossy().starts_with("segment-"));
+    let sizes: Vec<u64> = segments.map(|file| file.metadata().expect("a file").len()).collect();
+    assert_eq!(sizes, [20 << 20]);
+    lake.run(&["verify"]).ok();
+}

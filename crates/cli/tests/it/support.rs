@@ -41,6 +41,8 @@ pub(crate) fn cities() -> Value {
 pub(crate) fn program(home: &Path) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_alluvium"));
     command.env_clear().env("HOME", home).env("USER", USER);
+    // Every opening of a directory reads a whole segment, and the first one writes two.
+    command.env("ALLUVIUM_SEGMENT_BYTES", "16MiB");
     command.current_dir(home).stdin(Stdio::null());
     command
 }

@@ -47,6 +47,7 @@ pub struct Recovered {
 /// When the old directory cannot be looked at, or the new one exists or cannot be written. A directory that is damaged is no
 /// error: nothing is made, and the damage is in the answer.
 pub async fn recover_directory(config: &Config, to: Option<&Path>) -> Result<Recovered, Error> {
+    crate::opening::check_segment_bytes(config)?;
     let dir = DataDir::look(&config.data_dir, config.node_id)?;
     let scratch = tempfile::tempdir();
     let path = std::env::temp_dir();
