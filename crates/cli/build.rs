@@ -1,4 +1,4 @@
-//! Tells the binary which commit it is built from, and whether it is optimized.
+//! Tells the binary which commit it is built from and whether it is optimized, and how to link it.
 
 use std::path::Path;
 use std::process::Command;
@@ -9,6 +9,11 @@ fn main() {
     println!("cargo::rustc-env=ALLUVIUM_COMMIT={commit}");
     let level = std::env::var("OPT_LEVEL").expect("Cargo sets it");
     println!("cargo::rustc-env=ALLUVIUM_OPT_LEVEL={level}");
+    if level == "0" && std::env::var("TARGET").is_ok_and(|target| target.ends_with("linux-gnu")) {
+        // Relocating the unoptimized binary takes 40 ms at each start, and the tests start it
+        // thousands of times. Optimized binaries stay position-independent.
+        println!("cargo::rustc-link-arg-bins=-no-pie");
+    }
 }
 
 fn commit() -> Option<String> {

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use futures::future::{Either, select};
+use futures::future::{BoxFuture, Either, select};
 use openraft::errors::{
     ClientWriteError, Fatal, ForwardToLeader, InitializeError, LinearizableReadError, RaftError,
 };
@@ -85,7 +85,18 @@ impl RaftNode {
         store: Arc<dyn MetaStore>,
         effects: EffectSender,
     ) -> Result<Self, Error> {
-        Self::start_with_peers(config, wal, store, effects, NoPeers).await
+        Self::start_boxed(config, wal, store, effects).await
+    }
+
+    /// Not `async`, so that openraft's generic code is compiled in this crate, which the dev profile
+    /// optimizes. Other crates then link to those instances.
+    fn start_boxed(
+        config: RaftConfig,
+        wal: WalHandle,
+        store: Arc<dyn MetaStore>,
+        effects: EffectSender,
+    ) -> BoxFuture<'static, Result<Self, Error>> {
+        Box::pin(Self::start_with_peers(config, wal, store, effects, NoPeers))
     }
 
     /// Starts a node: restores the state from its snapshot if it trails, checks that the log continues it, and
