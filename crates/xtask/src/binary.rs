@@ -12,12 +12,14 @@ use std::process::Command;
 
 use anyhow::{Result, ensure};
 
-use crate::child;
+use crate::{checkouts, child};
 
-/// The binary as it is delivered.
-pub(crate) const RELEASE: [&str; 4] = ["build", "--release", "--package", "alluvium-cli"];
+/// The package of the binary as it is delivered.
+pub(crate) const CLI: &str = "alluvium-cli";
 const EVERY_TARGET: [&str; 4] = ["build", "--bins", "--tests", "--examples"];
 const CLIPPY: &str = "clippy-driver";
+/// What separates the flags in `CLIPPY_ARGS`.
+const CLIPPY_SEPARATOR: &str = "__CLIPPY_HACKERY__";
 
 /// Returns a Cargo command that works on the dev build.
 pub(crate) fn dev_cargo(args: &[&str]) -> Result<Command> {
@@ -25,8 +27,20 @@ pub(crate) fn dev_cargo(args: &[&str]) -> Result<Command> {
     command.args(["--workspace", "--locked"]);
     if has_clippy() {
         // A lint stops neither the demonstration nor a test run: `check_lints` reports it.
-        command.env("RUSTC_WORKSPACE_WRAPPER", CLIPPY).env("CLIPPY_ARGS", "--cap-lints=warn");
+        let mut flags = vec!["--cap-lints=warn".to_owned()];
+        flags.extend(checkouts::remap_flags()?);
+        command.env("RUSTC_WORKSPACE_WRAPPER", CLIPPY);
+        command.env("CLIPPY_ARGS", flags.join(CLIPPY_SEPARATOR));
     }
+    Ok(command)
+}
+
+/// Returns a Cargo command that builds `packages` in release, as `cargo install` does: without the
+/// flags of `.cargo/config.toml`, which only the simulators need.
+pub(crate) fn release_cargo(packages: &[&str]) -> Result<Command> {
+    let mut command = child::cargo(&["build", "--release"])?;
+    command.args(packages.iter().flat_map(|package| ["--package", package]));
+    command.env("CARGO_ENCODED_RUSTFLAGS", "");
     Ok(command)
 }
 
@@ -54,7 +68,7 @@ pub(crate) fn check_lints() -> Result<()> {
 
 /// Builds the optimized binary, and returns its path.
 pub(crate) fn release() -> Result<PathBuf> {
-    child::run(child::cargo(&RELEASE)?.arg("--locked"))?;
+    child::run(release_cargo(&[CLI])?.arg("--locked"))?;
     Ok(child::target_dir()?.join("release/alluvium"))
 }
 

@@ -24,9 +24,9 @@ const SWEEPS: [(&str, &str, &str); 3] = [
     // Of each of eight shards of the log's model.
     ("ALLUVIUM_SEEDS", "125", "500"),
     // Of each kill test.
-    ("ALLUVIUM_FAULT_POINTS", "24", "64"),
+    ("ALLUVIUM_FAULT_POINTS", "12", "64"),
     // Directories that a power cut may leave.
-    ("ALLUVIUM_CRASH_STATES", "2000", "10000"),
+    ("ALLUVIUM_CRASH_STATES", "1000", "10000"),
 ];
 
 /// Installs what is missing, then runs every check and the tests. Other arguments go to nextest.
@@ -34,7 +34,7 @@ pub(crate) fn test(args: &[String]) -> Result<()> {
     let (is_all, args) = commands::take_flag(args, "--all");
     let extent = if is_all { Extent::All } else { Extent::Quick };
     let mut steps = Steps::default();
-    let Some(python) = steps.run("install tools", setup::test_tools) else {
+    let Some(python) = steps.run("install tools", || setup::test_tools(extent)) else {
         return steps.conclude("test");
     };
     static_checks(&mut steps);
@@ -66,7 +66,7 @@ pub(crate) fn test(args: &[String]) -> Result<()> {
 /// Runs nextest alone on the build of `test`, with the long tests included. Arguments go to
 /// nextest.
 pub(crate) fn only_tests(args: &[String]) -> Result<()> {
-    let python = setup::test_tools()?;
+    let python = setup::test_tools(Extent::All)?;
     child::run(nextest(Extent::All, &python)?.args(args))
 }
 

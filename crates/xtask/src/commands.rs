@@ -1,5 +1,6 @@
 //! The short commands: each builds something and runs it.
 
+use crate::checks::Extent;
 use crate::tidy::doc_hash;
 use crate::tree::Tree;
 use crate::{binary, child, setup, stats as size_tables, tidy as rules, ui};
@@ -61,7 +62,7 @@ pub(crate) fn fix() -> Result<()> {
 
 /// Runs the fault tests at every point: a kill before and after each call that changes a file.
 pub(crate) fn fault(args: &[String]) -> Result<()> {
-    let python = setup::test_tools()?;
+    let python = setup::test_tools(Extent::Quick)?;
     let mut tests = binary::dev_cargo(&["nextest", "run", "--profile", "fault"])?;
     tests.args(args);
     child::run(tests.env("ALLUVIUM_PYTHON", python).env("ALLUVIUM_FAULT_POINTS", "all"))
@@ -94,7 +95,7 @@ pub(crate) fn load(args: &[String]) -> Result<()> {
         [flag, minutes] if flag == "--minutes" => minutes.parse().context("--minutes N")?,
         _ => bail!("usage: cargo xtask load [--minutes N]"),
     };
-    let python = setup::test_tools()?;
+    let python = setup::test_tools(Extent::Quick)?;
     // The tests' own build: its assertions are those under which openraft panicked.
     let mut tests = binary::dev_cargo(&["nextest", "run", "--profile", "load"])?;
     tests.arg("--no-capture").env("ALLUVIUM_PYTHON", python);
@@ -109,8 +110,7 @@ pub(crate) fn bench(args: &[String]) -> Result<()> {
         child::run(&mut child::cargo(&["build", "--release", "--manifest-path", peer])?)?;
     }
     // Together with the program, so that both are built with the same features: one release build.
-    let packages = ["--package", "alluvium-cli", "--package", "alluvium-bench"];
-    child::run(child::cargo(&["build", "--release"])?.args(packages))?;
+    child::run(&mut binary::release_cargo(&[binary::CLI, "alluvium-bench"])?)?;
     let mut command = Command::new(child::target_dir()?.join("release/alluvium-bench"));
     command.current_dir(child::root()?).env("ALLUVIUM_PYTHON", python);
     child::run(command.args(args))
@@ -120,10 +120,10 @@ pub(crate) fn bench(args: &[String]) -> Result<()> {
 pub(crate) fn bench_cluster(args: &[String]) -> Result<()> {
     setup::bench_cluster_tools()?;
     let is_given = args.iter().any(|arg| arg == "--binary" || arg.starts_with("--binary="));
-    let mut build = child::cargo(&["build", "--release", "--package", "alluvium-bench-cluster"])?;
+    let mut build = binary::release_cargo(&["alluvium-bench-cluster"])?;
     if !is_given {
         // Together, so that both are built with the same features.
-        build.args(["--package", "alluvium-cli"]);
+        build.args(["--package", binary::CLI]);
     }
     child::run(&mut build)?;
     let release = child::target_dir()?.join("release");

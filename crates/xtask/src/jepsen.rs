@@ -10,7 +10,7 @@ use std::process::{Command, ExitCode, Stdio};
 
 use anyhow::{Context as _, Result, bail};
 
-use crate::binary::RELEASE;
+use crate::binary::{CLI, release_cargo};
 use crate::checks::Extent;
 use crate::{child, setup, ui};
 
@@ -125,8 +125,8 @@ fn build(is_planted: bool) -> Result<PathBuf> {
     let features = if is_planted { &["--features", PLANTED][..] } else { &[] };
     // One after the other: together they would have the features of both, which is another program
     // than the one that is delivered, and its heavy libraries once more.
-    child::run(child::cargo(&RELEASE)?.args(features))?;
-    child::run(&mut child::cargo(&["build", "--release", "--package", HARNESS])?)?;
+    child::run(release_cargo(&[CLI])?.args(features))?;
+    child::run(&mut release_cargo(&[HARNESS])?)?;
     keep("release", if is_planted { "alluvium-planted-release" } else { "alluvium-release" })
 }
 
@@ -162,7 +162,7 @@ fn build_previous(revision: &str) -> Result<PathBuf> {
     }
     let tree = Worktree::add(kept("previous")?, commit)?;
     tree.tell_apart(commit)?;
-    let mut build = child::cargo(&RELEASE)?;
+    let mut build = release_cargo(&[CLI])?;
     if !tree.path.join("crates/metastore/build.rs").exists() {
         // That revision has no unity build, and may inherit the configuration that selects it.
         build.env("ROCKSDB_COMPILE", "1");

@@ -5,6 +5,7 @@
 //! hold. Invariant: `tidy` and `verify` change nothing; only `fix`, `codegen` and the set-up steps write.
 
 mod binary;
+mod checkouts;
 mod checks;
 mod child;
 mod commands;

@@ -4,6 +4,7 @@
 //! ask for a password where nobody can answer. Invariant: on success everything asked for is present; on
 //! failure the message holds the exact command to run by hand.
 
+use crate::checks::Extent;
 use crate::{child, ui};
 use anyhow::{Context as _, Result, bail, ensure};
 use std::io::IsTerminal as _;
@@ -13,7 +14,7 @@ use std::process::Command;
 const NEXTEST_VERSION: &str = "0.9.143";
 
 /// Readers of Parquet, a server of S3 and clients of Postgres and Flight SQL that are not ours: the interoperability tests work with them.
-const PYTHON_PINS: [(&str, &str); 15] = [
+const PYTHON_PINS: [(&str, &str); 13] = [
     ("ruff", "0.17.8"),
     ("mypy", "2.5.0"),
     ("pyarrow", "26.0.1"),
@@ -27,9 +28,10 @@ const PYTHON_PINS: [(&str, &str); 15] = [
     ("adbc-driver-manager", "1.13.0"),
     ("adbc-driver-flightsql", "1.13.0"),
     ("deltalake", "1.7.0"),
-    ("tpchgen-cli", "4.0.0"),
-    ("schemathesis", "4.32.5"),
 ];
+
+/// What only the long tests and the benchmarks need.
+const LONG_PINS: [(&str, &str); 2] = [("tpchgen-cli", "4.0.0"), ("schemathesis", "4.32.5")];
 
 /// DuckDB with its reader of Delta Lake, which there is for this version only: it lies apart from the newer one.
 const DUCKDB_PINS: [(&str, &str); 3] =
@@ -95,12 +97,12 @@ const PSQL: Need = Need {
 };
 const JAVA: Need = Need {
     package: "default-jdk-headless",
-    reason: "so does the driver of Java",
+    reason: "the tests compile a client of the JDBC driver",
     is_present: || child::probe("javac", &["-version"]).is_some(),
 };
 const JDBC: Need = Need {
     package: "libpostgresql-jdbc-java",
-    reason: "this driver",
+    reason: "the JDBC driver talks to our servers in the tests",
     is_present: || Path::new("/usr/share/java/postgresql.jar").exists(),
 };
 
@@ -120,12 +122,18 @@ pub(crate) fn dist_tools() -> Result<()> {
     system_packages(&[DPKG_DEV])
 }
 
-/// Makes sure that every test can run; returns the Python interpreter for the interoperability tests.
-pub(crate) fn test_tools() -> Result<PathBuf> {
-    system_packages(&[PYTHON, PYTHON_VENV, PSQL, JAVA, JDBC])?;
+/// Makes sure that the tests of `extent` can run; returns the Python interpreter for the
+/// interoperability tests.
+pub(crate) fn test_tools(extent: Extent) -> Result<PathBuf> {
+    system_packages(&[PYTHON, PYTHON_VENV, PSQL])?;
     nextest()?;
     let interpreter = python()?;
+    if extent == Extent::Quick {
+        return Ok(interpreter);
+    }
+    system_packages(&[JAVA, JDBC])?;
     if given_python().is_none() {
+        add_pins(&interpreter, &LONG_PINS)?;
         node_packages(&interpreter)?;
     }
     Ok(interpreter)
@@ -134,7 +142,11 @@ pub(crate) fn test_tools() -> Result<PathBuf> {
 /// Makes sure that every peer of the benchmarks can run; returns the Python interpreter that has them.
 pub(crate) fn bench_tools() -> Result<PathBuf> {
     system_packages(&[PYTHON, PYTHON_VENV])?;
-    python()
+    let interpreter = python()?;
+    if given_python().is_none() {
+        add_pins(&interpreter, &LONG_PINS)?;
+    }
+    Ok(interpreter)
 }
 
 /// Makes sure that the peers of the cluster benchmarks can run.
@@ -283,11 +295,7 @@ fn python() -> Result<PathBuf> {
 /// Installs Node.js in the interpreter's environment, and the locked packages of npm around it, where it finds them.
 fn node_packages(interpreter: &Path) -> Result<()> {
     let environment = child::cache_dir()?.join("venv");
-    if !has_pins(interpreter, &NODE_PINS) {
-        let wanted = requirements(&NODE_PINS).join(" ");
-        ui::warn(&format!("missing: {wanted} in {}", environment.display()));
-        pip_install(interpreter, &NODE_PINS)?;
-    }
+    add_pins(interpreter, &NODE_PINS)?;
     let lock = child::root()?.join(NODE_LOCK);
     if has_locked(&environment, &lock)? {
         return Ok(());
@@ -320,6 +328,15 @@ fn has_locked(environment: &Path, lock: &Path) -> Result<bool> {
     let installed = std::fs::read(environment.join("package-lock.json"));
     let is_whole = environment.join("node_modules/.package-lock.json").exists();
     Ok(is_whole && installed.is_ok_and(|installed| installed == asked))
+}
+
+/// Installs `pins` in the interpreter's environment, unless it has them.
+fn add_pins(interpreter: &Path, pins: &[(&str, &str)]) -> Result<()> {
+    if has_pins(interpreter, pins) {
+        return Ok(());
+    }
+    ui::warn(&format!("missing: {} for {}", requirements(pins).join(" "), interpreter.display()));
+    pip_install(interpreter, pins)
 }
 
 fn pip_install(interpreter: &Path, pins: &[(&str, &str)]) -> Result<()> {
