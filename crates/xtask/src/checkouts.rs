@@ -55,9 +55,11 @@ mod tests {
         assert_eq!(register("/b/inner"), ["/b/inner"]);
         assert_eq!(register("/b"), ["/b", "/b/inner"]);
         assert_eq!(register("/b/inner"), ["/b", "/b/inner"]);
-        let last = (1..CHECKOUTS_MAX).map(|number| register(&format!("/c{number}"))).last();
+        let mut last = Vec::new();
+        for number in 1..CHECKOUTS_MAX {
+            last = register(&format!("/c{number}"));
+        }
         std::fs::remove_dir_all(&target).expect("is removed");
-        let last = last.expect("a list");
         assert_eq!(last.len(), CHECKOUTS_MAX);
         assert_eq!(last[..2], ["/b", "/c1"]);
     }
