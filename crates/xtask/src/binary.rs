@@ -23,6 +23,7 @@ const CLIPPY_SEPARATOR: &str = "__CLIPPY_HACKERY__";
 
 /// Returns a Cargo command that works on the dev build.
 pub(crate) fn dev_cargo(args: &[&str]) -> Result<Command> {
+    checkouts::enter()?;
     let mut command = child::cargo(args)?;
     command.args(["--workspace", "--locked"]);
     if has_clippy() {
@@ -38,6 +39,7 @@ pub(crate) fn dev_cargo(args: &[&str]) -> Result<Command> {
 /// Returns a Cargo command that builds `packages` in release, as `cargo install` does: without the
 /// flags of `.cargo/config.toml`, which only the simulators need.
 pub(crate) fn release_cargo(packages: &[&str]) -> Result<Command> {
+    checkouts::enter()?;
     let mut command = child::cargo(&["build", "--release"])?;
     command.args(packages.iter().flat_map(|package| ["--package", package]));
     command.env("CARGO_ENCODED_RUSTFLAGS", "");

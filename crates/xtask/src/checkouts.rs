@@ -1,4 +1,8 @@
-//! Incremental compilation across the checkouts that share a target directory.
+//! Checkouts that share a target directory.
+//!
+//! Cargo gives our crates the same artifacts in every checkout and compares only modification times,
+//! so it would take the newer build of another checkout for ours. A switch therefore removes the
+//! fingerprints of our crates.
 //!
 //! rustc discards its incremental cache when the working directory changes, unless a
 //! `--remap-path-prefix` hides that directory. It also discards the cache when those flags change.
@@ -15,8 +19,35 @@ use crate::child;
 
 /// The file in the target directory that lists the checkouts, oldest first.
 const LIST: &str = "checkouts.txt";
+/// The file in the target directory that names the checkout of the last build.
+pub(crate) const LAST: &str = "last-checkout.txt";
 /// Deleted checkouts stay listed, because continuous integration clones to the same path again.
 const CHECKOUTS_MAX: usize = 16;
+
+/// Makes the next build compile our crates again if the last one came from another checkout.
+pub(crate) fn enter() -> Result<()> {
+    let target = child::target_dir()?;
+    switch(&target, &child::root()?.to_string_lossy())
+        .with_context(|| format!("record the checkout in {}", target.display()))
+}
+
+#[expect(clippy::disallowed_methods, reason = "a lost record costs only a rebuild")]
+fn switch(target: &Path, checkout: &str) -> std::io::Result<()> {
+    if fs::read_to_string(target.join(LAST)).is_ok_and(|last| last == checkout) {
+        return Ok(());
+    }
+    for profile in ["debug", "release"] {
+        let fingerprints = target.join(profile).join(".fingerprint");
+        fs::create_dir_all(&fingerprints)?;
+        for entry in fs::read_dir(&fingerprints)? {
+            let entry = entry?;
+            if entry.file_name().to_string_lossy().starts_with("alluvium-") {
+                fs::remove_dir_all(entry.path())?;
+            }
+        }
+    }
+    fs::write(target.join(LAST), checkout)
+}
 
 /// Returns the flags for rustc, which are the same in every known checkout.
 pub(crate) fn remap_flags() -> Result<Vec<String>> {
@@ -46,7 +77,23 @@ fn register(target: &Path, checkout: &str) -> Result<Vec<String>> {
 
 #[cfg(test)]
 mod tests {
-    use super::{CHECKOUTS_MAX, register};
+    use super::{CHECKOUTS_MAX, fs, register, switch};
+
+    #[test]
+    fn only_a_switch_removes_fingerprints_and_only_ours() {
+        let target = std::env::temp_dir().join(format!("alluvium-switch-{}", std::process::id()));
+        let paths =
+            ["alluvium-cli-1", "tokio-1"].map(|it| target.join("release/.fingerprint").join(it));
+        let kept = ["/a", "/a", "/b"].map(|checkout| {
+            for path in &paths {
+                fs::create_dir_all(path).expect("a directory");
+            }
+            switch(&target, checkout).expect("is recorded");
+            paths.each_ref().map(|path| path.exists())
+        });
+        fs::remove_dir_all(&target).expect("is removed");
+        assert_eq!(kept, [[false, true], [true, true], [false, true]]);
+    }
 
     #[test]
     fn known_checkouts_get_the_same_list_and_the_oldest_is_evicted() {
@@ -59,7 +106,7 @@ mod tests {
         for number in 1..CHECKOUTS_MAX {
             last = register(&format!("/c{number}"));
         }
-        std::fs::remove_dir_all(&target).expect("is removed");
+        fs::remove_dir_all(&target).expect("is removed");
         assert_eq!(last.len(), CHECKOUTS_MAX);
         assert_eq!(last[..2], ["/b", "/c1"]);
     }

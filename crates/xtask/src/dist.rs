@@ -7,7 +7,7 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
 
-use crate::{binary, child, setup, ui};
+use crate::{binary, checkouts, child, setup, ui};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 const DOCUMENTS: [&str; 2] = ["README.md", "LICENSE"];
@@ -21,10 +21,28 @@ struct Packages {
 pub(crate) fn run(args: &[String]) -> Result<()> {
     ensure!(args.is_empty(), "usage: cargo xtask dist");
     setup::dist_tools()?;
-    let packages = package(&binary::release()?, &child::target_dir()?.join("dist"))?;
+    let binary = binary::release()?;
+    check_commit(&binary)?;
+    let packages = package(&binary, &child::target_dir()?.join("dist"))?;
     for path in [packages.tarball, packages.deb] {
         ui::say(&format!("{} ({} MB)", path.display(), path.metadata()?.len() / 1_000_000));
     }
+    Ok(())
+}
+
+/// Refuses a binary of another commit, which plain Cargo may have left in a shared target directory.
+fn check_commit(binary: &Path) -> Result<()> {
+    let is_checkout = child::root()?.join(".git").exists();
+    let commit = child::probe("git", &["rev-parse", "--short=7", "HEAD"]).filter(|_| is_checkout);
+    let Some(commit) = commit else { return Ok(()) };
+    let version = child::output(Command::new(binary).arg("--version"))?;
+    ensure!(
+        version.contains(commit.trim()),
+        "the release binary is {}, but the checkout is at {}: delete {} and run this again",
+        version.trim(),
+        commit.trim(),
+        child::target_dir()?.join(checkouts::LAST).display()
+    );
     Ok(())
 }
 
