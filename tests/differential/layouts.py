@@ -1,0 +1,24 @@
+"""Layouts: where Alluvium keeps the rows of a table while the statements run."""
+
+from tables import Table
+
+# From the cheapest to set up. In `restarted`, the earlier rows are sealed and the later ones are
+# recovered from the log.
+LAYOUTS = ["unsealed", "sealed", "compacted", "restarted"]
+
+# Steps that are not SQL. A reproduction shows them as these comments, followed by the table.
+SEAL, COMPACT = "-- seal ", "-- compact "
+
+
+def load_steps(table: Table, layout: str) -> list[str]:
+    """Returns the steps that create and fill a table, up to a restart."""
+    steps, writes = [table.create()], table.writes()
+    sealed_writes = {"unsealed": 0, "restarted": len(writes) // 2}.get(layout, len(writes))
+    for index, write in enumerate(writes):
+        steps += [write, SEAL + table.name] if index < sealed_writes else [write]
+    return [*steps, COMPACT + table.name] if layout == "compacted" and writes else steps
+
+
+def steps_after_change(table: str, layout: str) -> list[str]:
+    """Returns the steps that restore the layout after an UPDATE or DELETE."""
+    return {"sealed": [SEAL + table], "compacted": [COMPACT + table]}.get(layout, [])
