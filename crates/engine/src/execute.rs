@@ -8,12 +8,8 @@ use std::sync::Arc;
 use alluvium_query::{Change, Described, NewRows, NewTable};
 use alluvium_state_machine::catalog;
 use alluvium_types::{ErrorKind, LogIndex, Outcome, Rejection, Role, SchemaChange};
-use arrow::array::{
-    Array, AsArray as _, BinaryBuilder, RecordBatch, RecordBatchOptions, new_null_array,
-};
-use arrow::compute::kernels::cmp::distinct;
-use arrow::compute::{CastOptions, cast_with_options};
-use arrow::datatypes::{DataType, Field, SchemaRef};
+use arrow::array::{Array, ArrayRef, RecordBatch, RecordBatchOptions, new_null_array};
+use arrow::datatypes::{Field, SchemaRef};
 use futures::StreamExt as _;
 
 use crate::node::Node;
@@ -402,58 +398,8 @@ pub(crate) fn placed(
     Ok(placed.map_err(alluvium_rows::Error::from)?)
 }
 
-fn cast(values: &dyn Array, field: &Field) -> Result<arrow::array::ArrayRef, Error> {
-    let (from, to) = (values.data_type(), field.data_type());
-    let refused = |reason: String| {
-        Error::from(StatementFault::NotAValue { column: field.name().clone(), reason })
-    };
-    // These have a cast, which takes 1990-01-02 without quotes for day 1987.
-    let is_other = |one: &DataType, other: &DataType| {
-        one.is_numeric() && (other.is_temporal() || *other == DataType::Boolean)
-    };
-    if is_other(from, to) || is_other(to, from) {
-        return Err(refused(format!("{from} is no {to}")));
-    }
-    if *from == DataType::Utf8 && matches!(to, DataType::Binary) {
-        return bytes_of(values, refused);
-    }
-    let strict = CastOptions { safe: false, ..CastOptions::default() };
-    let cast = cast_with_options(values, to, &strict);
-    let cast = cast.map_err(|error| refused(error.to_string()))?;
-    if to.is_integer() && (from.is_floating() || from.is_decimal()) {
-        // The cast cuts fractions off without a word.
-        let back = cast_with_options(cast.as_ref(), from, &strict);
-        let back = back.map_err(|error| refused(error.to_string()))?;
-        let changed = distinct(&arrow::array::make_array(values.to_data()), &back);
-        if changed.map_err(|error| refused(error.to_string()))?.true_count() > 0 {
-            return Err(refused(format!("a number with a fraction is no {to}")));
-        }
-    }
-    Ok(cast)
-}
-
-/// Reads bytes that are written as `\\x` and two digits each; other text stands for its own bytes.
-fn bytes_of(
-    values: &dyn Array,
-    refused: impl Fn(String) -> Error,
-) -> Result<arrow::array::ArrayRef, Error> {
-    let texts = values.as_string::<i32>();
-    let mut bytes = BinaryBuilder::new();
-    for text in texts {
-        match text.map(|text| (text, text.strip_prefix("\\x"))) {
-            None => bytes.append_null(),
-            Some((text, None)) => bytes.append_value(text),
-            Some((text, Some(digits))) => {
-                let pair = |pair: &[u8]| {
-                    let pair = std::str::from_utf8(pair).ok().filter(|pair| pair.len() == 2)?;
-                    u8::from_str_radix(pair, 16).ok()
-                };
-                let decoded: Option<Vec<u8>> = digits.as_bytes().chunks(2).map(pair).collect();
-                let decoded = decoded
-                    .ok_or_else(|| refused(format!("{text:?} is not written as bytes are")))?;
-                bytes.append_value(decoded);
-            }
-        }
-    }
-    Ok(Arc::new(bytes.finish()))
+fn cast(values: &dyn Array, field: &Field) -> Result<ArrayRef, Error> {
+    let assigned = alluvium_rows::cast::assign(values, field.data_type());
+    Ok(assigned
+        .map_err(|reason| StatementFault::NotAValue { column: field.name().clone(), reason })?)
 }

@@ -9,11 +9,12 @@
 //!
 //! Reading order: [`schema`] (Arrow's types and ours), [`conform`], [`ipc`] (the body of an entry),
 //! [`stream`] (what clients send), [`split`], [`keys`], [`adapt`] (older rows under a newer
-//! schema), [`text`] (JSON and CSV), [`fuzz`] (what the fuzz targets call).
+//! schema), [`cast`] (SQL's conversions), [`text`] (JSON and CSV), [`fuzz`] (what the fuzz targets call).
 
 #![deny(missing_docs)]
 
 mod adapt;
+pub mod cast;
 mod conform;
 mod error;
 pub mod fuzz;

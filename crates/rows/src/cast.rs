@@ -1,0 +1,129 @@
+//! Casts with PostgreSQL's results, where those of Arrow truncate, wrap around or misread.
+//!
+//! A value is converted exactly, rounded as PostgreSQL rounds it, or refused. It never becomes NULL.
+
+#![expect(clippy::wildcard_enum_match_arm, reason = "all other casts are Arrow's")]
+
+use std::sync::Arc;
+
+use arrow::array::{Array, ArrayRef, AsArray as _, BinaryArray, ListArray};
+use arrow::compute::kernels::cmp::distinct;
+use arrow::compute::{CastOptions, cast_with_options};
+use arrow::datatypes::{DataType, IntervalUnit, TimeUnit};
+use arrow::error::ArrowError;
+
+mod numbers;
+mod times;
+
+pub use numbers::plain_decimal;
+pub use times::{nanos_per, without_offset};
+
+/// Casts values as SQL's `CAST` does.
+///
+/// # Errors
+/// The first value that the type cannot hold, or a pair of types without a cast.
+pub fn cast(values: &dyn Array, to: &DataType) -> Result<ArrayRef, ArrowError> {
+    use DataType::{
+        Date32, Decimal128, Decimal256, Dictionary, Duration, Float32, Float64, Interval,
+        LargeUtf8, List, Time64, Timestamp, Utf8, Utf8View,
+    };
+    match (values.data_type(), to) {
+        (from, _) if from == to => strict(values, to),
+        (Dictionary(_, from), _) if !matches!(to, Dictionary(..)) => {
+            cast(&strict(values, from)?, to)
+        }
+        (LargeUtf8 | Utf8View, _) if to.is_numeric() || to.is_temporal() => {
+            cast(&strict(values, &Utf8)?, to)
+        }
+        (Float32 | Float64, _) if to.is_integer() => numbers::float_to_integer(values, to),
+        (Float32 | Float64, _) if to.is_decimal() => numbers::float_to_decimal(values, to),
+        (Float64, Float32) => numbers::double_to_real(values),
+        (Decimal128(precision, 1..), _) if to.is_integer() => {
+            strict(&strict(values, &Decimal128((precision + 1).min(38), 0))?, to)
+        }
+        (Decimal256(_, 1..), _) if to.is_integer() => {
+            strict(&strict(values, &Decimal256(76, 0))?, to)
+        }
+        (from, Float32 | Float64) if from.is_decimal() => numbers::decimal_to_float(values, to),
+        (Utf8, Float32 | Float64) => numbers::text_to_float(values.as_string(), to),
+        (Utf8, _) if to.is_decimal() => numbers::text_to_decimal(values.as_string(), to),
+        (Utf8, Date32) => times::text_to_date(values.as_string()),
+        (Utf8, Timestamp(unit, zone)) => times::text_to_timestamp(values.as_string(), *unit, zone),
+        (Utf8, Time64(TimeUnit::Microsecond)) => {
+            times::round_time(&strict(values, &Time64(TimeUnit::Nanosecond))?)
+        }
+        (Time64(TimeUnit::Nanosecond), Time64(TimeUnit::Microsecond)) => times::round_time(values),
+        // Arrow multiplies days without a check, and seconds with one.
+        (Date32, Timestamp(..)) => strict(&strict(values, &Timestamp(TimeUnit::Second, None))?, to),
+        (Timestamp(from, zone), Timestamp(unit, _)) if unit < from => {
+            strict(&times::round_timestamp(values, (*from, *unit), zone)?, to)
+        }
+        (Duration(unit), Interval(IntervalUnit::MonthDayNano)) => times::to_interval(values, *unit),
+        (List(_), List(element)) => {
+            let lists = values.as_list::<i32>();
+            let elements = cast(lists.values(), element.data_type())?;
+            let (offsets, nulls) = (lists.offsets().clone(), lists.nulls().cloned());
+            Ok(Arc::new(ListArray::try_new(Arc::clone(element), offsets, elements, nulls)?))
+        }
+        _ => strict(values, to),
+    }
+}
+
+/// Converts values for a column, as `INSERT` and `UPDATE` do.
+///
+/// Unlike [`cast`], it does not take a number for a date or a boolean, and does not round a
+/// fraction to an integer.
+///
+/// # Errors
+/// Why the column cannot hold one of the values.
+pub fn assign(values: &dyn Array, to: &DataType) -> Result<ArrayRef, String> {
+    let from = values.data_type();
+    // Their cast would take 1990-01-02, written without quotes, for day 1987.
+    let is_unrelated = |one: &DataType, other: &DataType| {
+        one.is_numeric() && (other.is_temporal() || *other == DataType::Boolean)
+    };
+    if is_unrelated(from, to) || is_unrelated(to, from) {
+        return Err(format!("{from} is no {to}"));
+    }
+    if *from == DataType::Utf8 && *to == DataType::Binary {
+        let bytes = values.as_string::<i32>().iter().map(|text| text.map(bytes_of).transpose());
+        return Ok(Arc::new(bytes.collect::<Result<BinaryArray, String>>()?));
+    }
+    let assigned = cast(values, to).map_err(|error| error.to_string())?;
+    if to.is_integer() && (from.is_floating() || from.is_decimal()) {
+        let back = strict(&assigned, from).ok();
+        // The comparison tells -0.0 from 0.0.
+        let same = numbers::without_negative_zero(values);
+        let changed = back.and_then(|back| distinct(&same, &back).ok());
+        if changed.is_none_or(|changed| changed.true_count() > 0) {
+            return Err(format!("a number with a fraction is no {to}"));
+        }
+    }
+    Ok(assigned)
+}
+
+/// Reads `\x` and two hexadecimal digits per byte. Other text stands for its own bytes.
+fn bytes_of(text: &str) -> Result<Vec<u8>, String> {
+    let Some(digits) = text.strip_prefix("\\x") else { return Ok(text.as_bytes().to_vec()) };
+    decode_hex(digits).ok_or_else(|| format!("{text:?} is not written as bytes are"))
+}
+
+/// Reads two hexadecimal digits per byte.
+#[must_use]
+pub fn decode_hex(digits: &str) -> Option<Vec<u8>> {
+    let digit = |digit: u8| u8::try_from(char::from(digit).to_digit(16)?).ok();
+    let (pairs, []) = digits.as_bytes().as_chunks::<2>() else { return None };
+    pairs.iter().map(|[high, low]| Some((digit(*high)? << 4) | digit(*low)?)).collect()
+}
+
+/// Arrow's cast, with an error in place of NULL.
+fn strict(values: &dyn Array, to: &DataType) -> Result<ArrayRef, ArrowError> {
+    cast_with_options(values, to, &CastOptions { safe: false, ..CastOptions::default() })
+}
+
+fn out_of_range(value: impl std::fmt::Display, to: &DataType) -> ArrowError {
+    ArrowError::CastError(format!("{value} is out of range for {to}"))
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,144 @@
+//! Casts between floats, decimals, integers and their text.
+
+use std::sync::Arc;
+
+use arrow::array::{Array, ArrayRef, AsArray as _, StringArray, make_array};
+use arrow::datatypes::{DataType, Decimal128Type, Float32Type, Float64Type};
+use arrow::error::ArrowError;
+
+use super::{out_of_range, strict};
+
+/// The largest exponent that is written out. It is beyond every double.
+const EXPONENT_MAX: u32 = 400;
+
+/// The powers of ten that a double holds exactly.
+const EXACT_POWERS: std::ops::RangeInclusive<i8> = 0..=22;
+
+/// Returns a number in decimal notation without its exponent: `-1.50e1` is `-15.0`.
+///
+/// Returns `None` for text that is not such a number.
+#[must_use]
+pub fn plain_decimal(text: &str) -> Option<String> {
+    let text = text.trim_ascii();
+    let (sign, unsigned) = match text.strip_prefix('-') {
+        Some(unsigned) => ("-", unsigned),
+        None => ("", text.strip_prefix('+').unwrap_or(text)),
+    };
+    let (mantissa, exponent) = match unsigned.split_once(['e', 'E']) {
+        Some((mantissa, exponent)) => (mantissa, exponent.parse::<i32>().ok()?),
+        None => (unsigned, 0),
+    };
+    let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+    let digits = [whole, fraction].concat();
+    let is_number = !digits.is_empty() && digits.bytes().all(|digit| digit.is_ascii_digit());
+    if !is_number || exponent.unsigned_abs() > EXPONENT_MAX {
+        return None;
+    }
+    let shift = usize::try_from(exponent.unsigned_abs()).ok()?;
+    let (digits, point) = match exponent < 0 {
+        true => (format!("{}{digits}", "0".repeat(shift)), whole.len()),
+        false => (digits + &"0".repeat(shift.saturating_sub(fraction.len())), whole.len() + shift),
+    };
+    let (whole, fraction) = digits.split_at(point);
+    let whole = Some(whole.trim_start_matches('0')).filter(|whole| !whole.is_empty());
+    let point = if fraction.is_empty() { "" } else { "." };
+    Some(format!("{sign}{}{point}{fraction}", whole.unwrap_or("0")))
+}
+
+/// Rounds half to even.
+pub(super) fn float_to_integer(values: &dyn Array, to: &DataType) -> Result<ArrayRef, ArrowError> {
+    let doubles = strict(values, &DataType::Float64)?;
+    strict(&doubles.as_primitive::<Float64Type>().unary::<_, Float64Type>(f64::round_ties_even), to)
+}
+
+/// Keeps the 15 digits that every double holds, or the 6 of a real. The rest is binary noise.
+pub(super) fn float_to_decimal(values: &dyn Array, to: &DataType) -> Result<ArrayRef, ArrowError> {
+    let fraction_digits = if *values.data_type() == DataType::Float32 { 5 } else { 14 };
+    let doubles = strict(values, &DataType::Float64)?;
+    let texts = doubles.as_primitive::<Float64Type>().iter();
+    let texts = texts.map(|value| value.map(|value| format!("{value:.fraction_digits$e}")));
+    text_to_decimal(&texts.collect(), to)
+}
+
+/// Rounds half away from zero.
+pub(super) fn text_to_decimal(texts: &StringArray, to: &DataType) -> Result<ArrayRef, ArrowError> {
+    let places = usize::try_from(scale_of(to)).unwrap_or(0);
+    let plain = |text: &str| {
+        let invalid = || ArrowError::CastError(format!("'{text}' is not a valid {to}"));
+        let mut plain = plain_decimal(text).ok_or_else(invalid)?;
+        // One more digit decides the rounding, and Arrow cannot read hundreds.
+        if let Some(point) = plain.find('.') {
+            plain.truncate(point + places + 2);
+        }
+        Ok(plain)
+    };
+    let plain = texts.iter().map(|text| text.map(plain).transpose());
+    strict(&plain.collect::<Result<StringArray, ArrowError>>()?, to)
+}
+
+/// Returns the nearest float.
+pub(super) fn decimal_to_float(values: &dyn Array, to: &DataType) -> Result<ArrayRef, ArrowError> {
+    let scale = scale_of(values.data_type());
+    if let Some(decimals) = values.as_primitive_opt::<Decimal128Type>()
+        && *to == DataType::Float64
+        && EXACT_POWERS.contains(&scale)
+        && decimals.values().iter().all(|value| value.unsigned_abs() < 1 << f64::MANTISSA_DIGITS)
+    {
+        // Both operands are exact, so the division is the only rounding.
+        let divisor = 10_i128.pow(u32::from(scale.unsigned_abs())) as f64;
+        #[expect(clippy::cast_possible_truncation, reason = "each value has at most 53 bits")]
+        let quotients = decimals.unary::<_, Float64Type>(|value| value as i64 as f64 / divisor);
+        return Ok(Arc::new(quotients));
+    }
+    text_to_float(strict(values, &DataType::Utf8)?.as_string(), to)
+}
+
+/// Refuses a number that would become infinite or zero.
+pub(super) fn text_to_float(texts: &StringArray, to: &DataType) -> Result<ArrayRef, ArrowError> {
+    let floats = strict(texts, to)?;
+    let doubles = strict(&floats, &DataType::Float64)?;
+    for (text, double) in texts.iter().zip(doubles.as_primitive::<Float64Type>()) {
+        let (Some(text), Some(double)) = (text, double) else { continue };
+        if double == 0.0 || double.is_infinite() {
+            let mantissa = text.split(['e', 'E']).next().unwrap_or_default();
+            if mantissa.bytes().any(|digit| matches!(digit, b'1'..=b'9')) {
+                return Err(out_of_range(text, to));
+            }
+        }
+    }
+    Ok(floats)
+}
+
+/// Refuses a number that would become infinite or zero.
+pub(super) fn double_to_real(values: &dyn Array) -> Result<ArrayRef, ArrowError> {
+    let reals = values.as_primitive::<Float64Type>().try_unary::<_, Float32Type, _>(|double| {
+        #[expect(clippy::cast_possible_truncation, reason = "the cast rounds to the nearest")]
+        let real = double as f32;
+        let is_lost = real.is_finite() != double.is_finite() || (real == 0.0) != (double == 0.0);
+        match is_lost {
+            true => Err(out_of_range(format!("{double:e}"), &DataType::Float32)),
+            false => Ok(real),
+        }
+    });
+    Ok(Arc::new(reals?))
+}
+
+pub(super) fn without_negative_zero(values: &dyn Array) -> ArrayRef {
+    if let Some(doubles) = values.as_primitive_opt::<Float64Type>() {
+        return Arc::new(doubles.unary::<_, Float64Type>(|value| value + 0.0));
+    }
+    match values.as_primitive_opt::<Float32Type>() {
+        Some(reals) => Arc::new(reals.unary::<_, Float32Type>(|value| value + 0.0)),
+        None => make_array(values.to_data()),
+    }
+}
+
+fn scale_of(decimal: &DataType) -> i8 {
+    match decimal {
+        DataType::Decimal32(_, scale)
+        | DataType::Decimal64(_, scale)
+        | DataType::Decimal128(_, scale)
+        | DataType::Decimal256(_, scale) => *scale,
+        _ => 0,
+    }
+}

@@ -1,0 +1,121 @@
+//! Casts between dates, timestamps, durations and their text.
+
+use std::sync::Arc;
+
+use arrow::array::timezone::Tz;
+use arrow::array::{Array, ArrayRef, AsArray as _, Int64Array, StringArray};
+use arrow::compute::kernels::cast_utils::string_to_datetime;
+use arrow::datatypes::{
+    DataType, Int64Type, IntervalMonthDayNano, IntervalMonthDayNanoType, IntervalUnit,
+    Time64MicrosecondType, Time64NanosecondType, TimeUnit,
+};
+use arrow::error::ArrowError;
+use chrono::Utc;
+
+use super::{out_of_range, strict};
+
+const NANOS_PER_SECOND: i64 = 1_000_000_000;
+const NANOS_PER_DAY: i64 = 86_400 * NANOS_PER_SECOND;
+/// 2000-01-01. PostgreSQL counts from there, so it rounds a tie away from there.
+const POSTGRES_EPOCH_NANOS: i128 = 946_684_800_000_000_000;
+/// The length of `2000-01-01`.
+const DATE_BYTES: usize = 10;
+
+/// Returns the length of a unit in nanoseconds.
+#[must_use]
+pub fn nanos_per(unit: TimeUnit) -> i64 {
+    match unit {
+        TimeUnit::Second => NANOS_PER_SECOND,
+        TimeUnit::Millisecond => 1_000_000,
+        TimeUnit::Microsecond => 1_000,
+        TimeUnit::Nanosecond => 1,
+    }
+}
+
+/// Returns the text of a timestamp up to its offset or time zone.
+#[must_use]
+pub fn without_offset(text: &str) -> &str {
+    let time = text.get(DATE_BYTES + 1..).unwrap_or_default();
+    let offset = time.trim_start_matches(|sign: char| sign.is_ascii_digit() || ":.".contains(sign));
+    text.strip_suffix(offset).unwrap_or(text)
+}
+
+/// Takes the date as it is written, whatever time and offset follow.
+pub(super) fn text_to_date(texts: &StringArray) -> Result<ArrayRef, ArrowError> {
+    fn date(text: &str) -> &str {
+        let has_time = text.len() > DATE_BYTES && string_to_datetime(&Utc, text).is_ok();
+        text.get(..DATE_BYTES).filter(|_| has_time).unwrap_or(text)
+    }
+    let dates: StringArray = texts.iter().map(|text| text.map(date)).collect();
+    strict(&dates, &DataType::Date32)
+}
+
+/// Rounds to the unit. A timestamp without a zone ignores the offset that its text has.
+pub(super) fn text_to_timestamp(
+    texts: &StringArray,
+    unit: TimeUnit,
+    zone: &Option<Arc<str>>,
+) -> Result<ArrayRef, ArrowError> {
+    let to = DataType::Timestamp(unit, zone.clone());
+    let local: Tz = zone.as_deref().unwrap_or("+00:00").parse()?;
+    let read = |text: &str| {
+        let mut read = string_to_datetime(&local, text)?;
+        if zone.is_none() && without_offset(text) != text {
+            read = string_to_datetime(&local, without_offset(text))?;
+        }
+        let nanos = i128::from(read.timestamp()) * i128::from(NANOS_PER_SECOND)
+            + i128::from(read.timestamp_subsec_nanos());
+        rounded(nanos, unit).ok_or_else(|| out_of_range(format!("'{text}'"), &to))
+    };
+    let counts = texts.iter().map(|text| text.map(read).transpose());
+    strict(&counts.collect::<Result<Int64Array, ArrowError>>()?, &to)
+}
+
+/// Rounds timestamps to a coarser unit, in their own zone.
+pub(super) fn round_timestamp(
+    values: &dyn Array,
+    (from, unit): (TimeUnit, TimeUnit),
+    zone: &Option<Arc<str>>,
+) -> Result<ArrayRef, ArrowError> {
+    let to = DataType::Timestamp(unit, zone.clone());
+    let counts = strict(values, &DataType::Int64)?;
+    let counts = counts.as_primitive::<Int64Type>().try_unary::<_, Int64Type, _>(|count| {
+        let nanos = i128::from(count) * i128::from(nanos_per(from));
+        rounded(nanos, unit).ok_or_else(|| out_of_range(count, &to))
+    });
+    strict(&counts?, &to)
+}
+
+fn rounded(nanos: i128, unit: TimeUnit) -> Option<i64> {
+    let step = i128::from(nanos_per(unit));
+    let half = if nanos < POSTGRES_EPOCH_NANOS { (step - 1) / 2 } else { step / 2 };
+    i64::try_from((nanos + half).div_euclid(step)).ok()
+}
+
+/// Rounds times of day to microseconds. There is no 24:00:00 to round up to.
+pub(super) fn round_time(values: &dyn Array) -> Result<ArrayRef, ArrowError> {
+    let nanos = values.as_primitive::<Time64NanosecondType>();
+    let micros = nanos.try_unary::<_, Time64MicrosecondType, _>(|nanos| {
+        let half_up = nanos.saturating_add(500);
+        let to = DataType::Time64(TimeUnit::Microsecond);
+        match half_up < NANOS_PER_DAY {
+            true => Ok(half_up / 1_000),
+            false => Err(out_of_range("24:00:00", &to)),
+        }
+    });
+    Ok(Arc::new(micros?))
+}
+
+/// Splits durations into days and a time, as PostgreSQL gives a difference of timestamps.
+pub(super) fn to_interval(values: &dyn Array, unit: TimeUnit) -> Result<ArrayRef, ArrowError> {
+    let per_day = NANOS_PER_DAY / nanos_per(unit);
+    let counts = strict(values, &DataType::Int64)?;
+    let intervals = counts.as_primitive::<Int64Type>().try_unary(|count| {
+        let days = i32::try_from(count / per_day).map_err(|_too_many| {
+            out_of_range(count, &DataType::Interval(IntervalUnit::MonthDayNano))
+        })?;
+        Ok::<_, ArrowError>(IntervalMonthDayNano::new(0, days, count % per_day * nanos_per(unit)))
+    });
+    let intervals: arrow::array::PrimitiveArray<IntervalMonthDayNanoType> = intervals?;
+    Ok(Arc::new(intervals))
+}
