@@ -6,10 +6,10 @@ from tree import Node, commas, optional, sql
 DIRECTIONS = ["", "", " DESC", " NULLS FIRST", " DESC NULLS LAST"]
 RANGE_OFFSETS = {
     "int": ["0", "1", "3"],
-    "decimal": ["1", "0.5"],
-    "double": ["1", "0.5"],
+    "decimal": ["0.5", "1"],
+    "double": ["0.5", "1"],
     "date": ["INTERVAL '1 day'"],
-    "timestamp": ["INTERVAL '1 day'", "INTERVAL '1 hour'"],
+    "timestamp": ["INTERVAL '1 hour'", "INTERVAL '1 day'"],
 }
 
 
@@ -137,7 +137,9 @@ class Aggregates:
         bounds.append("UNBOUNDED FOLLOWING")
         first = self.random.choice([0, 1, 1, 2, 3])
         last = self.random.randint(max(first, 1), 4)
-        start, end = (bounds[i].format(self.random.choice(offsets)) for i in (first, last))
+        # Alluvium refuses a frame that ends before it starts. The offsets are in ascending order.
+        sizes = sorted(self.random.choices(offsets, k=2), key=offsets.index, reverse=last == 1)
+        start, end = bounds[first].format(sizes[0]), bounds[last].format(sizes[1])
         return optional(f" {unit} BETWEEN {start} AND {end}")
 
     def over(self, scope: Scope, order: list[Node], frame: Node | str) -> Node:
