@@ -5,7 +5,8 @@
 
 use std::fmt::Write as _;
 
-use datafusion::sql::sqlparser::tokenizer::{Location, Token};
+use datafusion::sql::sqlparser::keywords::Keyword;
+use datafusion::sql::sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan};
 
 use crate::Error;
 use crate::control::offsets;
@@ -46,6 +47,22 @@ pub enum Literal {
 }
 
 impl Literal {
+    /// Returns the digits before and after the point of a decimal, or the most in a list of them.
+    fn decimal_digits(&self) -> Option<(u8, u8)> {
+        if let Self::List(values) = self {
+            let mut values = values.iter().filter(|value| **value != Self::Null);
+            let first = values.next()?.decimal_digits()?;
+            return values.try_fold(first, |(whole, scale), value| {
+                value.decimal_digits().map(|other| (whole.max(other.0), scale.max(other.1)))
+            });
+        }
+        let Self::Of { sql_type, .. } = self else { return None };
+        let size = sql_type.strip_prefix("DECIMAL(")?.strip_suffix(')')?;
+        let (precision, scale) = size.split_once(", ")?;
+        let (precision, scale): (u8, u8) = (precision.parse().ok()?, scale.parse().ok()?);
+        Some((precision.checked_sub(scale)?, scale))
+    }
+
     fn write(&self, out: &mut String) {
         match self {
             Self::Null => out.push_str("NULL"),
@@ -66,12 +83,17 @@ impl Literal {
                 out.push('\'');
             }
             Self::List(values) => {
+                // DataFusion finds no common type for bytes and an untyped NULL.
+                let has_bytes = values.iter().any(|value| matches!(value, Self::Bytes(_)));
                 out.push_str("ARRAY[");
                 for (place, value) in values.iter().enumerate() {
                     if place > 0 {
                         out.push(',');
                     }
-                    value.write(out);
+                    match has_bytes && *value == Self::Null {
+                        true => out.push_str("CAST(NULL AS BYTEA)"),
+                        false => value.write(out),
+                    }
                 }
                 out.push(']');
             }
@@ -98,17 +120,28 @@ fn quote(text: &str, out: &mut String) {
 /// [`Error::ParameterMissing`] for one that has no value; [`Error::Syntax`]; [`Error::TooComplex`] when it becomes too long to be run.
 pub fn bind(text: &str, values: &[Option<Literal>]) -> Result<String, Error> {
     let places = places(text)?;
-    let starts = offsets(text, places.iter().map(|(start, _, _)| *start));
-    let ends = offsets(text, places.iter().map(|(_, end, _)| *end));
+    let ends = |place: &Place| [place.span.start, place.span.end, place.numeric_end];
+    let offsets = offsets(text, places.iter().flat_map(ends));
     let mut bound = String::with_capacity(text.len());
     let mut rest = 0;
-    for ((_, _, number), (start, end)) in places.into_iter().zip(starts.into_iter().zip(ends)) {
+    for (Place { number, .. }, &[start, end, numeric_end]) in
+        places.into_iter().zip(offsets.as_chunks::<3>().0)
+    {
         bound.push_str(text.get(rest..start).expect("tokens follow each other"));
         rest = end;
         let value = number.checked_sub(1).and_then(|place| values.get(place));
-        match value.ok_or(Error::ParameterMissing { number })? {
+        let value = value.ok_or(Error::ParameterMissing { number })?;
+        match value {
             Some(value) => value.write(&mut bound),
             None => write_to(&mut bound, format_args!("${number}")),
+        }
+        // A plain `numeric` has a fixed scale here, which would round the value.
+        if end < numeric_end
+            && let Some((whole, scale)) = value.as_ref().and_then(Literal::decimal_digits)
+        {
+            bound.push_str(text.get(end..numeric_end).expect("tokens follow each other"));
+            write_to(&mut bound, format_args!("({}, {scale})", whole.saturating_add(scale)));
+            rest = numeric_end;
         }
         // A value can stand in a text thousands of times.
         check_bytes(&bound)?;
@@ -122,19 +155,37 @@ pub fn bind(text: &str, values: &[Option<Literal>]) -> Result<String, Error> {
 /// # Errors
 /// [`Error::Syntax`]; [`Error::TooComplex`] for a number that is too high.
 pub fn parameters(text: &str) -> Result<usize, Error> {
-    Ok(places(text)?.into_iter().map(|(_, _, number)| number).max().unwrap_or(0))
+    Ok(places(text)?.into_iter().map(|place| place.number).max().unwrap_or(0))
 }
 
-/// Returns where parameters begin and end, and their numbers.
-fn places(text: &str) -> Result<Vec<(Location, Location, usize)>, Error> {
-    let tokens = tokens_of(text)?;
-    let place = |token: &datafusion::sql::sqlparser::tokenizer::TokenWithSpan| {
+/// One occurrence of a parameter.
+struct Place {
+    number: usize,
+    span: Span,
+    /// The end of the type name, if it is cast to `numeric` without a precision; otherwise its own.
+    numeric_end: Location,
+}
+
+fn places(text: &str) -> Result<Vec<Place>, Error> {
+    let mut tokens = tokens_of(text)?;
+    tokens.retain(|token| !matches!(token.token, Token::Whitespace(_)));
+    let token_at = |index: usize| tokens.get(index).map(|token| &token.token);
+    let is_word = |index: usize, keywords: &[Keyword]| matches!(token_at(index), Some(Token::Word(word)) if keywords.contains(&word.keyword));
+    let place = |(index, token): (usize, &TokenWithSpan)| {
         let Token::Placeholder(name) = &token.token else { return None };
         let number = name.strip_prefix('$')?.parse().ok()?;
-        Some((token.span.start, token.span.end, number))
+        let is_cast = token_at(index + 1) == Some(&Token::DoubleColon)
+            || (index >= 2
+                && is_word(index - 2, &[Keyword::CAST])
+                && is_word(index + 1, &[Keyword::AS]));
+        let is_numeric = is_cast
+            && is_word(index + 2, &[Keyword::NUMERIC, Keyword::DECIMAL])
+            && token_at(index + 3) != Some(&Token::LParen);
+        let numeric_end = if is_numeric { tokens[index + 2].span.end } else { token.span.end };
+        Some(Place { number, span: token.span, numeric_end })
     };
-    let places: Vec<(Location, Location, usize)> = tokens.iter().filter_map(place).collect();
-    match places.iter().map(|(_, _, number)| *number).max() {
+    let places: Vec<Place> = tokens.iter().enumerate().filter_map(place).collect();
+    match places.iter().map(|place| place.number).max() {
         Some(value) if PARAMETERS_MAX < value => {
             Err(Error::TooComplex { what: "parameters", value, limit: PARAMETERS_MAX })
         }
@@ -159,6 +210,22 @@ mod tests {
         check("f($2,\n $1)", &[text("a"), text("é'b")], "f('é''b',\n 'a')");
         check("a = ANY($1)", &[Literal::List(vec![Literal::Integer(1)])], "a = ANY(ARRAY[1])");
         check("b = $1", &[Literal::Bytes(vec![0, 255])], "b = X'00ff'");
+    }
+
+    #[test]
+    fn a_plain_numeric_cast_takes_the_digits_of_its_value() {
+        let decimal = |text: &str, size: &str| Literal::Of {
+            text: text.to_owned(),
+            sql_type: format!("DECIMAL({size})"),
+        };
+        let (values, small) = ([decimal("1.25", "3, 2")], "CAST('1.25' AS DECIMAL(3, 2))");
+        check("$1::numeric", &values, &format!("{small}::numeric(3, 2)"));
+        check("CAST($1 AS decimal) + 1", &values, &format!("CAST({small} AS decimal(3, 2)) + 1"));
+        check("$1::numeric(2, 1)", &values, &format!("{small}::numeric(2, 1)"));
+        check("SELECT $1 AS numeric", &values, &format!("SELECT {small} AS numeric"));
+        let list = [Literal::List(vec![decimal("1.25", "3, 2"), decimal("100", "3, 0")])];
+        let expect = format!("ARRAY[{small},CAST('100' AS DECIMAL(3, 0))]::numeric(5, 2)[]");
+        check("$1::numeric[]", &list, &expect);
     }
 
     #[test]

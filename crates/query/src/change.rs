@@ -24,7 +24,7 @@ use crate::catalog::{MAIN, is_main};
 use crate::metadata::DatasetAt;
 use crate::planner::{Found, Planner};
 use crate::recover::{nearest, recover};
-use crate::sql::{ChangeText, Relation, spell_versions};
+use crate::sql::{ChangeText, Relation, assigned, exact_float, spell_versions};
 use crate::table::QueryScope;
 
 mod alter;
@@ -36,8 +36,8 @@ mod values;
 use returning::{called, question};
 use table::one_table;
 pub(crate) use table::{Unqualified, plain_table};
+use values::is_constant;
 pub(crate) use values::write_defaults;
-use values::{exact_float, is_constant, keep_digits};
 
 use crate::sql::walk::WalkMut as _;
 
@@ -252,18 +252,13 @@ impl Planner {
             let rows = format!("VALUES ({})", vec!["NULL"; columns.len()].join(", "));
             return Ok(NewRows { name, columns, rows, is_literal: true, replaces, returning });
         };
-        if let SetExpr::Values(values) = source.body.as_mut() {
-            for row in &mut values.rows {
-                row.iter_mut().zip(&columns).for_each(|(value, name)| {
-                    let field = fields.iter().find(|field| field.name == *name);
-                    keep_digits(value, &field.expect("column() found it there").data_type);
-                });
-            }
-        }
         let is_literal = match source.body.as_ref() {
             SetExpr::Values(values) => values.rows.iter().all(|row| row.iter().all(is_constant)),
             _ => false,
         };
+        let target =
+            |name: &String| dataset.arrow.field_with_name(name).expect("it was found there");
+        assigned::mark_source(&mut source, &columns.iter().map(target).collect::<Vec<_>>());
         let rows = spell_versions(&source.to_string());
         Ok(NewRows { name, columns, rows, is_literal, replaces, returning })
     }
@@ -316,7 +311,7 @@ impl Planner {
             }
             let place = dataset.schema.fields.iter().position(|field| field.name == name);
             let place = place.expect("column() found it there");
-            keep_digits(value, &dataset.schema.fields[place].data_type);
+            assigned::mark_value(value, dataset.arrow.field(place));
             if values[place].replace(value).is_some() {
                 return Err(unsupported(format!("column {name:?} twice in one UPDATE")));
             }

@@ -1,4 +1,4 @@
-//! Sums, differences and products of integers that fail when they do not fit; those of DataFusion wrap around.
+//! Sums, differences, negations and products of integers that fail when they do not fit; those of DataFusion wrap around.
 //!
 //! Must not: touch any other type: decimals are checked already, and floats have infinity. Invariant: what an expression is called stays
 //! the same, which DataFusion sees to for rewrites of this kind.
@@ -16,7 +16,7 @@ use datafusion::logical_expr::expr_rewriter::FunctionRewrite;
 use datafusion::logical_expr::type_coercion::binary::BinaryTypeCoercer;
 use datafusion::logical_expr::{
     ColumnarValue, Expr, ExprSchemable as _, Operator, ReturnFieldArgs, ScalarFunctionArgs,
-    ScalarUDF, ScalarUDFImpl, Signature, Volatility,
+    ScalarUDF, ScalarUDFImpl, Signature, Volatility, lit,
 };
 use datafusion::physical_expr_common::datum::apply;
 
@@ -36,12 +36,20 @@ impl FunctionRewrite for CheckIntegers {
         "check_integers"
     }
 
+    #[expect(clippy::wildcard_enum_match_arm, reason = "nothing else wraps around")]
     fn rewrite(
         &self,
         part: Expr,
         schema: &DFSchema,
         _config: &ConfigOptions,
     ) -> PlanResult<Transformed<Expr>> {
+        let part = match part {
+            Expr::Negative(value) => match value.get_type(schema) {
+                Ok(of) if of.is_signed_integer() => lit(ScalarValue::new_zero(&of)?) - *value,
+                Ok(_) | Err(_) => Expr::Negative(value),
+            },
+            other => other,
+        };
         let Expr::BinaryExpr(BinaryExpr { left, op, right }) = part else {
             return Ok(Transformed::no(part));
         };

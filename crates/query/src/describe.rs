@@ -2,7 +2,7 @@
 //!
 //! Must not: read a row. Invariant: the columns are those of the answer, unless the catalog changes in between.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{DataType, SchemaRef};
@@ -17,9 +17,14 @@ use crate::change::write_defaults;
 use crate::pins::statement::PinText;
 use crate::planner::Planner;
 use crate::recover::recover;
+use crate::semantics::typed_plan;
 use crate::sql::{AnyStatement, ChangeText, as_called, is_change, spell_lists, tell_apart};
 use crate::table::QueryScope;
 use crate::view::define::ViewText;
+
+mod inference;
+
+use inference::{Inference, without_quantifiers};
 
 /// What a statement takes and gives.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,50 +50,49 @@ impl Planner {
         if is_ours {
             return Ok(Described { parameters: vec![None; count], columns: None });
         }
-        let text = |number| Literal::Parameter { number, sql_type: "VARCHAR".to_owned() };
-        let described = match Box::pin(self.described(sql, scope, memory_bytes)).await {
-            // Where nothing tells the type of a parameter, it is text, as in `SELECT $1`.
-            Err(Error::Plan { .. }) if count > 0 => {
-                let typed = bind(sql, &(1..=count).map(text).map(Some).collect::<Vec<_>>())?;
-                Box::pin(self.described(&typed, scope, memory_bytes)).await?
-            }
+        let (sql, lists) = match count {
+            0 => (sql.to_owned(), BTreeSet::new()),
+            _ => without_quantifiers(sql)?,
+        };
+        let planned = |as_text| Box::pin(self.described(&sql, as_text, scope, memory_bytes));
+        let (inference, columns) = match planned(BTreeSet::new()).await {
+            // Some expressions cannot be planned with a parameter of unknown type.
+            Err(Error::Plan { .. }) if count > 0 => planned((1..=count).collect()).await?,
             described => described?,
         };
-        if described.parameters.iter().all(Option::is_some) {
-            return Ok(described);
+        let type_of = |number| inference.type_of(number, lists.contains(&number));
+        let parameters: Vec<_> = (1..=count).map(type_of).collect();
+        let unknown: BTreeSet<_> =
+            (1..=count).filter(|number| parameters[number - 1].is_none()).collect();
+        if unknown.is_empty() {
+            return Ok(Described { parameters, columns });
         }
-        // It was planned as if such a one were NULL, and so was a column that is nothing else.
-        let untold = |(place, told): (usize, &Option<DataType>)| match told {
-            Some(_) => None,
-            None => Some(text(place + 1)),
-        };
-        let typed: Vec<_> = described.parameters.iter().enumerate().map(untold).collect();
-        let typed = bind(sql, &typed)?;
-        let typed = Box::pin(self.described(&typed, scope, memory_bytes)).await;
-        // What takes no text says so when it has its value.
-        Ok(typed.unwrap_or(described))
+        // A parameter without a type is text, as in `SELECT $1`, but it was planned as NULL. An
+        // expression that takes no text reports that when it has its value.
+        let columns = planned(unknown).await.map_or(columns, |(_, columns)| columns);
+        Ok(Described { parameters, columns })
     }
 
+    /// Returns the parameter types and the columns, with the parameters in `as_text` cast to text.
     async fn described(
         &self,
         sql: &str,
+        as_text: BTreeSet<usize>,
         scope: &Arc<QueryScope>,
         memory_bytes: usize,
-    ) -> Result<Described, Error> {
-        let (plan, answer) = self.plans(sql, scope, memory_bytes).await?;
-        let types = |plan: &LogicalPlan| {
-            let types = plan.get_parameter_types();
-            let types = types.map_err(|error| recover(error, &scope.stats, memory_bytes))?;
-            Ok::<_, Error>(types.into_iter().collect::<BTreeMap<_, _>>())
+    ) -> Result<(Inference, Option<SchemaRef>), Error> {
+        let text = |number| {
+            let sql_type = "VARCHAR".to_owned();
+            as_text.contains(&number).then_some(Literal::Parameter { number, sql_type })
         };
-        let planned = [&plan, &answer].into_iter().flatten();
-        let known = planned.map(types).collect::<Result<Vec<_>, _>>()?;
-        let of = |number: usize| {
-            let name = format!("${number}");
-            known.iter().find_map(|types| types.get(&name)?.clone())
+        let sql = match as_text.is_empty() {
+            true => sql.to_owned(),
+            false => bind(sql, &(1..=parameters(sql)?).map(text).collect::<Vec<_>>())?,
         };
-        let columns = answer.map(|answer| as_called(answer.schema().inner()));
-        Ok(Described { parameters: (1..=parameters(sql)?).map(of).collect(), columns })
+        let (plan, answer) = self.plans(&sql, scope, memory_bytes).await?;
+        let mut inference = Inference::new(as_text);
+        [&plan, &answer].into_iter().flatten().for_each(|planned| inference.add(&planned.plan));
+        Ok((inference, answer.map(|answer| answer.columns)))
     }
 
     /// Plans a change for the types of its parameters, if it has any, and what a statement answers, if it does.
@@ -97,7 +101,7 @@ impl Planner {
         sql: &str,
         scope: &Arc<QueryScope>,
         memory_bytes: usize,
-    ) -> Result<(Option<LogicalPlan>, Option<LogicalPlan>), Error> {
+    ) -> Result<(Option<Planned>, Option<Planned>), Error> {
         if !is_change(sql) {
             return Ok((None, Some(self.plan(sql, scope, memory_bytes).await?)));
         }
@@ -119,18 +123,28 @@ impl Planner {
         sql: &str,
         scope: &Arc<QueryScope>,
         memory_bytes: usize,
-    ) -> Result<LogicalPlan, Error> {
+    ) -> Result<Planned, Error> {
         let sql = self.session.server.translate(sql);
         let parsed = AnyStatement::new(&sql)?;
         let names = self.names_in(&parsed.relations, scope)?;
         let mut statement: Statement = parsed.resolve(&names)?;
         take_answer(&mut statement);
         tell_apart(&mut statement)?;
-        spell_lists(&mut statement)?;
+        let literals = spell_lists(&mut statement)?;
         let state = self.state(scope, memory_bytes)?;
         let plan = state.statement_to_plan(statement).await;
-        plan.map_err(|error| recover(error, &scope.stats, memory_bytes))
+        let plan = plan.map_err(|error| recover(error, &scope.stats, memory_bytes))?;
+        // A parameter without a type can make typing fail where its value will not.
+        let typed = typed_plan(plan.clone(), &literals);
+        let columns = as_called(typed.as_ref().unwrap_or(&plan).schema().inner());
+        Ok(Planned { plan, columns })
     }
+}
+
+/// A statement as the SQL planner gives it, and the columns of its result.
+pub(crate) struct Planned {
+    pub(crate) plan: LogicalPlan,
+    columns: SchemaRef,
 }
 
 /// Takes what DataFusion does not plan from a change: its answer, which is planned by itself, and what has no values of its own.

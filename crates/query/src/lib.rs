@@ -13,6 +13,7 @@
 //! `catalog`, `table` (a dataset at an index), `pending` (what a transaction changed), `files`,
 //! `deltas`, `tombstones`, `pins` (files in memory), `answers` (those given before),
 //! [`predicate`] (keys of a predicate), `change` (statements that change something), `access` (those about users), `system` (tables about the log itself and this node),
+//! `semantics` (PostgreSQL's results where DataFusion's differ),
 //! `pg_catalog` (the same for programs that expect Postgres), `checked` and `sums` (integers that do not wrap around),
 //! `light` (questions that wait for nobody's memory), `lengths` (functions whose results no memory holds), `portions` (operators that count less than they keep),
 //! `repeats` and `attempt` (long values that joins copy), `written` (bytes that are written as text).
@@ -54,6 +55,7 @@ mod repeats;
 mod request;
 mod running;
 mod schema_map;
+mod semantics;
 mod session;
 mod sources;
 mod sql;

@@ -24,6 +24,7 @@ use crate::metadata::DatasetAt;
 use crate::pg_catalog::{definitions, privileges, settings, who_asks};
 use crate::recover::{nearest, recover};
 use crate::running::{Asker, cancel_function};
+use crate::semantics::{Literals, check_decorrelated, typed_plan};
 use crate::session::SharedSession;
 use crate::sources::Sources;
 use crate::sql::{
@@ -70,7 +71,7 @@ impl Planner {
         stop: &Stop,
     ) -> Result<SendableRecordBatchStream, Error> {
         let sql = self.session.server.translate(sql);
-        let statement = self.understand(&sql, scope)?;
+        let (statement, literals) = self.understand(&sql, scope)?;
         let asked = Asked::of(&sql, scope);
         if let Some(answer) =
             asked.as_ref().and_then(|asked| scope.answers.get(asked, &scope.stats))
@@ -85,8 +86,10 @@ impl Planner {
             state.config_mut().options_mut().execution.target_partitions = 1;
         }
         let asked = asked.filter(|asked| asked.is_lasting(&plan, scope));
+        let plan = typed_plan(plan, &literals).map_err(recovered)?;
         // The optimizer computes what is constant.
         let plan = state.optimize(&plan).map_err(recovered)?;
+        check_decorrelated(&plan).map_err(recovered)?;
         let attempts = Attempts { state, plan, memory_bytes, stop: stop.clone() };
         let batches = attempts.start().await.map(answer_as_called).map_err(recovered)?;
         Ok(match asked {
@@ -96,17 +99,17 @@ impl Planner {
     }
 
     /// Parses a statement and spells its names as the catalog does.
-    fn understand(&self, sql: &str, scope: &QueryScope) -> Result<Statement, Error> {
+    fn understand(&self, sql: &str, scope: &QueryScope) -> Result<(Statement, Literals), Error> {
         let parsed = Parsed::new(sql)?;
         let names = self.names_in(&parsed.relations, scope)?;
         let mut statement = parsed.resolve(&names)?;
         tell_apart(&mut statement)?;
-        spell_lists(&mut statement)?;
+        let literals = spell_lists(&mut statement)?;
         if is_explained(&statement) {
             // It shows what is below a view.
             scope.check_shows_all("how a question is answered")?;
         }
-        Ok(statement)
+        Ok((statement, literals))
     }
 
     /// Returns the names that a statement over these tables may mean.

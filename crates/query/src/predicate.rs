@@ -27,6 +27,7 @@ use crate::Error;
 use crate::error::PredicateFault;
 use crate::metadata::DatasetAt;
 use crate::recover::recover;
+use crate::semantics::{Literals, typed_expr};
 use crate::sql::{Names, check_said, has_subquery, parse_predicate};
 use crate::table::{DatasetTable, QueryScope};
 
@@ -150,6 +151,7 @@ pub(crate) fn condition(
         return refused(PredicateFault::Subquery);
     }
     let schema = DFSchema::try_from(Arc::clone(columns))?;
+    let literals = Literals::of(&parsed)?;
     let expr = state.create_logical_expr_from_sql_expr(parsed, &schema)?;
     if let Some(reason) = fault_of(&expr)? {
         return refused(reason);
@@ -159,7 +161,7 @@ pub(crate) fn condition(
         let data_type = data_type.to_string();
         return refused(PredicateFault::NotBoolean { data_type });
     }
-    Ok(expr)
+    typed_expr(expr, schema, &literals)
 }
 
 struct Job<'a> {

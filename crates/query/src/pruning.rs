@@ -14,6 +14,7 @@ use datafusion::physical_optimizer::pruning::PruningPredicate;
 use alluvium_types::{Attested, ColumnStats, Schema, StatValue};
 
 use crate::metadata::DatasetAt;
+use crate::semantics::for_statistics;
 
 /// A file or a delta.
 #[derive(Clone, Copy)]
@@ -45,7 +46,8 @@ impl<'a> PartStatistics<'a> {
     pub(crate) fn keep(&self, predicate: &Arc<dyn PhysicalExpr>) -> Vec<bool> {
         let everything = || vec![true; self.parts.len()];
         // A predicate that statistics say nothing about rules nothing out.
-        let pruning = PruningPredicate::try_new(Arc::clone(predicate), Arc::clone(self.arrow));
+        let pruning = for_statistics(predicate)
+            .and_then(|predicate| PruningPredicate::try_new(predicate, Arc::clone(self.arrow)));
         let kept = pruning.and_then(|pruning| pruning.prune(self));
         kept.unwrap_or_else(|error| {
             tracing::debug!(%error, "files and deltas are not pruned");

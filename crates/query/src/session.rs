@@ -27,8 +27,9 @@ use crate::listed::ListedValues;
 use crate::pg_catalog::Server;
 use crate::portions::BATCH_ROWS;
 use crate::recover::find;
+use crate::semantics;
 use crate::stores::QueryStores;
-use crate::sums::{checked_sum, rules};
+use crate::sums::checked_sum;
 use crate::written::WrittenBytes;
 
 /// The consumers that a memory error names.
@@ -82,11 +83,10 @@ impl SharedSession {
         options.sql_parser.map_string_types_to_utf8view = false;
         // A TIMESTAMPTZ is a moment: without a zone it would be a time of day somewhere. Files say it by this name.
         options.execution.time_zone = Some("UTC".to_owned());
-        let mut template = SessionStateBuilder::new()
-            .with_config(config)
-            .with_default_features()
-            .with_optimizer_rules(rules())
-            .build();
+        semantics::configure(options);
+        let builder = SessionStateBuilder::new().with_config(config).with_default_features();
+        let mut template = semantics::with_rules(builder).build();
+        drop(template.register_udf(Arc::new(semantics::assignment_marker())).map_err(setup)?);
         template.register_function_rewrite(Arc::new(CheckIntegers)).map_err(setup)?;
         template.register_function_rewrite(Arc::new(ListedValues)).map_err(setup)?;
         template.register_function_rewrite(Arc::new(WrittenBytes)).map_err(setup)?;

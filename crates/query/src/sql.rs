@@ -6,7 +6,6 @@
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
-use datafusion::error::DataFusionError;
 use datafusion::sql::parser::{DFParserBuilder, Statement};
 use datafusion::sql::sqlparser::ast::{
     ExprWithAlias, Ident, ObjectName, Query, Statement as SqlStatement, TableAlias, TableFactor,
@@ -14,7 +13,6 @@ use datafusion::sql::sqlparser::ast::{
 };
 use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
 use datafusion::sql::sqlparser::keywords::Keyword;
-use datafusion::sql::sqlparser::parser::ParserError;
 use datafusion::sql::sqlparser::tokenizer::{Location, Token, TokenWithSpan, Tokenizer};
 
 use alluvium_types::LogIndex;
@@ -23,22 +21,26 @@ use crate::Error;
 use crate::access::AccessText;
 use crate::pins::statement::{PinText, is_pin};
 use crate::view::define::ViewText;
+use syntax::syntax;
 use walk::{Walk as _, WalkMut as _};
 
 mod as_of;
+pub(crate) mod assigned;
 mod depth;
 mod fold;
 mod ignored;
 mod lists;
+mod precedence;
 mod repeated;
 mod secret;
+mod syntax;
 pub(crate) mod walk;
 
 pub(crate) use as_of::{VersionedName, spell_versions, split_version};
 pub(crate) use depth::check_bytes;
 pub(crate) use fold::Names;
 pub use lists::list_of;
-pub(crate) use lists::spell_lists;
+pub(crate) use lists::{exact_float, spell_lists};
 pub(crate) use repeated::{answer_as_called, as_called, tell_apart};
 pub(crate) use secret::{may_say_password, without_found};
 
@@ -391,30 +393,6 @@ fn refused(statement: &Statement) -> Error {
     let text = statement.to_string();
     let first = text.split_whitespace().next().unwrap_or("the empty statement");
     Error::NotAQuery { statement: first.to_uppercase() }
-}
-
-/// Makes a syntax error of the parser's, whose only record of the place is the end of its message.
-#[expect(clippy::wildcard_enum_match_arm, reason = "the parser gives no other error")]
-fn syntax(error: DataFusionError, end: Location) -> Error {
-    let message = match error {
-        DataFusionError::SQL(error, _) => match *error {
-            ParserError::TokenizerError(message) | ParserError::ParserError(message) => message,
-            ParserError::RecursionLimitExceeded => "it nests too deep".to_owned(),
-        },
-        DataFusionError::Diagnostic(_, inner) => return syntax(*inner, end),
-        other => other.strip_backtrace(),
-    };
-    let (message, place) = match message.rsplit_once(" at Line: ") {
-        Some((message, place)) => (message.to_owned(), parse_place(place)),
-        None => (message, None),
-    };
-    let (line, column) = place.unwrap_or((end.line, end.column));
-    Error::Syntax { message, line, column }
-}
-
-fn parse_place(place: &str) -> Option<(u64, u64)> {
-    let (line, column) = place.split_once(", Column: ")?;
-    Some((line.trim().parse().ok()?, column.trim().parse().ok()?))
 }
 
 fn relations(statement: &Statement) -> Result<Vec<Relation>, Error> {

@@ -29,10 +29,6 @@ use datafusion_functions_aggregate_common::aggregate::groups_accumulator::nulls:
     filtered_null_mask, set_nulls,
 };
 
-mod rules;
-
-pub(crate) use rules::rules;
-
 /// Returns the function that takes the place of DataFusion's.
 pub(crate) fn checked_sum() -> AggregateUDF {
     AggregateUDF::from(CheckedSum { any: Sum::new() })

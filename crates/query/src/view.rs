@@ -28,6 +28,7 @@ use crate::Error;
 use crate::answers::State;
 use crate::metadata::DatasetAt;
 use crate::predicate::condition;
+use crate::semantics::guarded_filter;
 use crate::table::{DatasetTable, QueryScope};
 
 pub(crate) mod define;
@@ -296,6 +297,7 @@ impl TableProvider for ViewTable {
                 let planner = state.as_any().downcast_ref::<SessionState>();
                 let planner = planner.expect("queries are planned by DataFusion's own session");
                 let filter = condition(planner, &base, &filter.predicate)?;
+                let filter = guarded_filter(filter, Arc::clone(&base).try_into()?, planner)?;
                 below.push(filter.clone());
                 Some(filter)
             }

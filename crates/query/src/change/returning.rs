@@ -67,7 +67,7 @@ impl Planner {
         memory_bytes: usize,
     ) -> Result<(), Error> {
         let Some((_, question)) = change.returning() else { return Ok(()) };
-        let plan = self.plan(question, scope, memory_bytes).await?;
+        let plan = self.plan(question, scope, memory_bytes).await?.plan;
         let is_of_rows = |part: &LogicalPlan| {
             matches!(
                 part,

@@ -57,7 +57,14 @@ pub(super) fn called(data_type: &DataType) -> Called {
         // A list of lists has more dimensions, and the same type.
         return called(list);
     }
-    let told = into_pg_type(data_type).map(|told| (told.oid(), told.name().to_owned()));
+    // Decimals of every width are `numeric`.
+    let numeric = DataType::Decimal128(1, 0);
+    let data_type = match element {
+        None if data_type.is_decimal() => numeric,
+        Some(element) if element.is_decimal() => DataType::new_list(numeric, true),
+        Some(_) | None => data_type.clone(),
+    };
+    let told = into_pg_type(&data_type).map(|told| (told.oid(), told.name().to_owned()));
     // What the protocol has no type for is read as text.
     let (oid, short) = told.unwrap_or_else(|_no_type| (25, "text".to_owned()));
     let oid = i32::try_from(oid).expect("types have small numbers");
@@ -103,7 +110,7 @@ mod tests {
             ),
             (of(DataType::Int32), (1_007, "_int4", "integer[]")),
             (of(of(DataType::Int32)), (1_007, "_int4", "integer[]")),
-            (DataType::Decimal256(50, 2), (25, "text", "text")),
+            (DataType::Decimal256(50, 2), (1_700, "numeric", "numeric")),
         ];
         for (data_type, expect) in cases {
             let Called { oid, short, name, .. } = called(&data_type);

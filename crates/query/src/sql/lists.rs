@@ -10,21 +10,31 @@ use datafusion::sql::sqlparser::ast::{
     Array, BinaryOperator, DataType, Expr, Value, VisitMut, VisitorMut,
 };
 
-use super::question_mut;
+use super::{assigned, precedence, question_mut};
 use crate::Error;
+use crate::semantics::Literals;
 use crate::sql::walk::WalkMut as _;
 
 mod digits;
 mod merged;
 mod wording;
 
+pub(crate) use digits::exact_float;
+pub(super) use wording::call;
+
 /// Spells the lists of a statement value by value, long numbers with all their digits, and what Postgres has other words for.
-pub(crate) fn spell_lists(statement: &mut Statement) -> Result<(), Error> {
-    spell(question_mut(statement)?)
+///
+/// Returns the numeric literals, which planning needs again.
+pub(crate) fn spell_lists(statement: &mut Statement) -> Result<Literals, Error> {
+    let statement = question_mut(statement)?;
+    spell(statement)?;
+    Literals::of(statement)
 }
 
 /// Spells those of a part of a statement.
 pub(super) fn spell(part: &mut impl VisitMut) -> Result<(), Error> {
+    precedence::restore(part);
+    assigned::mark_all_rows(part);
     wording::spell(part);
     digits::keep(part);
     merged::qualify(part)?;

@@ -2,13 +2,19 @@
 
 use std::fmt;
 
+use alluvium_engine::Node;
 use async_trait::async_trait;
 use sqllogictest::{AsyncDB, DBOutput, DefaultColumnType, Runner};
 use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
 
 use crate::postgres::Served;
+use crate::support::caller;
 
-struct Session(Client);
+struct Session {
+    client: Client,
+    /// The node, where each write is followed by a seal.
+    sealing: Option<Node>,
+}
 
 /// An error with the server's own message, which that of the client leaves out.
 #[derive(Debug, thiserror::Error)]
@@ -30,7 +36,7 @@ impl AsyncDB for Session {
 
     async fn run(&mut self, sql: &str) -> Result<DBOutput<DefaultColumnType>, Failed> {
         let (mut rows, mut count, mut columns) = (Vec::new(), 0, None);
-        for message in self.0.simple_query(sql).await.map_err(Failed)? {
+        for message in self.client.simple_query(sql).await.map_err(Failed)? {
             match message {
                 SimpleQueryMessage::RowDescription(told) => columns = Some(told.len()),
                 SimpleQueryMessage::Row(row) => {
@@ -44,6 +50,11 @@ impl AsyncDB for Session {
                 SimpleQueryMessage::CommandComplete(changed) => count = changed,
                 _ => {}
             }
+        }
+        let written = sql.strip_prefix("INSERT INTO ").or(sql.strip_prefix("UPDATE "));
+        if let (Some(node), Some(written)) = (&self.sealing, written) {
+            let table = written.split_whitespace().next().expect("a table");
+            node.seal(&caller(), table).await.expect("seals");
         }
         Ok(match columns {
             Some(columns) if !rows.is_empty() => {
@@ -66,6 +77,21 @@ impl AsyncDB for Session {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_statement_does_what_its_file_says() {
+    run_files("statements", 16, false).await;
+}
+
+/// The expected values in `results` are those of PostgreSQL.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn results_are_those_of_postgres_with_rows_in_the_log() {
+    run_files("results", 4, false).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn results_are_those_of_postgres_with_a_file_for_each_write() {
+    run_files("results", 4, true).await;
+}
+
+async fn run_files(directory: &str, files_min: usize, seals: bool) {
     let served = Served::start().await;
     let port = served.port();
     let connect = async || {
@@ -73,13 +99,13 @@ async fn every_statement_does_what_its_file_says() {
         let (client, connection) = tokio_postgres::connect(&to, NoTls).await.map_err(Failed)?;
         #[expect(clippy::disallowed_methods, reason = "it ends with the client")]
         tokio::spawn(connection);
-        Ok::<_, Failed>(Session(client))
+        Ok::<_, Failed>(Session { client, sealing: seals.then(|| served.node().clone()) })
     };
-    let directory = format!("{}/statements", env!("CARGO_MANIFEST_DIR"));
+    let directory = format!("{}/{directory}", env!("CARGO_MANIFEST_DIR"));
     let files = std::fs::read_dir(directory).expect("lists");
     let mut files: Vec<_> = files.map(|file| file.expect("an entry").path()).collect();
     files.sort();
-    assert!(files.len() > 15, "{files:?}");
+    assert!(files.len() >= files_min, "{files:?}");
     let mut wrong = Vec::new();
     for file in files {
         let mut runner = Runner::new(connect);

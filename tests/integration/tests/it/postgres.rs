@@ -37,6 +37,10 @@ impl Served {
         Self { address, _stop: stop, lake }
     }
 
+    pub(crate) fn node(&self) -> &alluvium_engine::Node {
+        &self.lake.node
+    }
+
     pub(crate) fn port(&self) -> u16 {
         self.address.port()
     }
@@ -126,6 +130,13 @@ async fn psql_proves_who_its_user_is_and_does_what_that_one_may() {
 async fn psycopg_sqlalchemy_and_pandas_work_as_they_are() {
     let served = Served::start().await;
     let said = served.client(&python(), &[&file("python.py"), "PORT"]).await;
+    assert_eq!(said, "all is well\n");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn parameters_and_results_keep_their_types_in_asyncpg_and_psycopg() {
+    let served = Served::start().await;
+    let said = served.client(&python(), &[&file("postgres_types.py"), "PORT"]).await;
     assert_eq!(said, "all is well\n");
 }
 

@@ -8,12 +8,16 @@ use datafusion::sql::sqlparser::ast::{
     CastKind, DataType, ExactNumberInfo, Expr, Value, ValueWithSpan, VisitMut, VisitorMut,
 };
 
+use alluvium_rows::cast::plain_decimal;
+
 use crate::sql::walk::WalkMut as _;
 
 /// Digits that every floating-point number keeps.
 const FLOAT_DIGITS: usize = 15;
 /// Digits that a decimal has at most.
 const DECIMAL_DIGITS: usize = 38;
+/// Decimal places of a `NUMERIC` that specifies none.
+const NUMERIC_PLACES: usize = 10;
 
 /// Makes decimals of the numbers that would lose digits.
 pub(super) fn keep(part: &mut impl VisitMut) {
@@ -40,8 +44,48 @@ impl VisitorMut for Digits {
                 format: None,
             };
         }
+        if let Expr::Cast { expr: value, data_type, .. } = expr {
+            let is_plain = matches!(
+                data_type,
+                DataType::Numeric(ExactNumberInfo::None) | DataType::Decimal(ExactNumberInfo::None)
+            );
+            let wider = numeric_for(value).filter(|_| is_plain);
+            *data_type = wider.unwrap_or_else(|| exact_float(data_type.clone()));
+        }
         ControlFlow::Continue(())
     }
+}
+
+/// `FLOAT` alone has as many digits as there are, as in Postgres; DataFusion takes it for the short one.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the other types are as they are")]
+pub(crate) fn exact_float(data_type: DataType) -> DataType {
+    /// Bits that the short one holds.
+    const SHORT: u64 = 24;
+    match data_type {
+        DataType::Float(ExactNumberInfo::None) => DataType::DoublePrecision,
+        DataType::Float(ExactNumberInfo::Precision(bits)) if SHORT < bits => {
+            DataType::DoublePrecision
+        }
+        other => other,
+    }
+}
+
+/// Returns the type that keeps all decimal places of a constant which is cast to plain `NUMERIC`.
+#[expect(clippy::wildcard_enum_match_arm, reason = "nothing else is a constant")]
+fn numeric_for(constant: &Expr) -> Option<DataType> {
+    let text = match constant {
+        Expr::Value(value) => match &value.value {
+            Value::Number(text, _) | Value::SingleQuotedString(text) => text,
+            _ => return None,
+        },
+        Expr::Cast { expr, data_type: DataType::Decimal(_), .. }
+        | Expr::UnaryOp { expr, .. }
+        | Expr::Nested(expr) => return numeric_for(expr),
+        _ => return None,
+    };
+    let places = plain_decimal(text)?.split_once('.')?.1.len();
+    let size = ExactNumberInfo::PrecisionAndScale(DECIMAL_DIGITS as u64, places.try_into().ok()?);
+    (NUMERIC_PLACES + 1..=DECIMAL_DIGITS).contains(&places).then_some(DataType::Decimal(size))
 }
 
 /// Returns how many digits a decimal needs for a number, if no other type keeps them.

@@ -1,0 +1,76 @@
+//! Corrections that give a statement PostgreSQL's result where DataFusion 54 gives another.
+//!
+//! A plan passes three stages:
+//!
+//! 1. [`typing`], right after the SQL planner. It decides every result type, so a described
+//!    statement and an executed one agree. It also expands row comparisons and subqueries.
+//! 2. [`guards`], after DataFusion's type coercion. It replaces casts, comparisons and aggregates
+//!    whose evaluation is wrong, and refuses subqueries that cannot be decorrelated.
+//! 3. [`optimizer`], which keeps DataFusion's unsound rewrites from firing.
+//!
+//! `tests` runs one case per correction on plain DataFusion, and fails once that is right: the
+//! correction can then go.
+
+#![expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "each correction concerns a few of DataFusion's plans, expressions and types"
+)]
+
+use std::sync::Arc;
+
+use datafusion::common::config::ConfigOptions;
+use datafusion::error::DataFusionError;
+use datafusion::execution::SessionStateBuilder;
+
+use crate::Error;
+
+mod aggregates;
+mod arithmetic;
+mod assignment;
+mod casts;
+mod correlation;
+mod function;
+mod guards;
+mod keys;
+mod literals;
+mod numbers;
+mod operand;
+mod optimizer;
+mod relations;
+mod rewrite;
+mod rows;
+mod set_operations;
+mod simplifier;
+mod subqueries;
+mod times;
+mod typing;
+mod windows;
+
+pub(crate) use assignment::{ASSIGN, assignment_marker};
+pub(crate) use correlation::check_decorrelated;
+pub(crate) use guards::guarded_filter;
+pub(crate) use keys::for_statistics;
+pub(crate) use literals::Literals;
+pub(crate) use typing::{typed_expr, typed_plan};
+
+/// Turns off the physical optimizations that lose rows.
+pub(crate) fn configure(options: &mut ConfigOptions) {
+    // Its bound ignores that NULL keys may match, and that NOT IN must see them.
+    options.optimizer.enable_join_dynamic_filter_pushdown = false;
+    // Its bound for one aggregate prunes the files that another one needs.
+    options.optimizer.enable_aggregate_dynamic_filter_pushdown = false;
+    // It drops the groups whose aggregate is NULL.
+    options.optimizer.enable_topk_aggregation = false;
+}
+
+/// Adds the rules of the second and third stage to a session.
+pub(crate) fn with_rules(builder: SessionStateBuilder) -> SessionStateBuilder {
+    builder.with_analyzer_rule(Arc::new(guards::Guards)).with_optimizer_rules(optimizer::rules())
+}
+
+fn unsupported(what: &str) -> DataFusionError {
+    Error::NotSupported { what: what.to_owned() }.into()
+}
+
+#[cfg(test)]
+mod tests;

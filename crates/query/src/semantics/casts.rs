@@ -1,0 +1,96 @@
+//! Casts that DataFusion neither evaluates nor sees through.
+//!
+//! Arrow truncates where PostgreSQL rounds. The optimizer also moves a cast to the other side of a
+//! comparison, and pruning casts a file's bounds, whether or not the cast keeps values and order.
+
+use datafusion::arrow::array::{Array, ArrayRef, new_null_array};
+use datafusion::arrow::compute::{can_cast_types, concat};
+use datafusion::arrow::datatypes::DataType;
+use datafusion::common::DFSchema;
+use datafusion::error::Result as PlanResult;
+use datafusion::logical_expr::{Cast, Expr, TryCast};
+
+use alluvium_rows::cast::cast;
+
+use super::function::Function;
+use super::rewrite::type_of;
+
+/// Replaces a cast by [`Convert`], unless DataFusion's is right.
+pub(super) fn guard(expr: &mut Expr, schema: &DFSchema) -> PlanResult<bool> {
+    let is_try = matches!(expr, Expr::TryCast(_));
+    let (Expr::Cast(Cast { expr: value, field }) | Expr::TryCast(TryCast { expr: value, field })) =
+        expr
+    else {
+        return Ok(false);
+    };
+    let (from, to) = (type_of(value, schema), field.data_type().clone());
+    if !is_ours(&from, &to) || (!is_try && keeps_values(&from, &to)) {
+        return Ok(false);
+    }
+    *expr = std::mem::take(value.as_mut());
+    Convert { to, is_try }.apply(expr)?;
+    Ok(true)
+}
+
+/// DataFusion keeps the casts that are invalid, and those of structs, which it matches by name.
+fn is_ours(from: &DataType, to: &DataType) -> bool {
+    match (from, to) {
+        (DataType::List(from), DataType::List(to)) => is_ours(from.data_type(), to.data_type()),
+        _ if from.is_nested() || to.is_nested() => false,
+        _ => from != to && !from.is_null() && can_cast_types(from, to),
+    }
+}
+
+/// Returns whether a cast keeps the order of values, and either keeps each value or fails.
+fn keeps_values(from: &DataType, to: &DataType) -> bool {
+    match (from, to) {
+        (DataType::Decimal128(_, from), DataType::Decimal128(_, to)) => 0 <= *from && from <= to,
+        (_, DataType::Decimal128(_, 0..)) => from.is_integer(),
+        // It drops the time, but the optimizer knows that, and pruning by date is common.
+        (DataType::Timestamp(_, zone), DataType::Date32) => {
+            zone.as_deref().is_none_or(|zone| zone == "UTC")
+        }
+        _ => {
+            (from.is_integer() && to.is_integer())
+                || (from.is_string() && (to.is_string() || to.is_binary()))
+        }
+    }
+}
+
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct Convert {
+    to: DataType,
+    /// Whether a value that cannot be converted becomes NULL.
+    is_try: bool,
+}
+
+impl Convert {
+    fn or_null(&self, values: &dyn Array) -> PlanResult<ArrayRef> {
+        let half = values.len() / 2;
+        match cast(values, &self.to) {
+            Ok(converted) => Ok(converted),
+            Err(_) if half == 0 => Ok(new_null_array(&self.to, values.len())),
+            Err(_) => {
+                let first = self.or_null(&values.slice(0, half))?;
+                let second = self.or_null(&values.slice(half, values.len() - half))?;
+                Ok(concat(&[&first, &second])?)
+            }
+        }
+    }
+}
+
+impl Function for Convert {
+    const NAME: &'static str = "convert";
+
+    fn result_type(&self, _first: &DataType) -> DataType {
+        self.to.clone()
+    }
+
+    fn evaluate(&self, args: &[ArrayRef]) -> PlanResult<ArrayRef> {
+        if self.is_try { self.or_null(&args[0]) } else { Ok(cast(&args[0], &self.to)?) }
+    }
+
+    fn is_always_nullable(&self) -> bool {
+        self.is_try
+    }
+}

@@ -1,0 +1,122 @@
+//! The second stage: replaces what DataFusion would evaluate wrongly. It changes no type.
+
+use std::sync::Arc;
+
+use datafusion::common::DFSchema;
+use datafusion::common::config::ConfigOptions;
+use datafusion::common::tree_node::{Transformed, TreeNode as _};
+use datafusion::error::Result as PlanResult;
+use datafusion::execution::context::SessionState;
+use datafusion::logical_expr::utils::merge_schema;
+use datafusion::logical_expr::{Aggregate, Distinct, DistinctOn, Expr, LogicalPlan};
+use datafusion::optimizer::AnalyzerRule;
+use datafusion::optimizer::analyzer::type_coercion::TypeCoercionRewriter;
+
+use super::rewrite::{columns, edit_expressions, edit_up, outputs, project, subquery};
+use super::subqueries::VALUE;
+use super::{aggregates, casts, correlation, keys, set_operations, simplifier, windows};
+
+#[derive(Debug)]
+pub(super) struct Guards;
+
+impl AnalyzerRule for Guards {
+    fn name(&self) -> &'static str {
+        "guards"
+    }
+
+    fn analyze(&self, plan: LogicalPlan, _config: &ConfigOptions) -> PlanResult<LogicalPlan> {
+        Ok(plan.transform_up_with_subqueries(guard_plan)?.data)
+    }
+}
+
+/// Takes a typed condition that is part of no plan through the second and third stage.
+pub(crate) fn guarded_filter(
+    mut expr: Expr,
+    schema: DFSchema,
+    state: &SessionState,
+) -> PlanResult<Expr> {
+    for rewrite in state.analyzer().function_rewrites() {
+        let rewrite = |part| rewrite.rewrite(part, &schema, state.config_options());
+        expr = expr.transform_up(rewrite)?.data;
+    }
+    expr = expr.rewrite(&mut TypeCoercionRewriter::new(&schema))?.data;
+    guard_tree(&mut expr, &schema)?;
+    simplifier::simplified(expr, schema, state)
+}
+
+fn guard_plan(mut plan: LogicalPlan) -> PlanResult<Transformed<LogicalPlan>> {
+    let schema = merge_schema(&plan.inputs());
+    let mut is_changed = false;
+    if let LogicalPlan::Join(join) = &mut plan {
+        // A column of one side may be ambiguous among those of both.
+        for (left, right) in &mut join.on {
+            for (key, schema) in [(left, join.left.schema()), (right, join.right.schema())] {
+                is_changed |= guard_tree(key, schema)? | keys::key(key, schema)?;
+            }
+        }
+    }
+    let edited = edit_expressions(plan, &mut |expr| guard_tree(expr, &schema))?;
+    let mut guarded = edited.transform_data(|plan| guard_node(plan, &schema))?;
+    guarded.transformed |= is_changed;
+    Ok(guarded)
+}
+
+fn guard_node(plan: LogicalPlan, schema: &DFSchema) -> PlanResult<Transformed<LogicalPlan>> {
+    let has_keys = || schema.fields().iter().any(|field| keys::needs_key(field.data_type()));
+    match plan {
+        LogicalPlan::Sort(mut sort) => {
+            // Type coercion names a sort key after the column that it casts, which is no name here.
+            let exprs = sort.expr.iter_mut().map(|key| &mut key.expr);
+            let is_changed = keys::keys(exprs.map(unaliased), schema)?;
+            Ok(Transformed::new_transformed(LogicalPlan::Sort(sort), is_changed))
+        }
+        LogicalPlan::Aggregate(mut aggregate) => {
+            let is_changed = correlation::project_keys(&mut aggregate)?;
+            let mut guarded = keys::guard_groups(aggregate)?;
+            guarded.transformed |= is_changed;
+            Ok(guarded)
+        }
+        LogicalPlan::Distinct(Distinct::All(input)) if has_keys() => {
+            let groups = Aggregate::try_new(Arc::clone(&input), columns(&input), Vec::new())?;
+            Ok(Transformed::yes(keys::guard_groups(groups)?.data))
+        }
+        LogicalPlan::Distinct(Distinct::On(distinct)) => {
+            let DistinctOn { mut on_expr, select_expr, mut sort_expr, input, .. } = distinct;
+            let sorted = sort_expr.iter_mut().flatten().map(|key| &mut key.expr);
+            keys::keys(on_expr.iter_mut().chain(sorted).map(unaliased), schema)?;
+            let distinct = DistinctOn::try_new(on_expr, select_expr, sort_expr, input)?;
+            Ok(Transformed::yes(LogicalPlan::Distinct(Distinct::On(distinct))))
+        }
+        LogicalPlan::Join(join) if set_operations::keeps_duplicates(&join) => {
+            set_operations::pair_duplicates(join).map(Transformed::yes)
+        }
+        other => Ok(Transformed::no(other)),
+    }
+}
+
+fn unaliased(expr: &mut Expr) -> &mut Expr {
+    super::rewrite::replace(expr, Expr::unalias);
+    expr
+}
+
+fn guard_tree(expr: &mut Expr, schema: &DFSchema) -> PlanResult<bool> {
+    edit_up(expr, &mut |node| {
+        correlation::check_subquery(node)?;
+        match node {
+            Expr::Cast(_) | Expr::TryCast(_) => casts::guard(node, schema),
+            Expr::AggregateFunction(call) => aggregates::guard(call, schema),
+            Expr::WindowFunction(call) => windows::guard(call, schema),
+            Expr::InSubquery(test) => {
+                if !keys::key(&mut test.expr, schema)? {
+                    return Ok(false);
+                }
+                let (mut exprs, input) = outputs(&test.subquery.subquery);
+                let mut candidate = exprs.remove(0).unalias();
+                keys::key(&mut candidate, input.schema())?;
+                test.subquery = subquery(project(vec![candidate.alias(VALUE)], input)?);
+                Ok(true)
+            }
+            _ => keys::guard(node, schema),
+        }
+    })
+}

@@ -1,0 +1,90 @@
+//! The exact values of a statement's numeric literals, which the SQL planner reads as doubles.
+
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+
+use datafusion::arrow::datatypes::DECIMAL128_MAX_PRECISION;
+use datafusion::common::ScalarValue;
+use datafusion::sql::sqlparser::ast::{Value, ValueWithSpan, Visit, Visitor};
+
+use alluvium_rows::cast::plain_decimal;
+
+use crate::Error;
+use crate::sql::walk::Walk as _;
+
+/// The literals with a point or an exponent that fit a decimal, by the bits of their double.
+#[derive(Debug, Default)]
+pub(crate) struct Literals(BTreeMap<u64, Decimal>);
+
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Decimal {
+    pub(super) unscaled: i128,
+    pub(super) scale: u8,
+}
+
+impl Literals {
+    /// Collects the literals of a statement or an expression.
+    ///
+    /// # Errors
+    /// For a literal beyond the range of a double.
+    pub(crate) fn of(syntax: &impl Visit) -> Result<Self, Error> {
+        let mut literals = Self::default();
+        match syntax.walk(&mut literals) {
+            ControlFlow::Continue(()) => Ok(literals),
+            ControlFlow::Break(text) => Err(Error::NotSupported {
+                what: format!("the number {text}, which is out of range for double precision"),
+            }),
+        }
+    }
+
+    pub(super) fn exact(&self, double: f64) -> Option<Decimal> {
+        let found = *self.0.get(&double.abs().to_bits())?;
+        match double.is_sign_negative() {
+            true => Some(Decimal { unscaled: -found.unscaled, ..found }),
+            false => Some(found),
+        }
+    }
+}
+
+impl Visitor for Literals {
+    type Break = String;
+
+    fn pre_visit_value(&mut self, value: &ValueWithSpan) -> ControlFlow<String> {
+        let Value::Number(text, _) = &value.value else { return ControlFlow::Continue(()) };
+        let (Err(_), Ok(double)) = (text.parse::<i64>(), text.parse::<f64>()) else {
+            return ControlFlow::Continue(());
+        };
+        let mantissa = text.split(['e', 'E']).next().unwrap_or_default();
+        let is_zero = mantissa.bytes().all(|digit| matches!(digit, b'0' | b'.'));
+        if double.is_infinite() || (double == 0.0 && !is_zero) {
+            return ControlFlow::Break(text.clone());
+        }
+        if let Some(decimal) = Decimal::parse(text) {
+            // Where a statement has both 1.5 and 1.50, both get the longer scale.
+            let known = self.0.entry(double.to_bits()).or_insert(decimal);
+            if known.scale < decimal.scale {
+                *known = decimal;
+            }
+        }
+        ControlFlow::Continue(())
+    }
+}
+
+impl Decimal {
+    pub(super) fn parse(text: &str) -> Option<Self> {
+        let plain = plain_decimal(text)?;
+        let (whole, fraction) = plain.split_once('.').unwrap_or((&plain, ""));
+        let unscaled = [whole, fraction].concat().parse().ok()?;
+        let decimal = Self { unscaled, scale: u8::try_from(fraction.len()).ok()? };
+        (decimal.precision() <= DECIMAL128_MAX_PRECISION).then_some(decimal)
+    }
+
+    pub(super) fn scalar(self) -> ScalarValue {
+        ScalarValue::Decimal128(Some(self.unscaled), self.precision(), self.scale.cast_signed())
+    }
+
+    fn precision(self) -> u8 {
+        let digits = self.unscaled.unsigned_abs().checked_ilog10().unwrap_or(0) + 1;
+        u8::try_from(digits).expect("128 bits have 39 digits").max(self.scale)
+    }
+}

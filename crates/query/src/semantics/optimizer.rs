@@ -1,0 +1,109 @@
+//! The third stage: DataFusion's optimizer rules, each kept from the plans that it gets wrong.
+
+use std::sync::Arc;
+
+use datafusion::common::tree_node::Transformed;
+use datafusion::common::{DFSchema, FunctionalDependencies};
+use datafusion::error::Result as PlanResult;
+use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan};
+use datafusion::optimizer::{ApplyOrder, Optimizer, OptimizerConfig, OptimizerRule};
+
+use super::simplifier::ShieldedSimplifier;
+
+type Rule = Arc<dyn OptimizerRule + Send + Sync>;
+
+pub(super) fn rules() -> Vec<Rule> {
+    let guarded = |rule: Rule| -> Vec<Rule> {
+        let unless = |is_skipped| Arc::new(Unless { rule: Arc::clone(&rule), is_skipped });
+        match rule.name() {
+            "simplify_expressions" => vec![Arc::new(ShieldedSimplifier::default())],
+            "single_distinct_aggregation_to_group_by" => vec![unless(has_plain_sum)],
+            "eliminate_group_by_constant" => vec![unless(has_no_group_column)],
+            "replace_distinct_aggregate" | "eliminate_duplicated_expr" | "optimize_projections" => {
+                vec![Arc::new(ForgetDependencies), rule]
+            }
+            _ => vec![rule],
+        }
+    };
+    Optimizer::new().rules.into_iter().flat_map(guarded).collect()
+}
+
+/// The rule would sum the rows of each distinct value apart, and such a part may overflow.
+fn has_plain_sum(aggregate: &Aggregate) -> bool {
+    aggregate.aggr_expr.iter().any(|expr| {
+        matches!(expr, Expr::AggregateFunction(call) if call.func.name() == "sum" && !call.params.distinct)
+    })
+}
+
+/// The rule could remove the last key, and an aggregate without one has a row for an empty input.
+fn has_no_group_column(aggregate: &Aggregate) -> bool {
+    !aggregate.group_expr.iter().any(|key| matches!(key, Expr::Column(_)))
+}
+
+/// A rule that skips some aggregates.
+#[derive(Debug)]
+struct Unless {
+    rule: Rule,
+    is_skipped: fn(&Aggregate) -> bool,
+}
+
+impl OptimizerRule for Unless {
+    fn name(&self) -> &str {
+        self.rule.name()
+    }
+
+    fn apply_order(&self) -> Option<ApplyOrder> {
+        self.rule.apply_order()
+    }
+
+    fn rewrite(
+        &self,
+        plan: LogicalPlan,
+        config: &dyn OptimizerConfig,
+    ) -> PlanResult<Transformed<LogicalPlan>> {
+        match &plan {
+            LogicalPlan::Aggregate(node) if (self.is_skipped)(node) => Ok(Transformed::no(plan)),
+            _ => self.rule.rewrite(plan, config),
+        }
+    }
+}
+
+/// Removes the functional dependencies that DataFusion derives from `GROUP BY`.
+///
+/// They are wrong above a join, and the next rule would drop a `DISTINCT`, a sort key or a group
+/// key because of them.
+#[derive(Debug)]
+struct ForgetDependencies;
+
+impl OptimizerRule for ForgetDependencies {
+    fn name(&self) -> &'static str {
+        "forget_dependencies"
+    }
+
+    fn apply_order(&self) -> Option<ApplyOrder> {
+        Some(ApplyOrder::BottomUp)
+    }
+
+    fn rewrite(
+        &self,
+        mut plan: LogicalPlan,
+        _config: &dyn OptimizerConfig,
+    ) -> PlanResult<Transformed<LogicalPlan>> {
+        let schema = match &mut plan {
+            LogicalPlan::Aggregate(node) => &mut node.schema,
+            LogicalPlan::Join(node) => &mut node.schema,
+            LogicalPlan::Projection(node) => &mut node.schema,
+            LogicalPlan::SubqueryAlias(node) => &mut node.schema,
+            LogicalPlan::Union(node) => &mut node.schema,
+            LogicalPlan::Unnest(node) => &mut node.schema,
+            LogicalPlan::Window(node) => &mut node.schema,
+            _ => return Ok(Transformed::no(plan)),
+        };
+        if schema.functional_dependencies().is_empty() {
+            return Ok(Transformed::no(plan));
+        }
+        let none = FunctionalDependencies::empty();
+        *schema = Arc::new(DFSchema::clone(schema).with_functional_dependencies(none)?);
+        Ok(Transformed::yes(plan))
+    }
+}

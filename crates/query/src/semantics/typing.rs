@@ -1,0 +1,176 @@
+//! The first stage: decides the type of every expression, before DataFusion coerces any.
+
+use std::sync::Arc;
+
+use datafusion::arrow::datatypes::DataType;
+use datafusion::common::DFSchema;
+use datafusion::common::ExprSchema as _;
+use datafusion::common::config::ConfigOptions;
+use datafusion::common::tree_node::{Transformed, TreeNode as _, TreeNodeRewriter as _};
+use datafusion::error::Result as PlanResult;
+use datafusion::logical_expr::expr_rewriter::FunctionRewrite as _;
+use datafusion::logical_expr::{Expr, LogicalPlan, Operator};
+use datafusion::optimizer::analyzer::type_coercion::TypeCoercionRewriter;
+
+use super::arithmetic::AsDouble;
+use super::function::Function as _;
+use super::literals::Literals;
+use super::numbers::{compare_numbers, to_doubles, unify_numbers};
+use super::operand::{Kind, Operand, Scope, has};
+use super::rewrite::{compared, edit_children, edit_expressions, replace};
+use super::{relations, rows, subqueries, times};
+use crate::listed::ListedValues;
+
+/// Types a plan that the SQL planner made from a statement with these literals.
+pub(crate) fn typed_plan(plan: LogicalPlan, literals: &Literals) -> PlanResult<LogicalPlan> {
+    Ok(type_plan(plan, literals, &[])?.data)
+}
+
+/// Types an expression without subqueries.
+pub(crate) fn typed_expr(
+    mut expr: Expr,
+    schema: DFSchema,
+    literals: &Literals,
+) -> PlanResult<Expr> {
+    Scope::of_columns(schema, literals).type_tree(&mut expr, &[])?;
+    Ok(expr)
+}
+
+/// `outer` has the columns of the enclosing queries, innermost first.
+fn type_plan(
+    plan: LogicalPlan,
+    literals: &Literals,
+    outer: &[&DFSchema],
+) -> PlanResult<Transformed<LogicalPlan>> {
+    let planned_types = Arc::clone(plan.schema());
+    let typed = plan.map_children(|input| type_plan(input, literals, outer))?;
+    let typed = typed.transform_data(|plan| {
+        let inputs = plan.inputs().into_iter().cloned().map(Arc::new).collect();
+        let scope = Scope::over(inputs, literals);
+        let enclosing = [&[&scope.schema], outer].concat();
+        let is_filter = matches!(plan, LogicalPlan::Filter(_) | LogicalPlan::Join(_));
+        plan.map_subqueries(|subquery| type_plan(subquery, literals, &enclosing))?.transform_data(
+            |plan| {
+                edit_expressions(plan, &mut |expr| {
+                    Ok(scope.type_tree(expr, outer)?
+                        | subqueries::make_three_valued(expr, is_filter, &scope.schema)?)
+                })
+            },
+        )
+    })?;
+    let is_changed = typed.transformed;
+    typed.transform_data(|plan| relations::type_node(plan, &planned_types, is_changed, literals))
+}
+
+impl Scope<'_> {
+    pub(super) fn type_tree(&self, expr: &mut Expr, outer: &[&DFSchema]) -> PlanResult<bool> {
+        if let Expr::OuterReferenceColumn(field, column) = expr {
+            let now = outer.iter().find_map(|schema| schema.field_from_column(column).ok());
+            let now = now.filter(|now| now.data_type() != field.data_type());
+            return Ok(now.map(|now| *field = Arc::clone(now)).is_some());
+        }
+        Ok(self.expand(expr)?
+            | edit_children(expr, &mut |child| self.type_tree(child, outer))?
+            | self.type_node(expr)?)
+    }
+
+    /// Writes a shorthand as the comparisons that it stands for, so that each is typed by itself.
+    fn expand(&self, expr: &mut Expr) -> PlanResult<bool> {
+        match expr {
+            Expr::Between(between) => {
+                let low = between.expr.as_ref().clone().gt_eq(std::mem::take(&mut between.low));
+                let high =
+                    std::mem::take(between.expr.as_mut()).lt_eq(std::mem::take(&mut between.high));
+                *expr = if between.negated { !low.and(high) } else { low.and(high) };
+                Ok(true)
+            }
+            Expr::ScalarFunction(call) if call.name() == "array_has" => {
+                let call = std::mem::take(expr);
+                let listed = ListedValues.rewrite(call, &self.schema, &ConfigOptions::new())?;
+                *expr = listed.data;
+                Ok(listed.transformed)
+            }
+            _ => Ok(rows::expand(expr) || subqueries::expand_list(expr)),
+        }
+    }
+
+    /// Types a node whose children are typed.
+    pub(super) fn type_node(&self, expr: &mut Expr) -> PlanResult<bool> {
+        let is_compared = self.compare(&mut self.operands(compared(expr)));
+        let is_typed = match expr {
+            Expr::BinaryExpr(binary) if binary.op == Operator::StringConcat => {
+                self.type_cast(&mut binary.left, &DataType::Utf8)
+                    | self.type_cast(&mut binary.right, &DataType::Utf8)
+            }
+            Expr::BinaryExpr(binary) if binary.op.is_numerical_operators() => {
+                self.type_arithmetic(expr) || self.type_time_arithmetic(expr)
+            }
+            Expr::Negative(_) => self.type_negation(expr),
+            Expr::Cast(cast) => {
+                self.type_cast(&mut cast.expr, cast.field.data_type()) | times::widen_literal(expr)
+            }
+            Expr::TryCast(cast) => self.type_cast(&mut cast.expr, cast.field.data_type()),
+            Expr::Case(_) => self.type_case(expr)?,
+            Expr::ScalarFunction(_) => self.type_call(expr)?,
+            Expr::AggregateFunction(call) if call.func.name() == "percentile_cont" => {
+                let mut args = self.operands(&mut call.params.args);
+                has(&args, Kind::Decimal) && to_doubles(&mut args)
+            }
+            Expr::ScalarSubquery(_)
+            | Expr::Exists(_)
+            | Expr::InSubquery(_)
+            | Expr::SetComparison(_) => self.type_subquery(expr)?,
+            _ => false,
+        };
+        Ok(is_compared | is_typed)
+    }
+
+    /// Gives operands that are compared a type in which the comparison is exact.
+    pub(super) fn compare(&self, operands: &mut [Operand<'_>]) -> bool {
+        compare_numbers(operands) || self.compare_times(operands)
+    }
+
+    fn type_case(&self, expr: &mut Expr) -> PlanResult<bool> {
+        let Expr::Case(case) = expr else { return Ok(false) };
+        let thens = case.when_then_expr.iter_mut().map(|(_, then)| then);
+        let mut results = self.operands(thens.chain(&mut case.else_expr).map(AsMut::as_mut));
+        let (is_changed, is_double) = unify_numbers(&mut results);
+        let is_changed = is_changed || times::unify_times(&mut results);
+        // Until it is coerced, a CASE claims the type of its first result.
+        let mut types = results.iter().filter(|it| it.kind != Kind::Null).map(|it| &it.data_type);
+        let is_mixed = types.next().is_some_and(|first| types.any(|other| other != first));
+        if is_mixed {
+            *expr = TypeCoercionRewriter::new(&self.schema).f_up(std::mem::take(expr))?.data;
+        }
+        if is_double {
+            replace(expr, |exact| AsDouble.call(vec![exact]));
+        }
+        Ok(is_changed || is_mixed)
+    }
+
+    fn type_call(&self, expr: &mut Expr) -> PlanResult<bool> {
+        let Expr::ScalarFunction(call) = expr else { return Ok(false) };
+        match call.func.name() {
+            name @ ("coalesce" | "greatest" | "least" | "nullif" | "nvl" | "make_array") => {
+                let mut args = self.operands(&mut call.args);
+                let is_list = name == "make_array";
+                let (is_changed, is_double) = match is_list && !has(&args, Kind::Decimal) {
+                    true => (false, false),
+                    false => unify_numbers(&mut args),
+                };
+                let is_changed = is_changed || times::unify_times(&mut args);
+                if is_double {
+                    replace(expr, |exact| AsDouble.call(vec![exact]));
+                }
+                Ok(is_changed)
+            }
+            "concat" | "concat_ws" => {
+                let each = call.args.iter_mut().map(|arg| self.type_cast(arg, &DataType::Utf8));
+                Ok(each.filter(|is_changed| *is_changed).count() > 0)
+            }
+            _ => Ok(self.type_function(expr)
+                || self.type_extract(expr)
+                || self.type_assignment(expr)?),
+        }
+    }
+}

@@ -1,0 +1,238 @@
+//! Aggregates over moving window frames.
+//!
+//! DataFusion subtracts the rows that leave a frame. That cannot undo a NaN or a rounding error,
+//! `min` and `max` get it wrong for NULL, and it is skipped when a frame is empty.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use datafusion::arrow::array::{ArrayRef, AsArray as _};
+use datafusion::arrow::compute::{cast, filter};
+use datafusion::arrow::datatypes::{DataType, FieldRef, Schema};
+use datafusion::common::{DFSchema, ScalarValue, internal_err};
+use datafusion::error::Result as PlanResult;
+use datafusion::logical_expr::expr::WindowFunction;
+use datafusion::logical_expr::function::{
+    AccumulatorArgs, PartitionEvaluatorArgs, WindowUDFFieldArgs,
+};
+use datafusion::logical_expr::{
+    Accumulator, AggregateUDF, PartitionEvaluator, Signature, Volatility, WindowFrame,
+    WindowFrameBound, WindowFrameUnits, WindowFunctionDefinition, WindowUDFImpl, lit,
+};
+use datafusion::physical_expr::PhysicalExpr;
+
+use super::aggregates::{Guarded, guard_arguments};
+use super::keys;
+use super::rewrite::type_of;
+
+pub(super) fn guard(call: &mut WindowFunction, schema: &DFSchema) -> PlanResult<bool> {
+    let params = &mut call.params;
+    let sorted = params.order_by.iter_mut().map(|key| &mut key.expr);
+    let is_changed = keys::keys(params.partition_by.iter_mut().chain(sorted), schema)?;
+    let WindowFunctionDefinition::AggregateUDF(aggregate) = &call.fun else {
+        return Ok(is_changed);
+    };
+    let name = aggregate.name();
+    guard_arguments(name, &mut params.args, params.distinct, schema)?;
+    let is_float = params.args.iter().any(|arg| type_of(arg, schema).is_floating());
+    if may_be_empty_between_rows(&params.window_frame) {
+        params.args.push(params.filter.take().map_or(lit(true), |filter| *filter));
+        let each = EachFrame {
+            aggregate: Guarded::around(aggregate, false),
+            is_distinct: std::mem::take(&mut params.distinct),
+            signature: Signature::variadic_any(Volatility::Immutable),
+        };
+        call.fun = WindowFunctionDefinition::WindowUDF(Arc::new(each.into()));
+    } else if name != "count" && (name != "sum" || is_float) {
+        // The states of these grow with the frame.
+        let keeps_rows = params.distinct
+            || ["array_agg", "string_agg", "median", "percentile"]
+                .iter()
+                .any(|it| name.contains(it));
+        call.fun = WindowFunctionDefinition::AggregateUDF(Guarded::around(aggregate, !keeps_rows));
+    }
+    Ok(true)
+}
+
+/// Returns whether a frame is a range of values that excludes the current row.
+fn may_be_empty_between_rows(frame: &WindowFrame) -> bool {
+    use WindowFrameBound::{Following, Preceding};
+    frame.units == WindowFrameUnits::Range
+        && !frame.start_bound.is_unbounded()
+        && matches!(
+            (&frame.start_bound, &frame.end_bound),
+            (Preceding(_), Preceding(_)) | (Following(_), Following(_))
+        )
+        && !frame.end_bound.is_unbounded()
+}
+
+/// Makes accumulators for one call of an aggregate.
+#[derive(Debug)]
+struct Factory {
+    aggregate: Arc<AggregateUDF>,
+    result: FieldRef,
+    schema: Schema,
+    exprs: Vec<Arc<dyn PhysicalExpr>>,
+    fields: Vec<FieldRef>,
+    is_distinct: bool,
+}
+
+impl Factory {
+    fn make(&self) -> PlanResult<Box<dyn Accumulator>> {
+        self.aggregate.accumulator(AccumulatorArgs {
+            return_field: Arc::clone(&self.result),
+            schema: &self.schema,
+            ignore_nulls: false,
+            order_bys: &[],
+            is_reversed: false,
+            name: self.result.name(),
+            is_distinct: self.is_distinct,
+            exprs: &self.exprs,
+            expr_fields: &self.fields,
+        })
+    }
+}
+
+/// A frame as a queue of two stacks, so that each row is aggregated a constant number of times.
+#[derive(Debug)]
+pub(super) struct Sliding {
+    factory: Factory,
+    /// For each older row, oldest last, the state of the older rows from that one on.
+    older: Vec<Vec<ArrayRef>>,
+    newer_rows: Vec<Vec<ArrayRef>>,
+    newer: Box<dyn Accumulator>,
+}
+
+impl Sliding {
+    pub(super) fn new(
+        aggregate: Arc<AggregateUDF>,
+        args: &AccumulatorArgs<'_>,
+    ) -> PlanResult<Self> {
+        let factory = Factory {
+            aggregate,
+            result: Arc::clone(&args.return_field),
+            schema: args.schema.clone(),
+            exprs: args.exprs.to_vec(),
+            fields: args.expr_fields.to_vec(),
+            is_distinct: args.is_distinct,
+        };
+        Ok(Self { newer: factory.make()?, factory, older: Vec::new(), newer_rows: Vec::new() })
+    }
+
+    fn age_rows(&mut self) -> PlanResult<()> {
+        let mut suffix = self.factory.make()?;
+        for batch in std::mem::take(&mut self.newer_rows).iter().rev() {
+            for row in (0..batch[0].len()).rev() {
+                suffix
+                    .update_batch(&batch.iter().map(|it| it.slice(row, 1)).collect::<Vec<_>>())?;
+                self.older.push(state_of(suffix.as_mut())?);
+            }
+        }
+        self.newer = self.factory.make()?;
+        Ok(())
+    }
+}
+
+fn state_of(accumulator: &mut dyn Accumulator) -> PlanResult<Vec<ArrayRef>> {
+    accumulator.state()?.iter().map(ScalarValue::to_array).collect()
+}
+
+impl Accumulator for Sliding {
+    fn update_batch(&mut self, values: &[ArrayRef]) -> PlanResult<()> {
+        self.newer_rows.push(values.to_vec());
+        self.newer.update_batch(values)
+    }
+
+    fn retract_batch(&mut self, values: &[ArrayRef]) -> PlanResult<()> {
+        for _ in 0..values[0].len() {
+            if self.older.is_empty() {
+                self.age_rows()?;
+            }
+            self.older.pop();
+        }
+        Ok(())
+    }
+
+    fn supports_retract_batch(&self) -> bool {
+        true
+    }
+
+    fn evaluate(&mut self) -> PlanResult<ScalarValue> {
+        let Some(older) = self.older.last() else { return self.newer.evaluate() };
+        let mut frame = self.factory.make()?;
+        frame.merge_batch(older)?;
+        frame.merge_batch(&state_of(self.newer.as_mut())?)?;
+        frame.evaluate()
+    }
+
+    fn state(&mut self) -> PlanResult<Vec<ScalarValue>> {
+        internal_err!("a window frame has no partial state")
+    }
+
+    fn merge_batch(&mut self, _states: &[ArrayRef]) -> PlanResult<()> {
+        internal_err!("a window frame has no partial state")
+    }
+
+    fn size(&self) -> usize {
+        size_of_val(self) + (self.older.len() + self.newer_rows.len()) * self.newer.size()
+    }
+}
+
+/// Aggregates each frame by itself. The last argument is the aggregate's `FILTER`.
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct EachFrame {
+    aggregate: Arc<AggregateUDF>,
+    is_distinct: bool,
+    signature: Signature,
+}
+
+impl EachFrame {
+    fn result(&self, fields: &[FieldRef]) -> PlanResult<FieldRef> {
+        self.aggregate.return_field(&fields[..fields.len() - 1])
+    }
+}
+
+impl WindowUDFImpl for EachFrame {
+    fn name(&self) -> &str {
+        self.aggregate.name()
+    }
+
+    fn signature(&self) -> &Signature {
+        &self.signature
+    }
+
+    fn field(&self, args: WindowUDFFieldArgs<'_>) -> PlanResult<FieldRef> {
+        Ok(Arc::new(self.result(args.input_fields())?.as_ref().clone().with_name(args.name())))
+    }
+
+    fn partition_evaluator(
+        &self,
+        args: PartitionEvaluatorArgs<'_>,
+    ) -> PlanResult<Box<dyn PartitionEvaluator>> {
+        let count = args.input_fields().len() - 1;
+        Ok(Box::new(Factory {
+            aggregate: Arc::clone(&self.aggregate),
+            result: self.result(args.input_fields())?,
+            schema: Schema::empty(),
+            exprs: args.input_exprs()[..count].to_vec(),
+            fields: args.input_fields()[..count].to_vec(),
+            is_distinct: self.is_distinct,
+        }))
+    }
+}
+
+impl PartitionEvaluator for Factory {
+    fn uses_window_frame(&self) -> bool {
+        true
+    }
+
+    fn evaluate(&mut self, values: &[ArrayRef], range: &Range<usize>) -> PlanResult<ScalarValue> {
+        let in_frame = |index: usize| values[index].slice(range.start, range.len());
+        let wanted = cast(&in_frame(self.fields.len()), &DataType::Boolean)?;
+        let rows =
+            (0..self.fields.len()).map(|index| filter(&in_frame(index), wanted.as_boolean()));
+        let mut frame = self.make()?;
+        frame.update_batch(&rows.collect::<Result<Vec<_>, _>>()?)?;
+        frame.evaluate()
+    }
+}
