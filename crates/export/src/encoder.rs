@@ -1,7 +1,7 @@
 //! Encoders of the formats that are one file: a batch in, its bytes out.
 
 use alluvium_parquet::StreamedFile;
-use alluvium_rows::text::{JsonRows, LargeIntegers};
+use alluvium_rows::text::{Formulas, JsonRows, LargeIntegers};
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use arrow::error::ArrowError;
@@ -17,6 +17,7 @@ pub(crate) enum Encoder {
     /// Holds the header until it is taken.
     Csv {
         header: String,
+        formulas: Formulas,
     },
     Jsonl,
     Arrow(Box<FileWriter<Vec<u8>>>),
@@ -24,11 +25,15 @@ pub(crate) enum Encoder {
 
 impl Encoder {
     /// Returns `None` for a format that is a directory.
-    pub(crate) fn new(format: Format, schema: &SchemaRef) -> Result<Option<Self>, Error> {
+    pub(crate) fn new(
+        format: Format,
+        schema: &SchemaRef,
+        formulas: Formulas,
+    ) -> Result<Option<Self>, Error> {
         Ok(Some(match format {
             Format::Lance => return Ok(None),
             Format::Parquet => Self::Parquet(Box::new(StreamedFile::new(schema).map_err(parquet)?)),
-            Format::Csv => Self::Csv { header: csv::header(schema) },
+            Format::Csv => Self::Csv { header: csv::header(schema, formulas), formulas },
             Format::Jsonl => Self::Jsonl,
             Format::Arrow => {
                 Self::Arrow(Box::new(FileWriter::try_new(Vec::new(), schema).map_err(arrow)?))
@@ -40,7 +45,9 @@ impl Encoder {
     pub(crate) fn encode(&mut self, batch: &RecordBatch) -> Result<Vec<u8>, Error> {
         match self {
             Self::Parquet(file) => file.write(batch).map(|()| file.take()).map_err(parquet),
-            Self::Csv { header } => Ok((std::mem::take(header) + &csv::lines(batch)?).into_bytes()),
+            Self::Csv { header, formulas } => {
+                Ok((std::mem::take(header) + &csv::lines(batch, *formulas)?).into_bytes())
+            }
             Self::Jsonl => json_lines(batch).map_err(|error| json_error(batch, error)),
             Self::Arrow(writer) => {
                 writer.write(batch).map_err(arrow)?;
@@ -53,7 +60,7 @@ impl Encoder {
     pub(crate) fn finish(self) -> Result<Vec<u8>, Error> {
         match self {
             Self::Parquet(file) => file.finish().map_err(parquet),
-            Self::Csv { header } => Ok(header.into_bytes()),
+            Self::Csv { header, .. } => Ok(header.into_bytes()),
             Self::Jsonl => Ok(Vec::new()),
             Self::Arrow(writer) => writer.into_inner().map_err(arrow),
         }

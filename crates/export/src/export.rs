@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io::Write as _;
 
+use alluvium_rows::text::Formulas;
 use arrow::array::RecordBatch;
 use arrow::datatypes::{Schema, SchemaRef};
 
@@ -29,10 +30,22 @@ impl Export {
     /// # Errors
     /// When the format cannot hold a column, or the destination cannot be written.
     pub fn begin(destination: Destination, schema: &Schema) -> Result<Self, Error> {
+        Self::begin_with(destination, schema, Formulas::Keep)
+    }
+
+    /// Begins an export, and chooses how CSV writes text that looks like a formula.
+    ///
+    /// # Errors
+    /// As [`Export::begin`].
+    pub fn begin_with(
+        destination: Destination,
+        schema: &Schema,
+        formulas: Formulas,
+    ) -> Result<Self, Error> {
         let format = destination.format;
         let schema = columns::output_schema(schema, format)?;
         let path = destination.staged();
-        let sink = match Encoder::new(format, &schema)? {
+        let sink = match Encoder::new(format, &schema, formulas)? {
             Some(encoder) => {
                 Sink::File(encoder, File::create(path).map_err(|error| destination.failed(error))?)
             }

@@ -33,6 +33,10 @@ use arrow::temporal_conversions::{
 use arrow::util::display::{ArrayFormatter, FormatOptions};
 use chrono::NaiveDateTime;
 
+mod csv;
+
+pub use csv::{Formulas, csv_header, csv_lines, push_csv_field};
+
 /// The zone in which instants are written.
 const UTC: &str = "+00:00";
 

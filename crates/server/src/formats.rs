@@ -5,7 +5,7 @@
 //! end.
 
 use alluvium_parquet::StreamedFile;
-use alluvium_rows::text::{JsonRows, LargeIntegers, flatten};
+use alluvium_rows::text::{Formulas, JsonRows, LargeIntegers, csv_header, csv_lines, flatten};
 use alluvium_types::ErrorKind;
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
@@ -167,9 +167,13 @@ struct CsvLines {
 
 impl CsvLines {
     fn write(&mut self, batch: &RecordBatch) -> Result<(), ArrowError> {
-        let builder = arrow::csv::WriterBuilder::new().with_header(!self.has_header);
-        self.has_header = true;
-        builder.build(&mut self.written).write(&flatten(batch, LargeIntegers::Strings)?)
+        if !std::mem::replace(&mut self.has_header, true) {
+            let names = batch.schema_ref().fields().iter().map(|field| field.name().as_str());
+            self.written.extend(csv_header(names, Formulas::Keep).into_bytes());
+        }
+        let lines = csv_lines(&flatten(batch, LargeIntegers::Strings)?, Formulas::Keep);
+        self.written.extend(lines.map_err(|(_, error)| error)?.into_bytes());
+        Ok(())
     }
 
     fn take(&mut self) -> Vec<u8> {
