@@ -6,6 +6,7 @@
 use std::fs::File;
 use std::io::{BufReader, Read};
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 
 use alluvium_types::Schema;
 use arrow::array::{Array as _, RecordBatch};
@@ -13,10 +14,14 @@ use arrow::datatypes::SchemaRef;
 use arrow::error::ArrowError;
 use arrow::ipc::reader::{FileReader, StreamReader};
 use parquet::arrow::ProjectionMask;
-use parquet::arrow::arrow_reader::{ParquetRecordBatchReader, ParquetRecordBatchReaderBuilder};
-use parquet::file::reader::ChunkReader;
+use parquet::arrow::arrow_reader::{
+    ArrowReaderMetadata, ArrowReaderOptions, ParquetRecordBatchReader,
+    ParquetRecordBatchReaderBuilder,
+};
+use parquet::file::reader::{ChunkReader, SerializedFileReader};
 
 use crate::align::Alignment;
+use crate::int96::{Check, choose_units, has_int96};
 use crate::limits::{BATCH_ROWS, RECEIVED_BATCH_ROWS};
 use crate::source::{Input, Opened, Source};
 use crate::{Error, Format, Location};
@@ -32,16 +37,30 @@ pub(crate) struct ColumnarBatches {
 
 /// An open decoder, and what it says of its columns.
 pub(crate) enum Decoder {
-    Parquet { reader: Box<ParquetRecordBatchReader>, schema: SchemaRef, rows: u64 },
-    File { reader: Box<FileReader<BufReader<File>>> },
-    Stream { reader: Box<StreamReader<Box<dyn Read + Send>>> },
+    Parquet {
+        reader: Box<ParquetRecordBatchReader>,
+        schema: SchemaRef,
+        rows: u64,
+        int96: Vec<Check>,
+    },
+    File {
+        reader: Box<FileReader<BufReader<File>>>,
+    },
+    Stream {
+        reader: Box<StreamReader<Box<dyn Read + Send>>>,
+    },
 }
 
 impl Decoder {
-    pub(crate) fn open(source: &Source, opened: Opened) -> Result<Self, Error> {
+    /// Opens a file. `target` is the schema that its rows are for, if that is known.
+    pub(crate) fn open(
+        source: &Source,
+        opened: Opened,
+        target: Option<&Schema>,
+    ) -> Result<Self, Error> {
         let (name, format) = (opened.name.clone(), opened.format);
         let open = || match format {
-            Format::Parquet => open_parquet(source, &opened.name, None),
+            Format::Parquet => open_parquet(source, Purpose::Rows(target)),
             Format::ArrowFile => open_arrow_file(source, &opened.name),
             Format::ArrowStream | Format::Csv | Format::Ndjson | Format::Json => {
                 let name = opened.name.clone();
@@ -60,7 +79,7 @@ impl Decoder {
         match self {
             Self::Parquet { .. } => {
                 let name = source.name();
-                let open = || open_parquet(source, &name, Some(columns));
+                let open = || open_parquet(source, Purpose::NullsOf(columns));
                 let damaged = |_panic| {
                     Err(Error::Damaged { name: name.clone(), format: Format::Parquet, row: 0 })
                 };
@@ -114,13 +133,17 @@ impl Decoder {
         format: Format,
         rows: u64,
     ) -> Result<Option<RecordBatch>, Error> {
-        match catch_unwind(AssertUnwindSafe(|| self.next())) {
-            Ok(next) => next.transpose().map_err(|source| {
-                let name = name.to_owned();
-                Error::Arrow { name, format, source }
-            }),
-            Err(_panic) => Err(Error::Damaged { name: name.to_owned(), format, row: rows + 1 }),
-        }
+        let next = || {
+            let failed = |source| Error::Arrow { name: name.to_owned(), format, source };
+            let batch = self.next().transpose().map_err(failed)?;
+            if let (Self::Parquet { int96, .. }, Some(batch)) = (&mut *self, &batch) {
+                int96.iter_mut().try_for_each(|check| check.advance(batch.num_rows()))?;
+            }
+            Ok(batch)
+        };
+        catch_unwind(AssertUnwindSafe(next)).unwrap_or_else(|_panic| {
+            Err(Error::Damaged { name: name.to_owned(), format, row: rows + 1 })
+        })
     }
 
     fn next(&mut self) -> Option<Result<RecordBatch, ArrowError>> {
@@ -137,34 +160,58 @@ fn file_of(source: &Source, format: Format) -> Result<File, Error> {
     File::open(path).map_err(|error| Error::Open { name: source.name(), source: error })
 }
 
-fn open_parquet(source: &Source, name: &str, columns: Option<&[String]>) -> Result<Decoder, Error> {
-    if let Input::Received(bytes) = &source.input {
-        return decode_parquet(bytes.clone(), RECEIVED_BATCH_ROWS, name, columns);
-    }
-    decode_parquet(file_of(source, Format::Parquet)?, BATCH_ROWS, name, columns)
+/// What a Parquet file is opened for.
+#[derive(Clone, Copy)]
+enum Purpose<'a> {
+    /// All columns, for a schema or else with their own types.
+    Rows(Option<&'a Schema>),
+    /// Only the NULLs of these columns.
+    NullsOf(&'a [String]),
 }
 
-fn decode_parquet(
-    input: impl ChunkReader + 'static,
+fn open_parquet(source: &Source, purpose: Purpose<'_>) -> Result<Decoder, Error> {
+    let name = source.name();
+    if let Input::Received(bytes) = &source.input {
+        return decode_parquet(|| Ok(bytes.clone()), RECEIVED_BATCH_ROWS, &name, purpose);
+    }
+    decode_parquet(|| file_of(source, Format::Parquet), BATCH_ROWS, &name, purpose)
+}
+
+fn decode_parquet<R: ChunkReader + 'static>(
+    open: impl Fn() -> Result<R, Error>,
     batch_rows: usize,
     name: &str,
-    columns: Option<&[String]>,
+    purpose: Purpose<'_>,
 ) -> Result<Decoder, Error> {
     let failed = |source| Error::Parquet { name: name.to_owned(), source };
-    let builder = ParquetRecordBatchReaderBuilder::try_new(input).map_err(failed)?;
+    let input = open()?;
+    let mut metadata =
+        ArrowReaderMetadata::load(&input, ArrowReaderOptions::new()).map_err(failed)?;
+    let mut int96 = Vec::new();
+    if let Purpose::Rows(target) = purpose
+        && has_int96(metadata.parquet_schema())
+    {
+        let file = Arc::new(SerializedFileReader::new(open()?).map_err(failed)?);
+        let (schema, checks) = choose_units(name, file, metadata.schema(), target)?;
+        let options = ArrowReaderOptions::new().with_schema(Arc::new(schema));
+        metadata = ArrowReaderMetadata::try_new(Arc::clone(metadata.metadata()), options)
+            .map_err(failed)?;
+        int96 = checks;
+    }
+    let builder = ParquetRecordBatchReaderBuilder::new_with_metadata(input, metadata);
     let schema = SchemaRef::clone(builder.schema());
     let rows = u64::try_from(builder.metadata().file_metadata().num_rows()).unwrap_or(0);
-    let wanted = match columns {
-        Some(columns) => {
+    let wanted = match purpose {
+        Purpose::NullsOf(columns) => {
             let fields = schema.fields().iter().enumerate();
             let wanted = fields.filter(|(_, field)| columns.contains(field.name()));
             ProjectionMask::roots(builder.parquet_schema(), wanted.map(|(position, _)| position))
         }
-        None => ProjectionMask::all(),
+        Purpose::Rows(_) => ProjectionMask::all(),
     };
     let builder = builder.with_projection(wanted).with_batch_size(batch_rows);
     let reader = builder.build().map_err(failed)?;
-    Ok(Decoder::Parquet { reader: Box::new(reader), schema, rows })
+    Ok(Decoder::Parquet { reader: Box::new(reader), schema, rows, int96 })
 }
 
 fn open_arrow_file(source: &Source, name: &str) -> Result<Decoder, Error> {

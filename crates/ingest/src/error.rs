@@ -64,6 +64,12 @@ pub enum Error {
     /// A CSV record with another number of fields than the header.
     #[error("line {line}: {found} fields, the header has {expected}")]
     Ragged { line: u64, expected: usize, found: usize },
+    /// A quoted CSV field that lasts to the end of the file.
+    #[error("{at}, column {column:?}: the opening quote is never closed")]
+    UnclosedQuote { at: Location, column: String },
+    /// A quoted CSV field that is not followed by a separator or the end of its line.
+    #[error("{at}, column {column:?}: text follows the closing quote on line {line}")]
+    TextAfterQuote { at: Location, column: String, line: u64 },
     /// A line or object longer than any row can be.
     #[error("{at} has more than {limit} bytes")]
     RecordTooLarge { at: Location, limit: usize },
@@ -79,6 +85,12 @@ pub enum Error {
     /// A value that the column's type would have to round or cut.
     #[error("{at}, column {column:?}: {text:?} does not fit {expected} exactly")]
     Inexact { at: Location, column: String, text: String, expected: DataType },
+    /// A time with a UTC offset, for a type without a time zone.
+    #[error("{at}, column {column:?}: {text:?} has a UTC offset, and {expected} has no time zone")]
+    Offset { at: Location, column: String, text: String, expected: DataType },
+    /// A JSON column for which no type can be inferred.
+    #[error("{at}, column {column:?}: objects are mixed with values of another kind")]
+    MixedKinds { at: Location, column: String },
     /// No value where one must be.
     #[error("{at}, column {column:?}: no value, and the column may not be NULL")]
     Null { at: Location, column: String },
@@ -115,7 +127,7 @@ pub enum Error {
     /// Columns that rows must have and the file lacks.
     #[error("columns that may not be NULL are missing: {}", list(.columns))]
     Missing { columns: Vec<String>, found: Vec<String> },
-    /// A type that text cells cannot express.
+    /// A type without a form in CSV. No reader returns this, since lists and structs are JSON.
     #[error("column {column:?}: CSV has no form for {data_type}")]
     NoTextForm { column: String, data_type: DataType },
     /// A sample without a single row.
@@ -172,6 +184,18 @@ impl Error {
             Self::RecordTooLarge { .. } => {
                 Some("look for a quote that is opened and never closed before it".to_owned())
             }
+            Self::UnclosedQuote { .. } | Self::TextAfterQuote { .. } => {
+                Some("close the quote, and write a quote inside a quoted field as \"\"".to_owned())
+            }
+            Self::Offset { .. } => {
+                Some("use a column with a time zone, such as timestamp(us, UTC)".to_owned())
+            }
+            Self::Inexact { expected: DataType::Float32 | DataType::Float64, .. } => {
+                Some("use a column type that holds the value, such as decimal(38, 2)".to_owned())
+            }
+            Self::Value { expected: DataType::Binary | DataType::FixedSizeBinary(_), .. } => {
+                Some("write two hexadecimal digits for each byte".to_owned())
+            }
             Self::NotUtf8 { .. } | Self::NotText { .. } => {
                 Some("convert the file to UTF-8, for example with iconv".to_owned())
             }
@@ -200,6 +224,7 @@ impl Error {
             | Self::Empty { .. }
             | Self::Value { .. }
             | Self::Inexact { .. }
+            | Self::MixedKinds { .. }
             | Self::Null { .. }
             | Self::Json { .. }
             | Self::NotAnObject { .. }
@@ -243,6 +268,10 @@ impl Error {
             Self::NotUtf8 { at, column }
             | Self::Value { at, column, .. }
             | Self::Inexact { at, column, .. }
+            | Self::Offset { at, column, .. }
+            | Self::UnclosedQuote { at, column }
+            | Self::TextAfterQuote { at, column, .. }
+            | Self::MixedKinds { at, column }
             | Self::Null { at, column }
             | Self::NullKey { at, column }
             | Self::TwiceAt { at, column } => (Some(*at), Some(column)),

@@ -1,20 +1,25 @@
-//! Column types from the start of a text file.
+//! Type inference for CSV and JSON.
 //!
-//! It must not decide past its sample: a later value of another type is an error at its line. Invariant: the
-//! sample ends at the end of a record.
+//! The first mebibyte decides what kind of value a column has. A later value of another kind is an
+//! error when the file is loaded.
 
 use std::io::{Cursor, Read};
 
-use arrow::csv::reader::Format as CsvFormat;
 use arrow::datatypes::Schema;
-use arrow::json::reader::infer_json_schema_from_iterator;
-use serde_json::Value;
 
+use crate::csv_records::Records;
+use crate::json::parse_object;
 use crate::limits::SAMPLE_BYTES;
-use crate::objects::{Elements, Objects, parse_object};
-use crate::separated::Records;
-use crate::source::{Opened, Stream};
+use crate::objects::{Elements, Objects};
+use crate::source::{Opened, Source, Stream};
 use crate::{Error, Format};
+
+mod csv_types;
+mod json_types;
+mod numeric;
+
+use csv_types::CsvTypes;
+use json_types::JsonTypes;
 
 /// Takes a sample off the start of the stream, and puts it back in front.
 pub(crate) fn sample(opened: &mut Opened) -> Result<Sample, Error> {
@@ -35,48 +40,39 @@ pub(crate) struct Sample {
 }
 
 impl Sample {
-    /// Returns the columns of a text file, and the records by which they were judged.
-    pub(crate) fn infer(&self, name: &str, format: Format) -> Result<(Schema, &[u8]), Error> {
+    /// Returns the columns of a text file, and the complete records of the sample.
+    pub(crate) fn infer(&self, source: &Source, format: Format) -> Result<(Schema, &[u8]), Error> {
         match format {
-            Format::Ndjson => self.infer_json(name, Objects::Lines),
-            Format::Json => self.infer_json(name, Objects::Elements(Elements::default())),
+            Format::Ndjson => self.infer_json(&source.name(), Objects::Lines),
+            Format::Json => self.infer_json(&source.name(), Objects::Elements(Elements::default())),
             Format::Csv | Format::Parquet | Format::ArrowFile | Format::ArrowStream => {
-                self.infer_csv(name)
+                self.infer_csv(source)
             }
         }
     }
 
-    fn infer_csv(&self, name: &str) -> Result<(Schema, &[u8]), Error> {
-        let mut records = Records::open(name, self.bytes.as_slice())?;
-        let (mut count, mut last_start) = (0_usize, 0);
-        let mut doubtful: Option<Error> = None;
+    fn infer_csv(&self, source: &Source) -> Result<(Schema, &[u8]), Error> {
+        let name = source.name();
+        let mut records = Records::open(&name, self.bytes.as_slice())?;
+        let mut types = CsvTypes::new(records.header());
+        let mut end = None;
         loop {
-            let read = next_checked(&mut records);
-            // A fault in the last record of a cut sample may be the cut itself.
-            if let (Some(error), true) =
-                (doubtful.take(), self.is_whole || !matches!(read, Ok(false)))
-            {
-                return Err(error);
+            let read = records.next();
+            // The end of the sample may have cut this record.
+            if !self.is_whole && records.offset() == self.bytes.len() {
+                break;
             }
-            match read {
-                Ok(false) => break,
-                Ok(true) => {}
-                Err(error) => doubtful = Some(error),
+            let Some(line) = read? else { break };
+            for column in 0..records.header().len() {
+                types.observe(column, records.text(column, line)?, records.is_quoted(column));
             }
-            last_start = records.start();
-            count += 1;
+            end = Some(records.offset());
         }
-        if count == 0 {
-            return Err(Error::NothingToInfer { name: name.to_owned() });
+        let Some(end) = end else { return Err(Error::NothingToInfer { name }) };
+        if !self.is_whole && types.needs_late_values() && source.can_reopen() {
+            observe_whole_file(source, &mut types)?;
         }
-        let end = if self.is_whole { self.bytes.len() as u64 } else { last_start };
-        let whole = usize::try_from(end).ok().and_then(|end| self.bytes.get(..end));
-        let whole = whole.unwrap_or(&self.bytes);
-        let (schema, _) =
-            CsvFormat::default().with_header(true).infer_schema(whole, None).map_err(|source| {
-                Error::Arrow { name: name.to_owned(), format: Format::Csv, source }
-            })?;
-        Ok((schema, whole))
+        Ok((types.schema(), self.bytes.get(..end).unwrap_or_default()))
     }
 
     fn infer_json(&self, name: &str, mut places: Objects) -> Result<(Schema, &[u8]), Error> {
@@ -87,7 +83,7 @@ impl Sample {
         };
         let whole = self.bytes.get(..end).unwrap_or_default();
         let mut stream: Stream = Box::new(Cursor::new(whole.to_vec()));
-        let (mut objects, mut text, mut last) = (Vec::new(), Vec::new(), 0);
+        let (mut types, mut text, mut last) = (JsonTypes::default(), Vec::new(), 0);
         loop {
             let at = match places.next(name, &mut stream, &mut text, last) {
                 Ok(Some(at)) => at,
@@ -97,24 +93,26 @@ impl Sample {
                 Err(error) => return Err(error),
             };
             last = at.number();
-            objects.push(Value::Object(parse_object(&text, at)?));
+            types.observe(&parse_object(&text, at)?, at)?;
         }
-        if objects.is_empty() {
+        if last == 0 {
             return Err(Error::NothingToInfer { name: name.to_owned() });
         }
-        let objects = objects.iter().map(Ok::<_, arrow::error::ArrowError>);
-        let schema = infer_json_schema_from_iterator(objects).map_err(|source| Error::Arrow {
-            name: name.to_owned(),
-            format: Format::Ndjson,
-            source,
-        })?;
-        Ok((schema, whole))
+        Ok((Schema::new(types.fields()), whole))
     }
 }
 
-/// Reads a record and checks that all of it is text; false at the end.
-fn next_checked(records: &mut Records<&[u8]>) -> Result<bool, Error> {
-    let Some(line) = records.next()? else { return Ok(false) };
-    let fault = (0..records.header().len()).find_map(|column| records.text(column, line).err());
-    fault.map_or(Ok(true), Err)
+/// Reads the file to its end for values that the load cannot catch. A postal code such as `00501`
+/// after the sample is a valid integer, for example.
+fn observe_whole_file(source: &Source, types: &mut CsvTypes) -> Result<(), Error> {
+    let opened = source.open()?;
+    let mut records = Records::open(&opened.name, opened.stream)?;
+    let width = records.header().len();
+    // The load reports a malformed record.
+    while let Ok(Some(line)) = records.next() {
+        for column in 0..width {
+            types.observe_late(column, || records.text(column, line).unwrap_or_default());
+        }
+    }
+    Ok(())
 }

@@ -1,18 +1,10 @@
 //! The objects of a JSON text: one a line, or the elements of one array.
 //!
-//! It must not take a key twice, which every parser reads in its own way, or believe that brackets match: each object is
-//! parsed whole afterwards. Invariant: at most one object is in memory.
+//! This module only finds where an object ends; `json` parses it. At most one object is in memory.
 
-use std::cell::RefCell;
-use std::fmt;
-use std::io::{self, BufRead};
+use std::io::{self, BufRead, Read as _};
 
-use serde::de::{DeserializeSeed, Deserializer, Error as _, MapAccess, SeqAccess, Visitor};
-use serde_json::{Map, Value};
-
-use crate::json_values::kind_name;
 use crate::limits::RECORD_BYTES_MAX;
-use crate::separated::{TooLong, read_line};
 use crate::source::{BYTE_ORDER_MARK, Stream};
 use crate::{Error, Location};
 
@@ -171,101 +163,19 @@ impl Nesting {
     }
 }
 
-/// Parses an object in which no key occurs twice.
-pub(crate) fn parse_object(bytes: &[u8], at: Location) -> Result<Map<String, Value>, Error> {
-    let text = std::str::from_utf8(bytes).map_err(|_invalid| Error::NotText { at })?;
-    let twice = RefCell::new(None);
-    let mut deserializer = serde_json::Deserializer::from_str(text);
-    let parsed = OnceEach { twice: &twice }.deserialize(&mut deserializer);
-    let parsed = parsed.and_then(|value| deserializer.end().map(|()| value));
-    let value = parsed.map_err(|error| match twice.take() {
-        Some(column) => Error::TwiceAt { at, column },
-        None => {
-            let reason = error.to_string();
-            let reason = reason.split(" at line ").next().unwrap_or_default().to_owned();
-            Error::Json { at, character: character_of(text, &error), reason }
-        }
-    })?;
-    let found = kind_name(&value);
-    if let Value::Object(object) = value {
-        return Ok(object);
+/// Reads a line of at most [`RECORD_BYTES_MAX`] bytes into `line`, without its end; false at the end.
+fn read_line(stream: &mut impl BufRead, line: &mut Vec<u8>) -> io::Result<Result<bool, TooLong>> {
+    line.clear();
+    let limit = RECORD_BYTES_MAX as u64 + 1;
+    let count = stream.by_ref().take(limit).read_until(b'\n', line)?;
+    if count as u64 == limit && line.last() != Some(&b'\n') {
+        return Ok(Err(TooLong));
     }
-    Err(Error::NotAnObject { at, found })
+    while matches!(line.last(), Some(b'\n' | b'\r')) {
+        line.pop();
+    }
+    Ok(Ok(count > 0))
 }
 
-/// Returns the place of an error in a text that may have several lines.
-fn character_of(text: &str, error: &serde_json::Error) -> usize {
-    let before: usize =
-        text.split_inclusive('\n').take(error.line().saturating_sub(1)).map(str::len).sum();
-    before + error.column()
-}
-
-/// Makes values as they are, and notes a key that occurs twice.
-#[derive(Clone, Copy)]
-struct OnceEach<'a> {
-    twice: &'a RefCell<Option<String>>,
-}
-
-impl<'de> DeserializeSeed<'de> for OnceEach<'_> {
-    type Value = Value;
-
-    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<Value, D::Error> {
-        deserializer.deserialize_any(self)
-    }
-}
-
-impl<'de> Visitor<'de> for OnceEach<'_> {
-    type Value = Value;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a JSON value")
-    }
-
-    fn visit_bool<E>(self, value: bool) -> Result<Value, E> {
-        Ok(value.into())
-    }
-
-    fn visit_i64<E>(self, value: i64) -> Result<Value, E> {
-        Ok(value.into())
-    }
-
-    fn visit_u64<E>(self, value: u64) -> Result<Value, E> {
-        Ok(value.into())
-    }
-
-    fn visit_f64<E>(self, value: f64) -> Result<Value, E> {
-        Ok(value.into())
-    }
-
-    fn visit_str<E>(self, value: &str) -> Result<Value, E> {
-        Ok(value.into())
-    }
-
-    fn visit_string<E>(self, value: String) -> Result<Value, E> {
-        Ok(value.into())
-    }
-
-    fn visit_unit<E>(self) -> Result<Value, E> {
-        Ok(Value::Null)
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut elements: A) -> Result<Value, A::Error> {
-        let mut values = Vec::new();
-        while let Some(value) = elements.next_element_seed(self)? {
-            values.push(value);
-        }
-        Ok(Value::Array(values))
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Value, A::Error> {
-        let mut object = Map::new();
-        while let Some(key) = entries.next_key::<String>()? {
-            if object.contains_key(&key) {
-                self.twice.replace(Some(key));
-                return Err(A::Error::custom("a key occurs twice"));
-            }
-            object.insert(key, entries.next_value_seed(self)?);
-        }
-        Ok(Value::Object(object))
-    }
-}
+/// A line over its limit.
+struct TooLong;

@@ -62,13 +62,13 @@ pub fn open(source: &Source, target: Option<&Schema>) -> Result<Reader, Error> {
         Format::Csv | Format::Ndjson | Format::Json => {
             let schema = match target {
                 Some(target) => target.clone(),
-                None => infer_text(&mut opened, &[])?,
+                None => infer_text(source, &mut opened, &[])?,
             };
             (open_text(opened, &schema)?, schema)
         }
         Format::Parquet | Format::ArrowFile | Format::ArrowStream => {
             let name = opened.name.clone();
-            let decoder = Decoder::open(source, opened)?;
+            let decoder = Decoder::open(source, opened, target)?;
             let own = || canonical(&name, &decoder.schema(), &[]);
             let schema = target.map_or_else(own, |target| Ok(target.clone()))?;
             let batches = ColumnarBatches::new(decoder, &name, format, &schema)?;
@@ -81,8 +81,9 @@ pub fn open(source: &Source, target: Option<&Schema>) -> Result<Reader, Error> {
 
 /// Returns the schema of a dataset for the columns of `source`, with the given key.
 ///
-/// Text files are judged by their first mebibyte; key columns become not nullable. Where a file says that one may
-/// be NULL, it is read to its end: whoever says so may have such rows, and none could be kept.
+/// The types of a text file come from its first mebibyte, except that the numbers and instants of a
+/// CSV file are checked to its end. Key columns become not nullable: if the file declares one
+/// nullable, it is read to its end to find any NULL.
 ///
 /// # Errors
 /// When it cannot be read, its columns have no place in a dataset, or a key column holds a NULL.
@@ -91,12 +92,12 @@ pub fn infer_schema(source: &Source, key_columns: &[String]) -> Result<Inferred,
     match opened.format {
         Format::Csv | Format::Ndjson | Format::Json => {
             // Text says of no column that it may be NULL.
-            let schema = infer_text(&mut opened, key_columns)?;
+            let schema = infer_text(source, &mut opened, key_columns)?;
             Ok(Inferred { schema, tightened: Vec::new() })
         }
         Format::Parquet | Format::ArrowFile | Format::ArrowStream => {
             let (name, format) = (opened.name.clone(), opened.format);
-            let decoder = Decoder::open(source, opened)?;
+            let decoder = Decoder::open(source, opened, None)?;
             let arrow = decoder.schema();
             let schema = canonical(&name, &arrow, key_columns)?;
             let is_key = |name: &String| key_columns.contains(name);
@@ -128,9 +129,13 @@ fn open_text(opened: Opened, schema: &Schema) -> Result<Batches, Error> {
     }
 }
 
-fn infer_text(opened: &mut Opened, key_columns: &[String]) -> Result<Schema, Error> {
+fn infer_text(
+    source: &Source,
+    opened: &mut Opened,
+    key_columns: &[String],
+) -> Result<Schema, Error> {
     let sample = sample(opened)?;
-    let (inferred, records) = sample.infer(&opened.name, opened.format)?;
+    let (inferred, records) = sample.infer(source, opened.format)?;
     let schema = canonical(&opened.name, &inferred, key_columns)?;
     if !key_columns.is_empty() {
         refuse_null_keys(opened, records, &schema)?;

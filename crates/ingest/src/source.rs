@@ -82,6 +82,15 @@ impl Source {
         }
     }
 
+    /// Returns whether the source can be read a second time, which a pipe cannot.
+    pub(crate) fn can_reopen(&self) -> bool {
+        match &self.input {
+            Input::Path(path) => path.is_file(),
+            Input::Stdin => false,
+            Input::Received(_) => true,
+        }
+    }
+
     pub(crate) fn open(&self) -> Result<Opened, Error> {
         let name = self.name();
         let (raw, length): (Box<dyn Read + Send>, Option<u64>) = match &self.input {

@@ -156,15 +156,15 @@ fn a_quote_that_is_never_closed_does_not_swallow_the_file() {
 }
 
 #[test]
-fn a_list_column_cannot_come_from_csv() {
+fn a_list_in_csv_must_be_a_json_array() {
     let list = DataType::List(Box::new(field("item", DataType::Int64, true)));
     let schema = Schema { fields: vec![field("tags", list, true)], key_columns: Vec::new() };
     check_with(
         Some(&schema),
         "a.csv",
         b"tags\n1\n",
-        "column \"tags\": CSV has no form for list<int64>",
-        "use Parquet, NDJSON or Arrow IPC",
+        "line 2, column \"tags\": \"1\" is not list<int64>",
+        "",
     );
 }
 

@@ -1,7 +1,9 @@
 //! Files as a user has them: good ones of every format, and each way in which one can be bad.
 
 mod bad;
+mod exact;
 mod formats;
+mod int96;
 mod mangled;
 
 use alluvium_ingest::{Error, Source, open};

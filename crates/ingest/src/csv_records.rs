@@ -1,0 +1,261 @@
+//! The CSV tokenizer: records, their fields and their line numbers.
+//!
+//! The `csv` crate drops what exact loading needs: whether a field was quoted, blank lines, and
+//! whether the last quote was closed. At most one record is in memory.
+
+use std::io::{self, BufRead};
+
+use crate::limits::RECORD_BYTES_MAX;
+use crate::source::BYTE_ORDER_MARK;
+use crate::{Error, Location};
+
+/// The records of a CSV file, after its header.
+pub(crate) struct Records<R> {
+    name: String,
+    input: R,
+    header: Vec<String>,
+    scanner: Scanner,
+    /// Bytes consumed so far.
+    offset: usize,
+}
+
+impl<R: BufRead> Records<R> {
+    pub(crate) fn open(name: &str, mut input: R) -> Result<Self, Error> {
+        let start = input.fill_buf().map_err(|source| read_error(name, source))?;
+        let offset = if start.starts_with(BYTE_ORDER_MARK) { BYTE_ORDER_MARK.len() } else { 0 };
+        input.consume(offset);
+        let scanner = Scanner { line: 1, ..Scanner::default() };
+        let mut records =
+            Self { name: name.to_owned(), input, header: Vec::new(), scanner, offset };
+        let line = loop {
+            match records.read()? {
+                None => return Err(Error::Empty { name: name.to_owned() }),
+                Some(_) if records.is_blank() => {}
+                Some(line) => break line,
+            }
+        };
+        let names = (0..records.scanner.ends.len()).map(|column| records.text(column, line));
+        records.header = names.map(|name| name.map(str::to_owned)).collect::<Result<_, _>>()?;
+        Ok(records)
+    }
+
+    pub(crate) fn header(&self) -> &[String] {
+        &self.header
+    }
+
+    /// Reads the next record and checks its number of fields. Returns the line where it starts.
+    ///
+    /// A blank line is a record in a file with one column, and is skipped in any other.
+    pub(crate) fn next(&mut self) -> Result<Option<u64>, Error> {
+        while let Some(line) = self.read()? {
+            let (expected, found) = (self.header.len(), self.scanner.ends.len());
+            if expected == found {
+                return Ok(Some(line));
+            }
+            if !self.is_blank() {
+                return Err(Error::Ragged { line, expected, found });
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns a field of the current record.
+    pub(crate) fn text(&self, column: usize, line: u64) -> Result<&str, Error> {
+        let Scanner { bytes, ends, .. } = &self.scanner;
+        let start = column.checked_sub(1).map_or(0, |previous| ends[previous]);
+        std::str::from_utf8(&bytes[start..ends[column]]).map_err(|_invalid| Error::NotUtf8 {
+            at: Location::Line(line),
+            column: self.column_name(column),
+        })
+    }
+
+    pub(crate) fn is_quoted(&self, column: usize) -> bool {
+        self.scanner.quoted[column]
+    }
+
+    /// Returns whether the current record is a line without any character.
+    pub(crate) fn is_blank(&self) -> bool {
+        self.scanner.bytes.is_empty() && self.scanner.quoted == [false]
+    }
+
+    /// Returns the offset of the first byte that was not read yet.
+    pub(crate) fn offset(&self) -> usize {
+        self.offset
+    }
+
+    fn column_name(&self, column: usize) -> String {
+        self.header.get(column).cloned().unwrap_or_else(|| format!("number {}", column + 1))
+    }
+
+    fn read(&mut self) -> Result<Option<u64>, Error> {
+        let (line, start) = (self.scanner.line, self.offset);
+        self.scanner.begin_record();
+        loop {
+            let available = match self.input.fill_buf() {
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+                filled => filled.map_err(|source| read_error(&self.name, source))?,
+            };
+            if available.is_empty() {
+                return self.end_of_input(line);
+            }
+            let used = self.scanner.scan(available);
+            self.input.consume(used);
+            self.offset += used;
+            if RECORD_BYTES_MAX < self.offset - start {
+                let (at, limit) = (Location::Line(line), RECORD_BYTES_MAX);
+                return Err(Error::RecordTooLarge { at, limit });
+            }
+            if self.scanner.state == State::RecordEnd {
+                return Ok(Some(line));
+            }
+            if self.scanner.state == State::Malformed {
+                let (at, column) = self.open_quote();
+                return Err(Error::TextAfterQuote { at, column, line: self.scanner.line });
+            }
+        }
+    }
+
+    fn end_of_input(&mut self, line: u64) -> Result<Option<u64>, Error> {
+        match self.scanner.state {
+            State::RecordStart => Ok(None),
+            State::Quoted | State::Malformed => {
+                let (at, column) = self.open_quote();
+                Err(Error::UnclosedQuote { at, column })
+            }
+            State::FieldStart | State::Unquoted | State::AfterQuote | State::RecordEnd => {
+                self.scanner.end_field();
+                Ok(Some(line))
+            }
+        }
+    }
+
+    /// Returns where the quoted field that is being read starts.
+    fn open_quote(&self) -> (Location, String) {
+        (Location::Line(self.scanner.quote_line), self.column_name(self.scanner.ends.len()))
+    }
+}
+
+fn read_error(name: &str, source: io::Error) -> Error {
+    Error::Read { name: name.to_owned(), source }
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum State {
+    #[default]
+    RecordStart,
+    FieldStart,
+    Unquoted,
+    Quoted,
+    /// After a quote in a quoted field: it closes the field, or another quote follows.
+    AfterQuote,
+    RecordEnd,
+    /// Text follows a closing quote.
+    Malformed,
+}
+
+/// The state machine of RFC 4180. A record ends with LF, CR LF or CR, and a quote inside an
+/// unquoted field is an ordinary character.
+#[derive(Default)]
+struct Scanner {
+    state: State,
+    /// The fields of the record, without quotes and separators.
+    bytes: Vec<u8>,
+    ends: Vec<usize>,
+    quoted: Vec<bool>,
+    line: u64,
+    quote_line: u64,
+    /// The previous record ended with CR, so an LF that follows belongs to it.
+    is_after_cr: bool,
+}
+
+impl Scanner {
+    fn begin_record(&mut self) {
+        self.state = State::RecordStart;
+        self.bytes.clear();
+        self.ends.clear();
+        self.quoted.clear();
+    }
+
+    fn end_field(&mut self) {
+        self.ends.push(self.bytes.len());
+        self.quoted.push(self.state == State::AfterQuote);
+    }
+
+    /// Consumes input until the record ends or is malformed. Returns the number of bytes used.
+    fn scan(&mut self, input: &[u8]) -> usize {
+        let mut used = usize::from(std::mem::take(&mut self.is_after_cr) && input[0] == b'\n');
+        while used < input.len() {
+            let byte = input[used];
+            used += 1;
+            self.state = match (self.state, byte) {
+                (State::Quoted, b'"') => State::AfterQuote,
+                (State::Quoted, _) | (State::AfterQuote, b'"') => {
+                    self.line += u64::from(byte == b'\n');
+                    self.bytes.push(byte);
+                    State::Quoted
+                }
+                (_, b',') => {
+                    self.end_field();
+                    State::FieldStart
+                }
+                (_, b'\n' | b'\r') => {
+                    self.end_field();
+                    self.line += 1;
+                    self.is_after_cr = byte == b'\r';
+                    self.state = State::RecordEnd;
+                    break;
+                }
+                (State::AfterQuote, _) => {
+                    self.state = State::Malformed;
+                    break;
+                }
+                (State::RecordStart | State::FieldStart, b'"') => {
+                    self.quote_line = self.line;
+                    State::Quoted
+                }
+                _ => {
+                    self.bytes.push(byte);
+                    State::Unquoted
+                }
+            };
+        }
+        used
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::BufReader;
+
+    use alluvium_stdx::Prng;
+
+    use super::*;
+
+    #[test]
+    fn fields_of_another_writer_are_read_back_at_any_buffer_size() {
+        let mut prng = Prng::from_seed(3);
+        let parts = ["a", "é", ",", "\"", "\n", "\r", "\r\n", " "];
+        for terminator in [csv::Terminator::CRLF, csv::Terminator::Any(b'\n')] {
+            let mut field = || -> String {
+                (0..prng.below(4)).map(|_| *prng.pick(&parts).expect("parts")).collect()
+            };
+            let rows: Vec<[String; 2]> = (0..300).map(|_| [field(), field()]).collect();
+            let mut writer = csv::WriterBuilder::new().terminator(terminator).from_writer(vec![]);
+            writer.write_record(["a", "b"]).expect("header");
+            rows.iter().for_each(|row| writer.write_record(row).expect("row"));
+            let bytes = writer.into_inner().expect("flushed");
+            for capacity in [1, 2, 7, 4096] {
+                let input = BufReader::with_capacity(capacity, bytes.as_slice());
+                let mut records = Records::open("a.csv", input).expect("header");
+                let mut expected_line = 2;
+                for row in &rows {
+                    let line = records.next().expect("valid").expect("a record");
+                    assert_eq!(line, expected_line);
+                    assert_eq!([0, 1].map(|at| records.text(at, line).expect("text")), *row);
+                    expected_line += 1 + row.concat().matches('\n').count() as u64;
+                }
+                assert_eq!(records.next().expect("valid"), None);
+            }
+        }
+    }
+}

@@ -1,0 +1,77 @@
+//! The choice of a numeric type that keeps every digit of a column.
+
+use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType};
+
+use crate::numbers::{Numeral, parse_double};
+
+/// Any number with at most this many significant digits survives a double of normal size.
+const DOUBLE_DIGITS: i64 = 15;
+
+/// A summary of the numbers of a column.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Numeric {
+    has_fractions: bool,
+    has_non_finite: bool,
+    exceeds_int64: bool,
+    exceeds_uint64: bool,
+    /// A double would lose digits of a number that is written as an integer.
+    rounds_integer: bool,
+    /// A double would lose digits of another number.
+    rounds_fraction: bool,
+    whole_digits: i64,
+    scale: i64,
+}
+
+impl Numeric {
+    pub(super) fn observe(&mut self, text: &str, numeral: Numeral<'_>) {
+        let (whole_digits, scale) = numeral.size();
+        self.whole_digits = self.whole_digits.max(whole_digits);
+        self.scale = self.scale.max(scale);
+        let is_small = whole_digits + scale <= DOUBLE_DIGITS;
+        let rounds = !is_small && !parse_double(text).is_ok_and(|value| numeral.is_kept_by(value));
+        if numeral.is_integer() {
+            self.exceeds_int64 |= !is_small && text.parse::<i64>().is_err();
+            self.exceeds_uint64 |= text.parse::<u64>().is_err();
+            self.rounds_integer |= rounds;
+        } else {
+            self.has_fractions = true;
+            self.rounds_fraction |= rounds;
+        }
+    }
+
+    pub(super) fn observe_non_finite(&mut self) {
+        self.has_fractions = true;
+        self.has_non_finite = true;
+    }
+
+    /// Returns the type of a CSV column. Long integers are mostly identifiers, and stay text.
+    pub(super) fn csv_type(self) -> DataType {
+        match self.exceeds_int64 {
+            true => DataType::Utf8,
+            false => self.exact_type().unwrap_or(DataType::Utf8),
+        }
+    }
+
+    /// Returns the type of a JSON column. If none is exact, the rules for a declared `float64`
+    /// apply: the load rounds a fraction and refuses an integer that would change.
+    pub(super) fn json_type(self) -> DataType {
+        self.exact_type().unwrap_or(DataType::Float64)
+    }
+
+    fn exact_type(self) -> Option<DataType> {
+        match self {
+            Self { has_fractions: false, exceeds_int64: false, .. } => Some(DataType::Int64),
+            Self { has_fractions: false, exceeds_uint64: false, .. } => Some(DataType::UInt64),
+            Self { has_fractions: false, .. } | Self { rounds_fraction: true, .. } => {
+                self.decimal()
+            }
+            Self { rounds_integer, .. } => (!rounds_integer).then_some(DataType::Float64),
+        }
+    }
+
+    fn decimal(self) -> Option<DataType> {
+        let fits = self.whole_digits + self.scale <= i64::from(DECIMAL128_MAX_PRECISION);
+        let scale = i8::try_from(self.scale).ok().filter(|_| fits && !self.has_non_finite)?;
+        Some(DataType::Decimal128(DECIMAL128_MAX_PRECISION, scale))
+    }
+}
