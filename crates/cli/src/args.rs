@@ -46,6 +46,9 @@ pub(crate) struct Global {
     /// How results are printed
     #[arg(short, long, global = true, value_enum)]
     pub(crate) output: Option<Format>,
+    /// In CSV output, put an apostrophe before text that a spreadsheet would run as a formula
+    #[arg(long, global = true)]
+    pub(crate) escape_formulas: bool,
     /// Read settings from this file [default: alluvium/config.toml in the user's configuration directory]
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,

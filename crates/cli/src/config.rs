@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use alluvium_rows::text::Formulas;
 use figment::error::Kind;
 use figment::providers::{Format as _, Toml};
 use figment::value::{Dict, Map};
@@ -17,11 +18,12 @@ use crate::args::{Global, LogFormat};
 use crate::failure::Failure;
 use crate::output::Format;
 
-const KEYS: [&str; 16] = [
+const KEYS: [&str; 17] = [
     "data_dir",
     "listen",
     "connect",
     "output",
+    "escape_formulas",
     "query_memory",
     "pinned_memory",
     "answer_cache",
@@ -53,6 +55,8 @@ struct Written {
     listen: Option<String>,
     connect: Option<String>,
     output: Option<Format>,
+    #[serde(default, deserialize_with = "figment::util::bool_from_str_or_int")]
+    escape_formulas: bool,
     query_memory: Option<toml_value::Text>,
     pinned_memory: Option<toml_value::Text>,
     answer_cache: Option<toml_value::Text>,
@@ -119,6 +123,8 @@ pub(crate) struct Settings {
     pub(crate) data_dir: Option<PathBuf>,
     pub(crate) listen: Option<String>,
     pub(crate) output: Format,
+    /// How a CSV export writes formulas. For standard output, `output` includes this.
+    pub(crate) formulas: Formulas,
     pub(crate) query_memory: Option<usize>,
     /// For files of pinned datasets.
     pub(crate) pinned_memory: Option<usize>,
@@ -205,11 +211,14 @@ fn settle(flags: &Global, written: Written) -> Result<Settings, Failure> {
     let answers = flags.answer_cache.clone().or(written.answer_cache.map(text));
     let timeout = flags.statement_timeout.clone().or(written.statement_timeout.map(text));
     let segment = written.segment_bytes.map(text);
+    let escapes = flags.escape_formulas || written.escape_formulas;
+    let output = flags.output.or(written.output).unwrap_or(Format::Table);
     Ok(Settings {
         place,
         data_dir: flags.data_dir.clone().or(written.data_dir),
         listen: written.listen,
-        output: flags.output.or(written.output).unwrap_or(Format::Table),
+        output: if escapes && output == Format::Csv { Format::SpreadsheetCsv } else { output },
+        formulas: if escapes { Formulas::Escape } else { Formulas::Keep },
         query_memory: memory.as_deref().map(parse_bytes).transpose()?,
         pinned_memory: pinned.as_deref().map(parse_limit).transpose()?,
         answer_cache: answers.as_deref().map(parse_limit).transpose()?,

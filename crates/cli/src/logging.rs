@@ -9,6 +9,7 @@ use tracing_subscriber::util::SubscriberInitExt as _;
 
 use crate::args::{Command, LogFormat};
 use crate::config::Settings;
+use crate::escape::LogWriter;
 use crate::failure::Failure;
 use crate::traces;
 
@@ -58,11 +59,12 @@ pub(crate) fn start(settings: &Settings, command: &Command) -> Result<(), Failur
         Failure::usage(format!("log level {level:?} is not possible: {error}"))
             .with_hint("error, warn, info, debug, trace, or a filter such as alluvium_engine=debug")
     })?;
+    let writer = || LogWriter(io::stderr());
     if is_server && settings.otlp_endpoint.is_some() {
-        traces::subscriber(filter, settings.log_format, io::stderr).init();
+        traces::subscriber(filter, settings.log_format, writer).init();
         return Ok(());
     }
-    let builder = tracing_subscriber::fmt().with_env_filter(filter).with_writer(io::stderr);
+    let builder = tracing_subscriber::fmt().with_env_filter(filter).with_writer(writer);
     match settings.log_format {
         LogFormat::Json => builder.json().init(),
         LogFormat::Text => builder.with_ansi(false).init(),

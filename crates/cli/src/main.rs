@@ -8,6 +8,7 @@ mod backend;
 mod client;
 mod commands;
 mod config;
+mod escape;
 mod failure;
 mod logging;
 mod output;

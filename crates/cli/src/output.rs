@@ -7,20 +7,21 @@ use std::io::{self, Write};
 use std::sync::Arc;
 
 use alluvium_engine::Error as EngineError;
-use arrow::array::{Array, ArrayRef, RecordBatch, StringArray};
-use arrow::datatypes::{FieldRef, SchemaRef};
-use arrow::json::writer::{
-    EncoderOptions, JsonArray, JsonFormat, LineDelimited, WriterBuilder, make_encoder,
-};
+use alluvium_rows::text::{Formulas, csv_header, csv_lines, push_csv_field};
+use arrow::array::RecordBatch;
+use arrow::datatypes::SchemaRef;
+use arrow::json::writer::{JsonArray, JsonFormat, LineDelimited, WriterBuilder};
 use arrow::util::display::{ArrayFormatter, FormatOptions};
 use comfy_table::{CellAlignment, Table, presets};
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use serde_json::{Map, Value};
 
+use crate::escape;
 use crate::failure::Failure;
 
 mod plan;
+mod values;
 
 /// How results are printed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum, serde::Deserialize)]
@@ -34,6 +35,16 @@ pub(crate) enum Format {
     Jsonl,
     /// Comma-separated values with a header
     Csv,
+    /// CSV with `--escape-formulas`.
+    #[value(skip)]
+    #[serde(skip)]
+    SpreadsheetCsv,
+}
+
+impl Format {
+    fn formulas(self) -> Formulas {
+        if self == Self::SpreadsheetCsv { Formulas::Escape } else { Formulas::Keep }
+    }
 }
 
 /// Rows of a table that are shown; the machine formats print all.
@@ -73,12 +84,14 @@ pub(crate) fn print_record(format: Format, record: &Record) -> Result<(), Failur
         Format::Table => {
             let mut table = new_table();
             for (name, value) in record {
-                table.add_row([(*name).to_owned(), plain(value)]);
+                table.add_row([(*name).to_owned(), cell(&plain(value))]);
             }
             writeln!(out, "{table}")
         }
         Format::Json | Format::Jsonl => writeln!(out, "{}", object(record)),
-        Format::Csv => write_csv(&mut out, std::slice::from_ref(record)),
+        Format::Csv | Format::SpreadsheetCsv => {
+            write_csv(&mut out, std::slice::from_ref(record), format.formulas())
+        }
     };
     printed.map_err(closed)
 }
@@ -95,7 +108,7 @@ pub(crate) fn print_records(
             let mut table = new_table();
             table.set_header(fields);
             for record in records {
-                table.add_row(record.iter().map(|(_, value)| plain(value)));
+                table.add_row(record.iter().map(|(_, value)| cell(&plain(value))));
             }
             writeln!(out, "{table}")
         }
@@ -104,8 +117,10 @@ pub(crate) fn print_records(
             writeln!(out, "{}", Value::Array(objects))
         }
         Format::Jsonl => records.iter().try_for_each(|r| writeln!(out, "{}", object(r))),
-        Format::Csv if records.is_empty() => writeln!(out, "{}", fields.join(",")),
-        Format::Csv => write_csv(&mut out, records),
+        Format::Csv | Format::SpreadsheetCsv if records.is_empty() => {
+            writeln!(out, "{}", fields.join(","))
+        }
+        Format::Csv | Format::SpreadsheetCsv => write_csv(&mut out, records, format.formulas()),
     };
     printed.map_err(closed)
 }
@@ -114,6 +129,10 @@ fn new_table() -> Table {
     let mut table = Table::new();
     table.load_preset(presets::UTF8_BORDERS_ONLY);
     table
+}
+
+fn cell(text: &str) -> String {
+    escape::line(text).into_owned()
 }
 
 fn object(record: &Record) -> Value {
@@ -130,15 +149,21 @@ fn plain(value: &Value) -> String {
     }
 }
 
-fn write_csv(out: &mut impl Write, records: &[Record]) -> io::Result<()> {
-    let mut writer = csv::Writer::from_writer(out);
-    if let Some(first) = records.first() {
-        writer.write_record(first.iter().map(|(name, _)| *name))?;
-    }
+fn write_csv(out: &mut impl Write, records: &[Record], formulas: Formulas) -> io::Result<()> {
+    let Some(first) = records.first() else { return Ok(()) };
+    let mut lines = csv_header(first.iter().map(|(name, _)| *name), formulas);
     for record in records {
-        writer.write_record(record.iter().map(|(_, value)| plain(value)))?;
+        for (position, (_, value)) in record.iter().enumerate() {
+            lines.push_str(if position == 0 { "" } else { "," });
+            let text = plain(value);
+            if !text.is_empty() || record.len() == 1 {
+                let formulas = if value.is_number() { Formulas::Keep } else { formulas };
+                push_csv_field(&mut lines, &text, formulas);
+            }
+        }
+        lines.push('\n');
     }
-    writer.flush()
+    out.write_all(lines.as_bytes())
 }
 
 /// The reader of standard output went away: nothing more can be said there.
@@ -156,14 +181,14 @@ pub(crate) async fn print_answer(format: Format, answer: Answer) -> Result<u64, 
             let mut rows = objects::<LineDelimited>();
             write_batches(&mut io::stdout(), &mut Vec::new(), &mut rows, answer).await
         }
-        Format::Csv => print_csv(answer).await,
+        Format::Csv | Format::SpreadsheetCsv => print_csv(answer, format.formulas()).await,
     }
 }
 
 async fn print_table(mut answer: Answer) -> Result<u64, Failure> {
     let mut table = new_table();
     let fields = answer.schema.fields();
-    table.set_header(fields.iter().map(|field| field.name()));
+    table.set_header(fields.iter().map(|field| cell(field.name())));
     for (position, field) in fields.iter().enumerate() {
         if field.data_type().is_numeric()
             && let Some(column) = table.column_mut(position)
@@ -180,7 +205,7 @@ async fn print_table(mut answer: Answer) -> Result<u64, Failure> {
         let columns = batch.columns().iter().map(|column| cells(column.as_ref()));
         let columns = columns.collect::<Result<Vec<_>, _>>()?;
         for row in 0..batch.num_rows().min(left) {
-            table.add_row(columns.iter().map(|column| column.value(row).to_string()));
+            table.add_row(columns.iter().map(|column| cell(&column.value(row).to_string())));
         }
         rows += batch.num_rows();
     }
@@ -231,7 +256,8 @@ async fn print_json(out: &mut impl Write, answer: Answer) -> Result<u64, Failure
 
 /// Returns an encoder of rows as JSON objects, in the frame that `F` puts around them.
 fn objects<F: JsonFormat>() -> arrow::json::Writer<Vec<u8>, F> {
-    WriterBuilder::new().with_explicit_nulls(true).build::<_, F>(Vec::new())
+    let builder = WriterBuilder::new().with_explicit_nulls(true);
+    builder.with_encoder_factory(Arc::new(values::ExactValues)).build::<_, F>(Vec::new())
 }
 
 /// Prints the batches as they come, and before the first one the head, which is empty then.
@@ -256,50 +282,20 @@ async fn write_batches<F: JsonFormat>(
     Ok(count)
 }
 
-async fn print_csv(mut answer: Answer) -> Result<u64, Failure> {
-    let builder = arrow::csv::WriterBuilder::new();
-    let header = RecordBatch::new_empty(SchemaRef::clone(&answer.schema));
-    put(&mut io::stdout(), &csv_of(builder.clone(), &header)?)?;
-    let builder = builder.with_header(false);
+async fn print_csv(mut answer: Answer, formulas: Formulas) -> Result<u64, Failure> {
+    let names = answer.schema.fields().iter().map(|field| field.name().as_str());
+    put(&mut io::stdout(), csv_header(names, formulas).as_bytes())?;
     let mut rows = 0;
     while let Some(batch) = answer.batches.next().await {
         let batch = batch?;
         rows += batch.num_rows() as u64;
-        put(&mut io::stdout(), &csv_of(builder.clone(), &batch)?)?;
+        put(&mut io::stdout(), csv_of(&batch, formulas)?.as_bytes())?;
     }
     Ok(rows)
 }
 
-fn csv_of(builder: arrow::csv::WriterBuilder, batch: &RecordBatch) -> Result<Vec<u8>, Failure> {
-    let mut bytes = Vec::new();
-    builder.build(&mut bytes).write(&without_nesting(batch)?)?;
-    Ok(bytes)
-}
-
-/// Returns the rows with lists and structures as JSON texts: CSV has no form of its own for them.
-fn without_nesting(batch: &RecordBatch) -> Result<RecordBatch, Failure> {
-    let pairs = batch.schema_ref().fields().iter().zip(batch.columns());
-    let columns = pairs.map(|(field, column)| match field.data_type().is_nested() {
-        true => Ok((field.name(), json_texts(field, column)?)),
-        false => Ok((field.name(), ArrayRef::clone(column))),
-    });
-    let columns = columns.collect::<Result<Vec<_>, Failure>>()?;
-    if columns.is_empty() {
-        return Ok(batch.clone());
-    }
-    Ok(RecordBatch::try_from_iter(columns)?)
-}
-
-fn json_texts(field: &FieldRef, column: &ArrayRef) -> Result<ArrayRef, Failure> {
-    let options = EncoderOptions::default().with_explicit_nulls(true);
-    let mut encoder = make_encoder(field, column.as_ref(), &options)?;
-    let mut text = |row| {
-        let mut bytes = Vec::new();
-        encoder.encode(row, &mut bytes);
-        String::from_utf8(bytes).expect("JSON is text")
-    };
-    let texts = (0..column.len()).map(|row| column.is_valid(row).then(|| text(row)));
-    Ok(Arc::new(StringArray::from_iter(texts)))
+fn csv_of(batch: &RecordBatch, formulas: Formulas) -> Result<String, Failure> {
+    csv_lines(&values::for_csv(batch)?, formulas).map_err(|(_, error)| error.into())
 }
 
 /// Writes encoded rows to standard output.
@@ -309,7 +305,7 @@ fn put(out: &mut impl Write, bytes: &[u8]) -> Result<(), Failure> {
 
 #[cfg(test)]
 mod tests {
-    use arrow::array::{Int64Array, ListArray};
+    use arrow::array::{ArrayRef, Int64Array, ListArray};
     use arrow::datatypes::Int64Type;
 
     use super::*;
@@ -352,8 +348,7 @@ mod tests {
         let lists: ArrayRef = Arc::new(ListArray::from_iter_primitive::<Int64Type, _, _>(lists));
         let ids: ArrayRef = Arc::new(Int64Array::from(vec![7, 8, 9]));
         let batch = RecordBatch::try_from_iter([("list", lists), ("id", ids)]).expect("columns");
-        let bytes = csv_of(arrow::csv::WriterBuilder::new(), &batch).expect("it has a form");
-        let text = String::from_utf8(bytes).expect("text");
+        let text = csv_of(&batch, Formulas::Keep).expect("it has a form");
         assert_eq!(text, "list,id\n\"[1,null]\",7\n,8\n[],9\n");
     }
 }

@@ -13,7 +13,7 @@ use crate::failure::Failure;
 /// Writes a line to standard error.
 pub(crate) fn note(text: &str) {
     // There is nowhere to report that standard error is closed.
-    drop(writeln!(io::stderr().lock(), "{text}"));
+    drop(writeln!(io::stderr().lock(), "{}", crate::escape::message(text)));
 }
 
 /// Rows that are being sent, with a bar when standard error is a terminal. Clones show one bar.

@@ -101,7 +101,7 @@ pub(super) async fn list(
 ) -> Result<(), Failure> {
     let datasets = backend.datasets(as_of).await?;
     match format {
-        Format::Table | Format::Csv => {
+        Format::Table | Format::Csv | Format::SpreadsheetCsv => {
             let records: Vec<Record> = datasets.iter().map(row).collect();
             print_records(format, &LIST_FIELDS, &records)
         }
@@ -154,7 +154,7 @@ fn column_json(field: &Field) -> Value {
 pub(super) fn print_dataset(format: Format, dataset: &v1::Dataset) -> Result<(), Failure> {
     match format {
         Format::Json | Format::Jsonl => print_record(format, &whole(dataset)?),
-        Format::Table | Format::Csv => {
+        Format::Table | Format::Csv | Format::SpreadsheetCsv => {
             if format == Format::Table {
                 let mut record = row(dataset);
                 record.push(("bucket", json!(dataset.bucket)));

@@ -249,6 +249,7 @@ mod tests {
             data_dir: Some(directory.to_path_buf()),
             listen: None,
             output: Format::Table,
+            formulas: alluvium_rows::text::Formulas::Keep,
             query_memory: None,
             pinned_memory: None,
             answer_cache: None,

@@ -7,6 +7,7 @@ use std::path::Path;
 
 use alluvium_engine::is_change;
 use alluvium_export::{Destination, Existing, Export, Format};
+use alluvium_rows::text::Formulas;
 use alluvium_server::limits::DEADLINE_MAX;
 use futures::StreamExt as _;
 use serde_json::json;
@@ -41,7 +42,7 @@ pub(super) async fn run(arguments: &args::Export, settings: &Settings) -> Result
     let written = async {
         let interrupted = interruption()?;
         let destination = Destination::prepare(path, format, existing)?;
-        write(backend.sql(&query, at), destination, &progress, interrupted).await
+        write(backend.sql(&query, at), destination, settings.formulas, &progress, interrupted).await
     };
     let written = Box::pin(written).await.map_err(|failure| explain_deadline(failure, &backend));
     let seconds = progress.finish();
@@ -62,6 +63,7 @@ pub(super) async fn run(arguments: &args::Export, settings: &Settings) -> Result
 pub(super) async fn write(
     answer: impl Future<Output = Result<Answer, Failure>>,
     destination: Destination,
+    formulas: Formulas,
     progress: &Exporting,
     interrupted: impl Future<Output = Failure>,
 ) -> Result<Exported, Failure> {
@@ -71,7 +73,7 @@ pub(super) async fn write(
         failure = &mut interrupted => return Err(failure),
         answer = Box::pin(answer) => answer?,
     };
-    let mut export = Export::begin(destination, &answer.schema)?;
+    let mut export = Export::begin_with(destination, &answer.schema, formulas)?;
     let mut rows = 0;
     let copy = async {
         while let Some(batch) = answer.batches.next().await.transpose()? {

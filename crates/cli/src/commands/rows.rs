@@ -246,6 +246,7 @@ mod tests {
             data_dir: None,
             listen: None,
             output: Format::Json,
+            formulas: alluvium_rows::text::Formulas::Keep,
             query_memory: None,
             pinned_memory: None,
             answer_cache: None,

@@ -6,6 +6,8 @@ use std::iter;
 
 use arrow::datatypes::Schema;
 
+use crate::escape;
+
 /// Characters of a line, as long as there is a comma to end it at.
 const LINE_CHARS: usize = 100;
 /// How much further right a plan is than its name.
@@ -20,12 +22,12 @@ pub(super) fn is_plan(schema: &Schema) -> bool {
 
 /// Returns a plan as lines under its name.
 pub(super) fn lines(name: &str, plan: &str) -> String {
-    let mut text = format!("{name}\n");
+    let mut text = format!("{}\n", escape::line(name));
     for line in plan.lines() {
         // Trees and documents are drawn with other signs, and would not survive it.
         let is_operator = line.trim_start().starts_with(char::is_alphabetic);
         let chars_max = if is_operator { LINE_CHARS } else { usize::MAX };
-        push_line(&mut text, line, chars_max);
+        push_line(&mut text, &escape::line(line), chars_max);
     }
     text
 }

@@ -210,5 +210,5 @@ fn what_is_no_finite_number_is_still_json() {
     let sql = "SELECT CAST('NaN' AS double precision) AS x, 9007199254740993 AS y";
     let answer = lake.json(&["sql", sql]);
     assert_eq!(answer["rows"][0]["y"], json!(9_007_199_254_740_993_u64), "no digit is lost");
-    assert_eq!(answer["rows"][0]["x"], Value::Null, "JSON has no word for it");
+    assert_eq!(answer["rows"][0]["x"], json!("NaN"), "a string, as over HTTP");
 }

@@ -22,5 +22,6 @@ mod settings;
 mod shared;
 mod sql;
 mod support;
+mod text;
 mod traces;
 mod types;

@@ -4,6 +4,7 @@
 use std::path::Path;
 
 use alluvium_export::{Destination, Existing, Format};
+use alluvium_rows::text::Formulas;
 use arrow::array::{ArrayRef, RecordBatch};
 use arrow::row::{RowConverter, SortField};
 use futures::TryStreamExt as _;
@@ -25,7 +26,8 @@ pub(super) async fn export_and_read_back(
     let query = export::select_all(DATASET);
     let target = Destination::prepare(&path, Format::Lance, Existing::Refuse)?;
     let (answer, progress) = (backend.sql(&query, Moment::default()), Exporting::start());
-    let exported = export::write(answer, target, &progress, std::future::pending()).await;
+    let exported =
+        export::write(answer, target, Formulas::Keep, &progress, std::future::pending()).await;
     progress.finish();
     let export::Exported { index, rows, bytes } = exported?;
     let (rows, bytes) = (grouped(rows), grouped(bytes));

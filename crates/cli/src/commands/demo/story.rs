@@ -34,7 +34,7 @@ impl Story {
                 let mut out = io::stdout().lock();
                 writeln!(out, "{line}").map_err(|error| Failure::io("print", &error))
             }
-            Format::Json | Format::Jsonl | Format::Csv => Ok(()),
+            Format::Json | Format::Jsonl | Format::Csv | Format::SpreadsheetCsv => Ok(()),
         }
     }
 
@@ -92,7 +92,7 @@ impl Story {
         self.say(&format!("\nLook at it yourself:\n  {command}"))?;
         match self.format {
             Format::Table => Ok(()),
-            Format::Json | Format::Jsonl | Format::Csv => {
+            Format::Json | Format::Jsonl | Format::Csv | Format::SpreadsheetCsv => {
                 print_records(self.format, &FIELDS, &self.records)
             }
         }
