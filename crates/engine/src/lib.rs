@@ -127,6 +127,7 @@ pub use alluvium_query::{
     Control, Copy, CopyFormat, CopyRows, Described, Literal, Modes, NewView, Setting, Spoken, bind,
     is_change, is_transactional, list_of, parameters, settings_within, statements,
 };
+pub use alluvium_rows::cast::{cast, plain_decimal};
 pub use alluvium_storage::patience::with_deadline;
 pub use alluvium_storage::s3::open as open_s3;
 pub use alluvium_storage::{Copies, Failure as BucketFailure, Health as BucketHealth};

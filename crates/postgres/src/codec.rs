@@ -91,16 +91,52 @@ impl Encoder<PgWireBackendMessage> for Codec {
 
     fn encode(
         &mut self,
-        message: PgWireBackendMessage,
+        mut message: PgWireBackendMessage,
         bytes: &mut BytesMut,
     ) -> Result<(), PgWireError> {
+        escape_nuls(&mut message);
         message.encode(bytes)
+    }
+}
+
+/// Escapes NUL in the strings of a message. The protocol ends a string with it, so the client
+/// would read the rest as further fields.
+#[expect(clippy::wildcard_enum_match_arm, reason = "other messages have no string from a user")]
+fn escape_nuls(message: &mut PgWireBackendMessage) {
+    let escape = |text: &mut String| {
+        if text.contains('\0') {
+            *text = text.replace('\0', "\\0");
+        }
+    };
+    match message {
+        PgWireBackendMessage::ErrorResponse(error) => {
+            error.fields.iter_mut().for_each(|(_, text)| escape(text));
+        }
+        PgWireBackendMessage::NoticeResponse(notice) => {
+            notice.fields.iter_mut().for_each(|(_, text)| escape(text));
+        }
+        PgWireBackendMessage::RowDescription(columns) => {
+            columns.fields.iter_mut().for_each(|column| escape(&mut column.name));
+        }
+        PgWireBackendMessage::ParameterStatus(status) => escape(&mut status.value),
+        _ => {}
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_nul_in_a_message_cannot_start_another_field() {
+        let fields = vec![(b'C', "22P02".to_owned()), (b'M', "x\0C40001".to_owned())];
+        let error = pgwire::messages::response::ErrorResponse::new(fields);
+        let mut bytes = BytesMut::new();
+        let encoded =
+            Codec::default().encode(PgWireBackendMessage::ErrorResponse(error), &mut bytes);
+        encoded.expect("it is encoded");
+        assert_eq!(&bytes[5..], b"C22P02\0Mx\\0C40001\0\0");
+    }
 
     #[test]
     fn who_has_proved_nothing_is_not_listened_to_for_long() {

@@ -5,7 +5,6 @@
 
 use alluvium_engine::{Control, Literal, Modes, bind, is_transactional, statements};
 use arrow::datatypes::SchemaRef;
-use arrow_pg::datatypes::into_pg_type;
 use pgwire::api::Type;
 use pgwire::api::portal::{Format, Portal as Bound};
 use pgwire::api::stmt::StoredStatement;
@@ -18,10 +17,11 @@ use pgwire::messages::response::{CommandComplete, EmptyQueryResponse};
 use pgwire::messages::{PgWireBackendMessage, PgWireFrontendMessage};
 
 use crate::failure::{Failure, Stop, state};
-use crate::parameters::{told_type, values};
+use crate::parameters::{self, typed_parameter};
 use crate::rows::{Rows, description, fields, text_schema};
 use crate::session::{Block, Session};
 use crate::statement::{Answer, failed_transaction, no_transaction};
+use crate::{introspection, types};
 
 /// Prepared statements and portals of one session.
 const NAMES_MAX: usize = 4_096;
@@ -89,14 +89,15 @@ impl Session {
             let message = format!("a session has at most {NAMES_MAX} prepared statements");
             return Err(Failure::new("53000", message).into());
         }
+        let (text, declared): (String, Vec<Option<Type>>) = match introspection::replacement(&text)
+        {
+            Some((lookup, parameter)) => (lookup.to_owned(), vec![Some(parameter)]),
+            None => (text, parse.type_oids.iter().map(|oid| Type::from_oid(*oid)).collect()),
+        };
         let spoken = statements(&text).map_err(|error| Failure::of_text(&error.into(), &text))?;
         let prepared = match spoken.as_slice() {
             [] => Prepared { text, what: None, parameters: Vec::new(), columns: None },
-            [only] => {
-                let declared: Vec<Option<Type>> =
-                    parse.type_oids.iter().map(|oid| Type::from_oid(*oid)).collect();
-                self.prepare(&only.text, &only.what, &declared).await?
-            }
+            [only] => self.prepare(&only.text, &only.what, &declared).await?,
             [_, _, ..] => {
                 let message = "a prepared statement is one statement";
                 return Err(Failure::new(state::SYNTAX, message).into());
@@ -132,10 +133,8 @@ impl Session {
             }
             _ => return Ok(prepared(Vec::new(), None)),
         }
-        let told = |(place, declared): (usize, &Option<Type>)| {
-            let sql_type = told_type(declared.as_ref()?)?;
-            Some(Literal::Parameter { number: place + 1, sql_type })
-        };
+        let told =
+            |(index, declared): (usize, &Option<Type>)| typed_parameter(index, declared.as_ref()?);
         let count = alluvium_engine::parameters(text).map_err(alluvium_engine::Error::from)?;
         let mut casts: Vec<Option<Literal>> = declared.iter().enumerate().map(told).collect();
         casts.resize(count.max(casts.len()), None);
@@ -148,7 +147,7 @@ impl Session {
         let described = described.map_err(|error| Failure::of_text(&error, &typed))?;
         let inferred = |place: usize| {
             let found = described.parameters.get(place)?.as_ref()?;
-            into_pg_type(found).ok()
+            types::pg_type(found).ok()
         };
         let parameter = |place: usize| {
             let declared = declared.get(place).cloned().flatten();
@@ -165,12 +164,7 @@ impl Session {
         })?;
         let stored = StoredStatement::new(String::new(), (), Vec::new());
         let portal = Bound::try_new(bound, std::sync::Arc::new(stored)).map_err(Failure::from)?;
-        let values = values(&portal, &prepared.parameters)?;
-        let values: Vec<Option<Literal>> = values.into_iter().map(Some).collect();
-        let text = match values.is_empty() {
-            true => prepared.text.clone(),
-            false => bind(&prepared.text, &values).map_err(alluvium_engine::Error::from)?,
-        };
+        let text = parameters::bound(&prepared.text, &portal, &prepared.parameters)?;
         let (format, progress) = (portal.result_column_format.clone(), Progress::Bound);
         let name = bound.portal_name.clone().unwrap_or_default();
         if self.portals.len() >= NAMES_MAX && !self.portals.contains_key(&name) {

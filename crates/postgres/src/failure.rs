@@ -26,6 +26,9 @@ pub(crate) mod state {
     pub(crate) const NO_SETTING: &str = "42704";
     pub(crate) const BAD_VALUE: &str = "22023";
     pub(crate) const UNKNOWN_OUTCOME: &str = "40003";
+    pub(crate) const OUT_OF_RANGE: &str = "22003";
+    pub(crate) const BAD_TEXT: &str = "22P02";
+    pub(crate) const TOO_LARGE: &str = "54000";
     pub(crate) const BAD_TIME: &str = "22008";
     pub(crate) const BAD_BYTES: &str = "22P03";
     pub(crate) const BAD_COPY: &str = "22P04";

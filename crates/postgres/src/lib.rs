@@ -6,8 +6,9 @@
 //! Does not: check who connects (it listens on this machine alone unless it is told otherwise), or encrypt.
 //!
 //! Reading order: `serving` (the port), `session` (one connection), `simple` and `extended` (the two ways to ask),
-//! `statement` (what each statement does), `rows`, `calendar`, `copying`, `parameters`, `numeric`, `settings`, `configure`, `failure`, `cancel`,
-//! `codec`, `whole`.
+//! `statement` (what each statement does), `rows`, `types`, `encode`, `calendar`, `copying`,
+//! `parameters`, `numeric`, `introspection`, `settings`, `configure`, `failure`, `cancel`, `codec`,
+//! `whole`.
 //! [`fuzz`]: what the fuzz targets call.
 
 #![deny(missing_docs)]
@@ -17,10 +18,12 @@ mod cancel;
 mod codec;
 mod configure;
 mod copying;
+mod encode;
 mod extended;
 mod failure;
 pub mod fuzz;
 mod identify;
+mod introspection;
 mod numeric;
 mod parameters;
 mod rows;
@@ -29,6 +32,7 @@ mod session;
 mod settings;
 mod simple;
 mod statement;
+mod types;
 mod whole;
 
 pub use serving::Server;

@@ -3,6 +3,8 @@
 //! It must not round, or spell out what no column holds: a few bytes can say a hundred thousand zeros. Invariant: every digit
 //! that was sent is in the text.
 
+use bytes::{BufMut as _, BytesMut};
+
 /// Digits of one group.
 const GROUP_DIGITS: usize = 4;
 /// The highest group.
@@ -10,7 +12,7 @@ const GROUP_MAX: u16 = 9_999;
 /// The place of the first group of the largest 64-bit float: no column holds more.
 const WEIGHT_MAX: i16 = 77;
 /// Digits behind the point of the 64-bit float that has most.
-const SCALE_MAX: u16 = 1_074;
+pub(crate) const SCALE_MAX: u16 = 1_074;
 
 /// Spells a number: how many groups of digits it has, which power of 10,000 the first one counts, its sign, how many digits
 /// stand behind the point, and the groups. Returns nothing for what is no number, or none that a column could hold.
@@ -50,6 +52,34 @@ pub(crate) fn spelled(bytes: &[u8]) -> Option<String> {
     })
 }
 
+/// Writes a number in the binary format. `text` is in plain decimal notation with fewer than
+/// 32,768 digits, or is `NaN`, `Infinity` or `-Infinity`.
+pub(crate) fn write(text: &str, out: &mut BytesMut) {
+    let (sign, digits) = match text {
+        "NaN" => (0xc000, ""),
+        "Infinity" => (0xd000, ""),
+        "-Infinity" => (0xf000, ""),
+        _ => text.strip_prefix('-').map_or((0, text), |digits| (0x4000, digits)),
+    };
+    let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
+    let value = |group: &[u8]| {
+        let padded = group.iter().chain(std::iter::repeat(&b'0'));
+        padded.take(GROUP_DIGITS).fold(0, |sum, digit| sum * 10 + u16::from(digit - b'0'))
+    };
+    let whole = format!("{whole:0>width$}", width = whole.len().next_multiple_of(GROUP_DIGITS));
+    let groups = [whole.as_bytes(), fraction.as_bytes()].map(|part| part.chunks(GROUP_DIGITS));
+    let groups: Vec<u16> = groups.into_iter().flatten().map(value).collect();
+    // Groups of zeros at either end are not sent.
+    let start = groups.iter().position(|group| *group != 0).unwrap_or(0);
+    let end = groups.iter().rposition(|group| *group != 0).map_or(0, |last| last + 1);
+    let short = |count: usize| i16::try_from(count).expect("the text is short enough");
+    out.put_i16(short(end - start));
+    out.put_i16(if end == 0 { 0 } else { short(whole.len() / GROUP_DIGITS) - 1 - short(start) });
+    out.put_u16(if end == 0 && sign == 0x4000 { 0 } else { sign });
+    out.put_i16(short(fraction.len()));
+    groups[start..end].iter().for_each(|group| out.put_u16(*group));
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -73,6 +103,17 @@ mod tests {
         let words: Vec<u16> = [10, 9, 0, 0].into_iter().chain(long).collect();
         check(&words, Some("12345678901234567890123456789012345678"));
         check(&[0, 0, 0xc000, 0], Some("NaN"));
+    }
+
+    #[test]
+    fn a_written_number_reads_back() {
+        let (long, small) = ("9".repeat(76), format!("-0.{}1", "0".repeat(75)));
+        let texts = ["0", "0.00", "-1.10", "10000", "0.0001", "12345.678901", "NaN", "-Infinity"];
+        for text in texts.into_iter().chain([long.as_str(), small.as_str()]) {
+            let mut bytes = BytesMut::new();
+            write(text, &mut bytes);
+            assert_eq!(spelled(&bytes).as_deref(), Some(text));
+        }
     }
 
     #[test]

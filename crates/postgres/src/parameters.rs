@@ -1,53 +1,80 @@
-//! Values that a client binds to a prepared statement.
+//! Decoding of the values that a client binds to a prepared statement.
 //!
-//! It must not guess: a value that is not of its type is refused. Invariant: a value means the same in either format.
+//! Invariant: a value means the same in either format, and is refused if it is not of its type.
 
-use alluvium_engine::{Literal, list_of};
+use alluvium_engine::{Literal, bind, list_of, plain_decimal};
+use bytes::Buf as _;
 use chrono::{DateTime, FixedOffset, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta};
 use pgwire::api::Type;
 use pgwire::api::portal::{Format, Portal};
-use pgwire::api::results::FieldFormat;
+use pgwire::error::PgWireError;
 use pgwire::types::FromSqlText;
-use postgres_types::{FromSqlOwned, Kind};
+use pgwire::types::format::FormatOptions;
+use postgres_types::{FromSql, Kind};
 
 use crate::failure::{Failure, state};
 use crate::numeric;
 
 /// Microseconds of a day, which are those that a time of day can have.
 const DAY_US: i64 = 86_400_000_000;
+/// Digits of the widest decimal.
+const DIGITS_MAX: usize = 76;
 
-/// Returns what SQL calls a type whose parameters are cast to it where nothing else tells what they are.
+/// Returns the SQL name of a type. Text has none: like a literal, it takes its type from context.
 fn sql_type(data_type: &Type) -> Option<&'static str> {
     Some(match *data_type {
         Type::BOOL => "BOOLEAN",
         Type::INT2 => "SMALLINT",
         Type::INT4 => "INT",
-        Type::INT8 => "BIGINT",
+        Type::INT8 | Type::OID => "BIGINT",
         Type::FLOAT4 => "REAL",
         Type::FLOAT8 => "DOUBLE",
+        // Any decimal gives the right description. A value brings its own precision and scale.
+        Type::NUMERIC => "DECIMAL(10, 0)",
         Type::DATE => "DATE",
         Type::TIME => "TIME",
         Type::TIMESTAMP => "TIMESTAMP",
         Type::TIMESTAMPTZ => "TIMESTAMP WITH TIME ZONE",
         Type::BYTEA => "BYTEA",
         Type::INTERVAL => "INTERVAL",
-        // Text takes its type from where it stands, as a literal does.
         _ => return None,
     })
 }
 
-/// Returns the type that a parameter is cast to until its value is there, if the client said one.
-pub(crate) fn told_type(data_type: &Type) -> Option<String> {
-    let Kind::Array(element) = data_type.kind() else {
-        return sql_type(data_type).map(str::to_owned);
+/// Returns the parameter at `index` with a cast to its type, if the type has a SQL name.
+pub(crate) fn typed_parameter(index: usize, data_type: &Type) -> Option<Literal> {
+    let sql_type = if let Kind::Array(element) = data_type.kind() {
+        format!("{}[]", sql_type(element).unwrap_or("VARCHAR"))
+    } else {
+        sql_type(data_type)?.to_owned()
     };
-    // One of decimals takes its digits from where it stands.
-    let is_told = *element != Type::NUMERIC;
-    is_told.then(|| format!("{}[]", sql_type(element).unwrap_or("VARCHAR")))
+    Some(Literal::Parameter { number: index + 1, sql_type })
+}
+
+/// Returns a statement with the values of a portal in place of its parameters.
+pub(crate) fn bound(text: &str, portal: &Portal<()>, types: &[Type]) -> Result<String, Failure> {
+    let values = values(portal, types)?;
+    if values.is_empty() {
+        return Ok(text.to_owned());
+    }
+    let bind = |text: &str, values: &[Option<Literal>]| {
+        bind(text, values).map_err(|error| Failure::from(alluvium_engine::Error::from(error)))
+    };
+    // A NULL keeps a type that changes the arithmetic around it, as in `coalesce($1, 1) / 2`.
+    let cast = |(index, (value, data_type)): (usize, (&Literal, &Type))| {
+        let is_fractional = [Type::FLOAT4, Type::FLOAT8, Type::NUMERIC].contains(data_type);
+        (is_fractional && *value == Literal::Null).then(|| typed_parameter(index, data_type))?
+    };
+    let casts: Vec<_> = values.iter().zip(types).enumerate().map(cast).collect();
+    let values: Vec<_> = values.into_iter().map(Some).collect();
+    match casts.iter().any(Option::is_some) {
+        true => bind(&bind(text, &casts)?, &values),
+        false => bind(text, &values),
+    }
 }
 
 /// Returns the value of each parameter.
-pub(crate) fn values(portal: &Portal<()>, types: &[Type]) -> Result<Vec<Literal>, Failure> {
+fn values(portal: &Portal<()>, types: &[Type]) -> Result<Vec<Literal>, Failure> {
     if portal.parameter_len() != types.len() {
         let (given, expected) = (portal.parameter_len(), types.len());
         let message = format!("{given} values were bound, and the statement takes {expected}");
@@ -59,241 +86,305 @@ pub(crate) fn values(portal: &Portal<()>, types: &[Type]) -> Result<Vec<Literal>
         let message = format!("{} formats were given for {} values", codes.len(), types.len());
         return Err(Failure::new(state::PROTOCOL, message));
     }
-    types.iter().enumerate().map(|(place, data_type)| value(portal, place, data_type)).collect()
+    types.iter().enumerate().map(|(index, data_type)| value(portal, index, data_type)).collect()
 }
 
 /// Returns the value of one parameter.
 pub(crate) fn value(
     portal: &Portal<()>,
-    place: usize,
+    index: usize,
     data_type: &Type,
 ) -> Result<Literal, Failure> {
-    let typed = |text: String, sql_type: &str| Literal::Of { text, sql_type: sql_type.to_owned() };
-    let decode = Decode { portal, place, data_type };
-    if let Kind::Array(element) = data_type.kind()
-        && !decode.is_binary()
-    {
-        return decode.text_list(element);
+    let Some(Some(bytes)) = portal.parameters.get(index) else { return Ok(Literal::Null) };
+    let decoder = Decoder { number: index + 1, data_type };
+    match portal.parameter_format.is_binary(index) {
+        true => decoder.binary(bytes),
+        false => decoder.text(decoder.utf8(bytes)?),
     }
-    let found = match *data_type {
-        Type::BOOL => decode.to(Literal::Boolean),
-        Type::INT2 => decode.to(|number: i16| Literal::Integer(number.into())),
-        Type::INT4 => decode.to(|number: i32| Literal::Integer(number.into())),
-        Type::INT8 => decode.to(Literal::Integer),
-        Type::OID => decode.to(|number: u32| Literal::Integer(number.into())),
-        Type::FLOAT4 => decode.to(|number: f32| typed(number.to_string(), "REAL")),
-        Type::FLOAT8 => decode.to(|number: f64| typed(number.to_string(), "DOUBLE")),
-        Type::NUMERIC => return decode.decimal(),
-        Type::INTERVAL => return decode.interval(),
-        Type::BYTEA => decode.to(Literal::Bytes),
-        Type::DATE => decode.to(|date: NaiveDate| typed(date.to_string(), "DATE")),
-        Type::TIME => decode.time().map(|time| time.map(|time| typed(time.to_string(), "TIME"))),
-        Type::TIMESTAMP => match decode.day() {
-            Some(day) => Ok(Some(typed(format!("{day} 00:00:00"), "TIMESTAMP"))),
-            None => decode.to(|time: NaiveDateTime| typed(time.to_string(), "TIMESTAMP")),
-        },
-        Type::TIMESTAMPTZ => decode
-            .to(|time: DateTime<FixedOffset>| typed(time.to_rfc3339(), "TIMESTAMP WITH TIME ZONE")),
-        Type::BOOL_ARRAY => decode.list(Literal::Boolean),
-        Type::INT2_ARRAY => decode.list(|number: i16| Literal::Integer(number.into())),
-        Type::INT4_ARRAY => decode.list(|number: i32| Literal::Integer(number.into())),
-        Type::INT8_ARRAY => decode.list(Literal::Integer),
-        Type::FLOAT8_ARRAY => decode.list(|number: f64| typed(number.to_string(), "DOUBLE")),
-        Type::TEXT_ARRAY | Type::VARCHAR_ARRAY => decode.list(Literal::Text),
-        Type::TEXT
-        | Type::VARCHAR
-        | Type::BPCHAR
-        | Type::NAME
-        | Type::UNKNOWN
-        | Type::JSON
-        | Type::UUID => return decode.text(),
-        _ => return Err(unsupported(data_type)),
-    };
-    found.map(|found| found.unwrap_or(Literal::Null))
 }
 
-fn unsupported(data_type: &Type) -> Failure {
-    let message = format!("parameters of type {data_type} are not supported");
-    Failure::new(state::NOT_SUPPORTED, message)
-}
-
-/// Returns a number that has as many digits as its text.
-fn exact(text: String) -> Literal {
-    let digits = text.chars().filter(char::is_ascii_digit).count().max(1);
-    let after = text.split_once('.').map_or(0, |(_, after)| after.len());
-    let is_plain = text.chars().all(|letter| letter.is_ascii_digit() || ".-+".contains(letter));
-    let sql_type = match is_plain && digits <= 38 {
-        true => format!("DECIMAL({}, {after})", digits.max(after)),
-        false => "DOUBLE".to_owned(),
-    };
-    Literal::Of { text, sql_type }
-}
-
-/// Says whether a list of one dimension has as many bytes as so many elements take at least: room is made for all that it claims to have.
-fn has_room(list: &[u8]) -> bool {
-    let number = |at: usize| Some(i32::from_be_bytes(*list.get(at..)?.first_chunk()?));
-    let claimed = match number(0) {
-        Some(1) => number(12).and_then(|count| usize::try_from(count).ok()),
-        Some(0) => Some(0),
-        // None, or more than are supported.
-        Some(_) | None => None,
-    };
-    claimed.is_some_and(|claimed| claimed <= list.len() / 4)
-}
-
-/// One parameter on its way to a value.
-struct Decode<'a> {
-    portal: &'a Portal<()>,
-    place: usize,
+/// Decodes one parameter, or an element of it.
+#[derive(Clone, Copy)]
+struct Decoder<'a> {
+    number: usize,
     data_type: &'a Type,
 }
 
-impl<'a> Decode<'a> {
-    fn to<T>(&self, literal: impl Fn(T) -> Literal) -> Result<Option<Literal>, Failure>
-    where
-        T: FromSqlOwned + FromSqlText<'a>,
-    {
-        Ok(self.portal.parameter::<T>(self.place, self.data_type)?.map(literal))
-    }
-
-    fn list<T>(&self, literal: impl Fn(T) -> Literal) -> Result<Option<Literal>, Failure>
-    where
-        Vec<Option<T>>: FromSqlOwned + FromSqlText<'a>,
-    {
-        if let Some(Some(bytes)) = self.portal.parameters.get(self.place)
-            && self.is_binary()
-            && !has_room(bytes)
-        {
-            return Err(self.bad("it is no list"));
+impl Decoder<'_> {
+    fn text(self, text: &str) -> Result<Literal, Failure> {
+        if let Kind::Array(element) = self.data_type.kind() {
+            let list = list_of(text);
+            let list = list.ok_or_else(|| self.bad("it is not a one-dimensional array"))?;
+            let element = Decoder { data_type: element, ..self };
+            let decode =
+                |text: Option<String>| text.map_or(Ok(Literal::Null), |it| element.text(&it));
+            return list.into_iter().map(decode).collect::<Result<_, _>>().map(Literal::List);
         }
-        self.to(|values: Vec<Option<T>>| {
-            let value = |value: Option<T>| value.map_or(Literal::Null, &literal);
-            Literal::List(values.into_iter().map(value).collect())
+        let trimmed = text.trim_ascii();
+        // A date or time that the driver formats do not cover is left to SQL's cast.
+        let time = |parsed: Result<String, Failure>| {
+            self.typed(parsed.unwrap_or_else(|_other_format| trimmed.to_owned()))
+        };
+        Ok(match *self.data_type {
+            Type::BOOL if trimmed.is_empty() => return Err(self.invalid(text)),
+            Type::BOOL => Literal::Boolean(self.parse(trimmed)?),
+            Type::INT2 => Literal::Integer(self.parse::<i16>(trimmed)?.into()),
+            Type::INT4 => Literal::Integer(self.parse::<i32>(trimmed)?.into()),
+            Type::INT8 => Literal::Integer(self.parse(trimmed)?),
+            Type::OID => Literal::Integer(self.parse::<u32>(trimmed)?.into()),
+            // The cast refuses a number that is out of range, which parsing makes infinite.
+            Type::FLOAT4 | Type::FLOAT8 => {
+                self.parse::<f64>(trimmed)?;
+                self.typed(trimmed.to_owned())
+            }
+            Type::NUMERIC => self.decimal(trimmed)?,
+            Type::INTERVAL => self.typed(with_units(text)),
+            Type::BYTEA if text.starts_with("\\x") => Literal::Bytes(self.parse(text)?),
+            Type::BYTEA if text.contains('\\') => return Err(self.invalid(text)),
+            Type::BYTEA => Literal::Bytes(text.as_bytes().to_vec()),
+            // The driver formats ignore whatever follows the day, and so would drop the era.
+            Type::DATE if trimmed.to_ascii_uppercase().contains("BC") => {
+                return Err(self.invalid(text));
+            }
+            Type::DATE => time(self.parse(trimmed).map(|it: NaiveDate| it.to_string())),
+            Type::TIME => time(self.parse(trimmed).map(|it: NaiveTime| it.to_string())),
+            Type::TIMESTAMP => time(self.parse(trimmed).map(|it: NaiveDateTime| it.to_string())),
+            Type::TIMESTAMPTZ => time(self.parse(trimmed).map(in_utc)),
+            _ if is_text(self.data_type) || *self.data_type == Type::UUID => {
+                Literal::Text(text.to_owned())
+            }
+            _ => return Err(self.unsupported()),
         })
     }
 
-    /// Returns the day of a text that says no time.
-    fn day(&self) -> Option<NaiveDate> {
-        let Some(Some(text)) = self.portal.parameters.get(self.place) else { return None };
-        let text = std::str::from_utf8(text).ok().filter(|_| !self.is_binary())?;
-        NaiveDate::parse_from_str(text, "%Y-%m-%d").ok()
-    }
-
-    /// Returns a time of day. As bytes it is a number of microseconds, which can say more than a day has.
-    fn time(&self) -> Result<Option<NaiveTime>, Failure> {
-        let Some(Some(bytes)) = self.portal.parameters.get(self.place) else { return Ok(None) };
-        if !self.is_binary() {
-            return Ok(self.portal.parameter::<NaiveTime>(self.place, self.data_type)?);
+    fn binary(self, bytes: &[u8]) -> Result<Literal, Failure> {
+        if let Kind::Array(element) = self.data_type.kind() {
+            let list = elements(bytes, element);
+            let list = list.ok_or_else(|| self.bad("it is not a one-dimensional array"))?;
+            let element = Decoder { data_type: element, ..self };
+            let decode =
+                |bytes: Option<&[u8]>| bytes.map_or(Ok(Literal::Null), |it| element.binary(it));
+            return list.into_iter().map(decode).collect::<Result<_, _>>().map(Literal::List);
         }
-        let bytes = <[u8; 8]>::try_from(&bytes[..]);
-        let bytes = bytes.map_err(|_length| self.bad("it is no time"))?;
-        let since_midnight = i64::from_be_bytes(bytes);
-        match (0..DAY_US).contains(&since_midnight) {
-            true => Ok(Some(NaiveTime::MIN + TimeDelta::microseconds(since_midnight))),
-            false => {
-                let message = format!("parameter ${}: no day has this time", self.place + 1);
-                Err(Failure::new(state::BAD_TIME, message))
+        Ok(match *self.data_type {
+            Type::BOOL => Literal::Boolean(self.read(bytes)?),
+            Type::INT2 => Literal::Integer(self.read::<i16>(bytes)?.into()),
+            Type::INT4 => Literal::Integer(self.read::<i32>(bytes)?.into()),
+            Type::INT8 => Literal::Integer(self.read(bytes)?),
+            Type::OID => Literal::Integer(self.read::<u32>(bytes)?.into()),
+            Type::FLOAT4 => self.typed(self.read::<f32>(bytes)?.to_string()),
+            Type::FLOAT8 => self.typed(self.read::<f64>(bytes)?.to_string()),
+            Type::NUMERIC => {
+                let text = numeric::spelled(bytes);
+                self.decimal(&text.ok_or_else(|| self.bad("it is not a numeric within range"))?)?
             }
-        }
-    }
-
-    /// Returns a span of time. As bytes it is a number of microseconds, one of days and one of months.
-    fn interval(&self) -> Result<Literal, Failure> {
-        let Some(Some(bytes)) = self.portal.parameters.get(self.place) else {
-            return Ok(Literal::Null);
-        };
-        let parts = || {
-            let (time, rest) = bytes.split_first_chunk::<8>()?;
-            let (days, months) = rest.split_first_chunk::<4>()?;
-            let months = i32::from_be_bytes(months.try_into().ok()?);
-            let (time, days) = (i64::from_be_bytes(*time), i32::from_be_bytes(*days));
-            Some(format!("{months} months {days} days {time} microseconds"))
-        };
-        let text = match self.is_binary() {
-            true => parts().ok_or_else(|| self.bad("it is no interval"))?,
-            false => {
-                let Literal::Text(text) = self.text()? else { return Ok(Literal::Null) };
-                text
-            }
-        };
-        Ok(Literal::Of { text, sql_type: "INTERVAL".to_owned() })
-    }
-
-    /// Returns text as it was sent: both formats are the same, but for identities, which are bytes in one of them.
-    fn text(&self) -> Result<Literal, Failure> {
-        let Some(Some(bytes)) = self.portal.parameters.get(self.place) else {
-            return Ok(Literal::Null);
-        };
-        let is_bytes = *self.data_type == Type::UUID && self.is_binary();
-        if is_bytes {
-            let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
-            let parts = [0..8, 8..12, 12..16, 16..20, 20..32].map(|part| hex.get(part));
-            let parts: Option<Vec<&str>> = parts.into_iter().collect();
-            return match parts {
-                Some(parts) => Ok(Literal::Text(parts.join("-"))),
-                None => Err(self.bad("it is no UUID")),
-            };
-        }
-        match String::from_utf8(bytes.to_vec()) {
-            Ok(text) => Ok(Literal::Text(text)),
-            Err(_) => Err(self.bad("it is not UTF-8")),
-        }
-    }
-
-    /// Returns a decimal with all its digits.
-    fn decimal(&self) -> Result<Literal, Failure> {
-        let text = match self.is_binary() {
-            true => match self.portal.parameters.get(self.place) {
-                Some(Some(bytes)) => {
-                    let bad = || self.bad("it is no number that a column holds");
-                    Some(numeric::spelled(bytes).ok_or_else(bad)?)
+            Type::INTERVAL => {
+                let mut rest = bytes;
+                if rest.len() != 16 {
+                    return Err(self.bad("it is not an interval"));
                 }
-                Some(None) | None => None,
-            },
-            false => {
-                let text = self.text()?;
-                if let Literal::Text(text) = text { Some(text) } else { None }
+                let (micros, days, months) = (rest.get_i64(), rest.get_i32(), rest.get_i32());
+                self.typed(format!("{months} months {days} days {micros} microseconds"))
             }
-        };
-        Ok(text.map_or(Literal::Null, exact))
+            Type::BYTEA => Literal::Bytes(bytes.to_vec()),
+            Type::DATE => self.typed(self.read::<NaiveDate>(bytes)?.to_string()),
+            Type::TIME => self.typed(self.time(self.read(bytes)?)?.to_string()),
+            Type::TIMESTAMP => self.typed(self.read::<NaiveDateTime>(bytes)?.to_string()),
+            Type::TIMESTAMPTZ => self.typed(in_utc(self.read(bytes)?)),
+            Type::UUID if bytes.len() == 16 => {
+                let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+                Literal::Text(
+                    [0..8, 8..12, 12..16, 16..20, 20..32].map(|part| &hex[part]).join("-"),
+                )
+            }
+            Type::UUID => return Err(self.bad("it is not a UUID")),
+            _ if is_text(self.data_type) => Literal::Text(self.utf8(bytes)?.to_owned()),
+            _ => return Err(self.unsupported()),
+        })
     }
 
-    /// Returns a list that was sent as text. A value in quotes is one, were it empty or spelled as NULL.
-    fn text_list(&self, element: &Type) -> Result<Literal, Failure> {
-        let Literal::Text(text) = self.text()? else { return Ok(Literal::Null) };
-        let list = list_of(&text).ok_or_else(|| self.bad("it is no list of values"))?;
-        let value = |text: Option<String>| match text {
-            Some(text) => self.element(text, element),
-            None => Ok(Literal::Null),
-        };
-        Ok(Literal::List(list.into_iter().map(value).collect::<Result<_, _>>()?))
+    fn parse<'t, T: FromSqlText<'t>>(self, text: &'t str) -> Result<T, Failure> {
+        let parsed = T::from_sql_text(self.data_type, text.as_bytes(), &FormatOptions::default());
+        parsed.map_err(|_invalid| self.invalid(text))
     }
 
-    fn element(&self, text: String, element: &Type) -> Result<Literal, Failure> {
-        match *element {
-            Type::INT2 | Type::INT4 | Type::INT8 => {
-                let number = text.parse::<i64>();
-                let number = number.map_err(|_no_number| self.bad("it has no whole number"));
-                Ok(Literal::Integer(number?))
-            }
-            Type::NUMERIC => Ok(exact(text)),
-            Type::TEXT | Type::VARCHAR | Type::BPCHAR | Type::NAME | Type::UUID => {
-                Ok(Literal::Text(text))
-            }
-            // Bytes are spelled otherwise than a cast reads them.
-            Type::BYTEA => Err(unsupported(self.data_type)),
-            _ => match sql_type(element) {
-                Some(sql_type) => Ok(Literal::Of { text, sql_type: sql_type.to_owned() }),
-                None => Err(unsupported(self.data_type)),
-            },
+    fn read<'b, T: FromSql<'b>>(self, bytes: &'b [u8]) -> Result<T, Failure> {
+        Ok(T::from_sql(self.data_type, bytes).map_err(PgWireError::FailedToParseParameter)?)
+    }
+
+    fn typed(self, text: String) -> Literal {
+        let sql_type = sql_type(self.data_type).expect("only types with a name are cast");
+        Literal::Of { text, sql_type: sql_type.to_owned() }
+    }
+
+    fn time(self, micros: i64) -> Result<NaiveTime, Failure> {
+        match (0..DAY_US).contains(&micros) {
+            true => Ok(NaiveTime::MIN + TimeDelta::microseconds(micros)),
+            false => Err(self.failure(state::BAD_TIME, "the time of day is out of range")),
         }
     }
 
-    fn is_binary(&self) -> bool {
-        self.portal.parameter_format.format_for(self.place) == FieldFormat::Binary
+    /// Returns a `numeric` as the smallest decimal that holds it. NaN, the infinities and numbers
+    /// that only a double holds become doubles.
+    fn decimal(self, text: &str) -> Result<Literal, Failure> {
+        let double = |text: &str| Literal::Of { text: text.to_owned(), sql_type: "DOUBLE".into() };
+        let Some(plain) = plain_decimal(text) else {
+            let is_word = !text.bytes().any(|byte| byte.is_ascii_digit());
+            let special = text.parse::<f64>().ok().filter(|_| is_word);
+            return special.map(|it| double(&it.to_string())).ok_or_else(|| self.invalid(text));
+        };
+        let short = match plain.contains('.') {
+            true => plain.trim_end_matches('0').trim_end_matches('.'),
+            false => &plain,
+        };
+        let scale_of = |text: &str| text.split_once('.').map_or(0, |(_, fraction)| fraction.len());
+        for text in [plain.as_str(), short] {
+            let digits = text.trim_start_matches(['-', '0']).bytes().filter(u8::is_ascii_digit);
+            let precision = digits.count().max(1);
+            if precision <= DIGITS_MAX {
+                let sql_type = format!("DECIMAL({precision}, {})", scale_of(text));
+                return Ok(Literal::Of { text: text.to_owned(), sql_type });
+            }
+        }
+        let nearest: f64 = self.parse(short)?;
+        let scale = scale_of(short).min(numeric::SCALE_MAX.into());
+        match nearest.to_string() == short || format!("{nearest:.scale$}") == short {
+            true => Ok(double(short)),
+            false => {
+                let why = format!("a numeric has at most {DIGITS_MAX} digits");
+                Err(self.failure(state::OUT_OF_RANGE, &why))
+            }
+        }
     }
 
-    fn bad(&self, why: &str) -> Failure {
-        Failure::new(state::BAD_VALUE, format!("parameter ${}: {why}", self.place + 1))
+    fn utf8(self, bytes: &[u8]) -> Result<&str, Failure> {
+        std::str::from_utf8(bytes).map_err(|_invalid| self.bad("it is not UTF-8"))
+    }
+
+    fn unsupported(self) -> Failure {
+        let message = format!("parameters of type {} are not supported", self.data_type);
+        Failure::new(state::NOT_SUPPORTED, message)
+    }
+
+    fn invalid(self, text: &str) -> Failure {
+        let start: String = text.chars().take(100).collect();
+        self.failure(state::BAD_TEXT, &format!("{start:?} is not a valid {}", self.data_type))
+    }
+
+    fn bad(self, why: &str) -> Failure {
+        self.failure(state::BAD_VALUE, why)
+    }
+
+    fn failure(self, state: &str, why: &str) -> Failure {
+        Failure::new(state, format!("parameter ${}: {why}", self.number))
+    }
+}
+
+fn is_text(data_type: &Type) -> bool {
+    [Type::TEXT, Type::VARCHAR, Type::BPCHAR, Type::NAME, Type::UNKNOWN, Type::JSON]
+        .contains(data_type)
+}
+
+/// RFC 3339 has no seconds in an offset, so the time is converted to UTC first.
+fn in_utc(time: DateTime<FixedOffset>) -> String {
+    time.to_utc().to_rfc3339()
+}
+
+/// Rewrites the `hh:mm:ss` of an interval with units, which is the form that SQL's cast reads.
+fn with_units(interval: &str) -> String {
+    let rewrite = |word: &str| {
+        if !word.contains(':') || word.split(':').count() > 3 {
+            return word.to_owned();
+        }
+        let (sign, clock) = match word.strip_prefix('-') {
+            Some(clock) => ("-", clock),
+            None => ("", word.strip_prefix('+').unwrap_or(word)),
+        };
+        let parts: Vec<&str> = clock.split(':').collect();
+        // Two parts with a fraction are minutes and seconds.
+        let skipped = usize::from(parts.len() == 2 && clock.contains('.'));
+        let units = ["hours", "minutes", "seconds"].into_iter().skip(skipped);
+        let parts = parts.iter().zip(units).map(|(count, unit)| format!("{sign}{count} {unit}"));
+        parts.collect::<Vec<_>>().join(" ")
+    };
+    interval.split_whitespace().map(rewrite).collect::<Vec<_>>().join(" ")
+}
+
+/// Splits a binary array of at most one dimension. Returns `None` if it is malformed.
+fn elements<'a>(mut bytes: &'a [u8], element: &Type) -> Option<Vec<Option<&'a [u8]>>> {
+    let (dimensions, _has_nulls) = (bytes.try_get_i32().ok()?, bytes.try_get_i32().ok()?);
+    let sent = Type::from_oid(bytes.try_get_u32().ok()?)?;
+    if sent != *element && !(is_text(&sent) && is_text(element)) {
+        return None;
+    }
+    let (count, _lower_bound) = match dimensions {
+        0 => (0, 0),
+        1 => (bytes.try_get_u32().ok()?, bytes.try_get_i32().ok()?),
+        _ => return None,
+    };
+    // The count is not trusted for an allocation.
+    let mut list = Vec::new();
+    for _ in 0..count {
+        list.push(match bytes.try_get_i32().ok()? {
+            -1 => None,
+            length => Some(bytes.split_off(..usize::try_from(length).ok()?)?),
+        });
+    }
+    bytes.is_empty().then_some(list)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn of(text: &str, sql_type: &str) -> Literal {
+        Literal::Of { text: text.to_owned(), sql_type: sql_type.to_owned() }
+    }
+
+    #[test]
+    fn a_numeric_is_exact_or_refused() {
+        let decode = |text: &str| {
+            let decoded = Decoder { number: 1, data_type: &Type::NUMERIC }.text(text);
+            decoded.map_err(|failure| failure.into_info().code)
+        };
+        assert_eq!(decode("19.99"), Ok(of("19.99", "DECIMAL(4, 2)")));
+        assert_eq!(decode("1E+2"), Ok(of("100", "DECIMAL(3, 0)")));
+        assert_eq!(decode("-1.5E-7"), Ok(of("-0.00000015", "DECIMAL(8, 8)")));
+        assert_eq!(decode("0"), Ok(of("0", "DECIMAL(1, 0)")));
+        assert_eq!(decode(&"7".repeat(50)), Ok(of(&"7".repeat(50), "DECIMAL(50, 0)")));
+        assert_eq!(decode("NaN"), Ok(of("NaN", "DOUBLE")));
+        assert_eq!(decode(&"7".repeat(77)), Err(state::OUT_OF_RANGE.to_owned()));
+        assert_eq!(decode("1e999"), Err(state::BAD_TEXT.to_owned()));
+    }
+
+    #[test]
+    fn a_date_does_not_lose_its_era() {
+        let decode = |text: &str| Decoder { number: 1, data_type: &Type::DATE }.text(text).ok();
+        assert_eq!(decode("2024-06-20 +08"), Some(of("2024-06-20", "DATE")));
+        assert_eq!(decode("0044-03-15 BC"), None);
+    }
+
+    #[test]
+    fn the_time_of_an_interval_gets_units() {
+        assert_eq!(with_units("1 day 12:00:00.5"), "1 day 12 hours 00 minutes 00.5 seconds");
+        assert_eq!(with_units("-1 days -2:03"), "-1 days -2 hours -03 minutes");
+        assert_eq!(with_units("+2:03.5"), "2 minutes 03.5 seconds");
+    }
+
+    #[test]
+    fn a_binary_array_is_read_for_any_element_type_and_checked() {
+        let words =
+            |words: &[i32]| words.iter().flat_map(|it| it.to_be_bytes()).collect::<Vec<_>>();
+        let decode =
+            |bytes: &[u8]| Decoder { number: 1, data_type: &Type::DATE_ARRAY }.binary(bytes).ok();
+        let dates = words(&[1, 1, 1_082, 2, 1, 4, 1, -1]);
+        let expected = Literal::List(vec![of("2000-01-02", "DATE"), Literal::Null]);
+        assert_eq!(decode(&dates), Some(expected));
+        assert_eq!(decode(&words(&[0, 0, 1_082])), Some(Literal::List(Vec::new())));
+        for length in 0..dates.len() {
+            assert_eq!(decode(&dates[..length]), None, "{length} bytes");
+        }
+        assert_eq!(decode(&words(&[1, 0, 1_082, i32::MAX, 1])), None);
+        assert_eq!(decode(&words(&[1, 0, 23, 1, 1, 4, 1])), None, "another element type");
     }
 }

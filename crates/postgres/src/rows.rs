@@ -6,26 +6,21 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use alluvium_engine::{Error, QueryError, QueryStream, Returned};
-use arrow::array::{
-    Array as _, ArrayRef, AsArray as _, DictionaryArray, Int32Array, RecordBatch, StringArray,
-};
-use arrow::compute::{CastOptions, can_cast_types, cast, cast_with_options};
-use arrow::datatypes::{DataType, Field, Float32Type, Float64Type, Schema, SchemaRef, TimeUnit};
-use arrow::error::ArrowError;
-use arrow::util::display::{ArrayFormatter, FormatOptions};
-use arrow_pg::datatypes::{arrow_schema_to_pg_fields, encode_recordbatch};
+use arrow::array::{Array as _, ArrayRef, RecordBatch, StringArray};
+use arrow::compute::{CastOptions, cast_with_options};
+use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef};
 use futures::{Stream, StreamExt as _, stream};
 use pgwire::api::portal::Format;
-use pgwire::api::results::{FieldFormat, FieldInfo};
-use pgwire::error::PgWireResult;
+use pgwire::api::results::FieldInfo;
 use pgwire::messages::data::{DataRow, RowDescription};
 
-use crate::calendar;
 use crate::cancel::Cancelled;
 use crate::failure::{Failure, state};
+use crate::types::{as_described, canonical, is_convertible, pg_type};
+use crate::{calendar, encode};
 
 type Batches = Pin<Box<dyn Stream<Item = Result<RecordBatch, Error>> + Send>>;
-type Encoded = Box<dyn Iterator<Item = PgWireResult<DataRow>> + Send>;
+type Encoded = Box<dyn Iterator<Item = Result<DataRow, Failure>> + Send>;
 
 /// An answer that is being sent.
 pub(crate) struct Rows {
@@ -47,10 +42,11 @@ pub(crate) fn fields(schema: &SchemaRef, format: &Format) -> Result<Vec<FieldInf
         let message = format!("formats of {asked} columns were asked for, and there are {columns}");
         return Err(Failure::new(state::PROTOCOL, message));
     }
-    arrow_schema_to_pg_fields(schema, format, None).map_err(|no_type| {
-        let message = Failure::from(no_type).into_info().message;
-        Failure::new(state::NOT_SUPPORTED, message).with_hint("cast such a column to TEXT")
-    })
+    let info = |(index, field): (usize, &FieldRef)| {
+        let data_type = pg_type(field.data_type())?;
+        Ok(FieldInfo::new(field.name().clone(), None, None, data_type, format.format_for(index)))
+    };
+    schema.fields().iter().enumerate().map(info).collect()
 }
 
 /// Returns the message that describes columns.
@@ -178,15 +174,24 @@ impl Rows {
                 () = self.cancelled.wait() => return Err(cancelled()),
             };
             let Some(batch) = batch else { return Ok(None) };
-            self.current = Some(self.encoded(batch?)?);
+            self.current = Some(self.encoded(&batch?)?);
         }
     }
 
     /// Returns the messages of some rows.
-    fn encoded(&self, batch: RecordBatch) -> Result<Encoded, Failure> {
-        batch.columns().iter().try_for_each(calendar::check)?;
-        let batch = spelled(as_told(batch, &self.schema)?, &self.fields)?;
-        Ok(encode_recordbatch(Arc::clone(&self.fields), batch))
+    fn encoded(&self, batch: &RecordBatch) -> Result<Encoded, Failure> {
+        let prepare = |(values, described): (&ArrayRef, &FieldRef)| {
+            calendar::check(values)?;
+            let strict = CastOptions { safe: false, ..CastOptions::default() };
+            let values = cast_with_options(values, &canonical(values.data_type()), &strict);
+            let values =
+                values.map_err(|error| Failure::new(state::OUT_OF_RANGE, error.to_string()));
+            as_described(values?, described)
+        };
+        let columns = batch.columns().iter().zip(self.schema.fields()).map(prepare);
+        let columns = columns.collect::<Result<Vec<_>, Failure>>()?;
+        let fields = Arc::clone(&self.fields);
+        Ok(Box::new((0..batch.num_rows()).map(move |row| encode::row(&columns, &fields, row))))
     }
 }
 
@@ -195,7 +200,7 @@ fn can_be_told(now: &SchemaRef, told: &SchemaRef) -> bool {
     let fits = |(told, now): (&Arc<Field>, &Arc<Field>)| {
         // The name of a column that was calculated from a value has the value in it.
         let is_named = told.name() == now.name() || told.name().contains('$');
-        is_named && can_cast_types(now.data_type(), told.data_type())
+        is_named && is_convertible(now.data_type(), told.data_type())
     };
     told.fields().len() == now.fields().len() && told.fields().iter().zip(now.fields()).all(fits)
 }
@@ -213,7 +218,7 @@ pub(crate) fn check_returned(
             answer = answer.described_as(told, format)?;
         }
         for batch in &rows.batches {
-            for row in answer.encoded(batch.clone())? {
+            for row in answer.encoded(batch)? {
                 drop(row?);
             }
         }
@@ -223,121 +228,6 @@ pub(crate) fn check_returned(
         let what = format!("RETURNING of what cannot be sent ({})", failure.into_info().message);
         QueryError::NotSupported { what }.into()
     })
-}
-
-/// Returns rows with the types that the client was told of.
-fn as_told(batch: RecordBatch, told: &SchemaRef) -> Result<RecordBatch, Failure> {
-    let columns = || batch.columns().iter().zip(told.fields());
-    if columns().all(|(values, told)| values.data_type() == told.data_type()) {
-        return Ok(batch);
-    }
-    let exactly = CastOptions { safe: false, ..CastOptions::default() };
-    let columns: Result<_, _> = columns()
-        .map(|(values, told)| cast_with_options(values, told.data_type(), &exactly))
-        .collect();
-    let told = columns.and_then(|columns| RecordBatch::try_new(Arc::clone(told), columns));
-    // A value that has no place in the type that was described.
-    told.map_err(|_no_place| changed())
-}
-
-/// Writes what is sent as text as Postgres does: times without zeros behind the last digit, and `Infinity` in full. As bytes, the
-/// shortest integer has two.
-fn spelled(batch: RecordBatch, told: &[FieldInfo]) -> Result<RecordBatch, Failure> {
-    let is_written = |values: &ArrayRef, told: &FieldInfo| match told.format() {
-        FieldFormat::Text => is_time(values) || is_unbounded(values),
-        FieldFormat::Binary => *values.data_type() == DataType::Int8,
-    };
-    let is_spelled =
-        |values: &ArrayRef, told: &FieldInfo| lacks_intervals(values) || is_written(values, told);
-    let columns = || batch.columns().iter().zip(told);
-    if !columns().any(|(values, told)| is_spelled(values, told)) {
-        return Ok(batch);
-    }
-    let spelled = columns().map(|(values, told)| match is_spelled(values, told) {
-        true if lacks_intervals(values) => behind_keys(values),
-        true if told.format() == FieldFormat::Binary => cast(values, &DataType::Int16),
-        true if is_time(values) => times(values),
-        true => floats(values),
-        false => Ok(Arc::clone(values)),
-    });
-    let spelled: Vec<ArrayRef> = spelled.collect::<Result<_, ArrowError>>().map_err(internal)?;
-    let fields = batch
-        .schema()
-        .fields()
-        .iter()
-        .zip(&spelled)
-        .map(|(field, values)| field.as_ref().clone().with_data_type(values.data_type().clone()))
-        .collect::<Vec<_>>();
-    RecordBatch::try_new(Arc::new(Schema::new(fields)), spelled).map_err(internal)
-}
-
-/// Says whether there are intervals that are not known: arrow-pg 0.15 would send them as no time at all.
-fn lacks_intervals(values: &ArrayRef) -> bool {
-    matches!(values.data_type(), DataType::Interval(_)) && values.null_count() > 0
-}
-
-/// Returns values behind keys: of these arrow-pg sees which are not known.
-fn behind_keys(values: &ArrayRef) -> Result<ArrayRef, ArrowError> {
-    let keys = (0_i32..).zip(0..values.len());
-    let keys: Int32Array = keys.map(|(key, row)| values.is_valid(row).then_some(key)).collect();
-    Ok(Arc::new(DictionaryArray::try_new(keys, Arc::clone(values))?))
-}
-
-fn is_time(values: &ArrayRef) -> bool {
-    matches!(values.data_type(), DataType::Timestamp(..) | DataType::Time64(_))
-}
-
-fn is_unbounded(values: &ArrayRef) -> bool {
-    if let Some(values) = values.as_primitive_opt::<Float64Type>() {
-        return values.iter().flatten().any(f64::is_infinite);
-    }
-    let narrow = values.as_primitive_opt::<Float32Type>();
-    narrow.is_some_and(|values| values.iter().flatten().any(f32::is_infinite))
-}
-
-fn floats(values: &ArrayRef) -> Result<ArrayRef, ArrowError> {
-    let texts = cast(values, &DataType::Utf8)?;
-    let spell = |text: &str| match text {
-        "inf" => "Infinity".to_owned(),
-        "-inf" => "-Infinity".to_owned(),
-        finite => finite.to_owned(),
-    };
-    let texts = texts.as_string::<i32>().iter().map(|text| text.map(spell));
-    Ok(Arc::new(texts.collect::<StringArray>()))
-}
-
-#[expect(clippy::wildcard_enum_match_arm, reason = "times of day have no zone")]
-fn times(values: &ArrayRef) -> Result<ArrayRef, ArrowError> {
-    let (moment, time) = ("%Y-%m-%d %H:%M:%S%.f", "%H:%M:%S%.f");
-    let format = FormatOptions::default()
-        .with_timestamp_format(Some(moment))
-        .with_timestamp_tz_format(Some(moment))
-        .with_time_format(Some(time));
-    // As Postgres has them: in microseconds, which is what drivers read, and those with a zone in that of the session.
-    let values = &match values.data_type() {
-        DataType::Timestamp(unit, zone) => {
-            let unit = if *unit == TimeUnit::Nanosecond { TimeUnit::Microsecond } else { *unit };
-            cast(values, &DataType::Timestamp(unit, zone.as_ref().map(|_| "+00:00".into())))?
-        }
-        _ => Arc::clone(values),
-    };
-    let formatter = ArrayFormatter::try_new(values, &format)?;
-    let has_zone = matches!(values.data_type(), DataType::Timestamp(_, Some(_)));
-    let zone = if has_zone { "+00" } else { "" };
-    let spell = |row: usize| {
-        let text = formatter.value(row).try_to_string()?;
-        let short = match text.contains('.') {
-            true => text.trim_end_matches('0').trim_end_matches('.'),
-            false => &text,
-        };
-        Ok(format!("{short}{zone}"))
-    };
-    let texts = (0..values.len()).map(|row| values.is_valid(row).then(|| spell(row)).transpose());
-    Ok(Arc::new(texts.collect::<Result<StringArray, ArrowError>>()?))
-}
-
-fn internal(error: ArrowError) -> Failure {
-    Failure::new(state::INTERNAL, error.to_string())
 }
 
 fn changed() -> Failure {
@@ -365,7 +255,7 @@ mod tests {
         for format in [Format::UnifiedText, Format::UnifiedBinary] {
             let rows = Returned { schema: Arc::clone(&schema), batches: vec![batch.clone()] };
             let rows = Rows::returned(rows, &format, Cancelled::never()).expect("it has a type");
-            let row = rows.encoded(batch.clone()).expect("encodes").next().expect("a row");
+            let row = rows.encoded(&batch).expect("encodes").next().expect("a row");
             // The length of what is NULL.
             assert_eq!(row.expect("encodes").data.as_ref(), (-1_i32).to_be_bytes());
         }
@@ -389,6 +279,6 @@ mod tests {
         check(time(i64::MAX), false);
         let decimal = |number: i128| Arc::new(Decimal128Array::from(vec![None, Some(number)]));
         check(decimal(1), true);
-        check(decimal(i128::MAX / 10), false);
+        check(decimal(i128::MAX / 10), true);
     }
 }

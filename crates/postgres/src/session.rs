@@ -33,6 +33,9 @@ use crate::settings::{Settings, TOLD, settings_in};
 /// Bytes that are collected before they are sent.
 const SEND_BYTES: usize = 64 * 1024;
 
+/// Protocol version 3.0, as `NegotiateProtocolVersion` carries it: major and minor in one number.
+const PROTOCOL_VERSION: i32 = 3 << 16;
+
 /// What a client and its session say to each other.
 type Socket = Framed<Secured, Codec>;
 
@@ -224,9 +227,12 @@ impl Session {
             let message = "only version 3 of the protocol is spoken here";
             return Err(Failure::new(state::PROTOCOL, message).into());
         }
-        if startup.protocol_number_minor != 0 {
-            let oldest = NegotiateProtocolVersion::new(0, Vec::new());
-            self.feed(PgWireBackendMessage::NegotiateProtocolVersion(oldest)).await?;
+        // No protocol extension is supported.
+        let extensions = startup.parameters.keys().filter(|name| name.starts_with("_pq_."));
+        let extensions: Vec<String> = extensions.cloned().collect();
+        if startup.protocol_number_minor != 0 || !extensions.is_empty() {
+            let supported = NegotiateProtocolVersion::new(PROTOCOL_VERSION, extensions);
+            self.feed(PgWireBackendMessage::NegotiateProtocolVersion(supported)).await?;
         }
         if auth {
             self.identify(startup).await?;

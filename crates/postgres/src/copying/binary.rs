@@ -7,7 +7,6 @@ use std::ops::Range;
 
 use alluvium_engine::Literal;
 use arrow::datatypes::Field;
-use arrow_pg::datatypes::into_pg_type;
 use bytes::{Buf as _, BytesMut};
 use pgwire::api::Type;
 use pgwire::api::portal::{Format, Portal};
@@ -17,6 +16,7 @@ use postgres_types::Kind;
 use super::{ROW_BYTES_MAX, Row, Waiting};
 use crate::failure::{Failure, state};
 use crate::parameters::value;
+use crate::types::pg_type;
 
 /// What every copy begins with.
 const SIGNATURE: &[u8] = b"PGCOPY\n\xff\r\n\0";
@@ -65,7 +65,7 @@ impl Reader {
     /// Returns a reader of rows that have a value for each of these columns.
     pub(super) fn new(columns: &[&Field]) -> Result<Self, Failure> {
         let typed = |field: &&Field| {
-            let data_type = into_pg_type(field.data_type())?;
+            let data_type = pg_type(field.data_type())?;
             match *data_type.kind() == Kind::Simple {
                 true => Ok((field.name().clone(), data_type)),
                 false => {
