@@ -7,29 +7,25 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use alluvium_engine::{Executed, Identity, Node, bind};
+use alluvium_engine::{Identity, Node, bind};
 use alluvium_types::ErrorKind;
-use arrow::array::RecordBatch;
-use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
-use arrow_flight::encode::FlightDataEncoderBuilder;
-use arrow_flight::error::FlightError;
-use arrow_flight::flight_service_server::FlightService;
+use arrow::datatypes::{DataType, Field, Schema};
 use arrow_flight::sql::server::{FlightSqlService, PeekableFlightDataStream};
 use arrow_flight::sql::{
     ActionCancelQueryRequest, ActionCancelQueryResult, ActionClosePreparedStatementRequest,
-    ActionCreatePreparedStatementRequest, ActionCreatePreparedStatementResult, Any,
-    CommandGetCatalogs, CommandGetDbSchemas, CommandGetSqlInfo, CommandGetTableTypes,
-    CommandGetTables, CommandGetXdbcTypeInfo, CommandPreparedStatementQuery,
-    CommandPreparedStatementUpdate, CommandStatementIngest, CommandStatementQuery,
-    CommandStatementUpdate, DoPutPreparedStatementResult, ProstMessageExt, SqlInfo,
-    TicketStatementQuery,
+    ActionCreatePreparedStatementRequest, ActionCreatePreparedStatementResult, CommandGetCatalogs,
+    CommandGetCrossReference, CommandGetDbSchemas, CommandGetExportedKeys, CommandGetImportedKeys,
+    CommandGetPrimaryKeys, CommandGetSqlInfo, CommandGetTableTypes, CommandGetTables,
+    CommandGetXdbcTypeInfo, CommandPreparedStatementQuery, CommandPreparedStatementUpdate,
+    CommandStatementIngest, CommandStatementQuery, CommandStatementUpdate,
+    DoPutPreparedStatementResult, ProstMessageExt, SqlInfo, TicketStatementQuery,
 };
 use arrow_flight::{
-    Action, ActionType, FlightData, FlightDescriptor, FlightEndpoint, FlightInfo, HandshakeRequest,
+    Action, ActionType, FlightData, FlightDescriptor, FlightInfo, HandshakeRequest,
     HandshakeResponse, Ticket,
 };
+use futures::StreamExt as _;
 use futures::stream::{self, Stream};
-use futures::{StreamExt as _, TryStreamExt as _};
 use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -39,13 +35,18 @@ use crate::{access, deadline};
 mod asking;
 mod catalog;
 mod ingest;
+mod keys;
+mod results;
 mod rows;
 mod sending;
+mod service;
 mod statement;
 mod types;
 
 use asking::unnumbered;
+use results::{as_sent, info, sent, sent_whole};
 use sending::{CANCEL, Sending};
+pub(crate) use service::FlightSql;
 use statement::{Handle, literals};
 
 /// Who is written into the log when nobody says who they are.
@@ -75,58 +76,9 @@ fn misuse(message: impl Into<String>) -> Status {
     status(ErrorKind::InvalidArgument, message, None)
 }
 
-/// Returns the columns of what a statement that changes something answers.
-fn changed_schema() -> SchemaRef {
-    Arc::new(Schema::new(vec![
-        Field::new("statement", DataType::Utf8, false),
-        Field::new("count", DataType::UInt64, false),
-        Field::new("index", DataType::UInt64, false),
-    ]))
-}
-
-/// Returns the question whose answer is what a change came to: its rows can be asked for later, and as often as anybody likes.
-fn question_of(done: &Executed) -> String {
-    let Executed { statement, count, index, rows: _ } = done;
-    format!(
-        "SELECT '{statement}' AS statement, arrow_cast({count}, 'UInt64') AS \"count\", \
-         arrow_cast({index}, 'UInt64') AS \"index\""
-    )
-}
-
-/// Sends batches that have the columns of `schema`.
-fn sent(
-    schema: SchemaRef,
-    batches: impl Stream<Item = Result<RecordBatch, Status>> + Send + 'static,
-) -> Response<Rows> {
-    let messages = FlightDataEncoderBuilder::new()
-        .with_schema(schema)
-        .build(batches.map_err(FlightError::from));
-    Response::new(messages.map_err(Status::from).boxed())
-}
-
-/// Sends one batch.
-fn sent_whole(batch: Result<RecordBatch, FlightError>) -> Result<Response<Rows>, Status> {
-    let batch = batch.map_err(internal)?;
-    Ok(sent(batch.schema(), stream::iter([Ok(batch)])))
-}
-
-/// Returns where an answer is to be had: here.
-fn info(
-    schema: &Schema,
-    ticket: &Any,
-    request: Request<FlightDescriptor>,
-) -> Result<Response<FlightInfo>, Status> {
-    use prost::Message as _;
-    let ticket = Ticket::new(ticket.encode_to_vec());
-    let endpoint = FlightEndpoint::new().with_ticket(ticket);
-    let info = FlightInfo::new().try_with_schema(schema).map_err(internal)?;
-    let info = info.with_endpoint(endpoint).with_descriptor(request.into_inner());
-    Ok(Response::new(info))
-}
-
 impl Flight {
     /// Returns the service. Its own handle of the node does nothing: each call brings one.
-    pub(crate) fn new(node: &Node) -> Self {
+    fn new(node: &Node) -> Self {
         Self { node: node.acting_for(Identity::nobody()), sending: Arc::default() }
     }
 
@@ -211,7 +163,8 @@ impl FlightSqlService for Flight {
         refuse_transaction(query.transaction_id.as_ref())?;
         let described = flight.node.describe_statement(&query.query).await;
         let described = described.map_err(|error| flight.failed(&error))?;
-        let columns = described.columns.unwrap_or_else(changed_schema);
+        // Drivers run a statement without result columns as an update.
+        let columns = described.columns.map_or_else(Schema::empty, |columns| as_sent(&columns));
         let parameters = (1..).zip(&described.parameters).map(|(number, data_type): (usize, _)| {
             let data_type = data_type.clone().unwrap_or(DataType::Utf8);
             Field::new(format!("${number}"), data_type, true)
@@ -358,6 +311,72 @@ impl FlightSqlService for Flight {
         sent_whole(catalog::table_types(query))
     }
 
+    async fn get_flight_info_primary_keys(
+        &self,
+        query: CommandGetPrimaryKeys,
+        request: Request<FlightDescriptor>,
+    ) -> Result<Response<FlightInfo>, Status> {
+        info(&keys::primary_schema(), &query.as_any(), request)
+    }
+
+    async fn do_get_primary_keys(
+        &self,
+        query: CommandGetPrimaryKeys,
+        request: Request<Ticket>,
+    ) -> Result<Response<Rows>, Status> {
+        let flight = self.admitted(&request)?;
+        let keys = keys::primary(&flight.node, &query).await;
+        sent_whole(Ok(keys.map_err(|error| flight.failed(&error))?))
+    }
+
+    async fn get_flight_info_exported_keys(
+        &self,
+        query: CommandGetExportedKeys,
+        request: Request<FlightDescriptor>,
+    ) -> Result<Response<FlightInfo>, Status> {
+        info(&keys::foreign().schema(), &query.as_any(), request)
+    }
+
+    async fn do_get_exported_keys(
+        &self,
+        _query: CommandGetExportedKeys,
+        _request: Request<Ticket>,
+    ) -> Result<Response<Rows>, Status> {
+        sent_whole(Ok(keys::foreign()))
+    }
+
+    async fn get_flight_info_imported_keys(
+        &self,
+        query: CommandGetImportedKeys,
+        request: Request<FlightDescriptor>,
+    ) -> Result<Response<FlightInfo>, Status> {
+        info(&keys::foreign().schema(), &query.as_any(), request)
+    }
+
+    async fn do_get_imported_keys(
+        &self,
+        _query: CommandGetImportedKeys,
+        _request: Request<Ticket>,
+    ) -> Result<Response<Rows>, Status> {
+        sent_whole(Ok(keys::foreign()))
+    }
+
+    async fn get_flight_info_cross_reference(
+        &self,
+        query: CommandGetCrossReference,
+        request: Request<FlightDescriptor>,
+    ) -> Result<Response<FlightInfo>, Status> {
+        info(&keys::foreign().schema(), &query.as_any(), request)
+    }
+
+    async fn do_get_cross_reference(
+        &self,
+        _query: CommandGetCrossReference,
+        _request: Request<Ticket>,
+    ) -> Result<Response<Rows>, Status> {
+        sent_whole(Ok(keys::foreign()))
+    }
+
     async fn get_flight_info_sql_info(
         &self,
         query: CommandGetSqlInfo,
@@ -438,9 +457,3 @@ fn refuse_transaction(id: Option<&bytes::Bytes>) -> Result<(), Status> {
         Some(_) | None => Ok(()),
     }
 }
-
-/// The service is what the library makes of it.
-const _: fn() = || {
-    fn is_service<T: FlightService>() {}
-    is_service::<Flight>();
-};

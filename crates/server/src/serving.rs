@@ -19,7 +19,7 @@ use tonic::service::Routes;
 use tonic_health::server::health_reporter;
 
 use crate::access::Gate;
-use crate::flight::Flight;
+use crate::flight::FlightSql;
 use crate::limits::{
     CONNECTIONS_MAX, KEEPALIVE, OPENING_BYTES, OPENING_GRACE, OPENING_MAX, OPENING_UNTOLD,
     REQUEST_BYTES_MAX, SHUTDOWN_GRACE, STREAMS_PER_CONNECTION_MAX,
@@ -167,7 +167,7 @@ impl Server {
         let shutdown = shutdown.shared();
         let (health, health_service) = health_reporter();
         health.set_serving::<LakeServer<Service>>().await;
-        let flight = FlightServiceServer::new(Flight::new(&node));
+        let flight = FlightServiceServer::new(FlightSql::new(&node));
         let flight = flight.max_decoding_message_size(REQUEST_BYTES_MAX);
         let gate = Gate::new(node, !self.options.auth);
         let http = http::routes(gate.clone(), self.port.address().ip().is_loopback());

@@ -87,9 +87,13 @@ def part(number, content):
     return head + bytes([length]) + content
 
 
-def asked(client, command, content=b""):
+def descriptor(command, content=b""):
     name = f"type.googleapis.com/arrow.flight.protocol.sql.{command}".encode()
-    return client.get_flight_info(wire.FlightDescriptor.for_command(part(1, name) + part(2, content)))
+    return wire.FlightDescriptor.for_command(part(1, name) + part(2, content))
+
+
+def asked(client, command, content=b""):
+    return client.get_flight_info(descriptor(command, content))
 
 
 def what_drivers_do_themselves(client):
@@ -124,6 +128,78 @@ def a_ticket_shows_what_a_view_shows_now(client, cursor):
     cursor.execute("DROP TABLE staff")
 
 
+def ingest_refuses_another_catalog_or_schema(cursor):
+    rows = pa.table({"n": [1]})
+    cursor.adbc_ingest("kept", rows, mode="create", catalog_name="alluvium", db_schema_name="public")
+    for mode in ("replace", "append", "create", "create_append"):
+        for target in ({"catalog_name": "staging"}, {"db_schema_name": "staging"}):
+            with cursor.connection.cursor() as other:
+                refused(lambda: other.adbc_ingest("kept", pa.table({"n": [2]}), mode=mode, **target), "staging")
+    expect(answers(cursor, "SELECT n FROM kept"), [(1,)])
+    cursor.execute("DROP TABLE kept")
+
+
+def results_have_their_announced_schema(cursor):
+    word = "arrow_cast(name, 'Dictionary(Int32, Utf8)')"
+    for expression, value in [
+        (word, "a"),
+        (f"named_struct('word', {word})", {"word": "a"}),
+        ("arrow_cast(ARRAY[id], 'LargeList(Int64)')", [2]),
+        ("upper('a')", "A"),
+    ]:
+        expect(answers(cursor, f"SELECT {expression} AS x FROM people WHERE id = 2"), [(value,)])
+        expect(answers(cursor, f"SELECT {expression} AS x FROM people WHERE id = $1", (2,)), [(value,)])
+
+
+def parameters_keep_their_values(cursor):
+    for value in [
+        pa.array([0.1], pa.float32()),
+        pa.array(["a"]).dictionary_encode(),
+        pa.array([[1, 2]], pa.large_list(pa.int64())),
+    ]:
+        expect(answers(cursor, "SELECT $1 AS x", pa.record_batch({"$1": value})), [(value[0].as_py(),)])
+    product = answers(cursor, "SELECT id * $1 FROM people WHERE id = 3", (decimal.Decimal("19.99"),))
+    expect(product, [(decimal.Decimal("59.97"),)])
+    types = cursor.adbc_prepare("SELECT $1::int4 FROM people WHERE id = ANY($2) LIMIT $3").types
+    expect(types, [pa.int32(), pa.list_(pa.int64()), pa.int64()])
+
+
+def schemas_are_returned_without_executing(client, cursor):
+    def schema_of(query):
+        return client.get_schema(descriptor("CommandStatementQuery", part(1, query))).schema
+
+    expect(schema_of(b"SELECT id, name FROM people").types, [pa.int64(), pa.string()])
+    expect(schema_of(b"DELETE FROM people").names, [])
+    expect(schema_of(b"DELETE FROM people RETURNING id").names, ["id"])
+    expect(client.get_schema(descriptor("CommandGetTableTypes")).schema.names, ["table_type"])
+    expect(cursor.adbc_execute_schema("SELECT name FROM people").names, ["name"])
+    insert = "INSERT INTO people (id) VALUES ($1)"
+    expect(cursor.adbc_execute_schema(insert).names, [])
+    expect(cursor.adbc_execute_schema(f"{insert} RETURNING name").names, ["name"])
+    expect(answers(cursor, "SELECT count(*) FROM people"), [(3,)])
+
+
+def keys_are_listed(client, cursor):
+    def listed(command, content):
+        info = asked(client, command, content)
+        rows = client.do_get(info.endpoints[0].ticket).read_all()
+        expect(rows.schema, info.schema)
+        return rows.to_pylist()
+
+    cursor.execute("CREATE TABLE pairs (a INT, b TEXT, c INT, PRIMARY KEY (b, a))")
+    cursor.execute("CREATE VIEW paired AS SELECT a FROM pairs")
+    keys = listed("CommandGetPrimaryKeys", part(2, b"public") + part(3, b"pairs"))
+    found = [(key["column_name"], key["key_name"], key["key_sequence"]) for key in keys]
+    expect(found, [("b", "pairs_pkey", 1), ("a", "pairs_pkey", 2)])
+    for table in (b"bulk", b"absent", b"paired", b"no such name!"):
+        expect(listed("CommandGetPrimaryKeys", part(3, table)), [])
+    expect(listed("CommandGetPrimaryKeys", part(1, b"staging") + part(3, b"pairs")), [])
+    for command in ("CommandGetImportedKeys", "CommandGetExportedKeys", "CommandGetCrossReference"):
+        expect(listed(command, part(3, b"pairs")), [])
+    cursor.execute("DROP VIEW paired")
+    cursor.execute("DROP TABLE pairs")
+
+
 itself = wire.connect(f"grpc://127.0.0.1:{sys.argv[1]}")
 what_drivers_do_themselves(itself)
 with flight.connect(f"grpc://127.0.0.1:{sys.argv[1]}", autocommit=True) as opened:
@@ -131,5 +207,10 @@ with flight.connect(f"grpc://127.0.0.1:{sys.argv[1]}", autocommit=True) as opene
         statements_run(used)
         rows_come_in_bulk(used)
         a_ticket_shows_what_a_view_shows_now(itself, used)
+        results_have_their_announced_schema(used)
+        parameters_keep_their_values(used)
+        schemas_are_returned_without_executing(itself, used)
+        keys_are_listed(itself, used)
+        ingest_refuses_another_catalog_or_schema(used)
     the_catalog_is_listed(opened)
 print("all is well")

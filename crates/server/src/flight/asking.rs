@@ -11,8 +11,9 @@ use arrow_flight::{FlightDescriptor, FlightInfo};
 use futures::TryStreamExt as _;
 use tonic::{Request, Response, Status};
 
+use super::results::{changed_schema, info, question_of, sent};
 use super::statement::{self, Handle};
-use super::{ACTOR, Flight, Rows, changed_schema, info, limit, question_of, sent};
+use super::{ACTOR, Flight, Rows, limit};
 use crate::failures::{engine_status, of_unnumbered};
 use crate::{deadline, returned};
 
@@ -53,7 +54,7 @@ impl Flight {
         let described = self.node.describe_statement(&question).await;
         let described = described.map_err(|error| self.failed(&error))?;
         let schema = described.columns.unwrap_or_else(changed_schema);
-        let statement_handle = Handle::new(question).numbered().to_bytes();
+        let statement_handle = Handle::new(question).numbered().announced(&schema).to_bytes();
         info(&schema, &TicketStatementQuery { statement_handle }.as_any(), request)
     }
 
@@ -69,7 +70,7 @@ impl Flight {
         let options = SqlOptions { timeout, row_limit, ..SqlOptions::default() };
         let answer =
             self.node.sql(handle.text(), options).await.map_err(|error| self.failed(&error))?;
-        let (schema, node) = (answer.schema(), self.node.clone());
+        let (schema, node) = (handle.as_announced(&answer.schema()), self.node.clone());
         let batches = answer.map_err(move |error| engine_status(&node, &error));
         Ok(sent(schema, self.sending.until_ended(handle.number(), batches)))
     }

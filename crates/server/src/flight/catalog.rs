@@ -12,8 +12,10 @@ use arrow_flight::sql::{
 };
 
 /// The one catalog.
-const CATALOG: &str = "alluvium";
-const SCHEMAS: [&str; 3] = ["information_schema", "public", "system"];
+pub(super) const CATALOG: &str = "alluvium";
+/// The schema of all user tables.
+pub(super) const PUBLIC: &str = "public";
+const SCHEMAS: [&str; 3] = ["information_schema", PUBLIC, "system"];
 const TABLE_TYPES: [&str; 2] = ["BASE TABLE", "VIEW"];
 const TABLES: &str = "SELECT table_schema, table_name, table_type FROM information_schema.tables \
                       WHERE table_schema IN ('public', 'system') ORDER BY 1, 2";

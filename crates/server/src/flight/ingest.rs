@@ -7,6 +7,7 @@ use arrow_flight::sql::server::PeekableFlightDataStream;
 use arrow_flight::sql::{CommandStatementIngest, TableExistsOption, TableNotExistOption};
 use tonic::Status;
 
+use super::catalog::{CATALOG, PUBLIC};
 use super::rows::Incoming;
 use super::{ACTOR, misuse, refuse_transaction};
 use crate::failures::engine_status;
@@ -21,8 +22,14 @@ pub(super) async fn take(
     if asked.temporary {
         return Err(misuse("no table is temporary here"));
     }
-    if asked.schema.as_deref().is_some_and(|schema| schema != "public" && !schema.is_empty()) {
-        return Err(misuse("tables are made in the schema public"));
+    for (kind, name, only) in
+        [("catalog", &asked.catalog, CATALOG), ("schema", &asked.schema, PUBLIC)]
+    {
+        if let Some(name) = name.as_deref().filter(|name| !name.is_empty() && *name != only) {
+            let message =
+                format!("cannot ingest into {kind} {name:?}: tables are in the {kind} {only}");
+            return Err(misuse(message));
+        }
     }
     let options = asked.table_definition_options.unwrap_or_default();
     let (absent, exists) = (options.if_not_exist(), options.if_exists());

@@ -5,7 +5,7 @@
 use alluvium_engine::{Literal, Returned, draw_number};
 use arrow::array::{Array, AsArray as _, RecordBatch};
 use arrow::compute::cast;
-use arrow::datatypes::{DataType, Int64Type, SchemaRef};
+use arrow::datatypes::{DataType, FieldRef, Int64Type, Schema, SchemaRef};
 use arrow::util::display::{ArrayFormatter, FormatOptions};
 use bytes::{BufMut as _, Bytes, BytesMut};
 use tonic::Status;
@@ -18,6 +18,9 @@ const LENGTH_BYTES: usize = size_of::<u32>();
 
 /// What the ticket of rows that are there already begins with: no statement is so long.
 const ROWS: [u8; LENGTH_BYTES] = u32::MAX.to_le_bytes();
+
+/// What separates the texts of a handle from its nullability flags. UTF-8 never has this byte.
+const FLAGS: u8 = 0xff;
 
 /// Returns the ticket of the rows that a change answered with: they are in it, because nothing is kept here.
 pub(super) fn of_rows(rows: &Returned) -> Bytes {
@@ -37,18 +40,20 @@ pub(super) fn rows_of(ticket: &Bytes) -> Result<Option<(SchemaRef, Vec<RecordBat
 }
 
 /// A statement: its text, and the same with values in it once there are some. On the wire it is the length of the first, the
-/// number, the first, and the second.
+/// number, the first, and the second. A ticket also has [`FLAGS`] and one byte for each column.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Handle {
     /// What tells a ticket from others with the same text; zero when it is none.
     number: u64,
     text: String,
     bound: Option<String>,
+    /// Which result columns were announced as nullable.
+    nullable: Vec<bool>,
 }
 
 impl Handle {
     pub(super) fn new(text: String) -> Self {
-        Self { number: 0, text, bound: None }
+        Self { number: 0, text, bound: None, nullable: Vec::new() }
     }
 
     /// Makes it one that has a number of its own, which nobody guesses.
@@ -64,6 +69,21 @@ impl Handle {
 
     pub(super) fn bound(self, text: String) -> Self {
         Self { bound: Some(text), ..self }
+    }
+
+    /// Records the schema that `GetFlightInfo` returns with this ticket.
+    pub(super) fn announced(self, schema: &Schema) -> Self {
+        Self { nullable: schema.fields().iter().map(|field| field.is_nullable()).collect(), ..self }
+    }
+
+    /// Keeps columns nullable that were announced so. The optimizer may find that one has no
+    /// NULL, and ADBC refuses a stream whose schema differs from the announced one.
+    pub(super) fn as_announced(&self, schema: &Schema) -> SchemaRef {
+        let fields = schema.fields().iter().enumerate().map(|(index, field)| {
+            let is_nullable = field.is_nullable() || self.nullable.get(index) == Some(&true);
+            field.as_ref().clone().with_nullable(is_nullable)
+        });
+        Schema::new_with_metadata(fields.collect::<Vec<_>>(), schema.metadata().clone()).into()
     }
 
     /// Returns the text without values.
@@ -83,6 +103,10 @@ impl Handle {
         bytes.put_u64_le(self.number);
         bytes.put_slice(self.text.as_bytes());
         bytes.put_slice(self.bound.as_deref().unwrap_or_default().as_bytes());
+        if !self.nullable.is_empty() {
+            bytes.put_u8(FLAGS);
+            bytes.extend(self.nullable.iter().copied().map(u8::from));
+        }
         bytes.freeze()
     }
 
@@ -93,9 +117,12 @@ impl Handle {
             let number = u64::from_le_bytes(number.try_into().ok()?);
             let length = u32::from_le_bytes(length.try_into().ok()?);
             let (text, bound) = texts.split_at_checked(usize::try_from(length).ok()?)?;
+            let mut parts = bound.splitn(2, |byte| *byte == FLAGS);
+            let (bound, flags) = (parts.next()?, parts.next().unwrap_or_default());
+            let nullable = flags.iter().map(|flag| *flag != 0).collect();
             let (text, bound) = (std::str::from_utf8(text).ok()?, std::str::from_utf8(bound).ok()?);
             let bound = Some(bound.to_owned()).filter(|bound| !bound.is_empty());
-            Some(Self { number, text: text.to_owned(), bound })
+            Some(Self { number, text: text.to_owned(), bound, nullable })
         };
         read().ok_or_else(|| misuse("this is no handle of a statement"))
     }
@@ -142,10 +169,16 @@ fn literal(values: &dyn Array, row: usize) -> Result<Literal, Status> {
             let bytes = cast(&value, &DataType::Binary).map_err(internal)?;
             Ok(Literal::Bytes(bytes.as_binary::<i32>().value(0).to_vec()))
         }
-        float if float.is_floating() => of("DOUBLE PRECISION".to_owned()),
+        DataType::Float32 => of("REAL".to_owned()),
+        DataType::Float64 => of("DOUBLE PRECISION".to_owned()),
         DataType::Decimal32(precision, scale)
         | DataType::Decimal64(precision, scale)
         | DataType::Decimal128(precision, scale) => of(format!("DECIMAL({precision}, {scale})")),
+        DataType::Dictionary(_, plain) => literal(&cast(&value, plain).map_err(internal)?, 0),
+        DataType::LargeList(element) => {
+            let list = DataType::List(FieldRef::clone(element));
+            literal(&cast(&value, &list).map_err(internal)?, 0)
+        }
         DataType::Date32 | DataType::Date64 => of("DATE".to_owned()),
         DataType::Time32(_) | DataType::Time64(_) => of("TIME".to_owned()),
         DataType::Timestamp(_, None) => of("TIMESTAMP".to_owned()),
@@ -174,6 +207,9 @@ mod tests {
         let (one, other) = (numbered(), numbered());
         assert_ne!(one.number(), other.number());
         assert_eq!(Handle::read(&one.to_bytes()).expect("its own"), one);
+        let column = arrow::datatypes::Field::new("x", DataType::Int64, true);
+        let ticket = one.announced(&Schema::new(vec![column]));
+        assert_eq!(Handle::read(&ticket.to_bytes()).expect("its own"), ticket);
         for nonsense in [&b""[..], b"\x01", b"\xff\xff\xff\xffx", b"\x01\0\0\0\xff"] {
             Handle::read(nonsense).expect_err("no handle");
         }
