@@ -183,7 +183,12 @@ impl Rows {
         let prepare = |(values, described): (&ArrayRef, &FieldRef)| {
             calendar::check(values)?;
             let strict = CastOptions { safe: false, ..CastOptions::default() };
-            let values = cast_with_options(values, &canonical(values.data_type()), &strict);
+            let to = canonical(values.data_type());
+            // Arrow's cast of a time would also multiply what lies under a NULL.
+            let values = match matches!(to, DataType::Time64(_)) {
+                true => alluvium_engine::cast(values, &to),
+                false => cast_with_options(values, &to, &strict),
+            };
             let values =
                 values.map_err(|error| Failure::new(state::OUT_OF_RANGE, error.to_string()));
             as_described(values?, described)

@@ -14,6 +14,7 @@ use object_store::path::Path;
 use alluvium_storage::{DataFileName, Error as StorageError};
 
 use crate::Error;
+use crate::semantics::GUARDS;
 use crate::session::is_full;
 use crate::stream::QueryStats;
 
@@ -30,7 +31,11 @@ pub(crate) fn recover(error: DataFusionError, stats: &QueryStats, limit_bytes: u
         let found = damage(storage, stats);
         return found(Arc::new(error));
     }
-    let source = Arc::new(error);
+    let source = Arc::new(match error {
+        // The name of our own rule means nothing to a user.
+        DataFusionError::Context(rule, cause) if rule == GUARDS => *cause,
+        other => other,
+    });
     if is_full(&source) {
         // It had to spill, and could not.
         return Error::Memory { limit_bytes, source };

@@ -6,7 +6,7 @@
 //!    statement and an executed one agree. It also expands row comparisons and subqueries.
 //! 2. [`guards`], after DataFusion's type coercion. It replaces casts, comparisons and aggregates
 //!    whose evaluation is wrong, and refuses subqueries that cannot be decorrelated.
-//! 3. [`optimizer`], which keeps DataFusion's unsound rewrites from firing.
+//! 3. [`optimizer`] and [`physical`], which keep DataFusion's unsound rewrites from firing.
 //!
 //! `tests` runs one case per correction on plain DataFusion, and fails once that is right: the
 //! correction can then go.
@@ -36,9 +36,11 @@ mod literals;
 mod numbers;
 mod operand;
 mod optimizer;
+mod physical;
 mod relations;
 mod rewrite;
 mod rows;
+mod scalars;
 mod set_operations;
 mod simplifier;
 mod subqueries;
@@ -48,7 +50,7 @@ mod windows;
 
 pub(crate) use assignment::{ASSIGN, assignment_marker};
 pub(crate) use correlation::check_decorrelated;
-pub(crate) use guards::guarded_filter;
+pub(crate) use guards::{GUARDS, guarded_filter};
 pub(crate) use keys::for_statistics;
 pub(crate) use literals::Literals;
 pub(crate) use typing::{typed_expr, typed_plan};
@@ -65,7 +67,10 @@ pub(crate) fn configure(options: &mut ConfigOptions) {
 
 /// Adds the rules of the second and third stage to a session.
 pub(crate) fn with_rules(builder: SessionStateBuilder) -> SessionStateBuilder {
-    builder.with_analyzer_rule(Arc::new(guards::Guards)).with_optimizer_rules(optimizer::rules())
+    builder
+        .with_analyzer_rule(Arc::new(guards::Guards))
+        .with_optimizer_rules(optimizer::rules())
+        .with_physical_optimizer_rules(physical::rules())
 }
 
 fn unsupported(what: &str) -> DataFusionError {

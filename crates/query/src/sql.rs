@@ -32,6 +32,7 @@ mod ignored;
 mod lists;
 mod precedence;
 mod repeated;
+mod rows;
 mod secret;
 mod syntax;
 pub(crate) mod walk;

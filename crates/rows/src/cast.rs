@@ -52,7 +52,9 @@ pub fn cast(values: &dyn Array, to: &DataType) -> Result<ArrayRef, ArrowError> {
         (Utf8, Time64(TimeUnit::Microsecond)) => {
             times::round_time(&strict(values, &Time64(TimeUnit::Nanosecond))?)
         }
+        (Utf8, Interval(IntervalUnit::MonthDayNano)) => times::text_to_interval(values.as_string()),
         (Time64(TimeUnit::Nanosecond), Time64(TimeUnit::Microsecond)) => times::round_time(values),
+        (Time64(TimeUnit::Microsecond), Time64(TimeUnit::Nanosecond)) => times::to_nanos(values),
         // Arrow multiplies days without a check, and seconds with one.
         (Date32, Timestamp(..)) => strict(&strict(values, &Timestamp(TimeUnit::Second, None))?, to),
         (Timestamp(from, zone), Timestamp(unit, _)) if unit < from => {

@@ -85,7 +85,7 @@ pub(super) fn text(values: &dyn Array, row: usize, out: &mut BytesMut) -> Result
         }
         DataType::Date32 => {
             let day = date32_to_datetime(at::<Date32Type>(values, row)).ok_or_else(out_of_range)?;
-            put(out, format_args!("{}", day.date()));
+            date(day.date(), out);
         }
         DataType::Time64(_) => {
             let nanos = at::<Time64NanosecondType>(values, row);
@@ -95,7 +95,8 @@ pub(super) fn text(values: &dyn Array, row: usize, out: &mut BytesMut) -> Result
         DataType::Timestamp(_, zone) => {
             let micros = at::<TimestampMicrosecondType>(values, row);
             let time = timestamp_us_to_datetime(micros).ok_or_else(out_of_range)?;
-            put(out, format_args!("{} ", time.date()));
+            date(time.date(), out);
+            out.put_u8(b' ');
             clock(time.num_seconds_from_midnight().into(), time.nanosecond().into(), out);
             if zone.is_some() {
                 out.put_slice(b"+00");
@@ -105,6 +106,14 @@ pub(super) fn text(values: &dyn Array, row: usize, out: &mut BytesMut) -> Result
         other => return Err(unsupported(other)),
     }
     Ok(())
+}
+
+fn date(day: chrono::NaiveDate, out: &mut BytesMut) {
+    match chrono::Datelike::year(&day) {
+        // chrono would write a sign before such a year.
+        10_000.. => out.put_slice(day.to_string().trim_start_matches('+').as_bytes()),
+        _ => put(out, format_args!("{day}")),
+    }
 }
 
 pub(super) fn binary(values: &dyn Array, row: usize, out: &mut BytesMut) -> Result<(), Failure> {

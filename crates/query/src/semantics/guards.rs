@@ -14,14 +14,16 @@ use datafusion::optimizer::analyzer::type_coercion::TypeCoercionRewriter;
 
 use super::rewrite::{columns, edit_expressions, edit_up, outputs, project, subquery};
 use super::subqueries::VALUE;
-use super::{aggregates, casts, correlation, keys, set_operations, simplifier, windows};
+use super::{aggregates, casts, correlation, keys, scalars, set_operations, simplifier, windows};
+
+pub(crate) const GUARDS: &str = "guards";
 
 #[derive(Debug)]
 pub(super) struct Guards;
 
 impl AnalyzerRule for Guards {
     fn name(&self) -> &'static str {
-        "guards"
+        GUARDS
     }
 
     fn analyze(&self, plan: LogicalPlan, _config: &ConfigOptions) -> PlanResult<LogicalPlan> {
@@ -116,7 +118,7 @@ fn guard_tree(expr: &mut Expr, schema: &DFSchema) -> PlanResult<bool> {
                 test.subquery = subquery(project(vec![candidate.alias(VALUE)], input)?);
                 Ok(true)
             }
-            _ => keys::guard(node, schema),
+            _ => Ok(keys::guard(node, schema)? || scalars::guard(node, schema)?),
         }
     })
 }

@@ -103,10 +103,12 @@ pub(super) fn compare_numbers(operands: &mut [Operand<'_>]) -> bool {
 ///
 /// Returns whether they changed, and whether they are now decimals that stand for a double.
 pub(super) fn unify_numbers(operands: &mut [Operand<'_>]) -> (bool, bool) {
-    if has(operands, Kind::Other) || has(operands, Kind::Text) {
+    let (has_decimal, digits) = (has(operands, Kind::Decimal), common_digits(operands));
+    let is_text =
+        |it: &Operand<'_>| it.kind == Kind::Text && !(has_decimal && it.literal.is_some());
+    if has(operands, Kind::Other) || operands.iter().any(is_text) {
         return (false, false);
     }
-    let (has_decimal, digits) = (has(operands, Kind::Decimal), common_digits(operands));
     if has(operands, Kind::Float) {
         return (has_decimal && to_doubles(operands), false);
     }
@@ -169,7 +171,9 @@ impl Scope<'_> {
             return has_decimal && to_doubles(sides);
         }
         if !has_decimal && !has_exact {
-            return false;
+            // PostgreSQL's `extract` gives a `numeric`, whose division does not truncate.
+            let is_numeric = op == Operator::Divide && sides.iter().any(|it| has_extract(it.expr));
+            return is_numeric && to_doubles(sides);
         }
         let (left, right) = (digits_of(&sides[0]), digits_of(&sides[1]));
         if op == Operator::Divide {
@@ -245,6 +249,10 @@ impl Scope<'_> {
             return false;
         }
         let Some((first, places)) = args.split_first_mut() else { return false };
+        if let ("round", Some(count), [only]) = (name, literal_places(places), &mut *places) {
+            // The scale of the result depends on it only as long as type coercion adds no cast.
+            *only = lit(count);
+        }
         let mut value = self.operand(first);
         let (kind, digits) = (value.kind, digits_of(&value));
         let is_exact = kind == Kind::Exact && digits.precision() < PRECISION_MAX;
@@ -268,12 +276,31 @@ impl Scope<'_> {
             // DataFusion would take a real.
             ("trunc", Kind::Integer) => return value.cast_to(&DataType::Float64),
             _ if is_exact || kind == Kind::Decimal => {}
-            _ => return false,
+            _ => return name == "round",
         }
         if is_exact {
             replace(expr, |exact| AsDouble.call(vec![exact]));
         }
         true
+    }
+}
+
+/// Gives the average of a decimal the places of a quotient. DataFusion adds four to its argument's.
+pub(super) fn widen_for_average(value: &mut Operand<'_>) -> bool {
+    /// The digits that the sum and the four further places need.
+    const RESERVED: i32 = 13;
+    let digits = digits_of(value);
+    let scale = (PRECISION_MAX - RESERVED - digits.whole).min(QUOTIENT_SCALE - 4);
+    value.kind == Kind::Decimal
+        && scale > digits.scale
+        && value.cast_to(&Digits { scale, ..digits }.data_type(PRECISION_MAX))
+}
+
+fn has_extract(integer: &Expr) -> bool {
+    match integer {
+        Expr::BinaryExpr(binary) => has_extract(&binary.left) || has_extract(&binary.right),
+        Expr::Negative(inner) => has_extract(inner),
+        _ => matches!(integer, Expr::ScalarFunction(call) if call.name() == "date_part"),
     }
 }
 

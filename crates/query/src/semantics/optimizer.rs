@@ -5,7 +5,7 @@ use std::sync::Arc;
 use datafusion::common::tree_node::Transformed;
 use datafusion::common::{DFSchema, FunctionalDependencies};
 use datafusion::error::Result as PlanResult;
-use datafusion::logical_expr::{Aggregate, Expr, LogicalPlan};
+use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::optimizer::{ApplyOrder, Optimizer, OptimizerConfig, OptimizerRule};
 
 use super::simplifier::ShieldedSimplifier;
@@ -19,6 +19,7 @@ pub(super) fn rules() -> Vec<Rule> {
             "simplify_expressions" => vec![Arc::new(ShieldedSimplifier::default())],
             "single_distinct_aggregation_to_group_by" => vec![unless(has_plain_sum)],
             "eliminate_group_by_constant" => vec![unless(has_no_group_column)],
+            "push_down_filter" => vec![unless(filters_grand_total)],
             "replace_distinct_aggregate" | "eliminate_duplicated_expr" | "optimize_projections" => {
                 vec![Arc::new(ForgetDependencies), rule]
             }
@@ -29,22 +30,35 @@ pub(super) fn rules() -> Vec<Rule> {
 }
 
 /// The rule would sum the rows of each distinct value apart, and such a part may overflow.
-fn has_plain_sum(aggregate: &Aggregate) -> bool {
+fn has_plain_sum(plan: &LogicalPlan) -> bool {
+    let LogicalPlan::Aggregate(aggregate) = plan else { return false };
     aggregate.aggr_expr.iter().any(|expr| {
         matches!(expr, Expr::AggregateFunction(call) if call.func.name() == "sum" && !call.params.distinct)
     })
 }
 
 /// The rule could remove the last key, and an aggregate without one has a row for an empty input.
-fn has_no_group_column(aggregate: &Aggregate) -> bool {
+fn has_no_group_column(plan: &LogicalPlan) -> bool {
+    let LogicalPlan::Aggregate(aggregate) = plan else { return false };
     !aggregate.group_expr.iter().any(|key| matches!(key, Expr::Column(_)))
 }
 
-/// A rule that skips some aggregates.
+/// The rule would move a condition without columns below an aggregate that has a row regardless.
+fn filters_grand_total(plan: &LogicalPlan) -> bool {
+    let LogicalPlan::Filter(filter) = plan else { return false };
+    match filter.input.as_ref() {
+        LogicalPlan::Aggregate(below) => {
+            matches!(below.group_expr[..], [] | [Expr::GroupingSet(_)])
+        }
+        below => filters_grand_total(below),
+    }
+}
+
+/// A rule that skips some nodes.
 #[derive(Debug)]
 struct Unless {
     rule: Rule,
-    is_skipped: fn(&Aggregate) -> bool,
+    is_skipped: fn(&LogicalPlan) -> bool,
 }
 
 impl OptimizerRule for Unless {
@@ -61,9 +75,9 @@ impl OptimizerRule for Unless {
         plan: LogicalPlan,
         config: &dyn OptimizerConfig,
     ) -> PlanResult<Transformed<LogicalPlan>> {
-        match &plan {
-            LogicalPlan::Aggregate(node) if (self.is_skipped)(node) => Ok(Transformed::no(plan)),
-            _ => self.rule.rewrite(plan, config),
+        match (self.is_skipped)(&plan) {
+            true => Ok(Transformed::no(plan)),
+            false => self.rule.rewrite(plan, config),
         }
     }
 }

@@ -61,7 +61,7 @@ fn has_one_schema(union: &Union) -> bool {
 }
 
 /// Gives the values of one column their common type. Without a decimal, a number is a double.
-fn unify(column: &mut [Operand<'_>]) -> bool {
+pub(super) fn unify(column: &mut [Operand<'_>]) -> bool {
     let is_double = has(column, Kind::Exact) || has(column, Kind::Approximate);
     if is_double && [Kind::Decimal, Kind::Other, Kind::Text].iter().all(|it| !has(column, *it)) {
         return to_doubles(column);

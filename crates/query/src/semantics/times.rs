@@ -6,7 +6,9 @@
 use std::sync::Arc;
 
 use datafusion::arrow::array::{ArrayRef, AsArray as _};
-use datafusion::arrow::datatypes::{DataType, Decimal128Type, Int64Type, IntervalUnit, TimeUnit};
+use datafusion::arrow::datatypes::{
+    DataType, Decimal128Type, Int64Type, IntervalMonthDayNanoType, TimeUnit,
+};
 use datafusion::common::ScalarValue;
 use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::expr::ScalarFunction;
@@ -16,11 +18,12 @@ use alluvium_rows::cast::{cast as cast_values, nanos_per};
 
 use super::arithmetic::AsDouble;
 use super::function::Function;
+use super::keys::{INTERVAL, length};
 use super::operand::{Kind, Operand, Scope};
 use super::rewrite::{replace, type_of};
+use super::unsupported;
 
 pub(super) const NANOS_PER_DAY: i128 = 86_400_000_000_000;
-const INTERVAL: DataType = DataType::Interval(IntervalUnit::MonthDayNano);
 const UNITS: [TimeUnit; 4] =
     [TimeUnit::Second, TimeUnit::Millisecond, TimeUnit::Microsecond, TimeUnit::Nanosecond];
 
@@ -43,6 +46,33 @@ impl Function for Instant {
         let counts = counts.as_primitive::<Int64Type>();
         let nanos = counts.unary::<_, Decimal128Type>(|count| i128::from(count) * step);
         Ok(Arc::new(nanos.with_precision_and_scale(38, 0)?))
+    }
+}
+
+/// The seconds of an interval, with 365.25 days to a year and 30 to each further month.
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct Seconds {
+    /// Whether whole minutes and more count.
+    is_total: bool,
+}
+
+impl Function for Seconds {
+    const NAME: &'static str = "interval_seconds";
+
+    fn result_type(&self, _first: &DataType) -> DataType {
+        DataType::Decimal128(26, 9)
+    }
+
+    fn evaluate(&self, args: &[ArrayRef]) -> PlanResult<ArrayRef> {
+        let intervals = args[0].as_primitive::<IntervalMonthDayNanoType>();
+        let nanos = intervals.unary::<_, Decimal128Type>(|interval| {
+            if !self.is_total {
+                return (interval.nanoseconds % 60_000_000_000).into();
+            }
+            // Twelve months of 30 days are 5.25 days short of a year.
+            length(interval) + i128::from(interval.months / 12) * (NANOS_PER_DAY * 21 / 4)
+        });
+        Ok(Arc::new(nanos.with_precision_and_scale(26, 9)?))
     }
 }
 
@@ -254,20 +284,50 @@ impl Scope<'_> {
         let name = name.trim_matches(['\'', '"']).to_lowercase();
         let mut source = self.operand(source);
         let is_duration = matches!(source.data_type, DataType::Duration(_));
-        let is_changed = is_duration && name != "epoch" && source.cast_to(&INTERVAL);
+        let is_changed = is_duration && source.cast_to(&INTERVAL);
+        if name == "epoch" && source.data_type == INTERVAL {
+            *expr = AsDouble
+                .call(vec![Seconds { is_total: true }.call(vec![std::mem::take(source.expr)])]);
+            return true;
+        }
         let unit = match name.as_str() {
             "s" | "sec" | "secs" | "second" | "seconds" => TimeUnit::Second,
             "ms" | "msec" | "msecs" | "millisecond" | "milliseconds" => TimeUnit::Millisecond,
+            "us" | "usec" | "usecs" | "microsecond" | "microseconds" => TimeUnit::Microsecond,
             _ => return is_changed,
         };
-        if is_date(&source) || unit_of(&source).is_some_and(|finest| finest <= unit) {
-            return is_changed;
-        }
-        *field = lit("nanosecond");
-        let places = if unit == TimeUnit::Second { 9 } else { 6 };
-        let step = lit(ScalarValue::Decimal128(Some(1), 9, places));
-        replace(expr, |nanos| AsDouble.call(vec![cast(nanos, DataType::Decimal128(11, 0)) * step]));
+        let decimal =
+            |unscaled: i64, scale| lit(ScalarValue::Decimal128(Some(unscaled.into()), 10, scale));
+        let seconds = if source.data_type == INTERVAL {
+            Seconds { is_total: false }.call(vec![std::mem::take(source.expr)])
+        } else if unit < TimeUnit::Microsecond
+            && unit_of(&source).is_some_and(|finest| finest > unit)
+        {
+            *field = lit("nanosecond");
+            cast(std::mem::take(expr), DataType::Decimal128(11, 0)) * decimal(1, 9)
+        } else {
+            return false;
+        };
+        let units = cast(seconds, DataType::Decimal128(11, 9))
+            * decimal(nanos_per(TimeUnit::Second) / nanos_per(unit), 0);
+        *expr = match unit {
+            TimeUnit::Microsecond => cast(units, DataType::Int32),
+            _ => AsDouble.call(vec![units]),
+        };
         true
+    }
+}
+
+/// Refuses `day > 2024-01-31`, which DataFusion takes for a comparison with day number 1992.
+pub(super) fn check_quoted(operands: &[Operand<'_>]) -> PlanResult<()> {
+    let is_difference = |operand: &Operand<'_>| {
+        operand.kind == Kind::Integer
+            && matches!(operand.expr, Expr::BinaryExpr(_))
+            && !operand.expr.any_column_refs()
+    };
+    match operands.iter().any(is_date) && operands.iter().any(is_difference) {
+        true => Err(unsupported("a date compared with a number; write it as DATE '2024-01-31'")),
+        false => Ok(()),
     }
 }
 

@@ -15,10 +15,10 @@ use datafusion::optimizer::analyzer::type_coercion::TypeCoercionRewriter;
 use super::arithmetic::AsDouble;
 use super::function::Function as _;
 use super::literals::Literals;
-use super::numbers::{compare_numbers, to_doubles, unify_numbers};
+use super::numbers::{compare_numbers, to_doubles, unify_numbers, widen_for_average};
 use super::operand::{Kind, Operand, Scope, has};
 use super::rewrite::{compared, edit_children, edit_expressions, replace};
-use super::{relations, rows, subqueries, times};
+use super::{relations, rows, subqueries, times, windows};
 use crate::listed::ListedValues;
 
 /// Types a plan that the SQL planner made from a statement with these literals.
@@ -96,7 +96,9 @@ impl Scope<'_> {
 
     /// Types a node whose children are typed.
     pub(super) fn type_node(&self, expr: &mut Expr) -> PlanResult<bool> {
-        let is_compared = self.compare(&mut self.operands(compared(expr)));
+        let mut operands = self.operands(compared(expr));
+        times::check_quoted(&operands)?;
+        let is_compared = self.compare(&mut operands);
         let is_typed = match expr {
             Expr::BinaryExpr(binary) if binary.op == Operator::StringConcat => {
                 self.type_cast(&mut binary.left, &DataType::Utf8)
@@ -112,9 +114,12 @@ impl Scope<'_> {
             Expr::TryCast(cast) => self.type_cast(&mut cast.expr, cast.field.data_type()),
             Expr::Case(_) => self.type_case(expr)?,
             Expr::ScalarFunction(_) => self.type_call(expr)?,
-            Expr::AggregateFunction(call) if call.func.name() == "percentile_cont" => {
-                let mut args = self.operands(&mut call.params.args);
-                has(&args, Kind::Decimal) && to_doubles(&mut args)
+            Expr::AggregateFunction(call) => {
+                self.type_aggregate(call.func.name(), &mut call.params.args)
+            }
+            Expr::WindowFunction(call) => {
+                self.type_aggregate(call.fun.name(), &mut call.params.args)
+                    | windows::type_frame(call, &self.schema)
             }
             Expr::ScalarSubquery(_)
             | Expr::Exists(_)
@@ -128,6 +133,23 @@ impl Scope<'_> {
     /// Gives operands that are compared a type in which the comparison is exact.
     pub(super) fn compare(&self, operands: &mut [Operand<'_>]) -> bool {
         compare_numbers(operands) || self.compare_times(operands)
+    }
+
+    /// Types the arguments of an aggregate or a window function.
+    fn type_aggregate(&self, name: &str, args: &mut [Expr]) -> bool {
+        match (name, args) {
+            ("percentile_cont", args) => {
+                let mut args = self.operands(args);
+                has(&args, Kind::Decimal) && to_doubles(&mut args)
+            }
+            ("avg", [value]) => widen_for_average(&mut self.operand(value)),
+            // DataFusion casts the default to the type of the value.
+            ("lag" | "lead", [value, _, default]) => {
+                let mut both = self.operands([value, default]);
+                !has(&both, Kind::Float) && relations::unify(&mut both)
+            }
+            _ => false,
+        }
     }
 
     fn type_case(&self, expr: &mut Expr) -> PlanResult<bool> {

@@ -25,6 +25,26 @@ use super::aggregates::{Guarded, guard_arguments};
 use super::keys;
 use super::rewrite::type_of;
 
+/// Gives a frame of peers the unit `GROUPS` where DataFusion has no `RANGE` for its sort key.
+pub(super) fn type_frame(call: &mut WindowFunction, schema: &DFSchema) -> bool {
+    let (frame, keys) = (&mut call.params.window_frame, &call.params.order_by);
+    let has_no_offset =
+        |bound: &WindowFrameBound| bound.is_unbounded() || *bound == WindowFrameBound::CurrentRow;
+    let has_no_range = |key: DataType| {
+        key.is_binary()
+            || matches!(key, DataType::Time64(_) | DataType::Interval(_) | DataType::Duration(_))
+    };
+    let is_changed = frame.units == WindowFrameUnits::Range
+        && has_no_offset(&frame.start_bound)
+        && has_no_offset(&frame.end_bound)
+        && keys.first().is_some_and(|key| has_no_range(type_of(&key.expr, schema)));
+    if is_changed {
+        let (start, end) = (frame.start_bound.clone(), frame.end_bound.clone());
+        *frame = WindowFrame::new_bounds(WindowFrameUnits::Groups, start, end);
+    }
+    is_changed
+}
+
 pub(super) fn guard(call: &mut WindowFunction, schema: &DFSchema) -> PlanResult<bool> {
     let params = &mut call.params;
     let sorted = params.order_by.iter_mut().map(|key| &mut key.expr);

@@ -10,10 +10,10 @@ use datafusion::sql::sqlparser::ast::{
     Array, BinaryOperator, DataType, Expr, Value, VisitMut, VisitorMut,
 };
 
-use super::{assigned, precedence, question_mut};
+use super::{assigned, precedence, question_mut, rows};
 use crate::Error;
 use crate::semantics::Literals;
-use crate::sql::walk::WalkMut as _;
+use crate::sql::walk::{Walk as _, WalkMut as _};
 
 mod digits;
 mod merged;
@@ -35,6 +35,7 @@ pub(crate) fn spell_lists(statement: &mut Statement) -> Result<Literals, Error> 
 pub(super) fn spell(part: &mut impl VisitMut) -> Result<(), Error> {
     precedence::restore(part);
     assigned::mark_all_rows(part);
+    rows::spell(part);
     wording::spell(part);
     digits::keep(part);
     merged::qualify(part)?;
@@ -66,6 +67,12 @@ impl VisitorMut for Lists {
             Expr::AllOp { left, compare_op: BinaryOperator::NotEq, right } => {
                 values(right)?.map(|list| is_in(left, list, true))
             }
+            Expr::AnyOp { left, compare_op, right, .. } => {
+                compare_each(left, compare_op, right, &BinaryOperator::Or)
+            }
+            Expr::AllOp { left, compare_op, right } => {
+                compare_each(left, compare_op, right, &BinaryOperator::And)
+            }
             _ => None,
         };
         if let Some(listed) = listed {
@@ -81,6 +88,33 @@ fn is_in(left: &Expr, list: Vec<Expr>, negated: bool) -> Expr {
         true => Expr::value(Value::Boolean(negated)),
         false => Expr::InList { expr: Box::new(left.clone()), list, negated },
     }
+}
+
+/// Writes out `ANY` or `ALL` over a short `ARRAY[..]`. DataFusion compares with its least or
+/// greatest value, which ignores NULL.
+fn compare_each(
+    left: &Expr,
+    op: &BinaryOperator,
+    list: &Expr,
+    join: &BinaryOperator,
+) -> Option<Expr> {
+    const VALUES_MAX: usize = 32;
+    let Expr::Array(Array { elem, .. }) = list else { return None };
+    let may_be_null =
+        |value: &Expr| !matches!(value, Expr::Value(value) if value.value != Value::Null);
+    let is_nested = left.any_expr(|part| {
+        matches!(part, Expr::BinaryOp { op: BinaryOperator::And | BinaryOperator::Or, .. })
+    });
+    if elem.len() > VALUES_MAX || is_nested || !elem.iter().any(may_be_null) {
+        return None;
+    }
+    let binary = |left, op: &BinaryOperator, right| Expr::BinaryOp {
+        left: Box::new(left),
+        op: op.clone(),
+        right: Box::new(right),
+    };
+    let each = elem.iter().map(|value| binary(left.clone(), op, value.clone()));
+    each.reduce(|all, next| binary(all, join, next))
 }
 
 /// Returns the values of a list that is written as text, if it is that.

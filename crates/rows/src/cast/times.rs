@@ -3,10 +3,14 @@
 use std::sync::Arc;
 
 use arrow::array::timezone::Tz;
-use arrow::array::{Array, ArrayRef, AsArray as _, Int64Array, StringArray};
-use arrow::compute::kernels::cast_utils::string_to_datetime;
+use arrow::array::{
+    Array, ArrayRef, AsArray as _, Int64Array, IntervalMonthDayNanoArray, StringArray,
+};
+use arrow::compute::kernels::cast_utils::{
+    self, IntervalParseConfig, parse_interval_month_day_nano_config, string_to_datetime,
+};
 use arrow::datatypes::{
-    DataType, Int64Type, IntervalMonthDayNano, IntervalMonthDayNanoType, IntervalUnit,
+    ArrowNativeTypeOp as _, DataType, Int64Type, IntervalMonthDayNano, IntervalUnit,
     Time64MicrosecondType, Time64NanosecondType, TimeUnit,
 };
 use arrow::error::ArrowError;
@@ -106,6 +110,24 @@ pub(super) fn round_time(values: &dyn Array) -> Result<ArrayRef, ArrowError> {
     Ok(Arc::new(micros?))
 }
 
+/// Arrow multiplies without a check, and also what lies under a NULL.
+pub(super) fn to_nanos(values: &dyn Array) -> Result<ArrayRef, ArrowError> {
+    let micros = values.as_primitive::<Time64MicrosecondType>();
+    Ok(Arc::new(
+        micros.try_unary::<_, Time64NanosecondType, _>(|micros| micros.mul_checked(1_000))?,
+    ))
+}
+
+/// Reads a number without a unit as seconds. Arrow's cast takes it for months.
+pub(super) fn text_to_interval(texts: &StringArray) -> Result<ArrayRef, ArrowError> {
+    let read = |text| {
+        let seconds = IntervalParseConfig::new(cast_utils::IntervalUnit::Second);
+        parse_interval_month_day_nano_config(text, seconds)
+    };
+    let intervals = texts.iter().map(|text| text.map(read).transpose());
+    Ok(Arc::new(intervals.collect::<Result<IntervalMonthDayNanoArray, ArrowError>>()?))
+}
+
 /// Splits durations into days and a time, as PostgreSQL gives a difference of timestamps.
 pub(super) fn to_interval(values: &dyn Array, unit: TimeUnit) -> Result<ArrayRef, ArrowError> {
     let per_day = NANOS_PER_DAY / nanos_per(unit);
@@ -116,6 +138,6 @@ pub(super) fn to_interval(values: &dyn Array, unit: TimeUnit) -> Result<ArrayRef
         })?;
         Ok::<_, ArrowError>(IntervalMonthDayNano::new(0, days, count % per_day * nanos_per(unit)))
     });
-    let intervals: arrow::array::PrimitiveArray<IntervalMonthDayNanoType> = intervals?;
+    let intervals: IntervalMonthDayNanoArray = intervals?;
     Ok(Arc::new(intervals))
 }

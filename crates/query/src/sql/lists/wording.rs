@@ -100,6 +100,11 @@ impl VisitorMut for Wording {
                 Some(call(POWER, vec![left.as_ref().clone(), right.as_ref().clone()]))
             }
             Expr::Function(function) => called(function),
+            // DataFusion would put the sign before the first field of the text only.
+            Expr::UnaryOp { op: UnaryOperator::Minus, expr } if has_several_fields(expr) => {
+                let expr = Box::new(Expr::Nested(expr.clone()));
+                Some(Expr::UnaryOp { op: UnaryOperator::Minus, expr })
+            }
             _ => None,
         };
         if let Some(spelled) = spelled {
@@ -107,6 +112,17 @@ impl VisitorMut for Wording {
         }
         ControlFlow::Continue(())
     }
+}
+
+fn has_several_fields(expr: &Expr) -> bool {
+    let Expr::Interval(interval) = expr else { return false };
+    interval
+        .value
+        .to_string()
+        .split(char::is_alphabetic)
+        .filter(|part| part.contains(|sign: char| sign.is_ascii_digit()))
+        .count()
+        > 1
 }
 
 fn called(function: &Function) -> Option<Expr> {

@@ -1,0 +1,50 @@
+//! Scalar functions and operators that DataFusion gets wrong for some arguments.
+
+use datafusion::arrow::array::ArrayRef;
+use datafusion::arrow::compute::kernels::numeric::neg;
+use datafusion::arrow::datatypes::DataType;
+use datafusion::common::DFSchema;
+use datafusion::error::Result as PlanResult;
+use datafusion::logical_expr::{Expr, ExprSchemable as _, lit, when};
+
+use super::function::Function;
+use super::rewrite::type_of;
+
+pub(super) fn guard(expr: &mut Expr, schema: &DFSchema) -> PlanResult<bool> {
+    match expr {
+        Expr::Negative(value) => {
+            let data_type = type_of(value, schema);
+            if !data_type.is_decimal() && !matches!(data_type, DataType::Interval(_)) {
+                return Ok(false);
+            }
+            *expr = std::mem::take(value.as_mut());
+            Negated.apply(expr).map(|()| true)
+        }
+        // An empty string is found between all characters. Replacing it by itself changes nothing.
+        Expr::ScalarFunction(call) if call.name() == "replace" => {
+            let [_, from, to] = call.args.as_mut_slice() else { return Ok(false) };
+            let empty = lit("").cast_to(&type_of(from, schema), schema)?;
+            let is_empty = from.clone().eq(empty).and(to.clone().is_not_null());
+            let empty = lit("").cast_to(&type_of(to, schema), schema)?;
+            *to = when(is_empty, empty).otherwise(to.clone())?;
+            Ok(true)
+        }
+        _ => Ok(false),
+    }
+}
+
+/// Negation. DataFusion's fails on a constant NULL.
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct Negated;
+
+impl Function for Negated {
+    const NAME: &'static str = "negated";
+
+    fn result_type(&self, first: &DataType) -> DataType {
+        first.clone()
+    }
+
+    fn evaluate(&self, args: &[ArrayRef]) -> PlanResult<ArrayRef> {
+        Ok(neg(&args[0])?)
+    }
+}
