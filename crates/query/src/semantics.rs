@@ -55,7 +55,7 @@ pub(crate) use keys::for_statistics;
 pub(crate) use literals::Literals;
 pub(crate) use typing::{typed_expr, typed_plan};
 
-/// Turns off the physical optimizations that lose rows.
+/// Turns off the physical optimizations that lose rows, and a check that fails on right plans.
 pub(crate) fn configure(options: &mut ConfigOptions) {
     // Its bound ignores that NULL keys may match, and that NOT IN must see them.
     options.optimizer.enable_join_dynamic_filter_pushdown = false;
@@ -63,6 +63,8 @@ pub(crate) fn configure(options: &mut ConfigOptions) {
     options.optimizer.enable_aggregate_dynamic_filter_pushdown = false;
     // It drops the groups whose aggregate is NULL.
     options.optimizer.enable_topk_aggregation = false;
+    // It fails where the logical plan knows that a CASE is not NULL, and the physical one does not.
+    options.execution.skip_physical_aggregate_schema_check = true;
 }
 
 /// Adds the rules of the second and third stage to a session.

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use datafusion::common::tree_node::Transformed;
-use datafusion::common::{DFSchema, FunctionalDependencies};
+use datafusion::common::tree_node::{Transformed, TreeNode as _, TreeNodeRecursion};
+use datafusion::common::{DFSchema, FunctionalDependencies, JoinType, NullEquality};
 use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::optimizer::{ApplyOrder, Optimizer, OptimizerConfig, OptimizerRule};
@@ -20,6 +20,8 @@ pub(super) fn rules() -> Vec<Rule> {
             "single_distinct_aggregation_to_group_by" => vec![unless(has_plain_sum)],
             "eliminate_group_by_constant" => vec![unless(has_no_group_column)],
             "push_down_filter" => vec![unless(filters_grand_total)],
+            "extract_equijoin_predicate" => vec![unless(matches_nulls)],
+            "eliminate_cross_join" => vec![unless(has_inner_join_on_nulls)],
             "replace_distinct_aggregate" | "eliminate_duplicated_expr" | "optimize_projections" => {
                 vec![Arc::new(ForgetDependencies), rule]
             }
@@ -52,6 +54,23 @@ fn filters_grand_total(plan: &LogicalPlan) -> bool {
         }
         below => filters_grand_total(below),
     }
+}
+
+/// A join matches NULLs in all its keys or in none, and the rule would add keys compared with `=`.
+fn matches_nulls(plan: &LogicalPlan) -> bool {
+    matches!(plan, LogicalPlan::Join(join) if join.null_equality == NullEquality::NullEqualsNull)
+}
+
+/// The rule would reorder the joins, and give all of them the top one's treatment of NULLs.
+fn has_inner_join_on_nulls(plan: &LogicalPlan) -> bool {
+    let is_inner = matches!(plan, LogicalPlan::Join(join) if join.join_type == JoinType::Inner);
+    let mut is_found = is_inner && matches_nulls(plan);
+    let mut search = |below: &LogicalPlan| {
+        is_found |= has_inner_join_on_nulls(below);
+        Ok(TreeNodeRecursion::Continue)
+    };
+    let searched = plan.apply_subqueries(&mut search).and_then(|_| plan.apply_children(search));
+    is_found || searched.is_err()
 }
 
 /// A rule that skips some nodes.

@@ -9,41 +9,71 @@ use datafusion::error::Result as PlanResult;
 use datafusion::physical_expr::AcrossPartitions;
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_optimizer::optimizer::PhysicalOptimizer;
+use datafusion::physical_optimizer::projection_pushdown::ProjectionPushdown;
 use datafusion::physical_plan::joins::{HashJoinExec, NestedLoopJoinExec};
 use datafusion::physical_plan::limit::LocalLimitExec;
+use datafusion::physical_plan::projection::remove_unnecessary_projections;
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties as _};
 
 type Plan = Arc<dyn ExecutionPlan>;
+type Rule = Arc<dyn PhysicalOptimizerRule + Send + Sync>;
 
-pub(super) fn rules() -> Vec<Arc<dyn PhysicalOptimizerRule + Send + Sync>> {
-    let mut rules = PhysicalOptimizer::new().rules;
-    // It moves a HAVING without columns below its aggregate. Scans have their filters already.
-    rules.retain(|rule| rule.name() != "FilterPushdown");
-    for (before, guard) in [
-        ("ProjectionPushdown", Guard { name: "ProjectMarkJoins", replace: project_mark_join }),
-        ("EnsureCooperative", Guard { name: "SeparateTopK", replace: separate_top_k }),
-    ] {
-        let place = rules.iter().position(|rule| rule.name() == before);
-        rules.insert(place.expect("the optimizer has it"), Arc::new(guard));
-    }
-    rules
+pub(super) fn rules() -> Vec<Rule> {
+    let guarded = |rule: Rule| -> Vec<Rule> {
+        let guard = |name, optimize: fn(Plan, &ConfigOptions) -> PlanResult<Plan>| {
+            Arc::new(Guard { name, optimize })
+        };
+        match rule.name() {
+            // It moves a HAVING without columns below its aggregate. Scans have their filters.
+            "FilterPushdown" => Vec::new(),
+            "ProjectionPushdown" => vec![guard("ProjectionPushdown", push_down_projections)],
+            "EnsureCooperative" => {
+                vec![guard("SeparateTopK", |plan, _| replace_each(plan, separate_top_k)), rule]
+            }
+            _ => vec![rule],
+        }
+    };
+    PhysicalOptimizer::new().rules.into_iter().flat_map(guarded).collect()
 }
 
-/// Gives a mark join a projection of all its columns, so that no other is pushed through it.
-///
+fn replace_each(plan: Plan, replace: fn(&Plan) -> PlanResult<Option<Plan>>) -> PlanResult<Plan> {
+    let each = |node| Ok(replace(&node)?.map_or(Transformed::no(node), Transformed::yes));
+    Ok(plan.transform_up(each)?.data)
+}
+
 /// The pushdown takes the output of every join for the left columns followed by the right ones.
-fn project_mark_join(plan: &Plan) -> PlanResult<Option<Plan>> {
-    let is_mark = |kind: &JoinType| matches!(kind, JoinType::LeftMark | JoinType::RightMark);
+fn push_down_projections(plan: Plan, config: &ConfigOptions) -> PlanResult<Plan> {
+    let plan = replace_each(plan, project_join)?;
+    let is_right_sided = |node: &Plan| {
+        let join = node.downcast_ref::<NestedLoopJoinExec>();
+        Ok(join.is_some_and(|join| gives_right_side(*join.join_type())))
+    };
+    match plan.exists(is_right_sided)? {
+        // The rule's other step, which precomputes parts of a join condition, assumes the same.
+        true => Ok(plan.transform_down(remove_unnecessary_projections)?.data),
+        false => ProjectionPushdown::new().optimize(plan, config),
+    }
+}
+
+fn gives_right_side(kind: JoinType) -> bool {
+    matches!(kind, JoinType::RightSemi | JoinType::RightAnti)
+}
+
+/// Gives a join with another output a projection of all its columns, so that none is pushed in.
+fn project_join(plan: &Plan) -> PlanResult<Option<Plan>> {
+    let is_other = |kind: &JoinType| {
+        gives_right_side(*kind) || matches!(kind, JoinType::LeftMark | JoinType::RightMark)
+    };
     let all = || Some((0..plan.schema().fields().len()).collect());
     if let Some(join) = plan.downcast_ref::<HashJoinExec>()
-        && is_mark(join.join_type())
+        && is_other(join.join_type())
         && !join.contains_projection()
     {
         return Ok(Some(Arc::new(join.with_projection(all())?)));
     }
     if let Some(join) = plan.downcast_ref::<NestedLoopJoinExec>()
-        && is_mark(join.join_type())
+        && is_other(join.join_type())
         && !join.contains_projection()
     {
         return Ok(Some(Arc::new(join.with_projection(all())?)));
@@ -66,11 +96,10 @@ fn separate_top_k(plan: &Plan) -> PlanResult<Option<Plan>> {
     Ok(Some(Arc::new(LocalLimitExec::new(Arc::new(whole.with_preserve_partitioning(true)), fetch))))
 }
 
-/// A rule that replaces single operators.
 #[derive(Debug)]
 struct Guard {
     name: &'static str,
-    replace: fn(&Plan) -> PlanResult<Option<Plan>>,
+    optimize: fn(Plan, &ConfigOptions) -> PlanResult<Plan>,
 }
 
 impl PhysicalOptimizerRule for Guard {
@@ -82,10 +111,7 @@ impl PhysicalOptimizerRule for Guard {
         true
     }
 
-    fn optimize(&self, plan: Plan, _config: &ConfigOptions) -> PlanResult<Plan> {
-        let guarded = plan.transform_up(|node| {
-            Ok((self.replace)(&node)?.map_or(Transformed::no(node), Transformed::yes))
-        });
-        Ok(guarded?.data)
+    fn optimize(&self, plan: Plan, config: &ConfigOptions) -> PlanResult<Plan> {
+        (self.optimize)(plan, config)
     }
 }

@@ -12,7 +12,11 @@ const TABLES: &str = "WITH a (id, g, x) AS (VALUES (1, 1, 10), (2, 1, 20), (3, 2
 const CASES: &[(&str, &str, &[&str])] = &[
     ("numbers: literal", "SELECT '8.80'::decimal(12, 2) = 8.80", &["true"]),
     ("numbers: quotient", "SELECT 1::decimal(5, 0) / 300000 > 0", &["true"]),
-    ("numbers: trunc", "SELECT trunc(16777217::decimal(10, 1), 0) = 16777217::float8", &["true"]),
+    (
+        "numbers: trunc",
+        "SELECT trunc('123456789012345.678'::decimal(18, 3), 2)::decimal(18, 3)",
+        &["123456789012345.670"],
+    ),
     ("casts: rounding", "SELECT 2.7::float8::int", &["3"]),
     ("casts: unwrapping", "SELECT id FROM a WHERE TRY_CAST(x * 20 AS TINYINT) > 5", &[]),
     ("keys: zero", "SELECT '-0'::float8 = 0::float8", &["true"]),
@@ -37,11 +41,24 @@ const CASES: &[(&str, &str, &[&str])] = &[
         &["3"],
     ),
     ("set_operations", "SELECT g FROM a INTERSECT ALL SELECT 1", &["1"]),
+    ("scalars: replace", "SELECT replace('ab', '', 'x')", &["ab"]),
+    ("typing: lag", "SELECT lag(id, 1, 0.5) OVER () > 0 FROM a WHERE id = 1", &["true"]),
     (
-        "aggregates: order",
-        "SELECT string_agg(id::text, '' ORDER BY id DESC), string_agg(id::text, '' ORDER BY id) \
-         FROM a WHERE g = 1 GROUP BY g",
-        &["21|12"],
+        "sql: negated interval",
+        "SELECT -INTERVAL '1 day 2 hours' = INTERVAL '-1 day -2 hours'",
+        &["true"],
+    ),
+    ("sql: ANY", "SELECT (1 < ANY (ARRAY[0, NULL])) IS NULL", &["true"]),
+    ("optimizer: grand total", "SELECT count(*) FROM a HAVING count(*) >= 0 AND random() < 0", &[]),
+    (
+        "optimizer: join order",
+        "SELECT count(*) FROM a JOIN c ON x IS NOT DISTINCT FROM y CROSS JOIN c AS d",
+        &["4"],
+    ),
+    (
+        "optimizer: join keys",
+        "SELECT count(*) FROM c JOIN c AS d ON c.g IS NOT DISTINCT FROM d.g WHERE c.y = d.y",
+        &["1"],
     ),
     (
         "aggregates: floats",
@@ -83,10 +100,11 @@ const CASES: &[(&str, &str, &[&str])] = &[
     ),
 ];
 
-fn plain_datafusion() -> SessionContext {
-    let mut config = SessionConfig::new().with_target_partitions(1);
+fn plain_datafusion(partitions: usize) -> SessionContext {
+    let mut config = SessionConfig::new().with_target_partitions(partitions);
     config.options_mut().sql_parser.dialect = datafusion::common::config::Dialect::PostgreSQL;
-    SessionContext::new_with_config(config)
+    // As in Alluvium's scans, the planner has no statistics of columns.
+    SessionContext::new_with_config(config.with_collect_statistics(false))
 }
 
 fn sorted(mut rows: Vec<String>) -> Vec<String> {
@@ -109,7 +127,7 @@ async fn each_correction_gives_the_result_of_postgres() {
 
 #[tokio::test]
 async fn datafusion_still_needs_each_correction() {
-    let (plain, mut fixed) = (plain_datafusion(), Vec::new());
+    let (plain, mut fixed) = (plain_datafusion(1), Vec::new());
     for (correction, query, expected) in CASES {
         if rows_of(&plain, &format!("{TABLES} {query}")).await == *expected {
             fixed.push(correction);
@@ -118,28 +136,38 @@ async fn datafusion_still_needs_each_correction() {
     assert!(fixed.is_empty(), "DataFusion gets these right without a correction: {fixed:?}");
 }
 
-/// `tests/integration/results/files.slt` has the same queries for Alluvium.
+/// `tests/integration/results` has the same queries for Alluvium.
 #[tokio::test]
-async fn datafusion_still_prunes_files_that_it_needs() {
-    let (plain, directory) = (plain_datafusion(), tempfile::tempdir().expect("a directory"));
+async fn datafusion_still_needs_the_corrections_for_several_files() {
+    let directory = tempfile::tempdir().expect("a directory");
     let directory = directory.path().to_str().expect("a path");
     for (id, n) in ["NULL", "NULL", "97", "96", "95", "94"].into_iter().enumerate() {
         let rows =
-            format!("SELECT {id} AS id, {n}::int AS n, unnest(ARRAY[4, 'NaN']::float8[]) AS f");
-        rows_of(&plain, &format!("COPY ({rows}) TO '{directory}/{id}.parquet'")).await;
+            format!("SELECT {id} AS id, {n}::int AS n, unnest(ARRAY['4', 'NaN']::float8[]) AS f");
+        rows_of(&plain_datafusion(1), &format!("COPY ({rows}) TO '{directory}/{id}.parquet'"))
+            .await;
     }
-    plain.register_parquet("t", directory, ParquetReadOptions::new()).await.expect("a table");
     let mut fixed = Vec::new();
-    for (correction, query, expected) in [
-        ("configure: aggregate filter", "SELECT min(id), max(id + 1) FROM t", "0|6"),
+    for (correction, partitions, query, expected) in [
+        ("configure: aggregate filter", 1, "SELECT min(id), max(id + 1) FROM t", "0|6"),
         (
             "configure: join filter",
+            1,
             "SELECT count(*) FROM (VALUES (NULL::int), (1::int)) AS p (x) \
              JOIN t ON t.n IS NOT DISTINCT FROM p.x",
             "4",
         ),
-        ("keys: statistics", "SELECT count(*) FROM t WHERE f > 100", "6"),
+        ("keys: statistics", 1, "SELECT count(*) FROM t WHERE f > 100", "6"),
+        (
+            "aggregates: order",
+            2,
+            "SELECT string_agg(id::text, '' ORDER BY id DESC), string_agg(id::text, '' ORDER BY id) \
+             FROM t WHERE f < 5 GROUP BY f",
+            "543210|012345",
+        ),
     ] {
+        let plain = plain_datafusion(partitions);
+        plain.register_parquet("t", directory, ParquetReadOptions::new()).await.expect("a table");
         if rows_of(&plain, query).await == [expected] {
             fixed.push(correction);
         }

@@ -86,9 +86,9 @@ fn may_be_empty_between_rows(frame: &WindowFrame) -> bool {
         && !frame.end_bound.is_unbounded()
 }
 
-/// Makes accumulators for one call of an aggregate.
+/// One call of an aggregate, with what it takes to make further accumulators.
 #[derive(Debug)]
-struct Factory {
+struct AggregateCall {
     aggregate: Arc<AggregateUDF>,
     result: FieldRef,
     schema: Schema,
@@ -97,8 +97,8 @@ struct Factory {
     is_distinct: bool,
 }
 
-impl Factory {
-    fn make(&self) -> PlanResult<Box<dyn Accumulator>> {
+impl AggregateCall {
+    fn accumulator(&self) -> PlanResult<Box<dyn Accumulator>> {
         self.aggregate.accumulator(AccumulatorArgs {
             return_field: Arc::clone(&self.result),
             schema: &self.schema,
@@ -116,7 +116,7 @@ impl Factory {
 /// A frame as a queue of two stacks, so that each row is aggregated a constant number of times.
 #[derive(Debug)]
 pub(super) struct Sliding {
-    factory: Factory,
+    call: AggregateCall,
     /// For each older row, oldest last, the state of the older rows from that one on.
     older: Vec<Vec<ArrayRef>>,
     newer_rows: Vec<Vec<ArrayRef>>,
@@ -128,7 +128,7 @@ impl Sliding {
         aggregate: Arc<AggregateUDF>,
         args: &AccumulatorArgs<'_>,
     ) -> PlanResult<Self> {
-        let factory = Factory {
+        let call = AggregateCall {
             aggregate,
             result: Arc::clone(&args.return_field),
             schema: args.schema.clone(),
@@ -136,11 +136,11 @@ impl Sliding {
             fields: args.expr_fields.to_vec(),
             is_distinct: args.is_distinct,
         };
-        Ok(Self { newer: factory.make()?, factory, older: Vec::new(), newer_rows: Vec::new() })
+        Ok(Self { newer: call.accumulator()?, call, older: Vec::new(), newer_rows: Vec::new() })
     }
 
     fn age_rows(&mut self) -> PlanResult<()> {
-        let mut suffix = self.factory.make()?;
+        let mut suffix = self.call.accumulator()?;
         for batch in std::mem::take(&mut self.newer_rows).iter().rev() {
             for row in (0..batch[0].len()).rev() {
                 suffix
@@ -148,7 +148,7 @@ impl Sliding {
                 self.older.push(state_of(suffix.as_mut())?);
             }
         }
-        self.newer = self.factory.make()?;
+        self.newer = self.call.accumulator()?;
         Ok(())
     }
 }
@@ -179,7 +179,7 @@ impl Accumulator for Sliding {
 
     fn evaluate(&mut self) -> PlanResult<ScalarValue> {
         let Some(older) = self.older.last() else { return self.newer.evaluate() };
-        let mut frame = self.factory.make()?;
+        let mut frame = self.call.accumulator()?;
         frame.merge_batch(older)?;
         frame.merge_batch(&state_of(self.newer.as_mut())?)?;
         frame.evaluate()
@@ -230,7 +230,7 @@ impl WindowUDFImpl for EachFrame {
         args: PartitionEvaluatorArgs<'_>,
     ) -> PlanResult<Box<dyn PartitionEvaluator>> {
         let count = args.input_fields().len() - 1;
-        Ok(Box::new(Factory {
+        Ok(Box::new(AggregateCall {
             aggregate: Arc::clone(&self.aggregate),
             result: self.result(args.input_fields())?,
             schema: Schema::empty(),
@@ -241,7 +241,7 @@ impl WindowUDFImpl for EachFrame {
     }
 }
 
-impl PartitionEvaluator for Factory {
+impl PartitionEvaluator for AggregateCall {
     fn uses_window_frame(&self) -> bool {
         true
     }
@@ -251,7 +251,7 @@ impl PartitionEvaluator for Factory {
         let wanted = cast(&in_frame(self.fields.len()), &DataType::Boolean)?;
         let rows =
             (0..self.fields.len()).map(|index| filter(&in_frame(index), wanted.as_boolean()));
-        let mut frame = self.make()?;
+        let mut frame = self.accumulator()?;
         frame.update_batch(&rows.collect::<Result<Vec<_>, _>>()?)?;
         frame.evaluate()
     }
