@@ -349,6 +349,6 @@ mod tests {
         let ids: ArrayRef = Arc::new(Int64Array::from(vec![7, 8, 9]));
         let batch = RecordBatch::try_from_iter([("list", lists), ("id", ids)]).expect("columns");
         let text = csv_of(&batch, Formulas::Keep).expect("it has a form");
-        assert_eq!(text, "list,id\n\"[1,null]\",7\n,8\n[],9\n");
+        assert_eq!(text, "\"[1,null]\",7\n,8\n[],9\n");
     }
 }

@@ -106,6 +106,11 @@ pub(super) fn for_csv(batch: &RecordBatch) -> Result<RecordBatch, ArrowError> {
             true => Some(json_texts(field, column)?),
             false => instant_texts(column.as_ref())?,
         };
+        // A lone NULL is written as `""`, which is no value of these types: readers skip blank lines.
+        let texts = texts.map(|texts| match batch.num_columns() {
+            1 => StringArray::from_iter_values(texts.iter().map(Option::unwrap_or_default)),
+            _ => texts,
+        });
         let column = texts.map_or_else(|| Arc::clone(column), |texts| Arc::new(texts) as ArrayRef);
         Ok((field.name(), column))
     });

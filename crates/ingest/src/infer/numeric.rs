@@ -7,11 +7,20 @@ use crate::numbers::{Numeral, parse_double};
 /// Any number with at most this many significant digits survives a double of normal size.
 const DOUBLE_DIGITS: i64 = 15;
 
+/// Returns whether a number looks like a double that a program printed: `%.17g` and `%.18e` write
+/// more digits than the double needs.
+fn is_printed_double(text: &str) -> bool {
+    const PRINTED_DIGITS: usize = 17;
+    let digits = text.trim_start_matches(['-', '0', '.']).bytes().filter(u8::is_ascii_digit);
+    text.contains(['e', 'E']) || digits.count() <= PRINTED_DIGITS
+}
+
 /// A summary of the numbers of a column.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Numeric {
     has_fractions: bool,
     has_non_finite: bool,
+    exceeds_double: bool,
     exceeds_int64: bool,
     exceeds_uint64: bool,
     /// A double would lose digits of a number that is written as an integer.
@@ -35,7 +44,8 @@ impl Numeric {
             self.rounds_integer |= rounds;
         } else {
             self.has_fractions = true;
-            self.rounds_fraction |= rounds;
+            self.exceeds_double |= rounds && parse_double(text).is_err();
+            self.rounds_fraction |= rounds && !is_printed_double(text);
         }
     }
 
@@ -62,9 +72,9 @@ impl Numeric {
         match self {
             Self { has_fractions: false, exceeds_int64: false, .. } => Some(DataType::Int64),
             Self { has_fractions: false, exceeds_uint64: false, .. } => Some(DataType::UInt64),
-            Self { has_fractions: false, .. } | Self { rounds_fraction: true, .. } => {
-                self.decimal()
-            }
+            Self { has_fractions: false, .. } => self.decimal(),
+            Self { rounds_fraction: true, .. } if self.decimal().is_some() => self.decimal(),
+            Self { exceeds_double: true, .. } => None,
             Self { rounds_integer, .. } => (!rounds_integer).then_some(DataType::Float64),
         }
     }

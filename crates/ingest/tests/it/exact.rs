@@ -117,6 +117,14 @@ fn inference_keeps_digits_that_a_double_would_lose() {
 }
 
 #[test]
+fn doubles_that_were_printed_with_all_their_digits_stay_doubles() {
+    for number in ["0.66666666666666667", "0.00012345678901234567", "5.000000000000000001e-01"] {
+        assert_eq!(inferred("a.csv", &format!("v\n{number}\n1e-30\n")).0, "float64");
+        assert_eq!(inferred("a.jsonl", &format!("{{\"v\":{number}}}\n")).0, "float64");
+    }
+}
+
+#[test]
 fn timestamps_with_offsets_are_inferred_as_instants() {
     let text = "v\n2024-03-01 01:15:00+05:30\n2024-03-01T10:00:00.5Z\n";
     let file = TestFile::new("a.csv", text);
