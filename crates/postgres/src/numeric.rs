@@ -12,7 +12,7 @@ const GROUP_MAX: u16 = 9_999;
 /// The place of the first group of the largest 64-bit float: no column holds more.
 const WEIGHT_MAX: i16 = 77;
 /// Digits behind the point of the 64-bit float that has most.
-pub(crate) const SCALE_MAX: u16 = 1_074;
+const SCALE_MAX: u16 = 1_074;
 
 /// Spells a number: how many groups of digits it has, which power of 10,000 the first one counts, its sign, how many digits
 /// stand behind the point, and the groups. Returns nothing for what is no number, or none that a column could hold.

@@ -247,8 +247,8 @@ impl Decoder<'_> {
             }
         }
         let nearest: f64 = self.parse(short)?;
-        let scale = scale_of(short).min(numeric::SCALE_MAX.into());
-        match nearest.to_string() == short || format!("{nearest:.scale$}") == short {
+        let is_whole_kept = nearest.to_string() == short || format!("{nearest:.0}") == short;
+        match nearest.is_finite() && (is_whole_kept || short.contains('.')) {
             true => Ok(double(short)),
             false => {
                 let why = format!("a numeric has at most {DIGITS_MAX} digits");
@@ -354,6 +354,8 @@ mod tests {
         assert_eq!(decode(&"7".repeat(50)), Ok(of(&"7".repeat(50), "DECIMAL(50, 0)")));
         assert_eq!(decode("NaN"), Ok(of("NaN", "DOUBLE")));
         assert_eq!(decode(&"7".repeat(77)), Err(state::OUT_OF_RANGE.to_owned()));
+        let third = format!("0.{}", "3".repeat(80));
+        assert_eq!(decode(&third), Ok(of(&third, "DOUBLE")));
         assert_eq!(decode("1e999"), Err(state::BAD_TEXT.to_owned()));
     }
 
