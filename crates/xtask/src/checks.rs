@@ -20,13 +20,15 @@ pub(crate) enum Extent {
 }
 
 /// The lengths of the sweeps, unless the environment sets them: variable, quick, all.
-const SWEEPS: [(&str, &str, &str); 3] = [
+const SWEEPS: [(&str, &str, &str); 4] = [
     // Of each of eight shards of the log's model.
     ("ALLUVIUM_SEEDS", "125", "500"),
     // Of each kill test.
     ("ALLUVIUM_FAULT_POINTS", "12", "64"),
     // Directories that a power cut may leave.
     ("ALLUVIUM_CRASH_STATES", "1000", "10000"),
+    // Of the differential test; each runs in four layouts.
+    ("ALLUVIUM_SQL_STATEMENTS", "50", "600"),
 ];
 
 /// Installs what is missing, then runs every check and the tests. Other arguments go to nextest.

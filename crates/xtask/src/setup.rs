@@ -14,7 +14,7 @@ use std::process::Command;
 const NEXTEST_VERSION: &str = "0.9.143";
 
 /// Readers of Parquet, a server of S3 and clients of Postgres and Flight SQL that are not ours: the interoperability tests work with them.
-const PYTHON_PINS: [(&str, &str); 13] = [
+const PYTHON_PINS: [(&str, &str); 14] = [
     ("ruff", "0.17.8"),
     ("mypy", "2.5.0"),
     ("pyarrow", "26.0.1"),
@@ -23,6 +23,7 @@ const PYTHON_PINS: [(&str, &str); 13] = [
     ("duckdb", "2.0.0"),
     ("moto[server]", "5.2.5"),
     ("psycopg[binary]", "3.3.10"),
+    ("asyncpg", "0.32.0"),
     ("sqlalchemy", "2.1.10"),
     ("pandas", "3.1.2"),
     ("adbc-driver-manager", "1.13.0"),
@@ -95,6 +96,11 @@ const PSQL: Need = Need {
     reason: "psql talks to our servers in the tests",
     is_present: || child::probe("psql", &["--version"]).is_some(),
 };
+const POSTGRESQL: Need = Need {
+    package: "postgresql",
+    reason: "the differential test compares SQL results with those of PostgreSQL",
+    is_present: has_initdb,
+};
 const JAVA: Need = Need {
     package: "default-jdk-headless",
     reason: "the tests compile a client of the JDBC driver",
@@ -125,7 +131,7 @@ pub(crate) fn dist_tools() -> Result<()> {
 /// Makes sure that the tests of `extent` can run; returns the Python interpreter for the
 /// interoperability tests.
 pub(crate) fn test_tools(extent: Extent) -> Result<PathBuf> {
-    system_packages(&[PYTHON, PYTHON_VENV, PSQL])?;
+    system_packages(&[PYTHON, PYTHON_VENV, PSQL, POSTGRESQL])?;
     nextest()?;
     let interpreter = python()?;
     if extent == Extent::Quick {
@@ -216,6 +222,12 @@ fn is_protoc_given() -> bool {
 fn has_protobuf_types() -> bool {
     child::probe("protoc", &["--descriptor_set_out=/dev/null", "google/protobuf/empty.proto"])
         .is_some()
+}
+
+/// Whether any version of the PostgreSQL server is installed. Debian keeps it off the `PATH`.
+fn has_initdb() -> bool {
+    let versions = Path::new("/usr/lib/postgresql");
+    names_in(versions).iter().any(|version| versions.join(version).join("bin/initdb").exists())
 }
 
 /// Whether both libclang and its own C headers are installed; the library alone cannot parse anything.

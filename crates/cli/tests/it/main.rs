@@ -6,6 +6,7 @@ mod commands;
 mod conditions;
 mod crowd;
 mod deadlines;
+mod differential;
 mod embedded;
 mod export;
 mod failures;
