@@ -21,11 +21,13 @@ use std::sync::Arc;
 use datafusion::common::config::ConfigOptions;
 use datafusion::error::DataFusionError;
 use datafusion::execution::SessionStateBuilder;
+use datafusion::logical_expr::ScalarUDF;
 
 use crate::Error;
 
 mod aggregates;
 mod arithmetic;
+mod arrays;
 mod assignment;
 mod casts;
 mod correlation;
@@ -48,7 +50,8 @@ mod times;
 mod typing;
 mod windows;
 
-pub(crate) use assignment::{ASSIGN, assignment_marker};
+pub(crate) use arrays::ANY_OF;
+pub(crate) use assignment::ASSIGN;
 pub(crate) use correlation::check_decorrelated;
 pub(crate) use guards::{GUARDS, guarded_filter};
 pub(crate) use keys::for_statistics;
@@ -73,6 +76,11 @@ pub(crate) fn with_rules(builder: SessionStateBuilder) -> SessionStateBuilder {
         .with_analyzer_rule(Arc::new(guards::Guards))
         .with_optimizer_rules(optimizer::rules())
         .with_physical_optimizer_rules(physical::rules())
+}
+
+/// Returns the functions that rewritten statements call by name.
+pub(crate) fn functions() -> [ScalarUDF; 2] {
+    [arrays::any_of(), assignment::marker()]
 }
 
 fn unsupported(what: &str) -> DataFusionError {

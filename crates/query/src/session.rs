@@ -86,7 +86,9 @@ impl SharedSession {
         semantics::configure(options);
         let builder = SessionStateBuilder::new().with_config(config).with_default_features();
         let mut template = semantics::with_rules(builder).build();
-        drop(template.register_udf(Arc::new(semantics::assignment_marker())).map_err(setup)?);
+        for function in semantics::functions() {
+            drop(template.register_udf(Arc::new(function)).map_err(setup)?);
+        }
         template.register_function_rewrite(Arc::new(CheckIntegers)).map_err(setup)?;
         template.register_function_rewrite(Arc::new(ListedValues)).map_err(setup)?;
         template.register_function_rewrite(Arc::new(WrittenBytes)).map_err(setup)?;

@@ -21,7 +21,7 @@ use super::operand::{Kind, Scope};
 
 pub(crate) const ASSIGN: &str = "assign_to_column";
 
-pub(crate) fn assignment_marker() -> ScalarUDF {
+pub(super) fn marker() -> ScalarUDF {
     ScalarUDF::from(Marker { signature: Signature::variadic_any(Volatility::Immutable) })
 }
 

@@ -16,6 +16,8 @@ use datafusion::logical_expr::{
 /// A function of arrays of equal length. Its arguments are not coerced.
 pub(super) trait Function: Debug + Eq + Hash + Send + Sync + Sized + 'static {
     const NAME: &'static str;
+    /// Whether an unnamed result column is named as if it were the first argument.
+    const IS_NAMED_BY_ARGUMENT: bool = false;
 
     fn result_type(&self, first: &DataType) -> DataType;
 
@@ -76,6 +78,14 @@ struct Udf<F> {
 impl<F: Function> ScalarUDFImpl for Udf<F> {
     fn name(&self) -> &str {
         F::NAME
+    }
+
+    fn schema_name(&self, args: &[Expr]) -> PlanResult<String> {
+        let names: Vec<String> = args.iter().map(|arg| arg.schema_name().to_string()).collect();
+        Ok(match names.first().filter(|_| F::IS_NAMED_BY_ARGUMENT) {
+            Some(first) => first.clone(),
+            None => format!("{}({})", F::NAME, names.join(",")),
+        })
     }
 
     fn signature(&self) -> &Signature {

@@ -11,6 +11,7 @@ use datafusion::arrow::datatypes::{
 };
 use datafusion::common::ScalarValue;
 use datafusion::error::Result as PlanResult;
+use datafusion::functions::datetime::expr_fn::to_local_time;
 use datafusion::logical_expr::expr::ScalarFunction;
 use datafusion::logical_expr::{Expr, Operator, cast, lit};
 
@@ -124,6 +125,12 @@ fn unit_needed(expr: &Expr) -> Option<TimeUnit> {
     UNITS.into_iter().find(|unit| nanos % i128::from(nanos_per(*unit)) == 0)
 }
 
+fn exceeds_nanoseconds(expr: &Expr) -> bool {
+    let to = DataType::Timestamp(TimeUnit::Nanosecond, None);
+    let values = constant(expr).and_then(|value| value.to_array().ok());
+    values.is_some_and(|values| cast_values(&values, &to).is_err())
+}
+
 fn unit_of(operand: &Operand<'_>) -> Option<TimeUnit> {
     match operand.data_type {
         DataType::Timestamp(unit, _) | DataType::Duration(unit) | DataType::Time64(unit) => {
@@ -190,7 +197,11 @@ pub(super) fn unify_times(operands: &mut [Operand<'_>]) -> bool {
     }
     let needed = operands.iter().filter_map(|it| unit_needed(it.expr).or_else(|| unit_of(it)));
     let coarsest = operands.iter().filter_map(unit_of).min();
-    let unit = needed.chain(coarsest).max().expect("there is a timestamp");
+    let mut unit = needed.chain(coarsest).max().expect("there is a timestamp");
+    // A bound such as the year 9999 has no nanoseconds. PostgreSQL's timestamps have none either.
+    if operands.iter().any(|operand| exceeds_nanoseconds(operand.expr)) {
+        unit = unit.min(TimeUnit::Microsecond);
+    }
     for operand in operands {
         operand.cast_to(&DataType::Timestamp(unit, zone.clone()));
     }
@@ -229,6 +240,19 @@ impl Scope<'_> {
             replace(operand.expr, |time| Instant.call(vec![time]));
         }
         true
+    }
+
+    /// Has `(t AT TIME ZONE zone)::timestamp` give the local time in that zone, and not in UTC.
+    pub(super) fn keep_local_time(&self, expr: &mut Expr) -> bool {
+        let Expr::Cast(outer) = expr else { return false };
+        let Expr::Cast(moved) = outer.expr.as_ref() else { return false };
+        let is_moved = matches!(outer.field.data_type(), DataType::Timestamp(_, None))
+            && matches!(moved.field.data_type(), DataType::Timestamp(_, zone) if is_local(zone))
+            && matches!(type_of(&moved.expr, &self.schema), DataType::Timestamp(_, Some(_)));
+        if is_moved {
+            replace(&mut outer.expr, |zoned| to_local_time(vec![zoned]));
+        }
+        is_moved
     }
 
     /// Types `+` and `-` so that no part of either side is cut off.

@@ -18,7 +18,7 @@ use super::literals::Literals;
 use super::numbers::{compare_numbers, to_doubles, unify_numbers, widen_for_average};
 use super::operand::{Kind, Operand, Scope, has};
 use super::rewrite::{compared, edit_children, edit_expressions, replace};
-use super::{relations, rows, subqueries, times, windows};
+use super::{arrays, relations, rows, subqueries, times, windows};
 use crate::listed::ListedValues;
 
 /// Types a plan that the SQL planner made from a statement with these literals.
@@ -88,7 +88,7 @@ impl Scope<'_> {
                 let call = std::mem::take(expr);
                 let listed = ListedValues.rewrite(call, &self.schema, &ConfigOptions::new())?;
                 *expr = listed.data;
-                Ok(listed.transformed)
+                Ok(listed.transformed || arrays::expand_cast_list(expr))
             }
             _ => Ok(rows::expand(expr) || subqueries::expand_list(expr)),
         }
@@ -109,7 +109,9 @@ impl Scope<'_> {
             }
             Expr::Negative(_) => self.type_negation(expr),
             Expr::Cast(cast) => {
-                self.type_cast(&mut cast.expr, cast.field.data_type()) | times::widen_literal(expr)
+                self.type_cast(&mut cast.expr, cast.field.data_type())
+                    | times::widen_literal(expr)
+                    | self.keep_local_time(expr)
             }
             Expr::TryCast(cast) => self.type_cast(&mut cast.expr, cast.field.data_type()),
             Expr::Case(_) => self.type_case(expr)?,

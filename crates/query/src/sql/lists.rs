@@ -12,7 +12,7 @@ use datafusion::sql::sqlparser::ast::{
 
 use super::{assigned, precedence, question_mut, rows};
 use crate::Error;
-use crate::semantics::Literals;
+use crate::semantics::{ANY_OF, Literals};
 use crate::sql::walk::{Walk as _, WalkMut as _};
 
 mod digits;
@@ -78,8 +78,19 @@ impl VisitorMut for Lists {
         if let Some(listed) = listed {
             *expr = listed;
         }
+        if let Expr::AnyOp { right, .. } = &*expr
+            && is_computed_list(right)
+        {
+            *expr = call(ANY_OF, vec![expr.clone(), right.as_ref().clone()]);
+        }
         ControlFlow::Continue(())
     }
+}
+
+/// Returns whether a list is a column or the result of a function, and may be evaluated twice.
+fn is_computed_list(list: &Expr) -> bool {
+    matches!(list, Expr::Identifier(_) | Expr::CompoundIdentifier(_) | Expr::Function(_))
+        && !list.any_expr(|part| matches!(part, Expr::AnyOp { .. }))
 }
 
 /// Compares with each value: unlike an array of texts, that gives each the type of what it is compared with.
