@@ -6,7 +6,7 @@
 use datafusion::arrow::array::{Array, ArrayRef, new_null_array};
 use datafusion::arrow::compute::{can_cast_types, concat};
 use datafusion::arrow::datatypes::DataType;
-use datafusion::common::DFSchema;
+use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::{Cast, Expr, TryCast};
 
@@ -30,6 +30,26 @@ pub(super) fn guard(expr: &mut Expr, schema: &DFSchema) -> PlanResult<bool> {
     *expr = std::mem::take(value.as_mut());
     Convert { to, is_try }.apply(expr)?;
     Ok(true)
+}
+
+/// Hides the cast in `CAST(t AS DATE) < constant` if the constant is beyond the range of `t`.
+///
+/// Estimating the filter casts the constant back, without a check.
+pub(super) fn hide_from_far_date(expr: &mut Expr) -> bool {
+    /// The days on either side of 1970 that nanoseconds reach.
+    const DAYS_MAX: u32 = 106_750;
+    let Expr::BinaryExpr(binary) = expr else { return false };
+    let (Expr::Cast(cast), Some(ScalarValue::Date32(Some(day)))) =
+        (binary.left.as_mut(), binary.right.as_literal())
+    else {
+        return false;
+    };
+    let is_far = day.unsigned_abs() > DAYS_MAX;
+    if is_far {
+        let time = std::mem::take(cast.expr.as_mut());
+        *binary.left = Convert { to: DataType::Date32, is_try: false }.call(vec![time]);
+    }
+    is_far
 }
 
 /// DataFusion keeps the casts that are invalid, and those of structs, which it matches by name.

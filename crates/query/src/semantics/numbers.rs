@@ -103,6 +103,38 @@ pub(super) fn compare_numbers(operands: &mut [Operand<'_>]) -> bool {
 ///
 /// Returns whether they changed, and whether they are now decimals that stand for a double.
 pub(super) fn unify_numbers(operands: &mut [Operand<'_>]) -> (bool, bool) {
+    let is_read = read_strings(operands);
+    let (is_changed, is_double) = unify_typed(operands);
+    (is_read || is_changed, is_double)
+}
+
+/// Reads string literals that spell numbers as the integers or floats beside them. DataFusion
+/// would make text of all.
+fn read_strings(operands: &mut [Operand<'_>]) -> bool {
+    let number = [Kind::Float, Kind::Approximate, Kind::Exact, Kind::Integer]
+        .into_iter()
+        .find_map(|kind| operands.iter().find(|operand| operand.kind == kind));
+    let Some((kind, to)) = number.map(|it| (it.kind, it.data_type.clone())) else { return false };
+    let fits = |text: &Operand<'_>| match (text.literal, text.expr.as_literal()) {
+        (Some(decimal), _) => kind != Kind::Integer || decimal.scale == 0,
+        (None, value) => {
+            let text = value.and_then(|value| value.try_as_str().flatten());
+            kind == Kind::Float && text.is_some_and(|text| text.parse::<f64>().is_ok())
+        }
+    };
+    let mut texts = operands.iter().filter(|operand| operand.kind == Kind::Text).peekable();
+    let is_read = texts.peek().is_some()
+        && texts.all(fits)
+        && !has(operands, Kind::Other)
+        && !has(operands, Kind::Decimal);
+    for text in operands.iter_mut().filter(|operand| is_read && operand.kind == Kind::Text) {
+        text.cast_to(&to);
+        text.kind = kind;
+    }
+    is_read
+}
+
+fn unify_typed(operands: &mut [Operand<'_>]) -> (bool, bool) {
     let (has_decimal, digits) = (has(operands, Kind::Decimal), common_digits(operands));
     let is_text =
         |it: &Operand<'_>| it.kind == Kind::Text && !(has_decimal && it.literal.is_some());

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use datafusion::common::tree_node::{Transformed, TreeNode as _, TreeNodeRecursion};
 use datafusion::common::{DFSchema, FunctionalDependencies, JoinType, NullEquality};
 use datafusion::error::Result as PlanResult;
-use datafusion::logical_expr::{Expr, LogicalPlan};
+use datafusion::logical_expr::{Expr, Limit, LogicalPlan};
 use datafusion::optimizer::{ApplyOrder, Optimizer, OptimizerConfig, OptimizerRule};
 
 use super::simplifier::ShieldedSimplifier;
@@ -28,7 +28,8 @@ pub(super) fn rules() -> Vec<Rule> {
             _ => vec![rule],
         }
     };
-    Optimizer::new().rules.into_iter().flat_map(guarded).collect()
+    let last: Rule = Arc::new(OffsetAboveSort);
+    Optimizer::new().rules.into_iter().flat_map(guarded).chain([last]).collect()
 }
 
 /// The rule would sum the rows of each distinct value apart, and such a part may overflow.
@@ -98,6 +99,39 @@ impl OptimizerRule for Unless {
             true => Ok(Transformed::no(plan)),
             false => self.rule.rewrite(plan, config),
         }
+    }
+}
+
+/// Moves an `OFFSET` without `LIMIT` below projections, down to its sort.
+///
+/// The physical optimizer removes a sort without a limit if a projection above it drops its keys.
+#[derive(Debug)]
+struct OffsetAboveSort;
+
+impl OptimizerRule for OffsetAboveSort {
+    fn name(&self) -> &'static str {
+        "offset_above_sort"
+    }
+
+    fn apply_order(&self) -> Option<ApplyOrder> {
+        Some(ApplyOrder::TopDown)
+    }
+
+    fn rewrite(
+        &self,
+        plan: LogicalPlan,
+        _config: &dyn OptimizerConfig,
+    ) -> PlanResult<Transformed<LogicalPlan>> {
+        let LogicalPlan::Limit(offset @ Limit { fetch: None, input, .. }) = &plan else {
+            return Ok(Transformed::no(plan));
+        };
+        if !matches!(**input, LogicalPlan::Projection(_) | LogicalPlan::SubqueryAlias(_)) {
+            return Ok(Transformed::no(plan));
+        }
+        input.as_ref().clone().map_children(|below| {
+            let input = Arc::new(below);
+            Ok(Transformed::yes(LogicalPlan::Limit(Limit { input, ..offset.clone() })))
+        })
     }
 }
 

@@ -1,8 +1,11 @@
 //! Scalar functions and operators that DataFusion gets wrong for some arguments.
 
-use datafusion::arrow::array::ArrayRef;
+use std::sync::Arc;
+
+use datafusion::arrow::array::{ArrayRef, AsArray as _};
+use datafusion::arrow::compute::cast;
 use datafusion::arrow::compute::kernels::numeric::neg;
-use datafusion::arrow::datatypes::DataType;
+use datafusion::arrow::datatypes::{DataType, Int64Type};
 use datafusion::common::DFSchema;
 use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::{Expr, ExprSchemable as _, lit, when};
@@ -29,7 +32,34 @@ pub(super) fn guard(expr: &mut Expr, schema: &DFSchema) -> PlanResult<bool> {
             *to = when(is_empty, empty).otherwise(to.clone())?;
             Ok(true)
         }
+        Expr::ScalarFunction(call) if call.name() == "date_trunc" => match &mut call.args[..] {
+            [_, time] if matches!(type_of(time, schema), DataType::Timestamp(..)) => {
+                Cleared.apply(time).map(|()| true)
+            }
+            _ => Ok(false),
+        },
         _ => Ok(false),
+    }
+}
+
+/// Timestamps with zero under each NULL. `date_trunc` overflows on what `min` and `max` leave there.
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct Cleared;
+
+impl Function for Cleared {
+    const NAME: &'static str = "cleared";
+
+    fn result_type(&self, first: &DataType) -> DataType {
+        first.clone()
+    }
+
+    fn evaluate(&self, args: &[ArrayRef]) -> PlanResult<ArrayRef> {
+        if args[0].null_count() == 0 {
+            return Ok(Arc::clone(&args[0]));
+        }
+        let counts = cast(&args[0], &DataType::Int64)?;
+        let cleared = counts.as_primitive::<Int64Type>().unary_opt::<_, Int64Type>(Some);
+        Ok(cast(&cleared, args[0].data_type())?)
     }
 }
 

@@ -19,6 +19,7 @@ use datafusion::logical_expr::{
 use datafusion::optimizer::simplify_expressions::{ExprSimplifier, SimplifyExpressions};
 use datafusion::optimizer::{ApplyOrder, OptimizerConfig, OptimizerRule};
 
+use super::casts::hide_from_far_date;
 use super::function::Function;
 use super::rewrite::{edit_expressions, edit_up, is_comparison, replace, type_of};
 use super::times::{Instant, nanos_per_step};
@@ -144,7 +145,10 @@ fn is_safe_year(expr: &Expr) -> bool {
 /// Removes the shields, and puts comparisons with a constant into the form that pruning reads.
 fn finish(expr: &mut Expr, schema: &DFSchema) -> PlanResult<bool> {
     edit_up(expr, &mut |node| {
-        Ok(Shield::unwrap_call(node) | put_constant_right(node) | compare_in_own_type(node, schema))
+        Ok(Shield::unwrap_call(node)
+            | put_constant_right(node)
+            | compare_in_own_type(node, schema)
+            | hide_from_far_date(node))
     })
 }
 

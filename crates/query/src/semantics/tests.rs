@@ -41,6 +41,12 @@ const CASES: &[(&str, &str, &[&str])] = &[
         &["3"],
     ),
     ("set_operations", "SELECT g FROM a INTERSECT ALL SELECT 1", &["1"]),
+    (
+        "optimizer: offset",
+        "SELECT sum(id) FROM (SELECT id, x FROM a ORDER BY x DESC OFFSET 2) AS s",
+        &["1"],
+    ),
+    ("numbers: string", "SELECT max(CASE WHEN id = 1 THEN '9' ELSE x END) FROM a", &["20"]),
     ("scalars: replace", "SELECT replace('ab', '', 'x')", &["ab"]),
     ("typing: lag", "SELECT lag(id, 1, 0.5) OVER () > 0 FROM a WHERE id = 1", &["true"]),
     (
