@@ -41,8 +41,8 @@ def expect(found, expected):
 
 def create_tables(connection):
     connection.execute(
-        "CREATE TABLE items (id bigint PRIMARY KEY, qty int, price decimal(12,2), name text, day date,"
-        " at timestamp, tags int[])"
+        "CREATE TABLE items (id bigint PRIMARY KEY, qty int, price decimal(12,2), name text,"
+        " day date, at timestamp, tags int[])"
     )
     insert = "INSERT INTO items VALUES (%s, %s, %s, %s, %s, %s, %s)"
     connection.execute(insert, (1, 3, Decimal("8.80"), "a", DAY, NOON, [1, None]))

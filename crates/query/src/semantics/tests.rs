@@ -155,7 +155,7 @@ async fn datafusion_still_needs_the_corrections_for_several_files() {
     }
     let mut fixed = Vec::new();
     for (correction, partitions, query, expected) in [
-        ("configure: aggregate filter", 1, "SELECT min(id), max(id + 1) FROM t", "0|6"),
+        ("configure: aggregate filter", 2, "SELECT min(id), max(id + 1) FROM t", "0|6"),
         (
             "configure: join filter",
             1,
