@@ -386,7 +386,7 @@ pub(crate) fn placed(
     schema: &SchemaRef,
 ) -> Result<RecordBatch, Error> {
     let of_field = |field: &Arc<Field>| match columns.iter().position(|name| name == field.name()) {
-        Some(place) => cast(batch.column(place).as_ref(), field),
+        Some(place) => assigned(batch.column(place).as_ref(), field),
         None => Ok(new_null_array(field.data_type(), batch.num_rows())),
     };
     let values = schema.fields().iter().map(of_field).collect::<Result<Vec<_>, _>>()?;
@@ -398,7 +398,7 @@ pub(crate) fn placed(
     Ok(placed.map_err(alluvium_rows::Error::from)?)
 }
 
-fn cast(values: &dyn Array, field: &Field) -> Result<ArrayRef, Error> {
+fn assigned(values: &dyn Array, field: &Field) -> Result<ArrayRef, Error> {
     let assigned = alluvium_rows::cast::assign(values, field.data_type());
     Ok(assigned
         .map_err(|reason| StatementFault::NotAValue { column: field.name().clone(), reason })?)
