@@ -7,7 +7,7 @@ use std::io::{self, Write};
 use std::sync::Arc;
 
 use alluvium_engine::Error as EngineError;
-use alluvium_rows::text::{Formulas, csv_header, csv_lines, push_csv_field};
+use alluvium_rows::text::{EmptyString, Formulas, csv_header, csv_lines, push_csv_field};
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use arrow::json::writer::{JsonArray, JsonFormat, LineDelimited, WriterBuilder};
@@ -295,7 +295,8 @@ async fn print_csv(mut answer: Answer, formulas: Formulas) -> Result<u64, Failur
 }
 
 fn csv_of(batch: &RecordBatch, formulas: Formulas) -> Result<String, Failure> {
-    csv_lines(&values::for_csv(batch)?, formulas).map_err(|(_, error)| error.into())
+    csv_lines(&values::for_csv(batch)?, formulas, EmptyString::Bare)
+        .map_err(|(_, error)| error.into())
 }
 
 /// Writes encoded rows to standard output.

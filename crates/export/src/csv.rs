@@ -1,6 +1,6 @@
 //! The CSV encoder of an export. Its errors name the column.
 
-use alluvium_rows::text::{Formulas, LargeIntegers, csv_header, csv_lines, flatten};
+use alluvium_rows::text::{EmptyString, Formulas, LargeIntegers, csv_header, csv_lines, flatten};
 use arrow::array::RecordBatch;
 use arrow::datatypes::Schema;
 
@@ -22,5 +22,5 @@ pub(crate) fn lines(batch: &RecordBatch, formulas: Formulas) -> Result<String, E
         let position = (0..batch.num_columns()).find(|position| alone(*position).is_err());
         failed((position.unwrap_or(0), error))
     })?;
-    csv_lines(&flat, formulas).map_err(failed)
+    csv_lines(&flat, formulas, EmptyString::Quoted).map_err(failed)
 }

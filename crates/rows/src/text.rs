@@ -35,7 +35,7 @@ use chrono::NaiveDateTime;
 
 mod csv;
 
-pub use csv::{Formulas, csv_header, csv_lines, push_csv_field};
+pub use csv::{EmptyString, Formulas, csv_header, csv_lines, push_csv_field};
 
 /// The zone in which instants are written.
 const UTC: &str = "+00:00";

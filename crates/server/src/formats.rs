@@ -5,7 +5,9 @@
 //! end.
 
 use alluvium_parquet::StreamedFile;
-use alluvium_rows::text::{Formulas, JsonRows, LargeIntegers, csv_header, csv_lines, flatten};
+use alluvium_rows::text::{
+    EmptyString, Formulas, JsonRows, LargeIntegers, csv_header, csv_lines, flatten,
+};
 use alluvium_types::ErrorKind;
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
@@ -171,7 +173,8 @@ impl CsvLines {
             let names = batch.schema_ref().fields().iter().map(|field| field.name().as_str());
             self.written.extend(csv_header(names, Formulas::Keep).into_bytes());
         }
-        let lines = csv_lines(&flatten(batch, LargeIntegers::Strings)?, Formulas::Keep);
+        let lines =
+            csv_lines(&flatten(batch, LargeIntegers::Strings)?, Formulas::Keep, EmptyString::Bare);
         self.written.extend(lines.map_err(|(_, error)| error)?.into_bytes());
         Ok(())
     }

@@ -64,8 +64,19 @@ fn csv_and_json_lines_load_back_unchanged() {
     for (table, extension, output) in outputs {
         register(&lake, table, &COLUMNS);
         lake.json(&["append", table, &lake.file(&format!("back.{extension}"), &output)]);
+        // The result of a query has an empty field for the empty string too.
+        let expected = match table {
+            "from_csv" => expected.replace(":\"\"", ":null"),
+            _ => expected.clone(),
+        };
         assert_eq!(exported(table), expected, "{output}");
     }
+}
+
+#[test]
+fn an_empty_string_beside_other_columns_is_an_empty_field() {
+    let output = print(&with_rows(), "SELECT id, text, bytes FROM t WHERE id = 1", "csv");
+    assert_eq!(output, "id,text,bytes\n1,,\n");
 }
 
 #[test]

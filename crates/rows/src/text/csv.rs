@@ -1,4 +1,4 @@
-//! CSV output in which NULL and the empty string differ, as in PostgreSQL's `COPY`.
+//! CSV output in which NULL and the empty string can differ, as in PostgreSQL's `COPY`.
 //!
 //! The CSV writers of Arrow and of the `csv` crate decide on quotes by a field's text alone, so
 //! they write both the same.
@@ -10,6 +10,15 @@ use arrow::util::display::{ArrayFormatter, FormatOptions};
 
 /// The first characters of a formula, in ASCII and in full width.
 const FORMULA_STARTS: [char; 8] = ['=', '+', '-', '@', '＝', '＋', '－', '＠'];
+
+/// How CSV output writes an empty string in a row with other fields.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum EmptyString {
+    /// Like NULL, as an empty field. Programs rely on this in the results of queries.
+    Bare,
+    /// As `""`, so that it loads back as an empty string.
+    Quoted,
+}
 
 /// How CSV output writes text that a spreadsheet would run as a formula.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -35,7 +44,11 @@ pub fn csv_header<'a>(names: impl IntoIterator<Item = &'a str>, formulas: Formul
 ///
 /// # Errors
 /// When a value has no text form. The error comes with the position of its column.
-pub fn csv_lines(batch: &RecordBatch, formulas: Formulas) -> Result<String, (usize, ArrowError)> {
+pub fn csv_lines(
+    batch: &RecordBatch,
+    formulas: Formulas,
+    empty: EmptyString,
+) -> Result<String, (usize, ArrowError)> {
     let options = FormatOptions::new().with_display_error(false);
     let columns = batch.columns().iter().enumerate().map(|(position, column)| {
         let texts = ArrayFormatter::try_new(column, &options).map_err(|error| (position, error))?;
@@ -60,7 +73,9 @@ pub fn csv_lines(batch: &RecordBatch, formulas: Formulas) -> Result<String, (usi
             }
             text.clear();
             texts.value(row).write(&mut text).map_err(|error| (position, error))?;
-            push_csv_field(&mut out, &text, *formulas);
+            if !text.is_empty() || empty == EmptyString::Quoted || columns.len() == 1 {
+                push_csv_field(&mut out, &text, *formulas);
+            }
         }
         out.push('\n');
     }
