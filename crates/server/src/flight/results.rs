@@ -24,7 +24,7 @@ pub(super) fn as_sent(schema: &Schema) -> Schema {
     Arc::unwrap_or_clone(sent.expect("the encoder was given a schema"))
 }
 
-/// Returns the columns of what a statement that changes something answers.
+/// Returns the result schema of a write statement.
 pub(super) fn changed_schema() -> SchemaRef {
     Arc::new(Schema::new(vec![
         Field::new("statement", DataType::Utf8, false),
@@ -33,7 +33,8 @@ pub(super) fn changed_schema() -> SchemaRef {
     ]))
 }
 
-/// Returns the question whose answer is what a change came to: its rows can be asked for later, and as often as anybody likes.
+/// Returns a constant query that gives the result of a write, so that a client can fetch it later
+/// without repeating the write.
 pub(super) fn question_of(done: &Executed) -> String {
     let Executed { statement, count, index, rows: _ } = done;
     format!(
@@ -61,7 +62,7 @@ pub(super) fn sent_whole(
     Ok(sent(batch.schema(), stream::iter([Ok(batch)])))
 }
 
-/// Returns where an answer is to be had: here.
+/// Describes a result that is fetched from this server.
 pub(super) fn info(
     schema: &Schema,
     ticket: &Any,
