@@ -80,6 +80,7 @@ mod execute;
 mod fence;
 mod gaps;
 mod give_way;
+pub mod health;
 mod jobs;
 mod journal;
 mod keys;
