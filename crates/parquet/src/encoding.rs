@@ -36,7 +36,7 @@ pub(crate) fn choose(
 ) -> Result<Vec<(ColumnPath, Choice)>> {
     let mut choices = Vec::new();
     for (at, field) in schema.fields().iter().enumerate() {
-        let candidates = candidates(field.data_type());
+        let candidates = candidates(field.data_type(), recipe.writer_version);
         let columns: Vec<&ArrayRef> = first_rows.iter().map(|batch| batch.column(at)).collect();
         if candidates.is_empty() || has_few_values(&columns) {
             continue;
@@ -54,7 +54,7 @@ pub(crate) fn choose(
 
 /// The encodings worth a try, the one that reads fastest first.
 #[expect(clippy::wildcard_enum_match_arm, reason = "what is not named keeps the default")]
-fn candidates(data_type: &DataType) -> &'static [Choice] {
+fn candidates(data_type: &DataType, writer_version: u16) -> &'static [Choice] {
     const PLAIN: Choice = Choice::Direct(Encoding::PLAIN);
     match data_type {
         DataType::Int8
@@ -72,13 +72,17 @@ fn candidates(data_type: &DataType) -> &'static [Choice] {
         | DataType::Timestamp(_, _) => {
             &[PLAIN, Choice::Dictionary, Choice::Direct(Encoding::DELTA_BINARY_PACKED)]
         }
-        DataType::Float32 | DataType::Float64 => {
+        // The vectorized reader of Spark 4.0 rejects this encoding.
+        DataType::Float32 | DataType::Float64 if writer_version == 1 => {
             &[PLAIN, Choice::Dictionary, Choice::Direct(Encoding::BYTE_STREAM_SPLIT)]
         }
         DataType::Utf8 | DataType::LargeUtf8 | DataType::Binary | DataType::LargeBinary => {
             &[PLAIN, Choice::Dictionary, Choice::Direct(Encoding::DELTA_LENGTH_BYTE_ARRAY)]
         }
-        DataType::FixedSizeBinary(_) | DataType::Decimal128(_, _) => &[PLAIN, Choice::Dictionary],
+        DataType::Float32
+        | DataType::Float64
+        | DataType::FixedSizeBinary(_)
+        | DataType::Decimal128(_, _) => &[PLAIN, Choice::Dictionary],
         _ => &[],
     }
 }

@@ -41,11 +41,13 @@ pub enum Codec {
     Lz4Raw,
 }
 
-/// The only writer version there is.
+/// The first writer version, which every build supports.
 pub const WRITER_VERSION: u16 = 1;
+/// The latest writer version. Version 2 does not use `BYTE_STREAM_SPLIT`, which Spark 4.0 rejects.
+pub const WRITER_VERSION_MAX: u16 = 2;
 
 impl Recipe {
-    /// The recipe of a dataset whose owner chose none.
+    /// The default codec and row group size, with the first writer version.
     #[must_use]
     pub fn standard() -> Self {
         Self {
@@ -60,7 +62,7 @@ impl Recipe {
     /// # Errors
     /// `WriterVersion`, `CodecLevel` or `RowGroupRows`.
     pub fn check(&self) -> Result<()> {
-        if self.writer_version != WRITER_VERSION {
+        if !(WRITER_VERSION..=WRITER_VERSION_MAX).contains(&self.writer_version) {
             return Err(Error::WriterVersion { version: self.writer_version });
         }
         if !(ROW_GROUP_ROWS_MIN..=ROW_GROUP_ROWS_MAX).contains(&self.row_group_rows) {

@@ -72,11 +72,12 @@ fn rows_that_do_not_fit_are_refused_by_name() {
 fn recipes_that_this_build_cannot_follow_are_refused() {
     let good = Recipe::standard;
     let check = |recipe: Recipe| recipe.check().map_err(|error| error.to_string());
-    let version = check(Recipe { writer_version: 2, ..good() });
-    assert_eq!(
-        version,
-        Err("recipe names writer version 2, which this build does not have".into())
-    );
+    for writer_version in [0, 3] {
+        let expected =
+            format!("recipe names writer version {writer_version}, which this build does not have");
+        assert_eq!(check(Recipe { writer_version, ..good() }), Err(expected));
+    }
+    assert_eq!(check(Recipe { writer_version: 2, ..good() }), Ok(()));
     for level in [0, 23] {
         let refused = check(Recipe { codec: Codec::Zstd { level }, ..good() });
         assert_eq!(refused, Err(format!("recipe names zstd level {level}, outside 1 to 22")));
