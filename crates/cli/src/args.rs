@@ -9,15 +9,19 @@ use clap::{ArgAction, Args, Parser, Subcommand, ValueEnum};
 use crate::output::Format;
 
 mod bucket;
+mod delta_lake;
 mod export;
 mod log_format;
 mod peer;
+mod status;
 mod user;
 
 pub(crate) use bucket::{Bucket, NewBucket};
+pub(crate) use delta_lake::DeltaLake;
 pub(crate) use export::{Export, ExportFormat};
 pub(crate) use log_format::LogFormat;
 pub(crate) use peer::Peer;
+pub(crate) use status::Status;
 pub(crate) use user::{GrantRole, Role, RoleOrNone, User};
 
 /// What `--version` prints after the name.
@@ -129,7 +133,7 @@ pub(crate) enum Command {
     /// Check every digest, data file and log entry
     Verify,
     /// Say how the node is doing
-    Status,
+    Status(Status),
     /// Show what Alluvium promises, on real flights, with a crash in the middle
     Demo(Demo),
     /// Print the version
@@ -207,17 +211,6 @@ pub(crate) struct Founded {
     pub(crate) peer: Peer,
     #[command(flatten)]
     pub(crate) log: LogSize,
-}
-
-/// How other programs find the datasets in the buckets.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub(crate) enum DeltaLake {
-    /// They do not
-    Off,
-    /// As tables with deletion vectors, where rows of a file are hidden
-    Vectors,
-    /// As tables without: such files are rewritten first
-    Compacted,
 }
 
 /// What a node does when its state differs from that of the others.

@@ -58,7 +58,7 @@ pub(crate) async fn run(command: Command, settings: &Settings) -> Result<(), Fai
         | Command::Log(_)
         | Command::User(_)
         | Command::Bucket(_)
-        | Command::Status => {
+        | Command::Status(_) => {
             let backend = Backend::open(settings, Missing::Refuse).await?;
             let done = Box::pin(run_open(command, &backend, settings)).await;
             close(backend, done).await
@@ -76,7 +76,7 @@ async fn run_open(command: Command, backend: &Backend, settings: &Settings) -> R
         Command::Expire(expire) => maintain::expire(&expire, backend, settings).await,
         Command::Sql(sql) => sql::run(&sql, backend, settings).await,
         Command::Log(log) => observe::log(&log, backend, settings.output).await,
-        Command::Status => observe::status(backend, settings.output).await,
+        Command::Status(_) => observe::status(backend, settings.output).await,
         Command::User(user) => user::run(user, backend, settings).await,
         Command::Bucket(command) => Box::pin(bucket::run(command, backend, settings)).await,
         Command::Serve(_)
