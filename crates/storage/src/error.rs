@@ -17,8 +17,8 @@ pub enum Error {
     /// The key does not follow the grammar; nothing was touched.
     #[error("object key {key:?} is refused: {fault}")]
     Key { key: String, fault: KeyFault },
-    /// The address of a bucket is none.
-    #[error("{url:?} is no address of a bucket: {reason}")]
+    /// The URL of a bucket, or a setting of its client, is invalid.
+    #[error("cannot open bucket {url:?}: {reason}")]
     Url { url: String, reason: String },
     /// The disk or quota is full; nothing was published.
     #[error("no space left at {path} to {step}")]
@@ -42,8 +42,8 @@ pub enum Error {
     /// A directory that others write to, too, cannot be used at present.
     #[error("the bucket's directory {root} is away: {why}")]
     Away { root: PathBuf, why: &'static str },
-    /// The file of this node that is to have the keys of a store has none now.
-    #[error("the file with the keys, {path}: {reason}")]
+    /// This node's key file for a store is missing or invalid.
+    #[error("cannot use key file {path}: {reason}")]
     Keys { path: PathBuf, reason: String },
     /// A symbolic link stands where a directory or an object should.
     #[error("{path} is a symbolic link; a bucket follows none")]

@@ -55,10 +55,10 @@ fn read(path: &Path) -> Result<AwsCredential, String> {
     let plain = |error: io::Error| error.kind().to_string();
     let metadata = std::fs::metadata(path).map_err(plain)?;
     if !metadata.is_file() || BYTES_MAX < metadata.len() {
-        return Err("it is no file of keys".to_owned());
+        return Err(format!("it must be a regular file of at most {BYTES_MAX} bytes"));
     }
     if metadata.mode() & OTHERS != 0 {
-        return Err("others than its owner can read it".to_owned());
+        return Err("other users have access to it; run chmod 600 on it".to_owned());
     }
     let text = std::fs::read_to_string(path).map_err(plain)?;
     parse(&text)
@@ -71,13 +71,15 @@ pub(crate) fn parse(text: &str) -> Result<AwsCredential, String> {
         let found = lines.filter_map(|line| line.strip_prefix(name)?.strip_prefix('=')).next_back();
         found.map(|value| value.trim_matches(['"', '\'']).to_owned())
     };
-    // Whatever else is in a key cannot be sent: the client would end the process for it.
-    let is_sent = |value: &String| value.bytes().all(|byte| byte.is_ascii_graphic());
+    // `object_store` panics on a key that does not fit into a header.
+    let is_printable = |value: &String| value.bytes().all(|byte| byte.is_ascii_graphic());
     let legal = |name: &str| match value(name) {
-        Some(value) if !is_sent(&value) => Err(format!("its line {name}=.. is damaged")),
-        value => Ok(value),
+        Some(value) if !is_printable(&value) => {
+            Err(format!("{name} must be printable ASCII without spaces"))
+        }
+        value => Ok(value.filter(|value| !value.is_empty())),
     };
-    let needed = |name: &str| legal(name)?.ok_or_else(|| format!("it has no line {name}=.."));
+    let needed = |name: &str| legal(name)?.ok_or_else(|| format!("{name} is missing or empty"));
     Ok(AwsCredential {
         key_id: needed("AWS_ACCESS_KEY_ID")?,
         secret_key: needed("AWS_SECRET_ACCESS_KEY")?,
@@ -111,12 +113,14 @@ mod tests {
         };
         assert!(failure().await.contains("not found"));
         write(&path, "AWS_SECRET_ACCESS_KEY=hush\n", 0o600);
-        assert!(failure().await.contains("no line AWS_ACCESS_KEY_ID=.."));
+        assert!(failure().await.contains("AWS_ACCESS_KEY_ID is missing or empty"));
+        write(&path, "AWS_ACCESS_KEY_ID=\nAWS_SECRET_ACCESS_KEY=hush\n", 0o600);
+        assert!(failure().await.contains("AWS_ACCESS_KEY_ID is missing or empty"));
         let both = "# of the lake\nexport AWS_ACCESS_KEY_ID=me\nAWS_SECRET_ACCESS_KEY=\"hush\"\n";
         write(&path, both, 0o640);
-        assert!(failure().await.contains("others than its owner can read it"));
+        assert!(failure().await.contains("other users have access"));
         write(&path, &format!("{both}AWS_SESSION_TOKEN=hush\0\0\n"), 0o600);
-        assert!(failure().await.contains("AWS_SESSION_TOKEN=.. is damaged"));
+        assert!(failure().await.contains("AWS_SESSION_TOKEN must be printable"));
         write(&path, both, 0o600);
         let found = keys.get_credential().await.expect("reads");
         assert_eq!((found.key_id.as_str(), found.secret_key.as_str()), ("me", "hush"));

@@ -20,9 +20,28 @@ pub const STREAM_BLOCKS: u64 = 16;
 pub const ANSWER_MAX: Duration = Duration::from_secs(20);
 /// Bytes that a shared store takes or gives in a second, at least.
 pub const BYTES_PER_SECOND_MIN: u64 = 256 * 1024;
+/// Most retries of one request to S3. Callers retry on their own schedule beyond that.
+pub const S3_RETRIES_MAX: usize = 3;
+/// Time after which a request to S3 is no longer retried.
+pub const S3_RETRY_TIMEOUT: Duration = Duration::from_secs(30);
+/// Pause before the first retry of a request to S3.
+pub const S3_BACKOFF_FIRST: Duration = Duration::from_millis(100);
+/// Longest pause between retries of a request to S3.
+pub const S3_BACKOFF_MAX: Duration = Duration::from_secs(2);
+/// Largest object that is put to S3 in one request if the store supports multipart uploads.
+pub const SINGLE_PUT_BYTES_MAX: usize = 16 * 1024 * 1024;
+/// Size of each part of a multipart upload but the last.
+pub const PART_BYTES: usize = 8 * 1024 * 1024;
+/// Parts that are sent at once. They share the bandwidth, and each must finish within the timeout.
+pub const PARTS_IN_FLIGHT_MAX: usize = 2;
+/// Most keys in one bulk delete, as S3 limits them.
+pub const DELETE_BATCH_KEYS_MAX: usize = 1000;
 /// Most links followed when an error's sources are searched.
 pub const ERROR_CHAIN_MAX: usize = 64;
 
 const _: () = assert!(BLOCK_BYTES.is_power_of_two());
+// S3 takes at most 10,000 parts, each of at least 5 MiB.
+const _: () = assert!(5 * 1024 * 1024 <= PART_BYTES);
+const _: () = assert!(OBJECT_BYTES_MAX / PART_BYTES as u64 <= 10_000);
 const _: () = assert!(KEY_SEGMENT_BYTES_MAX < KEY_BYTES_MAX);
 const _: () = assert!(OBJECT_BYTES_MAX / BLOCK_BYTES as u64 <= u32::MAX as u64);

@@ -1,34 +1,39 @@
-//! Buckets of S3, and of what speaks its protocol.
+//! The client for Amazon S3 and compatible object stores.
 //!
-//! Must not: hold or print a credential; the variables that name them go to the client and nowhere else. Invariant: a put
-//! of this store that must be new is conditional at the server (`If-None-Match: *`), so two writers cannot both succeed.
+//! Must not print a credential. Invariant: a put-if-absent is conditional at the server
+//! (`If-None-Match: *`), also in a multipart upload, so two writers cannot both succeed.
+
+mod delete;
+mod multipart;
+mod prefix;
+mod settings;
+mod status;
+mod store;
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
 use object_store::path::Path;
-use object_store::prefix::PrefixStore;
-use object_store::{BackoffConfig, ClientConfigKey, ObjectStore, RetryConfig};
+use object_store::{BackoffConfig, ObjectStore, RetryConfig};
 use url::Url;
 
+use self::delete::SingleDelete;
+use self::multipart::ConditionalConnector;
+use self::prefix::PrefixResolver;
+use self::settings::Settings;
+use self::store::S3Store;
 use crate::error::{Error, Result};
 use crate::key_file::KeyFile;
+use crate::limits::{S3_BACKOFF_FIRST, S3_BACKOFF_MAX, S3_RETRIES_MAX, S3_RETRY_TIMEOUT};
 
-/// Tries after the first one; whoever calls tries again in his own time.
-const RETRIES_MAX: usize = 3;
-/// How long all tries of one request may take.
-const RETRY_FOR: Duration = Duration::from_secs(30);
-/// The names of variables that say how a bucket is reached begin so, as in other programs.
-const PREFIX: &str = "AWS_";
-
-/// Makes the store of `s3://BUCKET[/PREFIX]`. How it is reached and who asks is in `variables`, whose names are those that
-/// other programs take from the environment: `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_REGION`,
-/// `AWS_ENDPOINT_URL`, `AWS_ALLOW_HTTP` and others; without keys, the machine's own role is asked for them. Nothing is
-/// sent before the store is used.
+/// Opens the store at `s3://BUCKET[/PREFIX]`. No request is sent until the store is used.
+///
+/// `variables` has the settings under the names of the AWS environment variables:
+/// `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY`, `AWS_REGION`, `AWS_ENDPOINT_URL_S3`,
+/// `AWS_ENDPOINT_URL`, `AWS_ALLOW_HTTP` and others. Without keys, the client uses the role of the
+/// machine or container.
 ///
 /// # Errors
-/// `Url` when the address is not of that form, or a variable has no legal value.
+/// `Url` when the URL is not of that form or a variable is invalid. The message names the variable.
 pub fn open(
     url: &str,
     variables: impl IntoIterator<Item = (String, String)>,
@@ -36,69 +41,92 @@ pub fn open(
     open_with_keys(url, variables, None)
 }
 
-/// As [`open`], with the keys that a file has when they are needed, as lines of the same variables.
+/// As [`open`], but reads the keys from `key_file` (lines of `NAME=VALUE`) for each request.
 ///
 /// # Errors
-/// As [`open`]. That the file has no keys, or that others can read it, shows when the store is used.
+/// As [`open`]. An invalid key file is reported when the store is used.
 pub fn open_with_keys(
     url: &str,
     variables: impl IntoIterator<Item = (String, String)>,
     key_file: Option<&std::path::Path>,
 ) -> Result<Arc<dyn ObjectStore>> {
-    let (address, more) = url.split_at(url.find(['?', '#']).unwrap_or(url.len()));
-    if let Some((_, behind)) = url.rsplit_once('@') {
-        // Whatever stands before it would be shown wherever the address is.
-        let behind = if more.is_empty() { behind } else { "..." };
-        let reason = "a credential is no part of an address".to_owned();
-        return Err(Error::Url { url: format!("...@{behind}"), reason });
-    }
-    let refused = |reason: &str| Error::Url { url: address.to_owned(), reason: reason.to_owned() };
-    if !more.is_empty() {
-        // Other programs take keys there.
-        return Err(refused("it has more than a bucket and a prefix"));
-    }
-    let parsed = Url::parse(url).map_err(|error| refused(&error.to_string()))?;
-    if parsed.scheme() != "s3" {
-        return Err(refused("it does not begin with s3://"));
-    }
-    if parsed.port().is_some() {
-        return Err(refused("it has more than a bucket and a prefix"));
-    }
-    let bucket = parsed.host_str().filter(|host| !host.is_empty());
-    let bucket = bucket.ok_or_else(|| refused("it names no bucket"))?;
-    let prefix = Path::parse(parsed.path()).map_err(|error| refused(&error.to_string()))?;
-    let mut builder = AmazonS3Builder::new();
-    for (name, value) in variables {
-        let Some(key) = name.strip_prefix(PREFIX) else { continue };
-        let Ok(key) = key.to_ascii_lowercase().parse::<AmazonS3ConfigKey>() else { continue };
-        builder = builder.with_config(key, value);
-    }
-    let is_plain = builder
-        .get_config_value(&AmazonS3ConfigKey::Endpoint)
-        .is_some_and(|endpoint| endpoint.starts_with("http://"));
-    let allowed = builder.get_config_value(&AmazonS3ConfigKey::Client(ClientConfigKey::AllowHttp));
-    let is_allowed = allowed.is_some_and(|allowed| allowed == "true" || allowed == "1");
-    if is_plain && !is_allowed {
-        return Err(refused("its endpoint is not encrypted; AWS_ALLOW_HTTP=true allows that"));
-    }
+    let Address { bucket, literal, encoded } = Address::parse(url)?;
+    let refused = |reason| Error::Url { url: url.to_owned(), reason };
+    let settings = Settings::read(variables, &bucket, key_file.is_some()).map_err(refused)?;
+    let backoff = BackoffConfig {
+        init_backoff: S3_BACKOFF_FIRST,
+        max_backoff: S3_BACKOFF_MAX,
+        ..BackoffConfig::default()
+    };
+    let retry =
+        RetryConfig { backoff, max_retries: S3_RETRIES_MAX, retry_timeout: S3_RETRY_TIMEOUT };
+    let mut builder = settings
+        .builder()
+        .with_bucket_name(bucket)
+        .with_retry(retry)
+        .with_http_connector(ConditionalConnector);
     if let Some(path) = key_file {
         builder = builder.with_credentials(Arc::new(KeyFile::new(path)));
     }
-    let backoff = BackoffConfig {
-        init_backoff: Duration::from_millis(100),
-        max_backoff: Duration::from_secs(2),
-        ..BackoffConfig::default()
+    let client = builder.build().map_err(|error| refused(settings.explain(&error)))?;
+    let single_delete = SingleDelete::new(&settings, &client).map(Arc::new);
+    let at = |prefix| Arc::new(S3Store::new(client.clone(), prefix, single_delete.clone()));
+    if literal == encoded {
+        return Ok(at(literal));
+    }
+    Ok(Arc::new(PrefixResolver::new(at(literal), at(encoded))))
+}
+
+/// The parts of `s3://BUCKET[/PREFIX]`.
+struct Address {
+    bucket: String,
+    /// The prefix as it is written.
+    literal: Path,
+    /// The prefix as the path of a URL, with spaces and non-ASCII characters percent-encoded.
+    encoded: Path,
+}
+
+impl Address {
+    fn parse(url: &str) -> Result<Self> {
+        let (address, more) = url.split_at(url.find(['?', '#']).unwrap_or(url.len()));
+        if let Some((_, behind)) = url.rsplit_once('@') {
+            // What precedes the `@` may be a password, so the error leaves it out.
+            let behind = if more.is_empty() { behind } else { "..." };
+            let reason = "a credential is no part of an address".to_owned();
+            return Err(Error::Url { url: format!("...@{behind}"), reason });
+        }
+        let refused =
+            |reason: &str| Error::Url { url: address.to_owned(), reason: reason.to_owned() };
+        if !more.is_empty() {
+            // Other programs take keys in the query, so the error leaves it out.
+            return Err(refused("it has more than a bucket and a prefix"));
+        }
+        let parse = |url: &str| Url::parse(url).map_err(|error| refused(&error.to_string()));
+        let parsed = parse(url)?;
+        if parsed.scheme() != "s3" {
+            return Err(refused("it does not begin with s3://"));
+        }
+        if parsed.port().is_some() {
+            return Err(refused("it has more than a bucket and a prefix"));
+        }
+        let bucket = parsed.host_str().filter(|host| !host.is_empty());
+        let bucket = bucket.ok_or_else(|| refused("it names no bucket"))?.to_owned();
+        let invalid = |error: object_store::path::Error| refused(&error.to_string());
+        let encoded = Path::parse(parsed.path()).map_err(invalid)?;
+        let literal = Path::from_url_path(parse(&escape_percent(url))?.path()).map_err(invalid)?;
+        Ok(Self { bucket, literal, encoded })
+    }
+}
+
+/// Escapes each `%`, so that decoding the parsed URL undoes only what the parser encoded. Dot
+/// segments such as `%2e%2e` are left for the parser to resolve, as the check for nested buckets
+/// resolves them.
+fn escape_percent(url: &str) -> String {
+    let escape = |segment: &str| match segment.to_ascii_lowercase().replace("%2e", ".").as_str() {
+        "." | ".." => segment.to_owned(),
+        _ => segment.replace('%', "%25"),
     };
-    let retry = RetryConfig { backoff, max_retries: RETRIES_MAX, retry_timeout: RETRY_FOR };
-    let store = builder
-        .with_bucket_name(bucket)
-        .with_retry(retry)
-        .build()
-        .map_err(|error| refused(&error.to_string()))?;
-    Ok(match prefix.as_ref().is_empty() {
-        true => Arc::new(store),
-        false => Arc::new(PrefixStore::new(store, prefix)),
-    })
+    url.split('/').map(escape).collect::<Vec<_>>().join("/")
 }
 
 #[cfg(test)]
