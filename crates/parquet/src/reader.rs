@@ -3,9 +3,11 @@
 //! Must not: trust a length, a count or a page. Damaged bytes are a typed error, never a panic or fewer rows.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 
 use alluvium_stdx::spawn;
 use arrow::array::RecordBatch;
+use arrow::compute::concat_batches;
 use bytes::Bytes;
 use parquet::arrow::ProjectionMask;
 use parquet::arrow::arrow_reader::{
@@ -14,7 +16,7 @@ use parquet::arrow::arrow_reader::{
 };
 
 use crate::error::{Error, Result};
-use crate::limits::READ_BATCH_ROWS;
+use crate::limits::{READ_BATCH_ROWS, VERIFY_COLUMNS};
 use crate::rowhash::row_hash_sum;
 
 /// Which top-level columns to read.
@@ -64,7 +66,7 @@ pub fn verify(bytes: Bytes, expected_rows: u64) -> Result<Verified> {
     let footer = guarded(|| footer().map_err(Error::Decode))?;
     let groups = (0..footer.metadata().num_row_groups()).collect();
     let found = spawn::side_by_side("verify", spawn::workers(), groups, |group| {
-        verify_group(bytes.clone(), footer.clone(), group)
+        verify_group(&bytes, &footer, group)
     });
     let mut verified = Verified { rows: 0, hash_sum: 0 };
     for group in found {
@@ -78,19 +80,57 @@ pub fn verify(bytes: Bytes, expected_rows: u64) -> Result<Verified> {
     Err(Error::Rows { expected: expected_rows, found: verified.rows })
 }
 
-fn verify_group(bytes: Bytes, footer: ArrowReaderMetadata, group: usize) -> Result<Verified> {
-    let build = || {
-        let builder = ParquetRecordBatchReaderBuilder::new_with_metadata(bytes, footer);
-        let builder = builder.with_row_groups(vec![group]).with_batch_size(READ_BATCH_ROWS);
-        builder.build().map_err(Error::Decode)
-    };
+fn verify_group(bytes: &Bytes, footer: &ArrowReaderMetadata, group: usize) -> Result<Verified> {
+    let rows = footer.metadata().row_group(group).num_rows();
+    let is_one_batch = usize::try_from(rows).is_ok_and(|rows| rows <= READ_BATCH_ROWS);
+    if is_one_batch && VERIFY_COLUMNS < footer.schema().fields().len() {
+        let batch = guarded(|| read_wide_group(bytes, footer, group))?;
+        return Ok(Verified { rows: batch.num_rows() as u64, hash_sum: row_hash_sum(&batch)? });
+    }
     let mut verified = Verified { rows: 0, hash_sum: 0 };
-    for batch in (Batches { reader: Some(guarded(build)?) }) {
+    for batch in open_group(bytes, footer, group, ProjectionMask::all())? {
         let batch = batch?;
         verified.rows += batch.num_rows() as u64;
         verified.hash_sum = verified.hash_sum.wrapping_add(row_hash_sum(&batch)?);
     }
     Ok(verified)
+}
+
+/// Reads a short row group a few columns at a time. Each open column has its own decompressor,
+/// which takes more memory than the column's values.
+fn read_wide_group(
+    bytes: &Bytes,
+    footer: &ArrowReaderMetadata,
+    group: usize,
+) -> Result<RecordBatch> {
+    let schema = footer.schema();
+    let all: Vec<usize> = (0..schema.fields().len()).collect();
+    let mut columns = Vec::with_capacity(all.len());
+    for some in all.chunks(VERIFY_COLUMNS) {
+        let mask = ProjectionMask::roots(footer.parquet_schema(), some.iter().copied());
+        let batches = open_group(bytes, footer, group, mask)?.collect::<Result<Vec<_>>>()?;
+        let projected = Arc::new(schema.project(some).map_err(Error::Page)?);
+        let batch = concat_batches(&projected, &batches).map_err(Error::Page)?;
+        columns.extend_from_slice(batch.columns());
+    }
+    RecordBatch::try_new(Arc::clone(schema), columns).map_err(Error::Page)
+}
+
+fn open_group(
+    bytes: &Bytes,
+    footer: &ArrowReaderMetadata,
+    group: usize,
+    mask: ProjectionMask,
+) -> Result<Batches> {
+    let build = || {
+        ParquetRecordBatchReaderBuilder::new_with_metadata(bytes.clone(), footer.clone())
+            .with_row_groups(vec![group])
+            .with_projection(mask)
+            .with_batch_size(READ_BATCH_ROWS)
+            .build()
+            .map_err(Error::Decode)
+    };
+    Ok(Batches { reader: Some(guarded(build)?) })
 }
 
 fn build(bytes: Bytes, projection: &Projection) -> Result<ParquetRecordBatchReader> {

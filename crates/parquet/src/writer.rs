@@ -10,11 +10,13 @@ use alluvium_stdx::spawn;
 use arrow::array::RecordBatch;
 use arrow::datatypes::{FieldRef, Schema, SchemaRef};
 use bytes::Bytes;
+use parquet::arrow::ArrowSchemaConverter;
 use parquet::arrow::arrow_writer::{
     ArrowColumnChunk, ArrowColumnWriter, ArrowRowGroupWriterFactory, ArrowWriter,
     ArrowWriterOptions, compute_leaves,
 };
 use parquet::errors::ParquetError;
+use parquet::file::properties::WriterPropertiesPtr;
 use parquet::file::writer::SerializedFileWriter;
 
 use crate::canonical::Rechunker;
@@ -73,7 +75,6 @@ struct Output {
 
 struct Encoder {
     file: SerializedFileWriter<Vec<u8>>,
-    columns: ArrowRowGroupWriterFactory,
     row_groups: usize,
 }
 
@@ -140,8 +141,8 @@ impl Output {
         let schema = Arc::clone(&self.schema);
         let writer = ArrowWriter::try_new_with_options(Vec::new(), schema, options);
         let started = writer.and_then(ArrowWriter::into_serialized_writer);
-        let (file, columns) = started.map_err(Error::Encode)?;
-        self.encoder = Some(Encoder { file, columns, row_groups: 0 });
+        let (file, _all_columns) = started.map_err(Error::Encode)?;
+        self.encoder = Some(Encoder { file, row_groups: 0 });
         Ok(())
     }
 
@@ -167,18 +168,10 @@ impl Output {
     /// Encodes one row group, its columns side by side.
     fn encode(&mut self, chunks: &[RecordBatch]) -> Result<()> {
         let encoder = self.encoder.as_mut().expect("started before");
-        let writers = encoder.columns.create_column_writers(encoder.row_groups);
-        let mut writers = writers.map_err(Error::Encode)?.into_iter();
-        let first = chunks.first().expect("a row group has rows");
-        let mut columns = Vec::with_capacity(self.schema.fields().len());
-        for (field, column) in self.schema.fields().iter().zip(0..) {
-            let leaves = compute_leaves(field, first.column(column)).map_err(Error::Encode)?.len();
-            let own: Vec<ArrowColumnWriter> = writers.by_ref().take(leaves).collect();
-            columns.push((field, column, own));
-        }
-        assert!(writers.next().is_none(), "each leaf belongs to a column");
+        let properties = encoder.file.properties();
+        let columns: Vec<_> = self.schema.fields().iter().enumerate().collect();
         let encoded = spawn::side_by_side("encode", spawn::workers(), columns, |column| {
-            encode_column(chunks, column)
+            encode_column(chunks, column, properties)
         });
         let mut group = encoder.file.next_row_group().map_err(Error::Encode)?;
         for column in encoded {
@@ -208,8 +201,10 @@ impl Output {
 /// Encodes one column of a row group: its bytes depend on its own values alone.
 fn encode_column(
     chunks: &[RecordBatch],
-    (field, column, mut writers): (&FieldRef, usize, Vec<ArrowColumnWriter>),
+    (column, field): (usize, &FieldRef),
+    properties: &WriterPropertiesPtr,
 ) -> std::result::Result<Vec<ArrowColumnChunk>, ParquetError> {
+    let mut writers = leaf_writers(field, properties)?;
     for chunk in chunks {
         let leaves = compute_leaves(field, chunk.column(column))?;
         assert!(leaves.len() == writers.len(), "a type has as many leaves in every chunk");
@@ -218,6 +213,19 @@ fn encode_column(
         }
     }
     writers.into_iter().map(ArrowColumnWriter::close).collect()
+}
+
+/// Creates the writers for one column's leaves. A writer reserves over 1 MiB before its first value,
+/// and the file's own factory can only create those of all columns at once.
+fn leaf_writers(
+    field: &FieldRef,
+    properties: &WriterPropertiesPtr,
+) -> std::result::Result<Vec<ArrowColumnWriter>, ParquetError> {
+    let schema = Arc::new(Schema::new([Arc::clone(field)]));
+    let root = ArrowSchemaConverter::new().convert(&schema)?.root_schema_ptr();
+    let file = SerializedFileWriter::new(std::io::sink(), root, Arc::clone(properties))?;
+    // Only encryption uses the row group's index.
+    ArrowRowGroupWriterFactory::new(&file, schema).create_column_writers(0)
 }
 
 impl TableWriter for ParquetTableWriter {

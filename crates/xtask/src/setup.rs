@@ -34,6 +34,9 @@ const PYTHON_PINS: [(&str, &str); 14] = [
 /// What only the long tests and the benchmarks need.
 const LONG_PINS: [(&str, &str); 2] = [("tpchgen-cli", "4.0.0"), ("schemathesis", "4.32.5")];
 
+/// Spark, which reads our Parquet files in the full test run.
+const SPARK_PINS: [(&str, &str); 1] = [("pyspark", "4.0.5")];
+
 /// DuckDB with its reader of Delta Lake, which there is for this version only: it lies apart from the newer one.
 const DUCKDB_PINS: [(&str, &str); 3] =
     [("duckdb", "1.5.5"), ("duckdb-extensions", "1.5.5"), ("duckdb-extension-delta", "1.5.5")];
@@ -103,7 +106,7 @@ const POSTGRESQL: Need = Need {
 };
 const JAVA: Need = Need {
     package: "default-jdk-headless",
-    reason: "the tests compile a client of the JDBC driver",
+    reason: "the tests compile a client of the JDBC driver and run Spark",
     is_present: || child::probe("javac", &["-version"]).is_some(),
 };
 const JDBC: Need = Need {
@@ -140,6 +143,7 @@ pub(crate) fn test_tools(extent: Extent) -> Result<PathBuf> {
     system_packages(&[JAVA, JDBC])?;
     if given_python().is_none() {
         add_pins(&interpreter, &LONG_PINS)?;
+        add_pins(&interpreter, &SPARK_PINS)?;
         node_packages(&interpreter)?;
     }
     Ok(interpreter)

@@ -2,7 +2,12 @@
 
 mod damage;
 mod determinism;
+mod encodings;
+mod golden;
 mod interop;
+#[cfg(target_os = "linux")]
+mod memory;
 mod rowhash;
 mod rows;
 mod schema;
+mod slow;
