@@ -45,10 +45,14 @@ pub trait Machine: Debug + Send + Sync {
     }
 }
 
-/// Returns the variables of this process that are text.
+/// Returns the environment variables of this process that are valid UTF-8. An invalid value of an
+/// `AWS_*` variable is returned with replacement characters, so that it is refused and not ignored.
 pub fn variables() -> impl Iterator<Item = (String, String)> {
-    std::env::vars_os()
-        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
+    std::env::vars_os().filter_map(|(name, value)| {
+        let name = name.into_string().ok()?;
+        let is_kept = name.starts_with("AWS_") || value.to_str().is_some();
+        is_kept.then(|| (name, value.to_string_lossy().into_owned()))
+    })
 }
 
 fn key_file(place: &BucketPlace) -> Option<&Path> {
@@ -58,23 +62,26 @@ fn key_file(place: &BucketPlace) -> Option<&Path> {
     }
 }
 
-/// Returns the variables by which a place is reached: what it says itself goes before what the process was started with.
+/// Returns the client settings for a bucket. Its own options take precedence over `variables`.
 fn settings_of(
     place: &BucketPlace,
     variables: impl Iterator<Item = (String, String)>,
 ) -> Vec<(String, String)> {
-    let mut said = vec![];
-    if let Some(endpoint) = &place.endpoint {
-        said.push(("AWS_ENDPOINT_URL", endpoint.clone()));
-        said.push(("AWS_ALLOW_HTTP", place.allow_http.to_string()));
+    let mut own = vec![];
+    own.extend(place.endpoint.iter().map(|endpoint| ("AWS_ENDPOINT_URL", endpoint.clone())));
+    if place.endpoint.is_some() || place.allow_http {
+        own.push(("AWS_ALLOW_HTTP", place.allow_http.to_string()));
     }
-    said.extend(place.region.iter().map(|region| ("AWS_REGION", region.clone())));
-    let goes_before = |name: &str| {
-        let is_endpoint = place.endpoint.is_some() && name.starts_with("AWS_ENDPOINT");
-        is_endpoint || said.iter().any(|(said, _)| *said == name)
+    own.extend(place.region.iter().map(|region| ("AWS_REGION", region.clone())));
+    let is_overridden = |name: &str| {
+        let selects_endpoint = matches!(
+            name,
+            "AWS_ENDPOINT_URL_S3" | "AWS_ENDPOINT" | "AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"
+        );
+        (selects_endpoint && place.endpoint.is_some()) || own.iter().any(|(own, _)| *own == name)
     };
-    let mut all: Vec<_> = variables.filter(|(name, _)| !goes_before(name)).collect();
-    all.extend(said.into_iter().map(|(name, value)| (name.to_owned(), value)));
+    let mut all: Vec<_> = variables.filter(|(name, _)| !is_overridden(name)).collect();
+    all.extend(own.into_iter().map(|(name, value)| (name.to_owned(), value)));
     all
 }
 
@@ -140,5 +147,26 @@ mod tests {
         let other =
             "AWS_ENDPOINT=http://a AWS_ALLOW_HTTP=true AWS_ACCESS_KEY_ID=me AWS_REGION=here";
         assert_eq!(settings(&place(None)), other);
+    }
+
+    #[test]
+    fn the_endpoint_of_a_bucket_overrides_every_variable_that_selects_an_s3_endpoint() {
+        let names = |endpoint: Option<&str>| {
+            let place = BucketPlace {
+                url: "s3://lake".to_owned(),
+                endpoint: endpoint.map(str::to_owned),
+                region: None,
+                allow_http: true,
+                credentials: Credentials::Environment,
+            };
+            let variables =
+                ["ENDPOINT_URL_S3", "ENDPOINT_URL_STS", "IGNORE_CONFIGURED_ENDPOINT_URLS"];
+            let variables = variables.map(|name| (format!("AWS_{name}"), String::new()));
+            let settings = settings_of(&place, variables.into_iter()).into_iter();
+            settings.map(|(name, _)| name.replace("AWS_", "")).collect::<Vec<_>>().join(" ")
+        };
+        assert_eq!(names(Some("http://127.0.0.1:1")), "ENDPOINT_URL_STS ENDPOINT_URL ALLOW_HTTP");
+        let all = "ENDPOINT_URL_S3 ENDPOINT_URL_STS IGNORE_CONFIGURED_ENDPOINT_URLS ALLOW_HTTP";
+        assert_eq!(names(None), all);
     }
 }

@@ -6,9 +6,10 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use alluvium_materialize::object_key;
 use alluvium_state_machine::catalog;
-use alluvium_storage::DurableLocal;
 use alluvium_storage::place::directory;
+use alluvium_storage::{Bucket, DurableLocal};
 use alluvium_types::{
     BucketChange, BucketName, BucketPlace, Command, ErrorKind, LogIndex, Outcome, Rejection, Role,
     bucket_of,
@@ -16,7 +17,7 @@ use alluvium_types::{
 use futures::future;
 
 use crate::access::drawn;
-use crate::buckets::{is_in_memory, opening_of};
+use crate::buckets::{is_in_memory, opening_of, within};
 use crate::error::storage_kind;
 use crate::jobs::error_chain;
 use crate::node::Node;
@@ -64,6 +65,11 @@ fn untaken(error: Error) -> Error {
     if let Error::Storage(source) = error { PlaceFault::Unusable(source).into() } else { error }
 }
 
+fn is_foreign(error: &Error) -> bool {
+    let Error::Storage(source) = error else { return false };
+    matches!(**source, alluvium_storage::Error::WrongBucket { .. })
+}
+
 fn is_misnamed(error: &alluvium_storage::Error) -> bool {
     use alluvium_storage::Error as Storage;
     use object_store::Error as Store;
@@ -101,7 +107,8 @@ impl Node {
     /// Adds a bucket for all members, or says anew how one is reached. One that something is in stays where it is.
     ///
     /// The place is tried first, from this node: it must not be another cluster's, it must have the marker if files are in the bucket
-    /// already, and its store must refuse to put a new object over another one.
+    /// already, and its store must refuse to put a new object over another one. The bucket of the
+    /// cluster that this one was recovered from is accepted too; its marker keeps it read-only.
     ///
     /// # Errors
     /// [`Rejection::BucketExists`] when another place has the name and `replaces` is not said, or the node's settings have it;
@@ -137,10 +144,33 @@ impl Node {
         let bucket = self.config().machine.shared_bucket(name.as_str(), place)?;
         let opening = opening_of(self.view(), name.as_str())?;
         self.unless_stopping(async {
-            self.buckets().check_marker(&bucket, opening).await?;
-            bucket.try_conditional_put(u64::from_le_bytes(drawn())).await.map_err(Error::from)
+            match self.buckets().check_marker(&bucket, opening).await {
+                Ok(()) => Ok(bucket.try_conditional_put(u64::from_le_bytes(drawn())).await?),
+                Err(error) if is_foreign(&error) && self.has_attested_file(&bucket).await? => {
+                    Ok(())
+                }
+                Err(error) => Err(error),
+            }
         })
         .await
+    }
+
+    /// Returns whether `bucket` has a data file that this cluster's state expects in it. Under the
+    /// marker of another cluster, that identifies the bucket from before `cluster recover`, which
+    /// the datasets must be moved out of. Checks the newest file of each dataset.
+    async fn has_attested_file(&self, bucket: &Bucket) -> Result<bool, Error> {
+        for record in catalog::list(self.view(), LogIndex::MAX)? {
+            if bucket_of(&record.bucket) != bucket.name() {
+                continue;
+            }
+            let files = catalog::files(self.view(), record.dataset, LogIndex::MAX)?;
+            let Some(file) = files.iter().rfind(|file| file.attested().is_some()) else { continue };
+            let key = object_key(record.dataset, file.file, file.generation);
+            if within(bucket.clone(), &record.bucket)?.head(&key).await?.is_some() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Refuses a place that another bucket is in, or that is in one, before anything is tried there. The log has the last word.

@@ -4,7 +4,9 @@ use std::path::{Path, PathBuf};
 
 use alluvium_engine::{BucketInfo, Config, Node, RegisterOptions, SqlOptions};
 use alluvium_storage::suite::{self, Rounds};
+use alluvium_storage::{Bucket, BucketKind, Put};
 use alluvium_types::{BucketPlace, Credentials, ErrorKind};
+use bytes::Bytes;
 use serde_json::json;
 
 use crate::cluster::{Three, caller, check_same, data_files, rows, schema, until};
@@ -42,6 +44,81 @@ async fn museum_m19_a_store_of_s3_keeps_the_contract() {
     suite::run_shared(server.client(), 5, Rounds { races: 100, sequential: 100 }).await;
     let server = S3Server::start().await;
     suite::run_on_a_bad_day(server.client(), 9, 150).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_server_that_verifies_signatures_accepts_conditional_multipart_uploads() {
+    let server = S3Server::start().await;
+    let bucket = Bucket::over("lake", server.client(), BucketKind::Shared);
+    let (key, bytes) = ("large".into(), Bytes::from(vec![7; 17 * 1024 * 1024]));
+    assert_eq!(bucket.put_new(&key, bytes.clone()).await.expect("put"), Put::Created);
+    assert_eq!(server.answered("PART")["here/large"], 3);
+    assert_eq!(bucket.put_new(&key, bytes).await.expect("put"), Put::AlreadyIdentical);
+    assert_eq!((server.answered("PUT")["here/large"], server.open_uploads()), (1, 0));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_store_without_bulk_delete_holds_a_dataset_under_a_prefix_with_spaces_and_accents() {
+    let place = Place::new().await;
+    place.server.disable_bulk_delete();
+    let lake = Lake::new().await;
+    let url = "s3://lake/my données".to_owned();
+    let at = BucketPlace { url, ..place.server.place(&place.keys()) };
+    lake.node.put_bucket(&caller(), "lake", at, false).await.expect("add");
+    register_in_lake(&lake.node, "t").await.expect("register");
+    lake.node.append(&caller(), "t", vec![rows(0..10)]).await.expect("append");
+    lake.node.seal(&caller(), "t").await.expect("seal");
+    let (key, _) = place.server.data_files().await.pop_first().expect("a data file");
+    assert!(key.starts_with("my données/data/"), "{key}");
+    let lake = lake.restart().await;
+    assert_eq!(lake.number("SELECT sum(n) FROM t").await.expect("query"), 45);
+    lake.node.drop_dataset(&caller(), "t").await.expect("drop");
+    until("the files are deleted", || async { place.server.data_files().await.is_empty() }).await;
+}
+
+/// Follows the recovery guide in `docs/operations/cluster.md`.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_recovered_cluster_moves_its_datasets_out_of_the_old_bucket_and_never_writes_there() {
+    for is_in_settings in [false, true] {
+        let place = Place::new().await;
+        let mut three = Three::start_with(|mut config| {
+            let store = is_in_settings.then(|| ("lake".to_owned(), place.server.client()));
+            config.shared_buckets.extend(store);
+            config
+        })
+        .await;
+        if !is_in_settings {
+            place.add_to(&three.nodes[0]).await.expect("add");
+        }
+        register_in_lake(&three.nodes[0], "t").await.expect("register");
+        three.nodes[0].append(&caller(), "t", vec![rows(0..100)]).await.expect("append");
+        three.nodes[0].seal(&caller(), "t").await.expect("seal");
+        three.nodes[0].append(&caller(), "t", vec![rows(100..150)]).await.expect("append");
+        check_same(&three.nodes, 150, (0..150).sum()).await;
+        for _ in 0..3 {
+            three.close(0).await;
+        }
+        let (mut config, to) = (three.tuned[2].clone(), place.dir.path().join("recovered"));
+        let recovered = alluvium_engine::recover_directory(&config, Some(&to)).await;
+        assert_eq!(recovered.expect("recover").missing.len(), 1);
+        config.data_dir = to;
+        config.shared_buckets.clear();
+        let writes = || (place.server.answered("PUT"), place.server.answered("DELETE"));
+        let before = writes();
+        let node = Node::open(config).await.expect("open");
+        if is_in_settings {
+            place.add_to(&node).await.expect("add the bucket of the old cluster");
+        }
+        node.move_dataset(&caller(), "t", "local").await.expect("move");
+        node.give_up_bucket(&caller(), "lake").await.expect("remove");
+        place.add_to(&node).await.expect_err("no dataset needs the old bucket any more");
+        node.seal(&caller(), "t").await.expect("seal");
+        assert_eq!(writes(), before);
+        place.server.cut(true);
+        check_same(std::slice::from_ref(&node), 150, (0..150).sum()).await;
+        assert_eq!(node.verify().await.expect("verify").damage, Vec::<String>::new());
+        node.shutdown().await.expect("stop");
+    }
 }
 
 async fn register_in_lake(node: &Node, name: &str) -> Result<(), alluvium_engine::Error> {

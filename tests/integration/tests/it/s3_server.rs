@@ -13,9 +13,12 @@ use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _, PutMode, PutOptions};
 use s3s::auth::SimpleAuth;
 use s3s::dto::{
-    DeleteObjectsInput, DeleteObjectsOutput, DeletedObject, ETag, ETagCondition, GetObjectInput,
-    GetObjectOutput, HeadObjectInput, HeadObjectOutput, ListObjectsV2Input, ListObjectsV2Output,
-    Object, PutObjectInput, PutObjectOutput, StreamingBlob, Timestamp,
+    AbortMultipartUploadInput, AbortMultipartUploadOutput, CompleteMultipartUploadInput,
+    CompleteMultipartUploadOutput, CreateMultipartUploadInput, CreateMultipartUploadOutput,
+    DeleteObjectInput, DeleteObjectOutput, DeleteObjectsInput, DeleteObjectsOutput, DeletedObject,
+    ETag, ETagCondition, GetObjectInput, GetObjectOutput, HeadObjectInput, HeadObjectOutput,
+    ListObjectsV2Input, ListObjectsV2Output, Object, PutObjectInput, PutObjectOutput,
+    StreamingBlob, Timestamp, UploadPartInput, UploadPartOutput,
 };
 use s3s::service::S3ServiceBuilder;
 use s3s::{Body, S3, S3Error, S3Request, S3Response, S3Result, s3_error};
@@ -47,7 +50,13 @@ struct Served {
     /// Deletions wait while this is true; how many have come is beside it.
     is_keeping: Arc<watch::Sender<bool>>,
     deleting: Arc<watch::Sender<u64>>,
+    lacks_bulk_delete: Arc<watch::Sender<bool>>,
+    /// Multipart uploads by ID; `None` once one is completed or aborted.
+    uploads: Arc<watch::Sender<Vec<Option<Parts>>>>,
 }
+
+/// The parts of a multipart upload by number.
+type Parts = BTreeMap<i32, Vec<u8>>;
 
 impl S3Server {
     pub(crate) async fn start() -> Self {
@@ -67,6 +76,8 @@ impl S3Server {
             waiting: Arc::default(),
             is_keeping: Arc::default(),
             deleting: Arc::default(),
+            lacks_bulk_delete: Arc::default(),
+            uploads: Arc::default(),
         };
         let mut builder = S3ServiceBuilder::new(served.clone());
         builder.set_auth(SimpleAuth::from_single(ACCESS_KEY, SECRET_KEY));
@@ -112,6 +123,16 @@ impl S3Server {
     /// Lets puts overwrite what they were told to leave, or not again.
     pub(crate) fn be_careless(&self, careless: bool) {
         self.served.is_careless.send_replace(careless);
+    }
+
+    /// Makes `DeleteObjects` fail as not implemented.
+    pub(crate) fn disable_bulk_delete(&self) {
+        self.served.lacks_bulk_delete.send_replace(true);
+    }
+
+    /// Returns the number of multipart uploads that are neither completed nor aborted.
+    pub(crate) fn open_uploads(&self) -> usize {
+        self.served.uploads.borrow().iter().flatten().count()
     }
 
     /// Returns how often each key was answered well.
@@ -198,9 +219,64 @@ impl Served {
         }
     }
 
+    /// Calls `change` with the slot of a multipart upload. It returns `None` for a closed one.
+    fn with_upload<T>(
+        &self,
+        id: &str,
+        change: impl FnOnce(&mut Option<Parts>) -> Option<T>,
+    ) -> S3Result<T> {
+        let mut result = None;
+        self.uploads.send_modify(|uploads| {
+            result = id.parse::<usize>().ok().and_then(|id| uploads.get_mut(id)).and_then(change);
+        });
+        result.ok_or_else(|| s3_error!(NoSuchUpload))
+    }
+
+    /// Stores an object and returns its ETag.
+    async fn write(
+        &self,
+        key: String,
+        bytes: Vec<u8>,
+        if_none_match: Option<ETagCondition>,
+    ) -> S3Result<Option<ETag>> {
+        let mode = match if_none_match {
+            Some(ETagCondition::Any) if *self.is_careless.borrow() => PutMode::Overwrite,
+            Some(ETagCondition::Any) => PutMode::Create,
+            Some(_) => return Err(s3_error!(NotImplemented)),
+            None => PutMode::Overwrite,
+        };
+        let options = PutOptions { mode, ..PutOptions::default() };
+        let path = path_of(&key)?;
+        let put = self.store.put_opts(&path, bytes.into(), options).await.map_err(failed)?;
+        self.count("PUT", key);
+        Ok(put.e_tag.map(|tag| ETag::Strong(tag.trim_matches('"').to_owned())))
+    }
+
+    async fn delete(&self, key: &str) -> S3Result<()> {
+        match self.store.delete(&path_of(key)?).await {
+            Ok(()) | Err(object_store::Error::NotFound { .. }) => {}
+            Err(error) => return Err(failed(error)),
+        }
+        self.count("DELETE", key.to_owned());
+        Ok(())
+    }
+
     fn count(&self, method: &'static str, key: String) {
         *self.counts.lock().expect("no panic").entry((method, key)).or_default() += 1;
     }
+}
+
+fn path_of(key: &str) -> S3Result<Path> {
+    Path::parse(key).map_err(S3Error::internal_error)
+}
+
+async fn read_body(body: Option<StreamingBlob>) -> S3Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    let mut body = body.ok_or_else(|| s3_error!(IncompleteBody))?;
+    while let Some(part) = body.next().await {
+        bytes.extend_from_slice(&part.map_err(|error| S3Error::internal_error(Cut(error)))?);
+    }
+    Ok(bytes)
 }
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "all others are the server's fault")]
@@ -234,23 +310,68 @@ impl S3 for Served {
             let mut held = self.is_held.subscribe();
             held.wait_for(|held| !held).await.expect("the server lives");
         }
-        let mut bytes = Vec::new();
-        let mut body = input.body.ok_or_else(|| s3_error!(IncompleteBody))?;
-        while let Some(part) = body.next().await {
-            bytes.extend_from_slice(&part.map_err(|error| S3Error::internal_error(Cut(error)))?);
-        }
-        let mode = match input.if_none_match {
-            Some(ETagCondition::Any) if *self.is_careless.borrow() => PutMode::Overwrite,
-            Some(ETagCondition::Any) => PutMode::Create,
-            Some(_) => return Err(s3_error!(NotImplemented)),
-            None => PutMode::Overwrite,
-        };
-        let options = PutOptions { mode, ..PutOptions::default() };
-        let path = Path::from(input.key.as_str());
-        let put = self.store.put_opts(&path, bytes.into(), options).await.map_err(failed)?;
-        self.count("PUT", input.key);
-        let e_tag = put.e_tag.map(|tag| ETag::Strong(tag.trim_matches('"').to_owned()));
+        let e_tag =
+            self.write(input.key, read_body(input.body).await?, input.if_none_match).await?;
         Ok(S3Response::new(PutObjectOutput { e_tag, ..PutObjectOutput::default() }))
+    }
+
+    async fn create_multipart_upload(
+        &self,
+        request: S3Request<CreateMultipartUploadInput>,
+    ) -> S3Result<S3Response<CreateMultipartUploadOutput>> {
+        self.check(&request.input.bucket)?;
+        let mut output = CreateMultipartUploadOutput::default();
+        self.uploads.send_modify(|uploads| {
+            output.upload_id = Some(uploads.len().to_string());
+            uploads.push(Some(Parts::new()));
+        });
+        Ok(S3Response::new(output))
+    }
+
+    async fn upload_part(
+        &self,
+        request: S3Request<UploadPartInput>,
+    ) -> S3Result<S3Response<UploadPartOutput>> {
+        let input = request.input;
+        self.check(&input.bucket)?;
+        let part = (input.part_number, read_body(input.body).await?);
+        self.with_upload(&input.upload_id, |slot| slot.as_mut().map(|parts| parts.extend([part])))?;
+        self.count("PART", input.key);
+        let e_tag = Some(ETag::Strong(input.part_number.to_string()));
+        Ok(S3Response::new(UploadPartOutput { e_tag, ..UploadPartOutput::default() }))
+    }
+
+    async fn complete_multipart_upload(
+        &self,
+        request: S3Request<CompleteMultipartUploadInput>,
+    ) -> S3Result<S3Response<CompleteMultipartUploadOutput>> {
+        let input = request.input;
+        self.check(&input.bucket)?;
+        let parts = self.with_upload(&input.upload_id, |slot| slot.clone())?;
+        let bytes = Vec::from_iter(parts.into_values()).concat();
+        let e_tag = self.write(input.key, bytes, input.if_none_match).await?;
+        self.with_upload(&input.upload_id, Option::take)?;
+        let output =
+            CompleteMultipartUploadOutput { e_tag, ..CompleteMultipartUploadOutput::default() };
+        Ok(S3Response::new(output))
+    }
+
+    async fn abort_multipart_upload(
+        &self,
+        request: S3Request<AbortMultipartUploadInput>,
+    ) -> S3Result<S3Response<AbortMultipartUploadOutput>> {
+        self.check(&request.input.bucket)?;
+        self.with_upload(&request.input.upload_id, Option::take)?;
+        Ok(S3Response::new(AbortMultipartUploadOutput::default()))
+    }
+
+    async fn delete_object(
+        &self,
+        request: S3Request<DeleteObjectInput>,
+    ) -> S3Result<S3Response<DeleteObjectOutput>> {
+        self.check(&request.input.bucket)?;
+        self.delete(&request.input.key).await?;
+        Ok(S3Response::new(DeleteObjectOutput::default()))
     }
 
     async fn get_object(
@@ -259,7 +380,7 @@ impl S3 for Served {
     ) -> S3Result<S3Response<GetObjectOutput>> {
         let input = request.input;
         self.check(&input.bucket)?;
-        let path = Path::from(input.key.as_str());
+        let path = path_of(&input.key)?;
         let meta = self.store.head(&path).await.map_err(failed)?;
         let (range, content_range) = match input.range {
             Some(range) => {
@@ -289,7 +410,7 @@ impl S3 for Served {
     ) -> S3Result<S3Response<HeadObjectOutput>> {
         let input = request.input;
         self.check(&input.bucket)?;
-        let meta = self.store.head(&Path::from(input.key.as_str())).await.map_err(failed)?;
+        let meta = self.store.head(&path_of(&input.key)?).await.map_err(failed)?;
         let output = HeadObjectOutput {
             content_length: Some(i64::try_from(meta.size).expect("small")),
             e_tag: tag(&meta),
@@ -337,16 +458,15 @@ impl S3 for Served {
     ) -> S3Result<S3Response<DeleteObjectsOutput>> {
         let input = request.input;
         self.check(&input.bucket)?;
+        if *self.lacks_bulk_delete.borrow() {
+            return Err(s3_error!(NotImplemented));
+        }
         self.deleting.send_modify(|asked| *asked += 1);
         let mut kept = self.is_keeping.subscribe();
         kept.wait_for(|kept| !kept).await.expect("the server lives");
         let mut deleted = Vec::new();
         for object in input.delete.objects {
-            match self.store.delete(&Path::from(object.key.as_str())).await {
-                Ok(()) | Err(object_store::Error::NotFound { .. }) => {}
-                Err(error) => return Err(failed(error)),
-            }
-            self.count("DELETE", object.key.clone());
+            self.delete(&object.key).await?;
             deleted.push(DeletedObject { key: Some(object.key), ..DeletedObject::default() });
         }
         let output =
