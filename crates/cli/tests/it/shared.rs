@@ -1,7 +1,9 @@
 //! A bucket that all servers share, at a server of S3 that is not ours.
 
+use std::ffi::OsStr;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
+use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 
@@ -244,4 +246,40 @@ fn a_bucket_is_added_to_running_servers_by_one_command_and_removed_by_another() 
     assert!(used["message"].as_str().is_some_and(|said| said.contains("in use by cities")));
     dev.run_on(2, &["bucket", "move", "cities", "local"]).json();
     assert_eq!(dev.run_on(0, &all).json()["rows"], cities());
+}
+
+#[test]
+fn a_server_uses_the_s3_endpoint_variable_and_a_key_that_ends_in_a_newline() {
+    let moto = Moto::start();
+    moto.ask("PUT", "/lake");
+    let endpoint = format!("http://{}", moto.address);
+    let variables = [
+        ("AWS_ENDPOINT_URL_S3", endpoint.as_str()),
+        ("AWS_ENDPOINT_URL", "https://127.0.0.1:1"),
+        ("AWS_ALLOW_HTTP", "true"),
+        ("AWS_ACCESS_KEY_ID", "somebody\n"),
+        ("AWS_SECRET_ACCESS_KEY", "hush-hush\n"),
+    ];
+    let mut lake = Lake::embedded();
+    lake.start_server_under(&variables.map(|(name, value)| (name, Path::new(value))));
+    lake.json(&["bucket", "add", "lake", "s3://lake/my données"]);
+    lake.json(&[&REGISTER[..], &["--files-in", "lake"]].concat());
+    lake.json(&["append", "cities", &lake.file("cities.csv", CITIES)]);
+    lake.json(&["seal", "cities"]);
+    let files = moto.data_files();
+    assert!(files.len() == 1 && files[0].starts_with("my données/data/"), "{files:?}");
+    assert_eq!(lake.rows("SELECT id, name, area FROM cities ORDER BY id"), cities());
+}
+
+#[test]
+fn a_key_that_is_not_utf_8_is_refused_by_name() {
+    let root = tempfile::tempdir().expect("temporary directory");
+    let mut command = program(root.path());
+    reach(&mut command, "127.0.0.1:1");
+    command.env("AWS_SECRET_ACCESS_KEY", OsStr::from_bytes(b"hush\xff"));
+    command.args(["status", "-o", "json", "--bucket", "lake=s3://lake", "--data-dir"]);
+    let ran = crate::support::Ran::of(command.arg(root.path()).output().expect("it starts"));
+    let message = ran.error(2)["message"].to_string();
+    assert!(message.contains("AWS_SECRET_ACCESS_KEY is not valid UTF-8"), "{message}");
+    assert!(!ran.err.contains("hush"), "{}", ran.err);
 }
