@@ -1,8 +1,8 @@
-//! A dataset as a table of Delta Lake, for programs that read a bucket themselves.
+//! A dataset as a Delta Lake table, for engines that read the bucket directly.
 //!
-//! It is written from the state, beside the data files that it lists. Nothing of ours reads it: one that is lost is written
-//! again, and none decides what is true. Must not: show a table that is no query's answer. Invariant INV-O1: a version is
-//! an index of the log, and its rows are those that a query as of that index sees.
+//! The table is derived from the state and written beside the data files that it lists. No query
+//! reads it, and a lost one is written again. Invariant INV-O1: a version belongs to a log index,
+//! and its rows are those that a query as of that index sees.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use alluvium_parquet::StreamedFile;
 use alluvium_state_machine::record::FileRecord;
 use alluvium_state_machine::{View, catalog};
 use alluvium_storage::Bucket;
-use alluvium_storage::layout::outside::{DeltaLakeName, manifest_key};
+use alluvium_storage::layout::outside::DeltaLakeName;
 use alluvium_types::{Attested, DatasetKey, FileId, LogIndex, Schema, SchemaVersion};
 use arrow::array::RecordBatch;
 use bytes::Bytes;
@@ -22,13 +22,22 @@ mod actions;
 mod columns;
 mod cut;
 mod hidden;
+mod log;
 mod manifest;
+mod snapshot;
+mod vector;
+mod verify;
+mod writer;
 
 use cut::Cut;
 pub use hidden::HiddenRows;
+pub use verify::{DeltaLakeFinding, verify_delta_lake};
+pub use writer::{DeltaLakeFormat, DeltaLakeWriter};
 
 /// Versions that are kept, for readers that opened one of them.
 const VERSIONS_KEPT: usize = 4;
+/// The same with contiguous versions: a running query still needs their deletion vector files.
+const CONTIGUOUS_VERSIONS_KEPT: usize = 32;
 
 /// What other programs must know to read the tables.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,7 +60,8 @@ pub enum DeltaLakeTable {
         /// The files that it lists.
         files: BTreeSet<FileId>,
     },
-    /// The files are those of no one index: rows that are older than one of them, or than the columns, are in the log alone.
+    /// The next version needs a later log index: unsealed rows are older than a file or than the
+    /// schema, or the newest version already has this index.
     NeedsSeal,
     /// A file must be rewritten first, without rows that are hidden up to `cutoff`.
     NeedsCompaction {
@@ -62,66 +72,21 @@ pub enum DeltaLakeTable {
     },
 }
 
-/// Writes the table of a dataset, unless it is there already.
-///
-/// `versions` are those that were there, and `applied` says how far the metadata is: at least as far as that of whoever wrote them.
+/// Writes the table of a dataset with log indexes as versions: one [`DeltaLakeWriter::write`].
 ///
 /// # Errors
-/// As for a compaction: a file that is missing or damaged, when its hidden rows are looked for; else the bucket's.
+/// As [`DeltaLakeWriter::write`].
 pub async fn write_delta_lake(
     context: &FileContext,
     deleted: DeletedRows,
     known: &mut HiddenRows,
     (versions, applied): (Vec<u64>, &(dyn Fn() -> LogIndex + Sync)),
 ) -> Result<DeltaLakeTable, Error> {
-    let (view, key) = (context.view.as_ref(), context.key());
-    let Some(cut) = Cut::new(view, key, applied)? else { return Ok(DeltaLakeTable::NeedsSeal) };
-    let (at, dataset) = (cut.last, &cut.dataset);
-    let schema = catalog::schema(view, key, dataset.schema_version, LogIndex::MAX)?;
-    let needs = |file| DeltaLakeTable::NeedsCompaction { file, cutoff: at };
-    if let Some(file) = not_found_by_name(view, &cut, &schema)? {
-        return Ok(needs(file));
-    }
-    known.look(context, &cut.files, at).await?;
-    let hides = cut.files.iter().find(|record| known.of(record.file).is_some());
-    if let (DeletedRows::Rewritten, Some(record)) = (deleted, hides) {
-        return Ok(needs(record.file));
-    }
-    // What is above all that was ever applied is of a log that was given up.
-    let newest_applied = applied().0;
-    let (lost, kept): (Vec<u64>, Vec<u64>) =
-        versions.into_iter().partition(|version| newest_applied < *version);
-    let name = name_of(key);
-    let actions = actions::Table { dataset, schema: &schema, files: &cut.files }.actions(known);
-    let commit = actions::lines(&actions);
-    let newest = kept.last().copied();
-    if newest.is_some_and(|newest| at.0 < newest) {
-        // What is published here trails what the newest version was made of; nothing is known of its files.
-        return Ok(DeltaLakeTable::NeedsSeal);
-    }
-    let is_there = match newest {
-        Some(newest) => {
-            let found = context.bucket.get(name.commit(newest).path()).await?;
-            found.is_some_and(|found| found == commit)
-                && context.bucket.head(name.checkpoint(newest).path()).await?.is_some()
-        }
-        None => false,
-    };
-    let index = newest.filter(|_| is_there).map_or(at, LogIndex);
-    if !is_there {
-        // One of the same index has the same rows, in files that may go.
-        let checkpoint = file(&actions::checkpoint(&actions)?)?;
-        let manifest = manifest::rows(dataset, &name, &cut.files, at, known)?;
-        let manifest_key = manifest_key(dataset.name.as_str(), key.id.uuid());
-        context.bucket.put_outside(&name.checkpoint(at.0), checkpoint).await?;
-        context.bucket.put_outside(&manifest_key, file(&manifest)?).await?;
-        // The last, since it says on the next look that all is there.
-        context.bucket.put_outside(&name.commit(at.0), commit).await?;
-    }
-    let old = kept.into_iter().rev().filter(|kept| *kept != index.0).skip(VERSIONS_KEPT - 1);
-    delete(&context.bucket, &name, old.chain(lost)).await?;
-    let files = cut.files.iter().map(|record| record.file).collect();
-    Ok(DeltaLakeTable::At { index, schema_version: dataset.schema_version, files })
+    let mut writer = DeltaLakeWriter::new(DeltaLakeFormat::LogIndexes(deleted));
+    writer.hidden = std::mem::take(known);
+    let table = writer.write(context, versions, applied).await;
+    *known = writer.hidden;
+    table
 }
 
 /// Deletes the table of a dataset that is no more; its data files are left alone.
@@ -129,7 +94,10 @@ pub async fn write_delta_lake(
 /// # Errors
 /// The bucket's; the same call again is safe.
 pub async fn delete_delta_lake(bucket: &Bucket, dataset: DatasetKey) -> Result<(), Error> {
-    delete(bucket, &name_of(dataset), delta_lake_versions(bucket, dataset).await?).await
+    let name = name_of(dataset);
+    bucket.delete(name.last_checkpoint().path()).await?;
+    delete(bucket, &name, list_versions(bucket, &name).await?).await?;
+    Ok(bucket.clear(&name.vectors()).await?)
 }
 
 async fn delete(
@@ -153,7 +121,10 @@ fn name_of(dataset: DatasetKey) -> DeltaLakeName {
 /// # Errors
 /// The bucket's.
 pub async fn delta_lake_versions(bucket: &Bucket, dataset: DatasetKey) -> Result<Vec<u64>, Error> {
-    let name = name_of(dataset);
+    list_versions(bucket, &name_of(dataset)).await
+}
+
+async fn list_versions(bucket: &Bucket, name: &DeltaLakeName) -> Result<Vec<u64>, Error> {
     let listed = bucket.list_outside(&name.log()).await?;
     let mut versions: Vec<u64> = listed.iter().filter_map(|key| name.version(key)).collect();
     versions.sort_unstable();

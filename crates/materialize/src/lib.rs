@@ -33,8 +33,8 @@ mod tests;
 pub use compact::compact;
 pub use context::{FileContext, LogSource, object_key, parquet_recipe, storage_digest};
 pub use delta_lake::{
-    DeletedRows, DeltaLakeTable, HiddenRows, delete_delta_lake, delta_lake_versions,
-    write_delta_lake,
+    DeletedRows, DeltaLakeFinding, DeltaLakeFormat, DeltaLakeTable, DeltaLakeWriter, HiddenRows,
+    delete_delta_lake, delta_lake_versions, verify_delta_lake, write_delta_lake,
 };
 pub use deltas::read_delta;
 pub use error::{Error, LogError, Sums};

@@ -1,117 +1,99 @@
-//! The actions that make a table: as lines of JSON, and the same as rows of a checkpoint.
+//! The actions that describe a table, and their schema in a checkpoint.
 //!
-//! Source: "Actions", "Checkpoints" and "Deletion Vector Format" of the Delta transaction log protocol. Must not: ask more
-//! of readers than the table has. Invariant: both forms are of the same values, and these are a function of the state.
+//! Source: "Actions", "Table Features" and "Checkpoints" of the Delta protocol. Invariant: a table
+//! requires no reader feature that it has never used.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use alluvium_state_machine::record::{DatasetRecord, FileRecord};
-use alluvium_types::{DatasetKey, Schema};
 use arrow::array::RecordBatch;
 use arrow::datatypes::{DataType, Field, Fields, Schema as ArrowSchema};
-use bytes::Bytes;
-use roaring::{RoaringBitmap, RoaringTreemap};
 use serde_json::{Value, json};
 
+use super::attested;
 use super::columns::Columns;
-use super::hidden::HiddenRows;
-use super::{attested, file_name};
 use crate::Error;
 
-/// What begins a deletion vector.
-const VECTOR_MAGIC: u32 = 1_681_511_377;
+const VECTORS: &str = "deletionVectors";
+const LOCAL_TIME: &str = "timestampNtz";
 
-/// What is shown.
-pub(super) struct Table<'a> {
-    pub(super) dataset: &'a DatasetRecord,
-    pub(super) schema: &'a Schema,
-    pub(super) files: &'a [FileRecord],
+/// The table features that readers must support.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Features {
+    pub(super) has_vectors: bool,
+    has_local_time: bool,
 }
 
-impl Table<'_> {
-    /// Returns the whole table as actions.
-    pub(super) fn actions(&self, hidden: &HiddenRows) -> Vec<Value> {
-        let columns = Columns::new(self.schema);
-        let has_vectors = self.files.iter().any(|record| hidden.of(record.file).is_some());
-        let features: Vec<&str> = [
-            has_vectors.then_some("deletionVectors"),
-            columns.has_local_time.then_some("timestampNtz"),
-        ]
-        .into_iter()
-        .flatten()
-        .collect();
-        let protocol = match features.is_empty() {
+impl Features {
+    /// Returns the features that these columns and `add` actions use.
+    pub(super) fn needed(columns: &Columns, files: &BTreeMap<String, Value>) -> Self {
+        let has_vectors = files.values().any(|add| add.get("deletionVector").is_some());
+        Self { has_vectors, has_local_time: columns.has_local_time }
+    }
+
+    /// Returns the features that a `protocol` action lists.
+    pub(super) fn of(protocol: &Value) -> Self {
+        let listed = protocol["readerFeatures"].as_array();
+        let has = |feature: &str| listed.is_some_and(|all| all.iter().any(|one| one == feature));
+        Self { has_vectors: has(VECTORS), has_local_time: has(LOCAL_TIME) }
+    }
+
+    pub(super) fn union(self, other: Self) -> Self {
+        Self {
+            has_vectors: self.has_vectors || other.has_vectors,
+            has_local_time: self.has_local_time || other.has_local_time,
+        }
+    }
+
+    /// Returns the fields of the `protocol` action.
+    pub(super) fn protocol(self) -> Value {
+        let features =
+            [self.has_vectors.then_some(VECTORS), self.has_local_time.then_some(LOCAL_TIME)];
+        let features: Vec<&str> = features.into_iter().flatten().collect();
+        match features.is_empty() {
             true => json!({ "minReaderVersion": 1, "minWriterVersion": 2 }),
             false => json!({
                 "minReaderVersion": 3, "minWriterVersion": 7,
                 "readerFeatures": features, "writerFeatures": features,
             }),
-        };
-        let mut actions = vec![json!({ "protocol": protocol }), self.metadata(&columns)];
-        let dataset = self.dataset.dataset;
-        actions
-            .extend(self.files.iter().map(|record| add(dataset, record, hidden.of(record.file))));
-        actions
-    }
-
-    fn metadata(&self, columns: &Columns) -> Value {
-        let left_out = columns.left_out.join(", ");
-        let description = match columns.left_out.is_empty() {
-            true => "written by Alluvium: read it only".to_owned(),
-            false => format!(
-                "written by Alluvium: read it only. Delta Lake has no type for these columns: {left_out}"
-            ),
-        };
-        json!({ "metaData": {
-            "id": self.dataset.dataset.id.to_string(),
-            "name": self.dataset.name.as_str(),
-            "description": description,
-            "format": { "provider": "parquet", "options": {} },
-            "schemaString": columns.schema,
-            "partitionColumns": [],
-            "configuration": {},
-            "createdTime": self.dataset.registered_at_ms,
-        } })
+        }
     }
 }
 
-fn add(dataset: DatasetKey, record: &FileRecord, hidden: Option<&RoaringBitmap>) -> Value {
-    let attested = attested(record);
-    let mut add = json!({
-        "path": file_name(dataset, record),
-        "partitionValues": {},
-        "size": attested.digest.len_bytes,
-        // Files have no time: they never change.
-        "modificationTime": 0,
-        "dataChange": true,
-        "stats": json!({ "numRecords": attested.rows }).to_string(),
-    });
-    if let Some(hidden) = hidden {
-        add["deletionVector"] = vector(hidden);
-    }
-    json!({ "add": add })
-}
-
-/// Returns hidden rows as the protocol's portable bitmap, within the action itself.
-fn vector(hidden: &RoaringBitmap) -> Value {
-    let mut bytes = VECTOR_MAGIC.to_le_bytes().to_vec();
-    let hidden: RoaringTreemap = hidden.iter().map(u64::from).collect();
-    hidden.serialize_into(&mut bytes).expect("a vector takes all bytes");
-    let length = bytes.len();
-    bytes.resize(length.next_multiple_of(4), 0);
+/// Returns the fields of the `metaData` action.
+pub(super) fn metadata(dataset: &DatasetRecord, columns: &Columns) -> Value {
+    let left_out = columns.left_out.join(", ");
+    let description = match columns.left_out.is_empty() {
+        true => "written by Alluvium: read it only".to_owned(),
+        false => format!(
+            "written by Alluvium: read it only. Delta Lake has no type for these columns: {left_out}"
+        ),
+    };
     json!({
-        "storageType": "i",
-        "pathOrInlineDv": z85::encode(&bytes),
-        "sizeInBytes": length,
-        "cardinality": hidden.len(),
+        "id": dataset.dataset.id.to_string(),
+        "name": dataset.name.as_str(),
+        "description": description,
+        "format": { "provider": "parquet", "options": {} },
+        "schemaString": columns.schema,
+        "partitionColumns": [],
+        "configuration": {},
+        "createdTime": dataset.registered_at_ms,
     })
 }
 
-/// Returns the actions as a commit has them.
-pub(super) fn lines(actions: &[Value]) -> Bytes {
-    let said = json!({ "commitInfo": { "operation": "WRITE", "engineInfo": "alluvium" } });
-    let lines = std::iter::once(&said).chain(actions);
-    lines.map(|action| format!("{action}\n")).collect::<String>().into()
+/// Returns the fields of a file's `add` action, without a deletion vector.
+pub(super) fn add(path: &str, record: &FileRecord) -> Value {
+    let attested = attested(record);
+    json!({
+        "path": path,
+        "partitionValues": {},
+        "size": attested.digest.len_bytes,
+        // The state records no time for a file, which never changes.
+        "modificationTime": 0,
+        "dataChange": true,
+        "stats": json!({ "numRecords": attested.rows }).to_string(),
+    })
 }
 
 /// Returns the actions as a checkpoint has them.
@@ -190,23 +172,4 @@ fn map() -> DataType {
     let value = Field::new("value", DataType::Utf8, true);
     let entry = DataType::Struct(Fields::from(vec![key, value]));
     DataType::Map(Arc::new(Field::new("key_value", entry, false)), false)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_deletion_vector_is_the_protocol_s_bitmap_in_base_85() {
-        let vector = vector(&RoaringBitmap::from_iter([1_u32]));
-        // Made by hand from the protocol's text, and read back by three readers of Delta Lake.
-        let expected = json!({
-            "storageType": "i",
-            "pathOrInlineDv": "^Bg9^0rr910000000000iXQKl0rr91000005c8Xg0rr91",
-            "sizeInBytes": 34,
-            "cardinality": 1,
-        });
-        assert_eq!(vector["sizeInBytes"], expected["sizeInBytes"]);
-        assert_eq!(vector, expected);
-    }
 }

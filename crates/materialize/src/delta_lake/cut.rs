@@ -1,12 +1,13 @@
-//! An index at which everything that a query sees is in files.
+//! The newest log index at which every row that a query sees is in a live file.
 //!
-//! Must not: read the state at two indexes that a change may lie between and take them for one. Invariant: every row up to
-//! `last` that some tombstone did not take away is in one of the files, and no row above it is.
+//! Files are read as of one applied index, and the cost does not depend on retained history.
+//! Invariant: every row up to `last` that no tombstone hides is in the files, and no later row is.
 
 use alluvium_state_machine::record::{DatasetRecord, FileContent, FileRecord, FileState};
 use alluvium_state_machine::{View, catalog};
 use alluvium_types::{DatasetKey, LogIndex};
 
+use super::attested;
 use crate::Error;
 
 /// A dataset whose rows are all in files.
@@ -21,58 +22,59 @@ pub(super) struct Cut {
 }
 
 impl Cut {
-    /// Returns where the files of a dataset hold all of its rows; nothing while rows that are older than what a file was made
-    /// of are in the log alone.
+    /// Returns the cut of the files that are live at `applied`; `None` while unsealed rows are
+    /// older than one of those files or than the schema.
     pub(super) fn new(
         view: &dyn View,
         key: DatasetKey,
-        applied: &(dyn Fn() -> LogIndex + Sync),
+        applied: LogIndex,
     ) -> Result<Option<Self>, Error> {
-        let before = applied();
-        // Read before the files are: rows that come or are sealed meanwhile lie above what is found here.
-        let counters = catalog::counters(view, key)?;
-        let unplanned = match counters.unsealed_deltas {
-            0 => LogIndex(before.0.saturating_add(1)),
-            _ => counters.unsealed_first,
-        };
-        let files = catalog::files(view, key, LogIndex::MAX)?;
-        let unmade = files.iter().filter_map(|record| match (&record.state, &record.content) {
-            (FileState::Planned, FileContent::Seal { first, .. }) => Some(*first),
-            (FileState::Planned, FileContent::Compaction { .. })
-            | (FileState::Live(_) | FileState::Replaced { .. }, _) => None,
-        });
-        let in_log = unmade.min().map_or(unplanned, |first| first.min(unplanned));
-        let last = LogIndex(in_log.0.saturating_sub(1));
-        let reach = files.iter().map(|record| reach(record, &files)).max();
-        // Read behind the files: it may have expired or changed its columns meanwhile.
-        let newest = catalog::dataset(view, key, LogIndex::MAX)?.filter(|newest| !newest.dropped);
-        let Some(dataset) = newest else { return Ok(None) };
-        if last < reach.unwrap_or(LogIndex(0)).max(dataset.floor) {
+        let mut files = catalog::current_files(view, key, applied)?;
+        let unsealed = catalog::deltas_beside(view, key, &files, applied)?;
+        let last =
+            unsealed.first().map_or(applied, |(first, _)| LogIndex(first.0.saturating_sub(1)));
+        files.retain(FileRecord::is_live);
+        if files.iter().any(|record| last < first_listable(record))
+            || (last < applied && was_emptied(view, key, last, applied)?)
+        {
             return Ok(None);
         }
         let then = catalog::dataset(view, key, last)?;
-        if then.is_none_or(|then| then.schema_version != dataset.schema_version) {
-            return Ok(None);
-        }
-        let files: Vec<FileRecord> = files.into_iter().filter(FileRecord::is_live).collect();
-        Ok(Some(Self { last, dataset, files }))
+        // Read last: an expiry may have pruned what was read above.
+        let newest = catalog::dataset(view, key, LogIndex::MAX)?;
+        let dataset = newest.filter(|newest| {
+            let has_schema = then.is_some_and(|then| then.schema_version == newest.schema_version);
+            has_schema && !newest.dropped && newest.floor <= last
+        });
+        Ok(dataset.map(|dataset| Self { last, dataset, files }))
     }
 }
 
-/// Returns the index below which a file, or that it is no more, tells nothing of what a query saw.
-fn reach(record: &FileRecord, files: &[FileRecord]) -> LogIndex {
-    match &record.state {
-        FileState::Planned => LogIndex(0),
-        FileState::Live(attested) => record.folded_to.max(attested.last_index),
-        FileState::Replaced { since, .. } => {
-            let is_input = |other: &FileRecord| match &other.content {
-                FileContent::Compaction { inputs, .. } => {
-                    inputs.contains(&record.file) && other.attested().is_some()
-                }
-                FileContent::Seal { .. } => false,
-            };
-            // Where no row was left, no file says how far tombstones were folded.
-            if files.iter().any(is_input) { LogIndex(0) } else { *since }
+/// Returns the lowest index at which a table version can list a live file.
+///
+/// For every file of a load this is the index of its commit, so a version has all of them or none.
+pub(super) fn first_listable(record: &FileRecord) -> LogIndex {
+    record.folded_to.max(attested(record).last_index)
+}
+
+/// Returns whether rows that were in files at `last` went into a compaction that left no rows. No
+/// output file records how far that compaction folded tombstones.
+fn was_emptied(
+    view: &dyn View,
+    key: DatasetKey,
+    last: LogIndex,
+    applied: LogIndex,
+) -> Result<bool, Error> {
+    // The entry after `last` has the first unsealed rows; all earlier rows have a file by then.
+    for record in catalog::current_files(view, key, last.next())? {
+        if !record.is_live() && !matches!(record.content, FileContent::Seal { .. }) {
+            continue;
+        }
+        let mut next = Some(record.file);
+        while let Some(file) = next {
+            let Some(found) = catalog::file(view, key, file, applied)? else { return Ok(true) };
+            next = found.reserved_by.filter(|_| matches!(found.state, FileState::Replaced { .. }));
         }
     }
+    Ok(false)
 }

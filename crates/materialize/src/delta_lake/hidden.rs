@@ -56,12 +56,11 @@ impl HiddenRows {
         let Some(lowest) = self.by_file.values().map(|known| known.upto).min() else {
             return Ok(());
         };
-        let blocks = catalog::tombstones_after(
-            context.view.as_ref(),
-            context.key(),
-            lowest,
-            at.max(lowest),
-        )?;
+        // Below the retention floor the state cannot be read, but it keeps what these files need.
+        let readable = at.max(lowest).max(context.dataset.floor);
+        let mut blocks =
+            catalog::tombstones_after(context.view.as_ref(), context.key(), lowest, readable)?;
+        blocks.retain(|(index, _)| *index <= at);
         let newest = blocks.last().map_or(LogIndex(0), |(index, _)| *index);
         let tombstones = TombstoneIndex::from_blocks(&blocks);
         for record in files {
@@ -91,7 +90,8 @@ async fn find(
     let (mut found, mut start) = (RoaringBitmap::new(), 0_u32);
     for batch in batches.map_err(|source| parquet(record, source))? {
         let batch = batch.map_err(|source| parquet(record, source))?;
-        found.extend(tombstones.resolve(&keys, &batch, at)?.iter().map(|row| start + row));
+        let hidden = tombstones.resolve_after(&keys, &batch, record.folded_to, at)?;
+        found.extend(hidden.iter().map(|row| start + row));
         start += u32::try_from(batch.num_rows()).expect("a batch has fewer than 2^32 rows");
     }
     let rows = attested(record).rows;

@@ -2,7 +2,7 @@
 
 use alluvium_parquet::{Projection, read_file};
 use alluvium_stdx::Prng;
-use alluvium_storage::layout::outside::OutsideKey;
+use alluvium_storage::layout::outside::{OutsideKey, manifest_key};
 use alluvium_types::{
     Command, Compact, Evolve, Expire, FileId, LogIndex, Outcome, SchemaChange, Swept,
 };
@@ -14,6 +14,10 @@ use serde_json::Value;
 
 use super::*;
 use crate::tests::lake::{Lake, Row, row, rows_of};
+
+mod contiguous;
+mod findings;
+mod loads;
 
 fn write(lake: &Lake, deleted: DeletedRows, known: &mut HiddenRows, late: u64) -> DeltaLakeTable {
     // What is published trails what the metadata has.
@@ -48,30 +52,64 @@ fn get(lake: &Lake, key: &OutsideKey) -> Bytes {
     block_on(lake.bucket.get(key.path())).expect("reads").expect("there")
 }
 
+const INDEXES: DeltaLakeFormat = DeltaLakeFormat::LogIndexes(DeletedRows::Vectors);
+const CONTIGUOUS: DeltaLakeFormat = DeltaLakeFormat::Contiguous;
+
+fn try_publish(lake: &Lake, writer: &mut DeltaLakeWriter) -> DeltaLakeTable {
+    block_on(writer.write(&lake.context(), there(lake), &|| lake.last())).expect("writes")
+}
+
+/// Publishes the current state, with the seals that this takes, and returns the newest version.
+fn publish(lake: &mut Lake, writer: &mut DeltaLakeWriter) -> u64 {
+    for _ in 0..4 {
+        if let DeltaLakeTable::At { .. } = try_publish(lake, writer) {
+            return writer.published().expect("it is published");
+        }
+        let seal = Command::Seal(alluvium_types::Seal { dataset: lake.dataset });
+        if let Outcome::Sealed { file: Some(file), .. } = lake.send(seal, &Bytes::new()) {
+            make(lake, file);
+        }
+    }
+    panic!("the table is still not published");
+}
+
+fn findings(lake: &Lake, published: Option<u64>) -> Vec<DeltaLakeFinding> {
+    block_on(verify_delta_lake(&lake.context(), published, &|| lake.last())).expect("checks")
+}
+
+fn actions_of(lake: &Lake, version: u64) -> Vec<Value> {
+    let commit = get(lake, &name_of(lake.dataset).commit(version));
+    let lines = str::from_utf8(&commit).expect("text").lines();
+    lines.map(|line| serde_json::from_str(line).expect("JSON")).collect()
+}
+
+fn index_of(lake: &Lake, version: u64) -> LogIndex {
+    let actions = actions_of(lake, version);
+    LogIndex(actions.iter().find_map(|action| action["txn"]["version"].as_u64()).unwrap_or(version))
+}
+
 /// Returns the rows of a version as another program finds them.
 fn read(lake: &Lake, version: u64) -> Vec<Row> {
-    let commit = get(lake, &name_of(lake.dataset).commit(version));
-    let lines = std::str::from_utf8(&commit).expect("text").lines();
-    let actions: Vec<Value> = lines.map(|line| serde_json::from_str(line).expect("JSON")).collect();
+    let actions = actions_of(lake, version);
     let text = actions.iter().find_map(|action| action["metaData"]["schemaString"].as_str());
     let schema: Value = serde_json::from_str(text.expect("columns")).expect("JSON");
     let names = schema["fields"].as_array().expect("a list").iter();
     let names: Vec<&str> = names.filter_map(|field| field["name"].as_str()).collect();
-    if is_retained(lake, version) {
-        assert_eq!(names, columns_at(lake, LogIndex(version)), "version {version}");
+    let index = index_of(lake, version);
+    if is_retained(lake, index.0) {
+        assert_eq!(names, columns_at(lake, index), "version {version}");
     }
-    let mut rows = Vec::new();
+    let (name, mut rows) = (name_of(lake.dataset), Vec::new());
     for add in actions.iter().filter_map(|action| action.get("add")) {
-        let path = format!(
-            "{}/{}",
-            name_of(lake.dataset).directory(),
-            add["path"].as_str().expect("text")
-        );
+        let path = format!("{}/{}", name.directory(), add["path"].as_str().expect("text"));
         let bytes = block_on(lake.bucket.get(&path.into())).expect("reads").expect("there");
-        let vector = &add["deletionVector"]["pathOrInlineDv"];
-        let hidden = vector.as_str().map_or_else(RoaringTreemap::new, |text| {
-            let bytes = z85::decode(text).expect("base 85");
-            RoaringTreemap::deserialize_from(&bytes[4..]).expect("a bitmap")
+        let vector = &add["deletionVector"];
+        let hidden = vector["pathOrInlineDv"].as_str().map_or_else(RoaringTreemap::new, |text| {
+            let bitmap = match vector::file_id(vector) {
+                Some(id) => get(lake, &name.vector(id))[5..].to_vec(),
+                None => z85::decode(text).expect("base 85"),
+            };
+            RoaringTreemap::deserialize_from(&bitmap[4..]).expect("a bitmap")
         });
         let all = read_file(bytes, &Projection::All).expect("whole");
         let all = all.iter().flat_map(rows_of).zip(0_u64..);
@@ -101,6 +139,9 @@ fn provide(lake: &mut Lake, needed: &DeltaLakeTable) {
                 lake.seal();
             }
         }
+        // The applied index trailed the compaction of that file.
+        DeltaLakeTable::NeedsCompaction { file, .. }
+            if !lake.file(*file).is_some_and(|record| record.is_live()) => {}
         DeltaLakeTable::NeedsCompaction { file, cutoff } => {
             let (dataset, inputs, cutoff) = (lake.dataset, vec![*file], *cutoff);
             let command = Command::Compact(Compact { dataset, inputs, cutoff });
@@ -235,4 +276,61 @@ fn a_checkpoint_has_the_same_actions_as_the_commit() {
     let rows = read_file(manifest, &Projection::All).expect("a Parquet file").remove(0);
     let hidden = rows.column_by_name("rows_hidden").expect("a column");
     assert_eq!(hidden.as_primitive::<arrow::datatypes::UInt64Type>().value(0), 1);
+}
+
+#[test]
+fn an_insert_during_a_compaction_does_not_overwrite_a_version() {
+    let (mut lake, mut known) = (Lake::new(), HiddenRows::default());
+    for key in [b"a", b"b"] {
+        lake.append(&[row(key, "1")]);
+        lake.seal();
+    }
+    let compaction = lake.plan_compaction();
+    // The unsealed row keeps the table at the index before it.
+    lake.append(&[row(b"c", "1")]);
+    write(&lake, DeletedRows::Vectors, &mut known, 0);
+    let (name, first) = (name_of(lake.dataset), there(&lake)[0]);
+    let objects =
+        |lake: &Lake| [name.commit(first), name.checkpoint(first)].map(|key| get(lake, &key));
+    let before = objects(&lake);
+
+    make(&mut lake, compaction.file);
+    let needed = write(&lake, DeletedRows::Vectors, &mut known, 0);
+    assert_eq!(needed, DeltaLakeTable::NeedsSeal);
+    provide(&mut lake, &needed);
+    write(&lake, DeletedRows::Vectors, &mut known, 0);
+    assert_eq!(there(&lake), [first, lake.last().0]);
+    assert_eq!(objects(&lake), before);
+    assert_eq!(read(&lake, lake.last().0), lake.expected(lake.last()));
+}
+
+#[test]
+fn tombstones_up_to_the_commit_of_a_load_hide_none_of_its_rows() {
+    let mut lake = Lake::new();
+    lake.append(&[row(b"a", "older")]);
+    let older = lake.seal();
+    lake.append(&[row(b"a", "loaded"), row(b"b", "loaded")]);
+    let loaded = lake.seal();
+    lake.tombstone(&[b"a"]);
+    // As a load leaves it: the rows have indexes below that of its commit.
+    let loaded = FileRecord { folded_to: lake.last(), ..loaded };
+    lake.tombstone(&[b"b"]);
+    let (mut known, files) = (HiddenRows::default(), [older, loaded]);
+    block_on(known.look(&lake.context(), &files, lake.last())).expect("reads");
+    let hidden = |record: &FileRecord| known.of(record.file).map(|rows| rows.iter().collect());
+    assert_eq!(files.each_ref().map(hidden), [Some(vec![0]), Some(vec![1])]);
+}
+
+#[test]
+fn a_compaction_that_leaves_no_rows_is_not_shown_at_an_earlier_index() {
+    let (mut lake, mut writer) = (Lake::new(), DeltaLakeWriter::new(CONTIGUOUS));
+    lake.append(&[row(b"a", "1")]);
+    let seal = lake.plan_seal();
+    lake.append(&[row(b"b", "unsealed")]);
+    make(&mut lake, seal.file);
+    lake.tombstone(&[b"a"]);
+    assert_eq!(lake.compact(), None);
+    assert_eq!(try_publish(&lake, &mut writer), DeltaLakeTable::NeedsSeal);
+    let version = publish(&mut lake, &mut writer);
+    assert_eq!(read(&lake, version), lake.expected(lake.last()));
 }

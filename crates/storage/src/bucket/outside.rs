@@ -1,7 +1,7 @@
 //! What a bucket holds for other programs: the only objects that are replaced, and listed beside the copies of `rescue`.
 //!
-//! Must not: touch what the log decides; an [`OutsideKey`] names nothing of that. Invariant: nothing of ours reads what is
-//! put here, but to see whether it is there already.
+//! Must not: touch what the log decides; an [`OutsideKey`] names nothing of that. Invariant: no query reads what is put
+//! here.
 
 use std::collections::BTreeMap;
 

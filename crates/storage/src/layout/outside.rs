@@ -1,7 +1,7 @@
-//! Names of what other programs read: a table of Delta Lake beside a dataset's data files, and a manifest of it.
+//! Object keys for outside readers: a dataset's Delta Lake log, deletion vectors and manifest.
 //!
-//! Must not: name anything that a node of ours reads. Invariant: no key here is that of a data file or of a marker, so
-//! that one that is replaced or deleted takes no row away.
+//! No query reads these objects. Invariant: no key here is that of a data file or of a marker, so
+//! replacing or deleting one loses no row.
 
 use object_store::path::Path;
 use uuid::Uuid;
@@ -12,6 +12,9 @@ use super::{DATA_DIR, check_key};
 const LOG_DIR: &str = "_delta_log";
 const COMMIT_SUFFIX: &str = ".json";
 const CHECKPOINT_SUFFIX: &str = ".checkpoint.parquet";
+const LAST_CHECKPOINT: &str = "_last_checkpoint";
+const VECTOR_PREFIX: &str = "deletion_vector_";
+const VECTOR_SUFFIX: &str = ".bin";
 const MANIFEST_DIR: &str = "_catalog/manifests";
 const MANIFEST_SUFFIX: &str = ".parquet";
 
@@ -29,6 +32,33 @@ impl OutsideKey {
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.0
+    }
+}
+
+/// The UUID in the name of a deletion vector file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct VectorId {
+    /// The table version that it was written for: the UUID's first eight bytes.
+    pub version: u64,
+    /// A hash of the vector: the last eight bytes.
+    pub hash: u64,
+}
+
+impl VectorId {
+    /// The subdirectory of a table that holds these files; the protocol's "random prefix".
+    pub const PREFIX: &str = "dv";
+
+    /// Returns the ID whose UUID has these bytes.
+    #[must_use]
+    pub fn from_bytes(bytes: [u8; 16]) -> Self {
+        let (version, hash) = Uuid::from_bytes(bytes).as_u64_pair();
+        Self { version, hash }
+    }
+
+    /// Returns the bytes of the UUID.
+    #[must_use]
+    pub fn to_bytes(self) -> [u8; 16] {
+        Uuid::from_u64_pair(self.version, self.hash).into_bytes()
     }
 }
 
@@ -65,6 +95,33 @@ impl DeltaLakeName {
     #[must_use]
     pub fn checkpoint(&self, version: u64) -> OutsideKey {
         OutsideKey::new(Path::from(format!("{}/{version:020}{CHECKPOINT_SUFFIX}", self.log())))
+    }
+
+    /// Returns the key of the object that names the newest checkpoint.
+    #[must_use]
+    pub fn last_checkpoint(&self) -> OutsideKey {
+        OutsideKey::new(self.log().join(LAST_CHECKPOINT))
+    }
+
+    /// Returns the directory of the deletion vector files.
+    #[must_use]
+    pub fn vectors(&self) -> Path {
+        self.directory().join(VectorId::PREFIX)
+    }
+
+    /// Returns the key of a deletion vector file.
+    #[must_use]
+    pub fn vector(&self, id: VectorId) -> OutsideKey {
+        let uuid = Uuid::from_bytes(id.to_bytes());
+        OutsideKey::new(self.vectors().join(format!("{VECTOR_PREFIX}{uuid}{VECTOR_SUFFIX}")))
+    }
+
+    /// Returns the ID of the deletion vector file that has this key.
+    #[must_use]
+    pub fn vector_id(&self, key: &Path) -> Option<VectorId> {
+        let uuid = key.filename()?.strip_prefix(VECTOR_PREFIX)?.strip_suffix(VECTOR_SUFFIX)?;
+        let id = VectorId::from_bytes(Uuid::try_parse(uuid).ok()?.into_bytes());
+        (self.vector(id).path() == key).then_some(id)
     }
 
     /// Returns the version that an object of [`DeltaLakeName::log`] is of.
@@ -142,6 +199,17 @@ mod tests {
             assert_eq!(table().version(&key), None, "{other}");
         }
         assert_eq!(table().version(&file), None);
+    }
+
+    #[test]
+    fn a_deletion_vector_file_has_the_protocol_s_name_and_is_no_data_file() {
+        let id = VectorId { version: 7, hash: 0xaaf6_d3fe_2512_ff61 };
+        let key = table().vector(id);
+        let name = "deletion_vector_00000000-0000-0007-aaf6-d3fe2512ff61.bin";
+        assert_eq!(key.path().as_ref(), format!("{}/dv/{name}", table().directory()));
+        assert_eq!(table().vector_id(key.path()), Some(id));
+        assert_eq!(table().vector_id(&table().directory().join(name)), None);
+        DataFileName::parse(key.path()).expect_err("it is no data file");
     }
 
     #[test]
