@@ -8,21 +8,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use alluvium_materialize::{
-    DeletedRows, DeltaLakeTable, HiddenRows, delete_delta_lake, delta_lake_versions,
-    write_delta_lake,
-};
+use alluvium_materialize::{DeletedRows, DeltaLakeFormat, delete_delta_lake};
 use alluvium_state_machine::catalog;
-use alluvium_state_machine::record::{DatasetRecord, FileContent, FileRecord, FileState};
+use alluvium_state_machine::record::DatasetRecord;
 use alluvium_storage::layout::outside::{listed_manifest, manifest_key, manifests};
-use alluvium_types::{Command, Compact, DatasetKey, FileId, LogIndex, SchemaVersion, Seal};
+use alluvium_types::{DatasetKey, FileId, LogIndex};
 use futures::FutureExt as _;
 use tokio::sync::{Notify, watch};
 
+use crate::Error;
 use crate::buckets::is_shared;
 use crate::jobs::error_chain;
 use crate::node::Node;
-use crate::{Caller, Error};
+
+mod table;
+mod verify;
+
+use table::Written;
 
 /// The shortest and the longest pause between two looks at all datasets.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -33,13 +35,6 @@ const TIDY_AGAIN: Duration = Duration::from_secs(300);
 const REST: u32 = 20;
 /// How long the deletion of objects waits for a table that does not list them.
 const HELD_MAX: Duration = Duration::from_secs(60);
-/// Between two seals that a table asks for.
-const SEAL_AGAIN: Duration = Duration::from_secs(2);
-/// How long a compaction that came to nothing rests, and how often that doubles.
-const COMPACT_AGAIN: Duration = Duration::from_secs(30);
-const COMPACT_DOUBLINGS: u32 = 7;
-/// Actor of commands that a table needs.
-const ACTOR: &str = "alluvium";
 
 /// Whether other programs find the datasets in the buckets, as tables of Delta Lake.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -51,13 +46,17 @@ pub enum DeltaLake {
     Vectors,
     /// Without: such files are compacted first, for programs that know no deletion vectors.
     Compacted,
+    /// As `Vectors`, but with contiguous version numbers instead of log indexes, a
+    /// `_last_checkpoint`, and deletion vectors in files. Each commit records its log index.
+    Contiguous,
 }
 
 impl DeltaLake {
-    fn deleted_rows(self) -> DeletedRows {
+    fn format(self) -> DeltaLakeFormat {
         match self {
-            Self::Compacted => DeletedRows::Rewritten,
-            Self::Off | Self::Vectors => DeletedRows::Vectors,
+            Self::Compacted => DeltaLakeFormat::LogIndexes(DeletedRows::Rewritten),
+            Self::Off | Self::Vectors => DeltaLakeFormat::LogIndexes(DeletedRows::Vectors),
+            Self::Contiguous => DeltaLakeFormat::Contiguous,
         }
     }
 }
@@ -76,6 +75,19 @@ struct Listed {
     files: BTreeMap<DatasetKey, BTreeSet<FileId>>,
     /// Datasets with objects that wait, since when, and in which bucket.
     held: BTreeMap<DatasetKey, (u64, String)>,
+    /// The bucket and the last complete version of each table that this node writes.
+    published: BTreeMap<DatasetKey, (String, u64)>,
+    /// Tables in which `verify` found a problem.
+    repairs: BTreeMap<DatasetKey, Repair>,
+}
+
+/// How a table's log is repaired; the later variant includes the earlier.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Repair {
+    /// `_last_checkpoint` is written again.
+    LastCheckpoint,
+    /// A new version replaces the newest one.
+    NewVersion,
 }
 
 impl DeltaLakeTables {
@@ -88,6 +100,15 @@ impl DeltaLakeTables {
             listed.files.remove(&key);
             listed.held.remove(&key);
         });
+        self.forget_log(key);
+    }
+
+    /// Forgets the versions of a table, because this node no longer writes that log.
+    fn forget_log(&self, key: DatasetKey) {
+        self.with(|listed| {
+            listed.published.remove(&key);
+            listed.repairs.remove(&key);
+        });
     }
 
     /// Takes note of what a table lists now; says whether somebody waits for that.
@@ -96,39 +117,6 @@ impl DeltaLakeTables {
             listed.files.insert(key, files);
             listed.held.remove(&key).is_some()
         })
-    }
-}
-
-/// What a table shows.
-#[derive(Debug, Clone, PartialEq, Eq)]
-struct Shows {
-    schema_version: SchemaVersion,
-    files: BTreeSet<FileId>,
-    /// Keys ever hidden, when the rows were last all in files: a deletion alone makes no file.
-    keys_hidden: u64,
-}
-
-/// What is known of a table.
-#[derive(Debug, Default)]
-struct Written {
-    bucket: String,
-    shows: Option<Shows>,
-    hidden: HiddenRows,
-    /// When it may be looked at again, by the monotonic clock.
-    rests_until_ns: u64,
-    /// When the log may be asked for a seal again.
-    seals_from_ns: u64,
-    /// When it may be asked again for a compaction, and for which files it was how often.
-    compacts_from_ns: u64,
-    asked: (BTreeSet<FileId>, u32),
-    /// The last failure, so that it is told once.
-    failure: String,
-}
-
-impl Written {
-    /// Says whether the table was written to another bucket.
-    fn is_elsewhere(&self, bucket: &str) -> bool {
-        !self.bucket.is_empty() && self.bucket != bucket
     }
 }
 
@@ -208,13 +196,18 @@ impl Writer {
 
     async fn show(&mut self, node: &Node, dataset: &DatasetRecord) -> u64 {
         let key = dataset.dataset;
-        if self.tables.get(&key).is_some_and(|table| table.is_elsewhere(&dataset.bucket)) {
+        if self.tables.get(&key).is_some_and(|table| table.bucket != dataset.bucket) {
             // It was moved: the table before goes with the files before, and its manifest is tidied.
             let before = self.tables.remove(&key).map(|table| table.bucket);
             self.dropped_in.extend(before);
             self.is_tidy = false;
+            node.jobs().delta_lake().forget_log(key);
         }
-        let table = self.tables.entry(key).or_default();
+        let new = || Written::new(&dataset.bucket, node.config().delta_lake.format());
+        let table = self.tables.entry(key).or_insert_with(new);
+        if let Some(repair) = node.jobs().delta_lake().with(|listed| listed.repairs.remove(&key)) {
+            table.repair(repair);
+        }
         let began = node.clock().monotonic_ns();
         // One that cannot be written holds nothing up after a while, and has its rests again.
         let is_new = |(since, _): &(u64, String)| began < since.saturating_add(nanos(HELD_MAX));
@@ -223,7 +216,6 @@ impl Writer {
         if began < table.rests_until_ns && !is_due {
             return 0;
         }
-        table.bucket.clone_from(&dataset.bucket);
         let tried = node.show(dataset, table).await;
         let took = node.clock().monotonic_ns().saturating_sub(began);
         let wrote = match &tried {
@@ -276,6 +268,7 @@ impl Writer {
                 continue;
             }
             self.tables.remove(&key);
+            node.jobs().delta_lake().forget_log(key);
             self.is_tidy = false;
             if node.jobs().delta_lake().note(key, BTreeSet::new()) {
                 node.jobs().wake();
@@ -309,112 +302,6 @@ impl Node {
             });
             held.0.saturating_add(nanos(HELD_MAX)) <= now
         })
-    }
-
-    /// Writes the table of a dataset if it changed since; says whether that was tried.
-    async fn show(&self, dataset: &DatasetRecord, table: &mut Written) -> Result<bool, Error> {
-        let key = dataset.dataset;
-        let counters = catalog::counters(self.view(), key)?;
-        if self.applied() < counters.changed_at {
-            // The metadata is ahead of what is published, so a table now would lack what its counters have.
-            return Ok(false);
-        }
-        let files = catalog::files(self.view(), key, LogIndex::MAX)?;
-        let live = files.iter().filter(|file| file.is_live()).map(|file| file.file);
-        let shown_keys = table.shows.as_ref().map_or(0, |shows| shows.keys_hidden);
-        let is_sealed = counters.unsealed_deltas == 0;
-        let keys_hidden = if is_sealed { counters.keys_hidden } else { shown_keys };
-        let (schema_version, files_live) = (dataset.schema_version, live.collect());
-        let shows = Shows { schema_version, files: files_live, keys_hidden };
-        let is_own = self.cluster().is_some() && !is_shared(self.view(), &dataset.bucket);
-        let is_here = |file: &FileId| !is_own || self.replica().is_ready((key, *file));
-        if table.shows.as_ref() == Some(&shows) || !shows.files.iter().all(is_here) {
-            return Ok(false);
-        }
-        let has_files = files.iter().any(|file| file.attested().is_some());
-        let bucket = match self.bucket_in_use(&dataset.bucket).await {
-            // A bucket that nothing was ever put into is nobody's yet.
-            Err(_) if !has_files => return Ok(false),
-            bucket => bucket?,
-        };
-        let versions = self.unless_stopping(delta_lake_versions(&bucket, key)).await?;
-        if versions.is_empty() && !has_files {
-            if self.jobs().delta_lake().note(key, BTreeSet::new()) {
-                self.jobs().wake();
-            }
-            table.shows = Some(shows);
-            return Ok(false);
-        }
-        if is_shared(self.view(), &dataset.bucket) && self.cluster().is_some() {
-            // Whoever wrote those versions led then; what it had applied is applied here behind this, if this node leads.
-            self.linearizable().await?;
-        }
-        let deleted = self.config().delta_lake.deleted_rows();
-        let (context, applied) = (self.file_context(key)?, || self.applied());
-        let written = write_delta_lake(&context, deleted, &mut table.hidden, (versions, &applied));
-        match self.unless_stopping(written).await? {
-            DeltaLakeTable::At { index, schema_version, files } => {
-                tracing::debug!(dataset = %key, %index, "other programs see the files");
-                if self.jobs().delta_lake().note(key, files.clone()) {
-                    self.jobs().wake();
-                }
-                table.shows = Some(Shows { schema_version, files, ..shows });
-                table.asked = Default::default();
-                Ok(true)
-            }
-            DeltaLakeTable::NeedsSeal => {
-                if 0 < counters.unsealed_deltas {
-                    self.ask_to_seal(key, table).await?;
-                }
-                Ok(false)
-            }
-            DeltaLakeTable::NeedsCompaction { file, cutoff } => {
-                let is_rewriting = |file: &FileRecord| {
-                    matches!(file.state, FileState::Planned)
-                        && matches!(file.content, FileContent::Compaction { .. })
-                };
-                if !files.iter().any(is_rewriting) {
-                    let compact = Compact { dataset: key, inputs: vec![file], cutoff };
-                    self.ask_to_compact(compact, table, shows.files).await?;
-                }
-                Ok(false)
-            }
-        }
-    }
-
-    async fn ask_to_seal(&self, dataset: DatasetKey, table: &mut Written) -> Result<(), Error> {
-        let now = self.clock().monotonic_ns();
-        if now < table.seals_from_ns || self.first_lost(dataset)?.is_some() {
-            return Ok(());
-        }
-        table.seals_from_ns = now.saturating_add(nanos(SEAL_AGAIN));
-        self.ask(Command::Seal(Seal { dataset })).await
-    }
-
-    /// Asks for one rewrite at a time; one that came to nothing is asked for ever more rarely.
-    async fn ask_to_compact(
-        &self,
-        compact: Compact,
-        table: &mut Written,
-        live: BTreeSet<FileId>,
-    ) -> Result<(), Error> {
-        let now = self.clock().monotonic_ns();
-        let times = if table.asked.0 == live { table.asked.1.saturating_add(1) } else { 0 };
-        if 0 < times && now < table.compacts_from_ns {
-            return Ok(());
-        }
-        let rest = COMPACT_AGAIN.saturating_mul(1 << times.min(COMPACT_DOUBLINGS));
-        table.compacts_from_ns = now.saturating_add(nanos(rest));
-        table.asked = (live, times);
-        self.ask(Command::Compact(compact)).await
-    }
-
-    async fn ask(&self, command: Command) -> Result<(), Error> {
-        match self.propose_leading(&Caller::named(ACTOR), command).await {
-            // Somebody else does it, or the dataset is gone.
-            Ok(_) | Err(Error::Rejected(_)) => Ok(()),
-            Err(error) => Err(error),
-        }
     }
 
     /// Deletes manifests of datasets that are no more; says whether all buckets could be looked at.

@@ -2,13 +2,15 @@
 
 use clap::ValueEnum;
 
-/// How other programs find the datasets in the buckets.
+/// Which Delta Lake tables are written beside the data files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum DeltaLake {
-    /// They do not
+    /// No Delta Lake tables
     Off,
-    /// As tables with deletion vectors, where rows of a file are hidden
+    /// Versions are log indexes; deleted rows are in inline deletion vectors
     Vectors,
-    /// As tables without: such files are rewritten first
+    /// Versions are log indexes; files with deleted rows are rewritten first
     Compacted,
+    /// Contiguous versions, with a last-checkpoint file and deletion vectors in files
+    Contiguous,
 }

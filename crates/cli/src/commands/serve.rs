@@ -118,6 +118,7 @@ fn config_of(arguments: &Serve, directory: &Path, settings: &Settings) -> Result
         args::DeltaLake::Off => DeltaLake::Off,
         args::DeltaLake::Vectors => DeltaLake::Vectors,
         args::DeltaLake::Compacted => DeltaLake::Compacted,
+        args::DeltaLake::Contiguous => DeltaLake::Contiguous,
     };
     Ok(config)
 }

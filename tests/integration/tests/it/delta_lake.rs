@@ -1,6 +1,8 @@
 //! Programs that people have, and that read our buckets as tables of Delta Lake.
 
+use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::{Path, PathBuf};
+use std::process::{Child, ChildStdout, Command, Stdio};
 use std::time::Duration;
 
 use alluvium_engine::{Config, DeltaLake, Node, RegisterOptions, SqlOptions};
@@ -8,7 +10,7 @@ use alluvium_types::{BucketPlace, Credentials, DataType, SchemaChange};
 use arrow::array::AsArray as _;
 use serde_json::{Value, json};
 
-use crate::cluster::until;
+use crate::cluster::{Three, until};
 use crate::outsiders::{file, python, run};
 use crate::support::{Lake, batch, caller, schema};
 
@@ -29,11 +31,14 @@ async fn lake(delta_lake: DeltaLake) -> Lake {
 
 /// Returns the directory of `t`, as `system.datasets` tells it.
 async fn directory(lake: &Lake) -> PathBuf {
+    lake.dir().join("buckets/local").join(directory_in_bucket(&lake.node).await)
+}
+
+async fn directory_in_bucket(node: &Node) -> String {
     let text = "SELECT directory FROM system.datasets WHERE name = 't'";
-    let answer = lake.node.sql(text, SqlOptions::default()).await.expect("plans");
+    let answer = node.sql(text, SqlOptions::default()).await.expect("plans");
     let answer = answer.collect().await.expect("answers");
-    let directory = answer[0].column(0).as_string::<i32>().value(0).to_owned();
-    lake.dir().join("buckets/local").join(directory)
+    answer[0].column(0).as_string::<i32>().value(0).to_owned()
 }
 
 fn versions(directory: &Path) -> Vec<u64> {
@@ -140,11 +145,14 @@ async fn polars_deltalake_and_duckdb_read_the_rows_of_an_index_where_they_lie() 
 /// Makes a directory a bucket that all members see.
 async fn add(lake: &Lake, name: &str, directory: &Path) {
     std::fs::create_dir_all(directory).expect("makes it");
+    lake.node.put_bucket(&caller(), name, place(directory), false).await.expect("adds it");
+}
+
+fn place(directory: &Path) -> BucketPlace {
     let (endpoint, region, allow_http) = (None, None, false);
     let url = format!("file://{}", directory.display());
     let credentials = Credentials::Environment;
-    let place = BucketPlace { url, endpoint, region, allow_http, credentials };
-    lake.node.put_bucket(&caller(), name, place, false).await.expect("adds it");
+    BucketPlace { url, endpoint, region, allow_http, credentials }
 }
 
 async fn register_in(lake: &Lake, name: &str, bucket: &str) {
@@ -224,4 +232,188 @@ async fn without_deletion_vectors_and_after_a_rename_files_are_rewritten_first()
         [file("delta_lake.py"), directory.display().to_string(), rows, "newest".to_owned()];
     let found = run(&python(), &arguments).await;
     assert_eq!(found.trim(), version.to_string());
+}
+
+/// A delta-rs reader that stays open. It exits when its input is closed.
+struct OpenReader {
+    child: Child,
+    output: BufReader<ChildStdout>,
+}
+
+impl OpenReader {
+    fn new(directory: &Path) -> Self {
+        let mut command = Command::new(python());
+        command.arg(file("delta_lake_reader.py")).arg(directory);
+        let mut child =
+            command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("starts");
+        Self { output: BufReader::new(child.stdout.take().expect("piped")), child }
+    }
+
+    /// Updates the reader's snapshot and returns what it has now.
+    fn update(&mut self) -> Value {
+        let mut line = String::new();
+        writeln!(self.child.stdin.as_ref().expect("piped")).expect("the reader runs");
+        tokio::task::block_in_place(|| self.output.read_line(&mut line)).expect("reads");
+        serde_json::from_str(&line).expect("the reader printed its state")
+    }
+}
+
+impl Drop for OpenReader {
+    fn drop(&mut self) {
+        drop(self.child.stdin.take());
+        drop(self.child.wait());
+    }
+}
+
+fn log_file(directory: &Path, version: u64, suffix: &str) -> PathBuf {
+    directory.join(format!("_delta_log/{version:020}.{suffix}"))
+}
+
+fn actions(directory: &Path, version: u64) -> Vec<Value> {
+    let commit = std::fs::read_to_string(log_file(directory, version, "json")).unwrap_or_default();
+    commit.lines().map(|line| serde_json::from_str(line).expect("JSON")).collect()
+}
+
+/// Returns the log index that a contiguous version records.
+fn recorded_index(directory: &Path, version: u64) -> Option<u64> {
+    actions(directory, version).iter().find_map(|action| action["txn"]["version"].as_u64())
+}
+
+/// Waits for a complete version of at least `version` that shows at least the log index `index`.
+async fn complete(directory: &Path, version: u64, index: u64) -> u64 {
+    let found = || {
+        let newest = versions(directory).pop().filter(|newest| version <= *newest)?;
+        let pointer = std::fs::read(directory.join("_delta_log/_last_checkpoint")).ok();
+        let pointer = pointer.map(|bytes| serde_json::from_slice::<Value>(&bytes).expect("JSON"));
+        let is_complete = match (recorded_index(directory, newest), pointer) {
+            (Some(recorded), Some(pointer)) => index <= recorded && pointer["version"] == newest,
+            (None, None) => index <= newest,
+            (Some(_), None) | (None, Some(_)) => false,
+        };
+        is_complete.then_some(newest)
+    };
+    for _ in 0..1_200 {
+        if let Some(newest) = found() {
+            return newest;
+        }
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    panic!("no version from {version} shows index {index}: {:?}", versions(directory));
+}
+
+/// Checks that an open reader gets the table's current rows and the files of its version.
+async fn check_follows(lake: &Lake, directory: &Path, reader: &mut OpenReader) {
+    let state = reader.update();
+    assert_eq!(state["rows"], json!(lake.rows().await));
+    let version = state["version"].as_u64().expect("a number");
+    let actions = actions(directory, version);
+    let files: Vec<&Value> = actions.iter().filter_map(|one| one["add"].get("path")).collect();
+    assert_eq!(state["files"], json!(files));
+    let index = recorded_index(directory, version);
+    assert_eq!(state["log_index"], json!(index));
+    assert_eq!(state["parameters"]["logIndex"], json!(index.map(|index| index.to_string())));
+    let then = lake.rows_as_of(Some(index.unwrap_or(version))).await.expect("reads");
+    assert_eq!(state["rows"], json!(then));
+}
+
+/// Checks that polars, delta-rs and DuckDB find these rows in the newest version.
+async fn check_new_readers(directory: &Path, rows: Value) {
+    let arguments = [file("delta_lake.py"), directory.display().to_string()];
+    run(&python(), &[arguments, [rows.to_string(), "newest".to_owned()]].concat()).await;
+}
+
+async fn reopened(lake: Lake, delta_lake: DeltaLake) -> Lake {
+    let Lake { node, root } = lake;
+    node.shutdown().await.expect("stops");
+    Lake { node: opened(root.path().join("node"), delta_lake).await.into(), root }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_open_reader_follows_compactions_restarts_and_changes_of_the_numbering() {
+    let mut lake = lake(DeltaLake::Vectors).await;
+    let index = lake.append(&[("a", 1), ("b", 2), ("c", 3)]).await;
+    lake.node.seal(&caller(), "t").await.expect("seals");
+    let directory = directory(&lake).await;
+    let mut version = complete(&directory, 0, index).await;
+    let mut reader = OpenReader::new(&directory);
+    check_follows(&lake, &directory, &mut reader).await;
+
+    let settings = [DeltaLake::Vectors, DeltaLake::Contiguous, DeltaLake::Vectors];
+    for (round, setting) in (10..).zip(settings) {
+        lake = reopened(lake, setting).await;
+        let index = lake.upsert(&[("a", round)]).await;
+        lake.node.seal(&caller(), "t").await.expect("seals");
+        version = complete(&directory, version + 1, index).await;
+        let is_contiguous = setting == DeltaLake::Contiguous;
+        assert_eq!(recorded_index(&directory, version).is_some(), is_contiguous);
+        check_follows(&lake, &directory, &mut reader).await;
+        if is_contiguous {
+            check_new_readers(&directory, json!(lake.rows().await)).await;
+        }
+
+        let (caller, inserted) = (caller(), [("d", round)]);
+        let (compacted, _) = tokio::join!(lake.node.compact(&caller, "t"), lake.append(&inserted));
+        compacted.expect("compacts");
+        lake.node.seal(&caller, "t").await.expect("seals");
+        let index = lake.tombstone(&["d"]).await;
+        version = complete(&directory, version + 1, index).await;
+        check_follows(&lake, &directory, &mut reader).await;
+        assert_eq!(lake.node.verify().await.expect("checks").damage, [""; 0]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn verify_reports_a_corrupt_version_and_a_new_one_replaces_it() {
+    for setting in [DeltaLake::Vectors, DeltaLake::Contiguous] {
+        let lake = lake(setting).await;
+        let rows: Vec<(&str, i64)> = "a b c d e f g h".split(' ').zip(0..).collect();
+        lake.append(&rows).await;
+        lake.node.seal(&caller(), "t").await.expect("seals");
+        let index = lake.tombstone(&["b"]).await;
+        let directory = directory(&lake).await;
+        let version = complete(&directory, 0, index).await;
+        assert_eq!(lake.node.verify().await.expect("checks").damage, [""; 0]);
+
+        let checkpoint = log_file(&directory, version, "checkpoint.parquet");
+        alluvium_stdx::durable::write(&checkpoint, b"not Parquet").expect("writes");
+        let object = checkpoint.strip_prefix(lake.dir().join("buckets/local")).expect("in it");
+        let expected = format!("t: Delta Lake object {} is corrupt", object.display());
+        assert_eq!(lake.node.verify().await.expect("checks").damage, [expected]);
+
+        complete(&directory, version + 1, index).await;
+        until("the corrupt version is deleted", || async { !checkpoint.exists() }).await;
+        assert_eq!(lake.node.verify().await.expect("checks").damage, [""; 0]);
+        check_new_readers(&directory, json!(lake.rows().await)).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_leader_continues_the_contiguous_versions_in_a_shared_bucket() {
+    let three =
+        Three::start_with(|config| Config { delta_lake: DeltaLake::Contiguous, ..config }).await;
+    let bucket = tempfile::tempdir().expect("temporary directory");
+    let first = &three.nodes[0];
+    first.put_bucket(&caller(), "shared", place(bucket.path()), false).await.expect("adds it");
+    let options =
+        RegisterOptions { bucket: "shared".to_owned(), ..RegisterOptions::keyed(&["key"]) };
+    first.register(&caller(), "t", schema(), options).await.expect("registers");
+    let directory = bucket.path().join(directory_in_bucket(first).await);
+
+    let mut commits = Vec::new();
+    for (round, leader) in (0..).zip(three.nodes.iter().cycle().take(4)) {
+        leader.transfer_leader(leader.node_id()).await.expect("takes over");
+        let rows = batch(&[("a", round), (&format!("b{round}"), round)]);
+        let index = leader.upsert(&caller(), "t", vec![rows]).await.expect("upserts").index.0;
+        leader.seal(&caller(), "t").await.expect("seals");
+        let version = complete(&directory, 0, index).await;
+        assert_eq!(versions(&directory), (0..=version).collect::<Vec<_>>());
+        commits.push((version, actions(&directory, version)));
+        assert_eq!(leader.verify().await.expect("checks").damage, [""; 0]);
+    }
+    for (version, commit) in commits {
+        assert_eq!(actions(&directory, version), commit);
+    }
+    three.stop().await;
+    check_new_readers(&directory, json!([["a", 3], ["b0", 0], ["b1", 1], ["b2", 2], ["b3", 3]]))
+        .await;
 }
