@@ -38,6 +38,7 @@ mod literals;
 mod numbers;
 mod operand;
 mod optimizer;
+mod outer_joins;
 mod physical;
 mod relations;
 mod rewrite;

@@ -159,6 +159,20 @@ fn unify_typed(operands: &mut [Operand<'_>]) -> (bool, bool) {
     (true, !has_decimal)
 }
 
+/// Gives the value of `lag` or `lead` a type that also holds its default.
+pub(super) fn widen_for_default(both: &mut [Operand<'_>]) -> bool {
+    let [value, default] = both else { return false };
+    let to = match (value.kind, default.kind) {
+        (Kind::Integer | Kind::Decimal, Kind::Float) => DataType::Float64,
+        (Kind::Float, Kind::Float) if default.data_type == DataType::Float64 => DataType::Float64,
+        (Kind::Integer | Kind::Decimal, Kind::Decimal) if value.data_type != default.data_type => {
+            common_digits(both).data_type(PRECISION_MAX)
+        }
+        _ => return false,
+    };
+    both.iter_mut().fold(false, |is_changed, operand| operand.cast_to(&to) | is_changed)
+}
+
 /// Scales both sides to integers, so that only the division rounds: `0.3 / 0.1` is 3.
 fn divide_as_integers(sides: &mut [Operand<'_>; 2], digits: Digits) -> bool {
     let is_whole = |side: &Operand<'_>| match side.literal {

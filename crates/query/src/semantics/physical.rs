@@ -6,13 +6,15 @@ use datafusion::common::JoinType;
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TreeNode as _};
 use datafusion::error::Result as PlanResult;
-use datafusion::physical_expr::AcrossPartitions;
+use datafusion::physical_expr::expressions::Column;
+use datafusion::physical_expr::{AcrossPartitions, PhysicalExpr};
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_optimizer::optimizer::PhysicalOptimizer;
 use datafusion::physical_optimizer::projection_pushdown::ProjectionPushdown;
+use datafusion::physical_plan::filter::{FilterExec, FilterExecBuilder};
 use datafusion::physical_plan::joins::{HashJoinExec, NestedLoopJoinExec};
 use datafusion::physical_plan::limit::LocalLimitExec;
-use datafusion::physical_plan::projection::remove_unnecessary_projections;
+use datafusion::physical_plan::projection::{ProjectionExec, remove_unnecessary_projections};
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties as _};
 
@@ -34,7 +36,13 @@ pub(super) fn rules() -> Vec<Rule> {
             _ => vec![rule],
         }
     };
-    PhysicalOptimizer::new().rules.into_iter().flat_map(guarded).collect()
+    // First: the other rules act on what a plan claims about its rows.
+    let padded: Rule = Arc::new(Guard {
+        name: "PaddedSides",
+        optimize: |plan, _| replace_each(plan, super::outer_joins::forget_constants),
+    });
+    let rules = PhysicalOptimizer::new().rules.into_iter().flat_map(guarded);
+    std::iter::once(padded).chain(rules).collect()
 }
 
 fn replace_each(plan: Plan, replace: fn(&Plan) -> PlanResult<Option<Plan>>) -> PlanResult<Plan> {
@@ -44,7 +52,7 @@ fn replace_each(plan: Plan, replace: fn(&Plan) -> PlanResult<Option<Plan>>) -> P
 
 /// The pushdown takes the output of every join for the left columns followed by the right ones.
 fn push_down_projections(plan: Plan, config: &ConfigOptions) -> PlanResult<Plan> {
-    let plan = replace_each(plan, project_join)?;
+    let plan = replace_each(replace_each(plan, separate_filter)?, project_join)?;
     let is_right_sided = |node: &Plan| {
         let join = node.downcast_ref::<NestedLoopJoinExec>();
         Ok(join.is_some_and(|join| gives_right_side(*join.join_type())))
@@ -54,6 +62,19 @@ fn push_down_projections(plan: Plan, config: &ConfigOptions) -> PlanResult<Plan>
         true => Ok(plan.transform_down(remove_unnecessary_projections)?.data),
         false => ProjectionPushdown::new().optimize(plan, config),
     }
+}
+
+/// Moves a filter's own projection above it: the pushdown takes its output for its input.
+fn separate_filter(plan: &Plan) -> PlanResult<Option<Plan>> {
+    let Some(filter) = plan.downcast_ref::<FilterExec>() else { return Ok(None) };
+    let Some(kept) = filter.projection() else { return Ok(None) };
+    let schema = filter.input().schema();
+    let column = |index: &usize| {
+        let name = schema.field(*index).name();
+        (Arc::new(Column::new(name, *index)) as Arc<dyn PhysicalExpr>, name.clone())
+    };
+    let whole = FilterExecBuilder::from(filter).apply_projection(None)?.build()?;
+    Ok(Some(Arc::new(ProjectionExec::try_new(kept.iter().map(column), Arc::new(whole))?)))
 }
 
 fn gives_right_side(kind: JoinType) -> bool {

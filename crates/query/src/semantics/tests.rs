@@ -98,6 +98,12 @@ const CASES: &[(&str, &str, &[&str])] = &[
         "SELECT DISTINCT q.g FROM (SELECT g FROM a GROUP BY g) AS q JOIN c ON c.g = q.g",
         &["1"],
     ),
+    (
+        "outer_joins: constant",
+        "SELECT b.g IS NULL FROM a LEFT JOIN (SELECT * FROM a WHERE g = 1) AS b ON a.id = b.id \
+         ORDER BY b.g DESC LIMIT 1",
+        &["true"],
+    ),
     ("optimizer: constant key", "SELECT count(*) FROM a WHERE id > 9 GROUP BY 'all'", &[]),
     (
         "configure: top-k aggregation",

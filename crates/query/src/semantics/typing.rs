@@ -15,7 +15,9 @@ use datafusion::optimizer::analyzer::type_coercion::TypeCoercionRewriter;
 use super::arithmetic::AsDouble;
 use super::function::Function as _;
 use super::literals::Literals;
-use super::numbers::{compare_numbers, to_doubles, unify_numbers, widen_for_average};
+use super::numbers::{
+    compare_numbers, to_doubles, unify_numbers, widen_for_average, widen_for_default,
+};
 use super::operand::{Kind, Operand, Scope, has};
 use super::rewrite::{compared, edit_children, edit_expressions, replace};
 use super::{arrays, relations, rows, subqueries, times, windows};
@@ -122,6 +124,7 @@ impl Scope<'_> {
             Expr::WindowFunction(call) => {
                 self.type_aggregate(call.fun.name(), &mut call.params.args)
                     | windows::type_frame(call, &self.schema)
+                    | windows::refine_range_key(call, &self.schema)
             }
             Expr::ScalarSubquery(_)
             | Expr::Exists(_)
@@ -148,7 +151,8 @@ impl Scope<'_> {
             // DataFusion casts the default to the type of the value.
             ("lag" | "lead", [value, _, default]) => {
                 let mut both = self.operands([value, default]);
-                !has(&both, Kind::Float) && relations::unify(&mut both)
+                let is_changed = !has(&both, Kind::Float) && relations::unify(&mut both);
+                is_changed | widen_for_default(&mut both)
             }
             _ => false,
         }

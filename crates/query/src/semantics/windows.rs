@@ -8,7 +8,9 @@ use std::sync::Arc;
 
 use datafusion::arrow::array::{ArrayRef, AsArray as _};
 use datafusion::arrow::compute::{cast, filter};
-use datafusion::arrow::datatypes::{DataType, FieldRef, Schema};
+use datafusion::arrow::datatypes::{
+    DECIMAL128_MAX_PRECISION, DataType, FieldRef, Schema, TimeUnit,
+};
 use datafusion::common::{DFSchema, ScalarValue, internal_err};
 use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::expr::WindowFunction;
@@ -21,9 +23,11 @@ use datafusion::logical_expr::{
 };
 use datafusion::physical_expr::PhysicalExpr;
 
+use alluvium_rows::cast::plain_decimal;
+
 use super::aggregates::{Guarded, guard_arguments};
 use super::keys;
-use super::rewrite::type_of;
+use super::rewrite::{replace, type_of};
 
 /// Gives a frame of peers the unit `GROUPS` where DataFusion has no `RANGE` for its sort key.
 pub(super) fn type_frame(call: &mut WindowFunction, schema: &DFSchema) -> bool {
@@ -43,6 +47,39 @@ pub(super) fn type_frame(call: &mut WindowFunction, schema: &DFSchema) -> bool {
         *frame = WindowFrame::new_bounds(WindowFrameUnits::Groups, start, end);
     }
     is_changed
+}
+
+/// Gives the sort key of a `RANGE` frame a type that holds its offsets, which DataFusion would
+/// round to the type of the key.
+pub(super) fn refine_range_key(call: &mut WindowFunction, schema: &DFSchema) -> bool {
+    let (frame, keys) = (&call.params.window_frame, call.params.order_by.as_mut_slice());
+    let offset = |bound: &WindowFrameBound| match bound {
+        WindowFrameBound::Preceding(offset) | WindowFrameBound::Following(offset) => {
+            offset.try_as_str().flatten().map(str::to_owned)
+        }
+        WindowFrameBound::CurrentRow => None,
+    };
+    let offsets: Vec<String> =
+        [&frame.start_bound, &frame.end_bound].into_iter().filter_map(offset).collect();
+    let ([key], WindowFrameUnits::Range, false) = (keys, frame.units, offsets.is_empty()) else {
+        return false;
+    };
+    let places = offsets.iter().filter_map(|text| plain_decimal(text));
+    let places = places.filter_map(|plain| Some(plain.split_once('.')?.1.len())).max().unwrap_or(0);
+    let places = u8::try_from(places).unwrap_or(u8::MAX).min(DECIMAL128_MAX_PRECISION);
+    let to = match type_of(&key.expr, schema) {
+        DataType::Decimal128(_, scale) if scale < places.cast_signed() => {
+            DataType::Decimal128(DECIMAL128_MAX_PRECISION, places.cast_signed())
+        }
+        DataType::Float32 => DataType::Float64,
+        DataType::Date32 => DataType::Timestamp(TimeUnit::Microsecond, None),
+        DataType::Timestamp(TimeUnit::Second | TimeUnit::Millisecond, zone) => {
+            DataType::Timestamp(TimeUnit::Microsecond, zone)
+        }
+        _ => return false,
+    };
+    replace(&mut key.expr, |key| datafusion::logical_expr::cast(key, to));
+    true
 }
 
 pub(super) fn guard(call: &mut WindowFunction, schema: &DFSchema) -> PlanResult<bool> {
