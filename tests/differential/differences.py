@@ -25,6 +25,9 @@ TOLERANCES = {
 # Floats, timestamps and intervals cast to text are spelled differently.
 CAST_TO_TEXT = ["int", "boolean", "date"]
 
+# In extract, the year 1 BC is year 0. This keeps its operand out of those years.
+COMMON_ERA = "greatest({}, DATE '0001-01-01')"
+
 # round(double) rounds half away from zero.
 FLOAT_ROUNDING = ["floor", "ceil", "trunc"]
 

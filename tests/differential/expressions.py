@@ -11,6 +11,7 @@ from values import FRACTIONS, LONG_FRACTIONS, MONTHS, is_numeral, quoted, types_
 KINDS = ["int"] * 4 + ["decimal", "double", "text", "timestamp"] * 2
 KINDS += ["real", "boolean", "bytea", "date", "time", "timestamptz", "interval"]
 DATE_FIELDS = ["year", "quarter", "month", "week", "day", "dow", "doy"]
+DATE_PART = f"CAST(extract({{}} FROM {differences.COMMON_ERA}) AS INT)"
 EXPONENTS = ["1e2", "1.5e1", "25e-1", "1e-2", "8.8e0"]
 
 # Arguments of these kinds convert implicitly to the kind of the key.
@@ -32,7 +33,7 @@ OPERATIONS = {
         ("length({})", "text"),
         ("strpos({}, {})", "text", "text"),
         ("({} - {})", "date", "date"),
-        ("CAST(extract({} FROM {}) AS INT)", "date field", "date|timestamp|timestamptz"),
+        (DATE_PART, "date field", "date|timestamp|timestamptz"),
         ("CAST(extract({} FROM {}) AS INT)", "time field", "time|timestamp|timestamptz"),
         ("CAST({} AS INT)", "boolean"),
         *[("CAST({} AS {})", "int|decimal|decimal|double|real|fraction", "type")] * 3,

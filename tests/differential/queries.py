@@ -192,6 +192,8 @@ class Queries:
             return "double", sql(None, "extract(epoch FROM {})", value("interval"))
         field = self.random.choice(["second", "second", "epoch", "epoch", *DATE_FIELDS[:3]])
         template = self.random.choice(["extract({} FROM {})"] * 3 + ["extract({} FROM {}) / 4"])
+        if field == "year":
+            template = template.replace("FROM {}", f"FROM {differences.COMMON_ERA}")
         return "double", sql(None, template, field, value("timestamp", "timestamptz"))
 
     def source(self) -> Source:

@@ -14,6 +14,7 @@ NUMBERS = {20, 21, 23, REAL, DOUBLE, 1700}
 INSTANTS = {1082, 1114, 1184}
 
 INSTANT = re.compile(r"(\d{4,})-(\d\d)-(\d\d)(?: (\d\d:\d\d:[\d.]+))?(?:\+00)?( BC)?")
+BC_DATE = re.compile(r"(\d{4,})(-\d\d-\d\d) BC")
 DURATION = re.compile(
     r"(?:([-+]?\d+) years? ?)?(?:([-+]?\d+) mons? ?)?(?:([-+]?\d+) days? ?)?"
     r"(?:([-+]?)(\d+:\d\d:[\d.]+))?"
@@ -92,6 +93,10 @@ def _parse(text: str | None, oid: int) -> Value:
         years, months, days, sign, clock = match.groups()
         days = (int(years or 0) * 12 + int(months or 0)) * 30 + int(days or 0)
         return days * DAY_SECONDS + (-1 if sign == "-" else 1) * _seconds(clock)
+    if match := BC_DATE.fullmatch(text):
+        # A date cast to text: Alluvium numbers these years as ISO 8601 does.
+        year = int(match[1]) - 1
+        return f"{'-' if year else ''}{year:04}{match[2]}"
     return text
 
 

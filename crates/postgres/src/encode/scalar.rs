@@ -12,7 +12,7 @@ use arrow::datatypes::{
 };
 use arrow::temporal_conversions::{date32_to_datetime, timestamp_us_to_datetime};
 use bytes::{BufMut as _, BytesMut};
-use chrono::Timelike as _;
+use chrono::{Datelike as _, Timelike as _};
 use pgwire::api::Type;
 use pgwire::types::ToSqlText;
 use pgwire::types::format::FormatOptions;
@@ -85,7 +85,8 @@ pub(super) fn text(values: &dyn Array, row: usize, out: &mut BytesMut) -> Result
         }
         DataType::Date32 => {
             let day = date32_to_datetime(at::<Date32Type>(values, row)).ok_or_else(out_of_range)?;
-            date(day.date(), out);
+            let era = date(day.date(), out);
+            out.put_slice(era);
         }
         DataType::Time64(_) => {
             let nanos = at::<Time64NanosecondType>(values, row);
@@ -95,12 +96,13 @@ pub(super) fn text(values: &dyn Array, row: usize, out: &mut BytesMut) -> Result
         DataType::Timestamp(_, zone) => {
             let micros = at::<TimestampMicrosecondType>(values, row);
             let time = timestamp_us_to_datetime(micros).ok_or_else(out_of_range)?;
-            date(time.date(), out);
+            let era = date(time.date(), out);
             out.put_u8(b' ');
             clock(time.num_seconds_from_midnight().into(), time.nanosecond().into(), out);
             if zone.is_some() {
                 out.put_slice(b"+00");
             }
+            out.put_slice(era);
         }
         DataType::Duration(_) | DataType::Interval(_) => Interval::at(values, row).text(out),
         other => return Err(unsupported(other)),
@@ -108,12 +110,11 @@ pub(super) fn text(values: &dyn Array, row: usize, out: &mut BytesMut) -> Result
     Ok(())
 }
 
-fn date(day: chrono::NaiveDate, out: &mut BytesMut) {
-    match chrono::Datelike::year(&day) {
-        // chrono would write a sign before such a year.
-        10_000.. => out.put_slice(day.to_string().trim_start_matches('+').as_bytes()),
-        _ => put(out, format_args!("{day}")),
-    }
+/// Writes a date, and returns the era that must follow the whole value.
+fn date(day: chrono::NaiveDate, out: &mut BytesMut) -> &'static [u8] {
+    let (is_common_era, year) = day.year_ce();
+    put(out, format_args!("{year:04}-{:02}-{:02}", day.month(), day.day()));
+    if is_common_era { b"" } else { b" BC" }
 }
 
 pub(super) fn binary(values: &dyn Array, row: usize, out: &mut BytesMut) -> Result<(), Failure> {
