@@ -146,7 +146,7 @@ impl<'a> Rewrite<'a> {
             } else {
                 read.rows += rows.num_rows() as u64;
             }
-            self.copy(&rows)?;
+            self.copy(&rows, record.folded_to)?;
         }
         if read != expected {
             return Err(Error::Differs { file: record.file, expected, found: read });
@@ -158,9 +158,11 @@ impl<'a> Rewrite<'a> {
         Ok(())
     }
 
-    fn copy(&mut self, rows: &RecordBatch) -> Result<(), Error> {
+    fn copy(&mut self, rows: &RecordBatch, folded_to: LogIndex) -> Result<(), Error> {
         let hidden = match &self.tombstones {
-            Some(folded) => folded.index.resolve(&folded.keys, rows, self.cutoff)?,
+            Some(folded) => {
+                folded.index.resolve_after(&folded.keys, rows, folded_to, self.cutoff)?
+            }
             None => RoaringBitmap::new(),
         };
         if hidden.is_empty() {

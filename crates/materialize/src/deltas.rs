@@ -85,7 +85,8 @@ fn carries(entry: &Entry, place: DeltaEntry) -> bool {
         | Command::OpenSessionOf(_)
         | Command::Bucket(_)
         | Command::Keep(_)
-        | Command::Blob(_) => return false,
+        | Command::Blob(_)
+        | Command::Maintenance(_) => return false,
     };
     match source {
         RowSource::Inline { rows, rows_bytes } => {

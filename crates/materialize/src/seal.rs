@@ -1,11 +1,11 @@
-//! Seal: the deltas of a range of the log become one data file.
+//! Seal: the deltas of a range of the log, or the parts of a load, become one data file.
 //!
 //! It must not look at the newest metadata. Invariant: everything is read as of the plan's entry, so a replica
 //! that comes late writes the same bytes.
 
 use alluvium_rows::adapt;
 use alluvium_state_machine::catalog;
-use alluvium_state_machine::record::{FileContent, FileRecord};
+use alluvium_state_machine::record::{DeltaRecord, FileContent, FileRecord};
 use alluvium_types::{AttestOutcome, LogIndex};
 
 use crate::context::FileContext;
@@ -20,14 +20,27 @@ use crate::publish::{Output, hashes};
 /// A delta that cannot be read, rows that are not those planned, other bytes under the file's key, or a file
 /// that does not read back as it was written.
 pub async fn seal(context: &FileContext, plan: &FileRecord) -> Result<AttestOutcome, Error> {
-    let FileContent::Seal { first, last } = plan.content else {
-        return Err(Error::Plan { file: plan.file });
-    };
     let (view, dataset, at) = (context.view.as_ref(), context.key(), LogIndex(plan.file.0));
+    let (first, last, deltas) = match &plan.content {
+        FileContent::Seal { first, last } => {
+            (*first, *last, catalog::deltas_in(view, dataset, *first, *last, at)?)
+        }
+        FileContent::Load { entries, .. } => {
+            // One delta for each part, so that only one is in memory at a time.
+            let deltas = entries.iter().map(|entry| DeltaRecord {
+                schema_version: plan.schema_version,
+                rows: u64::from(entry.rows),
+                bytes: u64::from(entry.rows_bytes),
+                entries: vec![*entry],
+            });
+            (at, at, deltas.map(|delta| (at, delta)).collect())
+        }
+        FileContent::Compaction { .. } => return Err(Error::Plan { file: plan.file }),
+    };
     let schema = catalog::schema(view, dataset, plan.schema_version, at)?;
     let mut output = Output::new(context, plan, &schema)?;
     let mut written = Sums::default();
-    for (visible_at, delta) in catalog::deltas_in(view, dataset, first, last, at)? {
+    for (visible_at, delta) in deltas {
         let own = catalog::schema(view, dataset, delta.schema_version, at)?;
         let batches = read_delta(context.log.as_ref(), &delta, visible_at, &own)?;
         for batch in &batches {

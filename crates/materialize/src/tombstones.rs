@@ -139,6 +139,21 @@ impl TombstoneIndex {
         batch: &RecordBatch,
         at: LogIndex,
     ) -> Result<RoaringBitmap, RowsError> {
+        self.resolve_after(keys, batch, LogIndex(0), at)
+    }
+
+    /// Like [`TombstoneIndex::resolve`], for the rows of a file that no tombstone up to `folded_to`
+    /// hides. The rows of a load have lower indexes than its commit, so their own do not tell.
+    ///
+    /// # Errors
+    /// As [`TombstoneIndex::resolve`].
+    pub fn resolve_after(
+        &self,
+        keys: &KeyEncoder,
+        batch: &RecordBatch,
+        folded_to: LogIndex,
+        at: LogIndex,
+    ) -> Result<RoaringBitmap, RowsError> {
         let mut hidden = RoaringBitmap::new();
         if self.is_empty() {
             return Ok(hidden);
@@ -148,7 +163,7 @@ impl TombstoneIndex {
         let column = column.filter(|column| *column.data_type() == DataType::UInt64);
         let indexes = column.ok_or_else(missing)?.as_primitive::<UInt64Type>().values();
         keys.encode_rows(batch, |row, key| {
-            if self.hidden(key, LogIndex(indexes[row]), at) {
+            if self.hidden(key, LogIndex(indexes[row]).max(folded_to), at) {
                 hidden.insert(u32::try_from(row).expect("a batch has fewer than 2^32 rows"));
             }
             Ok(())

@@ -20,6 +20,7 @@ use rocksdb::{Cache, DB, DBRawIterator, ErrorKind, WriteBatch, WriteOptions};
 
 use crate::OpenOptions;
 use crate::database::Database;
+use crate::file_hints::FileHints;
 use crate::recent::{Latest, Quiet, Recent};
 use crate::tuning::{block_cache, database_options, read_options};
 use crate::{layout, recent};
@@ -30,8 +31,10 @@ mod damage;
 const FILE_GONE: &str = "No such file or directory";
 /// How RocksDB says that a sync failed.
 const SYNCS: [&str; 3] = ["While fsync", "While fdatasync", "While sync_file_range"];
-/// The newest format this program reads, and the one it writes.
-const FORMAT: u32 = 1;
+/// The newest format that this binary reads. A store gets it with cluster format 8.
+const FORMAT: u32 = 2;
+/// The format of a new store, which every release reads.
+const FIRST_FORMAT: u32 = 1;
 /// Older versions of a key that are stepped over before the next key is sought.
 const STEPS_BEFORE_SEEK: usize = 8;
 
@@ -44,6 +47,7 @@ pub(crate) struct Generation {
     dir: PathBuf,
     state: Mutex<State>,
     recent: Recent,
+    pub(crate) file_hints: FileHints,
     /// Dropped when the database is closed: the last field, for fields are dropped in their order.
     open: Option<Sender<Infallible>>,
 }
@@ -102,8 +106,16 @@ impl Generation {
         let db = Database::new(db.map_err(|error| open_error(dir, mode, error))?);
         let dir = dir.to_path_buf();
         let (state, recent) = (Mutex::default(), Recent::default());
-        let mut generation =
-            Self { db, cache, damage: OnceLock::new(), dir, state, recent, open: None };
+        let mut generation = Self {
+            db,
+            cache,
+            damage: OnceLock::new(),
+            dir,
+            state,
+            recent,
+            file_hints: FileHints::default(),
+            open: None,
+        };
         match mode {
             Mode::Create => generation.create()?,
             Mode::Existing | Mode::ReadOnly { .. } => generation.load()?,
@@ -119,7 +131,7 @@ impl Generation {
 
     fn create(&self) -> Result<(), StoreError> {
         let mut batch = WriteBatch::default();
-        batch.put(layout::META_FORMAT, FORMAT.to_le_bytes());
+        batch.put(layout::META_FORMAT, FIRST_FORMAT.to_le_bytes());
         self.write(batch, &RaftRecord::default(), StateDigest::default())?;
         self.flush().map(drop)
     }
@@ -165,6 +177,9 @@ impl Generation {
                     batch.put(key, layout::stored_value(value.as_deref()));
                 }
                 VersionWrite::Remove => batch.delete(key),
+            }
+            if at.table == Table::Format {
+                batch.put(layout::META_FORMAT, FORMAT.to_le_bytes());
             }
             if recent::is_kept(at.table) {
                 kept.push((at, write));
@@ -395,6 +410,15 @@ impl View for Generation {
         }
         iterator.status().map_err(|error| self.view_error(table, error))?;
         Ok(found)
+    }
+
+    fn probe(&self, range: &ScanRange<'_>, at: LogIndex) -> Result<Option<(Key, bool)>, ViewError> {
+        let iterator = self.iterator(range);
+        iterator.status().map_err(|error| self.view_error(range.table, error))?;
+        let Some((stored, value)) = iterator.item() else { return Ok(None) };
+        // The newest version of a key comes first.
+        let (newest, value) = self.parse(stored, value).map_err(boxed(range.table))?;
+        Ok(Some((newest.key, value.is_none() && newest.version <= at)))
     }
 
     fn versions(&self, table: Table, key: &Key) -> Result<Vec<Version>, ViewError> {

@@ -15,6 +15,7 @@
 
 mod changes;
 mod database;
+mod file_hints;
 mod generation;
 mod layout;
 mod pointer;

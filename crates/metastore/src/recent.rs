@@ -31,7 +31,9 @@ pub(crate) fn is_kept(table: Table) -> bool {
         | Table::SessionOwner
         | Table::Bucket
         | Table::Keep
-        | Table::Rescue => true,
+        | Table::Rescue
+        | Table::Format
+        | Table::Policy => true,
         Table::SessionResult
         | Table::SessionByActivity
         | Table::Upload
@@ -42,7 +44,9 @@ pub(crate) fn is_kept(table: Table) -> bool {
         | Table::Tombstone
         | Table::Planned
         | Table::Sweep
-        | Table::Blob => false,
+        | Table::Blob
+        | Table::Load
+        | Table::PausedJob => false,
     }
 }
 

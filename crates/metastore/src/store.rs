@@ -14,12 +14,12 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
 use alluvium_state_machine::record::{AppliedEntry, RaftRecord};
 use alluvium_state_machine::{
-    CommitBatch, Key, MetaStore, ScanRange, SnapshotError, SnapshotMeta, SnapshotReader,
+    CommitBatch, FileHint, Key, MetaStore, ScanRange, SnapshotError, SnapshotMeta, SnapshotReader,
     SnapshotWriter, StateDigest, StoreError, Table, Version, VersionKey, VersionWrite, View,
-    ViewError, is_lost_on_install, resolve,
+    ViewError, catalog, is_lost_on_install, resolve,
 };
 use alluvium_stdx::durable;
-use alluvium_types::LogIndex;
+use alluvium_types::{DatasetKey, LogIndex};
 
 use crate::changes::{Changed, Changes, changed_by};
 use crate::generation;
@@ -379,6 +379,19 @@ impl View for RocksStore {
         self.view(range.table)?.scan_at(range, at)
     }
 
+    fn probe(&self, range: &ScanRange<'_>, at: LogIndex) -> Result<Option<(Key, bool)>, ViewError> {
+        self.view(range.table)?.probe(range, at)
+    }
+
+    fn file_hint(&self, dataset: DatasetKey, at: LogIndex) -> Result<FileHint, ViewError> {
+        let generation = self.view(Table::File)?;
+        generation.file_hints.get(generation.as_ref(), (dataset, at), || {
+            // A batch is visible before the applied index says so: wait for its commit to end.
+            let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
+            LogIndex(index_of(generation.state().raft.applied))
+        })
+    }
+
     fn versions(&self, table: Table, key: &Key) -> Result<Vec<Version>, ViewError> {
         self.view(table)?.versions(table, key)
     }
@@ -415,6 +428,7 @@ impl MetaStore for RocksStore {
         let written = generation.commit(resolved.writes, raft, resolved.digest);
         self.poison_on_error(written)?;
         // Behind the write: whoever takes it looks at what was written.
+        generation.file_hints.note(&changed);
         self.changes.add(changed);
         Ok(resolved.digest)
     }
@@ -432,7 +446,7 @@ impl MetaStore for RocksStore {
     fn export(&self, sink: &mut dyn Write) -> Result<SnapshotMeta, StoreError> {
         // Before the first byte: a store that is closed meanwhile is still read to the end.
         let generation = self.generation()?;
-        let mut writer = SnapshotWriter::new(sink)?;
+        let mut writer = SnapshotWriter::of_format(sink, catalog::format(generation.as_ref())?)?;
         let (raft, digest) = generation
             .for_each_version(&mut |at: &VersionKey, value| Ok(writer.row(at, value)?))?;
         Ok(writer.finish(&raft, digest)?)

@@ -15,6 +15,8 @@ mod drop_dataset;
 mod evolve;
 mod expire;
 mod keep;
+mod load;
+mod maintenance;
 mod register;
 mod seal;
 mod session;
@@ -67,6 +69,14 @@ pub fn payload_hash(command: &Command, body: &[u8]) -> u128 {
         let asked = Command::PutView(PutView { hash_key: [0; 32], ..put.clone() });
         return hash_of(&asked, body);
     }
+    if let Command::Register(register) = command
+        && codec::BASE_FORMAT < command.format()
+    {
+        // The node chooses the writer version, and may choose a newer one for a retry.
+        let mut asked = register.clone();
+        asked.options.recipe.writer_version = 1;
+        return hash_of(&Command::Register(asked), body);
+    }
     hash_of(command, body)
 }
 
@@ -103,6 +113,11 @@ pub fn apply(view: &dyn View, entry: &EntryRef<'_>) -> Result<Applied, ViewError
     let mut draft = Draft::new(view, entry, now_ms);
     if now_ms > clock_ms {
         draft.put_small(Table::Clock, Key::empty(), &now_ms);
+    }
+    // Even if the command is rejected: a binary that cannot read the entry cannot replay the log.
+    let format = entry.envelope.command.format();
+    if codec::BASE_FORMAT < format && catalog::format(view)? < format {
+        draft.put_small(Table::Format, Key::empty(), &format);
     }
     if let Err(rejection) = check_actor(entry.envelope) {
         return Ok(draft.finish(respond(entry, Outcome::Rejected(rejection))));
@@ -195,6 +210,7 @@ fn dispatch(draft: &mut Draft<'_>, entry: &EntryRef<'_>) -> Result<Outcome, Stop
         Command::Bucket(change) => buckets::apply(draft, change),
         Command::Keep(command) => keep::apply(draft, command),
         Command::Blob(change) => blobs::apply(draft, change),
+        Command::Maintenance(command) => maintenance::apply(draft, command),
     }
 }
 
@@ -234,7 +250,9 @@ fn check_expected(draft: &Draft<'_>, entry: &EntryRef<'_>) -> Result<(), Stop> {
             let found = catalog::blob(draft.view(), change.bucket.as_str(), &change.name)?;
             found.map_or(LogIndex(0), |found| found.changed_at)
         }
+        Command::Maintenance(command) if command.dataset().is_none() => return Ok(()),
         Command::Evolve(_)
+        | Command::Maintenance(_)
         | Command::Keep(_)
         | Command::Stage(_)
         | Command::Append(_)

@@ -19,9 +19,13 @@ use crate::record::{
 use crate::view::{ScanRange, View, ViewError, decode_record, record_at};
 use crate::{Key, Table};
 
+mod current;
 mod kept;
+mod maintenance;
 
+pub use current::{current_files, deltas, deltas_beside, tombstone_sizes};
 pub use kept::{blob, blobs, files_hash, homes, is_pinned, kept, leaving, rescue};
+pub use maintenance::{format, is_paused, load, policies, policy, uploads};
 
 /// Returns the state machine's time in milliseconds; zero before the first command.
 ///
@@ -266,22 +270,11 @@ pub fn sealed_in(
 ) -> Result<Option<FileRecord>, ViewError> {
     let covers = |record: &FileRecord| match &record.content {
         FileContent::Seal { first, last } => *first <= delta && delta <= *last,
-        FileContent::Compaction { .. } => false,
+        FileContent::Compaction { .. } | FileContent::Load { .. } => false,
     };
-    let found = files(view, key, at)?.into_iter().find(covers);
+    // A seal is planned at or after its last delta.
+    let found = current::files_from(view, key, (delta.0, usize::MAX), at)?.into_iter().find(covers);
     Ok(found.filter(|record| record.attested().is_some()))
-}
-
-/// Returns the deltas of a dataset that no attested file covers, by visible index.
-///
-/// # Errors
-/// A local fault.
-pub fn deltas(
-    view: &dyn View,
-    key: DatasetKey,
-    at: LogIndex,
-) -> Result<Vec<(LogIndex, DeltaRecord)>, ViewError> {
-    deltas_in(view, key, LogIndex(0), LogIndex::MAX, at)
 }
 
 /// Returns the deltas of a dataset with a visible index from `first` to `last`.
@@ -334,7 +327,7 @@ pub fn tombstones_after(
     at: LogIndex,
 ) -> Result<Vec<(LogIndex, KeyBlock)>, ViewError> {
     let table = Table::Tombstone;
-    let from = Key::tombstone(key, LogIndex(after.0.saturating_add(1)), 0);
+    let from = current::tombstones_start(view, key, after, at)?;
     let prefix = Key::dataset(key);
     let range = ScanRange { table, prefix: &prefix, from: Some(&from), limit: usize::MAX };
     let mut blocks = Vec::new();
@@ -357,7 +350,7 @@ pub fn tombstone_after(
     at: LogIndex,
 ) -> Result<Option<LogIndex>, ViewError> {
     let table = Table::Tombstone;
-    let from = Key::tombstone(key, LogIndex(after.0.saturating_add(1)), 0);
+    let from = current::tombstones_start(view, key, after, at)?;
     let prefix = Key::dataset(key);
     let range = ScanRange { table, prefix: &prefix, from: Some(&from), limit: 1 };
     let found = view.scan_at(&range, at)?;
@@ -426,11 +419,12 @@ pub fn retained_from(view: &dyn View, at: LogIndex) -> Result<Option<LogIndex>, 
     // Uploads first: what one entry moves from there to the deltas between the two scans is then seen twice,
     // never not at all.
     open_uploads(view)?.iter().for_each(|upload| need(upload.first_index));
-    for (_, value) in view.scan_prefix(Table::Delta, &Key::empty(), at)? {
-        let delta: DeltaRecord = decode_record(Table::Delta, &value)?;
-        delta.entries.iter().for_each(|entry| need(entry.index));
+    for (_, dataset) in names(view, at)? {
+        for (_, delta) in deltas(view, dataset, at)? {
+            delta.entries.iter().for_each(|entry| need(entry.index));
+        }
     }
-    Ok(lowest)
+    Ok(lowest.filter(|lowest| *lowest < LogIndex::MAX))
 }
 
 impl UploadRecord {
@@ -447,7 +441,8 @@ pub(crate) fn tombstone_keys(
     key: DatasetKey,
 ) -> Result<BTreeMap<Key, LogIndex>, ViewError> {
     let mut found = BTreeMap::new();
-    for stored in keys(view, Table::Tombstone, &Key::dataset(key))? {
+    let from = current::tombstones_start(view, key, LogIndex(0), LogIndex::MAX)?;
+    for stored in keys_from(view, Table::Tombstone, &Key::dataset(key), Some(from))? {
         let index = number(Table::Tombstone, &stored)?;
         found.insert(stored, LogIndex(index));
     }
@@ -457,9 +452,17 @@ pub(crate) fn tombstone_keys(
 /// Returns all keys with a prefix; values, which may be large, are read a few at a time and
 /// dropped.
 pub(crate) fn keys(view: &dyn View, table: Table, prefix: &Key) -> Result<Vec<Key>, ViewError> {
+    keys_from(view, table, prefix, None)
+}
+
+fn keys_from(
+    view: &dyn View,
+    table: Table,
+    prefix: &Key,
+    mut from: Option<Key>,
+) -> Result<Vec<Key>, ViewError> {
     const PAGE_KEYS: usize = 64;
     let mut found = Vec::new();
-    let mut from: Option<Key> = None;
     loop {
         let range = ScanRange { table, prefix, from: from.as_ref(), limit: PAGE_KEYS };
         let page = view.scan_at(&range, LogIndex::MAX)?;

@@ -13,8 +13,8 @@ use bytes::Bytes;
 
 use crate::record::{
     AppliedEntry, BlobRecord, BucketRecord, DatasetCounters, DatasetRecord, DeltaRecord,
-    FileRecord, KeepRecord, NameRecord, RaftRecord, ResultRecord, SessionRecord, SweepRecord,
-    UploadPartRecord, UploadRecord, UserRecord, ViewRecord,
+    FileRecord, KeepRecord, LoadRecord, NameRecord, PolicyRecord, RaftRecord, ResultRecord,
+    SessionRecord, SweepRecord, UploadPartRecord, UploadRecord, UserRecord, ViewRecord,
 };
 use crate::snapshot::resealed;
 use crate::workload::Workload;
@@ -91,7 +91,7 @@ pub fn record(bytes: &[u8]) -> bool {
         Table::Clock | Table::SessionCount => is_record::<u64>(table, value),
         Table::Session => is_record::<SessionRecord>(table, value),
         Table::SessionResult => is_record::<ResultRecord>(table, value),
-        Table::SessionByActivity | Table::Planned => value.is_empty(),
+        Table::SessionByActivity | Table::Planned | Table::PausedJob => value.is_empty(),
         Table::Upload => is_record::<UploadRecord>(table, value),
         Table::UploadPart => is_record::<UploadPartRecord>(table, value),
         Table::Name => is_record::<NameRecord>(table, value),
@@ -111,6 +111,9 @@ pub fn record(bytes: &[u8]) -> bool {
         Table::Keep => is_record::<KeepRecord>(table, value),
         Table::Rescue => is_record::<String>(table, value),
         Table::Blob => is_record::<BlobRecord>(table, value),
+        Table::Format => is_record::<u16>(table, value),
+        Table::Load => is_record::<LoadRecord>(table, value),
+        Table::Policy => is_record::<PolicyRecord>(table, value),
     }
 }
 
@@ -147,7 +150,8 @@ const ENTRIES: u64 = 120;
 
 /// Returns the state after some entries of a workload.
 fn state(entries: u64) -> MemoryStore {
-    let (store, mut workload) = (MemoryStore::new(), Workload::from_seed(1));
+    // The kept inputs name the datasets and sessions of this very state.
+    let (store, mut workload) = (MemoryStore::new(), Workload::of_format(1, 7));
     for _ in 0..entries {
         let mut applier = BatchApplier::new(&store);
         let index = applier.applied().next();

@@ -46,6 +46,6 @@ pub use snapshot::{RowSink, SNAPSHOT_VERSION, SnapshotMeta, SnapshotReader, Snap
 pub use store::{CommitBatch, MetaStore, Resolved, VersionKey, VersionWrite, resolve};
 pub use table::{Key, Table};
 pub use view::{
-    Applied, Effect, Mutation, Operation, ScanRange, Version, View, ViewError, decode_record,
-    record_at, unreachable_versions,
+    Applied, Effect, FileHint, Mutation, Operation, ScanRange, Version, View, ViewError,
+    decode_record, record_at, unreachable_versions,
 };

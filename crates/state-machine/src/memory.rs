@@ -181,8 +181,9 @@ impl MetaStore for MemoryStore {
     }
 
     fn export(&self, sink: &mut dyn Write) -> Result<SnapshotMeta, StoreError> {
+        let format = crate::catalog::format(self)?;
         let state = self.current();
-        let mut writer = SnapshotWriter::new(sink)?;
+        let mut writer = SnapshotWriter::of_format(sink, format)?;
         for ((table, key), versions) in &state.keys {
             for version in versions {
                 let stored = VersionKey { table: *table, key: key.clone(), version: version.index };

@@ -6,9 +6,11 @@
 
 use std::collections::BTreeMap;
 
-use alluvium_types::LogIndex;
+use alluvium_types::{DatasetKey, LogIndex};
 
-use crate::view::{Mutation, Operation, ScanRange, Version, View, ViewError, unreachable_versions};
+use crate::view::{
+    FileHint, Mutation, Operation, ScanRange, Version, View, ViewError, unreachable_versions,
+};
 use crate::{Key, Table};
 
 /// A view over another one, with changes.
@@ -132,6 +134,16 @@ impl View for Overlay<'_> {
         let put =
             changed.iter().filter_map(|(key, value)| Some(((*key).clone(), (*value)?.clone())));
         Ok(merge(kept, put, range.limit))
+    }
+
+    /// A key that is deleted in the base is deleted here; the rest of the result is only a hint.
+    fn probe(&self, range: &ScanRange<'_>, at: LogIndex) -> Result<Option<(Key, bool)>, ViewError> {
+        self.base.probe(range, at)
+    }
+
+    /// The hint of the base holds: changes retire files, and add only higher ids.
+    fn file_hint(&self, dataset: DatasetKey, at: LogIndex) -> Result<FileHint, ViewError> {
+        self.base.file_hint(dataset, at)
     }
 
     fn versions(&self, table: Table, key: &Key) -> Result<Vec<Version>, ViewError> {

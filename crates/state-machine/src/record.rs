@@ -4,7 +4,8 @@ use bincode::{Decode, Encode};
 
 use alluvium_types::{
     Attested, Blob, BucketPlace, DatasetKey, DatasetName, DatasetOptions, FileId, Grant, LogIndex,
-    NodeId, Response, Rights, Role, SchemaVersion, Secret, Sequence, StageContent, ViewDefinition,
+    NodeId, Response, Rights, Role, SchemaVersion, Secret, Sequence, StageContent, TablePolicy,
+    UploadId, ViewDefinition,
 };
 
 /// A client session.
@@ -44,7 +45,8 @@ pub struct UploadRecord {
     pub key_bytes: u64,
     /// The highest key so far; the next part's keys are above it.
     pub last_key: Vec<u8>,
-    /// Index of its first part; the log must be kept from there.
+    /// Index of its first part that no attested file holds; the log must be kept from there.
+    /// [`LogIndex::MAX`] when files hold all of them.
     pub first_index: LogIndex,
     /// Log time of its last part.
     pub active_at_ms: u64,
@@ -54,7 +56,7 @@ pub struct UploadRecord {
 /// is larger than a record may be.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct UploadPartRecord {
-    /// The entry that holds its rows.
+    /// The entry that holds its rows; [`UploadPartRecord::IN_FILE`] once an attested file does.
     pub index: LogIndex,
     /// XXH3-128 of command and body: tells a retry from a conflict.
     pub payload_hash: u128,
@@ -62,6 +64,50 @@ pub struct UploadPartRecord {
     pub items: u32,
     /// Bytes of Arrow in the entry's body.
     pub rows_bytes: u32,
+}
+
+impl UploadPartRecord {
+    /// The index of a part that has left the log.
+    pub const IN_FILE: LogIndex = LogIndex(0);
+}
+
+/// The progress of an upload that was sealed or retried.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Encode, Decode)]
+pub struct LoadRecord {
+    /// How many of its first parts a planned or attested file covers.
+    pub sealed_parts: u32,
+    /// The last index at which a retry sent its first part again; zero if none did.
+    pub retried_at: LogIndex,
+}
+
+/// A table's maintenance policy.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct PolicyRecord {
+    /// The settings.
+    pub policy: TablePolicy,
+    /// Log times with the index that was the newest then, ascending: the candidates for the
+    /// retention floor. Empty without a retention.
+    pub marks: Vec<(u64, LogIndex)>,
+}
+
+impl PolicyRecord {
+    /// Marks per retention period. History is kept at most one such step longer than is set.
+    const MARKS_PER_RETENTION: u64 = 16;
+
+    /// Returns the newest mark that is older than the retention.
+    #[must_use]
+    pub fn due_floor(&self, now_ms: u64) -> Option<LogIndex> {
+        let oldest_kept_ms = now_ms.checked_sub(self.policy.retention_ms?)?;
+        self.marks.iter().rfind(|(at_ms, _)| *at_ms <= oldest_kept_ms).map(|(_, index)| *index)
+    }
+
+    /// Returns whether it is time for another mark.
+    #[must_use]
+    pub fn needs_mark(&self, now_ms: u64) -> bool {
+        let Some(retention_ms) = self.policy.retention_ms else { return false };
+        let step_ms = (retention_ms / Self::MARKS_PER_RETENTION).max(TablePolicy::DURATION_MS_MIN);
+        self.marks.last().is_none_or(|(at_ms, _)| at_ms.saturating_add(step_ms) <= now_ms)
+    }
 }
 
 /// What a name stands for.
@@ -219,7 +265,7 @@ pub struct DeltaEntry {
 pub struct FileRecord {
     /// Its id: the index of the entry that planned it.
     pub file: FileId,
-    /// Zero for a seal; one more than the highest input for a compaction.
+    /// Zero for a seal or load; one more than the highest input for a compaction.
     pub generation: u32,
     /// The schema of its rows.
     pub schema_version: SchemaVersion,
@@ -252,6 +298,16 @@ pub enum FileContent {
         /// The highest tombstone that is folded.
         cutoff: LogIndex,
     },
+    /// Parts of a large append. The rows carry the file's id as their index; `folded_to` becomes
+    /// the index of the commit, so that no earlier tombstone hides them.
+    Load {
+        /// The upload.
+        upload: UploadId,
+        /// The number of the first part.
+        first_part: u32,
+        /// The entries of the parts, in order.
+        entries: Vec<DeltaEntry>,
+    },
 }
 
 /// Where a file stands.
@@ -268,6 +324,8 @@ pub enum FileState {
         /// The index since which readers use its replacement.
         since: LogIndex,
     },
+    /// It holds rows of an append that has not committed; no reader uses it.
+    Staged(Box<Attested>),
 }
 
 /// An object that must be deleted.
@@ -321,7 +379,9 @@ impl FileRecord {
     pub fn attested(&self) -> Option<&Attested> {
         match &self.state {
             FileState::Planned => None,
-            FileState::Live(attested) | FileState::Replaced { attested, .. } => Some(attested),
+            FileState::Live(attested)
+            | FileState::Replaced { attested, .. }
+            | FileState::Staged(attested) => Some(attested),
         }
     }
 

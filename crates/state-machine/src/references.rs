@@ -60,7 +60,8 @@ impl References {
             (Table::UploadPart, Some(value)) => {
                 if key.upload_of().is_some_and(|upload| self.open_uploads.contains(&upload)) {
                     let part: UploadPartRecord = decode_record(table, &value)?;
-                    self.found.insert(part.index);
+                    self.found
+                        .extend(Some(part.index).filter(|it| *it != UploadPartRecord::IN_FILE));
                 }
             }
             (
@@ -86,7 +87,11 @@ impl References {
                 | Table::Bucket
                 | Table::Keep
                 | Table::Rescue
-                | Table::Blob,
+                | Table::Blob
+                | Table::Format
+                | Table::Load
+                | Table::Policy
+                | Table::PausedJob,
                 _,
             ) => {}
         }

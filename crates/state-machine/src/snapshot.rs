@@ -7,6 +7,7 @@
 use std::io::{Read, Write};
 use std::mem::take;
 
+use alluvium_types::codec::BASE_FORMAT;
 use alluvium_types::{LogIndex, codec};
 use bincode::{Decode, Encode};
 
@@ -14,8 +15,8 @@ use crate::record::{AppliedEntry, RaftRecord};
 use crate::store::VersionKey;
 use crate::{Key, SnapshotError, StateDigest, StoreError, Table};
 
-/// The newest snapshot format this program reads, and the one it writes.
-pub const SNAPSHOT_VERSION: u16 = 1;
+/// The newest snapshot format that this binary reads. It is written from cluster format 8 on.
+pub const SNAPSHOT_VERSION: u16 = 2;
 const MAGIC: [u8; 4] = *b"ALVS";
 const HEADER_BYTES: usize = 32;
 const ROW_BYTES: usize = 18;
@@ -60,14 +61,24 @@ pub struct SnapshotWriter<'a> {
 }
 
 impl<'a> SnapshotWriter<'a> {
-    /// Writes the header.
+    /// Writes the header, for a state of the base format.
     ///
     /// # Errors
     /// The sink's.
     pub fn new(sink: &'a mut dyn Write) -> Result<Self, SnapshotError> {
+        Self::of_format(sink, BASE_FORMAT)
+    }
+
+    /// Writes the header, for a state of the given cluster format. The stream gets the oldest
+    /// version that can hold it, so that members that were not upgraded can install it.
+    ///
+    /// # Errors
+    /// The sink's.
+    pub fn of_format(sink: &'a mut dyn Write, format: u16) -> Result<Self, SnapshotError> {
+        let version = if format <= BASE_FORMAT { 1 } else { SNAPSHOT_VERSION };
         let mut header = [0; HEADER_BYTES];
         header[..4].copy_from_slice(&MAGIC);
-        header[4..6].copy_from_slice(&SNAPSHOT_VERSION.to_le_bytes());
+        header[4..6].copy_from_slice(&version.to_le_bytes());
         seal_header(&mut header);
         sink.write_all(&header).map_err(|source| SnapshotError::Write { source })?;
         Ok(Self { sink, chunk: Vec::new(), chunks: 0, rows: 0, last: None })

@@ -61,11 +61,19 @@ pub enum Table {
     Rescue = 23,
     /// [`crate::record::BlobRecord`] by bucket and name. Latest only.
     Blob = 24,
+    /// The cluster format: one key, `u16`; absent up to format 7. Latest only.
+    Format = 25,
+    /// [`crate::record::LoadRecord`] by upload; absent until it is sealed or retried. Latest only.
+    Load = 26,
+    /// [`crate::record::PolicyRecord`] by dataset; absent for the default policy. Latest only.
+    Policy = 27,
+    /// The names of the paused jobs. Latest only; empty values.
+    PausedJob = 28,
 }
 
 impl Table {
     /// All tables, in the order of their bytes.
-    pub const ALL: [Self; 24] = [
+    pub const ALL: [Self; 28] = [
         Self::Clock,
         Self::Session,
         Self::SessionResult,
@@ -90,6 +98,10 @@ impl Table {
         Self::Keep,
         Self::Rescue,
         Self::Blob,
+        Self::Format,
+        Self::Load,
+        Self::Policy,
+        Self::PausedJob,
     ];
 
     /// Returns the byte that stands for the table in stored keys.
@@ -132,7 +144,11 @@ impl Table {
             | Self::Bucket
             | Self::Keep
             | Self::Rescue
-            | Self::Blob => false,
+            | Self::Blob
+            | Self::Format
+            | Self::Load
+            | Self::Policy
+            | Self::PausedJob => false,
         }
     }
 }
@@ -190,6 +206,12 @@ impl Key {
     #[must_use]
     pub fn user(name: &UserName) -> Self {
         Self(name.as_str().as_bytes().to_vec())
+    }
+
+    /// A key of [`Table::PausedJob`].
+    #[must_use]
+    pub fn job(name: &str) -> Self {
+        Self(name.as_bytes().to_vec())
     }
 
     /// A key of [`Table::Bucket`].
@@ -293,7 +315,7 @@ mod tests {
             assert_eq!(Table::from_byte(table.byte()), Some(table));
         }
         assert_eq!(Table::from_byte(0), None);
-        assert_eq!(Table::from_byte(25), None);
+        assert_eq!(Table::from_byte(29), None);
     }
 
     #[test]

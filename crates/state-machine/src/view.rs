@@ -95,6 +95,28 @@ pub trait View {
         floor: LogIndex,
     ) -> Result<Vec<(Key, u64)>, ViewError>;
 
+    /// Returns the first stored key of a range, even a deleted one, and whether it was deleted at
+    /// or before `at`. Readers bisect with it to skip history. A view may always return `None`.
+    ///
+    /// # Errors
+    /// A local fault.
+    fn probe(
+        &self,
+        _range: &ScanRange<'_>,
+        _at: LogIndex,
+    ) -> Result<Option<(Key, bool)>, ViewError> {
+        Ok(None)
+    }
+
+    /// Returns which files of a dataset a read at `at` can skip. A view may always return the
+    /// default, which skips none.
+    ///
+    /// # Errors
+    /// A local fault.
+    fn file_hint(&self, _dataset: DatasetKey, _at: LogIndex) -> Result<FileHint, ViewError> {
+        Ok(FileHint::default())
+    }
+
     /// Returns the latest value of a key.
     ///
     /// # Errors
@@ -115,6 +137,15 @@ pub trait View {
     ) -> Result<Vec<(Key, Vec<u8>)>, ViewError> {
         self.scan_at(&ScanRange { table, prefix, from: None, limit: usize::MAX }, at)
     }
+}
+
+/// Where the files of a dataset are that have not been replaced or deleted.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct FileHint {
+    /// The only candidates below `scan_from`, ascending.
+    pub candidates: Vec<FileId>,
+    /// Every file with this id or a higher one is a candidate.
+    pub scan_from: u64,
 }
 
 /// Returns and decodes a record as of `at`.

@@ -21,6 +21,8 @@ use crate::catalog;
 use crate::record::{DatasetRecord, FileContent, FileRecord};
 use crate::view::{View, ViewError};
 
+mod maintenance;
+
 /// Names that datasets get: few, so that they meet.
 const NAMES: [&str; 4] = ["alder", "birch", "cedar", "data.x"];
 /// The entry format with which transactions came.
@@ -33,6 +35,8 @@ const USERS: u16 = 5;
 const BUCKETS: u16 = 6;
 /// And datasets that move, objects of users, and a bucket that rescues the others.
 const KEPT: u16 = 7;
+/// And maintenance commands.
+const MAINTENANCE: u16 = 8;
 /// Commands kept to be sent again.
 const SENT_MAX: usize = 64;
 
@@ -119,6 +123,9 @@ impl Workload {
             return Ok((self.register(), Bytes::new()));
         };
         let dataset = record.dataset;
+        if MAINTENANCE <= self.format && self.prng.one_in(10) {
+            return Ok((self.maintenance(dataset), Bytes::new()));
+        }
         Ok(match self.prng.below(40) {
             0 if USERS <= self.format && self.prng.one_in(2) => {
                 (self.access(dataset), Bytes::new())
@@ -367,7 +374,7 @@ impl Workload {
             return Ok(Command::Seal(Seal { dataset }));
         };
         let rows_hidden = match file.content {
-            FileContent::Seal { .. } => 0,
+            FileContent::Seal { .. } | FileContent::Load { .. } => 0,
             FileContent::Compaction { .. } => self.prng.below(file.rows_planned + 1),
         };
         let outcome = match (&file.content, self.prng.below(8)) {
@@ -437,6 +444,7 @@ pub fn written(
 ) -> Result<Attested, ViewError> {
     let (first_index, last_index) = match &file.content {
         FileContent::Seal { first, last } => (*first, *last),
+        FileContent::Load { .. } => (LogIndex(file.file.0), LogIndex(file.file.0)),
         FileContent::Compaction { inputs, .. } => {
             let (mut first, mut last) = (LogIndex::MAX, LogIndex(0));
             for input in inputs {

@@ -22,12 +22,14 @@
 use bincode::config::{Configuration, Fixint, Limit, LittleEndian};
 use bytes::{BufMut, Bytes, BytesMut};
 
-use crate::limits::{BODY_BYTES_MAX, ENTRY_BYTES_MAX, HEADER_BYTES_MAX, KIB};
-use crate::{BucketChange, Command, Envelope, Error, Incarnation};
+use crate::limits::{BODY_BYTES_MAX, ENTRY_BYTES_MAX, HEADER_BYTES_MAX, KIB, UPLOAD_PARTS_MAX};
+use crate::{BucketChange, Command, Envelope, Error, Incarnation, Maintenance, Recipe, Step};
 
 /// The newest format this program reads. An entry has the oldest format that knows what is in it, so that a program which
 /// does not know it says that, and not that the entry is damaged.
-pub const FORMAT_VERSION: u16 = 7;
+pub const FORMAT_VERSION: u16 = 8;
+/// The format of a cluster whose state records none, and of a member that reports none.
+pub const BASE_FORMAT: u16 = 7;
 /// Bodies start at multiples of this many bytes.
 pub const ALIGNMENT: usize = 64;
 const MAGIC: [u8; 4] = *b"ALVE";
@@ -218,7 +220,17 @@ impl Entry {
     /// [`Error::Frame`] when this is no command entry or its header does not decode.
     pub fn envelope(&self) -> Result<Envelope, Error> {
         match self.kind {
-            EntryKind::Command => decode(self.header()),
+            EntryKind::Command => {
+                let mut envelope: Envelope = decode(self.header())?;
+                // An older binary logged a writer version that it did not know, and then refused
+                // the command. A replay must refuse it too.
+                if let Command::Register(register) = &mut envelope.command
+                    && self.format() < version_of_recipe(&register.options.recipe)
+                {
+                    register.options.recipe.writer_version = u16::MAX;
+                }
+                Ok(envelope)
+            }
             EntryKind::Blank | EntryKind::Membership => {
                 Err(Error::Frame { reason: "it holds no command" })
             }
@@ -246,12 +258,21 @@ impl EntryKind {
 }
 
 /// Returns the first format that has a command.
-fn version_of(command: &Command) -> u16 {
+pub(crate) fn version_of(command: &Command) -> u16 {
+    let of_step = |step: &Step| match step {
+        Step::Create(register) => version_of_recipe(&register.options.recipe),
+        Step::Unchanged { .. } | Step::Tombstone(_) | Step::Append(_) | Step::Drop(_) => 1,
+    };
     match command {
+        Command::Maintenance(Maintenance::RaiseFormat { format }) => {
+            (*format).clamp(BASE_FORMAT + 1, FORMAT_VERSION)
+        }
+        Command::Maintenance(_) => 8,
+        Command::Stage(stage) if UPLOAD_PARTS_MAX <= stage.part => 8,
+        Command::Register(register) => version_of_recipe(&register.options.recipe),
         // A program that knows no transactions would refuse the part, and go on with another state.
         Command::Stage(stage) if stage.dataset.incarnation == Incarnation::UNMADE => 3,
         Command::OpenSession(_)
-        | Command::Register(_)
         | Command::Evolve(_)
         | Command::Stage(_)
         | Command::Append(_)
@@ -272,8 +293,15 @@ fn version_of(command: &Command) -> u16 {
         | Command::Bucket(BucketChange::Rescue { .. }) => 7,
         Command::Bucket(BucketChange::Put { .. } | BucketChange::Drop { .. }) => 6,
         Command::Checkpoint(_) => 2,
-        Command::Transaction(_) => 3,
+        Command::Transaction(transaction) => {
+            transaction.steps.iter().map(of_step).fold(3, u16::max)
+        }
     }
+}
+
+/// Returns the first format that has a recipe. Every format refuses an unknown writer version.
+fn version_of_recipe(recipe: &Recipe) -> u16 {
+    if recipe.writer_version == 2 { 8 } else { 1 }
 }
 
 fn check_size(part: &'static str, length: usize, limit: u32) -> Result<u32, Error> {

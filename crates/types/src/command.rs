@@ -7,13 +7,15 @@ use bincode::{Decode, Encode};
 
 use crate::{
     AccessChange, BlobChange, BucketChange, DatasetKey, DatasetName, DatasetOptions, DropView,
-    FileId, Keep, LogIndex, PutView, PutViewOver, Schema, SchemaChange, SchemaVersion, Sequence,
-    SessionId, UploadId, UserName,
+    FileId, Keep, LogIndex, Maintenance, PutView, PutViewOver, Schema, SchemaChange, SchemaVersion,
+    Sequence, SessionId, UploadId, UserName,
 };
 
 mod attested;
+mod kind;
 
 pub use attested::{Attested, ColumnStats, FileDigest, StatValue};
+pub use kind::CommandKind;
 
 /// A command with who asked, when, and under which conditions.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -90,33 +92,8 @@ pub enum Command {
     AttestIn(AttestIn),
     /// Defines a view over what it was checked against.
     PutViewOver(PutViewOver),
-}
-
-/// The kinds of commands, for logs, metrics and `system.log`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
-#[expect(missing_docs, reason = "each is the command of the same name")]
-pub enum CommandKind {
-    OpenSession,
-    Register,
-    Evolve,
-    Stage,
-    Append,
-    Upsert,
-    Tombstone,
-    Seal,
-    Compact,
-    Attest,
-    Expire,
-    Swept,
-    Drop,
-    Checkpoint,
-    Transaction,
-    PutView,
-    DropView,
-    Access,
-    Bucket,
-    Keep,
-    Blob,
+    /// Changes how data is stored or maintained.
+    Maintenance(Maintenance),
 }
 
 impl Command {
@@ -145,6 +122,7 @@ impl Command {
             Self::Bucket(_) => CommandKind::Bucket,
             Self::Keep(_) => CommandKind::Keep,
             Self::Blob(_) => CommandKind::Blob,
+            Self::Maintenance(_) => CommandKind::Maintenance,
         }
     }
 
@@ -177,37 +155,14 @@ impl Command {
             Self::Swept(command) => Some(command.dataset),
             Self::Drop(command) => Some(command.dataset),
             Self::Keep(command) => Some(command.dataset),
+            Self::Maintenance(command) => command.dataset(),
         }
     }
-}
 
-impl CommandKind {
-    /// Returns the kind's name in lower case, as `system.log` shows it.
+    /// Returns the oldest entry format that has the command, with everything in it.
     #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::OpenSession => "open_session",
-            Self::Register => "register",
-            Self::Evolve => "evolve",
-            Self::Stage => "stage",
-            Self::Append => "append",
-            Self::Upsert => "upsert",
-            Self::Tombstone => "tombstone",
-            Self::Seal => "seal",
-            Self::Compact => "compact",
-            Self::Attest => "attest",
-            Self::Expire => "expire",
-            Self::Swept => "swept",
-            Self::Drop => "drop",
-            Self::Checkpoint => "checkpoint",
-            Self::Transaction => "transaction",
-            Self::PutView => "put_view",
-            Self::DropView => "drop_view",
-            Self::Access => "access",
-            Self::Bucket => "bucket",
-            Self::Keep => "keep",
-            Self::Blob => "blob",
-        }
+    pub fn format(&self) -> u16 {
+        crate::codec::version_of(self)
     }
 }
 

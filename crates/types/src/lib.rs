@@ -21,6 +21,7 @@ mod keep;
 mod keys;
 mod kind;
 pub mod limits;
+mod maintenance;
 mod name;
 mod recipe;
 mod response;
@@ -46,6 +47,7 @@ pub use ids::{
 pub use keep::{Blob, BlobChange, Keep, KeepChange, bucket_of, home_in};
 pub use keys::{KeyBlock, KeyBlockBuilder, KeyValue, encode_key};
 pub use kind::ErrorKind;
+pub use maintenance::{Maintenance, PolicySetting, TablePolicy};
 pub use name::{BucketName, DatasetName, SecretName, UserName};
 pub use recipe::{Codec, Recipe};
 pub use response::{FileFault, MoveFault, Outcome, Rejection, Response, UploadFault};

@@ -13,8 +13,10 @@ pub const BODY_BYTES_MAX: u32 = ENTRY_BYTES_MAX - 256 * KIB;
 pub const HEADER_BYTES_MAX: u32 = 192 * KIB;
 /// Rows of one batch in an entry.
 pub const BATCH_ROWS_MAX: u32 = 1_048_576;
-/// Entries that one staged append or tombstone may consist of.
+/// Parts of one upload that may be in no data file. Only the parts of an append can be sealed.
 pub const UPLOAD_PARTS_MAX: u32 = 256;
+/// Parts of an append that is sealed as it arrives: about 4 TB of rows.
+pub const LOAD_PARTS_MAX: u32 = 1024 * 1024;
 /// Milliseconds of log time after which an upload that was never committed is forgotten.
 pub const UPLOAD_TTL_MS: u64 = 10 * 60 * 1_000;
 /// Uploads open at once.

@@ -33,14 +33,24 @@ pub enum Codec {
 const ROW_GROUP_ROWS_MIN: u32 = 1_024;
 /// The most rows that a row group may be given.
 const ROW_GROUP_ROWS_MAX: u32 = 16 * 1024 * 1024;
-/// The only version of the writer's choices so far.
-const WRITER_VERSION: u16 = 1;
+/// The newest version of the writer's choices. It needs entry format 8.
+const WRITER_VERSION_MAX: u16 = 2;
 
 impl Recipe {
+    /// As a writer version in the options of a new dataset: the newest that every member has. The
+    /// node replaces it before the command is logged.
+    pub const NEWEST_WRITER: u16 = 0;
+
+    /// Returns the newest writer version of an entry format.
+    #[must_use]
+    pub fn newest_writer_of(format: u16) -> u16 {
+        if format < 8 { 1 } else { WRITER_VERSION_MAX }
+    }
+
     /// Says what is wrong with the recipe: a file by it could never be written.
     #[must_use]
     pub fn fault(&self) -> Option<&'static str> {
-        if self.writer_version != WRITER_VERSION {
+        if !(1..=WRITER_VERSION_MAX).contains(&self.writer_version) {
             return Some("the writer has no such version");
         }
         if !(ROW_GROUP_ROWS_MIN..=ROW_GROUP_ROWS_MAX).contains(&self.row_group_rows) {
@@ -54,14 +64,10 @@ impl Recipe {
         }
     }
 
-    /// The recipe of a dataset whose owner chose none.
+    /// The default codec and row group size, with the writer version that every release has.
     #[must_use]
     pub fn standard() -> Self {
-        Self {
-            writer_version: WRITER_VERSION,
-            codec: Codec::Zstd { level: 1 },
-            row_group_rows: 262_144,
-        }
+        Self { writer_version: 1, codec: Codec::Zstd { level: 1 }, row_group_rows: 262_144 }
     }
 }
 
@@ -90,6 +96,8 @@ mod tests {
         assert_eq!(fault(|recipe| recipe.codec = Codec::Zstd { level: 0 }), level);
         assert_eq!(fault(|recipe| recipe.codec = Codec::Zstd { level: 23 }), level);
         let version = Some("the writer has no such version");
-        assert_eq!(fault(|recipe| recipe.writer_version = 2), version);
+        assert_eq!(fault(|recipe| recipe.writer_version = 2), None);
+        assert_eq!(fault(|recipe| recipe.writer_version = 3), version);
+        assert_eq!(fault(|recipe| recipe.writer_version = Recipe::NEWEST_WRITER), version);
     }
 }

@@ -121,6 +121,8 @@ pub enum Outcome {
     Kept,
     /// What users keep under a name has changed.
     BlobChanged,
+    /// A maintenance command took effect, or had nothing to do.
+    Maintained,
 }
 
 /// Why a command changed nothing.

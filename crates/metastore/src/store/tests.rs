@@ -14,6 +14,8 @@ use tempfile::TempDir;
 
 use super::*;
 
+mod history;
+
 type Log = Vec<(Envelope, Bytes)>;
 
 /// Small buffers, so that a test sees files of several levels.
@@ -352,10 +354,10 @@ fn a_newer_format_is_refused_by_name() {
     let dir = tempfile::tempdir().expect("temporary directory");
     drop(open(dir.path()));
     let db = rocksdb::DB::open_default(dir.path().join("db-1")).expect("opens");
-    db.put(crate::layout::META_FORMAT, 2_u32.to_le_bytes()).expect("writes");
+    db.put(crate::layout::META_FORMAT, 3_u32.to_le_bytes()).expect("writes");
     drop(db);
     let error = RocksStore::open(dir.path(), options()).expect_err("newer");
-    let expect = "the metadata store has format 2, this program reads up to 1";
+    let expect = "the metadata store has format 3, this program reads up to 2";
     assert_eq!(error.to_string(), expect);
 }
 

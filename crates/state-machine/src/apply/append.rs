@@ -9,8 +9,8 @@ use crate::record::{DatasetRecord, DeltaEntry, DeltaRecord};
 use crate::{Key, Table, catalog};
 
 use super::draft::{Draft, Stop};
-use super::seal;
 use super::upload::{self, UploadKind};
+use super::{load, seal};
 
 pub(super) fn apply(
     draft: &mut Draft<'_>,
@@ -29,6 +29,7 @@ pub(super) fn add(
     body: &Bytes,
 ) -> Result<Outcome, Stop> {
     check_version(record, command.schema_version)?;
+    let mut rows = 0;
     let entries = match command.source {
         RowSource::Inline { rows, rows_bytes } => {
             check_rows(draft, rows, rows_bytes, body)?;
@@ -36,10 +37,13 @@ pub(super) fn add(
         }
         RowSource::Staged { upload, parts, content_hash: _ } => {
             let kind = UploadKind::Rows(command.schema_version);
+            rows += load::commit(draft, record.dataset, upload)?;
             upload::take(draft, upload, parts, command.dataset, kind)?.entries
         }
     };
-    let rows = add_delta(draft, record, entries, 0)?;
+    if !entries.is_empty() {
+        rows += add_delta(draft, record, entries, 0)?;
+    }
     Ok(Outcome::Appended { rows })
 }
 

@@ -35,10 +35,16 @@ pub(super) fn apply(
         (FileContent::Seal { first, last }, AttestOutcome::Written(attested)) => {
             sealed(draft, &record, &planned, attested, (*first, *last))?;
         }
-        (FileContent::Seal { .. }, AttestOutcome::Empty { rows_hidden }) => {
+        (
+            FileContent::Seal { .. } | FileContent::Load { .. },
+            AttestOutcome::Empty { rows_hidden },
+        ) => {
             return Err(conservation(planned.rows_planned, *rows_hidden, 0));
         }
-        (FileContent::Seal { .. }, AttestOutcome::Abandoned { .. }) => {
+        (FileContent::Load { .. }, AttestOutcome::Written(attested)) => {
+            super::load::attested(draft, dataset, &planned, attested)?;
+        }
+        (FileContent::Seal { .. } | FileContent::Load { .. }, AttestOutcome::Abandoned { .. }) => {
             return Err(Rejection::File { file, reason: FileFault::SealAbandoned }.into());
         }
         (FileContent::Compaction { inputs, .. }, AttestOutcome::Written(attested)) => {
@@ -187,7 +193,11 @@ fn reserved(
     Ok(record)
 }
 
-fn check_indexes(attested: &Attested, low: LogIndex, high: LogIndex) -> Result<(), Stop> {
+pub(super) fn check_indexes(
+    attested: &Attested,
+    low: LogIndex,
+    high: LogIndex,
+) -> Result<(), Stop> {
     let (first, last) = (attested.first_index, attested.last_index);
     if first < low || high < first {
         return Err(Rejection::IndexOutOfRange { index: first, low, high }.into());
@@ -207,7 +217,7 @@ fn conservation(rows_in: u64, rows_hidden: u64, rows_out: u64) -> Stop {
 fn remove_tombstones(draft: &mut Draft<'_>, dataset: DatasetKey) -> Result<(), Stop> {
     // A tombstone is needed while it is above this bound of some file or delta.
     let mut safe = LogIndex::MAX;
-    for file in catalog::files(draft.view(), dataset, LogIndex::MAX)? {
+    for file in catalog::current_files(draft.view(), dataset, LogIndex::MAX)? {
         if let FileState::Live(attested) = &file.state {
             safe = safe.min(file.folded_to.max(attested.first_index));
         }

@@ -32,12 +32,15 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Drop) -> Result<Outcome, St
             draft.delete(table, key);
         }
     }
-    for (id, upload) in upload::all(draft)? {
+    for (id, upload) in catalog::uploads(draft.view())? {
         if upload.dataset == dataset {
             upload::remove(draft, id)?;
         }
     }
     draft.delete(Table::Counters, prefix.clone());
+    if draft.view().get(Table::Policy, &prefix)?.is_some() {
+        draft.delete(Table::Policy, prefix.clone());
+    }
     access::forget(draft, &Object::Dataset(dataset))?;
     let name = Key::name(&record.name);
     draft.put(Table::Name, name, &NameRecord { dataset, live: false })?;

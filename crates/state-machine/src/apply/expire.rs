@@ -26,17 +26,30 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Expire) -> Result<Outcome, 
     if floor < low || high < floor {
         return Err(Rejection::IndexOutOfRange { index: floor, low, high }.into());
     }
-    let (versions_pruned, more) = prune(draft, &Key::dataset(key), floor)?;
     if !record.dropped {
-        release_replaced(draft, &record, floor)?;
         let mut counters = catalog::counters(draft.view(), key)?;
         counters.changed_at = draft.index;
         draft.put_small(Table::Counters, Key::dataset(key), &counters);
     }
-    if floor > record.floor {
-        draft.put(Table::Dataset, Key::dataset(key), &DatasetRecord { floor, ..record })?;
-    }
+    let (versions_pruned, more) = move_floor(draft, record, floor)?;
     Ok(Outcome::Expired { floor, versions_pruned, more })
+}
+
+/// Moves the floor. Returns how many versions were pruned, and whether some are left.
+pub(super) fn move_floor(
+    draft: &mut Draft<'_>,
+    record: DatasetRecord,
+    floor: LogIndex,
+) -> Result<(u64, bool), Stop> {
+    let key = Key::dataset(record.dataset);
+    let pruned = prune(draft, &key, floor)?;
+    if !record.dropped {
+        release_replaced(draft, &record, floor)?;
+    }
+    if floor > record.floor {
+        draft.put(Table::Dataset, key, &DatasetRecord { floor, ..record })?;
+    }
+    Ok(pruned)
 }
 
 /// Prunes the dataset's versioned tables. Returns how many versions, and whether some are left.
@@ -87,6 +100,6 @@ fn release_replaced(
 fn is_replaced(file: &FileRecord, floor: LogIndex) -> bool {
     match file.state {
         FileState::Replaced { since, .. } => since <= floor,
-        FileState::Planned | FileState::Live(_) => false,
+        FileState::Planned | FileState::Live(_) | FileState::Staged(_) => false,
     }
 }

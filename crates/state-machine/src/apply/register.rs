@@ -18,8 +18,12 @@ const BUCKET_BYTES_MAX: usize = 256;
 
 pub(super) fn apply(draft: &mut Draft<'_>, command: &Register) -> Result<Outcome, Stop> {
     check(draft, command)?;
-    let fingerprint = fingerprint(command).map_err(|error| draft.illegal_value(&error))?;
-    if let Some(found) = catalog::find(draft.view(), &command.name, LogIndex::MAX)? {
+    let found = catalog::find(draft.view(), &command.name, LogIndex::MAX)?;
+    // The default writer version changes with an upgrade; a repeated register must still match.
+    let stored = found.as_ref().map_or(&command.options, |found| &found.options);
+    let fingerprint = fingerprint(command, stored.recipe.writer_version);
+    let fingerprint = fingerprint.map_err(|error| draft.illegal_value(&error))?;
+    if let Some(found) = found {
         let (dataset, name) = (found.dataset, command.name.clone());
         return match found.fingerprint == fingerprint {
             true => Ok(Outcome::Registered {
@@ -91,10 +95,12 @@ pub(super) fn check_bucket(name: &str) -> Result<(), Error> {
 }
 
 /// Returns what a later register must match: the schema without ids, the bucket and the options.
-fn fingerprint(command: &Register) -> Result<u128, Error> {
+fn fingerprint(command: &Register, writer_version: u16) -> Result<u128, Error> {
     let mut schema: Schema = command.schema.clone();
     schema.fields.iter_mut().for_each(clear_ids);
-    let bytes = codec::encode(&(&schema, &command.bucket, &command.options))?;
+    let mut options = command.options.clone();
+    options.recipe.writer_version = writer_version;
+    let bytes = codec::encode(&(&schema, &command.bucket, &options))?;
     Ok(xxhash_rust::xxh3::xxh3_128(&bytes))
 }
 

@@ -6,11 +6,12 @@ use alluvium_types::{
 };
 
 use crate::record::{DatasetRecord, UploadPartRecord, UploadRecord};
-use crate::{Key, Table};
+use crate::{Key, Table, catalog};
 
 use super::EntryRef;
 use super::append::{check_rows, check_version};
 use super::draft::{Draft, Stop};
+use super::load;
 use super::tombstone::check_keyed;
 use super::upload::{self, UploadKind, fault};
 use super::upsert::split_keys;
@@ -35,14 +36,18 @@ pub(super) fn apply(
         true => None,
         false => Some(draft.live_dataset(command.dataset)?),
     };
-    if command.part >= limits::UPLOAD_PARTS_MAX {
+    if is_beyond_limit(draft, command)? {
         return Err(fault(command.upload, UploadFault::TooManyParts));
     }
     let open = upload::open(draft, command.upload)?;
     if let Some(open) = &open
         && command.part < open.parts
     {
-        return repeated(draft, command, entry).map(|()| staged);
+        repeated(draft, command, entry)?;
+        if command.part == 0 {
+            load::retried(draft, command.upload)?;
+        }
+        return Ok(staged);
     }
     let mut upload = match (open, command.part) {
         (Some(open), part) if open.parts == part => open,
@@ -61,6 +66,15 @@ pub(super) fn apply(
     add(draft, command, entry, &part, &mut upload)?;
     draft.put(Table::Upload, Key::upload(command.upload), &upload)?;
     Ok(staged)
+}
+
+fn is_beyond_limit(draft: &Draft<'_>, command: &Stage) -> Result<bool, Stop> {
+    if command.part < limits::UPLOAD_PARTS_MAX {
+        return Ok(false);
+    }
+    let sealed = catalog::load(draft.view(), command.upload)?.sealed_parts;
+    let unsealed = command.part.saturating_sub(sealed);
+    Ok(limits::UPLOAD_PARTS_MAX <= unsealed || limits::LOAD_PARTS_MAX <= command.part)
 }
 
 /// Accepts a part that is there already, if it is the same.
@@ -158,6 +172,7 @@ fn add(
         draft.put_bytes(Table::UploadKeys, key.clone(), block.as_bytes().to_vec());
     }
     upload.parts += 1;
+    upload.first_index = upload.first_index.min(draft.index);
     upload.items += u64::from(part.items);
     upload.bytes += entry.body.len() as u64;
     upload.active_at_ms = draft.now_ms;

@@ -7,6 +7,8 @@ mod buckets;
 mod catalog_commands;
 mod files;
 mod keep;
+mod loads;
+mod maintenance;
 mod museum;
 mod probes;
 mod references;

@@ -2,7 +2,6 @@
 
 use alluvium_types::{
     DatasetKey, KeyBlock, LogIndex, Rejection, SchemaVersion, StageContent, UploadFault, UploadId,
-    limits,
 };
 
 use crate::record::{DeltaEntry, UploadPartRecord, UploadRecord};
@@ -37,7 +36,7 @@ impl UploadKind {
 
 /// The parts of an upload that was taken.
 pub(super) struct Taken {
-    /// The entries that hold the rows, in order; empty for keys.
+    /// The entries with the rows that are in no file, in order; empty for keys.
     pub(super) entries: Vec<DeltaEntry>,
     /// The key block of each part; empty for rows without keys.
     pub(super) blocks: Vec<Vec<u8>>,
@@ -79,7 +78,7 @@ pub(super) fn take(
     let mut entries = Vec::new();
     for (_, value) in &stored {
         let part: UploadPartRecord = decode_record(Table::UploadPart, value)?;
-        if kind != UploadKind::Keys {
+        if kind != UploadKind::Keys && part.index != UploadPartRecord::IN_FILE {
             let UploadPartRecord { index, items: rows, rows_bytes, .. } = part;
             entries.push(DeltaEntry { index, rows, rows_bytes });
         }
@@ -89,8 +88,9 @@ pub(super) fn take(
     Ok(Taken { entries, blocks, items: record.items })
 }
 
-/// Forgets an upload and its parts.
-pub(super) fn remove(draft: &mut Draft<'_>, id: UploadId) -> Result<(), ViewError> {
+/// Forgets an upload with its parts, and deletes its uncommitted files.
+pub(super) fn remove(draft: &mut Draft<'_>, id: UploadId) -> Result<(), Stop> {
+    super::load::discard(draft, id)?;
     for table in [Table::UploadPart, Table::UploadKeys] {
         for key in catalog::keys(draft.view(), table, &Key::upload(id))? {
             draft.delete(table, key);
@@ -101,8 +101,8 @@ pub(super) fn remove(draft: &mut Draft<'_>, id: UploadId) -> Result<(), ViewErro
 }
 
 /// Forgets expired uploads and returns how many remain.
-pub(super) fn expire(draft: &mut Draft<'_>) -> Result<usize, ViewError> {
-    let uploads = all(draft)?;
+pub(super) fn expire(draft: &mut Draft<'_>) -> Result<usize, Stop> {
+    let uploads = catalog::uploads(draft.view())?;
     let expired: Vec<UploadId> = uploads
         .iter()
         .filter(|(_, record)| !record.is_open(draft.now_ms))
@@ -113,19 +113,6 @@ pub(super) fn expire(draft: &mut Draft<'_>) -> Result<usize, ViewError> {
         remove(draft, *id)?;
     }
     Ok(uploads.len() - expired.len())
-}
-
-/// Returns all uploads; `UPLOADS_MAX` bounds them.
-pub(super) fn all(draft: &Draft<'_>) -> Result<Vec<(UploadId, UploadRecord)>, ViewError> {
-    let table = Table::Upload;
-    let mut uploads = Vec::new();
-    for (key, value) in draft.view().scan_prefix(table, &Key::empty(), LogIndex::MAX)? {
-        let id = key.0.as_slice().try_into().map(u128::from_be_bytes).ok();
-        let id = id.ok_or(ViewError::Dangling { table })?;
-        uploads.push((UploadId(id), decode_record(table, &value)?));
-    }
-    debug_assert!(uploads.len() <= limits::UPLOADS_MAX as usize, "{} uploads", uploads.len());
-    Ok(uploads)
 }
 
 /// Parses a key block that came from outside and must not be empty.

@@ -94,7 +94,22 @@ fn an_entry_has_the_oldest_format_that_knows_its_command() {
     let entry = Entry::command(&over, b"").expect("small");
     assert_eq!(entry.envelope(), Ok(over));
     assert_eq!(Entry::parse(entry.as_bytes().clone()).as_ref(), Ok(&entry));
-    assert_eq!(version(entry), FORMAT_VERSION);
+    assert_eq!(version(entry), 7);
+}
+
+#[test]
+fn a_writer_version_that_an_older_binary_logged_and_refused_stays_unknown() {
+    let mut options = crate::DatasetOptions::standard();
+    options.recipe.writer_version = 2;
+    let schema = crate::Schema { fields: Vec::new(), key_columns: Vec::new() };
+    let (name, bucket) = ("t".parse().expect("a legal name"), "local".to_owned());
+    let command = Command::Register(crate::Register { name, schema, bucket, options });
+    let register = Envelope { command, ..envelope() };
+    let entry = Entry::command(&register, b"").expect("small");
+    assert_eq!((entry.format(), entry.envelope().as_ref()), (FORMAT_VERSION, Ok(&register)));
+    let older = Entry::frame((EntryKind::Command, 1), entry.header(), b"").expect("small");
+    let Command::Register(read) = older.envelope().expect("decodes").command else { panic!() };
+    assert_eq!(read.options.recipe.fault(), Some("the writer has no such version"));
 }
 
 #[test]
@@ -216,7 +231,7 @@ fn an_element_takes_at_most_sixteen_times_its_encoding_so_that_what_encodes_also
         nullable: true,
     });
     check(&crate::SchemaChange::Drop { column: String::new() });
-    check(&crate::Step::Drop(crate::Drop { dataset }));
+    check(&Step::Drop(crate::Drop { dataset }));
     let (name, source) = (String::new(), String::new());
     check(&crate::ViewColumn { name, source, redaction: None });
     check(&crate::Grant { object: crate::Object::Dataset(dataset), role: crate::Role::Reader });

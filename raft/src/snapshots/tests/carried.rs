@@ -479,7 +479,7 @@ async fn look_after(running: &crate::support::Running) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn museum_m45_snapshots_beside_appends_and_attestations_lack_no_row() {
-    let (machine, mut workload) = (Machine::new(55), Workload::from_seed(55));
+    let (machine, mut workload) = (Machine::new(55), Workload::of_format(55, 7));
     let running = machine.start().await;
     let worked = std::pin::pin!(work(&running, &mut workload, 600));
     let looked_after = std::pin::pin!(async {
@@ -501,7 +501,7 @@ async fn museum_m45_snapshots_beside_appends_and_attestations_lack_no_row() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn museum_m35_rows_of_an_installed_snapshot_outlive_power_cuts_and_restarts() {
-    let (machine, mut workload) = (Machine::new(71), Workload::from_seed(71));
+    let (machine, mut workload) = (Machine::new(71), Workload::of_format(71, 7));
     let source = machine.start().await;
     work(&source, &mut workload, 150).await;
     source.node.trigger_snapshot().await.expect("built");

@@ -160,6 +160,7 @@ impl Model {
                 let all = self.datasets.get(&dataset).into_iter().flat_map(|of| of.rows.iter());
                 all.filter(|(index, _)| (first.0..=last.0).contains(index)).cloned().collect()
             }
+            FileContent::Load { .. } => unreachable!("no client of the simulator seals an upload"),
             FileContent::Compaction { inputs, cutoff } => {
                 let inputs = inputs.iter().filter_map(|input| self.files.get(&(dataset, *input)));
                 let rows = inputs.flatten().filter(|row| !self.is_hidden(dataset, row, cutoff.0));

@@ -89,10 +89,11 @@ fn is_read(kind: CommandKind) -> bool {
         | CommandKind::Access
         | CommandKind::Bucket
         | CommandKind::Keep
-        | CommandKind::Blob => true,
+        | CommandKind::Blob
+        | CommandKind::Maintenance => true,
     }
 }
-const KINDS: usize = 21;
+const KINDS: usize = 22;
 
 /// Applies an entry to a view through an overlay, as a batch does.
 fn applied(view: &dyn View, entry: &EntryRef<'_>) -> Result<Applied, ViewError> {

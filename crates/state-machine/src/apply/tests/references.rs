@@ -97,7 +97,7 @@ fn by_catalog(store: &MemoryStore) -> BTreeSet<LogIndex> {
             decode_record(Table::Upload, &value).expect("decodes");
         for (_, part) in store.scan_prefix(Table::UploadPart, &id, LogIndex::MAX).expect("reads") {
             let part: UploadPartRecord = decode_record(Table::UploadPart, &part).expect("decodes");
-            if upload.is_open(now_ms) {
+            if upload.is_open(now_ms) && part.index != UploadPartRecord::IN_FILE {
                 expect.insert(part.index);
             }
         }

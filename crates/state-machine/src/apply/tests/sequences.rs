@@ -115,6 +115,7 @@ fn the_workload_reaches_every_outcome() {
         "Evolved",
         "Expired",
         "Kept",
+        "Maintained",
         "Registered",
         "Rejected",
         "Sealed",
@@ -170,6 +171,7 @@ fn the_digest_of_a_kept_sequence_is_pinned() {
         (5, "a74772d69c14ef5bcc95194d82272f9f67a22f4fcc65015724dff41f46a21a60"),
         (6, "866a4bf41226e9396926634036ce8d595218d266cf43c08f325bb89089de56e0"),
         (7, "f6efa178c2385a7d2169fecf5ee9254f72ccc6e25aafd4f74a96600d2d786e90"),
+        (8, "ae8223cc4eafea95b1aa4cdef9387701ce2672ab8afb62c8919c81da8e835a3c"),
     ] {
         let (machine, _, _) = record_of(Workload::of_format(1, format), 400);
         assert_eq!(machine.digest().to_string(), expect, "format {format}");

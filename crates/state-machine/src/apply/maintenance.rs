@@ -1,0 +1,88 @@
+//! Maintenance commands: table policies, retention and paused jobs.
+
+use alluvium_types::{
+    DatasetKey, LogIndex, Maintenance, Outcome, PolicySetting, TablePolicy, limits,
+};
+
+use crate::record::PolicyRecord;
+use crate::{Key, Table, catalog};
+
+use super::draft::{Draft, Stop};
+use super::{expire, load};
+
+/// Marks of one table. Only a retention that is raised again and again reaches the limit.
+const MARKS_MAX: usize = 64;
+
+pub(super) fn apply(draft: &mut Draft<'_>, command: &Maintenance) -> Result<Outcome, Stop> {
+    match command {
+        // Every entry raises the cluster format to its own before its command runs.
+        Maintenance::RaiseFormat { .. } => Ok(Outcome::Maintained),
+        Maintenance::SealUpload { dataset, upload } => load::seal(draft, *dataset, *upload),
+        Maintenance::AbortUpload { dataset, upload, begun_at } => {
+            load::abort(draft, *dataset, *upload, *begun_at)
+        }
+        Maintenance::SetPolicy { dataset, settings } => set_policy(draft, *dataset, settings),
+        Maintenance::EnforceRetention { dataset } => enforce_retention(draft, *dataset),
+        Maintenance::PauseJob { job, is_paused } => pause(draft, job, *is_paused),
+    }
+}
+
+fn set_policy(
+    draft: &mut Draft<'_>,
+    dataset: DatasetKey,
+    settings: &[PolicySetting],
+) -> Result<Outcome, Stop> {
+    draft.live_dataset(dataset)?;
+    let mut record = catalog::policy(draft.view(), dataset)?;
+    settings.iter().for_each(|setting| record.policy.set(*setting));
+    let TablePolicy { seal_after_ms, retention_ms, .. } = record.policy;
+    if seal_after_ms.into_iter().chain(retention_ms).any(|ms| ms < TablePolicy::DURATION_MS_MIN) {
+        return Err(draft.illegal("seal_after and retention must be at least 1 second"));
+    }
+    if retention_ms.is_none() {
+        record.marks.clear();
+    }
+    mark(draft, &mut record);
+    draft.put(Table::Policy, Key::dataset(dataset), &record)?;
+    Ok(Outcome::Maintained)
+}
+
+fn enforce_retention(draft: &mut Draft<'_>, dataset: DatasetKey) -> Result<Outcome, Stop> {
+    let table = draft.live_dataset(dataset)?;
+    let mut record = catalog::policy(draft.view(), dataset)?;
+    if record.policy.retention_ms.is_none() {
+        return Ok(Outcome::Maintained);
+    }
+    let mut outcome = Outcome::Maintained;
+    if let Some(due) = record.due_floor(draft.now_ms) {
+        let floor = due.max(table.floor);
+        let (versions_pruned, more) = expire::move_floor(draft, table, floor)?;
+        // A mark stays due until all below it is pruned.
+        record.marks.retain(|(_, index)| due < *index || (more && due == *index));
+        outcome = Outcome::Expired { floor, versions_pruned, more };
+    }
+    mark(draft, &mut record);
+    draft.put(Table::Policy, Key::dataset(dataset), &record)?;
+    Ok(outcome)
+}
+
+fn mark(draft: &Draft<'_>, record: &mut PolicyRecord) {
+    if record.needs_mark(draft.now_ms) {
+        if record.marks.len() == MARKS_MAX {
+            // Without a mark history is only kept longer.
+            record.marks.remove(0);
+        }
+        record.marks.push((draft.now_ms, LogIndex(draft.index.0 - 1)));
+    }
+}
+
+fn pause(draft: &mut Draft<'_>, job: &str, is_paused: bool) -> Result<Outcome, Stop> {
+    if job.is_empty() || limits::WORD_BYTES_MAX < job.len() {
+        return Err(draft.illegal("the name of a job has 1 to 63 bytes"));
+    }
+    match is_paused {
+        true => draft.put_bytes(Table::PausedJob, Key::job(job), Vec::new()),
+        false => draft.delete(Table::PausedJob, Key::job(job)),
+    }
+    Ok(Outcome::Maintained)
+}

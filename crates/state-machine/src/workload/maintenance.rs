@@ -1,0 +1,23 @@
+//! Random maintenance commands.
+
+use alluvium_types::{Command, DatasetKey, LogIndex, Maintenance, PolicySetting, UploadId};
+
+use super::Workload;
+
+impl Workload {
+    /// Returns a command about the newest upload, the policy of a dataset, or the cluster.
+    pub(super) fn maintenance(&mut self, dataset: DatasetKey) -> Command {
+        let upload = UploadId(self.upload.0);
+        Command::Maintenance(match self.prng.below(12) {
+            0 => Maintenance::RaiseFormat { format: self.format },
+            1 => Maintenance::PauseJob { job: "seal".to_owned(), is_paused: self.prng.one_in(2) },
+            2 => Maintenance::AbortUpload { dataset, upload, begun_at: LogIndex::MAX },
+            3 | 4 => {
+                let retention = PolicySetting::Retention(Some(self.prng.below(4_000)));
+                Maintenance::SetPolicy { dataset, settings: vec![retention] }
+            }
+            5 | 6 => Maintenance::EnforceRetention { dataset },
+            _ => Maintenance::SealUpload { dataset, upload },
+        })
+    }
+}

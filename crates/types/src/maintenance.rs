@@ -1,0 +1,109 @@
+//! Maintenance commands: the cluster format, large uploads, table policies and paused jobs.
+//!
+//! All of them are of entry format 8. The order of variants and fields is part of that format.
+
+use bincode::{Decode, Encode};
+
+use crate::{DatasetKey, LogIndex, UploadId};
+
+/// A command that changes how data is stored or maintained, and never which rows a table has.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub enum Maintenance {
+    /// Raises the cluster format. The leader proposes it once every member reads that format.
+    RaiseFormat {
+        /// The new format.
+        format: u16,
+    },
+    /// Plans a data file for the parts of an append that no file covers, so that they can leave
+    /// the log. The file is invisible until the append commits.
+    SealUpload {
+        /// The dataset.
+        dataset: DatasetKey,
+        /// The upload.
+        upload: UploadId,
+    },
+    /// Discards an upload with its files. Does nothing if there is no such upload.
+    AbortUpload {
+        /// The dataset.
+        dataset: DatasetKey,
+        /// The upload.
+        upload: UploadId,
+        /// The index at which the aborting attempt sent its first part. An upload that a retry has
+        /// taken over since then is kept. [`LogIndex::MAX`] aborts unconditionally.
+        begun_at: LogIndex,
+    },
+    /// Changes settings of a table's policy.
+    SetPolicy {
+        /// The dataset.
+        dataset: DatasetKey,
+        /// The settings, applied in order.
+        settings: Vec<PolicySetting>,
+    },
+    /// Records the time of this index, and expires the history that is older than the table's
+    /// retention. Unlike `Expire`, it conflicts with no conditional write.
+    EnforceRetention {
+        /// The dataset.
+        dataset: DatasetKey,
+    },
+    /// Pauses or resumes a periodic job on all members.
+    PauseJob {
+        /// The name of the job.
+        job: String,
+        /// Whether it is paused from now on.
+        is_paused: bool,
+    },
+}
+
+impl Maintenance {
+    /// Returns the dataset that the command names, if it does.
+    #[must_use]
+    pub fn dataset(&self) -> Option<DatasetKey> {
+        match self {
+            Self::RaiseFormat { .. } | Self::PauseJob { .. } => None,
+            Self::SealUpload { dataset, .. }
+            | Self::AbortUpload { dataset, .. }
+            | Self::SetPolicy { dataset, .. }
+            | Self::EnforceRetention { dataset } => Some(*dataset),
+        }
+    }
+}
+
+/// What the leader does to a table without being told.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub struct TablePolicy {
+    /// The age at which unsealed rows are sealed. With `None`, only their size seals them.
+    pub seal_after_ms: Option<u64>,
+    /// Whether small files and files with many hidden rows are compacted.
+    pub auto_compact: bool,
+    /// How long history stays readable. With `None`, it stays until it is expired manually.
+    pub retention_ms: Option<u64>,
+}
+
+/// One field of a [`TablePolicy`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub enum PolicySetting {
+    /// See [`TablePolicy::seal_after_ms`].
+    SealAfter(Option<u64>),
+    /// See [`TablePolicy::auto_compact`].
+    AutoCompact(bool),
+    /// See [`TablePolicy::retention_ms`].
+    Retention(Option<u64>),
+}
+
+impl TablePolicy {
+    /// The policy of a table whose owner set none.
+    pub const DEFAULT: Self =
+        Self { seal_after_ms: Some(60_000), auto_compact: true, retention_ms: None };
+
+    /// The shortest age and retention that can be set.
+    pub const DURATION_MS_MIN: u64 = 1_000;
+
+    /// Changes one field.
+    pub fn set(&mut self, setting: PolicySetting) {
+        match setting {
+            PolicySetting::SealAfter(ms) => self.seal_after_ms = ms,
+            PolicySetting::AutoCompact(is_on) => self.auto_compact = is_on,
+            PolicySetting::Retention(ms) => self.retention_ms = ms,
+        }
+    }
+}
