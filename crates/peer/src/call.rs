@@ -190,6 +190,13 @@ impl PeerCalls {
         matches!(answered, Ok(Ok(reply)) if reply.get_ref().is_quarantined)
     }
 
+    /// Returns the newest entry format that a member reads, if it responds in time.
+    pub async fn format(&self, member: &LeaderHint, within: Duration) -> Option<u16> {
+        let mut wire = self.peers.connect(member.node, &member.address).ok()?;
+        let reply = tokio::time::timeout(within, wire.progress(wire::ProgressRequest {})).await;
+        Some(format_of(reply.ok()?.ok()?.get_ref().format))
+    }
+
     /// Says whether a snapshot was on its way to a member a moment ago.
     #[must_use]
     pub fn sends_snapshot(&self) -> bool {
@@ -305,6 +312,11 @@ async fn has_file(mut wire: Wire, (bucket, key): (String, String)) -> Result<boo
         Err(status) if status.code() == Code::NotFound => Ok(false),
         Err(status) => Err(status),
     }
+}
+
+/// Reads a reported format. A binary that predates the field reports none.
+pub(crate) fn format_of(reported: u32) -> u16 {
+    u16::try_from(reported).unwrap_or(u16::MAX).max(codec::BASE_FORMAT)
 }
 
 fn progress_of(reply: wire::ProgressReply) -> Vec<Progress> {

@@ -3,21 +3,24 @@
 //! It must not give a vote: a node listens until it has caught up. Invariant: a node enters under an id that no other
 //! ever had, and, where certificates are used, only as the node that its certificate names.
 
+use std::sync::Arc;
+
 use alluvium_listen::remote_address;
 use alluvium_proto::peer::v1 as wire;
 use alluvium_proto::peer::v1::door_client::DoorClient;
 use alluvium_proto::peer::v1::door_server::Door;
 use alluvium_raft::{Error as RaftError, MembershipFault, RaftNode};
+use alluvium_types::codec::FORMAT_VERSION;
 use tokio::net::TcpStream;
 use tonic::transport::Endpoint;
 use tonic::{Code, Request, Response, Status};
 
-use crate::call::error_of;
+use crate::call::{error_of, format_of};
 use crate::error::with_causes;
 use crate::identity::{Identity, PROTOCOL, is_certified_as};
 use crate::security::Security;
 use crate::service::refusal;
-use crate::{Error, limits};
+use crate::{Error, Host, limits};
 
 /// Leaders that are asked one after the other before a newcomer gives up.
 const HOPS_MAX: usize = 5;
@@ -26,8 +29,8 @@ const HOPS_MAX: usize = 5;
 const WAITS_MAX: u32 = 50;
 
 /// Lets newcomers in.
-#[derive(Debug)]
 pub(crate) struct Doorkeeper {
+    pub(crate) host: Arc<dyn Host>,
     pub(crate) own: Identity,
     pub(crate) is_certified: bool,
     pub(crate) node: RaftNode,
@@ -46,6 +49,13 @@ impl Doorkeeper {
         let claimed = Identity { node: asked.node, ..self.own };
         if self.is_certified && !is_certified_as(request, claimed) {
             return Err(format!("its certificate does not speak for node {}", asked.node));
+        }
+        let (format, required) = (format_of(asked.format), self.host.required_format());
+        if format < required {
+            return Err(format!(
+                "it reads entry formats up to {format}, and the cluster uses format {required}; \
+                 upgrade its binary"
+            ));
         }
         Ok(())
     }
@@ -133,6 +143,7 @@ pub async fn join(
         cluster: own.map(|own| format!("{:032x}", own.cluster)).unwrap_or_default(),
         node: own.map(|own| own.node).or(wanted).unwrap_or(0),
         address: address.to_owned(),
+        format: FORMAT_VERSION.into(),
     };
     let mut asked = member.to_owned();
     let mut hops = 0;

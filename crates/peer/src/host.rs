@@ -36,6 +36,11 @@ pub trait Host: Send + Sync + 'static {
     /// The reason.
     fn admit(&self, entry: Entry) -> Result<Entry, NotAdmitted>;
 
+    /// Returns the entry format that a node must read to join.
+    fn required_format(&self) -> u16 {
+        alluvium_types::codec::BASE_FORMAT
+    }
+
     /// Hears that a node deleted the objects that the state gave up at or below an index.
     fn reported(&self, node: u64, swept: LogIndex);
 

@@ -140,7 +140,8 @@ impl PeerServer {
     ) -> Result<(), Error> {
         let shutdown = shutdown.shared();
         let is_certified = self.security.is_mutual();
-        let door = DoorServer::new(Doorkeeper { own, is_certified, node: node.clone() });
+        let door = Doorkeeper { host: Arc::clone(&host), own, is_certified, node: node.clone() };
+        let door = DoorServer::new(door);
         let lifeline = Lifeline::default();
         let (follower, others) = (node.clone(), peers.clone());
         let service = Service::new(node, host, peers, lifeline.clone(), shutdown.clone());

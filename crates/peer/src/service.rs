@@ -378,7 +378,8 @@ impl Peer for Service {
         let members = self.node.progress().unwrap_or_default();
         let members = members.into_iter().map(member).collect();
         let is_quarantined = self.node.is_quarantined();
-        Ok(Response::new(wire::ProgressReply { members, is_quarantined }))
+        let format = alluvium_types::codec::FORMAT_VERSION.into();
+        Ok(Response::new(wire::ProgressReply { members, is_quarantined, format }))
     }
 
     async fn report(

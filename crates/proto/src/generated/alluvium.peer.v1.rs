@@ -13,6 +13,9 @@ pub struct JoinRequest {
     /// Where its peers reach the caller.
     #[prost(string, tag = "4")]
     pub address: ::prost::alloc::string::String,
+    /// The newest entry format that the caller reads; zero stands for 7.
+    #[prost(uint32, tag = "5")]
+    pub format: u32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct JoinReply {
@@ -101,6 +104,9 @@ pub struct ProgressReply {
     /// Whether the node that answers is in quarantine.
     #[prost(bool, tag = "2")]
     pub is_quarantined: bool,
+    /// The newest entry format that the answering node reads; zero stands for 7.
+    #[prost(uint32, tag = "3")]
+    pub format: u32,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MemberProgress {
