@@ -16,7 +16,7 @@ use datafusion::sql::sqlparser::ast::{
     SetExpr, Statement as SqlStatement, TableObject, Update,
 };
 
-use alluvium_types::{Footing, SchemaChange, ViewDefinition};
+use alluvium_types::{Footing, PolicySetting, SchemaChange, ViewDefinition};
 
 use crate::Error;
 use crate::access::AccessStatement;
@@ -110,6 +110,20 @@ pub enum Change {
         /// Whether its files are kept in memory from now on.
         is_pinned: bool,
     },
+    /// `ALTER TABLE .. SET` and `RESET`.
+    SetPolicy {
+        /// The dataset.
+        name: String,
+        /// The settings that change.
+        settings: Vec<PolicySetting>,
+    },
+    /// `ALTER SYSTEM PAUSE JOB` and `RESUME JOB`.
+    PauseJob {
+        /// The job.
+        job: String,
+        /// Whether it is paused from now on.
+        is_paused: bool,
+    },
 }
 
 /// A dataset to be registered.
@@ -160,6 +174,7 @@ impl Planner {
             ChangeText::View(view) => return self.view_change(view, scope, memory_bytes),
             ChangeText::Access(access) => return self.access_change(access, scope),
             ChangeText::Pin(pin) => return self.pin_change(pin, scope),
+            ChangeText::Maintenance(text) => return self.maintenance_change(text, scope),
         };
         write_defaults(&mut statement);
         let change = match statement {

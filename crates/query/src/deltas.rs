@@ -72,7 +72,7 @@ impl DeltaScan<'_> {
         let Some(first) = deltas.first().map(|(index, _)| *index) else { return Ok(None) };
         let hides = scope.resolver.may_hide(dataset, first)?;
         let indexes = deltas.iter().map(|(index, _)| *index);
-        let tombstones = hides.then(|| scope.resolver.of_deltas(dataset, indexes));
+        let tombstones = hides.then(|| scope.resolver.of_deltas(dataset, indexes)).transpose()?;
         let parts = split(deltas, self.partitions);
         let scan = DeltaScanExec::new(dataset, scope, self.projection, parts)?;
         Ok(Some(Arc::new(DeltaScanExec { tombstones, keep, ..scan })))
@@ -413,7 +413,9 @@ impl DeltaReader {
         })?;
         let last = match file.content {
             FileContent::Seal { last, .. } => last,
-            FileContent::Compaction { .. } => unreachable!("sealed_in returns seals"),
+            FileContent::Compaction { .. } | FileContent::Load { .. } => {
+                unreachable!("sealed_in returns seals")
+            }
         };
         let covered = deltas.iter().take_while(|(index, _)| *index <= last);
         let missing: Rows = covered.map(|(index, delta)| (index.0, delta.rows)).collect();

@@ -14,6 +14,7 @@ use crate::Error;
 use crate::access::AccessText;
 use crate::bind::{Literal, bind, parameters};
 use crate::change::write_defaults;
+use crate::maintenance::MaintenanceText;
 use crate::pins::statement::PinText;
 use crate::planner::Planner;
 use crate::recover::recover;
@@ -46,6 +47,7 @@ impl Planner {
         let count = parameters(sql)?;
         let is_ours = ViewText::read(sql)?.is_some()
             || AccessText::read(sql)?.is_some()
+            || MaintenanceText::read(sql)?.is_some()
             || PinText::read(sql)?.is_some();
         if is_ours {
             return Ok(Described { parameters: vec![None; count], columns: None });

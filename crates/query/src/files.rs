@@ -90,7 +90,7 @@ impl FileScan<'_> {
         let files = records.iter().map(|record| (record.file, visible_after(record)));
         let Some(lowest) = files.clone().map(|(_, after)| after).min() else { return Ok(None) };
         let may_hide = self.scope.resolver.may_hide(self.dataset, lowest)?;
-        Ok(may_hide.then(|| self.scope.resolver.of_files(self.dataset, files)))
+        may_hide.then(|| self.scope.resolver.of_files(self.dataset, files)).transpose()
     }
 
     fn add(

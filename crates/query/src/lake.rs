@@ -320,7 +320,7 @@ impl Lake {
             log: Arc::clone(&self.log) as Arc<dyn LogSource>,
         };
         let outcome = match plan.content {
-            FileContent::Seal { .. } => seal(&context, &plan).await,
+            FileContent::Seal { .. } | FileContent::Load { .. } => seal(&context, &plan).await,
             FileContent::Compaction { .. } => compact(&context, &plan, &|| false).await,
         };
         let outcome = outcome.expect("the file is made");

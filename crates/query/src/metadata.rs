@@ -34,6 +34,12 @@ pub(crate) struct DatasetAt {
     pub(crate) at: LogIndex,
 }
 
+/// Where the rows of a dataset are at an index.
+pub(crate) struct Contents {
+    pub(crate) files: Vec<FileRecord>,
+    pub(crate) deltas: Vec<(LogIndex, DeltaRecord)>,
+}
+
 impl DatasetAt {
     /// Finds a dataset by its exact name.
     pub(crate) fn find(view: &SharedView, name: &str, at: LogIndex) -> Result<Option<Self>, Error> {
@@ -94,17 +100,14 @@ impl DatasetAt {
         !self.schema.key_columns.is_empty()
     }
 
-    /// Returns the files that readers at the index use.
-    pub(crate) fn live_files(&self, view: &SharedView) -> Result<Vec<FileRecord>, Error> {
-        let read = |view: &dyn View| Ok(catalog::files(view, self.key(), self.at)?);
-        let mut files = self.guard(view, read)?;
-        files.retain(FileRecord::is_live);
-        Ok(files)
-    }
-
-    /// Returns the deltas that readers at the index use.
-    pub(crate) fn deltas(&self, view: &SharedView) -> Result<Vec<(LogIndex, DeltaRecord)>, Error> {
-        self.guard(view, |view| Ok(catalog::deltas(view, self.key(), self.at)?))
+    /// Returns the files and the deltas that readers at the index use.
+    pub(crate) fn contents(&self, view: &SharedView) -> Result<Contents, Error> {
+        self.guard(view, |view| {
+            let mut files = catalog::current_files(view, self.key(), self.at)?;
+            let deltas = catalog::deltas_beside(view, self.key(), &files, self.at)?;
+            files.retain(FileRecord::is_live);
+            Ok(Contents { files, deltas })
+        })
     }
 
     /// Returns an earlier schema of the dataset.
@@ -116,7 +119,9 @@ impl DatasetAt {
         if version == self.record.schema_version {
             return Ok(self.schema.clone());
         }
-        self.guard(view, |view| Ok(catalog::schema(view, self.key(), version, self.at)?))
+        // Only a drop prunes a schema, so one that is found is right whatever the floor is.
+        catalog::schema(view.as_ref(), self.key(), version, self.at)
+            .or_else(|error| self.guard(view, |_| Err(error.into())))
     }
 
     /// Returns the first tombstone above `after` that was made by the index.

@@ -197,7 +197,7 @@ impl Pins {
 
 /// Returns the files that reads of the newest index use, with their lengths.
 fn live_files(view: &dyn View, dataset: DatasetKey) -> Result<BTreeMap<Path, u64>, Error> {
-    let files = catalog::files(view, dataset, LogIndex::MAX)?;
+    let files = catalog::current_files(view, dataset, LogIndex::MAX)?;
     let live = files.iter().filter(|file| file.is_live()).filter_map(|file| {
         let key = object_key(dataset, file.file, file.generation);
         file.attested().map(|attested| (key, attested.digest.len_bytes))

@@ -45,6 +45,50 @@ pub trait SystemSource: Send + Sync {
     /// # Errors
     /// A fault of the log.
     fn term(&self, index: LogIndex) -> Result<Option<Term>, SharedError>;
+
+    /// Returns the periodic jobs of the node.
+    fn jobs(&self) -> Vec<JobReport> {
+        Vec::new()
+    }
+}
+
+/// What a periodic job has done on this node since it was opened.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct JobReport {
+    /// Its name.
+    pub name: &'static str,
+    /// Whether it is paused, on all members.
+    pub is_paused: bool,
+    /// Whether it runs only on the leader, and another node leads.
+    pub is_standby: bool,
+    /// Whether a run is under way.
+    pub is_running: bool,
+    /// Runs that ended.
+    pub runs: u64,
+    /// Runs that failed.
+    pub failures: u64,
+    /// Failures since the last success.
+    pub failures_in_a_row: u64,
+    /// When the last successful run ended, in milliseconds since 1970.
+    pub last_success_ms: Option<u64>,
+    /// What it is doing, or the last thing that it did.
+    pub progress: Option<String>,
+    /// The error of the last failed run.
+    pub last_error: Option<String>,
+}
+
+impl JobReport {
+    /// Returns the state as `system.jobs` shows it.
+    #[must_use]
+    pub fn state(&self) -> &'static str {
+        match self {
+            Self { is_paused: true, .. } => "paused",
+            Self { is_standby: true, .. } => "standby",
+            Self { failures_in_a_row: 1.., .. } => "failing",
+            Self { is_running: true, .. } => "running",
+            Self { .. } => "idle",
+        }
+    }
 }
 
 /// Everything that a query may read.

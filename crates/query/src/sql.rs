@@ -19,6 +19,7 @@ use alluvium_types::LogIndex;
 
 use crate::Error;
 use crate::access::AccessText;
+use crate::maintenance::MaintenanceText;
 use crate::pins::statement::{PinText, is_pin};
 use crate::view::define::ViewText;
 use syntax::syntax;
@@ -132,6 +133,7 @@ pub(crate) enum ChangeText {
     View(ViewText),
     Access(AccessText),
     Pin(PinText),
+    Maintenance(MaintenanceText),
 }
 
 impl ChangeText {
@@ -142,6 +144,9 @@ impl ChangeText {
         }
         if let Some(access) = AccessText::read(sql)? {
             return Ok(Self::Access(access));
+        }
+        if let Some(text) = MaintenanceText::read(sql)? {
+            return Ok(Self::Maintenance(text));
         }
         if let Some(pin) = PinText::read(sql)? {
             return Ok(Self::Pin(pin));

@@ -27,6 +27,7 @@ mod buckets;
 mod copies;
 mod journal;
 mod log;
+mod maintenance;
 mod pins;
 mod queries;
 mod tables;
@@ -35,7 +36,7 @@ mod views;
 pub(crate) use views::redaction;
 
 /// The tables there are.
-pub(crate) const NAMES: [&str; 11] = [
+pub(crate) const NAMES: [&str; 13] = [
     "log",
     "datasets",
     "files",
@@ -47,6 +48,8 @@ pub(crate) const NAMES: [&str; 11] = [
     "copies",
     "queries",
     "pins",
+    "jobs",
+    "policies",
 ];
 
 pub use journal::{failure_rows, failures_in};
@@ -65,6 +68,8 @@ enum Kind {
     Copies,
     Queries,
     Pins,
+    Jobs,
+    Policies,
 }
 
 /// Returns the columns of a table by name.
@@ -108,6 +113,8 @@ impl Kind {
             "copies" => Some(Self::Copies),
             "queries" => Some(Self::Queries),
             "pins" => Some(Self::Pins),
+            "jobs" => Some(Self::Jobs),
+            "policies" => Some(Self::Policies),
             _ => None,
         }
     }
@@ -125,6 +132,8 @@ impl Kind {
             Self::Copies => copies::schema(),
             Self::Queries => queries::schema(),
             Self::Pins => pins::schema(),
+            Self::Jobs => maintenance::jobs_schema(),
+            Self::Policies => maintenance::policies_schema(),
         }
     }
 }
@@ -164,7 +173,9 @@ impl TableProvider for SystemTable {
             | Kind::BucketRequests
             | Kind::Copies
             | Kind::Queries
-            | Kind::Pins => log::Bounds::all(self.at),
+            | Kind::Pins
+            | Kind::Jobs
+            | Kind::Policies => log::Bounds::all(self.at),
         };
         let partition: Arc<dyn PartitionStream> = Arc::new(SystemRows {
             kind: self.kind,
@@ -232,5 +243,7 @@ fn rows(kind: Kind, at: LogIndex, scope: &QueryScope) -> Result<RecordBatch, Err
         Kind::Copies => copies::rows(scope),
         Kind::Queries => queries::rows(scope),
         Kind::Pins => pins::rows(scope),
+        Kind::Jobs => maintenance::jobs(scope),
+        Kind::Policies => maintenance::policies(scope, at),
     }
 }

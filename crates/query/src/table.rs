@@ -29,7 +29,7 @@ use crate::Error;
 use crate::answers::{Answers, Subject};
 use crate::deltas::{DeltaRows, DeltaScan, nothing};
 use crate::files::{FileScan, Footers};
-use crate::metadata::{DatasetAt, under};
+use crate::metadata::{Contents, DatasetAt, under};
 use crate::pending::{ChangedRows, NotHidden, Pending};
 use crate::pg_catalog::Server;
 use crate::pins::Pins;
@@ -115,7 +115,7 @@ impl DatasetTable {
         predicate: Option<&Arc<dyn PhysicalExpr>>,
     ) -> PlanResult<Vec<Arc<dyn ExecutionPlan>>> {
         let (dataset, scope) = (&self.dataset, &self.scope);
-        let files = dataset.live_files(&scope.sources.view)?;
+        let Contents { files, deltas } = dataset.contents(&scope.sources.view)?;
         let partitions = state.config().target_partitions();
         let is_pinned = scope.pins.wants(scope.sources.view.as_ref(), dataset.key())?;
         let projected = &projection;
@@ -125,7 +125,7 @@ impl DatasetTable {
         let mut parts = scan.plan(files)?;
         let columns = projection.clone();
         let scan = DeltaScan { dataset, scope, projection: columns, predicate, partitions };
-        parts.extend(scan.plan(dataset.deltas(&scope.sources.view)?)?);
+        parts.extend(scan.plan(deltas)?);
         if parts.is_empty() {
             // So that EXPLAIN says at which index there is nothing, and of how many files.
             parts.push(nothing(dataset, scope, projection, total)?);

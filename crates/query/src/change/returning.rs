@@ -32,6 +32,8 @@ impl Change {
             | Self::DropView { .. }
             | Self::Access(_)
             | Self::Pin { .. }
+            | Self::SetPolicy { .. }
+            | Self::PauseJob { .. }
             | Self::RotateKey { .. } => return None,
         };
         Some((name.as_str(), question.as_deref()?))

@@ -232,7 +232,8 @@ impl Row {
             | Command::OpenSessionOf(_)
             | Command::Bucket(_)
             | Command::Keep(_)
-            | Command::Blob(_) => return None,
+            | Command::Blob(_)
+            | Command::Maintenance(_) => return None,
         };
         match source {
             RowSource::Inline { rows, .. } => Some(u64::from(rows)),
@@ -291,6 +292,7 @@ fn describe(outcome: &Outcome) -> String {
         Outcome::AccessChanged | Outcome::BucketsChanged | Outcome::Kept | Outcome::BlobChanged => {
             "changed".to_owned()
         }
+        Outcome::Maintained => "done".to_owned(),
         Outcome::Rejected(rejection) => format!("rejected: {rejection}"),
     }
 }

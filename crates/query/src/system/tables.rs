@@ -156,6 +156,7 @@ fn kind(file: &FileRecord) -> &'static str {
     match file.content {
         FileContent::Seal { .. } => "seal",
         FileContent::Compaction { .. } => "compaction",
+        FileContent::Load { .. } => "load",
     }
 }
 
@@ -164,6 +165,7 @@ fn state(file: &FileRecord) -> &'static str {
         FileState::Planned => "planned",
         FileState::Live(_) => "live",
         FileState::Replaced { .. } => "replaced",
+        FileState::Staged(_) => "staged",
     }
 }
 

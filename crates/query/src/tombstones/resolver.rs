@@ -137,13 +137,14 @@ impl Resolver {
         &self,
         dataset: &DatasetAt,
         deltas: impl Iterator<Item = LogIndex> + Clone,
-    ) -> Arc<ScanTombstones> {
+    ) -> Result<Arc<ScanTombstones>, Error> {
         let first = deltas.clone().min().unwrap_or(LogIndex(0));
         let known = lock(&self.deltas);
         let upto =
             |delta| known.peek(&(dataset.key(), delta)).map_or(delta, |resolved| resolved.upto);
         let base = deltas.map(upto).min().unwrap_or(first);
-        Arc::new(ScanTombstones::new(dataset, first, base))
+        drop(known);
+        self.loaded(ScanTombstones::new(dataset, first, base))
     }
 
     /// Returns the tombstones of a scan of files, given with the index up to which none hides a row of them.
@@ -151,7 +152,7 @@ impl Resolver {
         &self,
         dataset: &DatasetAt,
         files: impl Iterator<Item = (FileId, LogIndex)> + Clone,
-    ) -> Arc<ScanTombstones> {
+    ) -> Result<Arc<ScanTombstones>, Error> {
         let first = files.clone().map(|(_, after)| after).min().unwrap_or(LogIndex(0));
         let known = lock(&self.files);
         let upto = |(file, after): (FileId, LogIndex)| {
@@ -159,7 +160,17 @@ impl Resolver {
             resolved.map_or(after, |resolved| resolved.upto.max(after))
         };
         let base = files.map(upto).min().unwrap_or(first);
-        Arc::new(ScanTombstones::new(dataset, first, base))
+        drop(known);
+        self.loaded(ScanTombstones::new(dataset, first, base))
+    }
+
+    /// Reads the tombstones of a scan while it is planned. A statement that an expiry overtakes
+    /// then can be planned again, which one that has returned rows cannot.
+    fn loaded(&self, scan: ScanTombstones) -> Result<Arc<ScanTombstones>, Error> {
+        if scan.base < scan.at {
+            self.after(&scan, scan.base)?;
+        }
+        Ok(Arc::new(scan))
     }
 
     /// Returns the tombstones that a part of a scan has yet to look at, of which those up to `upto` are known.
@@ -348,7 +359,9 @@ impl Scan<'_> {
         let indexes = indexes.as_primitive_opt::<UInt64Type>().ok_or_else(missing)?.clone();
         encoder.encode_rows(batch, |row, key| {
             let position = start + u32::try_from(row).expect("a row of a batch");
-            if let Some(time) = self.index.hidden_since(key, LogIndex(indexes.value(row)))
+            // The rows of a load have lower indexes than its commit.
+            let since = LogIndex(indexes.value(row)).max(self.target.after);
+            if let Some(time) = self.index.hidden_since(key, since)
                 && !self.known.is_hidden(position)
             {
                 found.push((time.0, position));

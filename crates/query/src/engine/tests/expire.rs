@@ -76,7 +76,7 @@ async fn replace_all(lake: &mut Lake, t: DatasetKey) {
 }
 
 #[tokio::test]
-async fn a_query_that_was_planned_before_an_expire_shows_no_deleted_row() {
+async fn a_query_that_was_planned_before_an_expire_returns_the_rows_of_its_index() {
     // One partition of one file: no task of its own starts to read before the answer is polled.
     let mut lake = Lake::with(|config| config.target_partitions = 1, |view| view);
     let t = lake.register("t", keyed_schema());
@@ -88,9 +88,8 @@ async fn a_query_that_was_planned_before_an_expire_shows_no_deleted_row() {
     lake.compact(t).await.expect("a file");
     let floor = lake.at;
     lake.expire(t, floor);
-    let error = stream.collect().await.expect_err("its past is gone");
-    let below = matches!(&error, Error::BelowFloor { floor: lowest, .. } if *lowest == floor);
-    assert!(below && error.kind() == ErrorKind::OutOfRange, "{error:?}");
+    let batches = stream.collect().await.expect("it has read its tombstones");
+    assert_eq!(crate::lake::lines(&batches), ["1", "4", "5"]);
     assert_eq!(lake.sql("SELECT id FROM t").await, ["1", "4"]);
 }
 
