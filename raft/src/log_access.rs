@@ -171,10 +171,23 @@ impl RaftNode {
     /// # Errors
     /// [`Error::Poisoned`] or [`Error::Shutdown`].
     pub async fn purge(&self, upto: LogIndex) -> Result<Option<LogIndex>, Error> {
+        self.purge_with_margin(upto, self.config.purge_margin).await
+    }
+
+    /// Like [`RaftNode::purge`], but leaves at most `margin` entries behind the snapshot: for a log
+    /// whose entries are so large that the configured margin would fill it.
+    ///
+    /// # Errors
+    /// As [`RaftNode::purge`].
+    pub async fn purge_with_margin(
+        &self,
+        upto: LogIndex,
+        margin: u64,
+    ) -> Result<Option<LogIndex>, Error> {
         self.check_running()?;
         let metrics = self.metrics();
         let purged = metrics.purged.map(|id| LogIndex(id.index));
-        let Some(bound) = self.purge_bound(upto) else { return Ok(purged) };
+        let Some(bound) = self.purge_bound(upto, margin) else { return Ok(purged) };
         if Some(bound) <= purged {
             return Ok(purged);
         }
@@ -193,11 +206,12 @@ impl RaftNode {
         Ok(metrics.purged.map(|id| LogIndex(id.index)))
     }
 
-    fn purge_bound(&self, upto: LogIndex) -> Option<LogIndex> {
+    fn purge_bound(&self, upto: LogIndex, margin: u64) -> Option<LogIndex> {
         let snapshot = self.snapshots.current()?.meta.applied?.index;
         // openraft's view may trail: it purges nothing that its own snapshot does not cover.
         let known = self.metrics().snapshot.map(|id| LogIndex(id.index))?;
-        let behind_margin = snapshot.min(known).0.checked_sub(self.config.purge_margin)?;
+        let behind_margin =
+            snapshot.min(known).0.checked_sub(margin.min(self.config.purge_margin))?;
         let durable = self.store.durable()?.index;
         Some(upto.min(durable).min(LogIndex(behind_margin)))
     }

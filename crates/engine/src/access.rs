@@ -13,8 +13,8 @@ use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::UserRecord;
 use alluvium_stdx::durable;
 use alluvium_types::{
-    AccessChange, Command, DatasetKey, DatasetName, KeepChange, LogIndex, Object, Outcome,
-    Rejection, Rights, Role, Secret, SecretName, Step, UserName,
+    AccessChange, Command, DatasetKey, DatasetName, KeepChange, LogIndex, Maintenance, Object,
+    Outcome, Rejection, Rights, Role, Secret, SecretName, Step, UserName,
 };
 
 use crate::node::Node;
@@ -207,6 +207,15 @@ impl Node {
             | Command::Access(_)
             | Command::Bucket(_) => self.check_role(Role::Admin),
             Command::Blob(_) => self.check_role(Role::Writer),
+            Command::Maintenance(command) => match command {
+                Maintenance::SealUpload { dataset, .. }
+                | Maintenance::AbortUpload { dataset, .. } => self.check_writer(*dataset),
+                // A retention gives up history, as an expire does.
+                Maintenance::SetPolicy { .. } => self.check_role(Role::Writer),
+                Maintenance::RaiseFormat { .. }
+                | Maintenance::EnforceRetention { .. }
+                | Maintenance::PauseJob { .. } => self.check_role(Role::Admin),
+            },
             Command::Keep(keep) => match keep.change {
                 KeepChange::Pin { .. } => self.check_writer(keep.dataset),
                 KeepChange::Move { .. } | KeepChange::Left => self.check_role(Role::Admin),

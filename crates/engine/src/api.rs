@@ -137,10 +137,12 @@ impl RegisterOptions {
     /// Returns the options of a dataset in the default bucket with the given key columns.
     #[must_use]
     pub fn keyed(key_columns: &[&str]) -> Self {
+        let mut options = DatasetOptions::standard();
+        options.recipe.writer_version = Recipe::NEWEST_WRITER;
         Self {
             key_columns: key_columns.iter().map(|&name| name.to_owned()).collect(),
             bucket: DEFAULT_BUCKET.to_owned(),
-            options: DatasetOptions::standard(),
+            options,
         }
     }
 

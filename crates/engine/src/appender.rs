@@ -3,25 +3,28 @@
 use alluvium_raft::Leadership;
 use alluvium_rows::{KeyEncoder, Piece, slice_bytes, split};
 use alluvium_stdx::plant::is_awake;
-use alluvium_types::limits::{BODY_BYTES_MAX, UPLOAD_PARTS_MAX};
+use alluvium_types::limits::BODY_BYTES_MAX;
 use alluvium_types::{
-    Append, Command, LogIndex, Outcome, Rejection, Response, RowSource, Schema, Stage,
-    StageContent, UploadId, Upsert,
+    Append, Command, LogIndex, Outcome, Rejection, Response, RowSource, Schema, StageContent,
+    Upsert,
 };
 use arrow::record_batch::RecordBatch;
-use xxhash_rust::xxh3::Xxh3;
 
 use crate::keys;
 use crate::node::Node;
+use crate::upload::Upload;
 use crate::write::Target;
 use crate::{Caller, Error, Written};
 
 /// Arrow bytes at which waiting batches become a part. Below a body, because one body must hold them.
 const PART_BYTES: u64 = BODY_BYTES_MAX as u64 / 2;
+/// What frame and header add to the body of an entry with rows.
+const ENVELOPE_BYTES_MAX: u64 = 512;
 /// Arrow bytes that one upsert may have: its rows are sorted by key in memory before they are proposed.
 const UPSERT_BYTES_MAX: u64 = 2 * 1024 * 1024 * 1024;
 
-/// Collects batches that become visible together. Dropping it unfinished leaves nothing visible.
+/// Collects batches that become visible together. Dropping it unfinished leaves nothing visible,
+/// and releases the space that its rows took.
 #[derive(Debug)]
 pub struct Appender {
     node: Node,
@@ -36,27 +39,13 @@ pub struct Appender {
     /// Rows that were pushed before the waiting ones, so that a bad row is named by its place among all.
     rows_before: usize,
     upload: Upload,
-}
-
-impl std::fmt::Debug for Upload {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Upload {{ id: {}, parts: {} }}", self.id, self.parts)
-    }
-}
-
-/// The parts that were proposed so far.
-struct Upload {
-    id: UploadId,
-    parts: u32,
-    content: Xxh3,
     /// The command was answered before: its parts are consumed, so a retry proposes only the command.
-    answered: bool,
+    is_answered: bool,
 }
 
 impl Appender {
     pub(crate) fn new(node: Node, caller: Caller, name: String, upsert: bool) -> Self {
-        let id = upload_id(&node, &caller);
-        let upload = Upload { id, parts: 0, content: Xxh3::new(), answered: false };
+        let upload = Upload::new(&node, &caller);
         Self {
             node,
             caller,
@@ -68,6 +57,7 @@ impl Appender {
             waiting_bytes: 0,
             rows_before: 0,
             upload,
+            is_answered: false,
         }
     }
 
@@ -100,7 +90,7 @@ impl Appender {
     }
 
     async fn take(&mut self, batch: RecordBatch) -> Result<(), Error> {
-        self.node.check_backlog()?;
+        self.node.await_backlog().await?;
         let schema = self.target().await?.schema.clone();
         let batch = alluvium_rows::conform(&batch, &schema)
             .map_err(|error| error.moved_by(self.rows_before + self.rows_waiting()))?;
@@ -112,7 +102,7 @@ impl Appender {
             return Err(Error::TooLarge { what: "one upsert", value, limit });
         }
         if !self.upsert && self.waiting_bytes > PART_BYTES {
-            self.stage_waiting().await?;
+            Box::pin(self.stage_waiting()).await?;
         }
         Ok(())
     }
@@ -130,9 +120,9 @@ impl Appender {
             Ok(parts) => parts,
             Err(error) => return Err(self.told(error).await),
         };
-        if 0 < self.upload.parts || 1 < parts.len() {
-            self.stage(parts).await?;
-            return self.propose_staged().await;
+        if !self.upload.is_empty() || 1 < parts.len() {
+            Box::pin(self.stage(parts)).await?;
+            return Box::pin(self.propose_staged()).await;
         }
         match parts.pop() {
             Some(piece) => self.propose_inline(piece).await,
@@ -163,8 +153,8 @@ impl Appender {
     /// Cuts what waits into bodies.
     async fn cut(&mut self) -> Result<Vec<Piece>, Error> {
         self.target().await?;
-        match (self.upload.parts, self.upsert) {
-            (0, true) => self.split_waiting_by_key(),
+        match (self.upload.is_empty(), self.upsert) {
+            (true, true) => self.split_waiting_by_key(),
             _ => self.split_waiting(),
         }
     }
@@ -192,10 +182,10 @@ impl Appender {
 
     fn look_at(&mut self, newest: LogIndex) -> Result<(), Error> {
         let answered = self.node.recorded_here(&self.caller)?;
-        self.upload.answered = answered.is_some();
+        self.is_answered = answered.is_some();
         // As the dataset was when the number was answered: the same rows are the same bytes then.
         let at = answered.map(|answered| answered.response.index);
-        let target = self.node.target_at(&self.name, at, newest)?;
+        let target = self.node.current_target(&self.name, at, newest)?;
         // Said before rows are taken, and not only when they are proposed.
         self.node.check_writer(target.record.dataset)?;
         self.target = Some(target);
@@ -230,7 +220,9 @@ impl Appender {
     fn split_waiting(&mut self) -> Result<Vec<Piece>, Error> {
         let first_row = self.rows_before;
         match self.take_waiting()? {
-            Some(batch) => Ok(split(&batch, None).map_err(|error| error.moved_by(first_row))?),
+            Some(batch) => {
+                Ok(self.split(&batch, None).map_err(|error| error.moved_by(first_row))?)
+            }
             None => Ok(Vec::new()),
         }
     }
@@ -245,11 +237,27 @@ impl Appender {
         let Some(batch) = self.take_waiting()? else { return Ok(Vec::new()) };
         let encoder = KeyEncoder::new(&target.schema)?;
         let sorted = keys::sort_unique(&encoder, &batch)?;
-        let pieces = split(&batch, Some(&encoder))?;
+        let pieces = self.split(&batch, Some(&encoder))?;
         match pieces.len() {
             1 => Ok(pieces),
-            _ => Ok(split(&sorted, Some(&encoder))?),
+            _ => Ok(self.split(&sorted, Some(&encoder))?),
         }
+    }
+
+    /// Encodes rows into bodies that also fit a log of small segments.
+    fn split(
+        &self,
+        batch: &RecordBatch,
+        keys: Option<&KeyEncoder>,
+    ) -> Result<Vec<Piece>, alluvium_rows::Error> {
+        let (pieces, rows) = (split(batch, keys)?, batch.num_rows());
+        let limit = self.node.entry_bytes_max().saturating_sub(ENVELOPE_BYTES_MAX);
+        if rows == 1 || pieces.iter().all(|piece| piece.body.len() as u64 <= limit) {
+            return Ok(pieces);
+        }
+        let mut halves = self.split(&batch.slice(0, rows / 2), keys)?;
+        halves.extend(self.split(&batch.slice(rows / 2, rows - rows / 2), keys)?);
+        Ok(halves)
     }
 
     fn take_waiting(&mut self) -> Result<Option<RecordBatch>, Error> {
@@ -266,28 +274,25 @@ impl Appender {
     async fn stage(&mut self, pieces: Vec<Piece>) -> Result<(), Error> {
         self.confirm().await?;
         let target = self.target.clone().expect("push or finish found the target");
+        let (dataset, file_bytes) = (target.record.dataset, target.record.options.seal_bytes);
         for piece in pieces {
-            let number = self.upload.parts;
-            if number >= UPLOAD_PARTS_MAX {
-                let (value, limit) = (u64::from(number) + 1, u64::from(UPLOAD_PARTS_MAX));
-                return Err(Error::TooLarge { what: "one append (in entries)", value, limit });
+            if self.is_answered {
+                self.upload.skip(&piece.body);
+                continue;
             }
-            self.upload.parts += 1;
-            self.upload.content.update(&piece.body);
-            if !self.upload.answered {
-                let content = self.content_of(&piece, &target);
-                let (dataset, upload) = (target.record.dataset, self.upload.id);
-                let command = Command::Stage(Stage { dataset, upload, part: number, content });
-                let caller = Caller::named(self.caller.actor.clone());
-                match self.node.propose(&caller, command, &piece.body).await {
-                    // An earlier try was answered since, and its command took the parts.
-                    Err(Error::Rejected(Rejection::Upload { .. }))
-                        if self.node.recorded(&self.caller).await?.is_some() =>
-                    {
-                        self.upload.answered = true;
-                    }
-                    proposed => drop(proposed?),
+            let content = self.content_of(&piece, &target);
+            let mut staged = self.upload.stage(dataset, content, &piece.body).await;
+            if staged.is_ok() && !self.upsert {
+                staged = self.upload.seal_if_due(dataset, file_bytes).await;
+            }
+            match staged {
+                // An earlier try was answered since, and its command took the parts.
+                Err(Error::Rejected(Rejection::Upload { .. }) | Error::UploadAborted)
+                    if self.node.recorded(&self.caller).await?.is_some() =>
+                {
+                    self.is_answered = true;
                 }
+                staged => staged?,
             }
         }
         Ok(())
@@ -304,18 +309,23 @@ impl Appender {
         }
     }
 
-    async fn propose_inline(self, piece: Piece) -> Result<Written, Error> {
+    async fn propose_inline(mut self, piece: Piece) -> Result<Written, Error> {
         let source = RowSource::Inline { rows: piece.rows, rows_bytes: piece.rows_bytes };
         self.propose(source, &piece.body).await
     }
 
-    async fn propose_staged(self) -> Result<Written, Error> {
-        let (upload, parts) = (self.upload.id, self.upload.parts);
-        let content_hash = self.upload.content.digest128();
-        self.propose(RowSource::Staged { upload, parts, content_hash }, &[]).await
+    async fn propose_staged(mut self) -> Result<Written, Error> {
+        let dataset = self.target.as_ref().expect("finish found the target").record.dataset;
+        // A file that is still planned at the commit would be discarded and written again.
+        self.upload.await_files(dataset, 0).await?;
+        let (upload, parts, content_hash) = self.upload.identity();
+        let unused = Upload::new(&self.node, &self.caller);
+        let mut staged = std::mem::replace(&mut self.upload, unused);
+        let proposal = self.propose(RowSource::Staged { upload, parts, content_hash }, &[]);
+        Upload::commit([&mut staged], proposal).await
     }
 
-    async fn propose(mut self, source: RowSource, body: &[u8]) -> Result<Written, Error> {
+    async fn propose(&mut self, source: RowSource, body: &[u8]) -> Result<Written, Error> {
         let target = self.target.as_ref().expect("finish found the target");
         let (dataset, schema_version) = (target.record.dataset, target.record.schema_version);
         let command = match self.upsert {
@@ -339,18 +349,5 @@ impl Appender {
             self.confirm().await?;
         }
         self.node.propose(&self.caller, command, body).await
-    }
-}
-
-/// Returns the upload's id: with a session the same for every try, so that parts are not stored twice.
-pub(crate) fn upload_id(node: &Node, caller: &Caller) -> UploadId {
-    match caller.session {
-        Some((session, sequence)) => {
-            let mut bytes = Vec::with_capacity(16);
-            bytes.extend_from_slice(&session.0.to_le_bytes());
-            bytes.extend_from_slice(&sequence.0.to_le_bytes());
-            UploadId(xxhash_rust::xxh3::xxh3_128(&bytes))
-        }
-        None => UploadId(node.draw_id()),
     }
 }

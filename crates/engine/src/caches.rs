@@ -1,28 +1,26 @@
-//! Lets go of what queries keep in memory once it is of no use.
+//! The `caches` job: evicts what queries keep in memory once it is deleted or replaced.
 //!
-//! It must not be needed for an answer to be right: a query looks for itself whether what is kept is still so. Invariant: what was deleted
-//! or replaced leaves these caches soon, whether anybody asks or not.
+//! No result depends on it: a query checks by itself that what is cached is still current.
 
 use std::time::Duration;
 
-use tokio::sync::watch;
-
-use crate::jobs::error_chain;
+use crate::Error;
 use crate::node::Node;
+use crate::scheduler::{Job, Periodic};
 
-/// How often the caches are looked through.
 const EVERY: Duration = Duration::from_secs(2);
 
-/// Looks after the caches of queries until the node shuts down.
-pub(crate) async fn run(node: Node, mut shutdown: watch::Receiver<bool>) {
-    while !*shutdown.borrow() {
-        if let Err(error) = node.query().release() {
-            // It stays in memory for another round.
-            tracing::warn!(error = error_chain(&error), "the caches of queries are not tidied");
-        }
-        tokio::select! {
-            () = tokio::time::sleep(EVERY) => {}
-            changed = shutdown.changed() => if changed.is_err() { return },
-        }
+#[derive(Debug)]
+pub(crate) struct Release;
+
+impl Periodic for Release {
+    const JOB: Job = Job::Caches;
+
+    fn pause(&mut self, _node: &Node) -> Duration {
+        EVERY
+    }
+
+    async fn run(&mut self, node: &Node) -> Result<(), Error> {
+        Ok(node.query().release()?)
     }
 }

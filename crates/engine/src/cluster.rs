@@ -9,12 +9,15 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use alluvium_metastore::RocksStore;
 use alluvium_peer::{
     FileParts, Host, Identity as PeerIdentity, NotAdmitted, PeerCalls, PeerServer, Peers, Security,
 };
 use alluvium_raft::{AppliedState, Error as RaftError, LeaderHint, Leadership};
+use alluvium_state_machine::catalog;
 use alluvium_stdx::{Clock, Prng};
 use alluvium_storage::Bucket;
+use alluvium_types::codec::FORMAT_VERSION;
 use alluvium_types::{Entry, ErrorKind, LogIndex, Response};
 use futures::future::BoxFuture;
 use futures::{FutureExt, StreamExt, stream};
@@ -24,6 +27,7 @@ use crate::agreement::Digests;
 use crate::buckets::Buckets;
 use crate::dir::{Claim, Identity, NewIdentity};
 use crate::elsewhere::Reports;
+use crate::format::Formats;
 use crate::jobs::Jobs;
 use crate::membership::ClientDoors;
 use crate::node::Node;
@@ -148,8 +152,32 @@ pub(crate) struct PeerHost {
     pub(crate) reports: Arc<Reports>,
     pub(crate) digests: Arc<Digests>,
     pub(crate) doors: Arc<ClientDoors>,
+    pub(crate) formats: Arc<Formats>,
+    pub(crate) store: Arc<RocksStore>,
     pub(crate) jobs: Arc<Jobs>,
     pub(crate) clock: Arc<dyn Clock>,
+}
+
+impl PeerHost {
+    pub(crate) fn new(
+        pressure: &Arc<Pressure>,
+        buckets: &Buckets,
+        store: &Arc<RocksStore>,
+        jobs: &Arc<Jobs>,
+        clock: &Arc<dyn Clock>,
+    ) -> Self {
+        Self {
+            pressure: Arc::clone(pressure),
+            buckets: buckets.clone(),
+            reports: Arc::default(),
+            digests: Arc::default(),
+            doors: Arc::default(),
+            formats: Arc::default(),
+            store: Arc::clone(store),
+            jobs: Arc::clone(jobs),
+            clock: Arc::clone(clock),
+        }
+    }
 }
 
 impl Host for PeerHost {
@@ -168,6 +196,11 @@ impl Host for PeerHost {
         // One clock stamps: another node's that is ahead would end everybody's sessions.
         envelope.proposed_at_ms = self.clock.wall_ms();
         Entry::command(&envelope, &entry.body()).map_err(|_no| NotAdmitted::NotACommand)
+    }
+
+    fn required_format(&self) -> u16 {
+        // If it cannot be read, only a node that reads everything is safe.
+        catalog::format(self.store.as_ref()).unwrap_or(FORMAT_VERSION).max(self.formats.raising())
     }
 
     fn reported(&self, node: u64, swept: LogIndex) {
@@ -220,6 +253,7 @@ pub(crate) struct Cluster {
     pub(crate) reports: Arc<Reports>,
     pub(crate) digests: Arc<Digests>,
     pub(crate) doors: Arc<ClientDoors>,
+    pub(crate) formats: Arc<Formats>,
     /// When a read index was asked for that is applied here, in nanoseconds of the monotonic clock; zero before.
     pub(crate) confirmed: AtomicU64,
     /// Whether the leader that this node follows lacks a majority.

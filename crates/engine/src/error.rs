@@ -8,11 +8,11 @@ use alluvium_types::{ErrorKind, FileId, LogIndex, Rejection, Role};
 
 use crate::{PlaceFault, StatementFault};
 
+mod classify;
 mod effect;
 mod hint;
 mod kinds;
 
-use kinds::{invalid_kind, is_full, peer_kind, store_kind, wal_kind};
 pub(crate) use kinds::{raft_kind, storage_kind};
 
 /// An error of a node. [`Error::kind`] says what to do about it.
@@ -223,10 +223,41 @@ pub enum Error {
         path: PathBuf,
     },
     /// The answer of a dataset's precondition kept changing while a predicate was resolved.
-    #[error("the dataset changed {tries} times while the predicate was resolved")]
+    #[error("could not serialize access: concurrent writes invalidated {tries} attempts")]
     Contended {
         /// How often it was tried.
         tries: u32,
+    },
+    /// An expiry removed the state that a running statement or transaction reads. Nothing changed.
+    #[error("table {dataset} was expired up to index {floor} while it was read; retry")]
+    Overtaken {
+        /// The dataset's name.
+        dataset: String,
+        /// Its retention floor.
+        floor: LogIndex,
+    },
+    /// The upload of a large write expired, or was aborted. Nothing changed.
+    #[error("the upload of this write expired or was aborted; send the write again")]
+    UploadAborted,
+    /// A command is newer than some member's binary.
+    #[error(
+        "this {command} command needs cluster format {needed}, and the cluster has format {current}; waiting for nodes {members:?}"
+    )]
+    FormatTooOld {
+        /// The kind of the command.
+        command: &'static str,
+        /// The format that it needs.
+        needed: u16,
+        /// The cluster format.
+        current: u16,
+        /// The members that are older, or did not respond.
+        members: Vec<u64>,
+    },
+    /// No job of that name can be paused.
+    #[error("job {job:?} cannot be paused; seal, compact, expire and scrub can")]
+    NotPausable {
+        /// The name.
+        job: String,
     },
     /// A task of the node died; the node must be restarted.
     #[error("the node's task {task:?} failed; restart the node")]
@@ -413,82 +444,5 @@ impl Error {
     pub(crate) fn is_marker_missing(&self) -> bool {
         let Self::Storage(error) = self else { return false };
         matches!(error.as_ref(), alluvium_storage::Error::MarkerMissing { .. })
-    }
-
-    /// Returns the kind by which every protocol reports it.
-    #[must_use]
-    pub fn kind(&self) -> ErrorKind {
-        match self {
-            Self::Rejected(rejection) => rejection.kind(),
-            Self::Invalid(error) => invalid_kind(error),
-            Self::Rows(error) => error.kind(),
-            Self::Query(error) => error.kind(),
-            Self::Raft(error) => raft_kind(error),
-            Self::Materialize(error) => error.kind(),
-            Self::Storage(error) => storage_kind(error),
-            Self::Wal(error) => wal_kind(error),
-            Self::Store(error) => store_kind(error),
-            Self::DatasetNotFound { .. } | Self::BucketNotFound { .. } => ErrorKind::NotFound,
-            Self::IndexOutOfRange { .. } => ErrorKind::OutOfRange,
-            Self::View(error) => error.kind(),
-            Self::NotInQuarantine => ErrorKind::InvalidArgument,
-            Self::Reopen
-            | Self::Reinstall { .. }
-            | Self::FileNotHere { .. }
-            | Self::FewCopies { .. }
-            | Self::CopyLeaves { .. }
-            | Self::NotHad { is_nowhere: false, .. }
-            | Self::InputsMissing { .. } => ErrorKind::Unavailable,
-            Self::NotReached { .. } => ErrorKind::DeadlineExceeded,
-            Self::TooLarge { .. } => ErrorKind::ResourceExhausted,
-            Self::JobFailed { kind, .. }
-            | Self::CompactionAbandoned { kind, .. }
-            | Self::SweepFailed { kind, .. } => *kind,
-            Self::Backlog { .. }
-            | Self::SignInsFull
-            | Self::Contended { .. }
-            | Self::Unmeasured { .. }
-            | Self::ScratchUnusable { .. } => ErrorKind::Unavailable,
-            Self::DiskFull { .. } => ErrorKind::StorageFull,
-            Self::DirectoryUnusable { source, .. } if is_full(source) => ErrorKind::StorageFull,
-            Self::TaskFailed { .. } => ErrorKind::Internal,
-            Self::DirectoryLocked { .. } | Self::Begun { .. } => ErrorKind::Unavailable,
-            Self::NodeRuns { .. } => ErrorKind::Conflict,
-            Self::NotPermitted { .. } | Self::OwnBucket => ErrorKind::PermissionDenied,
-            Self::BadSecret | Self::NotForObjects => ErrorKind::InvalidArgument,
-            Self::Place(fault) => fault.kind(),
-            Self::Statement(fault) => fault.kind(),
-            Self::ForeignDirectory { .. }
-            | Self::NewerDirectory { .. }
-            | Self::NotADataDirectory { .. }
-            | Self::DirectoryUnusable { .. } => ErrorKind::InvalidArgument,
-            Self::Peer(error) => peer_kind(error),
-            Self::NoAddress { .. }
-            | Self::OtherCertificate { .. }
-            | Self::Member { .. }
-            | Self::NotFounded { .. }
-            | Self::NoPeerPort => ErrorKind::InvalidArgument,
-            Self::Diverged { .. }
-            | Self::NotHad { is_nowhere: true, .. }
-            | Self::DamagedIdentity { .. }
-            | Self::LogMissing { .. }
-            | Self::OlderLog { .. }
-            | Self::RowsLost { .. }
-            | Self::PartLost { .. }
-            | Self::Unfit { .. } => ErrorKind::Corrupt,
-        }
-    }
-
-    /// Returns the state of SQL that says more than the error's kind does.
-    #[must_use]
-    #[expect(clippy::wildcard_enum_match_arm, reason = "others say no more than their kind")]
-    pub fn sqlstate(&self) -> Option<&'static str> {
-        use alluvium_rows::Error as Rows;
-        match self {
-            Self::Query(error) => error.sqlstate(),
-            Self::Rows(Rows::Null { .. } | Rows::NestedNull { .. }) => Some("23502"),
-            Self::Rows(Rows::Inexact { .. }) => Some("22003"),
-            _ => None,
-        }
     }
 }

@@ -106,8 +106,7 @@ impl Node {
         text: &str,
         accepts: impl Fn(&Returned) -> Result<(), Error> + Send + Sync,
     ) -> Result<Executed, Error> {
-        let at = self.linearizable().await?;
-        let change = self.query().change(text, at, (&Arc::default(), &self.who().rights)).await?;
+        let (at, change) = self.plan_change(text).await?;
         if let Some((name, _)) = change.returning() {
             return Box::pin(self.execute_returning(caller, (name, text), &accepts)).await;
         }
@@ -160,7 +159,26 @@ impl Node {
                 let changed = self.pin_dataset(caller, &name, is_pinned).await?;
                 Ok(Executed::of(statement, &changed))
             }
+            Change::SetPolicy { name, settings } => {
+                Ok(Executed::of("ALTER TABLE", &self.set_policy(caller, &name, settings).await?))
+            }
+            Change::PauseJob { job, is_paused } => {
+                Ok(Executed::of("ALTER SYSTEM", &self.pause_job(caller, &job, is_paused).await?))
+            }
         }
+    }
+
+    /// Resolves a statement against the current catalog, again if an expiry overtakes it.
+    async fn plan_change(&self, text: &str) -> Result<(LogIndex, Change), Error> {
+        for _ in 0..TRIES_MAX {
+            let at = self.linearizable().await?;
+            let change = self.query().change(text, at, (&Arc::default(), &self.who().rights)).await;
+            match change.map_err(|error| Error::from(error).overtaken_at(at)) {
+                Err(Error::Overtaken { .. }) => {}
+                change => return Ok((at, change?)),
+            }
+        }
+        Err(Error::Contended { tries: TRIES_MAX })
     }
 
     /// Says what values a statement takes, and what columns its answer has, without running it.
@@ -260,13 +278,17 @@ impl Node {
             }
             let changed_at = catalog::counters(self.view(), target.record.dataset)?.changed_at;
             let newest = self.linearizable().await?;
-            let options = SqlOptions { as_of: Some(newest), ..SqlOptions::default() };
-            let shared = self.sql(shared_keys, options.clone()).await?.collect().await?;
+            let pending = Arc::default();
+            let read = |text| self.sql_at(text, newest, SqlOptions::default(), &pending);
+            let both = async { Ok((read(shared_keys).await?.collect().await?, read(rows).await?)) };
+            let (shared, mut answer) = match both.await {
+                Err(Error::Overtaken { .. }) => continue,
+                both => both?,
+            };
             if shared.iter().any(|batch| 0 < batch.num_rows()) {
                 // The new row would take the place of both.
                 return Err(StatementFault::SharedKey.into());
             }
-            let mut answer = self.sql(rows, options).await?;
             let mut conditional = caller.clone();
             conditional.expected_index.get_or_insert(changed_at);
             let mut appender = self.appender(conditional, name, true);
@@ -350,11 +372,9 @@ impl Node {
     /// # Errors
     /// What is wrong with the statement.
     pub async fn intake(&self, insert: &str) -> Result<Intake, Error> {
-        let at = self.linearizable().await?;
-        let rights = &self.who().rights;
-        let change = self.query().change(insert, at, (&Arc::default(), rights)).await?;
+        let (at, change) = self.plan_change(insert).await?;
         let new = new_rows(change);
-        let target = self.target_at(&new.name, None, at)?;
+        let target = self.current_target(&new.name, None, at)?;
         Ok(intake_of(new, &target.schema))
     }
 }
@@ -371,6 +391,8 @@ pub(crate) fn new_rows(change: Change) -> NewRows {
         | Change::PutView { .. }
         | Change::DropView { .. }
         | Change::RotateKey { .. }
+        | Change::SetPolicy { .. }
+        | Change::PauseJob { .. }
         | Change::Pin { .. } => unreachable!("an INSERT was taken apart"),
     }
 }

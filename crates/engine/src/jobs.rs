@@ -192,6 +192,10 @@ async fn round(node: &Node) -> bool {
             return true;
         }
     };
+    if node.cluster().is_none() {
+        // A file that was discarded with its table or upload is no failure any more.
+        node.jobs().keep_failures(|key| planned.contains(key));
+    }
     let (seals, compactions) = seals_first(node, planned);
     let mut failed = make_files(node, seals).await;
     // What is applied after this is not known to be complete.
@@ -248,6 +252,12 @@ async fn make_files(node: &Node, planned: Vec<(DatasetKey, FileId)>) -> bool {
             Ok(()) => node.jobs().succeeded(dataset, file),
             // The next start makes it.
             Err(_) if node.is_stopping() => return false,
+            Err(_)
+                if matches!(catalog::file(node.view(), dataset, file, LogIndex::MAX), Ok(None)) =>
+            {
+                // Its table was dropped or its upload aborted while it was written.
+                node.jobs().succeeded(dataset, file);
+            }
             Err(error) => {
                 node.jobs().failed(dataset, file, &error);
                 failed = true;
@@ -266,7 +276,7 @@ fn seals_first(node: &Node, planned: Planned) -> (Planned, Planned) {
         let plan = catalog::file(node.view(), dataset, file, LogIndex::MAX);
         // One that cannot be read fails when it is made, and is told there.
         plan.is_ok_and(|plan| {
-            plan.is_some_and(|plan| matches!(plan.content, FileContent::Seal { .. }))
+            plan.is_some_and(|plan| !matches!(plan.content, FileContent::Compaction { .. }))
         })
     };
     planned.into_iter().partition(is_seal)

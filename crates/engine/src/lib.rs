@@ -53,7 +53,7 @@
 //!
 //! `api` (what callers give and get), `machine` (the seam below), `stage`, `opening` and `node` (the parts), `cluster` (being one of several),
 //! `access` (who may do what), `write`, `appender`, `work` (proposing), `execute`, `transaction` (SQL that changes something), `read`, `log`, `verify` (answering), `offline` (a directory without a node),
-//! `jobs` (effects), `replica` (the files of this node), `elsewhere` (those of others), `maintain` (the log's length), `scrub`, `pressure`, `leases`, `journal` (what
+//! `jobs` (effects), `replica` (the files of this node), `elsewhere` (those of others), `scheduler` (periodic jobs), `maintain` (the log's length), `scrub`, `pressure`, `leases`, `journal` (what
 //! buckets answered), `measures` (what is counted),
 //! `dir`, `tasks`.
 //!
@@ -78,6 +78,7 @@ mod elsewhere;
 mod error;
 mod execute;
 mod fence;
+mod format;
 mod gaps;
 mod give_way;
 pub mod health;
@@ -107,12 +108,14 @@ mod removal;
 mod repair;
 mod replica;
 mod rescue;
+mod scheduler;
 mod scrub;
 mod spread;
 mod stage;
 mod supply;
 mod tasks;
 mod transaction;
+mod upload;
 mod verify;
 mod views;
 mod work;

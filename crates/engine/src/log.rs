@@ -4,18 +4,21 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use alluvium_materialize::{LogError, LogSource};
-use alluvium_query::{SharedError, SystemSource};
+use alluvium_metastore::RocksStore;
+use alluvium_query::{JobReport, SharedError, SystemSource};
 use alluvium_raft::{Frame, RaftNode};
 use alluvium_state_machine::record::ResultRecord;
 use alluvium_state_machine::{Key, Table, record_at};
 use alluvium_types::{
     AccessChange, AttestIn, AttestOutcome, BlobChange, BucketChange, Checkpoint, Command, DropView,
-    Entry, EntryKind, Envelope, KeepChange, LogIndex, Object, OpenSession, OpenSessionOf, PutView,
-    PutViewOver, Role, RowSource, Sequence, SessionId, StageContent, Step, Term, TombstoneSource,
+    Entry, EntryKind, Envelope, KeepChange, LogIndex, Maintenance, Object, OpenSession,
+    OpenSessionOf, PutView, PutViewOver, Role, RowSource, Sequence, SessionId, StageContent, Step,
+    Term, TombstoneSource,
 };
 use bytes::Bytes;
 
 use crate::node::Node;
+use crate::scheduler::Board;
 use crate::tasks::blocking;
 use crate::{Error, LogRecord};
 
@@ -175,7 +178,8 @@ fn rows_in(command: &Command, entry: &Entry) -> Option<u64> {
         | Command::OpenSessionOf(_)
         | Command::Bucket(_)
         | Command::Keep(_)
-        | Command::Blob(_) => None,
+        | Command::Blob(_)
+        | Command::Maintenance(_) => None,
     }
 }
 
@@ -241,6 +245,7 @@ fn detail(command: &Command) -> String {
         }
         Command::Bucket(BucketChange::Rescue { name: None }) => "none rescues others".to_owned(),
         Command::Keep(keep) => kept(&keep.change),
+        Command::Maintenance(command) => maintenance(command),
         Command::Blob(BlobChange { bucket, name, blob }) => match blob {
             Some(blob) => format!("{name:?} in bucket {bucket}: {} bytes", blob.len_bytes),
             None => format!("no {name:?} in bucket {bucket}"),
@@ -252,6 +257,18 @@ fn detail(command: &Command) -> String {
         Command::Checkpoint(Checkpoint::Disputed { point }) => {
             format!("at {point} no majority has the same digest")
         }
+    }
+}
+
+fn maintenance(command: &Maintenance) -> String {
+    match command {
+        Maintenance::RaiseFormat { format } => format!("cluster format {format}"),
+        Maintenance::SealUpload { upload, .. } => format!("seal upload {upload}"),
+        Maintenance::AbortUpload { upload, .. } => format!("abort upload {upload}"),
+        Maintenance::SetPolicy { settings, .. } => format!("{} policy settings", settings.len()),
+        Maintenance::EnforceRetention { .. } => "enforce retention".to_owned(),
+        Maintenance::PauseJob { job, is_paused: true } => format!("pause job {job}"),
+        Maintenance::PauseJob { job, is_paused: false } => format!("resume job {job}"),
     }
 }
 
@@ -308,7 +325,19 @@ fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-impl SystemSource for NodeLog {
+/// What the system tables show beside the metadata.
+#[derive(Debug)]
+pub(crate) struct NodeFacts {
+    pub(crate) raft: RaftNode,
+    pub(crate) store: Arc<RocksStore>,
+    pub(crate) board: Arc<Board>,
+}
+
+impl SystemSource for NodeFacts {
+    fn jobs(&self) -> Vec<JobReport> {
+        self.board.reports(self.store.as_ref(), &self.raft)
+    }
+
     fn log_bounds(&self) -> Result<Option<(LogIndex, LogIndex)>, SharedError> {
         let bounds = self.raft.log_bounds().map_err(|error| Arc::new(error) as SharedError)?;
         // Entries above the committed index may yet be replaced: nobody may see them.

@@ -9,14 +9,13 @@ use std::time::Duration;
 use alluvium_state_machine::{MetaStore, catalog};
 use alluvium_stdx::durable;
 use alluvium_types::{Command, DatasetKey, LogIndex, Seal, Swept};
-use tokio::sync::watch;
 
 use crate::node::Node;
 use crate::tasks::blocking;
 use crate::{Caller, Error};
 
 /// How often the sizes are looked at.
-const EVERY: Duration = Duration::from_millis(500);
+pub(crate) const EVERY: Duration = Duration::from_millis(500);
 /// Log bytes since the last flush at which the metadata is flushed, so that a restart replays little.
 const FLUSH_EVERY_BYTES: u64 = 256 * 1024 * 1024;
 
@@ -32,7 +31,7 @@ const FLUSH_EVERY_ENTRIES: u64 = 50_000;
 
 /// What was done at which size of the log.
 #[derive(Debug, Default)]
-struct Progress {
+pub(crate) struct Progress {
     flushed_at_bytes: u64,
     /// When the next snapshot may be tried, by the monotonic clock: one that fails half way costs as much as one that does
     /// not.
@@ -68,22 +67,8 @@ impl Node {
     }
 }
 
-/// Looks after the log until the node shuts down.
-pub(crate) async fn run(node: Node, mut shutdown: watch::Receiver<bool>) {
-    let mut progress = Progress::default();
-    while !*shutdown.borrow() {
-        if let Err(error) = tend(&node, &mut progress).await {
-            // Nothing is lost by a round that failed: the log only stays longer.
-            tracing::warn!(error = crate::jobs::error_chain(&error), "log maintenance failed");
-        }
-        tokio::select! {
-            () = tokio::time::sleep(EVERY) => {}
-            changed = shutdown.changed() => if changed.is_err() { return },
-        }
-    }
-}
-
-async fn tend(node: &Node, progress: &mut Progress) -> Result<(), Error> {
+/// Runs the `log` job once. A run that fails loses nothing: the log only stays longer.
+pub(crate) async fn tend(node: &Node, progress: &mut Progress) -> Result<(), Error> {
     let written = node.pressure().proposed_bytes();
     let kept = measure(node)?;
     let durable = node.store().durable().map_or(0, |entry| entry.index.0);
@@ -179,7 +164,8 @@ async fn shorten(node: &Node, progress: &mut Progress, is_over: bool) -> Result<
     // A follower that answers is fed from the log as long as that is not over its limit: a snapshot costs it more.
     let slowest = node.slowest_follower(last).filter(|_| !is_over);
     let upto = slowest.map_or(upto, |slowest| upto.min(slowest));
-    let reachable = upto.0.min(applied.0.saturating_sub(Node::purge_margin()));
+    let margin = Node::purge_margin(last.0 - first.0);
+    let reachable = upto.0.min(applied.0.saturating_sub(margin));
     let gain = reachable.saturating_sub(first.0);
     let is_worth = gain > 0 && (is_over || gain >= (last.0 - first.0) / PURGE_SHARE);
     if !is_worth {
@@ -189,7 +175,7 @@ async fn shorten(node: &Node, progress: &mut Progress, is_over: bool) -> Result<
         flush(node).await?;
         take_snapshot(node, progress).await?;
     }
-    node.raft().purge(upto).await?;
+    node.raft().purge_with_margin(upto, margin).await?;
     Ok(())
 }
 

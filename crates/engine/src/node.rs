@@ -20,12 +20,11 @@ use tokio::sync::{mpsc, watch};
 use crate::access::{Identity, SignIns};
 use crate::agreement::Digests;
 use crate::buckets::{Buckets, attested_in_shared};
-use crate::caches;
 use crate::cluster::{Cluster, PeerHost, Port};
 use crate::delta_lake;
 use crate::dir::DataDir;
-use crate::elsewhere::Reports;
 use crate::give_way;
+use crate::health::{self, Monitor};
 use crate::jobs::{self, Jobs};
 use crate::journal;
 use crate::leases::{Lease, Leases};
@@ -38,7 +37,8 @@ use crate::pressure::Pressure;
 use crate::repair;
 use crate::replica::Replica;
 use crate::rescue;
-use crate::scrub::{self, Scrub};
+use crate::scheduler::{self, Board};
+use crate::scrub::Scrub;
 use crate::tasks::Tasks;
 use crate::{Config, Error};
 
@@ -81,6 +81,7 @@ struct Parts {
     query: QueryEngine,
     buckets: Buckets,
     jobs: Arc<Jobs>,
+    board: Arc<Board>,
     /// None when the node is alone.
     cluster: Option<Cluster>,
     replica: Replica,
@@ -88,6 +89,7 @@ struct Parts {
     pressure: Arc<Pressure>,
     scrub: Scrub,
     measures: Measures,
+    monitor: Monitor,
     log_reader: Reader,
     tasks: Tasks,
     upload_ids: Mutex<Prng>,
@@ -138,7 +140,7 @@ impl Node {
         let (effects, effects_receiver) = mpsc::channel(EFFECTS_MAX);
         let clock: Arc<dyn Clock> = Arc::new(SteadyClock::over(config.machine.clock()));
         let (jobs, pressure) = (Arc::new(Jobs::new()), Arc::new(Pressure::new(&config)));
-        let (tasks, (shutdown, _)) = (Tasks::new(), watch::channel(false));
+        let (tasks, (shutdown, _)) = (Tasks::new(&clock), watch::channel(false));
         let start = Start {
             config: raft_config(&config, &dir, port.as_ref(), quarantine.is_some()),
             log: log.handle.clone(),
@@ -153,16 +155,14 @@ impl Node {
             None if dir.identity().joined => return Err(Error::Member { path: config.data_dir }),
             None => (start.alone().await?, None),
             Some(port) => {
-                let (jobs, reports) = (Arc::clone(&jobs), Arc::new(Reports::default()));
-                let (pressure, buckets) = (Arc::clone(&pressure), buckets.clone());
-                let (clock, digests, doors) = (Arc::clone(&clock), Arc::default(), Arc::default());
-                let host = PeerHost { pressure, buckets, reports, digests, doors, jobs, clock };
+                let host = PeerHost::new(&pressure, &buckets, &store, &jobs, &clock);
                 let own = (dir.identity(), dir.wal());
                 let (raft, cluster) = start.member(port, own, host, &tasks, &shutdown).await?;
                 (raft, Some(cluster))
             }
         };
-        let query = open_query(&config, &dir, &store, &raft, &buckets)?;
+        let board = Arc::default();
+        let query = open_query(&config, &dir, &store, &raft, &buckets, (&board, &tasks))?;
         let parts = Parts {
             config,
             raft,
@@ -170,12 +170,14 @@ impl Node {
             query,
             buckets,
             jobs,
+            board,
             cluster,
             replica,
             leases: Leases::default(),
             pressure,
             scrub: Scrub::default(),
             measures: Measures::new(),
+            monitor: Monitor::default(),
             log_reader: log.handle.reader().clone(),
             tasks,
             upload_ids: Mutex::new(prng),
@@ -210,8 +212,6 @@ impl Node {
         spawner.task("effects", forward.boxed());
         spawner
             .background("jobs", jobs::run(self.clone(), self.parts.shutdown.subscribe()).boxed());
-        spawner
-            .background("scrub", scrub::run(self.clone(), self.parts.shutdown.subscribe()).boxed());
         spawner.task(
             "bucket-errors",
             journal::run(self.clone(), self.parts.shutdown.subscribe()).boxed(),
@@ -221,6 +221,7 @@ impl Node {
             rescue::run(self.clone(), self.parts.shutdown.subscribe()).boxed(),
         );
         delta_lake::start(self);
+        health::start(self);
         spawner.task("damage", self.clone().watch_damage().boxed());
         if let Some(peer) = self.config().peer.as_ref() {
             spawner.task("compare", self.clone().compare_replicas().boxed());
@@ -233,9 +234,7 @@ impl Node {
             let shutdown = self.parts.shutdown.subscribe();
             spawner.task("majority", majority::run(self.clone(), shutdown).boxed());
         }
-        spawner.task("caches", caches::run(self.clone(), self.parts.shutdown.subscribe()).boxed());
-        let maintenance = maintain::run(self.clone(), self.parts.shutdown.subscribe());
-        spawner.task("maintenance", maintenance.boxed());
+        scheduler::start(self);
     }
 
     /// Waits until a leader is known and everything that was acknowledged before this start is applied.
@@ -347,6 +346,10 @@ impl Node {
         &self.parts.jobs
     }
 
+    pub(crate) fn board(&self) -> &Board {
+        &self.parts.board
+    }
+
     pub(crate) fn cluster(&self) -> Option<&Cluster> {
         self.parts.cluster.as_ref()
     }
@@ -381,6 +384,10 @@ impl Node {
 
     pub(crate) fn tasks(&self) -> &Tasks {
         &self.parts.tasks
+    }
+
+    pub(crate) fn monitor(&self) -> &Monitor {
+        &self.parts.monitor
     }
 
     pub(crate) fn measures(&self) -> &Measures {
@@ -445,9 +452,10 @@ impl Node {
         (u128::from(prng.next_u64()) << 64) | u128::from(prng.next_u64())
     }
 
-    /// Returns how many entries a purge leaves behind the snapshot.
-    pub(crate) fn purge_margin() -> u64 {
-        PURGE_MARGIN
+    /// Returns how many of the log's `entries` a purge leaves behind the snapshot. It is at most a
+    /// quarter of them, so that repeated purges free the log however large they are.
+    pub(crate) fn purge_margin(entries: u64) -> u64 {
+        PURGE_MARGIN.min(entries / 4)
     }
 
     /// Returns the newest index applied on this node.

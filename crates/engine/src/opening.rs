@@ -23,14 +23,15 @@ use crate::cluster::{self, Cluster, PeerHost, Port};
 use crate::dir::{Claim, DataDir, Identity};
 use crate::fence;
 use crate::jobs;
-use crate::log::NodeLog;
+use crate::log::{NodeFacts, NodeLog};
 use crate::pressure;
 use crate::reinstall;
+use crate::scheduler::Board;
 use crate::tasks::{QueryThreads, Tasks};
 use crate::{Config, Error};
 
 /// Entries that a purge leaves behind the snapshot, because a purge that runs into a queued apply is a known
-/// hazard of the consensus library. Few: entries may be large, and what stays counts against the log's limit.
+/// hazard of the consensus library. A log of large entries keeps fewer: see `Node::purge_margin`.
 pub(crate) const PURGE_MARGIN: u64 = 64;
 /// Bytes of resolved tombstones that queries share: half of them hold an index of about a million keys.
 const TOMBSTONE_CACHE_BYTES: usize = 256 * 1024 * 1024;
@@ -96,7 +97,7 @@ impl Start {
             return Err(error);
         }
         let (reports, digests) = (Arc::clone(&host.reports), Arc::clone(&host.digests));
-        let doors = Arc::clone(&host.doors);
+        let (doors, formats) = (Arc::clone(&host.doors), Arc::clone(&host.formats));
         serve_peers(tasks, (port, peers), own, &raft, host, shutdown.subscribe());
         if !own.joined
             && let Err(error) = raft.initialize_if_new().await
@@ -105,7 +106,7 @@ impl Start {
             return Err(error.into());
         }
         let (confirmed, follows_in_vain) = (AtomicU64::new(0), AtomicBool::new(false));
-        Ok((raft, Cluster { calls, reports, digests, doors, confirmed, follows_in_vain }))
+        Ok((raft, Cluster { calls, reports, digests, doors, formats, confirmed, follows_in_vain }))
     }
 }
 
@@ -272,6 +273,7 @@ pub(crate) fn open_query(
     store: &Arc<RocksStore>,
     raft: &RaftNode,
     buckets: &Buckets,
+    (board, tasks): (&Arc<Board>, &Tasks),
 ) -> Result<QueryEngine, Error> {
     durable::create_dir_all(&dir.spill()).map_err(|source| unusable(&dir.spill(), source))?;
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
@@ -287,16 +289,17 @@ pub(crate) fn open_query(
         pinned_bytes: config.pinned_memory_bytes,
         answers_bytes: config.answer_cache_bytes,
     };
-    let log = Arc::new(NodeLog::new(raft.clone()));
+    let facts =
+        NodeFacts { raft: raft.clone(), store: Arc::clone(store), board: Arc::clone(board) };
     let sources = Sources {
         view: Arc::clone(store) as _,
-        log: Arc::clone(&log) as _,
+        log: Arc::new(NodeLog::new(raft.clone())),
         buckets: Arc::new(buckets.clone()),
-        system: log,
+        system: Arc::new(facts),
         clock: config.machine.clock(),
     };
     let start = |threads| {
-        let started = QueryThreads::start(threads);
+        let started = QueryThreads::start(threads, tasks);
         started.map(Arc::new).map_err(|source| unusable(&dir.spill(), source))
     };
     let engine = QueryEngine::new(query_config, sources, start(threads)?)?;

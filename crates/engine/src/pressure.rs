@@ -5,6 +5,7 @@
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use alluvium_types::CommandKind;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -18,6 +19,13 @@ const IN_FLIGHT_BYTES_MAX: u32 = 64 * 1024 * 1024;
 /// of the metadata, a snapshot and the removal of files.
 const DISK_RESERVE_BYTES: u64 = 64 * 1024 * 1024;
 
+/// Measurements in a row, two a second, that find the log over its backlog limit before writers no
+/// longer wait for it and are refused.
+const BEHIND_MEASUREMENTS_MAX: u64 = 60;
+/// How long a writer waits for the backlog at most, and how often it checks.
+const BACKLOG_WAIT_MAX: Duration = Duration::from_secs(30);
+const BACKLOG_POLL: Duration = Duration::from_millis(20);
+
 /// An entry takes at most this part of a segment, as a divisor: the rest is for the header, a checkpoint of the log, and the
 /// heads of records.
 const SEGMENT_SHARE: u64 = 2;
@@ -28,6 +36,8 @@ pub(crate) struct Pressure {
     room: Arc<Semaphore>,
     log_bytes: AtomicU64,
     closed_bytes: AtomicU64,
+    /// Measurements in a row that found the log over its backlog limit.
+    behind_for: AtomicU64,
     disk_free: AtomicU64,
     proposed_bytes: AtomicU64,
     /// The last measurement failed: how much room there is, is not known.
@@ -77,6 +87,7 @@ fn makes_room(command: CommandKind) -> bool {
         // Rows that wait in the log go where there is room.
         | CommandKind::Bucket
         | CommandKind::Keep
+        | CommandKind::Maintenance
         | CommandKind::Blob => true,
         CommandKind::OpenSession
         | CommandKind::Register
@@ -102,6 +113,7 @@ impl Pressure {
             room: Arc::new(Semaphore::new(IN_FLIGHT_BYTES_MAX as usize)),
             log_bytes: AtomicU64::new(0),
             closed_bytes: AtomicU64::new(0),
+            behind_for: AtomicU64::new(0),
             disk_free: AtomicU64::new(u64::MAX),
             proposed_bytes: AtomicU64::new(0),
             unmeasured: AtomicBool::new(false),
@@ -114,6 +126,9 @@ impl Pressure {
     pub(crate) fn measured(&self, (log_bytes, closed_bytes): (u64, u64), disk_free: u64) {
         self.log_bytes.store(log_bytes, Ordering::Relaxed);
         self.closed_bytes.store(closed_bytes, Ordering::Relaxed);
+        let behind_for =
+            if self.is_behind() { self.behind_for.load(Ordering::Relaxed) + 1 } else { 0 };
+        self.behind_for.store(behind_for, Ordering::Relaxed);
         self.disk_free.store(disk_free, Ordering::Relaxed);
         self.unmeasured.store(false, Ordering::Relaxed);
     }
@@ -169,6 +184,21 @@ impl Pressure {
             true => Err(self.full()),
             false => Ok(()),
         }
+    }
+
+    /// Refuses optional work whose output would leave too little free space for writes.
+    pub(crate) fn check_room_for(&self, bytes: u64) -> Result<(), Error> {
+        let available = self.disk_free.load(Ordering::Relaxed);
+        let needed = self.needed.saturating_add(bytes);
+        match needed <= available {
+            true => Ok(()),
+            false => Err(Error::DiskFull { path: self.path.clone(), available, needed }),
+        }
+    }
+
+    /// Returns the bytes of the log that count against its limits.
+    pub(crate) fn closed_bytes(&self) -> u64 {
+        self.closed_bytes.load(Ordering::Relaxed)
     }
 
     fn full(&self) -> Error {
@@ -240,12 +270,24 @@ impl Node {
         self.config().segment_bytes / SEGMENT_SHARE
     }
 
-    /// Refuses rows while the log holds too much that could not be put into files.
-    pub(crate) fn check_backlog(&self) -> Result<(), Error> {
-        let (bytes, limit) = (self.pressure().log_bytes(), self.pressure().backlog_max);
-        match self.pressure().is_behind() {
-            true => Err(Error::Backlog { bytes, limit }),
-            false => Ok(()),
+    /// Returns whether the log is over its backlog limit, and waiting for it to shrink is pointless.
+    pub(crate) fn is_backlog_stuck(&self) -> bool {
+        let behind_for = self.pressure().behind_for.load(Ordering::Relaxed);
+        let is_failing = || !self.jobs().failures().is_empty() || self.failed_task().is_some();
+        self.pressure().is_behind() && (BEHIND_MEASUREMENTS_MAX <= behind_for || is_failing())
+    }
+
+    /// Slows a writer down while sealing is behind, and refuses its rows if sealing is stuck.
+    pub(crate) async fn await_backlog(&self) -> Result<(), Error> {
+        let mut waited = Duration::ZERO;
+        while self.pressure().is_behind() {
+            if BACKLOG_WAIT_MAX <= waited || self.is_backlog_stuck() || self.is_stopping() {
+                let (bytes, limit) = (self.pressure().log_bytes(), self.pressure().backlog_max);
+                return Err(Error::Backlog { bytes, limit });
+            }
+            tokio::time::sleep(BACKLOG_POLL).await;
+            waited += BACKLOG_POLL;
         }
+        Ok(())
     }
 }

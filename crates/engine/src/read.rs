@@ -6,8 +6,8 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use alluvium_query::{CancelToken, Cancelled, Pending, QueryRequest};
-use alluvium_state_machine::record::DatasetRecord;
 use alluvium_state_machine::catalog;
+use alluvium_state_machine::record::DatasetRecord;
 use alluvium_stdx::Spawner;
 use alluvium_types::{DatasetKey, DatasetName, FileId, LogIndex, Role, bucket_of};
 use arrow::datatypes::SchemaRef;
@@ -20,6 +20,9 @@ use crate::buckets::is_shared;
 use crate::leases::Lease;
 use crate::node::Node;
 use crate::{DatasetInfo, Error, SqlOptions};
+
+/// How often a statement is planned when expiries keep overtaking it.
+const OVERTAKEN_TRIES_MAX: u32 = 16;
 
 /// The answer of a query, batch by batch. Dropping it cancels the query; so do its time limit and the node's
 /// shutdown, whether somebody reads on or not.
@@ -197,18 +200,31 @@ impl Node {
     /// # Errors
     /// What is wrong with the statement, a limit that was met, or damage that was found.
     pub async fn sql(&self, text: &str, options: SqlOptions) -> Result<QueryStream, Error> {
-        self.sql_over(text, options, &Arc::default()).await
+        let (mut newest, pending) = (self.read_index(&options).await?, Arc::default());
+        for _ in 1..OVERTAKEN_TRIES_MAX {
+            match self.sql_at(text, newest, options.clone(), &pending).await {
+                Err(Error::Overtaken { floor, .. }) => {
+                    self.wait_applied(floor).await?;
+                    newest = self.applied();
+                }
+                planned => return planned,
+            }
+        }
+        self.sql_at(text, newest, options, &pending).await
     }
 
-    /// As [`Node::sql`], with the changes of a transaction over what the log says.
-    pub(crate) async fn sql_over(
+    /// Runs a statement at the applied index `current`, unless the options name an earlier one, with
+    /// the changes of a transaction over what the log says.
+    pub(crate) async fn sql_at(
         &self,
         text: &str,
+        current: LogIndex,
         options: SqlOptions,
         pending: &Arc<Pending>,
     ) -> Result<QueryStream, Error> {
-        let newest = self.read_index(&options).await?;
-        let at = self.readable(options.as_of, newest)?;
+        self.check_trusted()?;
+        let at = self.readable(options.as_of, current.max(self.applied()))?;
+        let at = if options.as_of.is_some() { at } else { current };
         let lease = self.lease(at);
         self.await_files_for(at, &options).await?;
         let request = QueryRequest {
@@ -223,7 +239,7 @@ impl Node {
             ..QueryRequest::at(at)
         };
         let cancel = request.cancel.clone();
-        let explain = self.explanation();
+        let explain = self.explanation(options.as_of.is_none().then_some(at));
         let planned = self.query().run(text, request).instrument(alluvium_trace::part("plan"));
         let batches = planned.await.map_err(|error| explain(error))?;
         self.note_read(at, &batches.stats);
@@ -236,11 +252,23 @@ impl Node {
 
     /// Returns what makes an error of a query one of this node's. A file that is damaged or not there is damage on a node that
     /// is alone; a member makes it anew, or asks the others for it.
-    fn explanation(&self) -> Explanation {
+    ///
+    /// `current` is the index of a statement that asked for the current state.
+    fn explanation(&self, current: Option<LogIndex>) -> Explanation {
         let member = self.cluster().is_some().then(|| self.without_owner());
+        let failed_reads = Arc::clone(self.failed_reads());
         Arc::new(move |error| {
+            // A member repairs a file of its own bucket below.
+            if let Some(damaged) = Damaged::in_answer(&error)
+                && member.as_ref().is_none_or(|member| is_shared(member.view(), &damaged.bucket))
+            {
+                failed_reads.record(damaged.file);
+            }
             let (Some(member), Some(damaged)) = (&member, Damaged::in_answer(&error)) else {
-                return error.into();
+                return match current {
+                    Some(at) => Error::from(error).overtaken_at(at),
+                    None => error.into(),
+                };
             };
             let Damaged { dataset, file, bucket, is_missing } = damaged;
             let is_shared = is_shared(member.view(), &bucket);
@@ -371,12 +399,12 @@ impl Node {
     fn describe(&self, record: &DatasetRecord, at: LogIndex) -> Result<DatasetInfo, Error> {
         let (view, dataset) = (self.view(), record.dataset);
         let schema = catalog::schema(view, dataset, record.schema_version, at)?;
-        let files = catalog::files(view, dataset, at)?;
+        let files = catalog::current_files(view, dataset, at)?;
         let live: Vec<_> = files.iter().filter(|file| file.is_live()).collect();
         let attested = || live.iter().filter_map(|file| file.attested());
         let deltas = catalog::deltas(view, dataset, at)?;
         let changed_at = catalog::counters(view, dataset)?.changed_at;
-        let tombstones = catalog::tombstones(view, dataset, at)?.len() as u64;
+        let tombstones = catalog::tombstone_sizes(view, dataset, LogIndex(0), at)?.len() as u64;
         // Read last: what an expire prunes between two reads above is then an error, not a smaller dataset.
         let newest = catalog::dataset(view, dataset, LogIndex::MAX)?;
         let floor = newest.map_or(LogIndex::MAX, |newest| newest.floor);

@@ -307,6 +307,7 @@ impl Node {
         let missing = self.missing(LogIndex::MAX)?.into_iter();
         let firsts = missing.filter_map(|(_, record)| match record.content {
             FileContent::Seal { first, .. } => Some(first),
+            FileContent::Load { entries, .. } => entries.first().map(|entry| entry.index),
             FileContent::Compaction { .. } => None,
         });
         Ok(firsts.min())

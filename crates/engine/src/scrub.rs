@@ -14,13 +14,15 @@ use alluvium_state_machine::{StoreError, catalog};
 use alluvium_types::{ErrorKind, LogIndex, Rejection};
 use alluvium_wal::Reader;
 use alluvium_wal::inspect::Scrubbed;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, oneshot};
 
 use crate::Error;
 use crate::buckets::is_shared;
+use crate::health::Corrupt;
 use crate::jobs::error_chain;
 use crate::node::Node;
 use crate::offline;
+use crate::scheduler::{Job, Periodic};
 use crate::supply::rows_in;
 use crate::tasks::blocking;
 
@@ -56,32 +58,37 @@ impl Scrub {
     }
 }
 
-/// Scrubs until the node shuts down.
-pub(crate) async fn run(node: Node, mut shutdown: watch::Receiver<bool>) {
-    let ended = shutdown.wait_for(|shutdown| *shutdown);
-    tokio::select! {
-        () = passes(&node) => {}
-        _ = ended => {}
-    }
+/// The `scrub` job.
+#[derive(Debug, Default)]
+pub(crate) struct Passes {
+    has_waited: bool,
 }
 
-async fn passes(node: &Node) {
-    let rate = node.config().scrub_bytes_per_second.max(1);
-    let mut throttle = move |bytes: u64| {
-        let micros = bytes.saturating_mul(1_000_000) / rate;
-        tokio::time::sleep(Duration::from_micros(micros))
-    };
-    for pause in pauses(node.config().scrub_every) {
-        tokio::time::sleep(pause).await;
-        match pass(node, &mut throttle).await {
-            Ok(damage) => {
-                for what in &damage {
-                    tracing::error!(what, "the scrub found damage");
-                }
-                node.scrub().ended(damage);
-            }
-            Err(error) => tracing::warn!(error = error_chain(&error), "the scrub could not look"),
+impl Periodic for Passes {
+    const JOB: Job = Job::Scrub;
+
+    fn pause(&mut self, node: &Node) -> Duration {
+        let nth = usize::from(std::mem::replace(&mut self.has_waited, true));
+        pauses(node.config().scrub_every).nth(nth).expect("the pauses have no end")
+    }
+
+    async fn run(&mut self, node: &Node) -> Result<(), Error> {
+        let (rate, mut read) = (node.config().scrub_bytes_per_second.max(1), 0_u64);
+        let mut throttle = |bytes: u64| {
+            read += bytes;
+            node.note_progress(Job::Scrub, format!("read {read} bytes"));
+            tokio::time::sleep(Duration::from_micros(bytes.saturating_mul(1_000_000) / rate))
+        };
+        let mut stopping = node.stopping();
+        let damage = tokio::select! {
+            damage = pass(node, &mut throttle) => damage?,
+            _ = stopping.wait_for(|stopping| *stopping) => return Ok(()),
+        };
+        for what in &damage {
+            tracing::error!(what, "the scrub found damage");
         }
+        node.scrub().ended(damage);
+        Ok(())
     }
 }
 
@@ -103,8 +110,10 @@ where
     let log = paced(throttle, move |pace| scrub_log(&raft, &reader, pace)).await?;
     // What the disk does not give back keeps nothing else from being read.
     let mut damage = log_findings(log.damage.iter().chain(&log.unread));
+    damage.iter().for_each(|what| node.report_corruption(Corrupt::Log, what));
     let of_snapshots = paced(throttle, move |pace| snapshot_damage(&snapshots, pace)).await?;
-    if !of_snapshots.is_empty() {
+    if let Some(what) = of_snapshots.first() {
+        node.report_corruption(Corrupt::Snapshots, what);
         node.raft().doubt_snapshots();
     }
     damage.extend(of_snapshots);
@@ -138,6 +147,7 @@ where
             // Dropped since the list was made. Anything else is a failure to look, not a clean pass.
             Err(Error::Rejected(Rejection::DatasetNotFound { .. })) => continue,
             Err(error @ Error::BucketNotFound { .. }) => {
+                node.report_corruption(Corrupt::Table(record.dataset), &error_chain(&error));
                 damage.push(format!("{}: {}", record.name, error_chain(&error)));
                 continue;
             }
@@ -157,16 +167,9 @@ where
                     tracing::warn!(%name, %file, error, "the scrub could not read a file");
                     continue;
                 }
-                if node.cluster().is_some() && !is_shared(node.view(), &record.bucket) {
-                    node.mend(file);
-                } else if let Err(error) = node.put_back(record.dataset, file).await {
-                    let error = error_chain(&error);
-                    tracing::warn!(%name, %file, error, "a damaged file was not replaced by its copy");
-                }
-                damage.push(format!(
-                    "{name}: data file {file}: {}; it holds {rows}",
-                    error_chain(&fault)
-                ));
+                let what = format!("data file {file}: {}; it holds {rows}", error_chain(&fault));
+                node.repair_file(record.dataset, file, &what).await;
+                damage.push(format!("{name}: {what}"));
             }
         }
     }

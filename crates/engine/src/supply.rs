@@ -64,7 +64,7 @@ impl Round {
         let bytes = self.begun.values().sum::<u64>().saturating_add(wanted.bytes());
         let has_room = self.begun.len() < AT_ONCE && bytes <= AT_ONCE_BYTES;
         let needs = |(dataset, file): &FileKey| match &wanted.record.content {
-            FileContent::Seal { .. } => false,
+            FileContent::Seal { .. } | FileContent::Load { .. } => false,
             FileContent::Compaction { inputs, .. } => {
                 *dataset == wanted.dataset && inputs.contains(file)
             }
@@ -289,7 +289,7 @@ async fn make(
     is_stopping: &(dyn Fn() -> bool + Send + Sync),
 ) -> Result<AttestOutcome, alluvium_materialize::Error> {
     match &record.content {
-        FileContent::Seal { .. } => alluvium_materialize::seal(context, record).await,
+        FileContent::Seal { .. } | FileContent::Load { .. } => alluvium_materialize::seal(context, record).await,
         FileContent::Compaction { .. } => {
             alluvium_materialize::compact(context, record, is_stopping).await
         }

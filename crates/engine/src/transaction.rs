@@ -146,6 +146,11 @@ impl Transaction {
     /// # Errors
     /// As [`Node::execute`]; the transaction is then as it was before.
     pub async fn execute(&mut self, text: &str) -> Result<Executed, Error> {
+        let at = self.at;
+        self.change(text).await.map_err(|error| error.overtaken_at(at))
+    }
+
+    async fn change(&mut self, text: &str) -> Result<Executed, Error> {
         use alluvium_query::Change;
         let seen = (&self.pending, &self.node.who().rights);
         let (statement, (count, rows)) = match self.node.query().change(text, self.at, seen).await?
@@ -165,9 +170,12 @@ impl Transaction {
             | Change::DropView { .. }
             | Change::RotateKey { .. }
             | Change::Pin { .. }
+            | Change::SetPolicy { .. }
+            | Change::PauseJob { .. }
             | Change::Access(_) => {
                 let what =
-                    "to change columns, a view, a pin or a user within a transaction".to_owned();
+                    "to change columns, a policy, a view, a pin or a user within a transaction"
+                        .to_owned();
                 return Err(alluvium_query::Error::NotSupported { what }.into());
             }
         };
@@ -227,8 +235,8 @@ impl Transaction {
 
     async fn read(&self, text: &str, options: SqlOptions) -> Result<QueryStream, Error> {
         // The index is applied here: nobody needs to be asked for it again.
-        let options = SqlOptions { as_of: options.as_of.or(Some(self.at)), local: true, ..options };
-        self.node.sql_over(text, options, &self.pending).await
+        let options = SqlOptions { local: true, ..options };
+        self.node.sql_at(text, self.at, options, &self.pending).await
     }
 
     fn target(&self, name: &str) -> Result<Target, Error> {

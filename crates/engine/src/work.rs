@@ -9,22 +9,22 @@ use alluvium_state_machine::record::{FileContent, FileRecord, FileState, ResultR
 use alluvium_state_machine::{catalog, predicate_hash};
 use alluvium_types::limits::{COMPACT_INPUTS_MAX, COMPACT_ROWS_MAX, UPLOAD_PARTS_MAX};
 use alluvium_types::{
-    Command, Compact, DatasetKey, ErrorKind, FileId, KeyBlock, LogIndex, Outcome, Rejection,
-    Response, Seal, Stage, StageContent, Tombstone, TombstoneSource, UploadId,
+    Command, Compact, DatasetKey, ErrorKind, FileFault, FileId, KeyBlock, LogIndex, Outcome,
+    Rejection, Response, Seal, StageContent, Tombstone, TombstoneSource,
 };
 
-use xxhash_rust::xxh3::Xxh3;
-
-use crate::appender::upload_id;
 use crate::jobs::Failure;
 use crate::keys;
 use crate::node::Node;
 use crate::replica::wait_round;
+use crate::upload::Upload;
 use crate::write::{Target, sequence_conflict};
 use crate::{Caller, CompactReport, Error, SealReport, TombstoneKeys, Written};
 
 /// How often a predicate is resolved anew when the dataset changes underneath.
 const PREDICATE_TRIES_MAX: u32 = 16;
+/// How often a manual compaction chooses its inputs.
+const COMPACT_TRIES_MAX: u32 = 8;
 /// Bytes of the inputs of one compaction, so that its output stays below the limit of a file.
 const COMPACT_BYTES_MAX: u64 = 1024 * 1024 * 1024;
 
@@ -88,7 +88,8 @@ impl Node {
     ) -> Result<ResolvedKeys, Error> {
         self.note_names(at, target.record.name.as_str());
         let asker = (pending, self.who().user.clone());
-        Ok(self.query().resolve_predicate(&target.record, at, predicate, asker).await?)
+        let resolved = self.query().resolve_predicate(&target.record, at, predicate, asker).await;
+        resolved.map_err(|error| Error::from(error).overtaken_at(at))
     }
 
     /// Resolves a predicate at one index and proposes its keys on the condition that the dataset did not
@@ -109,7 +110,10 @@ impl Node {
             let at = self.linearizable().await?;
             let _lease = self.lease(at);
             self.await_files(at, false).await?;
-            let resolved = self.resolve(&target, at, predicate, &Arc::default()).await?;
+            let resolved = match self.resolve(&target, at, predicate, &Arc::default()).await {
+                Err(Error::Overtaken { .. }) => continue,
+                resolved => resolved?,
+            };
             let blocks = keys::blocks_of(resolved.keys)?;
             let mut conditional = caller.clone();
             conditional.expected_index = Some(caller.expected_index.unwrap_or(changed_at));
@@ -131,19 +135,22 @@ impl Node {
         predicate: Option<String>,
     ) -> Result<Written, Error> {
         let dataset = target.record.dataset;
-        let (source, body) = match blocks.as_slice() {
+        let (source, body, mut staged) = match blocks.as_slice() {
             [] => {
                 self.check_unchanged(caller, dataset)?;
                 return Ok(Written { index: self.applied(), count: 0 });
             }
-            [block] => (TombstoneSource::Inline, block.as_bytes().clone()),
+            [block] => (TombstoneSource::Inline, block.as_bytes().clone(), None),
             blocks => {
-                let source = self.stage_keys(caller, dataset, blocks, predicate.is_none()).await?;
-                (source, crate::write::NO_BODY)
+                // A predicate's keys differ from try to try, so its parts are not those of an earlier one.
+                let session = caller.session.filter(|_| predicate.is_none());
+                let owner = Caller { session, ..caller.clone() };
+                let (source, staged) = self.stage_keys(&owner, dataset, blocks).await?;
+                (source, crate::write::NO_BODY, Some(staged))
             }
         };
         let command = Command::Tombstone(Tombstone { dataset, source, predicate });
-        let response = self.propose(caller, command, &body).await?;
+        let response = Upload::commit(&mut staged, self.propose(caller, command, &body)).await?;
         let Outcome::Tombstoned { keys } = response.outcome else {
             unreachable!("tombstone answered {:?}", response.outcome)
         };
@@ -164,38 +171,28 @@ impl Node {
         }
     }
 
+    /// Stages key blocks. With a session in `caller`, a retry must send the same keys.
     pub(crate) async fn stage_keys(
         &self,
         caller: &Caller,
         dataset: DatasetKey,
         blocks: &[KeyBlock],
-        has_fixed_keys: bool,
-    ) -> Result<TombstoneSource, Error> {
-        let parts = blocks.len();
-        if parts > UPLOAD_PARTS_MAX as usize {
-            let (value, limit) = (parts as u64, u64::from(UPLOAD_PARTS_MAX));
+    ) -> Result<(TombstoneSource, Upload), Error> {
+        if blocks.len() > UPLOAD_PARTS_MAX as usize {
+            let (value, limit) = (blocks.len() as u64, u64::from(UPLOAD_PARTS_MAX));
             return Err(Error::TooLarge { what: "one tombstone (in entries)", value, limit });
         }
-        // A predicate's keys differ from try to try, so its parts are not those of an earlier one.
-        let upload = match has_fixed_keys {
-            true => upload_id(self, caller),
-            false => UploadId(self.draw_id()),
-        };
-        let is_answered = has_fixed_keys && self.recorded(caller).await?.is_some();
-        let unconditional = Caller::named(caller.actor.clone());
-        let mut content = Xxh3::new();
-        for (part, block) in blocks.iter().enumerate() {
-            content.update(block.as_bytes());
-            if is_answered {
+        let is_answered = self.recorded(caller).await?.is_some();
+        let mut staged = Upload::new(self, caller);
+        for block in blocks {
+            match is_answered {
                 // Its parts are consumed: a retry proposes the command alone.
-                continue;
+                true => staged.skip(block.as_bytes()),
+                false => staged.stage(dataset, StageContent::Keys, block.as_bytes()).await?,
             }
-            let part = u32::try_from(part).expect("parts were just counted");
-            let stage = Stage { dataset, upload, part, content: StageContent::Keys };
-            self.propose(&unconditional, Command::Stage(stage), block.as_bytes()).await?;
         }
-        let parts = u32::try_from(parts).expect("parts were just counted");
-        Ok(TombstoneSource::Staged { upload, parts, content_hash: content.digest128() })
+        let (upload, parts, content_hash) = staged.identity();
+        Ok((TombstoneSource::Staged { upload, parts, content_hash }, staged))
     }
 
     /// Cuts all unsealed rows into data files and waits until these are written and verified.
@@ -229,7 +226,19 @@ impl Node {
         let expected_index = caller.expected_index.filter(|_| first.is_none());
         self.seal(&Caller { session: None, expected_index, ..caller.clone() }, name).await?;
         // The seal is in the log, so whatever comes now is no call that left nothing.
-        self.compact_sealed(caller, name, first).await.map_err(Error::after_an_entry)
+        let mut compacted = self.compact_sealed(caller, name, first).await;
+        for _ in 1..COMPACT_TRIES_MAX {
+            // An automatic compaction took an input first. That refusal has used the sequence number.
+            let Err(Error::Rejected(Rejection::File {
+                reason: FileFault::Reserved | FileFault::NotLive,
+                ..
+            })) = compacted
+            else {
+                break;
+            };
+            compacted = self.compact_sealed(&Caller::named(&caller.actor), name, None).await;
+        }
+        compacted.map_err(Error::after_an_entry)
     }
 
     /// Compacts what is sealed, behind what `first` says that an earlier try of the same call planned.
@@ -361,7 +370,7 @@ impl Node {
         let newest = catalog::tombstones(self.view(), dataset, at)?.last().map(|(index, _)| *index);
         let mut groups: Vec<Vec<FileRecord>> = Vec::new();
         let mut room = (0_u64, 0_u64);
-        let files = catalog::files(self.view(), dataset, at)?;
+        let files = catalog::current_files(self.view(), dataset, at)?;
         for file in files.into_iter().filter(|file| file.reserved_by.is_none()) {
             let FileState::Live(attested) = &file.state else { continue };
             let (rows, bytes) = (attested.rows, attested.digest.len_bytes);

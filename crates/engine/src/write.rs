@@ -66,6 +66,8 @@ impl Node {
             // It may have been added by another member just now.
             self.linearizable().await?;
         }
+        // It decides the writer version.
+        Box::pin(self.refresh_format()).await?;
         let command = Command::Register(self.register_of(name, &schema, options)?);
         let response = self.propose(caller, command, &[]).await?;
         let index = response.index;
@@ -87,7 +89,8 @@ impl Node {
         let schema = alluvium_rows::from_arrow(schema, &options.key_columns)?;
         check_whole(&options.bucket)?;
         self.bucket(&options.bucket)?;
-        let RegisterOptions { bucket, options, .. } = options;
+        let RegisterOptions { bucket, mut options, .. } = options;
+        options.recipe = self.with_writer(options.recipe)?;
         Ok(Register { name, schema, bucket, options })
     }
 
@@ -287,6 +290,7 @@ impl Node {
         command: Command,
         body: &[u8],
     ) -> Result<Response, Error> {
+        self.check_format(&command).await?;
         let begun = self.proposing(command.kind());
         let entry = self.entry_of(caller, command, body)?;
         let _room = self.reserve(entry.as_bytes().len()).await;
@@ -305,6 +309,7 @@ impl Node {
         command: Command,
         body: &[u8],
     ) -> Result<Option<Response>, Error> {
+        self.check_format(&command).await?;
         let begun = self.proposing(command.kind());
         let entry = self.entry_of(caller, command, body)?;
         let _room = self.reserve(entry.as_bytes().len()).await;
@@ -317,7 +322,7 @@ impl Node {
     }
 
     /// Proposes what only a leader decides; nothing when this node does not lead any more. It is never sent to another
-    /// one: whoever leads now decides for itself.
+    /// one: whoever leads now decides for itself. The caller makes sure that the cluster format allows it.
     pub(crate) async fn propose_leading(
         &self,
         caller: &Caller,
@@ -371,9 +376,24 @@ impl Node {
     /// also where there would be nothing to change.
     pub(crate) async fn target(&self, name: &str) -> Result<Target, Error> {
         let newest = self.linearizable().await?;
-        let target = self.target_at(name, None, newest)?;
+        let target = self.current_target(name, None, newest)?;
         self.check_writer(target.record.dataset)?;
         Ok(target)
+    }
+
+    /// Like [`Node::target_at`], but moves on to a later index if an expiry takes `newest`.
+    pub(crate) fn current_target(
+        &self,
+        name: &str,
+        at: Option<LogIndex>,
+        mut newest: LogIndex,
+    ) -> Result<Target, Error> {
+        loop {
+            match self.target_at(name, at, newest) {
+                Err(Error::Overtaken { floor, .. }) => newest = floor.max(self.applied()),
+                found => return found,
+            }
+        }
     }
 
     /// Finds a dataset as it was at an index, if that is readable still, else as it is at `newest`, a linearizable index.
@@ -389,7 +409,7 @@ impl Node {
             Some(at) if self.is_readable_at(&name, at)? => at,
             Some(_) | None => newest,
         };
-        let Some(record) = self.seen(&name, at)? else {
+        let Some(record) = self.seen(&name, at).map_err(|error| error.overtaken_at(newest))? else {
             return Err(self.not_found(name.as_str(), at)?);
         };
         let schema = catalog::schema(view, record.dataset, record.schema_version, at)?;

@@ -1,6 +1,7 @@
 //! What an error says about the effect of its call.
 
-use alluvium_types::ErrorKind;
+use alluvium_state_machine::ViewError;
+use alluvium_types::{ErrorKind, LogIndex};
 
 use super::Error;
 
@@ -13,6 +14,10 @@ impl Error {
         matches!(
             self,
             Self::Place(_)
+                | Self::Backlog { .. }
+                | Self::Contended { .. }
+                | Self::Overtaken { .. }
+                | Self::UploadAborted
                 | Self::CopyLeaves { .. }
                 | Self::RowsLost { .. }
                 | Self::PartLost { .. }
@@ -23,6 +28,20 @@ impl Error {
                         | Raft::Removed { .. }
                 )
         )
+    }
+
+    /// Makes an error retryable if an expiry took the index `at`, which the caller did not choose.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "no other error is about the floor")]
+    pub(crate) fn overtaken_at(self, at: LogIndex) -> Self {
+        match self {
+            Self::Query(alluvium_query::Error::BelowFloor { dataset, asked, floor })
+            | Self::View(ViewError::BelowFloor { dataset, asked, floor })
+                if asked == at =>
+            {
+                Self::Overtaken { dataset, floor }
+            }
+            other => other,
+        }
     }
 
     /// Returns the error of a later part of a call whose first entry is committed: that nothing happened is no longer so.

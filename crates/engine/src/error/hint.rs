@@ -50,6 +50,9 @@ impl Error {
             Self::RowsLost { .. } => {
                 "load it again under another name, and drop it: `alluvium status` says what is lost"
             }
+            Self::FormatTooOld { .. } => {
+                "start every member with this release, or remove those that are gone for good"
+            }
             Self::PartLost { .. } => "it took no effect: send it again under a new number",
             Self::Backlog { .. } => "look at the job errors of `alluvium status`; rows are safe",
             _ => return None,

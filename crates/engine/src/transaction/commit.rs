@@ -9,13 +9,13 @@ use alluvium_state_machine::catalog;
 use alluvium_types::limits::{TRANSACTION_STEPS_MAX, UPLOAD_PARTS_MAX};
 use alluvium_types::{
     Append, Command, DatasetKey, Incarnation, KeyBlock, LogIndex, RowSource, Schema, SchemaVersion,
-    Stage, StageContent, Step, Tombstone, TombstoneSource, Transaction as Steps, UploadId, Upsert,
+    StageContent, Step, Tombstone, TombstoneSource, Transaction as Steps, Upsert,
 };
 use arrow::record_batch::RecordBatch;
 use bytes::Bytes;
-use xxhash_rust::xxh3::Xxh3;
 
 use super::{Transaction, end_of, is_changed};
+use crate::upload::Upload;
 use crate::{Caller, Error, keys};
 
 /// Bytes of a predicate that the log keeps beside its keys: with a longer one, the entry's header could be too large.
@@ -39,13 +39,15 @@ impl Transaction {
         {
             return Ok(self.node.propose(&caller, command, &body).await?.index);
         }
-        let steps = self.steps(changes).await?;
+        let mut uploads = Vec::new();
+        let steps = self.steps(changes, &mut uploads).await?;
         let (value, limit) = (steps.len() as u64, TRANSACTION_STEPS_MAX as u64);
         if limit < value {
             return Err(Error::TooLarge { what: "one transaction (in steps)", value, limit });
         }
         let command = Command::Transaction(Steps { steps });
-        let index = self.node.propose(&self.caller, command, &[]).await?.index;
+        let proposal = self.node.propose(&self.caller, command, &[]);
+        let index = Upload::commit(&mut uploads, proposal).await?.index;
         if !self.ended.is_empty() {
             self.node.jobs().wake();
         }
@@ -98,7 +100,11 @@ impl Transaction {
         Ok(Some((caller, command, piece.body)))
     }
 
-    async fn steps(&self, changes: Vec<(DatasetKey, ChangedRows)>) -> Result<Vec<Step>, Error> {
+    async fn steps(
+        &self,
+        changes: Vec<(DatasetKey, ChangedRows)>,
+        uploads: &mut Vec<Upload>,
+    ) -> Result<Vec<Step>, Error> {
         let unchanged = self.unchanged.iter();
         let unchanged = unchanged
             .map(|(dataset, at)| Step::Unchanged { dataset: *dataset, changed_at: *at })
@@ -108,12 +114,15 @@ impl Transaction {
         for (dataset, changed) in changes {
             if !changed.hidden.is_empty() {
                 let blocks = keys::blocks_of(changed.hidden.iter().cloned().collect())?;
-                let source = self.node.stage_keys(&self.anyone(), dataset, &blocks, false).await?;
+                let (source, staged) =
+                    self.node.stage_keys(&self.anyone(), dataset, &blocks).await?;
+                uploads.push(staged);
                 steps.push(Step::Tombstone(Tombstone { dataset, source, predicate: None }));
             }
             if let Some(rows) = joined(&changed.rows)? {
                 let (_, schema_version) = self.schema_of(dataset)?;
-                let source = self.stage_rows(dataset, schema_version, &rows).await?;
+                let (source, staged) = self.stage_rows(dataset, schema_version, &rows).await?;
+                uploads.push(staged);
                 steps.push(Step::Append(Append { dataset, schema_version, source }));
             }
         }
@@ -144,22 +153,20 @@ impl Transaction {
         dataset: DatasetKey,
         schema_version: SchemaVersion,
         rows: &RecordBatch,
-    ) -> Result<RowSource, Error> {
+    ) -> Result<(RowSource, Upload), Error> {
         let pieces = split(rows, None)?;
         let parts = u32::try_from(pieces.len()).unwrap_or(u32::MAX);
         if UPLOAD_PARTS_MAX < parts {
             let (value, limit) = (u64::from(parts), u64::from(UPLOAD_PARTS_MAX));
             return Err(Error::TooLarge { what: "one transaction (in entries)", value, limit });
         }
-        let upload = UploadId(self.node.draw_id());
-        let mut content = Xxh3::new();
-        for (part, piece) in (0..).zip(&pieces) {
-            content.update(&piece.body);
+        let mut staged = Upload::new(&self.node, &self.anyone());
+        for piece in &pieces {
             let rows = StageContent::Rows { schema_version, rows: piece.rows };
-            let stage = Command::Stage(Stage { dataset, upload, part, content: rows });
-            self.node.propose(&self.anyone(), stage, &piece.body).await?;
+            staged.stage(dataset, rows, &piece.body).await?;
         }
-        Ok(RowSource::Staged { upload, parts, content_hash: content.digest128() })
+        let (upload, parts, content_hash) = staged.identity();
+        Ok((RowSource::Staged { upload, parts, content_hash }, staged))
     }
 }
 

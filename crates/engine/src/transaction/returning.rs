@@ -52,11 +52,10 @@ impl Transaction {
     }
 
     async fn answer(&self, question: &str, pending: &Arc<Pending>) -> Result<Returned, Error> {
-        let (as_of, memory_bytes) = (Some(self.at), Some(ONE_PART_BYTES));
+        let memory_bytes = Some(ONE_PART_BYTES);
         let row_limit = self.node.row_limit(None);
-        let options =
-            SqlOptions { as_of, local: true, memory_bytes, row_limit, ..SqlOptions::default() };
-        let mut answer = self.node.sql_over(question, options, pending).await?;
+        let options = SqlOptions { local: true, memory_bytes, row_limit, ..SqlOptions::default() };
+        let mut answer = self.node.sql_at(question, self.at, options, pending).await?;
         let (schema, mut batches, mut bytes) = (answer.schema(), Vec::new(), 0_u64);
         while let Some(batch) = answer.next().await {
             let batch = batch?;

@@ -2,4 +2,7 @@
 //! once.
 
 mod cluster;
+mod loads;
+mod maintenance;
 mod node;
+mod table;

@@ -135,11 +135,25 @@ impl Node {
             self.clone().become_ready().boxed(),
             jobs::run(self.clone(), stopping()).boxed(),
             rescue::run(self.clone(), stopping()).boxed(),
-            maintain::run(self.clone(), stopping()).boxed(),
+            self.clone().tend_log().boxed(),
             self.clone().compare_replicas().boxed(),
             self.clone().tell_digests().boxed(),
             self.clone().watch_divergence().boxed(),
         ]
+    }
+
+    /// Stands for the product's runner of periodic jobs.
+    async fn tend_log(self) {
+        let (mut progress, mut shutdown) = (maintain::Progress::default(), self.stopping());
+        while !*shutdown.borrow() {
+            if let Err(error) = maintain::tend(&self, &mut progress).await {
+                tracing::warn!(error = jobs::error_chain(&error), "log maintenance failed");
+            }
+            tokio::select! {
+                () = time::sleep(maintain::EVERY) => {}
+                changed = shutdown.changed() => if changed.is_err() { return },
+            }
+        }
     }
 
     /// Waits until a leader is known and everything that was acknowledged before this start is applied.
@@ -317,7 +331,7 @@ impl Node {
         u128::from(prng.next_u64()) << 64 | u128::from(prng.next_u64())
     }
 
-    pub(crate) fn purge_margin() -> u64 {
+    pub(crate) fn purge_margin(_entries: u64) -> u64 {
         4
     }
 

@@ -1,0 +1,93 @@
+//! The kind and the SQLSTATE of each error of a node.
+
+use alluvium_types::ErrorKind;
+
+use super::Error;
+use super::kinds::{
+    invalid_kind, is_full, peer_kind, raft_kind, storage_kind, store_kind, wal_kind,
+};
+
+impl Error {
+    /// Returns the kind by which every protocol reports it.
+    #[must_use]
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            Self::Rejected(rejection) => rejection.kind(),
+            Self::Invalid(error) => invalid_kind(error),
+            Self::Rows(error) => error.kind(),
+            Self::Query(error) => error.kind(),
+            Self::Raft(error) => raft_kind(error),
+            Self::Materialize(error) => error.kind(),
+            Self::Storage(error) => storage_kind(error),
+            Self::Wal(error) => wal_kind(error),
+            Self::Store(error) => store_kind(error),
+            Self::DatasetNotFound { .. } | Self::BucketNotFound { .. } => ErrorKind::NotFound,
+            Self::IndexOutOfRange { .. } => ErrorKind::OutOfRange,
+            Self::View(error) => error.kind(),
+            Self::NotInQuarantine | Self::NotPausable { .. } | Self::FormatTooOld { .. } => {
+                ErrorKind::InvalidArgument
+            }
+            Self::Reopen
+            | Self::Reinstall { .. }
+            | Self::FileNotHere { .. }
+            | Self::FewCopies { .. }
+            | Self::CopyLeaves { .. }
+            | Self::NotHad { is_nowhere: false, .. }
+            | Self::InputsMissing { .. } => ErrorKind::Unavailable,
+            Self::NotReached { .. } => ErrorKind::DeadlineExceeded,
+            Self::TooLarge { .. } => ErrorKind::ResourceExhausted,
+            Self::JobFailed { kind, .. }
+            | Self::CompactionAbandoned { kind, .. }
+            | Self::SweepFailed { kind, .. } => *kind,
+            Self::Backlog { .. }
+            | Self::SignInsFull
+            | Self::Contended { .. }
+            | Self::Overtaken { .. }
+            | Self::UploadAborted
+            | Self::Unmeasured { .. }
+            | Self::ScratchUnusable { .. } => ErrorKind::Unavailable,
+            Self::DiskFull { .. } => ErrorKind::StorageFull,
+            Self::DirectoryUnusable { source, .. } if is_full(source) => ErrorKind::StorageFull,
+            Self::TaskFailed { .. } => ErrorKind::Internal,
+            Self::DirectoryLocked { .. } | Self::Begun { .. } => ErrorKind::Unavailable,
+            Self::NodeRuns { .. } => ErrorKind::Conflict,
+            Self::NotPermitted { .. } | Self::OwnBucket => ErrorKind::PermissionDenied,
+            Self::BadSecret | Self::NotForObjects => ErrorKind::InvalidArgument,
+            Self::Place(fault) => fault.kind(),
+            Self::Statement(fault) => fault.kind(),
+            Self::ForeignDirectory { .. }
+            | Self::NewerDirectory { .. }
+            | Self::NotADataDirectory { .. }
+            | Self::DirectoryUnusable { .. } => ErrorKind::InvalidArgument,
+            Self::Peer(error) => peer_kind(error),
+            Self::NoAddress { .. }
+            | Self::OtherCertificate { .. }
+            | Self::Member { .. }
+            | Self::NotFounded { .. }
+            | Self::NoPeerPort => ErrorKind::InvalidArgument,
+            Self::Diverged { .. }
+            | Self::NotHad { is_nowhere: true, .. }
+            | Self::DamagedIdentity { .. }
+            | Self::LogMissing { .. }
+            | Self::OlderLog { .. }
+            | Self::RowsLost { .. }
+            | Self::PartLost { .. }
+            | Self::Unfit { .. } => ErrorKind::Corrupt,
+        }
+    }
+
+    /// Returns the state of SQL that says more than the error's kind does.
+    #[must_use]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "others say no more than their kind")]
+    pub fn sqlstate(&self) -> Option<&'static str> {
+        use alluvium_rows::Error as Rows;
+        match self {
+            Self::Query(error) => error.sqlstate(),
+            Self::Contended { .. } | Self::Overtaken { .. } | Self::UploadAborted => Some("40001"),
+            Self::FormatTooOld { .. } => Some("55000"),
+            Self::Rows(Rows::Null { .. } | Rows::NestedNull { .. }) => Some("23502"),
+            Self::Rows(Rows::Inexact { .. }) => Some("22003"),
+            _ => None,
+        }
+    }
+}

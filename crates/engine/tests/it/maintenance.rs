@@ -1,0 +1,90 @@
+//! Seals, compactions and expiries that nobody asks for, and statements that run beside them.
+
+use alluvium_engine::{Error, Isolation, SqlOptions};
+use alluvium_types::ErrorKind;
+
+use crate::table::{Lake, caller, rows};
+
+const LIVE: &str = "SELECT count(*) FROM system.files WHERE state = 'live'";
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_table_is_sealed_compacted_and_expired_by_its_policy() {
+    let lake = Lake::open().await;
+    lake.execute("ALTER SYSTEM PAUSE JOB compact").await;
+    for id in 0..11 {
+        lake.node.append(&caller(), "t", vec![rows(id..id + 1, 1)]).await.expect("appends");
+        lake.node.seal(&caller(), "t").await.expect("seals");
+    }
+    lake.execute("ALTER TABLE t SET (seal_after = '1 second')").await;
+    let lake = lake.restart().await;
+    let paused = "SELECT count(*) FROM system.jobs WHERE name = 'compact' AND state = 'paused'";
+    assert_eq!(lake.number(paused).await, 1);
+    let last = lake.node.append(&caller(), "t", vec![rows(11..12, 1)]).await.expect("appends");
+    lake.until(LIVE, 12).await;
+    lake.execute("ALTER SYSTEM RESUME JOB compact").await;
+    lake.until(LIVE, 1).await;
+    assert_eq!(lake.files("state = 'replaced'").await, 12, "history stays without a retention");
+    let past = format!("SELECT count(*) FROM t AS OF {}", last.index.0 - 1);
+    assert_eq!(lake.number(&past).await, 11);
+    lake.execute("ALTER TABLE t SET (retention = '1 second')").await;
+    lake.until("SELECT count(*) FROM system.files", 1).await;
+    let expired = lake.node.sql(&past, SqlOptions::default()).await.expect_err("it is expired");
+    assert_eq!(expired.kind(), ErrorKind::OutOfRange);
+    assert_eq!(lake.number("SELECT count(*) FROM t").await, 12);
+    let policy =
+        "SELECT count(*) FROM system.policies WHERE retention_seconds = 1 AND auto_compact";
+    assert_eq!(lake.number(policy).await, 1);
+    assert_eq!(lake.number("SELECT count(*) FROM system.jobs WHERE failures > 0").await, 0);
+    lake.close().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_job_that_keeps_writes_going_cannot_be_paused() {
+    let lake = Lake::open().await;
+    for job in ["log", "vacuum"] {
+        let refused = lake.node.pause_job(&caller(), job, true).await.expect_err(job);
+        assert!(matches!(refused, Error::NotPausable { .. }), "{refused}");
+    }
+    lake.close().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn statements_without_as_of_never_fail_beside_expiries() {
+    let lake = Lake::open().await;
+    lake.node.append(&caller(), "t", vec![rows(0..10, 1)]).await.expect("appends");
+    let churn = async {
+        for _ in 0..25 {
+            lake.node.upsert(&caller(), "t", vec![rows(0..5, 1)]).await.expect("upserts");
+            lake.node.compact(&caller(), "t").await.expect("compacts");
+            lake.node.expire(&caller(), "t", None).await.expect("expires");
+        }
+    };
+    let reads = async {
+        loop {
+            assert_eq!(lake.number("SELECT count(*) FROM t a JOIN t b USING (id)").await, 10);
+            lake.execute("DELETE FROM t WHERE id = 99").await;
+            lake.execute("UPDATE t SET text = 'y' WHERE id = 99").await;
+        }
+    };
+    tokio::select! {
+        () = churn => {}
+        () = reads => {}
+    }
+    lake.close().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_transaction_that_an_expiry_overtook_is_told_to_retry() {
+    let lake = Lake::open().await;
+    let mut transaction = lake.node.begin(caller(), Isolation::Snapshot).await.expect("begins");
+    lake.execute("INSERT INTO t VALUES (1, 'a')").await;
+    lake.node.expire(&caller(), "t", None).await.expect("expires");
+    let read = transaction.sql("SELECT * FROM t", SqlOptions::default()).await.expect_err("gone");
+    let written = transaction.execute("DELETE FROM t WHERE id = 1").await.expect_err("gone");
+    for error in [read, written, Error::Contended { tries: 16 }] {
+        assert_eq!(error.sqlstate(), Some("40001"), "{error}");
+        assert!(error.is_before_the_log(), "{error}");
+    }
+    drop(transaction);
+    lake.close().await;
+}
