@@ -87,18 +87,32 @@ struct PanicGuard(Arc<Gate>);
 impl Drop for PanicGuard {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            let mut shared = self.0.lock();
-            let source = Arc::new(std::io::Error::other("a thread of the log panicked"));
-            shared.poison.get_or_insert((IoOperation::WriteRecords, source));
-            let waiting = std::mem::take(&mut shared.queue);
-            let error = shared.alive();
-            drop(shared);
-            self.0.room.notify_waiters();
-            if let Err(error) = error {
-                fail(waiting.into_iter().map(|waiting| waiting.callback), &error);
-            }
+            fail_queue(&self.0, &poison_after_panic(&self.0));
         }
     }
+}
+
+/// The callbacks of the batch that is being written. They have left the queue, so [`PanicGuard`]
+/// does not reach them.
+struct InFlight<'a> {
+    gate: &'a Gate,
+    callbacks: std::vec::IntoIter<Callback>,
+}
+
+impl Drop for InFlight<'_> {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            fail(&mut self.callbacks, &poison_after_panic(self.gate));
+        }
+    }
+}
+
+/// Poisons the log and returns the error for its waiters.
+fn poison_after_panic(gate: &Gate) -> Error {
+    let source = Arc::new(std::io::Error::other("a thread of the log panicked"));
+    let mut shared = gate.lock();
+    let (operation, source) = shared.poison.get_or_insert((IoOperation::WriteRecords, source));
+    Error::Poisoned { operation: *operation, source: Arc::clone(source) }
 }
 
 enum Work {
@@ -169,15 +183,16 @@ fn take_batch(shared: &mut Shared) -> Vec<Waiting> {
 fn write_batch(wal: &mut Wal, gate: &Gate, batch: Vec<Waiting>) -> Result<(), Error> {
     let (units, callbacks): (Vec<Unit>, Vec<Callback>) =
         batch.into_iter().map(|waiting| (waiting.unit, waiting.callback)).unzip();
+    let mut in_flight = InFlight { gate, callbacks: callbacks.into_iter() };
     match wal.write_units(&units) {
         Ok(durable) => {
-            for callback in callbacks {
+            for callback in &mut in_flight.callbacks {
                 callback(Ok(durable));
             }
             Ok(())
         }
         Err(error) => {
-            fail(callbacks.into_iter(), &error);
+            fail(&mut in_flight.callbacks, &error);
             fail_queue(gate, &error);
             Err(error)
         }

@@ -106,6 +106,20 @@ fn who_waits_behind_a_write_that_fails_or_a_thread_that_panics_is_told() {
 }
 
 #[test]
+fn a_panic_of_the_writer_fails_the_rest_of_its_batch() {
+    let (wal, _) = Wal::open(Arc::new(SimDisk::new(1)), options()).expect("opens");
+    let handle = WalHandle::new(Arc::clone(wal.gate()));
+    let (second, result) = callback();
+    // Both are queued before the writer starts, so they are one batch.
+    handle.try_append(vec![append(1)], Box::new(|_| panic!("injected"))).expect("there is room");
+    handle.try_append(vec![append(2)], second).expect("there is room");
+    let (_handle, service) = WalService::start(wal).expect("threads");
+    let result = result.recv();
+    assert!(matches!(result, Ok(Err(Error::Poisoned { .. }))), "{result:?}");
+    assert!(matches!(service.shutdown(), Err(Error::Poisoned { .. })));
+}
+
+#[test]
 fn appends_of_many_threads_are_all_durable_and_in_order_per_stream() {
     let disk = SimDisk::new(3);
     let (handle, service) = open(Arc::new(disk.clone()));
