@@ -14,7 +14,7 @@ use alluvium_state_machine::{StoreError, catalog};
 use alluvium_types::{ErrorKind, LogIndex, Rejection};
 use alluvium_wal::Reader;
 use alluvium_wal::inspect::Scrubbed;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::mpsc;
 
 use crate::Error;
 use crate::buckets::is_shared;
@@ -189,22 +189,21 @@ where
     T: Send + 'static,
     F: Future<Output = ()> + Send,
 {
-    let (asks, mut asked) = mpsc::channel::<(u64, oneshot::Sender<()>)>(1);
+    // The replies have a channel of their own. A reply channel inside a request would stay open if
+    // the request is sent while this future is dropped, and the work would wait for ever.
+    let (asks, mut asked) = mpsc::channel::<u64>(1);
+    let (go_on, mut may_go_on) = mpsc::channel::<()>(1);
     let mut pace = move |bytes| {
-        let (go_on, may_go_on) = oneshot::channel();
-        let asked = asks.blocking_send((bytes, go_on)).is_ok();
-        match asked && may_go_on.blocking_recv().is_ok() {
-            true => ControlFlow::Continue(()),
-            false => ControlFlow::Break(()),
-        }
+        let goes_on = asks.blocking_send(bytes).is_ok() && may_go_on.blocking_recv().is_some();
+        if goes_on { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     };
     let mut work = std::pin::pin!(blocking(move || work(&mut pace)));
     loop {
         tokio::select! {
             done = &mut work => return done,
-            Some((bytes, go_on)) = asked.recv() => {
+            Some(bytes) = asked.recv() => {
                 throttle(bytes).await;
-                if go_on.send(()).is_err() {
+                if go_on.try_send(()).is_err() {
                     tracing::debug!("the work that waited panicked, which is heard next");
                 }
             }
