@@ -9,12 +9,15 @@ use std::time::Duration;
 use alluvium_raft::{Fault, LeaderHint};
 use futures::future::join_all;
 
+use crate::health::Corrupt;
 use crate::jobs::error_chain;
 use crate::node::Node;
 use crate::opening::is_metadata_damage;
 
 /// Between two looks at the metadata store, and at the other members.
 const LOOK_AGAIN: Duration = Duration::from_millis(500);
+/// The name under which a panic of the consensus task is reported.
+pub(crate) const RAFT_TASK: &str = "raft";
 
 impl Node {
     /// Watches until the node is told to stop.
@@ -40,8 +43,12 @@ impl Node {
     }
 
     async fn watch_end(&self) {
-        if let Some(fault) = self.raft().stopped().await.filter(|fault| is_metadata_damage(fault)) {
-            self.suspect_metadata(&error_chain(fault.as_ref()));
+        match self.raft().stopped().await {
+            Some(fault) if is_metadata_damage(&fault) => {
+                self.suspect_metadata(&error_chain(fault.as_ref()));
+            }
+            None if !self.is_stopping() => self.tasks().fail(RAFT_TASK),
+            Some(_) | None => {}
         }
     }
 
@@ -60,6 +67,7 @@ impl Node {
     /// Leaves word for the next opening; says whether it is there.
     fn suspect_metadata(&self, cause: &str) -> bool {
         tracing::error!(cause, "the metadata is damaged");
+        self.report_corruption(Corrupt::Metadata, cause);
         let left = self.dir().suspect_metadata();
         if let Err(error) = &left {
             tracing::error!(error = error_chain(error), "the next start will meet it again");
@@ -70,6 +78,7 @@ impl Node {
     async fn watch_log(&self) {
         let damage = self.raft().log_damage().await;
         tracing::error!(%damage, "the log is damaged");
+        self.report_corruption(Corrupt::Log, &error_chain(&damage));
         let Some(cluster) = self.cluster() else { return };
         loop {
             // The repair may need each of them, and nobody can know what the only voter has decided.

@@ -1,39 +1,102 @@
-//! The health of a node: its status and readiness.
+//! The health of a node: its alarms, readiness and status.
+//!
+//! [`Node::alarms`] is the one source for the verdict, the metrics and the readiness probes. It
+//! never waits for the network, so it also works on a node that is cut off.
+
+use std::sync::Arc;
 
 use alluvium_state_machine::{MetaStore, catalog};
-use alluvium_types::{DatasetKey, FileId, LogIndex, Role};
+use alluvium_stdx::Spawner;
+use alluvium_types::{DatasetKey, FileId, LogIndex};
+use futures::FutureExt;
 
 use crate::jobs::Failure;
 use crate::node::Node;
 use crate::{Error, Status};
 
+mod alarm;
+mod checks;
+mod corruption;
+mod members;
+
+pub use alarm::{Alarm, AlarmKind, Health, Notice};
+pub(crate) use corruption::Corrupt;
+
+/// The observations that alarms are derived from and that no other part of the node keeps.
+#[derive(Debug, Default)]
+pub(crate) struct Monitor {
+    peers: members::Peers,
+    findings: corruption::Findings,
+    failed_reads: Arc<corruption::FailedReads>,
+}
+
+/// Starts the tasks that keep the [`Monitor`] current.
+pub(crate) fn start(node: &Node) {
+    let (own, mut stopping) = (node.clone(), node.stopping());
+    let recheck = async move {
+        tokio::select! {
+            () = corruption::recheck(&own) => {}
+            _ = stopping.wait_for(|stopping| *stopping) => {}
+        }
+    };
+    node.tasks().background("recheck", recheck.boxed());
+    let (own, mut stopping) = (node.clone(), node.stopping());
+    let poll = async move {
+        let Some(cluster) = own.cluster() else { return };
+        tokio::select! {
+            () = members::poll(&own, cluster) => {}
+            _ = stopping.wait_for(|stopping| *stopping) => {}
+        }
+    };
+    node.tasks().task("peer-health", poll.boxed());
+}
+
 impl Node {
-    /// Says what keeps the node from answering as it should; nothing when it is ready.
+    /// Returns the active alarms, the most severe first.
+    ///
+    /// Table names, paths and error texts are included only for a user who may read every table.
+    #[must_use]
+    pub fn alarms(&self) -> Vec<Alarm> {
+        let mut alarms = self.task_alarms();
+        alarms.extend(self.membership_alarms());
+        alarms.extend(self.write_alarm());
+        alarms.extend(self.corruption_alarms());
+        alarms.extend(self.job_alarms());
+        alarms.extend(self.peer_alarms());
+        alarms.extend(self.disk_alarm());
+        alarms.sort_by_key(|alarm| alarm.kind);
+        alarms
+    }
+
+    /// Returns the verdict with the alarms and notices behind it.
+    #[must_use]
+    pub fn health(&self) -> Health {
+        let alarms = self.alarms();
+        Health {
+            verdict: alarm::verdict(&alarms, self.voters(), self.raft().agreed_at()),
+            alarms,
+            notices: self.notices(),
+            cluster_format: self.cluster_format().ok(),
+        }
+    }
+
+    /// Returns why the node should get no requests, one line for each reason; empty if it is ready.
     #[must_use]
     pub fn unready(&self) -> Vec<String> {
-        let mut reasons = Vec::new();
-        if let Some(why) = self.quarantine() {
-            reasons.push(format!("in quarantine: {why}"));
-        }
-        if !self.has_caught_up() {
-            reasons.push("it has not applied everything that was acknowledged yet".to_owned());
-        }
-        if !self.has_leader() {
-            reasons.push("no leader with a majority is known".to_owned());
-        }
-        if self.raft().waits_for_room().is_some() {
-            reasons.push("its disk has no room for what it must apply".to_owned());
-        }
-        if self.pressure().is_slow() {
-            reasons.push("the disk of its log is slower than those of a majority".to_owned());
-        }
-        if let Some(task) = self.failed_task() {
-            reasons.push(format!("its task {task} failed"));
-        }
-        if self.is_stopping() {
-            reasons.push("it is stopping".to_owned());
-        }
-        reasons
+        let blocking = self.alarms().into_iter().filter(|alarm| alarm.blocks_readiness);
+        let stopping = self.is_stopping().then(|| "it is stopping".to_owned());
+        blocking.map(|alarm| alarm.to_string()).chain(stopping).collect()
+    }
+
+    /// Records a panic that ended one request or connection, which raises
+    /// [`AlarmKind::RequestPanicked`]. `origin` names the protocol, such as `http`.
+    pub fn report_panic(&self, origin: &'static str) {
+        self.tasks().request_panics().record(origin);
+    }
+
+    /// Returns the index at which this leader found replicas to differ, with no majority for any.
+    fn undecided_at(&self) -> Option<LogIndex> {
+        self.cluster().filter(|_| self.leads()).and_then(|_| self.digests().undecided())
     }
 
     /// Says what is tried again and again, and why.
@@ -46,9 +109,7 @@ impl Node {
         let snapshot = snapshot.map(|reason| format!("a snapshot was given up: {reason}"));
         let waiting = self.raft().waits_for_room();
         let waiting = waiting.map(|reason| format!("nothing is applied: {reason}"));
-        let undecided =
-            self.cluster().filter(|_| self.leads()).and_then(|_| self.digests().undecided());
-        let undecided = undecided.map(|point| {
+        let undecided = self.undecided_at().map(|point| {
             format!("replicas differ at {point}, and too few answer to tell which is right")
         });
         let sweep = self.jobs().sweep_failure();
@@ -68,7 +129,7 @@ impl Node {
         let applied = *self.raft().applied().borrow();
         let scrub = self.scrub().state();
         // They name datasets.
-        let told = |texts: Vec<String>| match self.who().rights.everywhere(Role::Reader) {
+        let told = |texts: Vec<String>| match self.may_see_details() {
             true => texts,
             false => texts.iter().map(|_| "a reader of everything is told".to_owned()).collect(),
         };

@@ -5,16 +5,17 @@
 
 use std::time::Duration;
 
-use alluvium_query::{Seconds, seconds};
+use alluvium_query::{JobReport, Seconds, seconds};
 use alluvium_storage::Health;
 use alluvium_types::CommandKind;
-use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::counter::{ConstCounter, Counter};
 use prometheus_client::metrics::family::Family;
-use prometheus_client::metrics::gauge::ConstGauge;
+use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use prometheus_client::registry::{Registry, Unit};
 use tracing::Span;
 
 use crate::Error;
+use crate::health::AlarmKind;
 use crate::node::Node;
 
 /// How a command ended that took effect.
@@ -137,5 +138,48 @@ impl Node {
         }
         let help = "Requests of this node to buckets that failed";
         registry.register("bucket_failures", help, counted(|health| health.failures));
+        self.measure_health(registry);
+        measure_jobs(registry, &self.job_reports());
     }
+
+    fn measure_health(&self, registry: &mut Registry) {
+        let alarms: Family<[(&'static str, &'static str); 1], Gauge> = Family::default();
+        // Every kind has a series, so that an alert rule can tell zero from a missing node.
+        for kind in AlarmKind::ALL {
+            alarms.get_or_create(&[("kind", kind.name())]).set(0);
+        }
+        for alarm in self.alarms() {
+            alarms.get_or_create(&[("kind", alarm.kind.name())]).inc();
+        }
+        registry.register("alarms", "Active alarms, by kind", alarms);
+        let panics = ConstCounter::new(self.tasks().request_panics().total());
+        registry.register("request_panics", "Requests that ended in a panic", panics);
+        if let Ok(format) = self.cluster_format() {
+            let help = "The format version of the cluster";
+            registry.register("cluster_format", help, ConstGauge::new(i64::from(format)));
+        }
+    }
+}
+
+/// Adds the periodic jobs. Their label is `name`, because Prometheus sets `job` itself.
+fn measure_jobs(registry: &mut Registry, jobs: &[JobReport]) {
+    type ByName<M> = Family<[(&'static str, &'static str); 1], M>;
+    let [runs, failures]: [ByName<Counter>; 2] = Default::default();
+    let [paused, running, last_success]: [ByName<Gauge>; 3] = Default::default();
+    for job in jobs {
+        let name = [("name", job.name)];
+        runs.get_or_create(&name).inc_by(job.runs);
+        failures.get_or_create(&name).inc_by(job.failures);
+        paused.get_or_create(&name).set(job.is_paused.into());
+        running.get_or_create(&name).set(job.is_running.into());
+        if let Some(seconds) = job.last_success_ms.and_then(|ms| i64::try_from(ms / 1_000).ok()) {
+            last_success.get_or_create(&name).set(seconds);
+        }
+    }
+    registry.register("job_runs", "Runs of a periodic job on this node", runs);
+    registry.register("job_failures", "Failed runs of a periodic job on this node", failures);
+    registry.register("job_paused", "Whether a periodic job is paused", paused);
+    registry.register("job_running", "Whether a periodic job is running on this node", running);
+    let help = "Unix time of the last successful run of a periodic job on this node";
+    registry.register_with_unit("job_last_success_timestamp", help, Unit::Seconds, last_success);
 }

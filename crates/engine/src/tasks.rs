@@ -1,9 +1,12 @@
 //! The one place that starts tasks and threads: each has a name, an owner, and an end.
 
+use std::collections::BTreeMap;
+use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
-use alluvium_stdx::Spawner;
 use alluvium_stdx::spawn::{self, StandBack};
+use alluvium_stdx::{Clock, Spawner};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use tokio::runtime::Runtime;
@@ -18,12 +21,58 @@ pub(crate) struct Tasks {
     // Shared between whoever spawns and shutdown; held for an insert only, never across an await.
     running: Arc<Mutex<JoinSet<()>>>,
     failed: watch::Sender<Option<&'static str>>,
+    request_panics: Arc<RequestPanics>,
+}
+
+/// Panics that ended a single request. They raise an alarm but do not fail the node: a client must
+/// not be able to stop it with one statement.
+#[derive(Debug)]
+pub(crate) struct RequestPanics {
+    clock: Arc<dyn Clock>,
+    /// For each origin, the number of panics and the monotonic time of the last one.
+    seen: Mutex<BTreeMap<&'static str, (u64, u64)>>,
+}
+
+impl RequestPanics {
+    pub(crate) fn record(&self, origin: &'static str) {
+        tracing::error!(origin, "a request panicked");
+        let now_ns = self.clock.monotonic_ns();
+        let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        let (count, last_ns) = seen.entry(origin).or_default();
+        (*count, *last_ns) = (*count + 1, now_ns);
+    }
+
+    pub(crate) fn total(&self) -> u64 {
+        let seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        seen.values().map(|(count, _)| count).sum()
+    }
+
+    /// Returns the origins that had a panic within the last `period`.
+    pub(crate) fn within(&self, period: Duration) -> Vec<&'static str> {
+        let now_ns = self.clock.monotonic_ns();
+        let is_recent = |at_ns: u64| Duration::from_nanos(now_ns.saturating_sub(at_ns)) < period;
+        let seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+        seen.iter().filter(|(_, (_, at_ns))| is_recent(*at_ns)).map(|(name, _)| *name).collect()
+    }
 }
 
 impl Tasks {
-    pub(crate) fn new() -> Self {
-        let (failed, _) = watch::channel(None);
-        Self { running: Arc::new(Mutex::new(JoinSet::new())), failed }
+    pub(crate) fn new(clock: &Arc<dyn Clock>) -> Self {
+        let request_panics = RequestPanics { clock: Arc::clone(clock), seen: Mutex::default() };
+        Self {
+            running: Arc::new(Mutex::new(JoinSet::new())),
+            failed: watch::Sender::new(None),
+            request_panics: Arc::new(request_panics),
+        }
+    }
+
+    pub(crate) fn request_panics(&self) -> &Arc<RequestPanics> {
+        &self.request_panics
+    }
+
+    /// Marks the node as failed because of a task that was not started here.
+    pub(crate) fn fail(&self, name: &'static str) {
+        record_failure(&self.failed, name);
     }
 
     /// Returns the name of a task that panicked, once there is one.
@@ -53,10 +102,8 @@ impl Spawner for Tasks {
     fn task(&self, name: &'static str, future: BoxFuture<'static, ()>) {
         let failed = self.failed.clone();
         let watched = async move {
-            let outcome = std::panic::AssertUnwindSafe(future).catch_unwind().await;
-            if outcome.is_err() {
-                tracing::error!(task = name, "a task of the node panicked");
-                failed.send_replace(Some(name));
+            if AssertUnwindSafe(future).catch_unwind().await.is_err() {
+                record_failure(&failed, name);
             }
         };
         let mut running = self.running.lock().unwrap_or_else(PoisonError::into_inner);
@@ -76,15 +123,25 @@ impl Tasks {
             stand_back(StandBack::Most);
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
             runtime.expect("a runtime needs a few file descriptors").block_on(future);
-            drop(ended);
+            // An error means that the node's runtime has ended already.
+            ended.send(()).unwrap_or(());
         });
         started.expect("a node that cannot start a thread cannot serve");
+        let failed = self.failed.clone();
         let wait = async move {
-            // Closed when the thread's work ended, or when it panicked: the handle tells which.
-            assert!(end.await.is_err(), "nothing is ever sent");
+            // A thread that panics drops the sender without sending.
+            if end.await.is_err() {
+                record_failure(&failed, name);
+            }
         };
         self.task(name, wait.boxed());
     }
+}
+
+/// Keeps the name of the first task that failed: later failures usually follow from it.
+fn record_failure(failed: &watch::Sender<Option<&'static str>>, name: &'static str) {
+    tracing::error!(task = name, "a task of the node panicked");
+    failed.send_modify(|first| *first = first.or(Some(name)));
 }
 
 fn stand_back(by: StandBack) {
@@ -99,6 +156,7 @@ fn stand_back(by: StandBack) {
 pub(crate) struct QueryThreads {
     /// There until it is dropped.
     runtime: Option<Runtime>,
+    panics: Arc<RequestPanics>,
 }
 
 impl QueryThreads {
@@ -106,14 +164,14 @@ impl QueryThreads {
     ///
     /// # Errors
     /// When the system has no thread or file descriptor left.
-    pub(crate) fn start(threads: usize) -> std::io::Result<Self> {
+    pub(crate) fn start(threads: usize, tasks: &Tasks) -> std::io::Result<Self> {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .thread_name("query")
             .worker_threads(threads)
             .on_thread_start(|| stand_back(StandBack::Some))
             .enable_all()
             .build()?;
-        Ok(Self { runtime: Some(runtime) })
+        Ok(Self { runtime: Some(runtime), panics: Arc::clone(tasks.request_panics()) })
     }
 }
 
@@ -127,11 +185,17 @@ impl Drop for QueryThreads {
 }
 
 impl Spawner for QueryThreads {
-    fn task(&self, _name: &'static str, future: BoxFuture<'static, ()>) {
+    fn task(&self, name: &'static str, future: BoxFuture<'static, ()>) {
         let runtime = self.runtime.as_ref().expect("it is there until it is dropped");
+        let panics = Arc::clone(&self.panics);
+        let watched = async move {
+            if AssertUnwindSafe(future).catch_unwind().await.is_err() {
+                panics.record(name);
+            }
+        };
         #[expect(clippy::disallowed_methods, reason = "this module is the seam")]
         // Its reader hears of a panic: the channel between them closes without an end.
-        drop(runtime.spawn(future));
+        drop(runtime.spawn(watched));
     }
 }
 

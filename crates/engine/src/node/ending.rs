@@ -6,6 +6,7 @@ use std::sync::PoisonError;
 
 use super::Node;
 use crate::Error;
+use crate::damage::RAFT_TASK;
 use crate::opening::is_metadata_damage;
 use crate::tasks::blocking;
 
@@ -46,7 +47,10 @@ impl Node {
     pub async fn stopped(&self) -> Option<Error> {
         tokio::select! {
             fault = self.parts.raft.stopped() => {
-                let fault = fault?;
+                let Some(fault) = fault else {
+                    // openraft's core task leaves no fault behind when it panics.
+                    return (!self.is_stopping()).then_some(Error::TaskFailed { task: RAFT_TASK });
+                };
                 match self.is_mended_by_opening(&fault) {
                     true => Some(Error::Reopen),
                     false => Some(Error::Raft(alluvium_raft::Error::Poisoned { fault })),

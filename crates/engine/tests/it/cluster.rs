@@ -2,6 +2,7 @@
 
 mod damage;
 mod files;
+mod health;
 mod later;
 mod load;
 mod machines;

@@ -1,0 +1,172 @@
+//! The alarms about the cluster: quorum, quarantine, lag and format versions.
+//!
+//! A background task polls the other members, so that a health check never waits for the network.
+//! An alarm about another member never makes this node unready.
+
+use std::collections::BTreeSet;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use alluvium_raft::{LeaderHint, Progress};
+use alluvium_types::codec::FORMAT_VERSION;
+use futures::future::join_all;
+
+use super::alarm::{Alarm, AlarmKind, Voters, grouped};
+use crate::cluster::Cluster;
+use crate::membership::Member;
+use crate::node::Node;
+
+/// The pause between two polls of the other members, and the timeout of one.
+const POLL_EVERY: Duration = Duration::from_secs(1);
+/// Missed heartbeats after which a member counts as not responding.
+const SILENT_HEARTBEATS_MAX: u32 = 30;
+/// Log entries that a member may be behind the leader.
+const BEHIND_ENTRIES_MAX: u64 = 10_000;
+
+const CLUSTER_STATUS: &str = "alluvium cluster status";
+const REINSTALL: &str = "alluvium cluster reinstall";
+
+/// The result of the last poll of the other members.
+#[derive(Debug, Default)]
+pub(super) struct Peers(Mutex<Poll>);
+
+#[derive(Debug, Default, Clone)]
+struct Poll {
+    /// Replication progress as the leader reported it. Empty if it did not respond.
+    progress: Vec<Progress>,
+    /// The voters that reported being in quarantine.
+    quarantined: BTreeSet<u64>,
+}
+
+impl Peers {
+    fn last(&self) -> Poll {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+}
+
+/// Polls the other members for as long as it is awaited.
+pub(super) async fn poll(node: &Node, cluster: &Cluster) {
+    let hint = |member: &Member| LeaderHint { node: member.node, address: member.address.clone() };
+    loop {
+        let mut others = node.members();
+        others.retain(|member| member.votes && member.node != node.node_id());
+        let progress = async {
+            let leader = others.iter().find(|member| member.leads)?;
+            cluster.calls.progress(&hint(leader)).await.ok()
+        };
+        let quarantined = others.iter().map(|member| async move {
+            cluster.calls.is_quarantined(&hint(member), POLL_EVERY).await.then_some(member.node)
+        });
+        let (progress, quarantined) = tokio::join!(progress, join_all(quarantined));
+        let quarantined = quarantined.into_iter().flatten().collect();
+        let poll = Poll { progress: progress.unwrap_or_default(), quarantined };
+        *node.monitor().peers.0.lock().unwrap_or_else(PoisonError::into_inner) = poll;
+        tokio::time::sleep(POLL_EVERY).await;
+    }
+}
+
+impl Node {
+    /// Returns the alarms about this node's own place in the cluster. Each makes it unready.
+    pub(super) fn membership_alarms(&self) -> Vec<Alarm> {
+        let mut alarms = Vec::new();
+        let mut raise = |kind, object: String, message: &str, command| {
+            alarms.push(Alarm::new(kind, object, message, command).blocking());
+        };
+        if let Some(reason) = self.quarantine() {
+            let message = format!("in quarantine: {reason}");
+            raise(AlarmKind::Quarantine, self.node_object(), &message, REINSTALL);
+        }
+        if !self.has_leader() {
+            let message = "no leader with a majority is known";
+            raise(AlarmKind::NoQuorum, "cluster".to_owned(), message, CLUSTER_STATUS);
+        }
+        if !self.has_caught_up() {
+            let message = "it has not applied everything that was acknowledged yet";
+            raise(AlarmKind::LaggingMember, self.node_object(), message, CLUSTER_STATUS);
+        }
+        if self.pressure().is_slow() {
+            let message = "the disk of its log is slower than those of a majority";
+            raise(AlarmKind::LaggingMember, self.node_object(), message, CLUSTER_STATUS);
+        }
+        alarms
+    }
+
+    /// Returns the alarms about what the members report of each other.
+    pub(super) fn peer_alarms(&self) -> Vec<Alarm> {
+        let mut alarms = Vec::new();
+        let mut raise = |kind, node: u64, message: String, command: &str| {
+            alarms.push(Alarm::new(kind, format!("node {node}"), message, command));
+        };
+        for node in self.monitor().peers.last().quarantined {
+            let message = "it is in quarantine and neither votes nor serves clients".to_owned();
+            raise(AlarmKind::Quarantine, node, message, &self.command_at(node, REINSTALL));
+        }
+        for follower in self.followers().unwrap_or_default() {
+            let message = match follower.silent_for {
+                None => "it has not responded to the current leader".to_owned(),
+                Some(silent) if !self.responds(&follower) => {
+                    format!("it has not responded to the leader for {} s", silent.as_secs())
+                }
+                Some(_) if BEHIND_ENTRIES_MAX < follower.behind => {
+                    format!("it is {} log entries behind the leader", grouped(follower.behind))
+                }
+                Some(_) => continue,
+            };
+            raise(AlarmKind::LaggingMember, follower.node, message, CLUSTER_STATUS);
+        }
+        for (node, format) in self.outdated_members() {
+            let message = format!(
+                "it supports format {format}, and this node {FORMAT_VERSION}; upgrade its binary"
+            );
+            raise(
+                AlarmKind::FormatMismatch,
+                node,
+                message,
+                &self.command_at(node, "alluvium status"),
+            );
+        }
+        if let Some(index) = self.undecided_at() {
+            let message = format!(
+                "replicas differ at index {index}, and too few respond to decide which is correct"
+            );
+            alarms.push(Alarm::new(AlarmKind::Corruption, "cluster", message, CLUSTER_STATUS));
+        }
+        alarms
+    }
+
+    pub(super) fn voters(&self) -> Voters {
+        let voters = self.raft().status().voters;
+        let responding = self.followers().map(|followers| {
+            let quarantined = self.monitor().peers.last().quarantined;
+            let is_out = |voter: u64| {
+                quarantined.contains(&voter)
+                    || (voter == self.node_id() && self.quarantine().is_some())
+                    || followers.iter().any(|other| other.node == voter && !self.responds(other))
+            };
+            voters.iter().filter(|voter| !is_out(**voter)).count()
+        });
+        Voters { total: voters.len(), responding }
+    }
+
+    /// Returns a command that must be run against another member.
+    pub(super) fn command_at(&self, node: u64, command: &str) -> String {
+        format!("{command} --connect {}", self.client_url(node).as_deref().unwrap_or("URL"))
+    }
+
+    /// Returns the replication progress of every member but the leader, if it is known.
+    fn followers(&self) -> Option<Vec<Progress>> {
+        let polled = || {
+            let progress = self.monitor().peers.last().progress;
+            (!progress.is_empty()).then_some(progress)
+        };
+        let mut progress = self.raft().progress().or_else(polled)?;
+        let leader = self.raft().status().leader?;
+        progress.retain(|member| member.node != leader);
+        Some(progress)
+    }
+
+    fn responds(&self, follower: &Progress) -> bool {
+        let limit = self.config().heartbeat.saturating_mul(SILENT_HEARTBEATS_MAX);
+        follower.silent_for.is_some_and(|silent| silent < limit)
+    }
+}
