@@ -4,13 +4,14 @@
 //! only when the operator said that it may be listened to.
 
 use std::net::SocketAddr;
+use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 
 use alluvium_engine::Node;
 use alluvium_listen::{Opening, Port, Terms};
 use alluvium_server::limits::SHUTDOWN_GRACE;
 use alluvium_server::{Error, ServeOptions};
-use futures::StreamExt as _;
+use futures::{FutureExt as _, StreamExt as _};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -67,6 +68,13 @@ impl Server {
             while connections.try_join_next().is_some() {}
             let served =
                 serve(connection, (node.clone(), terms.clone()), sessions.clone(), ending.clone());
+            let node = node.clone();
+            // A panic closes the connection, which fails the client's statement.
+            let served = AssertUnwindSafe(served).catch_unwind().map(move |outcome| {
+                if outcome.is_err() {
+                    node.report_panic("postgres");
+                }
+            });
             #[expect(clippy::disallowed_methods, reason = "one for each connection, ended here")]
             connections.spawn(served);
         }

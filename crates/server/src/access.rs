@@ -18,6 +18,7 @@ use tonic::Status;
 use tracing::Instrument as _;
 
 use crate::failures::{engine_status, status};
+use crate::panics::contain;
 use crate::traced;
 
 /// With or without signs that fill up the end: drivers of Flight SQL leave them out.
@@ -264,7 +265,9 @@ pub(crate) async fn enter(
         match gate.admit(needs, request.headers()).await {
             Ok(node) => {
                 request.extensions_mut().insert(node);
-                next.run(request).await
+                let node = gate.node().clone();
+                let response = contain(next.run(request), move || node.report_panic("grpc")).await;
+                response.unwrap_or_else(Status::into_http)
             }
             Err(refused) => refused.into_http(),
         }

@@ -213,7 +213,8 @@ impl Calls {
     }
 
     pub(crate) async fn status(&self) -> Result<v1::StatusResponse, Status> {
-        self.node.status().await.map(replies::status).map_err(|error| self.failed(&error))
+        let status = self.node.status().await.map_err(|error| self.failed(&error))?;
+        Ok(replies::status_with_health(status, self.node.health()))
     }
 
     pub(crate) async fn verify(&self) -> Result<v1::VerifyResponse, Status> {

@@ -1,4 +1,4 @@
-//! What probes and monitors ask by HTTP on the client port: `/livez`, `/readyz`, `/metrics`.
+//! The endpoints for probes and monitors: `/readyz`, `/metrics` and the gRPC health service.
 //!
 //! It must not wait for consensus: a node that has lost the others still says so. Invariant: a node in quarantine is alive
 //! and not ready.
@@ -12,12 +12,52 @@ use alluvium_engine::prometheus_client::metrics::family::Family;
 use alluvium_engine::prometheus_client::metrics::gauge::{ConstGauge, Gauge};
 use alluvium_engine::prometheus_client::registry::{Registry, Unit};
 use alluvium_engine::{Error, Member, Node, Status};
+use alluvium_proto::v1::lake_server::SERVICE_NAME;
 use alluvium_types::LogIndex;
 use axum::http::StatusCode;
 use sysinfo::{ProcessRefreshKind, ProcessesToUpdate, System};
+use tonic_health::ServingStatus;
+use tonic_health::server::HealthReporter;
 
 /// The text format of `OpenMetrics`, which Prometheus reads.
 pub(crate) const METRICS_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+
+/// The gRPC health services that follow readiness. The empty name stands for the whole server.
+const READINESS_SERVICES: [&str; 2] = ["", SERVICE_NAME];
+/// The gRPC health service that corresponds to `/livez`.
+const LIVENESS_SERVICE: &str = "liveness";
+/// How often the gRPC health status is updated.
+const READINESS_POLL: Duration = Duration::from_millis(250);
+
+/// Sets the gRPC health status, and returns a future that keeps it current until `shutdown` ends.
+pub(crate) async fn report_to_grpc<F: Future<Output = ()>>(
+    reporter: HealthReporter,
+    node: Node,
+    shutdown: F,
+) -> impl Future<Output = ()> {
+    let mut was_ready = node.unready().is_empty();
+    reporter.set_service_status(LIVENESS_SERVICE, ServingStatus::Serving).await;
+    set_readiness(&reporter, was_ready).await;
+    async move {
+        let mut shutdown = std::pin::pin!(shutdown);
+        while tokio::time::timeout(READINESS_POLL, &mut shutdown).await.is_err() {
+            let is_ready = node.unready().is_empty();
+            // Every update is a message to each watching client.
+            if is_ready != was_ready {
+                set_readiness(&reporter, is_ready).await;
+                was_ready = is_ready;
+            }
+        }
+        set_readiness(&reporter, false).await;
+    }
+}
+
+async fn set_readiness(reporter: &HealthReporter, is_ready: bool) {
+    let status = if is_ready { ServingStatus::Serving } else { ServingStatus::NotServing };
+    for service in READINESS_SERVICES {
+        reporter.set_service_status(service, status).await;
+    }
+}
 
 pub(crate) fn ready(node: &Node) -> (StatusCode, String) {
     let reasons = node.unready();

@@ -26,6 +26,7 @@ mod health;
 mod http;
 pub mod limits;
 mod numbers;
+mod panics;
 pub mod replies;
 pub mod returned;
 mod rows_in;

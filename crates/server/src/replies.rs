@@ -2,6 +2,7 @@
 //!
 //! It must not leave a field out: a client that sees zero must be able to believe it.
 
+use alluvium_engine::health::{Alarm, Health, Notice};
 use alluvium_engine::{
     BucketInfo, CompactReport, Copies, DatasetInfo, Executed, LogRecord, Member, Registered,
     SealReport, Status, UserInfo, VerifyReport, Written,
@@ -110,7 +111,7 @@ pub fn log_record(answer: LogRecord) -> v1::LogRecord {
     }
 }
 
-/// Makes the message: how the node is doing.
+/// Makes the status message without its `health` field; see [`status_with_health`].
 #[must_use]
 pub fn status(answer: Status) -> v1::StatusResponse {
     v1::StatusResponse {
@@ -136,7 +137,28 @@ pub fn status(answer: Status) -> v1::StatusResponse {
         agreed_at: answer.agreed_at.map(|index| index.0),
         quarantine: answer.quarantine,
         files_missing: answer.files_missing,
+        health: None,
     }
+}
+
+/// Makes the complete status message.
+#[must_use]
+pub fn status_with_health(answer: Status, health: Health) -> v1::StatusResponse {
+    let alarm = |Alarm { kind, object, message, command, blocks_readiness, .. }| v1::Alarm {
+        kind: kind.name().to_owned(),
+        object,
+        message,
+        command,
+        blocks_readiness,
+    };
+    let notice = |Notice { object, message, command, .. }| v1::Notice { object, message, command };
+    let health = v1::Health {
+        verdict: health.verdict,
+        alarms: health.alarms.into_iter().map(alarm).collect(),
+        notices: health.notices.into_iter().map(notice).collect(),
+        cluster_format: health.cluster_format.map(u32::from),
+    };
+    v1::StatusResponse { health: Some(health), ..status(answer) }
 }
 
 /// Makes the message: what a statement did.

@@ -26,7 +26,7 @@ use crate::limits::{
 };
 use crate::service::Service;
 use crate::transport::Checked;
-use crate::{Error, access, http};
+use crate::{Error, access, health, http};
 
 /// How a node is served.
 #[derive(Debug, Clone)]
@@ -165,17 +165,14 @@ impl Server {
 
     async fn serve(self, node: Node, shutdown: BoxFuture<'static, ()>) -> Result<(), Error> {
         let shutdown = shutdown.shared();
-        let (health, health_service) = health_reporter();
-        health.set_serving::<LakeServer<Service>>().await;
+        let (reporter, health_service) = health_reporter();
+        let stopping = health::report_to_grpc(reporter, node.clone(), shutdown.clone()).await;
         let flight = FlightServiceServer::new(FlightSql::new(&node));
         let flight = flight.max_decoding_message_size(REQUEST_BYTES_MAX);
         let gate = Gate::new(node, !self.options.auth);
         let http = http::routes(gate.clone(), self.port.address().ip().is_loopback());
         let lake = LakeServer::new(Service);
         let lake = lake.max_decoding_message_size(REQUEST_BYTES_MAX);
-        let stopping = shutdown.clone().then(move |()| async move {
-            health.set_not_serving::<LakeServer<Service>>().await;
-        });
         let reflection = tonic_reflection::server::Builder::configure()
             .register_encoded_file_descriptor_set(alluvium_proto::DESCRIPTORS)
             .build_v1()

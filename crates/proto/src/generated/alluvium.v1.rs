@@ -635,6 +635,52 @@ pub struct StatusResponse {
     /// The members of the cluster, as this node knows them.
     #[prost(message, repeated, tag = "22")]
     pub members: ::prost::alloc::vec::Vec<Member>,
+    /// Absent if the server is too old to report it.
+    #[prost(message, optional, tag = "23")]
+    pub health: ::core::option::Option<Health>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Health {
+    /// One line that begins with "healthy" or "unhealthy".
+    #[prost(string, tag = "1")]
+    pub verdict: ::prost::alloc::string::String,
+    /// The most severe first. The node is healthy if there are none.
+    #[prost(message, repeated, tag = "2")]
+    pub alarms: ::prost::alloc::vec::Vec<Alarm>,
+    #[prost(message, repeated, tag = "3")]
+    pub notices: ::prost::alloc::vec::Vec<Notice>,
+    /// The format version of the cluster; absent if the metadata cannot be read.
+    #[prost(uint32, optional, tag = "4")]
+    pub cluster_format: ::core::option::Option<u32>,
+}
+/// A problem that needs an operator's attention.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Alarm {
+    /// A stable name such as "no_quorum". Later versions may add kinds.
+    #[prost(string, tag = "1")]
+    pub kind: ::prost::alloc::string::String,
+    /// What it affects, such as "node 3".
+    #[prost(string, tag = "2")]
+    pub object: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub message: ::prost::alloc::string::String,
+    /// The shell command to run next.
+    #[prost(string, tag = "4")]
+    pub command: ::prost::alloc::string::String,
+    /// Whether the node reports itself as not ready because of it.
+    #[prost(bool, tag = "5")]
+    pub blocks_readiness: bool,
+}
+/// Advice that does not make a node unhealthy.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Notice {
+    #[prost(string, tag = "1")]
+    pub object: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub message: ::prost::alloc::string::String,
+    /// The SQL statement that acts on it.
+    #[prost(string, tag = "3")]
+    pub command: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReinstallRequest {}

@@ -22,6 +22,7 @@ use super::call::{INDEX, REQUEST_ID};
 use super::problem::Problem;
 use crate::failures::status;
 use crate::limits::REQUEST_ID_CHARS_MAX;
+use crate::panics::contain;
 use crate::transport::whole;
 
 /// Lets a request in, and finishes its answer.
@@ -35,11 +36,16 @@ pub(super) async fn enter(State(served): State<Served>, request: Request, next: 
     let span = tracing::info_span!("http", request_id = %id);
     let answered = match refused(&request, served.is_local) {
         Some(problem) => Err(problem),
-        // The transport of HTTP/1 tells a handler itself when a request was cut off.
-        None if request.version() == Version::HTTP_2 => {
-            Ok(next.run(request.map(|body| Body::new(whole(body)))).instrument(span).await)
+        None => {
+            // The transport of HTTP/1 tells a handler itself when a request was cut off.
+            let request = match request.version() == Version::HTTP_2 {
+                true => request.map(|body| Body::new(whole(body))),
+                false => request,
+            };
+            let node = served.gate.node().clone();
+            let handler = next.run(request).instrument(span);
+            contain(handler, move || node.report_panic("http")).await.map_err(Problem::from)
         }
-        None => Ok(next.run(request).instrument(span).await),
     };
     let mut response = match answered {
         Ok(mut response) => match response.extensions_mut().remove::<Problem>() {

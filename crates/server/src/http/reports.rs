@@ -147,10 +147,49 @@ pub(crate) struct Status {
     agreed_at: Option<u64>,
     /// Why the node is in quarantine, if it is.
     quarantine: Option<String>,
+    /// The format version of the cluster.
+    cluster_format: Option<u32>,
+    /// One line that begins with `healthy` or `unhealthy`.
+    verdict: String,
+    /// The most severe first. The node is healthy if there are none.
+    alarms: Vec<Alarm>,
+    notices: Vec<Notice>,
+}
+
+/// A problem that needs an operator's attention.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct Alarm {
+    /// A stable name such as `no_quorum`. Later versions may add kinds.
+    kind: String,
+    /// What it affects, such as `node 3`.
+    object: String,
+    message: String,
+    /// The shell command to run next.
+    command: String,
+    /// Whether `/readyz` returns 503 because of it.
+    blocks_readiness: bool,
+}
+
+/// Advice that does not make a node unhealthy.
+#[derive(Debug, Serialize, ToSchema)]
+pub(crate) struct Notice {
+    object: String,
+    message: String,
+    /// The SQL statement that acts on it.
+    command: String,
 }
 
 impl From<v1::StatusResponse> for Status {
     fn from(status: v1::StatusResponse) -> Self {
+        let health = status.health.unwrap_or_default();
+        let alarm = |v1::Alarm { kind, object, message, command, blocks_readiness }| Alarm {
+            kind,
+            object,
+            message,
+            command,
+            blocks_readiness,
+        };
+        let notice = |v1::Notice { object, message, command }| Notice { object, message, command };
         Self {
             version: status.version,
             cluster_id: status.cluster_id,
@@ -173,6 +212,10 @@ impl From<v1::StatusResponse> for Status {
             damage: status.damage,
             agreed_at: status.agreed_at,
             quarantine: status.quarantine,
+            cluster_format: health.cluster_format,
+            verdict: health.verdict,
+            alarms: health.alarms.into_iter().map(alarm).collect(),
+            notices: health.notices.into_iter().map(notice).collect(),
         }
     }
 }

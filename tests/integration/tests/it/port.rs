@@ -1,6 +1,7 @@
 //! The calls over the port that change the catalog, the conditions of writes, and bytes that lie.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use alluvium_proto::v1;
 use alluvium_proto::v1::append_request::Part;
@@ -23,7 +24,7 @@ use tonic_reflection::pb::v1::server_reflection_request::MessageRequest;
 use tonic_reflection::pb::v1::server_reflection_response::MessageResponse;
 
 use crate::server::{Client, arrow_stream, messages, query, rows, with_channel, with_server};
-use crate::support::{Lake, batch, expect};
+use crate::support::{Lake, batch, expect, open};
 
 fn column(name: &str, data_type: DataType, nullable: bool) -> Field {
     Field { id: FieldId(0), name: name.to_owned(), data_type, nullable }
@@ -92,6 +93,33 @@ async fn a_dataset_is_registered_filled_evolved_listed_and_dropped_over_the_port
         assert_eq!(names(&mut client, None).await, ["q"]);
         let gone = client.drop(request).await.expect_err("it is gone");
         assert_eq!(gone.code(), Code::NotFound);
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn grpc_health_follows_readiness_and_liveness_does_not() {
+    let root = tempfile::tempdir().expect("temporary directory");
+    let (real, link) = (root.path().join("real"), root.path().join("node"));
+    std::fs::create_dir(&real).expect("creates");
+    std::os::unix::fs::symlink(&real, &link).expect("links");
+    let lake = Lake { node: open(&link).await.expect("opens").into(), root };
+    with_channel(&lake, async |channel| {
+        let mut health = HealthClient::new(channel);
+        let request = |service: &str| HealthCheckRequest { service: service.to_owned() };
+        let mut updates = health.watch(request("")).await.expect("watches").into_inner();
+        let mut next = async || {
+            let update = tokio::time::timeout(Duration::from_secs(30), updates.message()).await;
+            update.expect("it changes").expect("no error").expect("an update").status()
+        };
+        assert_eq!(next().await, ServingStatus::Serving);
+        // Without the link the free space cannot be measured, so writes are refused.
+        std::fs::remove_file(&link).expect("removes");
+        assert_eq!(next().await, ServingStatus::NotServing);
+        let liveness = health.check(request("liveness")).await.expect("responds").into_inner();
+        assert_eq!(liveness.status(), ServingStatus::Serving);
+        std::os::unix::fs::symlink(&real, &link).expect("links");
+        assert_eq!(next().await, ServingStatus::Serving);
     })
     .await;
 }
