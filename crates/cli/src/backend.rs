@@ -383,7 +383,9 @@ impl Backend {
 
     pub(crate) async fn status(&self) -> Result<v1::StatusResponse, Failure> {
         match self {
-            Self::Embedded(node) => Ok(replies::status(node.status().await.map_err(unread)?)),
+            Self::Embedded(node) => {
+                Ok(replies::status_with_health(node.status().await.map_err(unread)?, node.health()))
+            }
             Self::Remote(client) => {
                 let request = client.request(v1::StatusRequest {});
                 client.answer(client.lake().status(request)).await.map_err(read_failure)

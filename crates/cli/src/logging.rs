@@ -40,7 +40,7 @@ fn default_level(command: &Command) -> &'static str {
         | Command::Export(_)
         | Command::Log(_)
         | Command::Verify
-        | Command::Status
+        | Command::Status(_)
         | Command::Version => "warn,openraft=error",
     }
 }

@@ -3,4 +3,8 @@
 use clap::Args;
 
 #[derive(Debug, Args)]
-pub(crate) struct Status {}
+pub(crate) struct Status {
+    /// Exit with 1 if the node has an alarm
+    #[arg(long)]
+    pub(crate) check: bool,
+}

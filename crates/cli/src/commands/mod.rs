@@ -14,6 +14,7 @@ mod rows;
 mod serve;
 mod shell;
 mod sql;
+mod status;
 mod user;
 
 use alluvium_engine::Caller;
@@ -76,7 +77,7 @@ async fn run_open(command: Command, backend: &Backend, settings: &Settings) -> R
         Command::Expire(expire) => maintain::expire(&expire, backend, settings).await,
         Command::Sql(sql) => sql::run(&sql, backend, settings).await,
         Command::Log(log) => observe::log(&log, backend, settings.output).await,
-        Command::Status(_) => observe::status(backend, settings.output).await,
+        Command::Status(arguments) => status::run(&arguments, backend, settings.output).await,
         Command::User(user) => user::run(user, backend, settings).await,
         Command::Bucket(command) => Box::pin(bucket::run(command, backend, settings)).await,
         Command::Serve(_)

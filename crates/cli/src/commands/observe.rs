@@ -1,4 +1,4 @@
-//! `alluvium log`, `verify`, `status` and `version`.
+//! `alluvium log`, `verify` and `version`.
 
 use alluvium_proto::v1;
 use alluvium_types::ErrorKind;
@@ -71,34 +71,6 @@ fn utc(milliseconds: u64) -> String {
         || milliseconds.to_string(),
         |time| time.format("%Y-%m-%dT%H:%M:%S%.3fZ").to_string(),
     )
-}
-
-pub(super) async fn status(backend: &Backend, format: Format) -> Result<(), Failure> {
-    let status = backend.status().await?;
-    let record = vec![
-        ("version", json!(status.version)),
-        ("cluster_id", json!(status.cluster_id)),
-        ("node_id", json!(status.node_id)),
-        ("leader", json!(status.leader)),
-        ("term", json!(status.term)),
-        ("log_first", json!(status.log_first)),
-        ("log_last", json!(status.log_last)),
-        ("log_bytes", json!(status.log_bytes)),
-        ("committed", json!(status.committed)),
-        ("applied", json!(status.applied)),
-        ("durable", json!(status.durable)),
-        ("snapshot", json!(status.snapshot)),
-        ("digest", json!(status.digest)),
-        ("datasets", json!(status.datasets)),
-        ("jobs", json!(status.jobs)),
-        ("files_missing", json!(status.files_missing)),
-        ("job_errors", json!(status.job_errors)),
-        ("scrubs", json!(status.scrubs)),
-        ("damage", json!(status.damage)),
-        ("agreed_at", json!(status.agreed_at)),
-        ("quarantine", json!(status.quarantine)),
-    ];
-    print_record(format, &record)
 }
 
 pub(super) async fn verify(settings: &Settings) -> Result<(), Failure> {

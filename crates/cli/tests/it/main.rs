@@ -12,6 +12,7 @@ mod export;
 mod failures;
 mod faults;
 mod formats;
+mod health;
 mod installed;
 mod readme;
 mod repair;

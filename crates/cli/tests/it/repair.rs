@@ -21,7 +21,7 @@ fn damage(dir: &Path) {
     alluvium_stdx::durable::write(&path, &bytes).expect("writes");
 }
 
-fn get(address: &str, path: &str) -> String {
+pub(crate) fn get(address: &str, path: &str) -> String {
     #[expect(clippy::disallowed_methods, reason = "a monitor that asks in plain HTTP")]
     let mut stream = TcpStream::connect(address).expect("somebody listens");
     let request = format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");

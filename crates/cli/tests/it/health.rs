@@ -1,0 +1,89 @@
+//! The verdict of `status`, the exit code of `status --check`, and the readiness probe.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use serde_json::json;
+
+use crate::repair::get;
+use crate::support::{Lake, parse};
+
+fn data_file(dir: &Path) -> Option<PathBuf> {
+    std::fs::read_dir(dir).ok()?.find_map(|entry| {
+        let path = entry.ok()?.path();
+        if path.extension().is_some_and(|end| end == "parquet") {
+            Some(path)
+        } else {
+            data_file(&path)
+        }
+    })
+}
+
+fn address(lake: &Lake) -> &str {
+    lake.server.as_ref().expect("it runs").url.trim_start_matches("http://")
+}
+
+#[test]
+fn status_begins_with_a_verdict_and_keeps_the_columns_of_csv() {
+    for lake in Lake::both() {
+        let (lake, _) = lake.with_cities();
+        let table = lake.run(&["status", "--check"]).ok();
+        assert_eq!(table.lines().next(), Some("healthy: 1 of 1 voters"), "{table}");
+        let csv = lake.run(&["status", "-o", "csv"]).ok();
+        let header = csv.lines().next().expect("a header");
+        assert!(header.starts_with("version,cluster_id,"), "{header}");
+        assert!(header.ends_with(",quarantine,cluster_format,verdict,alarms,notices"), "{header}");
+    }
+}
+
+#[test]
+fn check_fails_while_there_is_an_alarm_and_its_command_clears_it() {
+    let (lake, _) = Lake::served().with_cities();
+    lake.json(&["seal", "cities"]);
+    let file = data_file(&Path::new(&lake.dir()).join("buckets/local/data")).expect("is sealed");
+    let intact = std::fs::read(&file).expect("reads");
+    alluvium_stdx::durable::write(&file, b"corrupt").expect("writes");
+    assert_eq!(lake.run(&["verify"]).code, Some(1));
+
+    let verdict = "unhealthy: 1 alarm (corruption), 1 of 1 voters";
+    let table = lake.run(&["status"]).ok();
+    assert!(table.starts_with(&format!("{verdict}\nalarm corruption: table cities: ")), "{table}");
+    let checked = lake.run(&["status", "--check", "-o", "json"]);
+    let error = checked.error(1);
+    assert_eq!((&error["kind"], &error["message"]), (&json!("CHECK"), &json!(verdict)));
+    let alarm = &parse(&checked.out)["alarms"][0];
+    assert_eq!(alarm["blocks_readiness"], false);
+    assert!(get(address(&lake), "/readyz").starts_with("HTTP/1.1 200"));
+    assert!(get(address(&lake), "/cluster/status").contains(verdict));
+    assert!(get(address(&lake), "/metrics").contains("alluvium_alarms{kind=\"corruption\"} 1\n"));
+
+    alluvium_stdx::durable::write(&file, &intact).expect("writes");
+    let command: Vec<&str> = alarm["command"].as_str().expect("text").split(' ').collect();
+    lake.run(&command[1..]).ok();
+    lake.run(&["status", "--check"]).ok();
+}
+
+#[tokio::test]
+async fn readyz_returns_503_while_writes_are_refused() {
+    let mut lake = Lake::embedded();
+    let real = lake.root().join("real");
+    std::fs::create_dir(&real).expect("creates");
+    std::os::unix::fs::symlink(&real, lake.dir()).expect("links");
+    lake.start_server();
+    // The free space cannot be measured without the link.
+    std::fs::remove_file(lake.dir()).expect("removes");
+    let mut response = String::new();
+    for _ in 0..300 {
+        response = get(address(&lake), "/readyz");
+        if response.starts_with("HTTP/1.1 503") {
+            break;
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    assert!(
+        response.starts_with("HTTP/1.1 503") && response.contains("writes_refused"),
+        "{response}"
+    );
+    assert!(!response.contains(&lake.dir()), "{response}");
+    assert!(get(address(&lake), "/livez").starts_with("HTTP/1.1 200"));
+}
