@@ -21,8 +21,8 @@ pub const ROW_GROUP_ROWS_MAX: u32 = 16 * 1024 * 1024;
 pub const STAT_BYTES_MAX: usize = 64;
 /// Rows of a batch that a reader returns.
 pub const READ_BATCH_ROWS: usize = 8 * 1024;
-/// Columns that are open at once while a row group of at most one batch is verified.
-pub const VERIFY_COLUMNS: usize = 128;
+/// Columns that are open at once when there is at most one batch of rows to read.
+pub const OPEN_COLUMNS: usize = 128;
 /// Deepest nesting of a column's type.
 pub const NESTING_MAX: usize = 16;
 /// Rows of a row group of a streamed answer.

@@ -2,12 +2,14 @@
 //!
 //! Must not: trust a length, a count or a page. Damaged bytes are a typed error, never a panic or fewer rows.
 
+use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use alluvium_stdx::spawn;
 use arrow::array::RecordBatch;
 use arrow::compute::concat_batches;
+use arrow::datatypes::Schema;
 use bytes::Bytes;
 use parquet::arrow::ProjectionMask;
 use parquet::arrow::arrow_reader::{
@@ -16,7 +18,7 @@ use parquet::arrow::arrow_reader::{
 };
 
 use crate::error::{Error, Result};
-use crate::limits::{READ_BATCH_ROWS, VERIFY_COLUMNS};
+use crate::limits::{OPEN_COLUMNS, READ_BATCH_ROWS};
 use crate::rowhash::row_hash_sum;
 
 /// Which top-level columns to read.
@@ -45,8 +47,9 @@ pub fn open(
     bytes: Bytes,
     projection: &Projection,
 ) -> Result<impl Iterator<Item = Result<RecordBatch>> + use<>> {
-    let reader = guarded(|| build(bytes, projection))?;
-    Ok(Batches { reader: Some(reader) })
+    let footer = load_footer(&bytes)?;
+    let groups: Vec<usize> = (0..footer.metadata().num_row_groups()).collect();
+    guarded(move || open_groups(&bytes, &footer, &groups, projection))
 }
 
 /// Reads a file's batches.
@@ -62,8 +65,7 @@ pub fn read_file(bytes: Bytes, projection: &Projection) -> Result<Vec<RecordBatc
 /// # Errors
 /// `Rows` when there are more or fewer than `expected_rows`; else as [`read_file`].
 pub fn verify(bytes: Bytes, expected_rows: u64) -> Result<Verified> {
-    let footer = || ArrowReaderMetadata::load(&bytes, ArrowReaderOptions::new());
-    let footer = guarded(|| footer().map_err(Error::Decode))?;
+    let footer = load_footer(&bytes)?;
     let groups = (0..footer.metadata().num_row_groups()).collect();
     let found = spawn::side_by_side("verify", spawn::workers(), groups, |group| {
         verify_group(&bytes, &footer, group)
@@ -80,15 +82,13 @@ pub fn verify(bytes: Bytes, expected_rows: u64) -> Result<Verified> {
     Err(Error::Rows { expected: expected_rows, found: verified.rows })
 }
 
+fn load_footer(bytes: &Bytes) -> Result<ArrowReaderMetadata> {
+    guarded(|| ArrowReaderMetadata::load(bytes, ArrowReaderOptions::new()).map_err(Error::Decode))
+}
+
 fn verify_group(bytes: &Bytes, footer: &ArrowReaderMetadata, group: usize) -> Result<Verified> {
-    let rows = footer.metadata().row_group(group).num_rows();
-    let is_one_batch = usize::try_from(rows).is_ok_and(|rows| rows <= READ_BATCH_ROWS);
-    if is_one_batch && VERIFY_COLUMNS < footer.schema().fields().len() {
-        let batch = guarded(|| read_wide_group(bytes, footer, group))?;
-        return Ok(Verified { rows: batch.num_rows() as u64, hash_sum: row_hash_sum(&batch)? });
-    }
     let mut verified = Verified { rows: 0, hash_sum: 0 };
-    for batch in open_group(bytes, footer, group, ProjectionMask::all())? {
+    for batch in guarded(|| open_groups(bytes, footer, &[group], &Projection::All))? {
         let batch = batch?;
         verified.rows += batch.num_rows() as u64;
         verified.hash_sum = verified.hash_sum.wrapping_add(row_hash_sum(&batch)?);
@@ -96,61 +96,58 @@ fn verify_group(bytes: &Bytes, footer: &ArrowReaderMetadata, group: usize) -> Re
     Ok(verified)
 }
 
-/// Reads a short row group a few columns at a time. Each open column has its own decompressor,
-/// which takes more memory than the column's values.
-fn read_wide_group(
+fn open_groups(
     bytes: &Bytes,
     footer: &ArrowReaderMetadata,
-    group: usize,
-) -> Result<RecordBatch> {
-    let schema = footer.schema();
-    let all: Vec<usize> = (0..schema.fields().len()).collect();
-    let mut columns = Vec::with_capacity(all.len());
-    for some in all.chunks(VERIFY_COLUMNS) {
-        let mask = ProjectionMask::roots(footer.parquet_schema(), some.iter().copied());
-        let batches = open_group(bytes, footer, group, mask)?.collect::<Result<Vec<_>>>()?;
-        let projected = Arc::new(schema.project(some).map_err(Error::Page)?);
-        let batch = concat_batches(&projected, &batches).map_err(Error::Page)?;
-        columns.extend_from_slice(batch.columns());
-    }
-    RecordBatch::try_new(Arc::clone(schema), columns).map_err(Error::Page)
-}
-
-fn open_group(
-    bytes: &Bytes,
-    footer: &ArrowReaderMetadata,
-    group: usize,
-    mask: ProjectionMask,
+    groups: &[usize],
+    projection: &Projection,
 ) -> Result<Batches> {
-    let build = || {
-        ParquetRecordBatchReaderBuilder::new_with_metadata(bytes.clone(), footer.clone())
-            .with_row_groups(vec![group])
-            .with_projection(mask)
-            .with_batch_size(READ_BATCH_ROWS)
-            .build()
-            .map_err(Error::Decode)
+    let read = |columns: &[usize]| {
+        let mask = ProjectionMask::roots(footer.parquet_schema(), columns.iter().copied());
+        let reader =
+            ParquetRecordBatchReaderBuilder::new_with_metadata(bytes.clone(), footer.clone())
+                .with_row_groups(groups.to_vec())
+                .with_projection(mask)
+                .with_batch_size(READ_BATCH_ROWS)
+                .build();
+        Ok(Batches { decoded: None, reader: Some(reader.map_err(Error::Decode)?) })
     };
-    Ok(Batches { reader: Some(guarded(build)?) })
+    let columns = positions(footer, projection)?;
+    let rows = groups.iter().map(|group| footer.metadata().row_group(*group).num_rows());
+    let rows = usize::try_from(rows.fold(0, i64::saturating_add));
+    let is_one_batch = rows.is_ok_and(|rows| (1..=READ_BATCH_ROWS).contains(&rows));
+    if columns.len() <= OPEN_COLUMNS || !is_one_batch {
+        return read(&columns);
+    }
+    // Each open column has a decompressor, which takes more memory than one batch of its values.
+    let schema_of = |columns: &[usize]| {
+        let projected = footer.schema().project(columns).map_err(Error::Page)?;
+        Ok::<_, Error>(Arc::new(Schema::new(projected.fields)))
+    };
+    let mut arrays = Vec::with_capacity(columns.len());
+    for some in columns.chunks(OPEN_COLUMNS) {
+        let batches = read(some)?.collect::<Result<Vec<_>>>()?;
+        let batch = concat_batches(&schema_of(some)?, &batches).map_err(Error::Page)?;
+        arrays.extend_from_slice(batch.columns());
+    }
+    let batch = RecordBatch::try_new(schema_of(&columns)?, arrays).map_err(Error::Page)?;
+    Ok(Batches { decoded: Some(batch), reader: None })
 }
 
-fn build(bytes: Bytes, projection: &Projection) -> Result<ParquetRecordBatchReader> {
-    let builder = ParquetRecordBatchReaderBuilder::try_new(bytes).map_err(Error::Decode)?;
-    let mask = match projection {
-        Projection::All => ProjectionMask::all(),
-        Projection::Columns(names) => {
-            let root = builder.parquet_schema().root_schema();
-            let position = |name: &String| {
-                let found = root.get_fields().iter().position(|field| field.name() == name);
-                found.ok_or_else(|| Error::NoSuchColumn { column: name.clone() })
-            };
-            let roots = names.iter().map(position).collect::<Result<Vec<_>>>()?;
-            ProjectionMask::roots(builder.parquet_schema(), roots)
-        }
+/// Returns the positions of the projected top-level columns, in file order.
+fn positions(footer: &ArrowReaderMetadata, projection: &Projection) -> Result<Vec<usize>> {
+    let fields = footer.parquet_schema().root_schema().get_fields();
+    let Projection::Columns(names) = projection else { return Ok((0..fields.len()).collect()) };
+    let position = |name: &String| {
+        let found = fields.iter().position(|field| field.name() == name);
+        found.ok_or_else(|| Error::NoSuchColumn { column: name.clone() })
     };
-    builder.with_projection(mask).with_batch_size(READ_BATCH_ROWS).build().map_err(Error::Decode)
+    Ok(Vec::from_iter(names.iter().map(position).collect::<Result<BTreeSet<_>>>()?))
 }
 
+/// One batch that is already decoded, or a reader.
 struct Batches {
+    decoded: Option<RecordBatch>,
     reader: Option<ParquetRecordBatchReader>,
 }
 
@@ -158,6 +155,9 @@ impl Iterator for Batches {
     type Item = Result<RecordBatch>;
 
     fn next(&mut self) -> Option<Self::Item> {
+        if let Some(batch) = self.decoded.take() {
+            return Some(Ok(batch));
+        }
         let reader = self.reader.as_mut()?;
         let next = guarded(|| reader.next().transpose().map_err(Error::Page)).transpose();
         if next.as_ref().is_none_or(Result::is_err) {

@@ -1,16 +1,16 @@
-//! Memory use of writing and verifying a wide file.
+//! Memory use of writing, verifying and reading a wide file.
 
 use std::process::Command;
 use std::sync::Arc;
 
 use alluvium_parquet::recipe::{WRITER_VERSION, WRITER_VERSION_MAX};
-use alluvium_parquet::{Recipe, row_hash_sum, verify};
+use alluvium_parquet::{Projection, Recipe, read_file, row_hash_sum, verify};
 use arrow::array::{ArrayRef, Int64Array};
 
 use crate::encodings::{batch, write};
 
 const CHILD: &str = "ALLUVIUM_PARQUET_MEMORY_CHILD";
-const TEST: &str = "memory::one_row_of_2000_columns_is_written_and_verified_in_under_100_mib";
+const TEST: &str = "memory::one_row_of_2000_columns_is_written_and_read_in_under_100_mib";
 
 /// Returns the peak address space of this process. Unlike the resident size it includes untouched
 /// buffers, which are resident under the server's allocator because that uses huge pages.
@@ -21,7 +21,7 @@ fn peak_mib() -> u64 {
 }
 
 #[test]
-fn one_row_of_2000_columns_is_written_and_verified_in_under_100_mib() {
+fn one_row_of_2000_columns_is_written_and_read_in_under_100_mib() {
     if std::env::var_os(CHILD).is_none() {
         // A separate process with one malloc arena: glibc reserves 64 MiB for each further one.
         let mut child = Command::new(std::env::current_exe().expect("own path"));
@@ -39,9 +39,11 @@ fn one_row_of_2000_columns_is_written_and_verified_in_under_100_mib() {
     for writer_version in WRITER_VERSION..=WRITER_VERSION_MAX {
         let file = write(&row, &Recipe { writer_version, ..Recipe::standard() });
         let writing = peak_mib() - before;
-        let verified = verify(file, 1).expect("verify");
+        let verified = verify(file.clone(), 1).expect("verify");
         assert_eq!(verified.hash_sum, row_hash_sum(&row).expect("hash"));
+        let read = read_file(file, &Projection::All).expect("read");
+        assert_eq!(read, std::slice::from_ref(&row));
         let total = peak_mib() - before;
-        assert!(total < 100, "{writing} MiB after writing, {total} MiB after verifying");
+        assert!(total < 100, "{writing} MiB after writing, {total} MiB after reading");
     }
 }
