@@ -69,13 +69,18 @@ impl Node {
         })
     }
 
+    /// Returns the leader, if it is known and is not this node.
+    pub(crate) fn other_leader(&self) -> Option<LeaderHint> {
+        let leader = self.members().into_iter().find(|member| member.leads)?;
+        let is_other = leader.node != self.node_id();
+        is_other.then_some(LeaderHint { node: leader.node, address: leader.address })
+    }
+
     /// Tells the leader up to which index this node has deleted what the state gave up.
     pub(crate) async fn report_swept(&self, swept: LogIndex) {
         let Some(cluster) = self.cluster() else { return };
-        let leader = self.members().into_iter().find(|member| member.leads);
-        let Some(leader) = leader.filter(|leader| leader.node != self.node_id()) else { return };
-        let hint = LeaderHint { node: leader.node, address: leader.address };
-        if let Err(error) = cluster.calls.report(&hint, swept).await {
+        let Some(leader) = self.other_leader() else { return };
+        if let Err(error) = cluster.calls.report(&leader, swept).await {
             tracing::debug!(error = crate::jobs::error_chain(&error), "the leader did not hear");
         }
     }

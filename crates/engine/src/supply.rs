@@ -10,6 +10,7 @@ use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::{FileContent, FileRecord};
 use alluvium_storage::BucketKind;
 use alluvium_types::{AttestOutcome, Attested, DatasetKey, ErrorKind, LogIndex, bucket_of};
+use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 
@@ -114,6 +115,8 @@ impl Node {
     /// lack one.
     pub(crate) async fn complete(&self) -> Result<BTreeSet<DatasetKey>, Error> {
         let mut round = self.missing_now().await?;
+        // After the list is made, so that no file on it is fetched although it is here as a candidate.
+        self.resolve_candidates().await;
         let mut running = FuturesUnordered::new();
         loop {
             while let Some(wanted) = round.next() {
@@ -151,6 +154,7 @@ impl Node {
             }
         }
         self.replica().keep(&known, &planned);
+        self.replica().spread().keep(&planned);
         if let Err(error) = self.find_buckets().await {
             tracing::debug!(error = error_chain(&error), "a shared bucket is not seen yet");
         }
@@ -184,15 +188,19 @@ impl Node {
 
     async fn make_ready(&self, dataset: DatasetKey, record: &FileRecord) -> Result<(), Error> {
         let key = (dataset, record.file);
-        let attested = record.attested().expect("only attested files are missing");
         let context = self.file_context(dataset)?;
         let ready = || self.replica().note_ready(key, context.bucket.name());
-        if let Some(made) = self.replica().made(key, context.bucket.name()) {
-            check_equal(record, attested, &made)?;
+        let object = object_key(dataset, record.file, record.generation);
+        let is_shared = context.bucket.kind() == BucketKind::Shared;
+        // The file may have been lost since it was made, or in a replacement that failed halfway.
+        if let Some(made) = self.replica().made(key, context.bucket.name())
+            && (is_shared || context.bucket.head(&object).await?.is_some())
+        {
+            self.ensure_attested_bytes(&context, record, made).await?;
             ready();
             return Ok(());
         }
-        if context.bucket.kind() == BucketKind::Shared {
+        if is_shared {
             // Another one wrote it, and nobody writes it again.
             self.bucket_in_use(context.bucket.name()).await?;
             let check = alluvium_materialize::check_file(&context, record);
@@ -216,8 +224,8 @@ impl Node {
         Ok(())
     }
 
-    /// Makes a file that is not attested yet. What an earlier try left in a member's own bucket may have rotted since; nobody reads
-    /// it, and it gives way.
+    /// Makes a file that is not attested yet. Different bytes under its name in a member's own bucket
+    /// are corrupt or from an earlier binary; they become a candidate, as a leader may have counted them.
     pub(crate) async fn make_planned(
         &self,
         context: &FileContext,
@@ -233,6 +241,9 @@ impl Node {
         let (dataset, file) = (context.dataset.dataset, plan.file);
         tracing::error!(%dataset, %file, "a data file is damaged, it is set aside and made anew");
         let object = object_key(dataset, file, plan.generation);
+        if let Ok(Some(bytes)) = context.bucket.get(&object).await {
+            self.store_candidate(&context.bucket, &object, bytes).await?;
+        }
         context.bucket.set_aside(&object).await?;
         let made = make(context, plan, &is_stopping).await?;
         context.bucket.forget_aside(&object).await?;
@@ -247,30 +258,16 @@ impl Node {
         is_damaged: bool,
     ) -> Result<(), Error> {
         let (dataset, file) = (context.dataset.dataset, record.file);
-        let attested = record.attested().expect("only attested files are put right");
         let object = object_key(dataset, file, record.generation);
         if is_damaged {
             tracing::error!(%dataset, %file, "a data file is damaged, it is set aside and made anew");
             context.bucket.set_aside(&object).await?;
         }
         match make(context, record, &|| false).await {
-            Ok(outcome) => check_equal(record, attested, &outcome)?,
+            Ok(made) => self.ensure_attested_bytes(context, record, made).await?,
             Err(source) => {
                 tracing::debug!(%dataset, %file, %source, "not made here, a peer is asked");
-                let digest = storage_digest(&attested.digest);
-                let found = self.read_elsewhere(context.bucket.name(), &object, &digest).await;
-                let is_nowhere = matches!(found, Elsewhere::Nowhere);
-                let bytes = match found {
-                    Elsewhere::Found(bytes) => Some(bytes),
-                    Elsewhere::Nowhere | Elsewhere::Unclear => {
-                        let place = (context.bucket.name(), &object);
-                        self.read_copy(dataset, place, &digest).await
-                    }
-                };
-                let Some(bytes) = bytes else {
-                    let rows = format!("{} to {}", rows_in(attested), context.dataset.name).into();
-                    return Err(Error::NotHad { file, rows, is_nowhere, source: Box::new(source) });
-                };
+                let bytes = self.fetch_attested(context, record, source).await?;
                 context.bucket.put_new(&object, bytes).await?;
             }
         }
@@ -281,6 +278,57 @@ impl Node {
         }
         Ok(())
     }
+
+    /// Compares a file that was `made` here with the attested one, and replaces it if only the bytes
+    /// differ. It stays in place until the attested bytes have arrived.
+    async fn ensure_attested_bytes(
+        &self,
+        context: &FileContext,
+        record: &FileRecord,
+        made: AttestOutcome,
+    ) -> Result<(), Error> {
+        let (dataset, file, bucket) = (context.dataset.dataset, record.file, &context.bucket);
+        let attested = record.attested().expect("only attested files are compared");
+        let AttestOutcome::Written(written) = &made else { return Err(Error::Diverged { file }) };
+        let has_same_rows = rows_of(written) == rows_of(attested);
+        if has_same_rows && written.digest == attested.digest {
+            return Ok(());
+        }
+        if !has_same_rows || bucket.kind() == BucketKind::Shared {
+            return Err(Error::Diverged { file });
+        }
+        // A retry does not write the file again, and no query reads it meanwhile.
+        self.replica().suspect(file);
+        self.replica().note_made((dataset, file), bucket.name(), made);
+        let object = object_key(dataset, file, record.generation);
+        let (name, key) = (bucket.name().to_owned(), object.to_string());
+        let cause = alluvium_storage::Error::FileHash { bucket: name, key };
+        let bytes = self.fetch_attested(context, record, cause.into()).await?;
+        self.replace_file(bucket, (file, &object), bytes).await
+    }
+
+    /// Reads the attested bytes from another member or from a rescue copy. `cause` is why this node
+    /// could not write them.
+    async fn fetch_attested(
+        &self,
+        context: &FileContext,
+        record: &FileRecord,
+        cause: alluvium_materialize::Error,
+    ) -> Result<Bytes, Error> {
+        let (dataset, file, bucket) = (context.dataset.dataset, record.file, context.bucket.name());
+        let attested = record.attested().expect("only attested files are fetched");
+        let object = object_key(dataset, file, record.generation);
+        let digest = storage_digest(&attested.digest);
+        let is_nowhere = match self.read_elsewhere(bucket, &object, &digest).await {
+            Elsewhere::Found(bytes) => return Ok(bytes),
+            Elsewhere::Nowhere => true,
+            Elsewhere::Unclear => false,
+        };
+        self.read_copy(dataset, (bucket, &object), &digest).await.ok_or_else(|| {
+            let rows = format!("{} to {}", rows_in(attested), context.dataset.name).into();
+            Error::NotHad { file, rows, is_nowhere, source: Box::new(cause) }
+        })
+    }
 }
 
 async fn make(
@@ -289,7 +337,9 @@ async fn make(
     is_stopping: &(dyn Fn() -> bool + Send + Sync),
 ) -> Result<AttestOutcome, alluvium_materialize::Error> {
     match &record.content {
-        FileContent::Seal { .. } | FileContent::Load { .. } => alluvium_materialize::seal(context, record).await,
+        FileContent::Seal { .. } | FileContent::Load { .. } => {
+            alluvium_materialize::seal(context, record).await
+        }
         FileContent::Compaction { .. } => {
             alluvium_materialize::compact(context, record, is_stopping).await
         }
@@ -311,16 +361,7 @@ async fn is_damaged(context: &FileContext, record: &FileRecord) -> Result<bool, 
     }
 }
 
-/// Compares a file that was made here with what the log attests.
-fn check_equal(
-    record: &FileRecord,
-    attested: &Attested,
-    made: &AttestOutcome,
-) -> Result<(), Error> {
-    match made {
-        AttestOutcome::Written(made) if made.as_ref() == attested => Ok(()),
-        AttestOutcome::Written(_)
-        | AttestOutcome::Empty { .. }
-        | AttestOutcome::Abandoned { .. } => Err(Error::Diverged { file: record.file }),
-    }
+/// Returns what identifies a file's rows, however they are encoded.
+fn rows_of(file: &Attested) -> (u64, u64, u128, LogIndex, LogIndex) {
+    (file.rows, file.rows_hidden, file.row_hash_sum, file.first_index, file.last_index)
 }

@@ -248,27 +248,58 @@ impl PeerCalls {
         bucket: &str,
         key: &str,
     ) -> Result<Option<Bytes>, Error> {
-        let wire = self.peers.connect(member.node, &member.address);
-        let mut wire = wire.map_err(|_reason| Error::Unavailable)?;
-        let request =
-            wire::ReadFileRequest { key: key.to_owned(), bucket: bucket.to_owned(), head: false };
-        let opened = tokio::time::timeout(limits::FORWARD_MAX, wire.read_file(request)).await;
-        let mut parts = match opened.map_err(|_elapsed| Error::Unavailable)? {
-            Ok(parts) => parts.into_inner(),
-            Err(status) if status.code() == Code::NotFound => return Ok(None),
-            Err(_status) => return Err(Error::Unavailable),
+        let Some(mut parts) = self.open_file(member, (bucket, key), false).await? else {
+            return Ok(None);
         };
         let mut bytes = BytesMut::new();
-        loop {
-            let part = tokio::time::timeout(limits::PART_MAX, parts.message()).await;
-            let part = part.map_err(|_elapsed| Error::Unavailable)?;
-            match part.map_err(|_status| Error::Unavailable)? {
-                Some(part) => bytes.extend_from_slice(&part.content),
-                None => return Ok(Some(bytes.freeze())),
-            }
+        while let Some(part) = next_part(&mut parts).await? {
+            bytes.extend_from_slice(&part.content);
             if limits::FILE_BYTES_MAX < bytes.len() as u64 {
                 return Err(Error::Unavailable);
             }
+        }
+        Ok(Some(bytes.freeze()))
+    }
+
+    /// Returns the block hashes of a member's data file as it is on disk now, or `None` if the member
+    /// does not have the file.
+    ///
+    /// # Errors
+    /// As [`PeerCalls::read_file`].
+    pub async fn block_hashes(
+        &self,
+        member: &LeaderHint,
+        bucket: &str,
+        key: &str,
+    ) -> Result<Option<Vec<u128>>, Error> {
+        let Some(mut parts) = self.open_file(member, (bucket, key), true).await? else {
+            return Ok(None);
+        };
+        let mut hashes = Vec::new();
+        while let Some(part) = next_part(&mut parts).await? {
+            hashes.extend(crate::file_parts::block_hashes(&part));
+            if limits::FILE_BLOCKS_MAX < hashes.len() as u64 {
+                return Err(Error::Unavailable);
+            }
+        }
+        Ok(Some(hashes))
+    }
+
+    async fn open_file(
+        &self,
+        member: &LeaderHint,
+        (bucket, key): (&str, &str),
+        hashes: bool,
+    ) -> Result<Option<tonic::Streaming<wire::FilePart>>, Error> {
+        let wire = self.peers.connect(member.node, &member.address);
+        let mut wire = wire.map_err(|_reason| Error::Unavailable)?;
+        let (key, bucket) = (key.to_owned(), bucket.to_owned());
+        let request = wire::ReadFileRequest { key, bucket, head: false, hashes };
+        let opened = tokio::time::timeout(limits::FORWARD_MAX, wire.read_file(request)).await;
+        match opened.map_err(|_elapsed| Error::Unavailable)? {
+            Ok(parts) => Ok(Some(parts.into_inner())),
+            Err(status) if status.code() == Code::NotFound => Ok(None),
+            Err(_status) => Err(Error::Unavailable),
         }
     }
 
@@ -305,8 +336,15 @@ impl PeerCalls {
     }
 }
 
+async fn next_part(
+    parts: &mut tonic::Streaming<wire::FilePart>,
+) -> Result<Option<wire::FilePart>, Error> {
+    let part = tokio::time::timeout(limits::PART_MAX, parts.message()).await;
+    part.map_err(|_elapsed| Error::Unavailable)?.map_err(|_status| Error::Unavailable)
+}
+
 async fn has_file(mut wire: Wire, (bucket, key): (String, String)) -> Result<bool, Status> {
-    match wire.read_file(wire::ReadFileRequest { key, bucket, head: true }).await {
+    match wire.read_file(wire::ReadFileRequest { key, bucket, head: true, hashes: false }).await {
         // Read to its end: HTTP/2 hangs up on who resets many streams.
         Ok(parts) => parts.into_inner().message().await.map(|_none| true),
         Err(status) if status.code() == Code::NotFound => Ok(false),

@@ -18,6 +18,7 @@ mod convert;
 mod door;
 mod error;
 mod fetch;
+mod file_parts;
 pub mod fuzz;
 mod host;
 mod identity;

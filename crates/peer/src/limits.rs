@@ -10,6 +10,8 @@ pub const MESSAGE_BYTES_MAX: usize = 2 * ENTRY_BYTES_MAX as usize;
 pub const PART_BYTES: usize = 1024 * 1024;
 /// Bytes of a data file that is read from a peer.
 pub const FILE_BYTES_MAX: u64 = alluvium_types::limits::FILE_BYTES_MAX;
+/// Block hashes of a data file that are read from a peer.
+pub const FILE_BLOCKS_MAX: u64 = FILE_BYTES_MAX / alluvium_types::limits::FILE_BLOCK_BYTES as u64;
 /// Bytes of a snapshot that its receiver takes.
 pub const SNAPSHOT_BYTES_MAX: u64 = 1 << 40;
 

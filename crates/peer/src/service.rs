@@ -27,7 +27,7 @@ use crate::error::with_causes;
 use crate::identity::Sender;
 use crate::lifeline::Lifeline;
 use crate::receive::Receiver;
-use crate::{Host, NotAdmitted, Peers, limits, send};
+use crate::{Host, NotAdmitted, Peers, file_parts, limits, send};
 
 /// The peer service of a node.
 pub(crate) struct Service {
@@ -451,15 +451,16 @@ impl Peer for Service {
         &self,
         request: Request<wire::ReadFileRequest>,
     ) -> Result<Response<Self::ReadFileStream>, Status> {
-        let wire::ReadFileRequest { key, bucket, head } = request.into_inner();
+        let wire::ReadFileRequest { key, bucket, head, hashes } = request.into_inner();
         let found = self.host.open_file(&bucket, &key, limits::PART_BYTES as u64).await;
         let parts = found.map_err(Status::unavailable)?;
         let parts = parts.ok_or_else(|| Status::not_found("this node does not have the file"))?;
         if head {
             return Ok(Response::new(stream::empty().boxed()));
         }
-        let part = |part: Result<Bytes, String>| match part {
-            Ok(content) => Ok(wire::FilePart { content }),
+        let part = move |part: Result<Bytes, String>| match part {
+            Ok(content) if hashes => Ok(file_parts::with_hashes(&content)),
+            Ok(content) => Ok(file_parts::with_content(content)),
             Err(reason) => Err(Status::unavailable(reason)),
         };
         Ok(Response::new(parts.map(part).boxed()))

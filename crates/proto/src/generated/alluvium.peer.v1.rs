@@ -201,11 +201,18 @@ pub struct ReadFileRequest {
     /// Asks only whether it is there: no part is sent. An earlier program sends them all the same.
     #[prost(bool, tag = "3")]
     pub head: bool,
+    /// Requests block hashes instead of the content. An older release sends the content.
+    #[prost(bool, tag = "4")]
+    pub hashes: bool,
 }
+/// Consecutive blocks of a file. Only the last block of the last part is shorter than 256 KiB.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FilePart {
     #[prost(bytes = "bytes", tag = "1")]
     pub content: ::prost::bytes::Bytes,
+    /// Instead of the content: the XXH3-128 of each block, 16 bytes each, little-endian.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub block_hashes: ::prost::bytes::Bytes,
 }
 /// The identity of an entry.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -38,6 +38,7 @@ mod tombstones;
 #[path = "../../../../crates/materialize/src/verify.rs"]
 mod verify;
 
+pub use alluvium_parquet::verify;
 pub use compact::compact;
 pub use context::{FileContext, LogSource, object_key, parquet_recipe, storage_digest};
 pub use deltas::read_delta;

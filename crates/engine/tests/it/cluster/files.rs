@@ -1,5 +1,7 @@
 //! The data files of members: those that a newcomer must have, and those that are damaged.
 
+mod versions;
+
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
