@@ -101,6 +101,11 @@ async fn a_replica_that_differs_is_kept_from_answering_and_voting_until_it_is_re
         assert_eq!(node.quarantine(), None);
         assert_eq!(totals(node, SqlOptions::default()).await.expect("answers").0, 20);
     }
+    for node in &three.nodes[..2] {
+        let verdict = "unhealthy: 1 alarm (quarantine), 2 of 3 voters";
+        until("the others raise an alarm", || async { node.health().verdict == verdict }).await;
+        until("they are ready", || async { node.unready().is_empty() }).await;
+    }
     assert!(three.nodes[0].transfer_leader(3).await.is_err(), "it leads nothing");
     // Over a restart too.
     three.close(2).await;
