@@ -31,6 +31,7 @@ mod arrays;
 mod assignment;
 mod casts;
 mod correlation;
+mod counts;
 mod function;
 mod guards;
 mod keys;

@@ -219,7 +219,10 @@ impl Scope<'_> {
         if !has_decimal && !has_exact {
             // PostgreSQL's `extract` gives a `numeric`, whose division does not truncate.
             let is_numeric = op == Operator::Divide && sides.iter().any(|it| has_extract(it.expr));
-            return is_numeric && to_doubles(sides);
+            return match is_numeric {
+                true => to_doubles(sides),
+                false => self.sign_count(&mut sides[0]) | self.sign_count(&mut sides[1]),
+            };
         }
         let (left, right) = (digits_of(&sides[0]), digits_of(&sides[1]));
         if op == Operator::Divide {
@@ -275,12 +278,12 @@ impl Scope<'_> {
     pub(super) fn type_negation(&self, expr: &mut Expr) -> bool {
         let Expr::Negative(inner) = expr else { return false };
         let mut operand = self.operand(inner);
-        let is_exact = operand.kind == Kind::Exact;
-        if is_exact {
+        if operand.kind == Kind::Exact {
             operand.make_exact();
             replace(expr, |exact| AsDouble.call(vec![exact]));
+            return true;
         }
-        is_exact
+        self.sign_count(&mut operand)
     }
 
     /// Types the functions that round, and those that DataFusion computes in their argument's scale.

@@ -11,6 +11,7 @@ use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{Expr, LogicalPlan, cast, lit};
 
 use super::arithmetic::AsDouble;
+use super::counts::is_count;
 use super::function::Function as _;
 use super::literals::{Decimal, Literals};
 use super::rewrite::{replace, type_of};
@@ -107,6 +108,14 @@ impl<'a> Scope<'a> {
             _ => Kind::Float,
         };
         Operand { expr, data_type, kind, literal, exact_type }
+    }
+
+    /// Casts a rank or a length to `Int64`.
+    pub(super) fn sign_count(&self, operand: &mut Operand<'_>) -> bool {
+        let inputs: Vec<&LogicalPlan> = self.inputs.iter().map(AsRef::as_ref).collect();
+        operand.data_type == DataType::UInt64
+            && is_count(operand.expr, &inputs)
+            && operand.cast_to(&DataType::Int64)
     }
 
     fn decimal_of(&self, literal: &ScalarValue) -> Option<Decimal> {

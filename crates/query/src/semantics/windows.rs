@@ -71,6 +71,10 @@ pub(super) fn refine_range_key(call: &mut WindowFunction, schema: &DFSchema) -> 
         DataType::Decimal128(_, scale) if scale < places.cast_signed() => {
             DataType::Decimal128(DECIMAL128_MAX_PRECISION, places.cast_signed())
         }
+        // A bound that overflows the key's type would become unbounded, and take in the NULLs.
+        integer if integer.is_integer() => {
+            DataType::Decimal128(DECIMAL128_MAX_PRECISION, places.cast_signed())
+        }
         DataType::Float32 => DataType::Float64,
         DataType::Date32 => DataType::Timestamp(TimeUnit::Microsecond, None),
         DataType::Timestamp(TimeUnit::Second | TimeUnit::Millisecond, zone) => {

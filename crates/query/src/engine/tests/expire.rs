@@ -4,7 +4,7 @@ use std::sync::Mutex;
 
 use bytes::Bytes;
 
-use alluvium_types::{Command, ErrorKind, Expire};
+use alluvium_types::{Command, Expire};
 
 use super::watched::Watched;
 use super::*;
