@@ -161,8 +161,11 @@ async fn the_leader_does_not_adopt_a_file_with_different_rows() {
     };
     before_the_attest(&mut sealing, tried).await;
     assert_eq!(candidates(&cluster.members[0]), 0);
-    cluster.members[1..].iter().for_each(|member| member.gate.open());
+    cluster.members[1].gate.open();
     sealing.await;
+    // Node 3 never got the leader's bytes. To it, the change is corruption, which a query finds.
+    cluster.members[2].gate.open();
+    cluster.check_same(10, (0..10).sum()).await;
     check_all_have(&cluster, &original).await;
     cluster.stop().await;
 }
