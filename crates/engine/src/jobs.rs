@@ -319,7 +319,7 @@ async fn make_file(node: &Node, dataset: DatasetKey, file: FileId) -> Result<(),
         return Ok(());
     }
     let key = (dataset, file);
-    let outcome = match node.still_made(dataset, &home, &plan).await? {
+    let mut outcome = match node.still_made(dataset, &home, &plan).await? {
         Some(outcome) => outcome,
         None if is_in_shared => node.unless_stopping(write_file(node, dataset, &plan)).await?,
         None => write_file(node, dataset, &plan).await?,
@@ -329,8 +329,8 @@ async fn make_file(node: &Node, dataset: DatasetKey, file: FileId) -> Result<(),
         if is_written {
             node.replica().note_made(key, &home, outcome.clone());
         }
-        let copies = || Box::pin(node.unless_stopping(node.await_copies(dataset, &plan)));
-        if !node.leads() || (is_written && !is_in_shared && !copies().await?) {
+        let copies = |made| Box::pin(node.unless_stopping(node.await_copies(dataset, &plan, made)));
+        if !node.leads() || (!is_in_shared && !copies(&mut outcome).await?) {
             return Ok(());
         }
     }

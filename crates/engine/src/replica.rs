@@ -290,6 +290,13 @@ impl Node {
         if bucket.kind() == BucketKind::Shared {
             return Ok(None);
         }
+        if let Some(AttestOutcome::Written(made)) =
+            self.replica().made((dataset, record.file), bucket.name())
+            && made.digest != attested.digest
+        {
+            // Different bytes can have the same length. The job task replaces them.
+            return Ok(None);
+        }
         let object = object_key(dataset, record.file, record.generation);
         let found = bucket.head(&object).await?.map(|found| found.size);
         if found == Some(attested.digest.len_bytes) {

@@ -142,6 +142,16 @@ impl PeerCalls {
         Some(found)
     }
 
+    pub(crate) async fn block_hashes(
+        &self,
+        member: &LeaderHint,
+        bucket: &str,
+        key: &str,
+    ) -> Result<Option<Vec<u128>>, Error> {
+        let bytes = self.read_file(member, bucket, key).await?;
+        Ok(bytes.map(|bytes| alluvium_storage::FileDigest::of(&bytes).blocks))
+    }
+
     pub(crate) async fn read_file(
         &self,
         member: &LeaderHint,

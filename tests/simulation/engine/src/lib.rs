@@ -12,6 +12,7 @@
 #![expect(clippy::default_constructed_unit_structs, reason = "in the product they have fields")]
 
 extern crate alluvium_simulated_materialize as alluvium_materialize;
+extern crate alluvium_simulated_materialize as alluvium_parquet;
 extern crate alluvium_simulated_raft as alluvium_raft;
 extern crate alluvium_simulated_runtime as tokio;
 extern crate alluvium_simulated_storage as alluvium_storage;
