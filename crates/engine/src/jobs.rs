@@ -9,18 +9,18 @@ use std::time::Duration;
 
 use alluvium_materialize::FileContext;
 use alluvium_state_machine::catalog;
-use alluvium_state_machine::record::{FileContent, FileRecord, SweepRecord};
+use alluvium_state_machine::record::{FileContent, FileRecord};
 use alluvium_storage::{BucketKind, DataFileName};
 use alluvium_types::{
-    Attest, AttestIn, AttestOutcome, Command, DatasetKey, ErrorKind, FileId, LogIndex, Swept,
-    limits,
+    Attest, AttestIn, AttestOutcome, Command, DatasetKey, ErrorKind, FileId, LogIndex,
 };
 use tokio::sync::{Notify, watch};
 
 use crate::buckets::is_shared;
 use crate::delta_lake::DeltaLakeTables;
 use crate::node::Node;
-use crate::{Caller, Error, moving};
+use crate::sweep::sweep;
+use crate::{Caller, Error};
 
 /// How long a failed job rests before it is tried again.
 const RETRY_AFTER: Duration = Duration::from_millis(500);
@@ -388,106 +388,6 @@ fn damaged_input(
     let key = error.of_bucket()?.damaged_key()?;
     let file = FileId(DataFileName::parse(&key.into()).ok()?.file);
     inputs.contains(&file).then_some(file)
-}
-
-async fn sweep(
-    node: &Node,
-    incomplete: &BTreeSet<DatasetKey>,
-    seen: LogIndex,
-) -> Result<(), Error> {
-    let mut done: BTreeMap<DatasetKey, Vec<FileId>> = BTreeMap::new();
-    let (mut failed, mut left) = (None, None);
-    // Read before the state is: what is given up afterwards is not looked for.
-    let applied = node.applied();
-    let everywhere = node.swept_everywhere();
-    let sweepable = catalog::sweepable(node.view())?;
-    node.replica().keep_gone(&sweepable.iter().map(|(key, file, _)| (*key, *file)).collect());
-    for (dataset, file, record) in sweepable {
-        if node.leases().may_need(record.since) {
-            // A reader may still need it; its lease ends, and the end of a lease wakes this task.
-            left = left.min(Some(record.since)).or(Some(record.since));
-            continue;
-        }
-        let is_given_up = everywhere.is_some_and(|everywhere| record.since <= everywhere);
-        let deletes = match is_shared(node.view(), &record.bucket) {
-            // One that all members see is the leader's to delete, when every one of them has given it up and its state is
-            // known to be that of the others. Until then there is nothing to do here, and nothing more to wait for.
-            true => is_given_up && may_delete_for_all(node, record.since),
-            false => !node.replica().is_gone((dataset, file)),
-        };
-        if incomplete.contains(&dataset) {
-            // A file that is missing here is perhaps made of it.
-            left = left.min(Some(record.since)).or(Some(record.since));
-            if is_shared(node.view(), &record.bucket) {
-                failed = Some(Error::InputsMissing { file });
-            }
-            continue;
-        }
-        if deletes && !node.is_unlisted(dataset, file, &record.bucket) {
-            // Other programs may read it; the table that comes without it wakes this task.
-            left = left.min(Some(record.since)).or(Some(record.since));
-            continue;
-        }
-        let swept = match deletes {
-            true => node.unless_stopping(sweep_file(node, (dataset, file), &record)).await,
-            false => Ok(()),
-        };
-        match swept {
-            Ok(()) => {
-                node.replica().note_gone((dataset, file));
-                // The state forgets an object when no member has it any more.
-                if is_given_up && (deletes || !is_shared(node.view(), &record.bucket)) {
-                    done.entry(dataset).or_default().push(file);
-                }
-            }
-            // The others can go all the same.
-            Err(error) => {
-                left = left.min(Some(record.since)).or(Some(record.since));
-                failed = Some(error);
-            }
-        }
-    }
-    let waits = moving::leave(node, (incomplete, seen), everywhere).await?;
-    left = left.into_iter().chain(waits).min();
-    if node.cluster().is_some() && !node.leads() {
-        let swept = left.map_or(applied, |left| applied.min(LogIndex(left.0.saturating_sub(1))));
-        node.report_swept(swept).await;
-        return failed.map_or(Ok(()), Err);
-    }
-    tell_swept(node, done).await?;
-    failed.map_or(Ok(()), Err)
-}
-
-/// Has the state forget files that no member has any more.
-async fn tell_swept(node: &Node, done: BTreeMap<DatasetKey, Vec<FileId>>) -> Result<(), Error> {
-    for (dataset, files) in done {
-        for files in files.chunks(limits::SWEPT_FILES_MAX) {
-            let command = Command::Swept(Swept { dataset, files: files.to_vec() });
-            node.propose_leading(&Caller::named(ACTOR), command).await?;
-        }
-    }
-    Ok(())
-}
-
-/// Says whether this node may delete what is the only copy: it leads, and its state was compared since the object was given up.
-pub(crate) fn may_delete_for_all(node: &Node, since: LogIndex) -> bool {
-    let is_compared = match node.cluster() {
-        Some(_) if 1 < node.members().len() => {
-            node.raft().agreed_at().is_some_and(|agreed| since <= agreed)
-        }
-        // There is nobody to differ from.
-        Some(_) | None => true,
-    };
-    is_compared && node.leads() && !node.raft().is_quarantined()
-}
-
-async fn sweep_file(
-    node: &Node,
-    (dataset, file): (DatasetKey, FileId),
-    record: &SweepRecord,
-) -> Result<(), Error> {
-    let Some(bucket) = node.bucket_to_empty(&record.bucket).await? else { return Ok(()) };
-    Ok(alluvium_materialize::sweep(&bucket, dataset, file, record).await?)
 }
 
 /// Returns an error and its causes in one line.

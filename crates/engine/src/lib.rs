@@ -113,6 +113,7 @@ mod scrub;
 mod spread;
 mod stage;
 mod supply;
+mod sweep;
 mod tasks;
 mod transaction;
 mod upload;

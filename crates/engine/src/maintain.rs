@@ -90,7 +90,7 @@ pub(crate) async fn tend(node: &Node, progress: &mut Progress) -> Result<(), Err
     }
     // What is sealed already can leave the log even when nothing more can be sealed.
     let sealed = if proposes { seal_old(node, is_over).await } else { Ok(()) };
-    shorten(node, progress, is_over).await?;
+    shorten(node, progress, kept).await?;
     sealed
 }
 
@@ -149,7 +149,8 @@ async fn seal_old(node: &Node, all: bool) -> Result<(), Error> {
 }
 
 /// Purges what nothing needs any more, when that is worth a snapshot or the log is over its limit.
-async fn shorten(node: &Node, progress: &mut Progress, is_over: bool) -> Result<(), Error> {
+async fn shorten(node: &Node, progress: &mut Progress, kept: u64) -> Result<(), Error> {
+    let (is_over, is_tight) = (kept >= node.log_limit(), kept >= node.log_limit() / 4 * 3);
     if !node.may_shorten(is_over) {
         return Ok(());
     }
@@ -164,7 +165,7 @@ async fn shorten(node: &Node, progress: &mut Progress, is_over: bool) -> Result<
     // A follower that answers is fed from the log as long as that is not over its limit: a snapshot costs it more.
     let slowest = node.slowest_follower(last).filter(|_| !is_over);
     let upto = slowest.map_or(upto, |slowest| upto.min(slowest));
-    let margin = Node::purge_margin(last.0 - first.0);
+    let margin = Node::purge_margin(last.0 - first.0, is_tight);
     let reachable = upto.0.min(applied.0.saturating_sub(margin));
     let gain = reachable.saturating_sub(first.0);
     let is_worth = gain > 0 && (is_over || gain >= (last.0 - first.0) / PURGE_SHARE);

@@ -17,9 +17,10 @@ use alluvium_types::{
 use object_store::path::Path;
 
 use crate::buckets::{check_whole, is_shared};
-use crate::jobs::{ACTOR, error_chain, may_delete_for_all};
+use crate::jobs::{ACTOR, error_chain};
 use crate::node::Node;
 use crate::rescue::read_file;
+use crate::sweep::may_delete_for_all;
 use crate::{Caller, Error, Written, leftovers};
 
 /// How often files that came meanwhile are copied before the dataset counts as too busy.

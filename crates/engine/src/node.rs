@@ -452,10 +452,10 @@ impl Node {
         (u128::from(prng.next_u64()) << 64) | u128::from(prng.next_u64())
     }
 
-    /// Returns how many of the log's `entries` a purge leaves behind the snapshot. It is at most a
-    /// quarter of them, so that repeated purges free the log however large they are.
-    pub(crate) fn purge_margin(entries: u64) -> u64 {
-        PURGE_MARGIN.min(entries / 4)
+    /// Returns how many of the log's `entries` a purge leaves behind the snapshot. Near the log's
+    /// limit it is at most a quarter of them, so that purges free the log however large they are.
+    pub(crate) fn purge_margin(entries: u64, is_tight: bool) -> u64 {
+        if is_tight { PURGE_MARGIN.min(entries / 4) } else { PURGE_MARGIN }
     }
 
     /// Returns the newest index applied on this node.

@@ -32,7 +32,7 @@ pub struct Recovered {
     pub committed: LogIndex,
     /// Data files that were taken over.
     pub files: u64,
-    /// Data files that the old node does not have as they were, and entries that no member had, each with why: their rows are lost.
+    /// Data files that the old node does not have as they were, and entries that no member had, each with why: their rows are lost, unless the file is in a shared bucket.
     pub missing: Vec<String>,
     /// What of the old directory is damaged and was not needed: the rest had the same.
     pub notices: Vec<String>,
@@ -154,7 +154,7 @@ impl Look {
                 let why = match bucket.get(&key).await {
                     _ if is_added(&dataset.bucket) => {
                         format!(
-                            "it is in bucket {}, which stays that of the old cluster",
+                            "it is in bucket {}, which belongs to the old cluster; save the dataset with `alluvium bucket move`",
                             dataset.bucket
                         )
                     }

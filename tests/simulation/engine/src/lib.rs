@@ -77,6 +77,8 @@ mod rescue;
 mod spread;
 #[path = "../../../../crates/engine/src/supply.rs"]
 mod supply;
+#[path = "../../../../crates/engine/src/sweep.rs"]
+mod sweep;
 
 pub use alluvium_materialize::{
     FileContext, TombstoneIndex, object_key, read_delta, storage_digest,

@@ -331,7 +331,7 @@ impl Node {
         u128::from(prng.next_u64()) << 64 | u128::from(prng.next_u64())
     }
 
-    pub(crate) fn purge_margin(_entries: u64) -> u64 {
+    pub(crate) fn purge_margin(_entries: u64, _is_tight: bool) -> u64 {
         4
     }
 
