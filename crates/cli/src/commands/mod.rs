@@ -49,9 +49,14 @@ pub(crate) async fn run(command: Command, settings: &Settings) -> Result<(), Fai
             let done = dataset::run(&command, &backend, settings).await;
             close(backend, done).await
         }
-        Command::Append(_)
-        | Command::Upsert(_)
-        | Command::Tombstone(_)
+        Command::Append(ref load) | Command::Upsert(ref load) => {
+            let bytes = std::fs::metadata(&load.file).map_or(0, |file| file.len());
+            let settings = &rows::with_time_to_load(bytes, settings);
+            let backend = Backend::open(settings, Missing::Refuse).await?;
+            let done = Box::pin(run_open(command, &backend, settings)).await;
+            close(backend, done).await
+        }
+        Command::Tombstone(_)
         | Command::Seal(_)
         | Command::Compact(_)
         | Command::Expire(_)

@@ -6,6 +6,7 @@ use alluvium_engine::{Caller, TombstoneKeys};
 use alluvium_ingest::{Format as FileKind, Input, Source};
 use alluvium_proto::v1;
 use alluvium_server::convert::fields_from;
+use alluvium_server::limits::DEADLINE_MAX;
 use alluvium_types::{Rejection, Schema, Sequence, limits};
 use arrow::array::RecordBatch;
 use serde_json::json;
@@ -27,6 +28,14 @@ const SESSION_TTL: Duration = Duration::from_secs(15 * 60);
 const _: () = assert!(client::DEADLINE.as_secs() + 60 < SESSION_TTL.as_secs());
 /// Bytes of a file that a node takes in a second, at the very least.
 const LOAD_BYTES_PER_SECOND_MIN: u64 = 1024 * 1024;
+
+/// Extends the default time limit of a call to a server by the time that a large file may take.
+pub(super) fn with_time_to_load(bytes: u64, settings: &Settings) -> Settings {
+    let transfer = Duration::from_secs(bytes / LOAD_BYTES_PER_SECOND_MIN);
+    let is_long = matches!(settings.place, Place::Server(_)) && transfer > client::DEADLINE / 10;
+    let extended = is_long.then(|| (client::DEADLINE + transfer).min(DEADLINE_MAX));
+    Settings { statement_timeout: settings.statement_timeout.or(extended), ..settings.clone() }
+}
 
 pub(super) async fn load(
     arguments: &Load,
@@ -269,6 +278,11 @@ mod tests {
         assert_eq!(seconds(&Input::Stdin, embedded(None)), 24 * 60 * 60, "a pipe takes its time");
         let most = limits::SESSION_TTL_MS_MAX / 1_000;
         assert_eq!(seconds(&large, served(Some(u64::MAX))), most);
+
+        let limit = |mib: u64, settings| with_time_to_load(mib << 20, &settings).statement_timeout;
+        assert_eq!(limit(1, served(None)), None);
+        assert_eq!(limit(10_000, served(None)), Some(Duration::from_secs(600 + 10_000)));
+        assert_eq!(limit(10_000, served(Some(5))), Some(Duration::from_secs(5)));
     }
 
     #[test]
