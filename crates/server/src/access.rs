@@ -158,6 +158,7 @@ pub const TABLE: &[Line] = &[
     line("CREATE VIEW", MAKES),
     line("ALTER VIEW", MAKES),
     line("DROP VIEW", MAKES),
+    line("ALTER SYSTEM", RULES),
     line("CREATE USER", RULES),
     line("ALTER USER", RULES),
     line("DROP USER", RULES),

@@ -144,6 +144,7 @@ async fn every_statement_is_done_for_whom_the_table_names_and_nobody_else() {
         ("CREATE VIEW", "CREATE OR REPLACE VIEW v AS SELECT key FROM t"),
         ("ALTER VIEW", "ALTER VIEW v ROTATE KEY"),
         ("DROP VIEW", "DROP VIEW v"),
+        ("ALTER SYSTEM", "ALTER SYSTEM RESUME JOB compact"),
         ("CREATE USER", "CREATE USER made PASSWORD 'is-long-enough'"),
         ("ALTER USER", "ALTER USER guest PASSWORD 'is-long-enough'"),
         ("DROP USER", "DROP USER IF EXISTS nobody"),
