@@ -15,6 +15,7 @@ mod formats;
 mod health;
 mod installed;
 mod readme;
+mod released;
 mod repair;
 mod rolling;
 mod rows;
