@@ -3,16 +3,17 @@
 //! DataFusion moves a correlated condition up to the root of its subquery, also past operators
 //! whose result depends on it. Those subqueries are refused.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
+use datafusion::common::tree_node::{Transformed, TreeNode as _, TreeNodeRecursion};
 use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::utils::{conjunction, split_conjunction};
 use datafusion::logical_expr::{
     Aggregate, Distinct, Expr, Filter, LogicalPlan, Operator, SkipType, ident,
 };
 
-use super::rewrite::{columns, project};
+use super::rewrite::{columns, edit_up, project};
 use super::subqueries::nested;
 use super::unsupported;
 
@@ -93,6 +94,32 @@ pub(super) fn project_keys(aggregate: &mut Aggregate) -> PlanResult<bool> {
     let input = project([columns(&input), keys].concat(), input)?;
     aggregate.input = filtered(correlated, input)?;
     Ok(true)
+}
+
+/// Gives a unique name to each column of a correlated condition that shares its name with another.
+///
+/// DataFusion joins on these columns without their table names, and would take the other column.
+pub(super) fn rename_namesakes(mut filter: Filter) -> PlanResult<Transformed<LogicalPlan>> {
+    let schema = Arc::clone(filter.input.schema());
+    let mut renamed = BTreeMap::new();
+    if filter.predicate.contains_outer() {
+        edit_up(&mut filter.predicate, &mut |part| {
+            let Expr::Column(column) = part else { return Ok(false) };
+            if schema.fields_with_unqualified_name(&column.name).len() < 2 {
+                return Ok(false);
+            }
+            let name = format!("__{}", column.flat_name());
+            let original = std::mem::replace(part, ident(&name));
+            renamed.insert(name.clone(), original.alias(name));
+            Ok(true)
+        })?;
+    }
+    let is_changed = !renamed.is_empty();
+    if is_changed {
+        let exprs = columns(&filter.input).into_iter().chain(renamed.into_values()).collect();
+        filter.input = project(exprs, filter.input)?;
+    }
+    Ok(Transformed::new_transformed(LogicalPlan::Filter(filter), is_changed))
 }
 
 fn filtered(conditions: Vec<Expr>, input: Arc<LogicalPlan>) -> PlanResult<Arc<LogicalPlan>> {

@@ -110,6 +110,7 @@ impl<F: Function> ScalarUDFImpl for Udf<F> {
         }
         let result = self.function.evaluate(&ColumnarValue::values_to_arrays(&args.args)?)?;
         Ok(match args.args.iter().all(|arg| matches!(arg, ColumnarValue::Scalar(_))) {
+            true if args.number_rows == 0 => ColumnarValue::Array(result.slice(0, 0)),
             true => ColumnarValue::Scalar(ScalarValue::try_from_array(&result, 0)?),
             false => ColumnarValue::Array(result),
         })

@@ -72,6 +72,7 @@ fn guard_node(plan: LogicalPlan, schema: &DFSchema) -> PlanResult<Transformed<Lo
             let is_changed = keys::keys(exprs.map(unaliased), schema)?;
             Ok(Transformed::new_transformed(LogicalPlan::Sort(sort), is_changed))
         }
+        LogicalPlan::Filter(filter) => correlation::rename_namesakes(filter),
         LogicalPlan::Aggregate(mut aggregate) => {
             let is_changed = correlation::project_keys(&mut aggregate)?;
             let mut guarded = keys::guard_groups(aggregate)?;

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use datafusion::arrow::array::{ArrayRef, AsArray as _};
 use datafusion::arrow::compute::cast;
 use datafusion::arrow::compute::kernels::numeric::neg;
-use datafusion::arrow::datatypes::{DataType, Int64Type};
+use datafusion::arrow::datatypes::{DataType, Decimal128Type, DecimalType as _, Int64Type};
+use datafusion::arrow::error::ArrowError;
 use datafusion::common::DFSchema;
 use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::{Expr, ExprSchemable as _, lit, when};
@@ -22,6 +23,22 @@ pub(super) fn guard(expr: &mut Expr, schema: &DFSchema) -> PlanResult<bool> {
             }
             *expr = std::mem::take(value.as_mut());
             Negated.apply(expr).map(|()| true)
+        }
+        Expr::BinaryExpr(binary) if binary.op.is_numerical_operators() => {
+            let may_overflow = matches!(type_of(expr, schema), DataType::Decimal128(38, _));
+            if may_overflow {
+                WithinPrecision.apply(expr)?;
+            }
+            Ok(may_overflow)
+        }
+        // They panic on a constant in a batch without rows, for which a `Function` gives an array.
+        Expr::ScalarFunction(call) if matches!(call.name(), "ceil" | "floor") => {
+            match &mut call.args[..] {
+                [value] if type_of(value, schema).is_decimal() => {
+                    WithinPrecision.apply(value).map(|()| true)
+                }
+                _ => Ok(false),
+            }
         }
         // An empty string is found between all characters. Replacing it by itself changes nothing.
         Expr::ScalarFunction(call) if call.name() == "replace" => {
@@ -60,6 +77,30 @@ impl Function for Cleared {
         let counts = cast(&args[0], &DataType::Int64)?;
         let cleared = counts.as_primitive::<Int64Type>().unary_opt::<_, Int64Type>(Some);
         Ok(cast(&cleared, args[0].data_type())?)
+    }
+}
+
+/// Refuses a decimal with 39 digits. It fits 128 bits, and Arrow prints it without the last one.
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct WithinPrecision;
+
+impl Function for WithinPrecision {
+    const NAME: &'static str = "within_precision";
+
+    fn result_type(&self, first: &DataType) -> DataType {
+        first.clone()
+    }
+
+    fn evaluate(&self, args: &[ArrayRef]) -> PlanResult<ArrayRef> {
+        let fits = |value: i128| Decimal128Type::is_valid_decimal_precision(value, 38);
+        if let Some(decimals) = args[0].as_primitive_opt::<Decimal128Type>()
+            && !decimals.values().iter().copied().all(fits)
+            && !decimals.iter().flatten().all(fits)
+        {
+            let message = format!("a result does not fit {}", args[0].data_type());
+            return Err(ArrowError::ArithmeticOverflow(message).into());
+        }
+        Ok(Arc::clone(&args[0]))
     }
 }
 

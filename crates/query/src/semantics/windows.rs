@@ -111,6 +111,9 @@ pub(super) fn guard(call: &mut WindowFunction, schema: &DFSchema) -> PlanResult<
                 .iter()
                 .any(|it| name.contains(it));
         call.fun = WindowFunctionDefinition::AggregateUDF(Guarded::around(aggregate, !keeps_rows));
+    } else if !params.window_frame.start_bound.is_unbounded() {
+        // DataFusion would take the results for ascending, and drop a sort by them.
+        call.fun = WindowFunctionDefinition::AggregateUDF(Guarded::around(aggregate, false));
     }
     Ok(true)
 }
