@@ -292,10 +292,13 @@ impl Node {
 mod tests {
     use super::*;
 
+    /// The members with other bytes, the sets of voters, and whether the leader adopts the bytes.
+    type Case = (&'static [u64], &'static [&'static [u64]], bool);
+
     #[test]
     fn the_leader_adopts_bytes_that_two_members_wrote_and_that_reach_a_majority_with_it() {
         let bytes = Fingerprint::of(&[7]);
-        let cases: [(&[u64], &[&[u64]], bool); 6] = [
+        let cases: [Case; 6] = [
             (&[2, 3], &[&[1, 2, 3]], true),
             (&[2], &[&[1, 2, 3]], false),
             (&[2, 3], &[&[1, 2, 3, 4, 5]], true),

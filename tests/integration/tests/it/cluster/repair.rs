@@ -367,7 +367,8 @@ async fn an_upload_that_has_lost_a_part_is_not_committed() {
     let mut appender = three.nodes[0].appender(numbered.clone(), "t", false);
     appender.push(many.clone()).await.expect("stages");
     // Outside the runtime it cannot abort its upload, like a writer that was killed.
-    std::thread::spawn(move || drop(appender)).join().expect("drops");
+    let dropping = alluvium_stdx::spawn::thread("drop", move || drop(appender));
+    dropping.expect("starts").join().expect("drops");
     let part = three.nodes[0].log(None, 8).await.expect("reads").into_iter();
     let part = { part }.rfind(|record| record.kind == "stage").expect("they fill an entry");
     check_same(&three.nodes, 30, (0..30).sum()).await;
