@@ -161,6 +161,20 @@ impl Cluster {
         self.nodes[at].daemon.as_ref().map(Daemon::errors).unwrap_or_default()
     }
 
+    /// Returns the resident memory of the node that has the most.
+    pub(crate) fn resident_bytes_max(&self) -> Result<u64> {
+        let mut running = self.nodes.iter().filter_map(|node| node.daemon.as_ref());
+        running.try_fold(0, |most, daemon| Ok(daemon.resident_bytes()?.max(most)))
+    }
+
+    /// Appends on a connection of its own, with a deadline of hours.
+    pub(crate) async fn long_append(&self, at: usize, append: &Append) -> Result<()> {
+        let mut request = tonic::Request::new(stream::iter(messages(append.clone(), None)));
+        request.set_timeout(limits::LOAD_MAX);
+        let channel = Channel::from_shared(self.url(at).to_owned())?.connect().await?;
+        Ok(LakeClient::new(channel).append(request).await.map(drop)?)
+    }
+
     pub(crate) fn kill(&mut self, at: usize) -> Result<()> {
         self.nodes[at].daemon.take().context("the node runs")?.kill()
     }
@@ -259,9 +273,10 @@ async fn open_session(lake: &mut LakeClient<Channel>) -> Result<u64> {
     Ok(answer.into_inner().session_id)
 }
 
-fn ask(lake: LakeClient<Channel>, sql: &'static str, level: Level) -> Work {
+pub(crate) fn ask(lake: LakeClient<Channel>, sql: &str, level: Level) -> Work {
+    let message = question(sql, level);
     Box::new(move || {
-        let (mut lake, message) = (lake.clone(), question(sql, level));
+        let (mut lake, message) = (lake.clone(), message.clone());
         Box::pin(async move {
             let mut answer = lake.query(message).await?.into_inner();
             while answer.message().await?.is_some() {}
@@ -290,22 +305,25 @@ pub(crate) struct Append {
 }
 
 fn append(lake: LakeClient<Channel>, session: Option<u64>, appends: &[Append]) -> Work {
-    use v1::append_request::Part;
     let (mut sequence, appends) = (0_u64, appends.to_vec());
     let mut turn = 0_usize;
     Box::new(move || {
         (sequence, turn) = (sequence + 1, (turn + 1) % appends.len());
-        let Append { name, streams } = appends[turn].clone();
-        let caller = Some(caller(session.map(|id| v1::Session { id, sequence })));
-        let target = v1::AppendTarget { caller, name: name.to_owned(), upsert: false };
-        let mut parts = vec![Part::Target(target)];
-        parts.extend(streams.into_iter().map(Part::ArrowStream));
-        let messages = parts.into_iter().map(|part| v1::AppendRequest { part: Some(part) });
+        let messages =
+            messages(appends[turn].clone(), session.map(|id| v1::Session { id, sequence }));
         let mut lake = lake.clone();
         Box::pin(async move { Ok(lake.append(stream::iter(messages)).await.map(drop)?) })
     })
 }
 
-fn caller(session: Option<v1::Session>) -> v1::Caller {
+fn messages(append: Append, session: Option<v1::Session>) -> Vec<v1::AppendRequest> {
+    use v1::append_request::Part;
+    let (caller, name) = (Some(caller(session)), append.name.to_owned());
+    let target = Part::Target(v1::AppendTarget { caller, name, upsert: false });
+    let parts = std::iter::once(target).chain(append.streams.into_iter().map(Part::ArrowStream));
+    parts.map(|part| v1::AppendRequest { part: Some(part) }).collect()
+}
+
+pub(crate) fn caller(session: Option<v1::Session>) -> v1::Caller {
     v1::Caller { actor: ACTOR.to_owned(), session, expected_index: None }
 }

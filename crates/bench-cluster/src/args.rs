@@ -32,6 +32,12 @@ pub(crate) struct Args {
     /// Mebibytes of rows that a new node takes over
     #[arg(long, default_value_t = 512, value_parser = clap::value_parser!(u64).range(128..))]
     pub(crate) snapshot_mib: u64,
+    /// Length of the soak
+    #[arg(long, default_value_t = 1_800, value_parser = clap::value_parser!(u64).range(6..))]
+    pub(crate) soak_seconds: u64,
+    /// Mebibytes of rows in the large load of the soak
+    #[arg(long, default_value_t = 10_240, value_parser = clap::value_parser!(u64).range(1..))]
+    pub(crate) load_mib: u64,
     /// Small sizes, one round: does it run, not how fast
     #[arg(long)]
     pub(crate) quick: bool,
@@ -48,6 +54,7 @@ impl Args {
     pub(crate) fn completed(mut self) -> Self {
         if self.quick {
             (self.rounds, self.millis, self.kills, self.snapshot_mib) = (1, 300, 1, 128);
+            (self.soak_seconds, self.load_mib) = (12, 80);
         }
         if self.benchmarks.is_empty() {
             self.benchmarks = Benchmark::ALL.to_vec();

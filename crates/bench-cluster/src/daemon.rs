@@ -51,6 +51,14 @@ impl Daemon {
         std::fs::read_to_string(&self.errors).unwrap_or_default()
     }
 
+    /// Returns its resident memory.
+    pub(crate) fn resident_bytes(&self) -> Result<u64> {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.child.id()))?;
+        let resident = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
+        let kibibytes = resident.context("a node has ended")?.trim().trim_end_matches(" kB");
+        Ok(kibibytes.parse::<u64>()? * 1024)
+    }
+
     /// Ends it at once, as a crash does.
     pub(crate) fn kill(&mut self) -> Result<()> {
         self.child.kill().context("kill a node")?;

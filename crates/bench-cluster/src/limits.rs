@@ -12,6 +12,8 @@ pub(crate) const READY_MAX: Duration = Duration::from_secs(60);
 pub(crate) const LOOK: Duration = Duration::from_millis(20);
 /// How long one call may last.
 pub(crate) const CALL_MAX: Duration = Duration::from_secs(30);
+/// How long the large load of the soak may last.
+pub(crate) const LOAD_MAX: Duration = Duration::from_secs(4 * 60 * 60);
 
 /// Bytes of the rows in one message: below what a server takes.
 pub(crate) const MESSAGE_ROWS_MAX: usize = 50_000;

@@ -13,6 +13,7 @@ mod contest;
 mod daemon;
 mod etcd;
 mod etcd_api;
+mod keyed;
 mod limits;
 mod report;
 mod rows;

@@ -50,6 +50,13 @@ pub(crate) fn of_values(values: &[Bytes]) -> Result<Bytes> {
     encode(&VALUE, vec![column])
 }
 
+/// Makes the stream of one row of the table of keys.
+pub(crate) fn account(id: i64, balance: i64) -> Result<Bytes> {
+    let column = |value| Arc::new(Int64Array::from(vec![value])) as ArrayRef;
+    let names = [("id", v1::Scalar::Int64), ("balance", v1::Scalar::Int64)];
+    encode(&names, vec![column(id), column(balance)])
+}
+
 /// Makes the streams of a batch of readings, each small enough for a message.
 pub(crate) fn readings(count: usize) -> Result<Vec<Bytes>> {
     let mut prng = Prng::from_seed(2);

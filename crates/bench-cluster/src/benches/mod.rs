@@ -6,8 +6,10 @@
 mod commits;
 mod failover;
 mod follower_reads;
+mod history;
 mod replicated_rows;
 mod snapshot;
+mod soak;
 
 use std::future::Future;
 use std::path::Path;
@@ -32,6 +34,10 @@ pub(crate) enum Benchmark {
     Reads,
     /// A new node that takes a snapshot
     Snapshot,
+    /// A read by key after a million upserts; runs only when it is named
+    History,
+    /// Half an hour of mixed work with a large load and a restart; runs only when it is named
+    Soak,
 }
 
 impl Benchmark {
@@ -46,6 +52,8 @@ impl Benchmark {
             Self::Failover => failover::run(args, scratch).await.map(one),
             Self::Reads => follower_reads::run(args, scratch).await.map(one),
             Self::Snapshot => snapshot::run(args, scratch).await.map(one),
+            Self::History => history::run(args, scratch).await.map(one),
+            Self::Soak => soak::run(args, scratch).await.map(one),
         }
     }
 }
