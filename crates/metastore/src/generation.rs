@@ -232,7 +232,11 @@ impl Generation {
         options.fill_cache(false);
         options.set_iterate_upper_bound(layout::TABLES_END);
         let mut iterator = snapshot.raw_iterator_opt(options);
-        iterator.seek(layout::TABLES_START);
+        // From the first key, so that a file with nothing but outdated records is checked too.
+        iterator.seek_to_first();
+        while iterator.key().is_some_and(|stored| stored < layout::TABLES_START) {
+            iterator.next();
+        }
         // Stored versions of a key descend.
         let mut versions: Vec<(VersionKey, Option<Vec<u8>>)> = Vec::new();
         while let Some((stored, value)) = iterator.item() {
