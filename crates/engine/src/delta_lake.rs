@@ -33,6 +33,8 @@ const LOOK_REST_MAX: Duration = Duration::from_secs(10);
 const TIDY_AGAIN: Duration = Duration::from_secs(300);
 /// How many times longer than a look the pause behind it is, and behind a table the rest of its dataset.
 const REST: u32 = 20;
+/// The longest pause after a table: one write that stalled must not leave readers behind for minutes.
+const REST_MAX: Duration = Duration::from_secs(20);
 /// How long the deletion of objects waits for a table that does not list them.
 const HELD_MAX: Duration = Duration::from_secs(60);
 
@@ -223,7 +225,9 @@ impl Writer {
             Ok(true) => took,
             Err(_) => took.max(nanos(LOOK_EVERY)),
         };
-        table.rests_until_ns = began.saturating_add(wrote.saturating_mul(u64::from(REST)));
+        let period =
+            wrote.saturating_mul(u64::from(REST)).min(took.saturating_add(nanos(REST_MAX)));
+        table.rests_until_ns = began.saturating_add(period);
         let failure = tried.err().map_or_else(String::new, |error| error_chain(&error));
         if !failure.is_empty() && failure != table.failure && !node.is_stopping() {
             tracing::info!(dataset = %key, failure, "other programs see an earlier state, will try again");

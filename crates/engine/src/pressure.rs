@@ -273,7 +273,11 @@ impl Node {
     /// Returns whether the log is over its backlog limit, and waiting for it to shrink is pointless.
     pub(crate) fn is_backlog_stuck(&self) -> bool {
         let behind_for = self.pressure().behind_for.load(Ordering::Relaxed);
-        let is_failing = || !self.jobs().failures().is_empty() || self.failed_task().is_some();
+        let is_failing = || {
+            !self.jobs().failures().is_empty()
+                || self.pressure().snapshot_failure().is_some()
+                || self.failed_task().is_some()
+        };
         self.pressure().is_behind() && (BEHIND_MEASUREMENTS_MAX <= behind_for || is_failing())
     }
 

@@ -77,7 +77,7 @@ async fn a_stalled_load_does_not_hold_the_log() {
     for _ in 0..40 {
         lake.node.append(&caller(), "other", vec![rows(0..ROWS, WIDTH)]).await.expect("is taken");
     }
-    assert_eq!(lake.files("state = 'staged'").await, 1);
+    lake.until("SELECT count(*) FROM system.files WHERE state = 'staged'", 1).await;
     assert_eq!(appender.finish().await.expect("commits").count, 137);
     assert_eq!(lake.number(COUNT).await, 137);
     lake.close().await;
