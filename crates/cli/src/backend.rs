@@ -9,7 +9,7 @@ use std::time::Duration;
 use alluvium_engine::{Caller, Config, Node, RegisterOptions, SqlOptions, TombstoneKeys};
 use alluvium_ingest::Reader;
 use alluvium_proto::v1;
-use alluvium_server::convert::{caller_to, change_to, field_to, options_from};
+use alluvium_server::convert::{caller_to, change_to, field_to};
 use alluvium_server::{replies, returned};
 use alluvium_types::{LogIndex, Schema, SchemaChange, SessionId};
 
@@ -143,7 +143,7 @@ impl Backend {
                 let options = RegisterOptions {
                     key_columns: schema.key_columns.clone(),
                     bucket: bucket.to_owned(),
-                    options: options_from(None)?,
+                    ..RegisterOptions::keyed(&[])
                 };
                 let arrow = alluvium_rows::to_arrow(schema);
                 let answer = node.register(caller, name, arrow, options).await?;

@@ -242,7 +242,6 @@ pub fn change_to(change: &SchemaChange) -> v1::SchemaChange {
 pub fn options_from(message: Option<v1::DatasetOptions>) -> Result<DatasetOptions, Error> {
     let message = message.unwrap_or_default();
     let mut options = DatasetOptions::standard();
-    options.recipe.writer_version = alluvium_types::Recipe::NEWEST_WRITER;
     options.seal_bytes = message.seal_bytes.unwrap_or(options.seal_bytes);
     options.seal_rows = message.seal_rows.unwrap_or(options.seal_rows);
     options.recipe.row_group_rows = message.row_group_rows.unwrap_or(options.recipe.row_group_rows);

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use alluvium_engine::{Caller, DEFAULT_BUCKET, Error, Node, RegisterOptions, SqlOptions};
 use alluvium_proto::v1;
-use alluvium_types::{ErrorKind, LogIndex, Schema};
+use alluvium_types::{ErrorKind, LogIndex, Recipe, Schema};
 use futures::Stream;
 use tonic::Status;
 
@@ -68,11 +68,12 @@ impl Calls {
         });
         let schema = Schema { fields: fields.collect(), key_columns: request.key_columns };
         schema.validate().map_err(|error| rows_status(&error.into()))?;
-        let options = RegisterOptions {
+        let mut options = RegisterOptions {
             key_columns: schema.key_columns.clone(),
             bucket: request.bucket.unwrap_or_else(|| DEFAULT_BUCKET.to_owned()),
             options: convert::options_from(request.options).map_err(|error| bad_message(&error))?,
         };
+        options.options.recipe.writer_version = Recipe::NEWEST_WRITER;
         let caller = convert::caller_from(request.caller);
         let arrow = alluvium_rows::to_arrow(&schema);
         let registered = self.node.register(&caller, &request.name, arrow, options).await;
