@@ -15,7 +15,6 @@ INSTANTS = {1082, 1114, 1184}
 
 INSTANT = re.compile(r"(\d{4,})-(\d\d)-(\d\d)(?: (\d\d:\d\d:[\d.]+))?(?:\+00)?( BC)?")
 BC_DATE = re.compile(r"(\d{4,})(-\d\d-\d\d) BC")
-FIVE_DIGIT_DATE = re.compile(r"\d{5}-\d\d-\d\d")
 DURATION = re.compile(
     r"(?:([-+]?\d+) years? ?)?(?:([-+]?\d+) mons? ?)?(?:([-+]?\d+) days? ?)?"
     r"(?:([-+]?)(\d+:\d\d:[\d.]+))?"
@@ -98,8 +97,6 @@ def _parse(text: str | None, oid: int) -> Value:
         # A date cast to text: Alluvium numbers these years as ISO 8601 does.
         year = int(match[1]) - 1
         return f"{'-' if year else ''}{year:04}{match[2]}"
-    if FIVE_DIGIT_DATE.fullmatch(text):
-        return f"+{text}"
     return text
 
 

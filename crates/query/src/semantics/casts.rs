@@ -3,7 +3,7 @@
 //! Arrow truncates where PostgreSQL rounds. The optimizer also moves a cast to the other side of a
 //! comparison, and pruning casts a file's bounds, whether or not the cast keeps values and order.
 
-use datafusion::arrow::array::{Array, ArrayRef, new_null_array};
+use datafusion::arrow::array::{Array, ArrayRef, AsArray as _, StringArray, new_null_array};
 use datafusion::arrow::compute::{can_cast_types, concat};
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::{DFSchema, ScalarValue};
@@ -77,6 +77,13 @@ fn keeps_values(from: &DataType, to: &DataType) -> bool {
     }
 }
 
+/// Removes the sign that Arrow writes before a year of five digits.
+fn without_plus(texts: &ArrayRef) -> PlanResult<ArrayRef> {
+    let plain = cast(texts, &DataType::Utf8)?;
+    let unsigned = plain.as_string::<i32>().iter().map(|text| Some(text?.trim_start_matches('+')));
+    Ok(cast(&unsigned.collect::<StringArray>(), texts.data_type())?)
+}
+
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Convert {
     to: DataType,
@@ -107,7 +114,14 @@ impl Function for Convert {
     }
 
     fn evaluate(&self, args: &[ArrayRef]) -> PlanResult<ArrayRef> {
-        if self.is_try { self.or_null(&args[0]) } else { Ok(cast(&args[0], &self.to)?) }
+        let converted =
+            if self.is_try { self.or_null(&args[0])? } else { cast(&args[0], &self.to)? };
+        match args[0].data_type() {
+            DataType::Date32 | DataType::Timestamp(..) if self.to.is_string() => {
+                without_plus(&converted)
+            }
+            _ => Ok(converted),
+        }
     }
 
     fn is_always_nullable(&self) -> bool {
