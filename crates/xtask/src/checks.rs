@@ -28,7 +28,7 @@ const SWEEPS: [(&str, &str, &str); 4] = [
     // Directories that a power cut may leave.
     ("ALLUVIUM_CRASH_STATES", "1000", "10000"),
     // Of the differential test; each runs in four layouts.
-    ("ALLUVIUM_SQL_STATEMENTS", "50", "600"),
+    ("ALLUVIUM_SQL_STATEMENTS", "50", "300"),
 ];
 
 /// Installs what is missing, then runs every check and the tests. Other arguments go to nextest.

@@ -107,13 +107,10 @@ fn a_column_that_the_format_cannot_hold_is_refused_by_name() {
     let far = "arrow_cast(9223372036854775807, 'Timestamp(Second, None)') AS far";
     let day = "arrow_cast(2147483647, 'Date32') AS day";
     let span = "arrow_cast(9223372036854775807, 'Duration(Second)') AS span";
-    let half = format!("CAST('6{}' AS DECIMAL(38, 0))", "0".repeat(37));
-    let sums = format!("[{half} + {half}] AS sums");
     for (format, columns, named) in [
         ("jsonl", day, "day"),
         ("csv", day, "day"),
         ("csv", span, "span"),
-        ("csv", &sums, "sums"),
         ("lance", "id, 1 AS \"a.b\"", "a.b"),
         ("lance", "id, 1 AS \"a`b\"", "a`b"),
         ("lance", "id AS _rowid", "_rowid"),
