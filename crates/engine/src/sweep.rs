@@ -18,7 +18,7 @@ pub(crate) async fn sweep(
 ) -> Result<(), Error> {
     let mut done: BTreeMap<DatasetKey, Vec<FileId>> = BTreeMap::new();
     let (mut failed, mut left) = (None, None);
-    // Read before the state is: what is given up afterwards is not looked for.
+    // Read before the state: files that are released later wait for the next run.
     let applied = node.applied();
     let everywhere = node.swept_everywhere();
     let sweepable = catalog::sweepable(node.view())?;
@@ -31,13 +31,13 @@ pub(crate) async fn sweep(
         }
         let is_given_up = everywhere.is_some_and(|everywhere| record.since <= everywhere);
         let deletes = match is_shared(node.view(), &record.bucket) {
-            // One that all members see is the leader's to delete, when every one of them has given it up and its state is
-            // known to be that of the others. Until then there is nothing to do here, and nothing more to wait for.
+            // Only the leader deletes a shared file, once every member has released it and the leader's digest
+            // matches theirs. Until then there is nothing to do or wait for here.
             true => is_given_up && may_delete_for_all(node, record.since),
             false => !node.replica().is_gone((dataset, file)),
         };
         if incomplete.contains(&dataset) {
-            // A file that is missing here is perhaps made of it.
+            // A missing file may have to be rebuilt from it.
             left = left.min(Some(record.since)).or(Some(record.since));
             if is_shared(node.view(), &record.bucket) {
                 failed = Some(Error::InputsMissing { file });
@@ -45,7 +45,7 @@ pub(crate) async fn sweep(
             continue;
         }
         if deletes && !node.is_unlisted(dataset, file, &record.bucket) {
-            // Other programs may read it; the table that comes without it wakes this task.
+            // External readers may use it; the first Delta version without it wakes this task.
             left = left.min(Some(record.since)).or(Some(record.since));
             continue;
         }
@@ -61,7 +61,7 @@ pub(crate) async fn sweep(
                     done.entry(dataset).or_default().push(file);
                 }
             }
-            // The others can go all the same.
+            // Continue with the other files.
             Err(error) => {
                 left = left.min(Some(record.since)).or(Some(record.since));
                 failed = Some(error);
@@ -79,7 +79,7 @@ pub(crate) async fn sweep(
     failed.map_or(Ok(()), Err)
 }
 
-/// Has the state forget files that no member has any more.
+/// Proposes to remove the records of files that every member has deleted.
 async fn tell_swept(node: &Node, done: BTreeMap<DatasetKey, Vec<FileId>>) -> Result<(), Error> {
     for (dataset, files) in done {
         for files in files.chunks(limits::SWEPT_FILES_MAX) {
@@ -90,13 +90,13 @@ async fn tell_swept(node: &Node, done: BTreeMap<DatasetKey, Vec<FileId>>) -> Res
     Ok(())
 }
 
-/// Says whether this node may delete what is the only copy: it leads, and its state was compared since the object was given up.
+/// Returns whether this node may delete the only copy: it leads, and digests were compared since the object was released.
 pub(crate) fn may_delete_for_all(node: &Node, since: LogIndex) -> bool {
     let is_compared = match node.cluster() {
         Some(_) if 1 < node.members().len() => {
             node.raft().agreed_at().is_some_and(|agreed| since <= agreed)
         }
-        // There is nobody to differ from.
+        // A single member has no digest to compare with.
         Some(_) | None => true,
     };
     is_compared && node.leads() && !node.raft().is_quarantined()

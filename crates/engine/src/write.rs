@@ -66,7 +66,7 @@ impl Node {
             // It may have been added by another member just now.
             self.linearizable().await?;
         }
-        // It decides the writer version.
+        // The cluster format decides the writer version.
         Box::pin(self.refresh_format()).await?;
         let command = Command::Register(self.register_of(name, &schema, options)?);
         let response = self.propose(caller, command, &[]).await?;
@@ -322,7 +322,7 @@ impl Node {
     }
 
     /// Proposes what only a leader decides; nothing when this node does not lead any more. It is never sent to another
-    /// one: whoever leads now decides for itself. The caller makes sure that the cluster format allows it.
+    /// one: the new leader decides for itself. The caller makes sure that the cluster format allows it.
     pub(crate) async fn propose_leading(
         &self,
         caller: &Caller,
