@@ -184,7 +184,8 @@ impl Root {
         let parents = below.parent().into_iter().flat_map(FsPath::components);
         for component in parents {
             dir.push(component);
-            if self.lock_dirs().contains(&dir) {
+            // A user may have deleted it, to have a Delta log rebuilt for example.
+            if self.lock_dirs().contains(&dir) && dir.is_dir() {
                 continue;
             }
             self.make_dir(&dir)?;
