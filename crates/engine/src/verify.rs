@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use alluvium_materialize::Damage;
-use alluvium_state_machine::{MetaStore, StoreError, catalog};
+use alluvium_state_machine::{StoreError, catalog};
 use alluvium_types::{DatasetKey, LogIndex, Rejection, Role};
 
 use crate::health::Corrupt;
@@ -16,8 +16,6 @@ use crate::scrub;
 use crate::tasks::blocking;
 use crate::{Error, VerifyReport};
 
-/// How often the digest is recomputed when entries are applied meanwhile.
-const DIGEST_TRIES_MAX: u32 = 8;
 /// How long `verify` waits for the data files that this member has yet to write or fetch.
 const FILES_WAIT_MAX: Duration = Duration::from_secs(30);
 
@@ -89,39 +87,27 @@ impl Node {
     }
 
     async fn verify_digest(&self, report: &mut VerifyReport) -> Result<(), Error> {
-        for _ in 0..DIGEST_TRIES_MAX {
-            let before = *self.raft().applied().borrow();
-            let store = Arc::clone(self.store());
-            let recomputed = blocking(move || store.recompute_digest()).await?;
-            let is_corrupt = recomputed != before.digest
-                && self.applied() == before.index
-                && self.is_metadata_corrupt().await?;
-            if !is_corrupt && self.applied() != before.index {
-                // Entries were applied while the store was read: the two belong to other states.
-                continue;
-            }
-            report.index = before.index;
-            report.digest_kept = before.digest.to_string();
-            report.digest_recomputed = recomputed.to_string();
-            if recomputed != before.digest {
-                let what = format!(
-                    "metadata: its digest is {recomputed}, entries up to {} made {}",
-                    before.index, before.digest
-                );
-                self.add_finding(report, Corrupt::Metadata, what);
-            }
-            return Ok(());
+        let store = Arc::clone(self.store());
+        let (index, kept, recomputed) = blocking(move || store.digests()).await?;
+        // The metadata may be ahead of the applied index for a moment.
+        self.wait_applied(index).await?;
+        report.index = index;
+        report.digest_kept = kept.to_string();
+        report.digest_recomputed = recomputed.to_string();
+        if recomputed != kept {
+            self.scrub_metadata().await?;
+            let what =
+                format!("metadata: its digest is {recomputed}, entries up to {index} made {kept}");
+            self.add_finding(report, Corrupt::Metadata, what);
         }
-        Err(Error::Contended { tries: DIGEST_TRIES_MAX })
+        Ok(())
     }
 
-    /// Confirms a digest mismatch on a consistent snapshot of the store. If it is real, the store
-    /// marks itself as corrupt, which makes the node rebuild it.
-    async fn is_metadata_corrupt(&self) -> Result<bool, Error> {
+    /// Makes a corrupt store mark itself as such, so that the node rebuilds it.
+    async fn scrub_metadata(&self) -> Result<(), Error> {
         let store = Arc::clone(self.store());
         match blocking(move || store.scrub(&mut scrub::unpaced)).await {
-            Ok(()) => Ok(false),
-            Err(StoreError::Corrupt { .. }) => Ok(true),
+            Ok(()) | Err(StoreError::Corrupt { .. }) => Ok(()),
             Err(error) => Err(error.into()),
         }
     }

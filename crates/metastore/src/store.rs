@@ -192,6 +192,15 @@ impl RocksStore {
         self.generation()?.scrub(&self.options, pace)
     }
 
+    /// Returns the applied index, the stored digest and the recomputed digest of one consistent
+    /// snapshot, so that they can be compared while entries are applied.
+    ///
+    /// # Errors
+    /// A local fault.
+    pub fn digests(&self) -> Result<(LogIndex, StateDigest, StateDigest), StoreError> {
+        digests(self.generation()?.as_ref())
+    }
+
     /// Imports, and tells of each step: the crash tests copy the directory there.
     pub(crate) fn import_in_steps(
         &self,
@@ -263,7 +272,7 @@ impl RocksStore {
         let flushed = generation.flush()?;
         generation.state().durable = flushed;
         step(ImportStep::Written);
-        let found = recompute(&generation)?;
+        let (_, _, found) = digests(&generation)?;
         if found != meta.digest && !Table::ALL.into_iter().any(is_lost_on_install) {
             let claimed = meta.digest;
             return Err(SnapshotError::Digest { claimed, found }.into());
@@ -357,13 +366,13 @@ fn index_of(applied: Option<AppliedEntry>) -> u64 {
     applied.map_or(0, |applied| applied.index.0)
 }
 
-fn recompute(generation: &Generation) -> Result<StateDigest, StoreError> {
+fn digests(generation: &Generation) -> Result<(LogIndex, StateDigest, StateDigest), StoreError> {
     let mut digest = StateDigest::default();
-    generation.for_each_version(&mut |at, value| {
+    let (raft, stored) = generation.for_each_version(&mut |at, value| {
         digest.add(at.table, &at.key, at.version, value);
         Ok(())
     })?;
-    Ok(digest)
+    Ok((LogIndex(index_of(raft.applied)), stored, digest))
 }
 
 impl View for RocksStore {
@@ -458,7 +467,7 @@ impl MetaStore for RocksStore {
     }
 
     fn recompute_digest(&self) -> Result<StateDigest, StoreError> {
-        recompute(self.generation()?.as_ref())
+        Ok(self.digests()?.2)
     }
 
     fn close(&self) {
