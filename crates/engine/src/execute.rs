@@ -169,8 +169,8 @@ impl Node {
     }
 
     /// Resolves a statement against the current catalog, again if an expiry overtakes it.
-    async fn plan_change(&self, text: &str) -> Result<(LogIndex, Change), Error> {
-        for _ in 0..TRIES_MAX {
+    pub(crate) async fn plan_change(&self, text: &str) -> Result<(LogIndex, Change), Error> {
+        loop {
             let at = self.linearizable().await?;
             let change = self.query().change(text, at, (&Arc::default(), &self.who().rights)).await;
             match change.map_err(|error| Error::from(error).overtaken_at(at)) {
@@ -178,7 +178,6 @@ impl Node {
                 change => return Ok((at, change?)),
             }
         }
-        Err(Error::Contended { tries: TRIES_MAX })
     }
 
     /// Says what values a statement takes, and what columns its answer has, without running it.
@@ -268,7 +267,8 @@ impl Node {
         name: &str,
         (rows, shared_keys): (&str, &str),
     ) -> Result<Written, Error> {
-        for _ in 0..TRIES_MAX {
+        let mut conflicts = 0;
+        while conflicts < TRIES_MAX {
             if let Some(written) = self.written_before(caller).await? {
                 return Ok(written);
             }
@@ -308,7 +308,10 @@ impl Node {
             match appender.finish().await {
                 // It changed since its rows were read: they are read again. The refusal of a number is its answer.
                 Err(Error::Rejected(Rejection::ExpectedIndex { .. }))
-                    if caller.expected_index.is_none() && caller.session.is_none() => {}
+                    if caller.expected_index.is_none() && caller.session.is_none() =>
+                {
+                    conflicts += 1
+                }
                 written => return written,
             }
         }

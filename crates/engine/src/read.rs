@@ -21,9 +21,6 @@ use crate::leases::Lease;
 use crate::node::Node;
 use crate::{DatasetInfo, Error, SqlOptions};
 
-/// How often a statement is planned when expiries keep overtaking it.
-const OVERTAKEN_TRIES_MAX: u32 = 16;
-
 /// The answer of a query, batch by batch. Dropping it cancels the query; so do its time limit and the node's
 /// shutdown, whether somebody reads on or not.
 pub struct QueryStream {
@@ -201,7 +198,8 @@ impl Node {
     /// What is wrong with the statement, a limit that was met, or damage that was found.
     pub async fn sql(&self, text: &str, options: SqlOptions) -> Result<QueryStream, Error> {
         let (mut newest, pending) = (self.read_index(&options).await?, Arc::default());
-        for _ in 1..OVERTAKEN_TRIES_MAX {
+        // Each further try follows another expiry, so this ends when they pause.
+        loop {
             match self.sql_at(text, newest, options.clone(), &pending).await {
                 Err(Error::Overtaken { floor, .. }) => {
                     self.wait_applied(floor).await?;
@@ -210,7 +208,6 @@ impl Node {
                 planned => return planned,
             }
         }
-        self.sql_at(text, newest, options, &pending).await
     }
 
     /// Runs a statement at the applied index `current`, unless the options name an earlier one, with

@@ -3,8 +3,6 @@
 //! It must not decide whether a view can be: the log does. Invariant: a key of hashes is drawn once for each definition, and leaves the
 //! node in the log alone.
 
-use std::sync::Arc;
-
 use alluvium_query::{Change, NewView};
 use alluvium_state_machine::catalog;
 use alluvium_types::{
@@ -77,8 +75,7 @@ impl Node {
                     if caller.expected_index.is_none() => {}
                 answer => return Ok(Written { index: answer?.index, count: 1 }),
             }
-            let at = self.linearizable().await?;
-            change = self.query().change(text, at, (&Arc::default(), &self.who().rights)).await?;
+            (_, change) = self.plan_change(text).await?;
         }
         Err(Error::Contended { tries: TRIES_MAX })
     }

@@ -100,7 +100,8 @@ impl Node {
         name: &str,
         predicate: &str,
     ) -> Result<Written, Error> {
-        for _ in 0..PREDICATE_TRIES_MAX {
+        let mut conflicts = 0;
+        while conflicts < PREDICATE_TRIES_MAX {
             let target = self.target(name).await?;
             if let Some(first) = self.recorded(caller).await? {
                 let asked = predicate_hash(target.record.dataset, predicate);
@@ -120,7 +121,10 @@ impl Node {
             let text = Some(predicate.to_owned());
             match self.tombstone_keys(&conditional, &target, blocks, text).await {
                 Err(Error::Rejected(Rejection::ExpectedIndex { .. }))
-                    if caller.expected_index.is_none() => {}
+                    if caller.expected_index.is_none() =>
+                {
+                    conflicts += 1
+                }
                 other => return other,
             }
         }

@@ -78,11 +78,16 @@ impl Node {
             let what = "RETURNING under a number of a session, whose answer must be the same again";
             return Err(alluvium_query::Error::NotSupported { what: what.to_owned() }.into());
         }
-        for _ in 0..TRIES_MAX {
+        let mut conflicts = 0;
+        while conflicts < TRIES_MAX {
             match Box::pin(self.try_returning(caller, (name, text), accepts)).await {
+                Err(Error::Overtaken { .. }) => {}
                 // The dataset changed since its rows were read: they are read again.
                 Err(Error::Rejected(Rejection::ExpectedIndex { .. }))
-                    if caller.expected_index.is_none() => {}
+                    if caller.expected_index.is_none() =>
+                {
+                    conflicts += 1
+                }
                 done => return done,
             }
         }

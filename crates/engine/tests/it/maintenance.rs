@@ -64,6 +64,7 @@ async fn statements_without_as_of_never_fail_beside_expiries() {
             assert_eq!(lake.number("SELECT count(*) FROM t a JOIN t b USING (id)").await, 10);
             lake.execute("DELETE FROM t WHERE id = 99").await;
             lake.execute("UPDATE t SET text = 'y' WHERE id = 99").await;
+            lake.execute("DELETE FROM t WHERE id = 99 RETURNING id").await;
         }
     };
     tokio::select! {
@@ -86,5 +87,24 @@ async fn a_transaction_that_an_expiry_overtook_is_told_to_retry() {
         assert!(error.is_before_the_log(), "{error}");
     }
     drop(transaction);
+    lake.close().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn verify_succeeds_while_entries_are_applied() {
+    let lake = Lake::open().await;
+    let write = async |id| lake.node.append(&caller(), "t", vec![rows(id..id + 1, 1)]).await;
+    for id in 0..200 {
+        write(id).await.expect("appends");
+    }
+    let writers =
+        futures::future::join_all((0..8).map(async |id| while write(id).await.is_ok() {}));
+    tokio::select! {
+        _ = writers => panic!("the writers failed"),
+        report = lake.node.verify() => {
+            let report = report.expect("verifies");
+            assert_eq!((report.damage, report.digest_kept), (Vec::new(), report.digest_recomputed));
+        }
+    }
     lake.close().await;
 }
