@@ -14,6 +14,7 @@ use tokio::sync::Notify;
 
 use crate::jobs::error_chain;
 use crate::node::Node;
+use crate::scheduler::Job;
 use crate::{Caller, Error, Reinstall};
 
 /// Entries after which replicas are compared, however little time has passed.
@@ -89,13 +90,18 @@ impl Node {
             }
             let entries = self.applied().0.saturating_sub(compared_at.0);
             let is_due = self.config().compare_every <= waited || ENTRIES_MAX <= entries;
-            if !is_due || !self.leads() || self.members().len() < 2 {
+            if !is_due {
                 continue;
             }
-            if let Err(error) = self.compare_once().await {
-                tracing::debug!(error = error_chain(&error), "replicas were not compared");
-            }
-            (waited, compared_at) = (Duration::ZERO, self.applied());
+            let work = async {
+                if self.members().len() < 2 {
+                    return Ok(());
+                }
+                let compared = self.compare_once().await;
+                (waited, compared_at) = (Duration::ZERO, self.applied());
+                compared.map_err(|error| error_chain(&error))
+            };
+            self.run_job(Job::Digests, work).await;
         }
     }
 
@@ -106,6 +112,7 @@ impl Node {
         let judged = tokio::time::timeout(ANSWERS_MAX, self.verdict(point)).await;
         if let Ok(verdict) = judged {
             self.digests().note_undecided(None);
+            self.note_progress(Job::Digests, format!("compared at index {point}"));
             self.propose(&caller, Command::Checkpoint(verdict), &[]).await?;
             return Ok(());
         }

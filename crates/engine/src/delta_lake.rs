@@ -20,6 +20,7 @@ use crate::Error;
 use crate::buckets::is_shared;
 use crate::jobs::error_chain;
 use crate::node::Node;
+use crate::scheduler::Job;
 
 mod table;
 mod verify;
@@ -137,13 +138,13 @@ async fn run(node: Node, mut shutdown: watch::Receiver<bool>) {
     let mut writer = Writer::default();
     while !*shutdown.borrow() {
         let began = node.clock().monotonic_ns();
-        let wrote_ns = match catalog::list(node.view(), LogIndex::MAX) {
-            Ok(datasets) => writer.look(&node, &datasets).await,
-            Err(error) => {
-                tracing::error!(error = error_chain(&error), "list datasets");
-                0
-            }
+        let mut wrote_ns = 0;
+        let work = async {
+            let datasets = catalog::list(node.view(), LogIndex::MAX);
+            wrote_ns = writer.look(&node, &datasets.map_err(|error| error_chain(&error))?).await;
+            writer.report(&node)
         };
+        node.run_job(Job::Delta, work).await;
         // Tables have rests of their own.
         let looked = node.clock().monotonic_ns().saturating_sub(began).saturating_sub(wrote_ns);
         let rest = Duration::from_nanos(looked).saturating_mul(REST);
@@ -168,6 +169,15 @@ struct Writer {
 }
 
 impl Writer {
+    /// Records the job's progress. Fails if a table could not be written twice in a row: a single
+    /// failure is normal during a leader change.
+    fn report(&self, node: &Node) -> Result<(), String> {
+        let failing: Vec<&Written> = self.tables.values().filter(|it| 1 < it.failures).collect();
+        let progress = format!("{} tables, {} failing", self.tables.len(), failing.len());
+        node.note_progress(Job::Delta, progress);
+        failing.first().map_or(Ok(()), |table| Err(table.failure.clone()))
+    }
+
     /// Looks at all datasets; returns how long the writing of tables took.
     async fn look(&mut self, node: &Node, datasets: &[DatasetRecord]) -> u64 {
         let mut wrote_ns = 0_u64;
@@ -220,6 +230,7 @@ impl Writer {
         }
         let tried = node.show(dataset, table).await;
         let took = node.clock().monotonic_ns().saturating_sub(began);
+        table.failures = if tried.is_err() { table.failures.saturating_add(1) } else { 0 };
         let wrote = match &tried {
             Ok(false) => return 0,
             Ok(true) => took,

@@ -254,7 +254,7 @@ pub enum Error {
         members: Vec<u64>,
     },
     /// No job of that name can be paused.
-    #[error("job {job:?} cannot be paused; seal, compact, expire and scrub can")]
+    #[error("job {job:?} cannot be paused; seal, compact, expire, scrub, delta and rescue can")]
     NotPausable {
         /// The name.
         job: String,

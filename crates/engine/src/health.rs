@@ -39,7 +39,7 @@ pub(crate) fn start(node: &Node) {
             _ = stopping.wait_for(|stopping| *stopping) => {}
         }
     };
-    node.tasks().background("recheck", recheck.boxed());
+    node.tasks().when_idle("recheck", recheck.boxed());
     let (own, mut stopping) = (node.clone(), node.stopping());
     let poll = async move {
         let Some(cluster) = own.cluster() else { return };

@@ -19,6 +19,7 @@ use tokio::sync::{Notify, watch};
 use crate::buckets::is_shared;
 use crate::delta_lake::DeltaLakeTables;
 use crate::node::Node;
+use crate::scheduler::Job;
 use crate::sweep::sweep;
 use crate::{Caller, Error};
 
@@ -82,6 +83,11 @@ impl Jobs {
     pub(crate) fn failures(&self) -> Vec<((DatasetKey, FileId), Failure)> {
         let failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
         failures.iter().map(|(key, failure)| (*key, failure.clone())).collect()
+    }
+
+    fn first_failure(&self) -> Option<String> {
+        let of_file = self.failures().into_iter().next().map(|(_, failure)| failure);
+        of_file.or_else(|| self.sweep_failure()).map(|failure| failure.reason)
     }
 
     /// Returns a receiver that changes after every round of jobs.
@@ -158,7 +164,13 @@ pub(crate) async fn run(node: Node, mut shutdown: watch::Receiver<bool>) {
     // What a member applies before it has caught up may be long past: files would be made that the state has forgotten.
     node.until_caught_up().await;
     while !*shutdown.borrow() {
-        let failed = round(&node).await;
+        let mut failed = false;
+        let work = async {
+            let outcome = round(&node).await;
+            failed = outcome != Ok(false);
+            outcome.and_then(|_| node.jobs().first_failure().map_or(Ok(()), Err))
+        };
+        node.run_job(Job::Files, Box::pin(work)).await;
         node.jobs().round_ended();
         let pause = async {
             match failed {
@@ -177,11 +189,11 @@ pub(crate) async fn run(node: Node, mut shutdown: watch::Receiver<bool>) {
     }
 }
 
-/// Does every job that the state lists; says whether one failed.
-async fn round(node: &Node) -> bool {
+/// Does every job that the state lists. Returns whether one must be retried.
+async fn round(node: &Node) -> Result<bool, String> {
     if node.raft().is_quarantined() {
         // Nothing is made or deleted by a state that is known to be wrong.
-        return false;
+        return Ok(false);
     }
     let planned = catalog::planned(node.view()).map_err(Error::from);
     let planned = match planned {
@@ -189,7 +201,7 @@ async fn round(node: &Node) -> bool {
         Err(error) => {
             let error = error_chain(&error);
             tracing::error!(error, "the files that are due cannot be listed, will try again");
-            return true;
+            return Err(error);
         }
     };
     if node.cluster().is_none() {
@@ -197,6 +209,8 @@ async fn round(node: &Node) -> bool {
         node.jobs().keep_failures(|key| planned.contains(key));
     }
     let (seals, compactions) = seals_first(node, planned);
+    let due = format!("{} seals and {} compactions due", seals.len(), compactions.len());
+    node.note_progress(Job::Files, due);
     let mut failed = make_files(node, seals).await;
     // What is applied after this is not known to be complete.
     let seen = node.applied();
@@ -207,7 +221,7 @@ async fn round(node: &Node) -> bool {
         Err(error) => {
             let error = error_chain(&error);
             tracing::warn!(error, "the files of this node could not be completed, will try again");
-            return true;
+            return Err(error);
         }
     };
     failed |= !incomplete.is_empty();
@@ -228,7 +242,7 @@ async fn round(node: &Node) -> bool {
         node.jobs().wake();
     }
     if node.is_stopping() {
-        return false;
+        return Ok(false);
     }
     let swept = sweep(node, &incomplete, seen).await;
     if let Err(error) = &swept
@@ -238,7 +252,7 @@ async fn round(node: &Node) -> bool {
     }
     failed |= swept.is_err();
     node.jobs().swept(swept.err());
-    failed
+    Ok(failed)
 }
 
 /// Makes planned files; says whether one failed.

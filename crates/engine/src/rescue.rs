@@ -20,6 +20,7 @@ use tokio::sync::watch;
 use crate::jobs::error_chain;
 use crate::leftovers::Sweeps;
 use crate::node::Node;
+use crate::scheduler::Job;
 use crate::{Caller, Error, Written, blobs, pieces};
 
 /// How long copies rest at least between two looks at the state.
@@ -72,8 +73,12 @@ pub(crate) async fn run(node: Node, mut shutdown: watch::Receiver<bool>) {
     while !node.is_stopping() {
         rounds.mark_unchanged();
         let began = node.clock().monotonic_ns();
-        let looked = node.unless_stopping(Box::pin(copier.look(&node))).await;
-        copier.note(&node, looked.err());
+        let work = async {
+            let looked = node.unless_stopping(Box::pin(copier.look(&node))).await;
+            copier.note(&node, looked.err());
+            copier.problem.clone().map_or(Ok(()), Err)
+        };
+        node.run_job(Job::Rescue, work).await;
         let now = node.clock().monotonic_ns();
         Box::pin(sweeps.run(&node)).await;
         // A state that takes long to compare is compared rarely.
@@ -183,6 +188,8 @@ impl Copier {
         };
         let behind_ns = self.behind_since_ns.map_or(0, |since| now.saturating_sub(since));
         let (behind_ms, problem) = (behind_ns / NS_PER_MS, self.problem.clone());
+        let progress = format!("{} of {} objects have no copy", copies.missing, copies.objects);
+        node.note_progress(Job::Rescue, progress);
         node.buckets().note_copies(Some(Copies { behind_ms, problem, ..copies.clone() }));
     }
 }

@@ -3,6 +3,9 @@
 //! A cluster job runs only on the leader, and acts only through commands that it proposes as the
 //! leader. It keeps no state that matters outside the log, so a new leader continues the work and
 //! repeats none.
+//!
+//! A job that runs on a timer implements [`Periodic`]. One that is woken by the log has a loop of
+//! its own, which calls [`Node::run_job`].
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -39,10 +42,14 @@ pub(crate) enum Job {
     Log,
     Caches,
     Scrub,
+    Files,
+    Delta,
+    Rescue,
+    Digests,
 }
 
 impl Job {
-    const ALL: [Self; 8] = [
+    const ALL: [Self; 12] = [
         Self::Seal,
         Self::Compact,
         Self::Expire,
@@ -51,9 +58,13 @@ impl Job {
         Self::Log,
         Self::Caches,
         Self::Scrub,
+        Self::Files,
+        Self::Delta,
+        Self::Rescue,
+        Self::Digests,
     ];
 
-    fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Seal => "seal",
             Self::Compact => "compact",
@@ -63,16 +74,23 @@ impl Job {
             Self::Log => "log",
             Self::Caches => "caches",
             Self::Scrub => "scrub",
+            Self::Files => "files",
+            Self::Delta => "delta",
+            Self::Rescue => "rescue",
+            Self::Digests => "digests",
         }
     }
 
     fn is_of_cluster(self) -> bool {
-        matches!(self, Self::Seal | Self::Compact | Self::Expire | Self::Uploads)
+        matches!(self, Self::Seal | Self::Compact | Self::Expire | Self::Uploads | Self::Digests)
     }
 
     /// Without the others, writes would stop or memory would grow.
     fn can_pause(self) -> bool {
-        matches!(self, Self::Seal | Self::Compact | Self::Expire | Self::Scrub)
+        matches!(
+            self,
+            Self::Seal | Self::Compact | Self::Expire | Self::Scrub | Self::Delta | Self::Rescue
+        )
     }
 }
 
@@ -108,7 +126,7 @@ impl Board {
         Job::ALL.into_iter().map(report).collect()
     }
 
-    fn ended(&self, job: Job, outcome: Result<(), Error>, now_ms: u64) {
+    fn ended(&self, job: Job, outcome: Result<(), String>, now_ms: u64) {
         self.update(job, |report| {
             report.is_running = false;
             report.runs += 1;
@@ -116,10 +134,6 @@ impl Board {
                 (report.failures_in_a_row, report.last_success_ms) = (0, Some(now_ms));
                 return;
             };
-            let error = error_chain(&error);
-            if report.failures_in_a_row == 0 || report.last_error.as_ref() != Some(&error) {
-                tracing::warn!(job = job.name(), error, "a periodic job failed, will retry");
-            }
             report.failures += 1;
             report.failures_in_a_row += 1;
             report.last_error = Some(error);
@@ -137,7 +151,7 @@ pub(crate) fn start(node: &Node) {
     spawn(node, maintain::Progress::default());
     spawn(node, caches::Release);
     // Its reads must not delay anything else.
-    node.tasks().background("scrub", repeat(node.clone(), scrub::Passes::default()).boxed());
+    node.tasks().when_idle("scrub", repeat(node.clone(), scrub::Passes::default()).boxed());
 }
 
 fn spawn<P: Periodic>(node: &Node, work: P) {
@@ -161,21 +175,20 @@ async fn repeat<P: Periodic>(node: Node, mut work: P) {
     }
 }
 
+/// Runs a job, and logs a failure unless the run before had the same.
 async fn run_once<P: Periodic>(node: &Node, work: &mut P) {
-    let (job, board) = (P::JOB, node.board());
-    let decides = node.leads() && node.has_caught_up() && !node.raft().is_quarantined();
-    let is_paused = catalog::is_paused(node.view(), job.name()).map_err(Error::from);
-    if (job.is_of_cluster() && !decides) || matches!(is_paused, Ok(true)) {
-        return board.update(job, |report| report.failures_in_a_row = 0);
-    }
-    board.update(job, |report| report.is_running = true);
-    let outcome = match is_paused {
-        Ok(_) => work.run(node).await,
-        Err(error) => Err(error),
+    let logged = async {
+        let Err(error) = work.run(node).await else { return Ok(()) };
+        let error = error_chain(&error);
+        let is_new = |report: &mut JobReport| {
+            report.failures_in_a_row == 0 || report.last_error.as_ref() != Some(&error)
+        };
+        if node.board().update(P::JOB, is_new) && !node.is_stopping() {
+            tracing::warn!(job = P::JOB.name(), error, "a periodic job failed, will try again");
+        }
+        Err(error)
     };
-    if !node.is_stopping() {
-        board.ended(job, outcome, node.clock().wall_ms());
-    }
+    node.run_job(P::JOB, logged).await;
 }
 
 impl Periodic for maintain::Progress {
@@ -191,8 +204,8 @@ impl Periodic for maintain::Progress {
 }
 
 impl Node {
-    /// Pauses or resumes a periodic job on all members: `seal`, `compact`, `expire` or `scrub`.
-    /// Work that has begun is finished.
+    /// Pauses or resumes a periodic job on all members: `seal`, `compact`, `expire`, `scrub`,
+    /// `delta` or `rescue`. Work that has begun is finished.
     ///
     /// # Errors
     /// [`Error::NotPausable`] for any other name; [`Error::FormatTooOld`] during an upgrade.
@@ -209,6 +222,27 @@ impl Node {
         let command = Maintenance::PauseJob { job: job.to_owned(), is_paused };
         let index = self.propose(caller, Command::Maintenance(command), &[]).await?.index;
         Ok(Written { index, count: 1 })
+    }
+
+    /// Runs `work` as one run of a job and records the outcome, unless the job is paused or belongs
+    /// to another node.
+    pub(crate) async fn run_job(&self, job: Job, work: impl Future<Output = Result<(), String>>) {
+        let decides = self.leads() && self.has_caught_up() && !self.raft().is_quarantined();
+        let is_paused = match job.can_pause() {
+            true => catalog::is_paused(self.view(), job.name()),
+            false => Ok(false),
+        };
+        if (job.is_of_cluster() && !decides) || matches!(is_paused, Ok(true)) {
+            return self.board().update(job, |report| report.failures_in_a_row = 0);
+        }
+        self.board().update(job, |report| report.is_running = true);
+        let outcome = match is_paused {
+            Ok(_) => work.await,
+            Err(error) => Err(error_chain(&error)),
+        };
+        if !self.is_stopping() {
+            self.board().ended(job, outcome, self.clock().wall_ms());
+        }
     }
 
     pub(crate) fn job_reports(&self) -> Vec<JobReport> {

@@ -115,12 +115,22 @@ impl Spawner for Tasks {
 }
 
 impl Tasks {
-    /// Runs a future on a thread of its own, behind every other thread of the machine: for work on bytes
-    /// that nobody may have to wait for.
+    /// Runs file work that writers or readers wait for on a thread of its own, at the priority of
+    /// queries.
     pub(crate) fn background(&self, name: &'static str, future: BoxFuture<'static, ()>) {
+        self.thread(name, StandBack::Some, future);
+    }
+
+    /// Runs a future on a thread of its own at the lowest priority: for checks that nothing waits
+    /// for.
+    pub(crate) fn when_idle(&self, name: &'static str, future: BoxFuture<'static, ()>) {
+        self.thread(name, StandBack::Most, future);
+    }
+
+    fn thread(&self, name: &'static str, priority: StandBack, future: BoxFuture<'static, ()>) {
         let (ended, end) = tokio::sync::oneshot::channel::<()>();
         let started = spawn::thread(name, move || {
-            stand_back(StandBack::Most);
+            stand_back(priority);
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
             runtime.expect("a runtime needs a few file descriptors").block_on(future);
             // An error means that the node's runtime has ended already.

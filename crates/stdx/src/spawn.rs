@@ -90,9 +90,9 @@ pub fn side_by_side<I: Send, T: Send>(
 /// How far a thread stands back behind others, as nice(2) counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StandBack {
-    /// Behind consensus and its callers: for queries.
+    /// Behind consensus and its callers: for queries and materialization.
     Some,
-    /// Behind every other thread: for materialization. Not the idle class: an idle thread may starve for ever.
+    /// Behind every other thread: for the scrub. Not the idle class: an idle thread may starve for ever.
     Most,
 }
 

@@ -87,3 +87,19 @@ async fn readyz_returns_503_while_writes_are_refused() {
     assert!(!response.contains(&lake.dir()), "{response}");
     assert!(get(address(&lake), "/livez").starts_with("HTTP/1.1 200"));
 }
+
+#[test]
+fn files_are_written_at_the_priority_of_queries_and_the_scrub_runs_below_it() {
+    let (lake, _) = Lake::served().with_cities();
+    lake.json(&["seal", "cities"]);
+    lake.cities();
+    let pid = &lake.server.as_ref().expect("it is served").announced["pid"];
+    let nice = |thread: &str| -> i32 {
+        let tasks = std::fs::read_dir(format!("/proc/{pid}/task")).expect("it runs");
+        let mut stats =
+            tasks.filter_map(|task| std::fs::read_to_string(task.ok()?.path().join("stat")).ok());
+        let stat = stats.find(|stat| stat.contains(&format!("({thread})"))).expect(thread);
+        stat.split(' ').nth(18).and_then(|field| field.parse().ok()).expect("a nice value")
+    };
+    assert_eq!((nice("jobs"), nice("scrub")), (nice("query"), 19));
+}

@@ -50,6 +50,8 @@ pub(super) struct Written {
     asked: (BTreeSet<FileId>, u32),
     /// The last failure, so that it is logged once.
     pub(super) failure: String,
+    /// Failures since the last success.
+    pub(super) failures: u32,
 }
 
 impl Written {
@@ -64,6 +66,7 @@ impl Written {
             compacts_from_ns: 0,
             asked: Default::default(),
             failure: String::new(),
+            failures: 0,
         }
     }
 

@@ -12,6 +12,7 @@ use super::alarm::{Alarm, AlarmKind, Notice, mebibytes};
 use crate::jobs::{Failure, error_chain};
 use crate::node::Node;
 use crate::pressure::snapshot_reserve;
+use crate::scheduler::Job;
 
 /// Consecutive failures of a periodic job that raise an alarm.
 const JOB_FAILURES_MIN: u64 = 3;
@@ -134,7 +135,10 @@ impl Node {
         };
         let mut alarms = Vec::new();
         for job in self.job_reports() {
-            if JOB_FAILURES_MIN <= job.failures_in_a_row {
+            // A data file that fails has an alarm below, which names its table.
+            let has_own_alarm = job.name == Job::Files.name()
+                && (!self.jobs().failures().is_empty() || self.jobs().sweep_failure().is_some());
+            if JOB_FAILURES_MIN <= job.failures_in_a_row && !has_own_alarm {
                 let summary = format!("the last {} runs failed", job.failures_in_a_row);
                 let error = job.last_error.as_deref().unwrap_or("no error was recorded");
                 alarms.push(failing(

@@ -40,6 +40,7 @@ mod membership;
 mod node;
 mod pressure;
 mod proposing;
+mod scheduler;
 mod store;
 mod tasks;
 
