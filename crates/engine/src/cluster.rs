@@ -203,6 +203,10 @@ impl Host for PeerHost {
         catalog::format(self.store.as_ref()).unwrap_or(FORMAT_VERSION).max(self.formats.raising())
     }
 
+    fn refuses_writes(&self) -> bool {
+        self.pressure.refuses_writes()
+    }
+
     fn reported(&self, node: u64, swept: LogIndex) {
         self.reports.told(node, swept);
         self.jobs.wake();

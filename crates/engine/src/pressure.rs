@@ -46,6 +46,8 @@ pub(crate) struct Pressure {
     snapshot_failure: Mutex<Option<String>>,
     /// The disk is slower than those of a majority.
     slow: AtomicBool,
+    /// The node had the alarm `writes_refused` at the last health poll.
+    refuses_writes: AtomicBool,
     /// Where the disk is measured.
     path: PathBuf,
     /// Bytes that must be free for rows to be accepted.
@@ -119,7 +121,16 @@ impl Pressure {
             unmeasured: AtomicBool::new(false),
             snapshot_failure: Mutex::default(),
             slow: AtomicBool::new(false),
+            refuses_writes: AtomicBool::new(false),
         }
+    }
+
+    pub(crate) fn refuses_writes(&self) -> bool {
+        self.refuses_writes.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn note_refuses_writes(&self, refuses: bool) {
+        self.refuses_writes.store(refuses, Ordering::Relaxed);
     }
 
     /// Records what the maintenance loop measured.

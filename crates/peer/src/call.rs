@@ -190,6 +190,13 @@ impl PeerCalls {
         matches!(answered, Ok(Ok(reply)) if reply.get_ref().is_quarantined)
     }
 
+    /// Returns whether a member reports in time that it refuses writes.
+    pub async fn refuses_writes(&self, member: &LeaderHint, within: Duration) -> bool {
+        let Ok(mut wire) = self.peers.connect(member.node, &member.address) else { return false };
+        let reply = tokio::time::timeout(within, wire.progress(wire::ProgressRequest {})).await;
+        matches!(reply, Ok(Ok(reply)) if reply.get_ref().refuses_writes)
+    }
+
     /// Returns the newest entry format that a member reads, if it responds in time.
     pub async fn format(&self, member: &LeaderHint, within: Duration) -> Option<u16> {
         let mut wire = self.peers.connect(member.node, &member.address).ok()?;

@@ -41,6 +41,11 @@ pub trait Host: Send + Sync + 'static {
         alluvium_types::codec::BASE_FORMAT
     }
 
+    /// Returns whether this node refuses writes for a reason that needs an operator.
+    fn refuses_writes(&self) -> bool {
+        false
+    }
+
     /// Hears that a node deleted the objects that the state gave up at or below an index.
     fn reported(&self, node: u64, swept: LogIndex);
 

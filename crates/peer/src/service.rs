@@ -379,7 +379,8 @@ impl Peer for Service {
         let members = members.into_iter().map(member).collect();
         let is_quarantined = self.node.is_quarantined();
         let format = alluvium_types::codec::FORMAT_VERSION.into();
-        Ok(Response::new(wire::ProgressReply { members, is_quarantined, format }))
+        let refuses_writes = self.host.refuses_writes();
+        Ok(Response::new(wire::ProgressReply { members, is_quarantined, format, refuses_writes }))
     }
 
     async fn report(

@@ -1,7 +1,7 @@
 //! The alarms about the cluster: quorum, quarantine, lag and format versions.
 //!
 //! A background task polls the other members, so that a health check never waits for the network.
-//! An alarm about another member never makes this node unready.
+//! Of the alarms about another member, only a leader that refuses writes makes this node unready.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
@@ -36,6 +36,8 @@ struct Poll {
     progress: Vec<Progress>,
     /// The voters that reported being in quarantine.
     quarantined: BTreeSet<u64>,
+    /// The leader, if it reported that it refuses writes.
+    refusing: Option<u64>,
 }
 
 impl Peers {
@@ -48,18 +50,22 @@ impl Peers {
 pub(super) async fn poll(node: &Node, cluster: &Cluster) {
     let hint = |member: &Member| LeaderHint { node: member.node, address: member.address.clone() };
     loop {
+        node.pressure().note_refuses_writes(node.write_alarm().is_some());
         let mut others = node.members();
         others.retain(|member| member.votes && member.node != node.node_id());
-        let progress = async {
-            let leader = others.iter().find(|member| member.leads)?;
-            cluster.calls.progress(&hint(leader)).await.ok()
+        let leader = others.iter().find(|member| member.leads).map(hint);
+        let progress = async { cluster.calls.progress(leader.as_ref()?).await.ok() };
+        let refusing = async {
+            let leader = leader.as_ref()?;
+            cluster.calls.refuses_writes(leader, POLL_EVERY).await.then_some(leader.node)
         };
         let quarantined = others.iter().map(|member| async move {
             cluster.calls.is_quarantined(&hint(member), POLL_EVERY).await.then_some(member.node)
         });
-        let (progress, quarantined) = tokio::join!(progress, join_all(quarantined));
+        let (progress, refusing, quarantined) =
+            tokio::join!(progress, refusing, join_all(quarantined));
         let quarantined = quarantined.into_iter().flatten().collect();
-        let poll = Poll { progress: progress.unwrap_or_default(), quarantined };
+        let poll = Poll { progress: progress.unwrap_or_default(), quarantined, refusing };
         *node.monitor().peers.0.lock().unwrap_or_else(PoisonError::into_inner) = poll;
         tokio::time::sleep(POLL_EVERY).await;
     }
@@ -69,7 +75,7 @@ impl Node {
     /// Returns the alarms about this node's own place in the cluster. Each makes it unready.
     pub(super) fn membership_alarms(&self) -> Vec<Alarm> {
         let mut alarms = Vec::new();
-        let mut raise = |kind, object: String, message: &str, command| {
+        let mut raise = |kind, object: String, message: &str, command: &str| {
             alarms.push(Alarm::new(kind, object, message, command).blocking());
         };
         if let Some(reason) = self.quarantine() {
@@ -79,6 +85,12 @@ impl Node {
         if !self.has_leader() {
             let message = "no leader with a majority is known";
             raise(AlarmKind::NoQuorum, "cluster".to_owned(), message, CLUSTER_STATUS);
+        }
+        let refusing = self.monitor().peers.last().refusing;
+        if let Some(leader) = refusing.filter(|node| Some(*node) == self.raft().status().leader) {
+            let command = self.command_at(leader, "alluvium status");
+            let message = "the leader refuses writes";
+            raise(AlarmKind::WritesRefused, format!("node {leader}"), message, &command);
         }
         if !self.has_caught_up() {
             let message = "it has not applied everything that was acknowledged yet";

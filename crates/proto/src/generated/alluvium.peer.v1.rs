@@ -107,6 +107,9 @@ pub struct ProgressReply {
     /// The newest entry format that the answering node reads; zero stands for 7.
     #[prost(uint32, tag = "3")]
     pub format: u32,
+    /// Whether the answering node has the alarm `writes_refused`.
+    #[prost(bool, tag = "4")]
+    pub refuses_writes: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MemberProgress {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use alluvium_engine::health::{Alarm, AlarmKind};
 use alluvium_engine::prometheus_client::encoding::text::encode;
 use alluvium_engine::prometheus_client::registry::Registry;
-use alluvium_engine::{Config, Error, Identity, Machine, Node, RealMachine, SqlOptions};
+use alluvium_engine::{Config, DeltaLake, Error, Identity, Machine, Node, RealMachine, SqlOptions};
 use alluvium_stdx::{Clock, Prng, SystemClock};
 use alluvium_storage::{Bucket, BucketKind, DurableLocal};
 use alluvium_wal::Storage;
@@ -298,4 +298,46 @@ async fn a_lost_member_is_an_alarm_on_the_others_and_only_a_lost_majority_makes_
         until_healthy(node).await;
     }
     cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[expect(clippy::disallowed_methods, reason = "the test moves a directory away")]
+async fn followers_are_not_ready_while_their_leader_refuses_writes() {
+    let cluster = Three::start().await;
+    let path = cluster.members[0].path();
+    // The free space cannot be measured under the old name.
+    std::fs::rename(&path, path.with_extension("away")).expect("renames");
+    for follower in &cluster.nodes[1..] {
+        let alarm = raised(follower, AlarmKind::WritesRefused).await;
+        assert_eq!((alarm.object.as_str(), alarm.blocks_readiness), ("node 1", true));
+    }
+    std::fs::rename(path.with_extension("away"), &path).expect("renames");
+    for node in &cluster.nodes {
+        until("it is ready", async || node.unready().is_empty()).await;
+    }
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_delta_log_that_cannot_be_written_is_an_alarm_until_it_can() {
+    let dir = tempfile::tempdir().expect("temporary directory");
+    let (node, clock) =
+        single(Config { delta_lake: DeltaLake::Vectors, ..config(dir.path()) }).await;
+    node.pause_job(&caller(), "delta", true).await.expect("pauses");
+    node.seal(&caller(), "t").await.expect("seals");
+    let file = data_file(&dir.path().join("buckets/local/data")).expect("the table was sealed");
+    let obstacle = file.with_file_name("_delta_log");
+    std::fs::File::create_new(&obstacle).expect("the paused job has written nothing");
+    node.pause_job(&caller(), "delta", false).await.expect("resumes");
+    let has_alarm = |expected: bool| {
+        // Shortens the backoff.
+        clock.ahead_ns.fetch_add(100_000_000, Ordering::Relaxed);
+        find(&node, AlarmKind::JobFailing).is_some_and(|it| it.object == "job delta") == expected
+    };
+    until("the job fails", async || has_alarm(true)).await;
+    assert!(!metrics(&node).contains("job_failures_total{name=\"delta\"} 0\n"));
+    std::fs::remove_file(&obstacle).expect("removes");
+    until("the job succeeds", async || has_alarm(false)).await;
+    assert!(obstacle.is_dir());
+    node.shutdown().await.expect("stops");
 }
