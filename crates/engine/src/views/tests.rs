@@ -1,5 +1,7 @@
 //! A statement about a view, and a table that changes while it runs.
 
+use std::sync::Arc;
+
 use super::*;
 use crate::Config;
 
