@@ -10,7 +10,7 @@ use anyhow::Result;
 
 use crate::commands::{self, BENCH_PEERS};
 use crate::steps::Steps;
-use crate::{binary, child, deny, dist, jepsen, plants, python, setup};
+use crate::{binary, child, deny, dist, jepsen, plants, previous, python, setup};
 
 /// How much a run tests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -109,6 +109,9 @@ fn nextest(extent: Extent, python: &Path) -> Result<Command> {
     let mut tests =
         binary::dev_cargo(&["nextest", "run", "--profile", profile, "--no-tests=fail"])?;
     tests.env("ALLUVIUM_PYTHON", python);
+    if extent == Extent::All {
+        tests.env("ALLUVIUM_RELEASED_BINARY", previous::released()?);
+    }
     if std::env::var_os("NEXTEST_TEST_THREADS").is_none() {
         // More than there are cores: cluster tests mostly wait for timers and syncs.
         let cores = std::thread::available_parallelism()?.get();

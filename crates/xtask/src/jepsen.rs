@@ -12,7 +12,7 @@ use anyhow::{Context as _, Result, bail};
 
 use crate::binary::{CLI, release_cargo};
 use crate::checks::Extent;
-use crate::{child, setup, ui};
+use crate::{child, previous, setup, ui};
 
 const HARNESS: &str = "alluvium-jepsen";
 
@@ -69,7 +69,7 @@ pub(crate) fn run(args: &[String]) -> Result<ExitCode> {
     let says = |name: &str| args.iter().any(|arg| arg == name);
     let is_planted = says("--self-proof") || says("--plant");
     // First, because both builds leave their program under one name.
-    let previous = revision.map(|revision| build_previous(&revision)).transpose()?;
+    let previous = revision.map(|revision| previous::build(&revision)).transpose()?;
     let program = build(is_planted)?;
     let mut command = harness("release", Some(program.as_path()).filter(|_| !says("--binary")))?;
     if let Some(previous) = previous {
@@ -131,7 +131,7 @@ fn build(is_planted: bool) -> Result<PathBuf> {
 }
 
 /// Copies the program that was built last to a name of its own.
-fn keep(profile: &str, name: &str) -> Result<PathBuf> {
+pub(crate) fn keep(profile: &str, name: &str) -> Result<PathBuf> {
     let target = child::target_dir()?;
     let copy = kept(name)?;
     let built = target.join(profile).join("alluvium");
@@ -141,79 +141,10 @@ fn keep(profile: &str, name: &str) -> Result<PathBuf> {
     Ok(copy)
 }
 
-fn kept(name: &str) -> Result<PathBuf> {
+pub(crate) fn kept(name: &str) -> Result<PathBuf> {
     let dir = child::target_dir()?.join("jepsen");
     std::fs::create_dir_all(&dir).with_context(|| format!("make {}", dir.display()))?;
     Ok(dir.join(name))
-}
-
-/// Builds the program of an earlier revision, unless that was done before. It has a worktree of its own for as long as that
-/// takes, and the same target directory: libraries that both revisions have in the same version are compiled once.
-fn build_previous(revision: &str) -> Result<PathBuf> {
-    let commit = format!("{revision}^{{commit}}");
-    let named = ["rev-parse", "--verify", "--quiet", "--end-of-options", &commit];
-    let commit = child::output(git()?.args(named))
-        .with_context(|| format!("`{revision}` names no revision"))?;
-    let commit = commit.trim();
-    let name = format!("alluvium-{commit}");
-    let copy = kept(&name)?;
-    if copy.exists() {
-        return Ok(copy);
-    }
-    let tree = Worktree::add(kept("previous")?, commit)?;
-    tree.tell_apart(commit)?;
-    let mut build = release_cargo(&[CLI])?;
-    if !tree.path.join("crates/metastore/build.rs").exists() {
-        // That revision has no unity build, and may inherit the configuration that selects it.
-        build.env("ROCKSDB_COMPILE", "1");
-    }
-    child::run(build.current_dir(&tree.path))?;
-    keep("release", &name)
-}
-
-fn git() -> Result<Command> {
-    let mut git = Command::new("git");
-    git.current_dir(child::root()?);
-    Ok(git)
-}
-
-/// A checkout of an earlier revision. It is removed when it is dropped.
-struct Worktree {
-    path: PathBuf,
-}
-
-impl Worktree {
-    fn add(path: PathBuf, commit: &str) -> Result<Self> {
-        let tree = Self { path };
-        // What a run that was killed left.
-        tree.remove();
-        child::run(git()?.args(["worktree", "add", "--detach"]).arg(&tree.path).arg(commit))?;
-        Ok(tree)
-    }
-
-    /// Gives the crates of the revision a version of their own. Cargo knows those of two checkouts by nothing else: what it built
-    /// of this one would later pass for ours.
-    #[expect(clippy::disallowed_methods, reason = "the checkout is gone soon")]
-    fn tell_apart(&self, commit: &str) -> Result<()> {
-        let path = self.path.join("Cargo.toml");
-        let manifest = std::fs::read_to_string(&path).context("read the manifest")?;
-        let manifest = with_version_of(&manifest, commit)
-            .with_context(|| format!("{} has no version for all crates", path.display()))?;
-        std::fs::write(&path, manifest).context("write the manifest")
-    }
-
-    fn remove(&self) {
-        let removed = git()
-            .map(|mut git| git.args(["worktree", "remove", "--force"]).arg(&self.path).output());
-        // Where there is none, that is what was wanted; what stays is said by the next `add`.
-        drop(removed);
-    }
-}
-
-impl Drop for Worktree {
-    fn drop(&mut self) {
-        self.remove();
-    }
 }
 
 fn harness(profile: &str, program: Option<&Path>) -> Result<Command> {
@@ -251,17 +182,6 @@ fn judge(command: &mut Command) -> Result<()> {
     }
 }
 
-/// Returns a workspace's manifest whose crates have a version that names a commit.
-fn with_version_of(manifest: &str, commit: &str) -> Option<String> {
-    let (before, rest) = manifest.split_once("[workspace.package]")?;
-    let (fields, rest) = rest.split_once("\nversion = \"")?;
-    let (version, rest) = rest.split_once('"')?;
-    let is_own = !fields.contains("\n[");
-    is_own.then(|| {
-        format!("{before}[workspace.package]{fields}\nversion = \"{version}+{commit}\"{rest}")
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -284,21 +204,6 @@ mod tests {
         for heavy in HEAVY {
             assert!(program.contains(heavy) && !harness.contains(heavy), "{heavy}");
         }
-    }
-
-    #[test]
-    fn the_crates_of_an_earlier_revision_have_a_version_of_their_own() {
-        let manifest = |version: &str| {
-            format!(
-                "[workspace]\n[workspace.package]\nedition = \"2024\"\nversion = \"{version}\"\n[x]\n"
-            )
-        };
-        assert_eq!(with_version_of(&manifest("0.1.0"), "c0ffee"), Some(manifest("0.1.0+c0ffee")));
-        let other = "[workspace.package]\nedition = \"2024\"\n[x]\nversion = \"1\"\n";
-        assert_eq!(with_version_of(other, "c0ffee"), None);
-        let root = child::root().expect("a checkout").join("Cargo.toml");
-        let own = std::fs::read_to_string(root).expect("a manifest");
-        assert!(with_version_of(&own, "c0ffee").is_some_and(|text| text.contains("+c0ffee\"")));
     }
 
     #[test]

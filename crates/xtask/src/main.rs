@@ -15,6 +15,7 @@ mod jepsen;
 mod lexer;
 mod manifest;
 mod plants;
+mod previous;
 mod python;
 mod setup;
 mod source;

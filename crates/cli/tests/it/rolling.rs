@@ -1,7 +1,7 @@
 //! Every server of a cluster is restarted in turn while programs write and read: none of their calls fails.
 
 use std::io::{BufRead as _, BufReader};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
@@ -14,8 +14,11 @@ use arrow::datatypes::{DataType, Field, Int64Type, Schema};
 use futures::future::{join, join_all};
 
 use crate::cluster::send;
-use crate::support::{parse, program};
+use crate::support::{parse, program_at};
 
+mod slow;
+
+const CURRENT: &str = env!("CARGO_BIN_EXE_alluvium");
 const SERVERS: usize = 3;
 /// Writes between two restarts.
 const WRITES: i64 = 60;
@@ -24,17 +27,18 @@ const WRITES: i64 = 60;
 struct Member {
     listen: String,
     peer: String,
+    binary: PathBuf,
     child: Option<Child>,
 }
 
 impl Member {
-    fn new() -> Self {
+    fn new(binary: &Path) -> Self {
         let address = || free_address().to_string();
-        Self { listen: address(), peer: address(), child: None }
+        Self { listen: address(), peer: address(), binary: binary.to_owned(), child: None }
     }
 
     fn start(&mut self, root: &Path, number: usize, join: Option<&str>) {
-        let mut command = program(root);
+        let mut command = program_at(&self.binary, root);
         command.args(["serve", "--data-dir"]).arg(root.join(format!("node-{number}")));
         command.args(["--listen", &self.listen, "--peer", &self.peer]);
         if let Some(member) = join {
@@ -105,74 +109,112 @@ async fn whole(client: &Client) {
     }
 }
 
+/// Three servers with an empty table `t`.
+struct Cluster {
+    members: Vec<Member>,
+    operator: Client,
+    root: tempfile::TempDir,
+}
+
+impl Cluster {
+    async fn start(binary: &Path) -> Self {
+        let root = tempfile::tempdir().expect("temporary directory");
+        let mut members: Vec<Member> = (0..SERVERS).map(|_| Member::new(binary)).collect();
+        let first = members[0].peer.clone();
+        for (number, member) in members.iter_mut().enumerate() {
+            member.start(root.path(), number, (number > 0).then_some(first.as_str()));
+        }
+        let operator = connect(&members, "operator");
+        whole(&operator).await;
+        let schema = alluvium_client::from_arrow(rows(0).schema().as_ref(), &[]).expect("legal");
+        let (kept, options) = (RegisterOptions::default(), WriteOptions::default());
+        operator.register("t", &schema, kept, options).await.expect("registers");
+        Self { members, operator, root }
+    }
+
+    /// Restarts a member with the current binary, and waits until it has caught up.
+    async fn restart(&mut self, number: usize) {
+        let member = &mut self.members[number];
+        tokio::task::block_in_place(|| {
+            member.stop();
+            member.binary = CURRENT.into();
+            member.start(self.root.path(), number, None);
+        });
+        whole(&self.operator).await;
+    }
+
+    /// Runs `script` while four clients append to `t` and one reads it; then checks the rows.
+    async fn under_load(&mut self, script: impl AsyncFnOnce(&mut Self, &AtomicI64)) {
+        let (done, written) = (AtomicBool::new(false), AtomicI64::new(0));
+        let writers = (1..=4_i64).map(|writer| {
+            let client = connect(&self.members, &format!("writer-{writer}"));
+            let (done, written) = (&done, &written);
+            async move {
+                let mut count = 0;
+                while !done.load(Ordering::SeqCst) {
+                    let kept = Rows::kept(&[rows(writer * 1_000_000 + count)]).expect("fits");
+                    let appended = client.append("t", kept, WriteOptions::default()).await;
+                    appended.expect("no call fails for good, and none is left in doubt");
+                    count += 1;
+                    written.fetch_add(1, Ordering::SeqCst);
+                }
+            }
+        });
+        let (writers, client) = (join_all(writers), connect(&self.members, "reader"));
+        let reader = async {
+            let mut last = 0;
+            while !done.load(Ordering::SeqCst) {
+                let before = written.load(Ordering::SeqCst);
+                let (count, distinct) = total(&client).await;
+                assert_eq!(count, distinct, "a row is there twice");
+                assert!(before <= count && last <= count, "{count} rows after {before}, {last}");
+                last = count;
+            }
+        };
+        let scripted = async {
+            script(self, &written).await;
+            done.store(true, Ordering::SeqCst);
+        };
+        join(join(writers, reader), scripted).await;
+        let count = written.load(Ordering::SeqCst);
+        assert!(count >= WRITES * 3);
+        assert_eq!(total(&self.operator).await, (count, count));
+    }
+
+    async fn check_statuses(&self) {
+        let mut digests = Vec::new();
+        for (url, status) in self.operator.statuses().await {
+            let status = status.expect("it is there");
+            digests.push((status.applied, status.digest));
+            assert!(!url.is_empty() && status.job_errors.is_empty(), "{:?}", status.job_errors);
+        }
+        if digests.iter().all(|digest| digest.0 == digests[0].0) {
+            assert!(digests.iter().all(|digest| *digest == digests[0]), "{digests:?}");
+        }
+    }
+}
+
+fn connect(members: &[Member], name: &str) -> Client {
+    let urls: Vec<String> = members.iter().map(Member::url).collect();
+    Client::connect(&urls, Options::named(name)).expect("addresses")
+}
+
+async fn more_writes(written: &AtomicI64) {
+    let after = written.load(Ordering::SeqCst) + WRITES;
+    while written.load(Ordering::SeqCst) < after {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_rolling_restart_under_load_fails_no_call_of_a_client() {
-    let root = tempfile::tempdir().expect("temporary directory");
-    let mut members: Vec<Member> = (0..SERVERS).map(|_| Member::new()).collect();
-    let first = members[0].peer.clone();
-    for (number, member) in members.iter_mut().enumerate() {
-        member.start(root.path(), number, (number > 0).then_some(first.as_str()));
-    }
-    let urls: Vec<String> = members.iter().map(Member::url).collect();
-    let connect = |name: &str| Client::connect(&urls, Options::named(name)).expect("addresses");
-    let operator = connect("operator");
-    whole(&operator).await;
-    let schema = alluvium_client::from_arrow(rows(0).schema().as_ref(), &[]).expect("legal");
-    let kept = RegisterOptions::default();
-    let options = WriteOptions::default();
-    operator.register("t", &schema, kept, options).await.expect("registers");
-    let (done, written) = (AtomicBool::new(false), AtomicI64::new(0));
-    let writers = (1..=4_i64).map(|writer| {
-        let client = connect(&format!("writer-{writer}"));
-        let (done, written) = (&done, &written);
-        async move {
-            let mut count = 0;
-            while !done.load(Ordering::SeqCst) {
-                let batch = rows(writer * 1_000_000 + count);
-                let kept = Rows::kept(&[batch]).expect("fits");
-                let appended = client.append("t", kept, options).await;
-                appended.expect("no call fails for good, and none is left in doubt");
-                count += 1;
-                written.fetch_add(1, Ordering::SeqCst);
-            }
-        }
-    });
-    let reader = async {
-        let client = connect("reader");
-        let mut last = 0;
-        while !done.load(Ordering::SeqCst) {
-            let before = written.load(Ordering::SeqCst);
-            let (count, distinct) = total(&client).await;
-            assert_eq!(count, distinct, "a row is there twice");
-            assert!(before <= count && last <= count, "{count} rows after {before}, {last}");
-            last = count;
+    let mut cluster = Cluster::start(Path::new(CURRENT)).await;
+    let roll = async |cluster: &mut Cluster, written: &AtomicI64| {
+        for number in 0..SERVERS {
+            more_writes(written).await;
+            cluster.restart(number).await;
         }
     };
-    let rolling = async {
-        for (number, member) in members.iter_mut().enumerate() {
-            let after = written.load(Ordering::SeqCst) + WRITES;
-            while written.load(Ordering::SeqCst) < after {
-                tokio::time::sleep(Duration::from_millis(10)).await;
-            }
-            tokio::task::block_in_place(|| {
-                member.stop();
-                member.start(root.path(), number, None);
-            });
-            whole(&operator).await;
-        }
-        done.store(true, Ordering::SeqCst);
-    };
-    join(join(join_all(writers), reader), rolling).await;
-    let count = written.load(Ordering::SeqCst);
-    assert!(count >= WRITES * 3);
-    assert_eq!(total(&operator).await, (count, count));
-    let mut digests = Vec::new();
-    for (url, status) in operator.statuses().await {
-        let status = status.expect("it is there");
-        digests.push((status.applied, status.digest));
-        assert!(!url.is_empty() && status.job_errors.is_empty(), "{:?}", status.job_errors);
-    }
-    if digests.iter().all(|digest| digest.0 == digests[0].0) {
-        assert!(digests.iter().all(|digest| *digest == digests[0]), "{digests:?}");
-    }
+    cluster.under_load(roll).await;
+    cluster.check_statuses().await;
 }

@@ -39,7 +39,12 @@ pub(crate) fn cities() -> Value {
 
 /// Returns the program, which sees no setting of whoever runs the tests.
 pub(crate) fn program(home: &Path) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_alluvium"));
+    program_at(Path::new(env!("CARGO_BIN_EXE_alluvium")), home)
+}
+
+/// Returns the same for another binary.
+pub(crate) fn program_at(binary: &Path, home: &Path) -> Command {
+    let mut command = Command::new(binary);
     command.env_clear().env("HOME", home).env("USER", USER);
     // Every opening of a directory reads a whole segment, and the first one writes two.
     command.env("ALLUVIUM_SEGMENT_BYTES", "16MiB");
