@@ -161,6 +161,14 @@ impl LanceExporter {
             .collect()
     }
 
+    /// Fails every waiter, because the tables cannot be listed.
+    pub(super) fn fail_waiters(&self, waiters: &mut Vec<Waiter>, reason: &str) {
+        for waiter in waiters.drain(..) {
+            let table = waiter.table.map_or_else(|| "*".to_owned(), |key| self.cx.name_of(key));
+            waiter.answer(Some(&Behind { table, reason: reason.to_owned() }));
+        }
+    }
+
     /// Runs the job for as long as it is awaited. It may be cancelled at any point.
     pub(crate) async fn run(&self, mut job: LanceJob) {
         // What a member applies before it has caught up may be long past.
@@ -204,7 +212,12 @@ impl LanceJob {
             self.extend_deadline(exporter);
         }
         if !pass.has_run {
-            let enabled = exporter.directory.enabled().unwrap_or_default();
+            let enabled = match exporter.directory.enabled() {
+                Ok(enabled) => enabled,
+                Err(error) => {
+                    return exporter.fail_waiters(&mut self.waiters, &error_chain(&error));
+                }
+            };
             pass.failed = exporter.paused(Job::Lance, enabled.iter().map(|(it, _)| it.dataset));
         }
         let may_wait = exporter.cx.clock.monotonic_ns() < self.deadline_ns

@@ -90,7 +90,7 @@ impl Indexer {
             waiters.extend(new);
             let (began_ns, mut pass) = (cx.clock.monotonic_ns(), None);
             runner.run(Job::Index, Box::pin(self.poll(&mut attempts, &waiters, &mut pass))).await;
-            let pass = pass.unwrap_or_else(|| self.paused());
+            let pass = pass.unwrap_or_else(|| self.paused(&mut waiters));
             let is_done = |waiter: &mut Waiter| !pass.busy.iter().any(|key| waiter.awaits(*key));
             for waiter in waiters.extract_if(.., is_done) {
                 let behind = waiter.among(&pass.failed);
@@ -105,9 +105,12 @@ impl Indexer {
         }
     }
 
-    /// Returns the pass of a job that did not run.
-    fn paused(&self) -> Pass {
-        let indexed = catalog::all_indexes(self.lance.cx.view()).unwrap_or_default();
+    /// Returns the pass of a job that did not run. Fails the waiters if the metadata is unreadable.
+    fn paused(&self, waiters: &mut Vec<Waiter>) -> Pass {
+        let indexed = catalog::all_indexes(self.lance.cx.view()).unwrap_or_else(|error| {
+            self.lance.fail_waiters(waiters, &error_chain(&error));
+            Vec::new()
+        });
         let failed = self.lance.paused(Job::Index, indexed.into_iter().map(|(key, _)| key));
         Pass { busy: Vec::new(), failed }
     }
