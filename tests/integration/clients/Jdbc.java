@@ -74,7 +74,8 @@ public class Jdbc {
             PreparedStatement text = connection.prepareStatement("SELECT ?, id FROM j WHERE id = 1");
             text.setString(1, "x");
             expect(rows(text.executeQuery()), "x,1;");
-            expect(rows(catalog.getIndexInfo(null, null, "j", false, false)), "");
+            // The key is listed as an index that is not unique.
+            expect(rows(catalog.getIndexInfo(null, null, "j", false, false)), "null,public,j,t,null,j_pkey,3,1,id,A,0,0,;");
             if (!rows(catalog.getTypeInfo(), 1).contains("int8;")) {
                 throw new AssertionError("there is no int8");
             }
