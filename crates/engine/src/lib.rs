@@ -123,6 +123,7 @@ pub use {
         Setting, Spoken, bind, is_change, is_transactional, list_of, parameters, settings_within,
         statements,
     },
+    alluvium_query::{JobReport, QueryReport, Timings},
     alluvium_rows::cast::{cast, plain_decimal},
     alluvium_storage::patience::with_deadline,
     alluvium_storage::s3::open as open_s3,
@@ -136,7 +137,9 @@ pub use {
     integrity::offline::{
         Recovered, recover_directory, verify_directory, verify_directory_detailed,
     },
+    log::search::{LogFilter, LogPage},
     node::Node,
+    node::inspection::Counters,
     node::lance::Optimized,
     prometheus_client,
     runtime::ollama::Ollama,
@@ -146,6 +149,7 @@ pub use {
     sql::transaction::returning::Returned,
     sql::transaction::{Isolation, Savepoint, Transaction},
     tables::appender::Appender,
+    tables::listing::{FileSummary, Relation, TableDetails, TableFilter, TablePage},
     tables::types::{DatasetInfo, TombstoneKeys},
     tables::views::ViewInfo,
 };

@@ -16,6 +16,7 @@ use tonic::{Code, Status};
 use tracing::Instrument as _;
 
 use crate::limits;
+use crate::member_report::{MemberReport, checkpoint_to_wire};
 use crate::network::{Peers, Wire};
 
 /// A change of the membership.
@@ -184,11 +185,16 @@ impl PeerCalls {
         }
     }
 
-    /// Says whether a member answers `within` that time that it is in quarantine.
+    /// Returns a member's report about itself, if it responds in time.
+    pub async fn poll(&self, member: &LeaderHint, within: Duration) -> Option<MemberReport> {
+        let mut wire = self.peers.connect(member.node, &member.address).ok()?;
+        let reply = tokio::time::timeout(within, wire.progress(wire::ProgressRequest {})).await;
+        Some(MemberReport::of(reply.ok()?.ok()?.get_ref()))
+    }
+
+    /// Returns whether a member reports in time that it is in quarantine.
     pub async fn is_quarantined(&self, member: &LeaderHint, within: Duration) -> bool {
-        let Ok(mut wire) = self.peers.connect(member.node, &member.address) else { return false };
-        let answered = tokio::time::timeout(within, wire.progress(wire::ProgressRequest {})).await;
-        matches!(answered, Ok(Ok(reply)) if reply.get_ref().is_quarantined)
+        self.poll(member, within).await.is_some_and(|report| report.is_quarantined)
     }
 
     /// Returns whether a member reports in time that it refuses writes.
@@ -200,9 +206,7 @@ impl PeerCalls {
 
     /// Returns the newest entry format that a member reads, if it responds in time.
     pub async fn format(&self, member: &LeaderHint, within: Duration) -> Option<u16> {
-        let mut wire = self.peers.connect(member.node, &member.address).ok()?;
-        let reply = tokio::time::timeout(within, wire.progress(wire::ProgressRequest {})).await;
-        Some(format_of(reply.ok()?.ok()?.get_ref().format))
+        Some(self.poll(member, within).await?.format)
     }
 
     /// Says whether a snapshot was on its way to a member a moment ago.
@@ -238,8 +242,7 @@ impl PeerCalls {
         client_url: Option<String>,
     ) -> Result<BTreeMap<u64, String>, Error> {
         let mut wire = self.wire(leader)?;
-        let digest = checkpoint.digest.to_bytes().to_vec().into();
-        let checkpoint = Some(wire::Checkpoint { index: checkpoint.index.0, digest });
+        let checkpoint = Some(checkpoint_to_wire(checkpoint));
         let client_url = client_url.unwrap_or_default();
         let report = wire::ReportRequest { swept: None, checkpoint, client_url };
         let doors = told(wire.report(report)).await?.into_inner().client_doors;

@@ -24,6 +24,7 @@ mod join;
 mod leader_client;
 mod leader_watch;
 pub mod limits;
+mod member_report;
 mod network;
 mod pipeline;
 #[cfg(any(feature = "planted", debug_assertions))]
@@ -43,6 +44,7 @@ pub use host::{FileParts, Host, NoHost, NotAdmitted};
 pub use identity::{Identity, PROTOCOL};
 pub use join::join;
 pub use leader_client::{Change, Greeting, PeerCalls};
+pub use member_report::MemberReport;
 pub use network::Peers;
 pub use security::Security;
 pub use server::PeerServer;

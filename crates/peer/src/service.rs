@@ -26,6 +26,7 @@ use crate::convert;
 use crate::error::with_causes;
 use crate::identity::Sender;
 use crate::leader_watch::LeaderWatch;
+use crate::member_report::checkpoint_to_wire;
 use crate::receive::Receiver;
 use crate::{Host, NotAdmitted, Peers, file_parts, limits, send};
 
@@ -392,7 +393,10 @@ impl Peer for Service {
         let is_quarantined = self.node.is_quarantined();
         let format = alluvium_types::codec::FORMAT_VERSION.into();
         let refuses_writes = self.host.refuses_writes();
-        Ok(Response::new(wire::ProgressReply { members, is_quarantined, format, refuses_writes }))
+        let checkpoint = self.node.checkpoint().borrow().map(checkpoint_to_wire);
+        let reply =
+            wire::ProgressReply { members, is_quarantined, format, refuses_writes, checkpoint };
+        Ok(Response::new(reply))
     }
 
     async fn report(

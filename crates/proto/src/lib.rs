@@ -35,3 +35,6 @@ pub mod peer {
 
 /// The encoded file descriptors, for reflection.
 pub const DESCRIPTORS: &[u8] = include_bytes!("generated/alluvium.v1.bin");
+
+/// The encoded file descriptors of Arrow Flight, for reflection.
+pub const FLIGHT_DESCRIPTORS: &[u8] = include_bytes!("generated/arrow.flight.protocol.bin");

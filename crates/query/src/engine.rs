@@ -43,6 +43,8 @@ use crate::stats::QueryStats;
 use crate::stores::QueryStores;
 use crate::tombstones::Resolver;
 
+pub(crate) mod activity;
+
 /// Bytes of Parquet footers that are kept decoded.
 const FOOTER_CACHE_BYTES: usize = 64 * 1024 * 1024;
 

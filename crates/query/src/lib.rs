@@ -99,10 +99,11 @@ pub use control::{
     Control, Copy, CopyFormat, CopyRows, Modes, Setting, Spoken, is_transactional, settings_within,
     statements,
 };
+pub use engine::activity::QueryReport;
 pub use engine::{QueryConfig, QueryEngine};
 pub use error::{Error, PredicateFault, SharedError};
 pub use exec::stream::QueryStream;
-pub use metrics::{CacheBytes, CacheReads, Seconds, seconds};
+pub use metrics::{CacheBytes, CacheReads, Seconds, Timings, seconds};
 pub use parse::parameters::{Literal, bind, parameters};
 pub use parse::{check_condition, is_change};
 pub use request::{CancelToken, Cancelled, QueryRequest};

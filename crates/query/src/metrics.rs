@@ -2,6 +2,8 @@
 //!
 //! No label holds a name that a user chose: Prometheus keeps every label value.
 
+use std::time::Duration;
+
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -55,4 +57,21 @@ const STEPS: u16 = 18;
 #[must_use]
 pub fn seconds() -> Seconds {
     Family::new_with_constructor(|| Histogram::new(exponential_buckets(SHORTEST, 2.0, STEPS)))
+}
+
+/// The number and total duration of operations, from which a mean over any interval follows.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Timings {
+    /// Operations that have ended.
+    pub count: u64,
+    /// The sum of their durations.
+    pub total: Duration,
+}
+
+impl Timings {
+    /// Counts one operation.
+    pub fn add(&mut self, took: Duration) {
+        self.count += 1;
+        self.total = self.total.saturating_add(took);
+    }
 }

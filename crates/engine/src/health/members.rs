@@ -3,11 +3,13 @@
 //! A background task polls the other members, so that a health check never waits for the network.
 //! Of the alarms about another member, only a leader that refuses writes makes this node unready.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use alluvium_raft::Progress;
+use alluvium_peer::MemberReport;
+use alluvium_raft::{AppliedState, Progress};
+use alluvium_types::LogIndex;
 use alluvium_types::codec::FORMAT_VERSION;
 use futures::future::join_all;
 
@@ -37,6 +39,30 @@ struct Poll {
     quarantined: BTreeSet<u64>,
     /// The leader, if it reported that it refuses writes.
     refusing: Option<u64>,
+    /// The report of each member that responded, learners included.
+    reports: BTreeMap<u64, MemberReport>,
+}
+
+/// A member of the cluster, with what it last reported about itself.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct MemberStatus {
+    /// The member, with its replication progress if the leader reported it.
+    pub member: Member,
+    /// `None` if it did not respond to this node's last poll.
+    pub state: Option<MemberState>,
+}
+
+/// What a member reports about itself.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct MemberState {
+    /// Whether it is in quarantine.
+    pub is_quarantined: bool,
+    /// The newest format version that its binary supports.
+    pub format: u16,
+    /// The index of its newest checkpoint, and its state digest there.
+    pub checkpoint: Option<(LogIndex, String)>,
 }
 
 impl PeerStatus {
@@ -51,24 +77,52 @@ impl HealthChecker {
         let Some(peers) = &self.cx.peers else { return };
         loop {
             self.proposer.backpressure().note_refuses_writes(self.write_alarm().is_some());
-            let mut others = self.cx.other_members();
-            others.retain(|member| member.votes);
+            let others = self.cx.other_members();
             let leader = others.iter().find(|member| member.leads).map(Member::peer);
             let progress = async { peers.progress(leader.as_ref()?).await.ok() };
             let refusing = async {
                 let leader = leader.as_ref()?;
                 peers.refuses_writes(leader, POLL_EVERY).await.then_some(leader.node)
             };
-            let quarantined = others.iter().map(|member| async move {
-                peers.is_quarantined(&member.peer(), POLL_EVERY).await.then_some(member.node)
+            let reports = others.iter().map(|member| async move {
+                Some((member.node, peers.poll(&member.peer(), POLL_EVERY).await?))
             });
-            let (progress, refusing, quarantined) =
-                tokio::join!(progress, refusing, join_all(quarantined));
-            let quarantined = quarantined.into_iter().flatten().collect();
-            let poll = Poll { progress: progress.unwrap_or_default(), quarantined, refusing };
+            let (progress, refusing, reports) = tokio::join!(progress, refusing, join_all(reports));
+            let reports: BTreeMap<u64, MemberReport> = reports.into_iter().flatten().collect();
+            let voters = others.iter().filter(|member| member.votes).map(|member| member.node);
+            let is_quarantined = |node: &u64| reports.get(node).is_some_and(|it| it.is_quarantined);
+            let quarantined = voters.filter(is_quarantined).collect();
+            let progress = progress.unwrap_or_default();
+            let poll = Poll { progress, quarantined, refusing, reports };
             *self.peer_status.0.lock().unwrap_or_else(PoisonError::into_inner) = poll;
             tokio::time::sleep(POLL_EVERY).await;
         }
+    }
+
+    /// Returns the members as of the last poll.
+    pub(crate) fn member_statuses(&self) -> Vec<MemberStatus> {
+        let Poll { progress, reports, .. } = self.peer_status.last();
+        let state = |is_quarantined, format, checkpoint: Option<AppliedState>| MemberState {
+            is_quarantined,
+            format,
+            checkpoint: checkpoint.map(|at| (at.index, at.digest.to_string())),
+        };
+        let raft = &self.cx.raft;
+        // A single node has nothing to compare, and so no checkpoints.
+        let own = match self.cx.is_single_node() {
+            true => Some(*raft.applied().borrow()),
+            false => *raft.checkpoint().borrow(),
+        };
+        let status = |member: Member| MemberStatus {
+            state: match member.node == self.cx.node_id() {
+                true => Some(state(raft.is_quarantined(), FORMAT_VERSION, own)),
+                false => reports
+                    .get(&member.node)
+                    .map(|it| state(it.is_quarantined, it.format, it.checkpoint)),
+            },
+            member: Member { client_url: self.membership.client_url(member.node), ..member },
+        };
+        self.cx.members_with(&raft.progress().unwrap_or(progress)).into_iter().map(status).collect()
     }
 
     /// Returns the alarms about this node's own place in the cluster. Each makes it unready.

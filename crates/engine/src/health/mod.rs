@@ -25,6 +25,7 @@ mod checks;
 pub(crate) mod members;
 
 pub use alarm::{Alarm, AlarmKind, Health, Notice};
+pub use members::{MemberState, MemberStatus};
 
 /// Derives alarms from the components, with the details that one client may see.
 #[derive(Debug)]

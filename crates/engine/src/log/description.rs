@@ -74,17 +74,37 @@ fn describe(
     }
 }
 
-/// Returns the name of the table that an entry affects, if that is still known.
-pub(crate) fn table_name(entry: &Entry, name_of: TableNames<'_>) -> Option<String> {
-    let command = &entry.envelope().ok()?.command;
+/// Returns the names of the tables that a command changes, as far as they are still known.
+pub(crate) fn table_names(command: &Command, name_of: TableNames<'_>) -> Vec<String> {
+    // `name_of` falls back to the id.
+    let known =
+        |dataset: DatasetKey| Some(name_of(dataset)).filter(|name| *name != dataset.to_string());
+    let of_step = |step: &Step| match step {
+        Step::Unchanged { .. } => None,
+        Step::Create(register) | Step::CreateWith(RegisterWith { register, .. }) => {
+            Some(register.name.to_string())
+        }
+        Step::Tombstone(tombstone) => known(tombstone.dataset),
+        Step::Append(append) => known(append.dataset),
+        Step::Drop(drop) => known(drop.dataset),
+        Step::CreateIndex(dataset, _) => known(*dataset),
+    };
     if let Command::Register(register) | Command::RegisterWith(RegisterWith { register, .. }) =
         command
     {
-        return Some(register.name.to_string());
+        return vec![register.name.to_string()];
     }
-    let dataset = command.dataset()?;
-    // A table whose name is not known is shown by its id.
-    Some(name_of(dataset)).filter(|name| *name != dataset.to_string())
+    if let Command::Transaction(transaction) = command {
+        return transaction.steps.iter().filter_map(of_step).collect();
+    }
+    command.dataset().and_then(known).into_iter().collect()
+}
+
+/// Returns the name of the table that an entry changes, if there is exactly one.
+pub(crate) fn table_name(entry: &Entry, name_of: TableNames<'_>) -> Option<String> {
+    let mut names = table_names(&entry.envelope().ok()?.command, name_of);
+    names.dedup();
+    names.pop().filter(|_| names.is_empty())
 }
 
 fn detail(command: &Command, name_of: TableNames<'_>) -> String {

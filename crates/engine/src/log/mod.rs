@@ -8,5 +8,6 @@ pub(crate) mod lost_entries;
 pub(crate) mod proposer;
 pub(crate) mod reader;
 pub(crate) mod routing;
+pub(crate) mod search;
 pub(crate) mod sessions;
 pub(crate) mod targets;

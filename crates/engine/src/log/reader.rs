@@ -17,7 +17,7 @@ use crate::runtime::blocking::blocking;
 /// Entries that one call of `Node::log` returns at most.
 const LOG_RECORDS_MAX: usize = 10_000;
 /// Bytes of entries that one call of `Node::log` reads, about.
-const LOG_BYTES_MAX: u64 = 64 * 1024 * 1024;
+pub(super) const LOG_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
 /// Reads entries from this node's log.
 #[derive(Debug, Clone)]
@@ -78,7 +78,7 @@ impl Proposer {
     }
 
     /// Marks an entry that was a retry or was rejected. Only a session remembers that.
-    fn mark_ineffective(&self, record: &mut LogRecord) -> Result<(), Error> {
+    pub(super) fn mark_ineffective(&self, record: &mut LogRecord) -> Result<(), Error> {
         let Some((session, sequence)) = record.session else { return Ok(()) };
         let key = Key::session_result(SessionId(session), Sequence(sequence));
         let found: Option<ResultRecord> =

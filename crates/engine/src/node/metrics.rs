@@ -2,9 +2,10 @@
 //!
 //! Apart from bucket names, no label has values that a user chooses.
 
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use alluvium_query::{JobReport, Seconds, seconds};
+use alluvium_query::{JobReport, Seconds, Timings, seconds};
 use alluvium_storage::Health;
 use alluvium_types::{CommandKind, ErrorKind};
 use prometheus_client::metrics::counter::{ConstCounter, Counter};
@@ -24,11 +25,17 @@ const DONE: &str = "OK";
 pub(super) struct CommandMetrics {
     seconds: Seconds,
     commands: Family<[(&'static str, &'static str); 2], Counter>,
+    // Shared with the clones that are registered; held for one addition.
+    timings: Arc<Mutex<Timings>>,
 }
 
 impl CommandMetrics {
     pub(super) fn new() -> Self {
-        Self { seconds: seconds(), commands: Family::default() }
+        Self { seconds: seconds(), commands: Family::default(), timings: Arc::default() }
+    }
+
+    pub(super) fn timings(&self) -> Timings {
+        *self.timings.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -37,6 +44,7 @@ impl ProposalObserver for CommandMetrics {
         let outcome = failure.map_or(DONE, ErrorKind::name);
         self.seconds.get_or_create(&[("kind", kind.name())]).observe(took.as_secs_f64());
         self.commands.get_or_create(&[("kind", kind.name()), ("outcome", outcome)]).inc();
+        self.timings.lock().unwrap_or_else(PoisonError::into_inner).add(took);
     }
 }
 
@@ -56,7 +64,7 @@ impl Node {
     /// }
     /// ```
     pub fn measured(&self, registry: &mut Registry) {
-        let CommandMetrics { seconds, commands } = self.parts.metrics.as_ref().clone();
+        let CommandMetrics { seconds, commands, .. } = self.parts.metrics.as_ref().clone();
         let (query, buckets) = (&self.parts.query, &self.replica().inventory.buckets);
         let help = "Latency of commands proposed by this node, from proposal to apply";
         registry.register_with_unit("command", help, Unit::Seconds, seconds);

@@ -21,6 +21,7 @@ use crate::runtime::tasks::Tasks;
 
 mod buckets;
 mod cluster;
+pub(crate) mod inspection;
 pub(crate) mod lance;
 mod log;
 mod metrics;

@@ -46,7 +46,7 @@ impl Tables {
 
     /// Describes a dataset at `at` or, when it changes meanwhile, at a later index: an answer must not name a change that is
     /// above its own index.
-    fn describe_newest(
+    pub(super) fn describe_newest(
         &self,
         mut record: DatasetRecord,
         mut at: LogIndex,
@@ -66,7 +66,11 @@ impl Tables {
         }
     }
 
-    fn describe(&self, record: &DatasetRecord, at: LogIndex) -> Result<DatasetInfo, Error> {
+    pub(super) fn describe(
+        &self,
+        record: &DatasetRecord,
+        at: LogIndex,
+    ) -> Result<DatasetInfo, Error> {
         let (view, dataset) = (self.cx.view(), record.dataset);
         let schema = catalog::schema(view, dataset, record.schema_version, at)?;
         let files = catalog::current_files(view, dataset, at)?;

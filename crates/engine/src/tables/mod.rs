@@ -6,6 +6,7 @@ pub(crate) mod compaction;
 pub(crate) mod ddl;
 pub(crate) mod delete;
 pub(crate) mod keys;
+pub(crate) mod listing;
 pub(crate) mod types;
 pub(crate) mod upload;
 pub(crate) mod views;

@@ -67,6 +67,11 @@ impl Tables {
 
     pub(crate) async fn views(&self) -> Result<(LogIndex, Vec<ViewInfo>), Error> {
         let index = self.proposer.linearizable().await?;
+        Ok((index, self.local_views()?))
+    }
+
+    /// Returns the views that the client may read, as this node has applied them.
+    pub(super) fn local_views(&self) -> Result<Vec<ViewInfo>, Error> {
         let rights = &self.proposer.who.rights;
         let may_read = |(name, _): &(DatasetName, _)| rights.on_view(name, Role::Reader);
         let views = catalog::views(self.cx.view())?.into_iter().filter(may_read);
@@ -76,6 +81,6 @@ impl Tables {
             changed_at: record.changed_at,
             definition: rights.everywhere(Role::Reader).then_some(record.definition),
         });
-        Ok((index, views.collect()))
+        Ok(views.collect())
     }
 }

@@ -9,11 +9,16 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result, ensure};
 use prost::Message as _;
 
-/// What clients speak: its descriptors are served for reflection.
-const LAKE_FILE: &str = "alluvium/v1/lake.proto";
+/// The client protocol, including the files that it imports. Its descriptors are served for
+/// reflection.
+const CLIENT_FILE: &str = "alluvium/v1/admin.proto";
+/// Arrow Flight, of which only descriptors are generated.
+const FLIGHT_FILE: &str = "arrow/flight.proto";
 /// What nodes speak among themselves.
 const PEER_FILE: &str = "alluvium/peer/v1/peer.proto";
-const DESCRIPTOR_FILE: &str = "alluvium.v1.bin";
+/// Each descriptor file, with its source.
+const DESCRIPTOR_FILES: [(&str, &str); 2] =
+    [("alluvium.v1.bin", CLIENT_FILE), ("arrow.flight.protocol.bin", FLIGHT_FILE)];
 const HEADER: &str = "// Made by `cargo xtask codegen` from crates/proto/proto. Do not edit.\n";
 
 fn main() -> Result<()> {
@@ -50,16 +55,17 @@ fn generate() -> Result<BTreeMap<String, Vec<u8>>> {
         protox::compile([file], [proto_crate().join("proto")])
             .with_context(|| format!("compile {file}"))
     };
-    let descriptors = compile(LAKE_FILE)?;
     let mut made = BTreeMap::new();
-    // Reflection serves names, not comments: without source locations the set is a third of its size.
-    let mut lean = descriptors.clone();
-    for file in &mut lean.file {
-        file.source_code_info = None;
+    for (name, source) in DESCRIPTOR_FILES {
+        // Reflection needs no comments, which are two thirds of the size.
+        let mut lean = compile(source)?;
+        for file in &mut lean.file {
+            file.source_code_info = None;
+        }
+        made.insert(name.to_owned(), lean.encode_to_vec());
     }
-    made.insert(DESCRIPTOR_FILE.to_owned(), lean.encode_to_vec());
     let out = tempfile::tempdir().context("create a temporary directory")?;
-    for descriptors in [descriptors, compile(PEER_FILE)?] {
+    for descriptors in [compile(CLIENT_FILE)?, compile(PEER_FILE)?] {
         tonic_prost_build::configure()
             .out_dir(out.path())
             .bytes(".alluvium")
@@ -73,7 +79,10 @@ fn generate() -> Result<BTreeMap<String, Vec<u8>>> {
         let code = String::from_utf8(code).context("generated code is text")?;
         made.insert(name.to_owned(), (HEADER.to_owned() + &without_allow(&code)).into_bytes());
     }
-    ensure!(made.len() == 3, "each package makes one file beside the descriptors");
+    ensure!(
+        made.len() == DESCRIPTOR_FILES.len() + 2,
+        "each package makes one file beside the descriptors"
+    );
     Ok(made)
 }
 

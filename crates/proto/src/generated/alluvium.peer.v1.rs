@@ -110,6 +110,9 @@ pub struct ProgressReply {
     /// Whether the responding node has the `writes_refused` alarm.
     #[prost(bool, tag = "4")]
     pub refuses_writes: bool,
+    /// The responding node's state digest at its newest checkpoint, if it has applied one.
+    #[prost(message, optional, tag = "5")]
+    pub checkpoint: ::core::option::Option<Checkpoint>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MemberProgress {

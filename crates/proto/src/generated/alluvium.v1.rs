@@ -4921,3 +4921,1014 @@ pub mod lake_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WatchStatusRequest {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct LiveStatus {
+    /// As from Lake.Status, with the members' progress as the leader last reported it.
+    #[prost(message, optional, tag = "1")]
+    pub status: ::core::option::Option<StatusResponse>,
+    /// Whether the node knows a leader that has a majority.
+    #[prost(bool, tag = "2")]
+    pub has_quorum: bool,
+    /// The members that responded to this node's last poll, and this node itself.
+    #[prost(message, repeated, tag = "3")]
+    pub reports: ::prost::alloc::vec::Vec<MemberReport>,
+    /// The authenticated user; absent if the request had no credentials.
+    #[prost(string, optional, tag = "4")]
+    pub user: ::core::option::Option<::prost::alloc::string::String>,
+    /// The user's global role.
+    #[prost(enumeration = "Role", tag = "5")]
+    pub role: i32,
+    /// Jobs and queries are empty unless the user has the global reader role.
+    #[prost(message, repeated, tag = "6")]
+    pub jobs: ::prost::alloc::vec::Vec<Job>,
+    /// At most 200, oldest first.
+    #[prost(message, repeated, tag = "7")]
+    pub queries: ::prost::alloc::vec::Vec<RunningQuery>,
+    /// The number of queries in progress, including those that are not listed.
+    #[prost(uint64, tag = "8")]
+    pub query_count: u64,
+    /// The samples taken since the previous message; in the first, those of the last 15 minutes.
+    #[prost(message, repeated, tag = "9")]
+    pub samples: ::prost::alloc::vec::Vec<Sample>,
+}
+/// What a member reports about itself.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MemberReport {
+    #[prost(uint64, tag = "1")]
+    pub node: u64,
+    #[prost(bool, tag = "2")]
+    pub quarantined: bool,
+    /// The newest format version that its binary supports.
+    #[prost(uint32, tag = "3")]
+    pub format: u32,
+    /// Its state digest at its newest checkpoint; absent before the first, or if it is too old to
+    /// report one.
+    #[prost(uint64, optional, tag = "4")]
+    pub digest_index: ::core::option::Option<u64>,
+    #[prost(string, optional, tag = "5")]
+    pub digest: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// A periodic job, as in `system.jobs`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Job {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// "idle", "running", "paused", "failing", or "standby" for a job that only the leader runs.
+    #[prost(string, tag = "2")]
+    pub state: ::prost::alloc::string::String,
+    /// Whether ALTER SYSTEM PAUSE JOB accepts it.
+    #[prost(bool, tag = "3")]
+    pub pausable: bool,
+    #[prost(string, optional, tag = "4")]
+    pub progress: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(uint64, tag = "5")]
+    pub runs: u64,
+    #[prost(uint64, tag = "6")]
+    pub failures: u64,
+    #[prost(uint64, optional, tag = "7")]
+    pub last_success_ms: ::core::option::Option<u64>,
+    #[prost(string, optional, tag = "8")]
+    pub last_error: ::core::option::Option<::prost::alloc::string::String>,
+}
+/// A query in progress, as in `system.queries`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RunningQuery {
+    /// The argument of cancel_query on this node.
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    #[prost(string, optional, tag = "2")]
+    pub user: ::core::option::Option<::prost::alloc::string::String>,
+    /// Whether it is still being planned, or waiting for memory.
+    #[prost(bool, tag = "3")]
+    pub waiting: bool,
+    #[prost(uint64, tag = "4")]
+    pub elapsed_ms: u64,
+    /// The number of rows returned and data files opened so far.
+    #[prost(uint64, tag = "5")]
+    pub rows: u64,
+    #[prost(uint64, tag = "6")]
+    pub files_read: u64,
+    #[prost(string, tag = "7")]
+    pub sql: ::prost::alloc::string::String,
+}
+/// The node's activity in the interval since the previous sample.
+#[derive(Clone, Copy, PartialEq, ::prost::Message)]
+pub struct Sample {
+    /// Unix time in milliseconds.
+    #[prost(uint64, tag = "1")]
+    pub at_ms: u64,
+    /// Log entries applied, whichever node proposed them.
+    #[prost(double, tag = "2")]
+    pub entries_per_second: f64,
+    #[prost(double, tag = "3")]
+    pub queries_per_second: f64,
+    /// The mean latency of the commands that this node proposed; absent if there were none.
+    #[prost(double, optional, tag = "4")]
+    pub command_ms: ::core::option::Option<f64>,
+    /// The mean duration of the queries that ended; absent if there were none.
+    #[prost(double, optional, tag = "5")]
+    pub query_ms: ::core::option::Option<f64>,
+    #[prost(uint64, tag = "6")]
+    pub log_bytes: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListTablesRequest {
+    /// Only names that contain this text, ignoring case.
+    #[prost(string, tag = "1")]
+    pub filter: ::prost::alloc::string::String,
+    /// The number of matching names to skip.
+    #[prost(uint64, tag = "2")]
+    pub offset: u64,
+    /// Default 50, at most 500.
+    #[prost(uint32, tag = "3")]
+    pub limit: u32,
+    /// List the tables as of this log index. Views have no history and are always the current ones.
+    #[prost(uint64, optional, tag = "4")]
+    pub as_of: ::core::option::Option<u64>,
+    #[prost(bool, tag = "5")]
+    pub views_only: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListTablesResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub tables: ::prost::alloc::vec::Vec<TableSummary>,
+    /// The number of matching names, on all pages.
+    #[prost(uint64, tag = "2")]
+    pub total: u64,
+    /// The log index of the listing.
+    #[prost(uint64, tag = "3")]
+    pub index: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TableSummary {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Absent for a table whose history at this index has expired.
+    #[prost(oneof = "table_summary::Kind", tags = "2, 3")]
+    pub kind: ::core::option::Option<table_summary::Kind>,
+}
+/// Nested message and enum types in `TableSummary`.
+pub mod table_summary {
+    /// Absent for a table whose history at this index has expired.
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Kind {
+        #[prost(message, tag = "2")]
+        Table(super::Dataset),
+        #[prost(message, tag = "3")]
+        View(super::View),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DescribeTableRequest {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(uint64, optional, tag = "2")]
+    pub as_of: ::core::option::Option<u64>,
+    /// The number of data files to skip.
+    #[prost(uint64, tag = "3")]
+    pub file_offset: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DescribeTableResponse {
+    #[prost(message, optional, tag = "1")]
+    pub summary: ::core::option::Option<TableSummary>,
+    /// The log index of the description.
+    #[prost(uint64, tag = "2")]
+    pub index: u64,
+    /// The other fields are empty for a view.
+    /// The name of each column's type, in the order of the table's columns.
+    #[prost(string, repeated, tag = "3")]
+    pub column_types: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The policy and the indexes have no history: they are the current ones.
+    #[prost(message, optional, tag = "4")]
+    pub policy: ::core::option::Option<TablePolicy>,
+    #[prost(message, repeated, tag = "5")]
+    pub indexes: ::prost::alloc::vec::Vec<IndexStats>,
+    /// At most 25 live data files, newest first.
+    #[prost(message, repeated, tag = "6")]
+    pub files: ::prost::alloc::vec::Vec<DataFile>,
+    /// Whether the user may write rows, and seal, compact and optimize the table.
+    #[prost(bool, tag = "7")]
+    pub writable: bool,
+}
+/// When a table is maintained without a command.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TablePolicy {
+    /// The age at which unsealed rows are sealed; absent if only their size decides.
+    #[prost(uint64, optional, tag = "1")]
+    pub seal_after_ms: ::core::option::Option<u64>,
+    #[prost(bool, tag = "2")]
+    pub auto_compact: bool,
+    /// How long history is kept; absent to keep all of it.
+    #[prost(uint64, optional, tag = "3")]
+    pub retention_ms: ::core::option::Option<u64>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DataFile {
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    /// How many compactions its rows have been through.
+    #[prost(uint32, tag = "2")]
+    pub generation: u32,
+    /// The number of rows, including deleted rows.
+    #[prost(uint64, tag = "3")]
+    pub rows: u64,
+    #[prost(uint64, tag = "4")]
+    pub bytes: u64,
+    /// The range of the log indexes that wrote its rows.
+    #[prost(uint64, tag = "5")]
+    pub first_index: u64,
+    #[prost(uint64, tag = "6")]
+    pub last_index: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListLogRequest {
+    /// Only entries below this index. Default: up to the last committed one.
+    #[prost(uint64, optional, tag = "1")]
+    pub before: ::core::option::Option<u64>,
+    /// Only entries above this index.
+    #[prost(uint64, tag = "2")]
+    pub after: u64,
+    /// Default 50, at most 1,000.
+    #[prost(uint32, tag = "3")]
+    pub limit: u32,
+    /// Exact matches of a table's name, the actor and the kind.
+    #[prost(string, optional, tag = "4")]
+    pub table: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "5")]
+    pub actor: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "6")]
+    pub kind: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListLogResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub records: ::prost::alloc::vec::Vec<LogRecord>,
+    /// The `before` of the next page; absent after the last. One request reads at most 5,000 entries
+    /// or 64 MiB, so a page can be short or empty and still have a next one.
+    #[prost(uint64, optional, tag = "2")]
+    pub next_before: ::core::option::Option<u64>,
+    /// The first index that is still in the log, and the last committed one.
+    #[prost(uint64, tag = "3")]
+    pub first: u64,
+    #[prost(uint64, tag = "4")]
+    pub committed: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RunSqlRequest {
+    #[prost(message, optional, tag = "1")]
+    pub caller: ::core::option::Option<Caller>,
+    /// Statements separated by semicolons. Each commits by itself; BEGIN and SET are rejected.
+    #[prost(string, tag = "2")]
+    pub sql: ::prost::alloc::string::String,
+    /// As in QueryRequest. With `as_of`, a script that changes anything is rejected.
+    #[prost(uint64, optional, tag = "3")]
+    pub as_of: ::core::option::Option<u64>,
+    #[prost(bool, tag = "4")]
+    pub local: bool,
+    /// The rows to return per statement. Default 1,000, at most 10,000.
+    #[prost(uint32, tag = "5")]
+    pub max_rows: u32,
+    /// Return the plan of each statement instead of running it. Only queries have one.
+    #[prost(bool, tag = "6")]
+    pub explain: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct SqlResult {
+    #[prost(string, tag = "1")]
+    pub sql: ::prost::alloc::string::String,
+    /// The log index that was read or written.
+    #[prost(uint64, tag = "2")]
+    pub index: u64,
+    #[prost(message, repeated, tag = "3")]
+    pub columns: ::prost::alloc::vec::Vec<ResultColumn>,
+    #[prost(message, repeated, tag = "4")]
+    pub rows: ::prost::alloc::vec::Vec<ResultRow>,
+    /// Whether rows were left out, because of `max_rows` or the limit of 3 MiB per result.
+    #[prost(bool, tag = "5")]
+    pub truncated: bool,
+    /// The command tag and count of a statement that writes, as in ExecuteResponse.
+    #[prost(string, optional, tag = "6")]
+    pub statement: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(uint64, tag = "7")]
+    pub count: u64,
+    #[prost(double, tag = "8")]
+    pub elapsed_ms: f64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ResultColumn {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub r#type: ::prost::alloc::string::String,
+    #[prost(bool, tag = "3")]
+    pub numeric: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ResultRow {
+    #[prost(message, repeated, tag = "1")]
+    pub values: ::prost::alloc::vec::Vec<ResultValue>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ResultValue {
+    /// The value as CSV output has it; absent for NULL.
+    #[prost(string, optional, tag = "1")]
+    pub text: ::core::option::Option<::prost::alloc::string::String>,
+    /// Whether the text was cut at 64 KiB.
+    #[prost(bool, tag = "2")]
+    pub truncated: bool,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct GetDiagnosticsRequest {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Diagnostics {
+    /// The text of `GET /metrics`.
+    #[prost(string, tag = "1")]
+    pub metrics: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "2")]
+    pub settings: ::prost::alloc::vec::Vec<NodeSetting>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NodeSetting {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub value: ::prost::alloc::string::String,
+}
+/// Generated client implementations.
+pub mod admin_client {
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// What the admin console, `alluvium top` and `alluvium debug bundle` read. Except for RunSql, every
+    /// method reads the responding node's own state, so it works without a quorum and may be stale.
+    /// Changes are made through the Lake service. Errors are those of the Lake service.
+    #[derive(Debug, Clone)]
+    pub struct AdminClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl AdminClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> AdminClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> AdminClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            AdminClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Streams the node's status, about once a second, until the client cancels or the node stops.
+        /// The credentials are checked again for each message.
+        pub async fn watch_status(
+            &mut self,
+            request: impl tonic::IntoRequest<super::WatchStatusRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::LiveStatus>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Admin/WatchStatus",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Admin", "WatchStatus"));
+            self.inner.server_streaming(req, path, codec).await
+        }
+        /// Lists one page of the tables and views that the user may read, sorted by name.
+        pub async fn list_tables(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListTablesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListTablesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Admin/ListTables",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Admin", "ListTables"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Describes a table with its policy, indexes and data files, or a view.
+        pub async fn describe_table(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DescribeTableRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DescribeTableResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Admin/DescribeTable",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Admin", "DescribeTable"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Lists one page of the committed log entries that match a filter, newest first.
+        pub async fn list_log(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListLogRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListLogResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Admin/ListLog",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Admin", "ListLog"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Runs the statements of a script in order and stops at the first error. Sends one message per
+        /// statement, with its rows as text. Cancelling the call cancels the running query.
+        pub async fn run_sql(
+            &mut self,
+            request: impl tonic::IntoRequest<super::RunSqlRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::SqlResult>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Admin/RunSql");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Admin", "RunSql"));
+            self.inner.server_streaming(req, path, codec).await
+        }
+        /// Reports the node's metrics and settings, without secrets.
+        pub async fn get_diagnostics(
+            &mut self,
+            request: impl tonic::IntoRequest<super::GetDiagnosticsRequest>,
+        ) -> std::result::Result<tonic::Response<super::Diagnostics>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Admin/GetDiagnostics",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Admin", "GetDiagnostics"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod admin_server {
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with AdminServer.
+    #[async_trait]
+    pub trait Admin: std::marker::Send + std::marker::Sync + 'static {
+        /// Server streaming response type for the WatchStatus method.
+        type WatchStatusStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::LiveStatus, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Streams the node's status, about once a second, until the client cancels or the node stops.
+        /// The credentials are checked again for each message.
+        async fn watch_status(
+            &self,
+            request: tonic::Request<super::WatchStatusRequest>,
+        ) -> std::result::Result<
+            tonic::Response<Self::WatchStatusStream>,
+            tonic::Status,
+        >;
+        /// Lists one page of the tables and views that the user may read, sorted by name.
+        async fn list_tables(
+            &self,
+            request: tonic::Request<super::ListTablesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListTablesResponse>,
+            tonic::Status,
+        >;
+        /// Describes a table with its policy, indexes and data files, or a view.
+        async fn describe_table(
+            &self,
+            request: tonic::Request<super::DescribeTableRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DescribeTableResponse>,
+            tonic::Status,
+        >;
+        /// Lists one page of the committed log entries that match a filter, newest first.
+        async fn list_log(
+            &self,
+            request: tonic::Request<super::ListLogRequest>,
+        ) -> std::result::Result<tonic::Response<super::ListLogResponse>, tonic::Status>;
+        /// Server streaming response type for the RunSql method.
+        type RunSqlStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::SqlResult, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Runs the statements of a script in order and stops at the first error. Sends one message per
+        /// statement, with its rows as text. Cancelling the call cancels the running query.
+        async fn run_sql(
+            &self,
+            request: tonic::Request<super::RunSqlRequest>,
+        ) -> std::result::Result<tonic::Response<Self::RunSqlStream>, tonic::Status>;
+        /// Reports the node's metrics and settings, without secrets.
+        async fn get_diagnostics(
+            &self,
+            request: tonic::Request<super::GetDiagnosticsRequest>,
+        ) -> std::result::Result<tonic::Response<super::Diagnostics>, tonic::Status>;
+    }
+    /// What the admin console, `alluvium top` and `alluvium debug bundle` read. Except for RunSql, every
+    /// method reads the responding node's own state, so it works without a quorum and may be stale.
+    /// Changes are made through the Lake service. Errors are those of the Lake service.
+    #[derive(Debug)]
+    pub struct AdminServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> AdminServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for AdminServer<T>
+    where
+        T: Admin,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/alluvium.v1.Admin/WatchStatus" => {
+                    struct WatchStatusSvc<T: Admin>(pub Arc<T>);
+                    impl<
+                        T: Admin,
+                    > tonic::server::ServerStreamingService<super::WatchStatusRequest>
+                    for WatchStatusSvc<T> {
+                        type Response = super::LiveStatus;
+                        type ResponseStream = T::WatchStatusStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::WatchStatusRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Admin>::watch_status(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = WatchStatusSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/alluvium.v1.Admin/ListTables" => {
+                    struct ListTablesSvc<T: Admin>(pub Arc<T>);
+                    impl<T: Admin> tonic::server::UnaryService<super::ListTablesRequest>
+                    for ListTablesSvc<T> {
+                        type Response = super::ListTablesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListTablesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Admin>::list_tables(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListTablesSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/alluvium.v1.Admin/DescribeTable" => {
+                    struct DescribeTableSvc<T: Admin>(pub Arc<T>);
+                    impl<
+                        T: Admin,
+                    > tonic::server::UnaryService<super::DescribeTableRequest>
+                    for DescribeTableSvc<T> {
+                        type Response = super::DescribeTableResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DescribeTableRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Admin>::describe_table(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DescribeTableSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/alluvium.v1.Admin/ListLog" => {
+                    struct ListLogSvc<T: Admin>(pub Arc<T>);
+                    impl<T: Admin> tonic::server::UnaryService<super::ListLogRequest>
+                    for ListLogSvc<T> {
+                        type Response = super::ListLogResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListLogRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Admin>::list_log(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListLogSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/alluvium.v1.Admin/RunSql" => {
+                    struct RunSqlSvc<T: Admin>(pub Arc<T>);
+                    impl<
+                        T: Admin,
+                    > tonic::server::ServerStreamingService<super::RunSqlRequest>
+                    for RunSqlSvc<T> {
+                        type Response = super::SqlResult;
+                        type ResponseStream = T::RunSqlStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::RunSqlRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Admin>::run_sql(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RunSqlSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/alluvium.v1.Admin/GetDiagnostics" => {
+                    struct GetDiagnosticsSvc<T: Admin>(pub Arc<T>);
+                    impl<
+                        T: Admin,
+                    > tonic::server::UnaryService<super::GetDiagnosticsRequest>
+                    for GetDiagnosticsSvc<T> {
+                        type Response = super::Diagnostics;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::GetDiagnosticsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Admin>::get_diagnostics(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetDiagnosticsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for AdminServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "alluvium.v1.Admin";
+    impl<T> tonic::server::NamedService for AdminServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}

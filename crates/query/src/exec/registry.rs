@@ -19,7 +19,7 @@ use alluvium_stdx::Clock;
 use alluvium_types::{LogIndex, Rights, Role, UserName};
 
 use crate::error::Error;
-use crate::metrics::{DONE, LEFT, Seconds, seconds};
+use crate::metrics::{DONE, LEFT, Seconds, Timings, seconds};
 use crate::request::CancelToken;
 use crate::stats::QueryStats;
 
@@ -55,6 +55,7 @@ pub(crate) struct RunningQueries {
     clock: Arc<dyn Clock>,
     /// How long those took that have ended.
     seconds: Seconds,
+    timings: Mutex<Timings>,
 }
 
 /// A query's place in the list, until it is dropped.
@@ -70,12 +71,16 @@ impl RunningQueries {
         let seconds = seconds();
         // So that there is one before the first query.
         drop(seconds.get_or_create(&[("outcome", DONE)]));
-        Self { all: Mutex::default(), clock, seconds }
+        Self { all: Mutex::default(), clock, seconds, timings: Mutex::default() }
     }
 
     /// Returns how long queries took, by how they ended.
     pub(crate) fn seconds(&self) -> &Seconds {
         &self.seconds
+    }
+
+    pub(crate) fn timings(&self) -> Timings {
+        *self.timings.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn list(self: &Arc<Self>, query: RunningQuery) -> Registration {
@@ -125,8 +130,9 @@ impl Drop for Registration {
             all.1.remove(&self.number).expect("it is listed until now")
         };
         let took_ns = self.queries.clock.monotonic_ns().saturating_sub(ended.begun_at_ns);
-        let took = Duration::from_nanos(took_ns).as_secs_f64();
-        self.queries.seconds.get_or_create(&[("outcome", self.ended)]).observe(took);
+        let took = Duration::from_nanos(took_ns);
+        self.queries.seconds.get_or_create(&[("outcome", self.ended)]).observe(took.as_secs_f64());
+        self.queries.timings.lock().unwrap_or_else(PoisonError::into_inner).add(took);
     }
 }
 
