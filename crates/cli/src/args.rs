@@ -66,14 +66,14 @@ pub(crate) struct Arguments {
 pub(crate) enum Command {
     /// Run a server on a data directory
     ///
-    /// One port serves gRPC, Arrow Flight SQL and HTTP; --postgres adds the PostgreSQL protocol.
-    /// A non-loopback address requires --auth and --tls-cert, or --insecure.
+    /// One port serves gRPC, Arrow Flight SQL, HTTP and the web console; --postgres adds the
+    /// PostgreSQL protocol. A non-loopback address requires --auth and --tls-cert, or --insecure.
     ///
     /// SIGINT and SIGTERM stop the server with exit code 0, after up to 10 seconds for running
     /// requests. It exits with code 1 if the directory cannot be opened or the node fails, for
     /// example on a failed fsync; restart it to recover.
     ///
-    /// Prints one JSON line when ready: listening, pid, node_id, and postgres and peer if set.
+    /// Prints one JSON line when ready: listening, console, pid, node_id, and any postgres and peer.
     #[command(verbatim_doc_comment, after_help = examples!(
         "alluvium serve --data-dir lake",
         "alluvium serve --data-dir lake --postgres 127.0.0.1:5432 --auth",
@@ -240,6 +240,17 @@ pub(crate) enum Command {
         "alluvium status --connect http://127.0.0.1:7171 --check",
     ))]
     Status(Status),
+    /// Watch a server's health, members, jobs and queries in the terminal
+    ///
+    /// Updates every second, works without a quorum, and reconnects by itself. Press q to quit. If
+    /// standard output is not a terminal, prints one screen and exits.
+    #[command(verbatim_doc_comment, after_help = examples!(
+        "alluvium top --connect http://127.0.0.1:7171",
+    ))]
+    Top,
+    /// Collect information for a bug report
+    #[command(subcommand, after_help = examples!("alluvium debug bundle node-1.json"))]
+    Debug(DebugCommand),
     /// Run a self-checking demonstration: load, query, delete, crash and recover
     ///
     /// Uses --data-dir, which must be empty or hold an earlier demonstration; by default,
@@ -282,6 +293,28 @@ pub(crate) enum Log {
     Show {
         /// Log index of the entry
         index: u64,
+    },
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum DebugCommand {
+    /// Write a node's status, members, jobs, metrics, settings and last log entries to a JSON file
+    ///
+    /// The file has no rows, predicates, SQL or secrets. It does have the names of tables, users and
+    /// buckets, addresses, paths and error messages. It needs the admin role and no quorum. A part
+    /// that cannot be read is replaced by its error.
+    ///
+    /// Prints path, bytes and errors (the number of such parts).
+    #[command(verbatim_doc_comment, after_help = examples!(
+        "alluvium debug bundle node-1.json --connect http://127.0.0.1:7171",
+    ))]
+    Bundle {
+        /// The file to create
+        #[arg(default_value = "alluvium-debug.json")]
+        file: PathBuf,
+        /// Replace the file if it exists
+        #[arg(long)]
+        overwrite: bool,
     },
 }
 

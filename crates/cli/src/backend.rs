@@ -14,6 +14,7 @@ use alluvium_engine::{
 };
 use alluvium_ingest::Reader;
 use alluvium_proto::v1;
+use alluvium_proto::v1::admin_client::AdminClient;
 use alluvium_proto::v1::lake_client::LakeClient;
 use alluvium_server::convert::{caller_to, field_to};
 use alluvium_server::{Calls, replies};
@@ -193,6 +194,24 @@ impl Backend {
         remote: impl AsyncFnOnce(&mut Lake, Request<M>) -> Result<Response<T>, Status>,
     ) -> Result<T, Failure> {
         self.write(request, embedded, remote).await.map_err(Failure::of_read)
+    }
+
+    /// Makes a call of the `Admin` service that changes nothing.
+    pub(crate) async fn inspect<M, T>(
+        &self,
+        request: M,
+        embedded: impl AsyncFnOnce(&Calls, M) -> Result<T, Status>,
+        remote: impl AsyncFnOnce(&mut AdminClient<Channel>, Request<M>) -> Result<Response<T>, Status>,
+    ) -> Result<T, Failure> {
+        let done = match self {
+            Self::Embedded(node) => {
+                Box::pin(embedded(&Calls::new(node.clone()), request)).await.map_err(Failure::from)
+            }
+            Self::Remote(connection) => Box::pin(connection.call_admin(request, remote))
+                .await
+                .map_err(Failure::of_call(connection)),
+        };
+        done.map_err(Failure::of_read)
     }
 
     /// Returns the connection, for an `action` that an embedded node cannot perform.

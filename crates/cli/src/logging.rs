@@ -44,6 +44,8 @@ fn default_level(command: &Command) -> &'static str {
         | Command::Log(_)
         | Command::Verify
         | Command::Status(_)
+        | Command::Top
+        | Command::Debug(_)
         | Command::Optimize(_)
         | Command::Search(_)
         | Command::Profile(_)

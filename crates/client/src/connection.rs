@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use alluvium_proto::v1;
+use alluvium_proto::v1::admin_client::AdminClient;
 use alluvium_proto::v1::lake_client::LakeClient;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -13,8 +14,8 @@ use crate::answer::{QueryStream, start_query, start_result};
 use crate::call::{Attempt, AttemptError, Bearer, bearer};
 use crate::command::{self, Keys};
 use crate::error::Error;
-use crate::limits::FOREVER;
-use crate::nodes::{connect_lazily, endpoint_of};
+use crate::limits::{ANSWER_BYTES_MAX, FOREVER};
+use crate::nodes::endpoint_of;
 use crate::options::Options;
 use crate::rows::{BatchStream, encoded};
 
@@ -29,6 +30,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Debug, Clone)]
 pub struct Connection {
     lake: LakeClient<Channel>,
+    admin: AdminClient<Channel>,
     url: String,
     bearer: Option<Bearer>,
     limit: Duration,
@@ -44,8 +46,10 @@ impl Connection {
         let bearer = bearer(options.token.as_deref())?;
         let authority = options.authority.as_ref().map(Certificate::from_pem);
         let endpoint = endpoint_of(url, authority.as_ref())?.connect_timeout(CONNECT_TIMEOUT);
-        let lake = connect_lazily(&endpoint);
-        Ok(Self { lake, url: url.to_owned(), bearer, limit: options.limit.min(FOREVER) })
+        let channel = endpoint.connect_lazy();
+        let lake = LakeClient::new(channel.clone()).max_decoding_message_size(ANSWER_BYTES_MAX);
+        let admin = AdminClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX);
+        Ok(Self { lake, admin, url: url.to_owned(), bearer, limit: options.limit.min(FOREVER) })
     }
 
     /// Returns the URL of the node.
@@ -65,6 +69,20 @@ impl Connection {
     ) -> Result<T, AttemptError> {
         let attempt = self.attempt();
         attempt.answer(rpc(&mut self.lake.clone(), attempt.request(message))).await
+    }
+
+    /// Calls an RPC of the `Admin` service: `connection.call_admin(request, AdminClient::list_log)`.
+    /// For a streaming RPC, the deadline covers only the start of the stream.
+    ///
+    /// # Errors
+    /// [`AttemptError::Status`].
+    pub async fn call_admin<M, T>(
+        &self,
+        message: M,
+        rpc: impl AsyncFnOnce(&mut AdminClient<Channel>, Request<M>) -> Result<Response<T>, Status>,
+    ) -> Result<T, AttemptError> {
+        let attempt = self.attempt();
+        attempt.answer(rpc(&mut self.admin.clone(), attempt.request(message))).await
     }
 
     /// Starts a query and waits for its index and schema. The deadline covers the last row.
@@ -128,7 +146,7 @@ impl Connection {
     }
 
     fn attempt(&self) -> Attempt {
-        let Self { lake, url, bearer, limit } = self.clone();
+        let Self { lake, url, bearer, limit, .. } = self.clone();
         let end = Instant::now() + limit;
         Attempt { lake, url, end, call_end: end, bearer }
     }

@@ -108,6 +108,12 @@ pub const TABLE: &[Line] = &[
     line("/alluvium.v1.Lake/ActivateProfile", ADMIN),
     line("/alluvium.v1.Lake/DeactivateProfile", ADMIN),
     line("/alluvium.v1.Lake/GetActiveProfile", GLOBAL_READER),
+    line("/alluvium.v1.Admin/WatchStatus", Needs::User),
+    line("/alluvium.v1.Admin/ListTables", READER),
+    line("/alluvium.v1.Admin/DescribeTable", READER),
+    line("/alluvium.v1.Admin/ListLog", GLOBAL_READER),
+    line("/alluvium.v1.Admin/RunSql", Needs::User),
+    line("/alluvium.v1.Admin/GetDiagnostics", ADMIN),
     line("/arrow.flight.protocol.FlightService/Handshake", Needs::User),
     line("/arrow.flight.protocol.FlightService/ListFlights", Needs::User),
     line("/arrow.flight.protocol.FlightService/GetFlightInfo", READER),
@@ -121,6 +127,7 @@ pub const TABLE: &[Line] = &[
     line("/grpc.health.v1.Health/Check", Needs::Nothing),
     line("/grpc.health.v1.Health/Watch", Needs::Nothing),
     line("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", Needs::Nothing),
+    line("/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", Needs::Nothing),
     line("POST /catalog/datasets", GLOBAL_WRITER),
     line("GET /catalog/datasets", READER),
     line("GET /catalog/datasets/by-name/{name}", READER),
@@ -173,6 +180,7 @@ pub const TABLE: &[Line] = &[
     line("POST /cluster/members", ADMIN),
     line("POST /cluster/reinstall", ADMIN),
     line("GET /openapi.json", Needs::Nothing),
+    line("GET /console/", Needs::Nothing),
     line("GET /livez", Needs::Nothing),
     line("GET /readyz", Needs::Nothing),
     line("GET /metrics", Needs::User),
@@ -339,8 +347,9 @@ method or route that is not listed is not served. This page is generated from
 `crates/server/src/access.rs`.
 
 Each [role](../operations/security.md#roles) includes those before it: reader, writer, admin. A
-global role applies to every table and view. Listings omit what the user may not read. `Execute` and
-`POST /query/execute` also require the role of the statement that they run.
+global role applies to every table and view. Listings omit what the user may not read. `Execute`,
+`RunSql` and `POST /query/execute` also require the role of the statement that they run. The
+console's files hold no data; it reads and writes through the methods listed here.
 
 | request | requires |
 |---|---|

@@ -1,4 +1,4 @@
-//! The call layer: one method per RPC of `alluvium.v1.Lake`, from request message to response.
+//! The call layer: one method per RPC of the `Lake` and `Admin` services, from request to response.
 //!
 //! The gRPC service, the HTTP API and the embedded CLI all use it, so they share validation, limits
 //! and errors.
@@ -22,7 +22,9 @@ use crate::session_errors::WriteError;
 use crate::{convert, ingest, replies, returned};
 
 mod indexes;
+mod inspection;
 mod profiles;
+mod script;
 mod search;
 mod storage;
 mod views;

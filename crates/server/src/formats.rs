@@ -203,7 +203,7 @@ fn json_head(schema: &SchemaRef, index: u64) -> Vec<u8> {
 }
 
 /// Returns the name that a dataset has for a type, or Arrow's where no dataset has it.
-fn type_name(data_type: &arrow::datatypes::DataType) -> String {
+pub(crate) fn type_name(data_type: &arrow::datatypes::DataType) -> String {
     let field = arrow::datatypes::Field::new("column", data_type.clone(), true);
     let schema = arrow::datatypes::Schema::new(vec![field]);
     let known = alluvium_rows::from_arrow(&schema, &[]).ok();

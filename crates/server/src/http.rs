@@ -25,6 +25,7 @@ use self::operations::Operation;
 use self::problem::Problem;
 use crate::access::{Gate, Needs, needs_of};
 use crate::calls::Calls;
+use crate::origin::{OriginPolicy, is_from_browser};
 use crate::{deadline, traced};
 
 mod accept;
@@ -33,6 +34,7 @@ mod bodies;
 mod call;
 mod catalog;
 mod cluster;
+mod console;
 mod dataset_types;
 pub(crate) mod fuzz;
 mod middleware;
@@ -61,14 +63,13 @@ type HandlerFuture = BoxFuture<'static, HandlerResult>;
 struct AppState {
     gate: Gate,
     budget: BodyBudget,
-    /// Whether only this machine reaches the port.
-    is_local: bool,
+    origins: Arc<OriginPolicy>,
 }
 
 /// Returns everything that the port answers beside gRPC.
-pub(crate) fn routes(gate: Gate, is_local: bool) -> Router {
-    let state = AppState { gate, budget: BodyBudget::new(), is_local };
-    let mut router = Router::new();
+pub(crate) fn routes(gate: Gate, origins: Arc<OriginPolicy>) -> Router {
+    let state = AppState { gate, budget: BodyBudget::new(), origins };
+    let mut router = console::routes();
     for operation in operations::all() {
         let name: Arc<str> = operation.call_name().into();
         let needs = needs_of(&name).expect("a test finds each operation in the table");
@@ -121,10 +122,13 @@ async fn serve(
     answered.inspect_err(|problem| traced::refused(&Span::current(), problem.status()))
 }
 
-async fn no_route(request: Request) -> Problem {
+async fn no_route(request: Request) -> Response {
+    if request.uri().path() == "/" && is_from_browser(request.headers()) {
+        return console::redirect().await.into_response();
+    }
     let detail = format!("no route for {}", request.uri().path());
     let hint = Some("GET /openapi.json lists the routes");
-    Problem::of_request(StatusCode::NOT_FOUND, detail, hint)
+    Problem::of_request(StatusCode::NOT_FOUND, detail, hint).into_response()
 }
 
 async fn other_method(method: Method, request: Request) -> Response {

@@ -1,15 +1,17 @@
-//! The client port of a node: gRPC, Arrow Flight SQL, the HTTP API, health checks and reflection.
+//! The client port of a node: gRPC and gRPC-Web, Arrow Flight SQL, the HTTP API, the web console,
+//! health checks and reflection.
 //!
 //! Every request has a deadline and a size limit, rows are validated before use, and every error is
 //! mapped by one table ([`failures::TABLE`], `docs/reference/errors.md`). A non-loopback address
 //! requires authentication and TLS unless [`ServeOptions::insecure`] is set.
 //!
 //! Start at [`Server`] for the listener, [`access`] for authentication and [`Calls`] for what each
-//! request does. `service` (gRPC), `http` and `flight` adapt their protocols.
+//! request does. `service` and `admin` (gRPC), `http` and `flight` adapt their protocols.
 
 #![deny(missing_docs)]
 
 pub mod access;
+mod admin;
 mod answer;
 mod calls;
 pub mod convert;
@@ -19,10 +21,12 @@ pub mod failures;
 mod flight;
 mod formats;
 pub mod fuzz;
+mod grpc_web;
 mod health;
 mod http;
 mod ingest;
 pub mod limits;
+mod origin;
 mod panics;
 pub mod replies;
 pub mod returned;

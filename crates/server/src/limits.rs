@@ -34,6 +34,24 @@ pub const EMBED_TEXTS_MAX: usize = 256;
 pub const TOMBSTONE_BYTES_MAX: usize = 256 * 1024 * 1024;
 /// Log records in one answer.
 pub const LOG_RECORDS_MAX: u32 = 10_000;
+/// Tables or log entries in a page of the `Admin` service, if the request names no limit.
+pub const PAGE_DEFAULT: usize = 50;
+/// Tables in one page.
+pub const TABLES_PAGE_MAX: usize = 500;
+/// Log entries in one page.
+pub const LOG_PAGE_MAX: usize = 1_000;
+/// Data files in one description of a table.
+pub const FILES_PAGE: usize = 25;
+/// Running queries in one status message.
+pub const QUERIES_LISTED_MAX: usize = 200;
+/// Rows in one result of `RunSql`, if the request names no limit.
+pub const TEXT_ROWS_DEFAULT: usize = 1_000;
+/// Rows in one result of `RunSql`.
+pub const TEXT_ROWS_MAX: usize = 10_000;
+/// Bytes of rows in one result of `RunSql`: below the 4 MiB that gRPC clients accept by default.
+pub const TEXT_RESULT_BYTES_MAX: usize = 3 * 1024 * 1024;
+/// Bytes of one value in a result of `RunSql`.
+pub const TEXT_VALUE_BYTES_MAX: usize = 64 * 1024;
 /// Connections of clients at one time. Each costs about 40 KiB as long as nothing is asked on it.
 pub const CONNECTIONS_MAX: usize = 4_096;
 /// Bytes that begin HTTP/2: the preface and the head of the first frame.

@@ -16,7 +16,7 @@ use crate::deadline::{self, within};
 pub(crate) struct Service;
 
 /// Returns the calls available to the request's user, and the time limit.
-fn admitted<T>(request: &Request<T>) -> Result<(Calls, Duration), Status> {
+pub(crate) fn admitted<T>(request: &Request<T>) -> Result<(Calls, Duration), Status> {
     let node = access::admitted(request.extensions())?;
     Ok((Calls::new(node), deadline::of(request.metadata())))
 }

@@ -6,9 +6,11 @@
 use std::future::Future;
 use std::net::SocketAddr;
 use std::pin::pin;
+use std::sync::Arc;
 
 use alluvium_engine::{Node, Opening as NodeOpening};
 use alluvium_listen::{Counted, Encryption, Opening, Port, Secured, Terms};
+use alluvium_proto::v1::admin_server::AdminServer;
 use alluvium_proto::v1::lake_server::LakeServer;
 use arrow_flight::flight_service_server::FlightServiceServer;
 use axum::middleware::from_fn_with_state;
@@ -19,14 +21,17 @@ use tonic::service::Routes;
 use tonic_health::server::health_reporter;
 
 use crate::access::Gate;
+use crate::admin::AdminService;
+use crate::admin::samples::Samples;
 use crate::flight::FlightSql;
 use crate::limits::{
     CONNECTIONS_MAX, KEEPALIVE, OPENING_BYTES, OPENING_GRACE, OPENING_MAX, OPENING_UNTOLD,
     REQUEST_BYTES_MAX, SHUTDOWN_GRACE, STREAMS_PER_CONNECTION_MAX,
 };
+use crate::origin::{HostCheck, OriginPolicy};
 use crate::service::Service;
 use crate::transport::Checked;
-use crate::{Error, access, health, http};
+use crate::{Error, access, grpc_web, health, http};
 
 /// How a node is served.
 #[derive(Debug, Clone)]
@@ -68,6 +73,7 @@ impl ServeOptions {
 pub struct Server {
     port: Port,
     options: ServeOptions,
+    allowed_hosts: Vec<String>,
 }
 
 impl Server {
@@ -83,7 +89,15 @@ impl Server {
         };
         let encryption = options.encryption.map(|own| own.speaking(&["h2", "http/1.1"]));
         let options = ServeOptions { encryption, ..options };
-        Ok(Self { port: options.bind(terms)?, options })
+        Ok(Self { port: options.bind(terms)?, options, allowed_hosts: Vec::new() })
+    }
+
+    /// Adds host names under which browsers may use a port that is on a loopback address or has no
+    /// authentication. IP addresses, `localhost` and the node's peer name are always allowed.
+    #[must_use]
+    pub fn allow_hosts(mut self, names: impl IntoIterator<Item = String>) -> Self {
+        self.allowed_hosts.extend(names);
+        self
     }
 
     /// Returns the address with its real port.
@@ -167,23 +181,29 @@ impl Server {
         let shutdown = shutdown.shared();
         let (reporter, health_service) = health_reporter();
         let stopping = health::report_to_grpc(reporter, node.clone(), shutdown.clone()).await;
+        let (origins, samples) = (Arc::new(self.origin_policy(&node)), Arc::<Samples>::default());
         let flight = FlightServiceServer::new(FlightSql::new(&node));
         let flight = flight.max_decoding_message_size(REQUEST_BYTES_MAX);
-        let gate = Gate::new(node, !self.options.auth);
-        let http = http::routes(gate.clone(), self.port.address().ip().is_loopback());
-        let lake = LakeServer::new(Service);
-        let lake = lake.max_decoding_message_size(REQUEST_BYTES_MAX);
-        let reflection = tonic_reflection::server::Builder::configure()
-            .register_encoded_file_descriptor_set(alluvium_proto::DESCRIPTORS)
-            .build_v1()
-            .map_err(|source| Error::Descriptors { source })?;
-        let routes = Routes::new(Counted::of(Checked::of(lake)));
-        let routes = routes.add_service(Counted::of(Checked::of(flight)));
-        let routes = routes.add_service(Counted::of(health_service));
-        let routes = routes.add_service(Counted::of(reflection)).into_axum_router();
-        let routes = routes.route_layer(from_fn_with_state(gate, access::enter));
-        // What no service of gRPC has is asked by HTTP.
-        let routes = routes.fallback_service(http);
+        let gate = Gate::new(node.clone(), !self.options.auth);
+        let http = http::routes(gate.clone(), Arc::clone(&origins));
+        let lake = LakeServer::new(Service).max_decoding_message_size(REQUEST_BYTES_MAX);
+        let admin = AdminServer::new(AdminService {
+            gate: gate.clone(),
+            samples: Arc::clone(&samples),
+            shutdown: shutdown.clone(),
+        });
+        let admin = admin.max_decoding_message_size(REQUEST_BYTES_MAX);
+        let unreadable = |source| Error::Descriptors { source };
+        let routes = Routes::new(Counted::of(Checked::of(lake)))
+            .add_service(Counted::of(Checked::of(admin)))
+            .add_service(Counted::of(Checked::of(flight)))
+            .add_service(Counted::of(health_service))
+            .add_service(Counted::of(reflection().build_v1().map_err(unreadable)?))
+            .add_service(Counted::of(reflection().build_v1alpha().map_err(unreadable)?))
+            .into_axum_router()
+            .route_layer(from_fn_with_state(gate, access::enter))
+            .route_layer(from_fn_with_state(origins, grpc_web::enter))
+            .fallback_service(http);
         let encryption = self.options.encryption;
         let connections = self.port.map(move |connection| {
             connection.map(|connection| Secured::new(connection, encryption.as_ref()))
@@ -198,10 +218,33 @@ impl Server {
         let grace = shutdown.then(|()| tokio::time::sleep(SHUTDOWN_GRACE));
         tokio::select! {
             ended = serving => ended.map_err(|source| Error::Transport { source }),
+            never = samples.record(node) => match never {},
             () = grace => {
                 tracing::warn!("shutdown grace period expired; cancelling the remaining requests");
                 Ok(())
             }
         }
     }
+
+    fn origin_policy(&self, node: &Node) -> OriginPolicy {
+        let host_check = match (self.address().ip().is_loopback(), self.options.auth) {
+            (true, _) => HostCheck::AllClients,
+            (false, false) => HostCheck::Browsers,
+            (false, true) => HostCheck::Off,
+        };
+        let mut hosts = self.allowed_hosts.clone();
+        hosts.extend(node.peer_address().map(str::to_owned));
+        OriginPolicy { host_check, hosts }
+    }
+}
+
+/// Describes every service of the port, and the details that its errors carry.
+fn reflection() -> tonic_reflection::server::Builder<'static> {
+    tonic_reflection::server::Builder::configure()
+        .register_encoded_file_descriptor_set(alluvium_proto::DESCRIPTORS)
+        .register_encoded_file_descriptor_set(alluvium_proto::FLIGHT_DESCRIPTORS)
+        .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
+        .register_encoded_file_descriptor_set(tonic_types::pb::FILE_DESCRIPTOR_SET)
+        .register_encoded_file_descriptor_set(tonic_reflection::pb::v1::FILE_DESCRIPTOR_SET)
+        .register_encoded_file_descriptor_set(tonic_reflection::pb::v1alpha::FILE_DESCRIPTOR_SET)
 }

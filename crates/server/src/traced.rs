@@ -8,6 +8,7 @@ use tonic::{Code, Status};
 use tracing::Span;
 
 use crate::access::Needs;
+use crate::admin::WATCH_STATUS;
 use crate::failures;
 
 /// Asked by a monitor, as the calls are that need nothing.
@@ -15,7 +16,7 @@ const METRICS: &str = "GET /metrics";
 
 /// Says whether a call gets a trace: not one that comes by itself every few seconds.
 fn is_traced(call: &str, needs: Needs) -> bool {
-    needs != Needs::Nothing && call != METRICS
+    needs != Needs::Nothing && call != METRICS && call != WATCH_STATUS
 }
 
 /// Begins the span of a call, by its name in the table of who may ask what.

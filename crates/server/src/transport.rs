@@ -20,6 +20,7 @@ use tonic::server::NamedService;
 use tonic::{Code, Status};
 
 use crate::failures::status;
+use crate::grpc_web::FromWeb;
 use crate::limits::REQUEST_BYTES_MAX;
 
 /// A service whose requests end as their clients ended them, and whose refusals name a reason.
@@ -52,7 +53,10 @@ where
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        let request = request.map(whole);
+        let request = match request.extensions().get::<FromWeb>() {
+            Some(FromWeb) => request,
+            None => request.map(whole),
+        };
         self.inner.call(request).map(|answer| answer.map(explained)).boxed()
     }
 }

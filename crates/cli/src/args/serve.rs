@@ -34,6 +34,10 @@ pub(crate) struct Serve {
     /// Allow a non-loopback client address without authentication or TLS
     #[arg(long, help_heading = SECURITY)]
     pub(crate) insecure: bool,
+    /// Also accept this name in a browser's Host header; may be repeated. Needed only on a
+    /// loopback address or without --auth, and not for IP addresses or localhost
+    #[arg(long, value_name = "NAME", help_heading = SECURITY, verbatim_doc_comment)]
+    pub(crate) allow_host: Vec<String>,
 
     /// Fail queries that return more rows than this
     #[arg(long, value_name = "ROWS", help_heading = QUERY)]

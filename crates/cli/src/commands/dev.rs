@@ -167,6 +167,7 @@ fn announce(servers: &[Server]) -> Result<(), Failure> {
         let line = json!({
             "node_id": announced["node_id"],
             "listening": announced["listening"],
+            "console": announced["console"],
             "postgres": announced["postgres"],
             "peer": announced["peer"],
             "pid": server.child.id(),

@@ -1,6 +1,7 @@
 //! The implementation of each command.
 
 mod bucket;
+mod bundle;
 mod certs;
 mod cluster;
 mod dataset;
@@ -18,6 +19,7 @@ mod serve;
 mod shell;
 mod sql;
 mod status;
+mod top;
 mod user;
 
 use alluvium_engine::Caller;
@@ -38,6 +40,7 @@ pub(crate) async fn run(command: Command, settings: &Settings) -> Result<(), Fai
         Command::Demo(arguments) => Box::pin(demo::run(&arguments, settings)).await,
         Command::Export(arguments) => Box::pin(export::run(&arguments, settings)).await,
         Command::DemoWriter => demo::write_until_killed(settings).await,
+        Command::Top => Box::pin(top::run(settings)).await,
         Command::Version => observe::version(settings.output),
         Command::Verify => observe::verify(settings).await,
         Command::Dataset(command) => {
@@ -59,10 +62,7 @@ pub(crate) async fn run(command: Command, settings: &Settings) -> Result<(), Fai
                 Some(_) => u64::MAX,
                 None => std::fs::metadata(&load.file).map_or(0, |file| file.len()),
             };
-            let settings = &rows::with_time_to_load(bytes, settings);
-            let backend = Backend::open(settings, Missing::Refuse).await?;
-            let done = Box::pin(run_open(command, &backend, settings)).await;
-            close(backend, done).await
+            open_and_run(command, &rows::with_time_to_load(bytes, settings)).await
         }
         Command::Tombstone(_)
         | Command::Seal(_)
@@ -75,12 +75,15 @@ pub(crate) async fn run(command: Command, settings: &Settings) -> Result<(), Fai
         | Command::Log(_)
         | Command::User(_)
         | Command::Bucket(_)
-        | Command::Status(_) => {
-            let backend = Backend::open(settings, Missing::Refuse).await?;
-            let done = Box::pin(run_open(command, &backend, settings)).await;
-            close(backend, done).await
-        }
+        | Command::Debug(_)
+        | Command::Status(_) => open_and_run(command, settings).await,
     }
+}
+
+async fn open_and_run(command: Command, settings: &Settings) -> Result<(), Failure> {
+    let backend = Backend::open(settings, Missing::Refuse).await?;
+    let done = Box::pin(run_open(command, &backend, settings)).await;
+    close(backend, done).await
 }
 
 async fn run_open(command: Command, backend: &Backend, settings: &Settings) -> Result<(), Failure> {
@@ -97,6 +100,7 @@ async fn run_open(command: Command, backend: &Backend, settings: &Settings) -> R
         Command::Sql(sql) => sql::run(&sql, backend, settings).await,
         Command::Log(log) => observe::log(&log, backend, settings.output).await,
         Command::Status(arguments) => status::run(&arguments, backend, settings.output).await,
+        Command::Debug(command) => Box::pin(bundle::run(&command, backend, settings.output)).await,
         Command::User(user) => user::run(user, backend, settings).await,
         Command::Bucket(command) => Box::pin(bucket::run(command, backend, settings)).await,
         Command::Serve(_)
@@ -107,6 +111,7 @@ async fn run_open(command: Command, backend: &Backend, settings: &Settings) -> R
         | Command::DemoWriter
         | Command::Export(_)
         | Command::Version
+        | Command::Top
         | Command::Verify
         | Command::Dataset(_) => unreachable!("these commands open what they need themselves"),
     }

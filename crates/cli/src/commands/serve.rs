@@ -44,7 +44,7 @@ pub(super) async fn run(arguments: &Serve, settings: &Settings) -> Result<(), Fa
         let (insecure, auth) = (arguments.insecure, arguments.auth);
         let options =
             |listen| ServeOptions { listen, insecure, auth, encryption: encryption.clone() };
-        let mut server = Server::bind(options(listen))?;
+        let mut server = Server::bind(options(listen))?.allow_hosts(arguments.allow_host.clone());
         listen = server.address();
         let sessions = postgres.map(|address| Postgres::bind(options(address))).transpose()?;
         postgres = sessions.as_ref().map(Postgres::address);
@@ -340,8 +340,15 @@ fn announce(
     node: &Node,
 ) -> Result<(), Failure> {
     let mut out = io::stdout().lock();
+    // A browser cannot open the unspecified address.
+    let reachable = match listen.ip().is_unspecified() {
+        true => node.client_url(node.node_id()),
+        false => Some(format!("{scheme}://{listen}")),
+    };
+    let reachable = reachable.unwrap_or_else(|| format!("{scheme}://localhost:{}", listen.port()));
     let mut line = json!({
         "listening": format!("{scheme}://{listen}"),
+        "console": format!("{reachable}/console/"),
         "pid": std::process::id(),
         "node_id": node.node_id(),
     });

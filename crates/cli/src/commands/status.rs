@@ -51,7 +51,7 @@ fn summary(health: &v1::Health) -> String {
     lines.iter().map(|line| escape::line(line)).collect::<Vec<_>>().join("\n")
 }
 
-fn alarm_object(alarm: &v1::Alarm) -> Value {
+pub(super) fn alarm_object(alarm: &v1::Alarm) -> Value {
     let v1::Alarm { kind, object, message, command, blocks_readiness } = alarm;
     json!({
         "kind": kind, "object": object, "message": message, "command": command,
@@ -59,7 +59,7 @@ fn alarm_object(alarm: &v1::Alarm) -> Value {
     })
 }
 
-fn notice_object(notice: &v1::Notice) -> Value {
+pub(super) fn notice_object(notice: &v1::Notice) -> Value {
     let v1::Notice { object, message, command } = notice;
     json!({"object": object, "message": message, "command": command})
 }
@@ -89,7 +89,7 @@ fn health_of_older_server(status: &v1::StatusResponse) -> v1::Health {
     v1::Health { verdict, alarms, notices: Vec::new(), cluster_format: None }
 }
 
-fn fields(status: &v1::StatusResponse) -> Record {
+pub(super) fn fields(status: &v1::StatusResponse) -> Record {
     vec![
         ("version", json!(status.version)),
         ("cluster_id", json!(status.cluster_id)),

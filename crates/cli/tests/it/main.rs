@@ -4,6 +4,7 @@
 mod cluster;
 mod commands;
 mod conditions;
+mod console;
 mod crowd;
 mod deadlines;
 mod differential;

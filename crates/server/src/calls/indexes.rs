@@ -108,7 +108,7 @@ impl Calls {
     }
 }
 
-fn index_stats(index: IndexInfo) -> v1::IndexStats {
+pub(super) fn index_stats(index: IndexInfo) -> v1::IndexStats {
     v1::IndexStats {
         name: index.name,
         method: index.method.to_owned(),

@@ -61,7 +61,7 @@ fn redaction_from(message: v1::Redaction) -> Result<Redaction, Status> {
     }
 }
 
-fn view_to(view: ViewInfo) -> v1::View {
+pub(super) fn view_to(view: ViewInfo) -> v1::View {
     let ViewInfo { name, columns, definition, changed_at } = view;
     let definition = definition.map(|definition| v1::ViewDefinition {
         base: definition.base.to_string(),

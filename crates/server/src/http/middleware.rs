@@ -1,17 +1,11 @@
 //! Middleware for every HTTP request: origin and host checks, request IDs, panic containment and
 //! common response headers.
-//!
-//! The origin and host checks keep a web page in a local browser from using a server that runs
-//! without authentication.
 
 use alluvium_listen::OpenCall;
 use alluvium_stdx::Prng;
-use alluvium_types::ErrorKind;
 use axum::body::Body;
 use axum::extract::{Request, State};
-use axum::http::header::{
-    CACHE_CONTROL, CONTENT_TYPE, HOST, ORIGIN, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS,
-};
+use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, Version};
 use axum::middleware::Next;
 use axum::response::Response;
@@ -21,7 +15,6 @@ use tracing::Instrument as _;
 use super::AppState;
 use super::call::{INDEX, REQUEST_ID};
 use super::problem::Problem;
-use crate::failures::status;
 use crate::limits::REQUEST_ID_CHARS_MAX;
 use crate::panics::contain;
 use crate::transport::whole;
@@ -35,8 +28,8 @@ pub(super) async fn enter(State(state): State<AppState>, request: Request, next:
     let open = OpenCall::of(request.extensions());
     let id = request_id(request.headers());
     let span = tracing::info_span!("http", request_id = %id);
-    let answered = match refused(&request, state.is_local) {
-        Some(problem) => Err(problem),
+    let answered = match state.origins.refusal(&request) {
+        Some(refusal) => Err(Problem::from(refusal)),
         None => {
             // The transport of HTTP/1 tells a handler itself when a request was cut off.
             let request = match request.version() == Version::HTTP_2 {
@@ -90,79 +83,9 @@ pub(super) fn request_id(headers: &HeaderMap) -> String {
         .map_or_else(|| format!("{:016x}", Prng::from_machine().next_u64()), str::to_owned)
 }
 
-/// Returns why a request is not served that a browser sent for a page of somebody else.
-fn refused(request: &Request, is_local: bool) -> Option<Problem> {
-    let text =
-        |name| request.headers().get(name).and_then(|value: &HeaderValue| value.to_str().ok());
-    let authority = request.uri().authority().map(|authority| authority.as_str());
-    let host = authority.or_else(|| text(HOST)).unwrap_or_default();
-    let (message, hint) = if is_local && !is_this_machine(host) {
-        // A name that somebody else may have pointed here, so that a browser takes us for that page's own server.
-        let message = format!("host {host:?} is not allowed on a loopback address");
-        (message, "use 127.0.0.1 or localhost; a proxy must rewrite the Host header")
-    } else {
-        let origin = text(ORIGIN).filter(|origin| !is_same(origin, host))?;
-        (
-            format!("cross-origin request from {origin} is not allowed"),
-            "the Origin header must match the Host header",
-        )
-    };
-    Some(status(ErrorKind::PermissionDenied, message, Some(hint.to_owned())).into())
-}
-
-fn is_same(origin: &str, host: &str) -> bool {
-    origin.split_once("://").is_some_and(|(_, authority)| authority.eq_ignore_ascii_case(host))
-}
-
-/// Says whether a host with an optional port is an address, or a name that every machine has for itself.
-fn is_this_machine(host: &str) -> bool {
-    let name = match host.strip_prefix('[') {
-        Some(rest) => {
-            return rest
-                .split(']')
-                .next()
-                .is_some_and(|ip| ip.parse::<std::net::Ipv6Addr>().is_ok());
-        }
-        None => host.split(':').next().unwrap_or_default(),
-    };
-    let name = name.to_ascii_lowercase();
-    // A request of HTTP/1.0 may name nobody; no browser sends one.
-    name.is_empty()
-        || name == "localhost"
-        || name.ends_with(".localhost")
-        || name.parse::<std::net::Ipv4Addr>().is_ok()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_name_that_others_can_point_here_is_not_this_machine() {
-        for own in [
-            "127.0.0.1:7171",
-            "localhost",
-            "LOCALHOST:80",
-            "lake.localhost:1",
-            "[::1]:7171",
-            "10.0.0.1",
-        ] {
-            assert!(is_this_machine(own), "{own}");
-        }
-        for other in
-            ["example.com", "localhost.example.com:7171", "127.0.0.1.example.com", "[example.com]"]
-        {
-            assert!(!is_this_machine(other), "{other}");
-        }
-    }
-
-    #[test]
-    fn a_page_is_ours_when_it_has_our_name_and_port() {
-        assert!(is_same("http://localhost:7171", "localhost:7171"));
-        for other in ["null", "http://localhost:8080", "http://localhost", "https://example.com"] {
-            assert!(!is_same(other, "localhost:7171"), "{other}");
-        }
-    }
 
     #[test]
     fn an_id_is_taken_when_it_can_stand_in_a_log() {

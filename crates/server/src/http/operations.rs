@@ -498,6 +498,8 @@ mod tests {
             assert!(needs_of(name).is_some(), "{name} has no line in the table");
         }
         let is_route = |call: &str| call.split_once(' ').is_some_and(|(_, at)| at.starts_with('/'));
-        assert_eq!(TABLE.iter().filter(|line| is_route(line.call)).count(), names.len());
+        let routes =
+            TABLE.iter().filter(|line| is_route(line.call) && line.call != "GET /console/");
+        assert_eq!(routes.count(), names.len());
     }
 }

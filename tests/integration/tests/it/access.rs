@@ -83,8 +83,8 @@ async fn every_call_and_route_takes_whom_the_table_names_and_nobody_else() {
     let lake = lake().await;
     with_asking_address(&lake, async |address| {
         let served = TABLE.iter().filter(|line| line.call.contains('/'));
-        // It answers for as long as it is asked.
-        for line in served.filter(|line| line.call != "/grpc.health.v1.Health/Watch") {
+        // The streams of the `Watch` methods never end.
+        for line in served.filter(|line| !line.call.contains("/Watch")) {
             let nobody = refused(&ask(address, line.call, None).await);
             let expect = (line.needs != Needs::Nothing).then_some(ErrorKind::Unauthenticated);
             assert_eq!(nobody, expect, "{} for nobody", line.call);

@@ -1,6 +1,7 @@
 //! A whole node through its public interfaces: the library and the port.
 
 mod access;
+mod admin;
 mod agreement;
 mod bad_input;
 mod buckets;

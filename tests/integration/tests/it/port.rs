@@ -151,7 +151,10 @@ async fn the_port_says_that_it_serves_and_what() {
             panic!("not a list of services");
         };
         let listed: Vec<_> = listed.service.into_iter().map(|service| service.name).collect();
-        assert!(listed.contains(&"alluvium.v1.Lake".to_owned()), "{listed:?}");
+        let methods = alluvium_server::access::TABLE.iter().map(|line| line.call);
+        for (service, _) in methods.filter_map(|call| call.strip_prefix('/')?.split_once('/')) {
+            assert!(listed.iter().any(|name| name == service), "{service} is not in {listed:?}");
+        }
     })
     .await;
 }

@@ -1,0 +1,103 @@
+// The clients of the node that served this page, over gRPC-Web.
+
+import { Code, ConnectError, createClient, type Interceptor } from "@connectrpc/connect";
+import { createGrpcWebTransport } from "@connectrpc/connect-web";
+
+import { Admin, type SqlResult } from "../generated/alluvium/v1/admin_pb";
+import { Lake } from "../generated/alluvium/v1/lake_pb";
+import { ErrorInfoSchema } from "../generated/error_info_pb";
+
+const TOKEN_KEY = "alluvium.token";
+const BASE_URL = new URL("..", location.href).href;
+
+/** The client name in the log entries of a node without authentication. */
+export const caller = { actor: "console" };
+
+/** The token lasts as long as the tab. It is never a cookie, so no other page can send it. */
+export function storedToken(): string | null {
+  return sessionStorage.getItem(TOKEN_KEY);
+}
+
+export function storeToken(token: string | null): void {
+  if (token === null) sessionStorage.clear();
+  else sessionStorage.setItem(TOKEN_KEY, token);
+}
+
+function authorize(headers: Headers): Headers {
+  const token = storedToken();
+  if (token !== null) headers.set("authorization", `Bearer ${token}`);
+  return headers;
+}
+
+const withToken: Interceptor = (next) => (request) => {
+  authorize(request.header);
+  return next(request);
+};
+
+const transport = createGrpcWebTransport({ baseUrl: BASE_URL, interceptors: [withToken] });
+export const admin = createClient(Admin, transport);
+export const lake = createClient(Lake, transport);
+
+/** An error as it is shown. */
+export class Failure extends Error {
+  constructor(
+    message: string,
+    readonly hint?: string,
+    readonly code: Code = Code.Unknown,
+  ) {
+    super(message);
+  }
+
+  static of(thrown: unknown): Failure {
+    if (thrown instanceof Failure) return thrown;
+    const error = ConnectError.from(thrown);
+    // How `fetch` reports a connection that failed.
+    if (error.cause instanceof TypeError) {
+      const hint = "a change that was being sent may or may not have taken effect";
+      return new Failure("the node does not respond", hint, Code.Unavailable);
+    }
+    const hint = error.findDetails(ErrorInfoSchema)[0]?.metadata["hint"];
+    return new Failure(error.rawMessage, hint, error.code);
+  }
+}
+
+/** The state that a query reads. `local` needs no quorum. */
+export interface ReadPoint {
+  asOf?: bigint;
+  local?: boolean;
+}
+
+/** Runs one statement. */
+export async function runSql(sql: string, at: ReadPoint = {}, signal?: AbortSignal): Promise<SqlResult> {
+  const results: SqlResult[] = [];
+  for await (const result of admin.runSql({ caller, sql, ...at }, { signal })) results.push(result);
+  const [first] = results;
+  if (first === undefined) throw new Failure("the node sent no result");
+  return first;
+}
+
+/** Runs a query again through the HTTP API, which has no row limit, and saves its result. */
+export async function download(sql: string, index: bigint, format: "csv" | "parquet"): Promise<void> {
+  const accept = format === "csv" ? "text/csv" : "application/vnd.apache.parquet";
+  const response = await fetch(new URL("query/sql", BASE_URL), {
+    method: "POST",
+    // Otherwise the browser asks for a password when the token has been revoked.
+    credentials: "omit",
+    headers: authorize(new Headers({ accept, "content-type": "application/json" })),
+    body: JSON.stringify({ sql, as_of: Number(index), local: true }),
+  });
+  if (!response.ok) {
+    const problem: { detail?: string; hint?: string } = await response.json();
+    throw new Failure(problem.detail ?? response.statusText, problem.hint);
+  }
+  const link = document.createElement("a");
+  link.href = URL.createObjectURL(await response.blob());
+  link.download = `result-${index}.${format}`;
+  link.click();
+  URL.revokeObjectURL(link.href);
+}
+
+/** Quotes a name for SQL. */
+export function identifier(name: string): string {
+  return `"${name.replaceAll('"', '""')}"`;
+}

@@ -1,0 +1,81 @@
+<!-- Whether the data is safe, what to do if not, the members, and recent activity. -->
+<script lang="ts">
+  import Chart from "../components/Chart.svelte";
+  import Facts from "../components/Facts.svelte";
+  import Members from "../components/Members.svelte";
+  import Panel from "../components/Panel.svelte";
+  import { memberViews, safety } from "../lib/cluster";
+  import { bytes, count, duration, rounded, sentence } from "../lib/format";
+  import { live } from "../lib/live.svelte";
+  import { href } from "../lib/route.svelte";
+</script>
+
+{#if live.current?.status}
+  {const status = $derived(live.current.status)}
+  {const { tone, text } = $derived(safety(live.current))}
+  {const alarms = $derived(status.health?.alarms ?? [])}
+  {const notices = $derived(status.health?.notices ?? [])}
+  <section class="verdict {live.failure ? 'plain' : tone}" aria-label="Summary">
+    <p aria-live="polite">{live.failure ? "The current state is unknown: this node does not respond." : text}</p>
+    <Facts
+      facts={[
+        ["Applied index", count(status.applied)],
+        ["Digests equal at", count(status.agreedAt)],
+        ["Term", count(status.term)],
+        ["Tables", count(status.datasets)],
+        ["Log", bytes(status.logBytes)],
+      ]}
+    />
+  </section>
+
+  {#if alarms.length + notices.length > 0}
+    <Panel title="Alarms and notices">
+      <ul class="alarms">
+        {#each alarms as alarm, at (at)}
+          <li>
+            <span class="badge {alarm.blocksReadiness ? 'bad' : 'warn'}">{alarm.kind}</span>
+            <p><b>{sentence(alarm.object)}:</b> {alarm.message}</p>
+            <p class="next">Next step: <code>{alarm.command}</code></p>
+          </li>
+        {/each}
+        {#each notices as notice, at (at)}
+          <li>
+            <span class="badge">notice</span>
+            <p><b>{sentence(notice.object)}:</b> {notice.message}</p>
+            <p class="next">Next step: <a href={href("sql", { q: notice.command })}><code>{notice.command}</code></a></p>
+          </li>
+        {/each}
+      </ul>
+    </Panel>
+  {/if}
+
+  <Panel title="Members">
+    {#snippet controls()}{#if alarms.length === 0 && !live.failure}<span class="muted">No alarms</span>{/if}{/snippet}
+    <Members members={memberViews(live.current)} />
+  </Panel>
+
+  <div class="charts">
+    <Chart
+      title="Writes and queries"
+      format={(value) => `${rounded(value)}/s`}
+      series={[
+        { label: "Log entries", of: (sample) => sample.entriesPerSecond },
+        { label: "Queries", of: (sample) => sample.queriesPerSecond },
+      ]}
+    />
+    <Chart
+      title="Mean latency on this node"
+      format={duration}
+      series={[
+        { label: "Writes", of: (sample) => sample.commandMs },
+        { label: "Queries", of: (sample) => sample.queryMs },
+      ]}
+    />
+    <Chart
+      title="Log size"
+      format={bytes}
+      steps={Array.from({ length: 50 }, (_, power) => 2 ** power)}
+      series={[{ label: "Segments", of: (sample) => Number(sample.logBytes) }]}
+    />
+  </div>
+{/if}

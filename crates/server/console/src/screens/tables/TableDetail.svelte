@@ -1,0 +1,89 @@
+<!-- One table or view, now or as of an index. -->
+<script lang="ts">
+  import Ask from "../../components/Ask.svelte";
+  import IndexPicker from "../../components/IndexPicker.svelte";
+  import Loaded from "../../components/Loaded.svelte";
+  import LogList from "../../components/LogList.svelte";
+  import Panel from "../../components/Panel.svelte";
+  import ResultTable from "../../components/ResultTable.svelte";
+  import { Role } from "../../generated/alluvium/v1/lake_pb";
+  import { actions } from "../../lib/actions.svelte";
+  import { admin, identifier, runSql } from "../../lib/api";
+  import { count } from "../../lib/format";
+  import { live } from "../../lib/live.svelte";
+  import { Resource } from "../../lib/resource.svelte";
+  import { href, route } from "../../lib/route.svelte";
+  import { compact, drop, expire, optimize, seal } from "../../lib/table_actions";
+  import TableFacts from "./TableFacts.svelte";
+  import TableStructure from "./TableStructure.svelte";
+
+  const PREVIEW_ROWS = 100;
+  const HISTORY_PAGE = 10;
+
+  const { name }: { name: string } = $props();
+  const asOf = $derived(route.number("at"));
+  const fileOffset = $derived(route.number("files") ?? 0n);
+  const select = $derived(`SELECT * FROM public.${identifier(name)} LIMIT ${PREVIEW_ROWS}`);
+  const history = $derived({ table: name });
+
+  const details = new Resource((signal) => {
+    void actions.done;
+    return admin.describeTable({ name, asOf, fileOffset }, { signal });
+  });
+  const index = $derived(details.value?.index);
+  const kind = $derived(details.value?.summary?.kind);
+  const table = $derived(kind?.case === "table" ? kind.value : undefined);
+  const preview = new Resource(async (signal) =>
+    index === undefined ? undefined : runSql(select, { asOf: index, local: true }, signal),
+  );
+</script>
+
+<div class="panel-head">
+  <h2 class="title"><a href={href("tables", { at: asOf })}>All tables</a> / {name}</h2>
+  <div class="controls">
+    <button onclick={() => details.reload()}>Refresh</button>
+    <!-- They act on the current table, which may be another one than that of the past. -->
+    {#if table && asOf === undefined}
+      {#if details.value?.writable}
+        <Ask text="Seal" action={seal(name)} />
+        <Ask text="Compact" action={compact(name)} />
+        <Ask text="Optimize" action={optimize(name)} />
+      {/if}
+      {#if live.can(Role.WRITER)}
+        <Ask text="Expire" action={expire(name)} />
+        <Ask text="Drop" action={drop(name)} />
+      {/if}
+    {/if}
+  </div>
+</div>
+
+<Panel title={index === undefined ? "State" : `State at index ${count(index)}`}>
+  {#snippet controls()}<IndexPicker floor={table?.floor ?? 1n} />{/snippet}
+  <Loaded resource={details}>
+    {#snippet children(value)}
+      {#if table}
+        <TableFacts {table} policy={value.policy} />
+      {:else if kind?.case === "view"}
+        {const base = $derived(kind.value.definition?.base)}
+        <p class="placeholder">
+          A view{#if base}&nbsp;of <a href={href("tables", { name: base, at: asOf })}>{base}</a>{/if}. Earlier rows are
+          read through its current definition.
+        </p>
+      {/if}
+    {/snippet}
+  </Loaded>
+</Panel>
+
+{#if details.value}
+  <Panel title="Preview">
+    {#snippet controls()}<a href={href("sql", { q: select, at: asOf })}>Open in SQL</a>{/snippet}
+    <Loaded resource={preview}>
+      {#snippet children(result)}{#if result}<ResultTable {result} empty="It has no rows at this index." />{/if}{/snippet}
+    </Loaded>
+  </Panel>
+  {#if table}<TableStructure {table} details={details.value} fileOffset={Number(fileOffset)} />{/if}
+{/if}
+
+{#if kind?.case !== "view" && !(details.loading && kind === undefined) && live.can(Role.READER)}
+  <Panel title="History"><LogList filter={history} size={HISTORY_PAGE} /></Panel>
+{/if}

@@ -1,0 +1,105 @@
+import { expect, test } from "./fixtures";
+
+test("a table is inspected at any index, maintained and dropped", async ({ cluster, ui, page }) => {
+  await cluster.start(3);
+  await ui.open(2, "tables");
+  await expect(ui.panel("Tables and views")).toContainText("There are no tables");
+  await cluster.write(`CREATE TABLE "Docs" (id bigint PRIMARY KEY, title text, e vector(2))
+    WITH (lance = 'on', auto_compact = false, seal_after = 'off')`);
+  const loaded = await cluster.write(`INSERT INTO "Docs"
+    SELECT value, 'Title ' || value, CAST('[' || value || ',1]' AS vector(2)) FROM generate_series(1, 500)`);
+  await cluster.write(`DELETE FROM "Docs" WHERE id <= 20`);
+  await cluster.write(`CREATE INDEX nearest ON "Docs" USING hnsw (e)`);
+  await cluster.write(`CREATE VIEW titles AS SELECT id, title FROM "Docs"`);
+  await expect(ui.row("Tables and views", "titles")).toContainText("view");
+  await ui.inspect("tables");
+
+  await page.getByRole("link", { name: "Docs" }).click();
+  await expect(ui.fact("Rows")).toHaveText("480");
+  await expect(ui.fact("Hidden rows")).toHaveText("20");
+  await expect(ui.fact("Unsealed rows")).toHaveText("500");
+  await expect(ui.row("Schema", "id")).toContainText(/int64\s*key/);
+  await ui.ask(page, "Seal");
+  await ui.expectDone("Sealed 500 rows in 1 file.");
+  await expect(ui.fact("Unsealed rows")).toHaveText("0");
+  await ui.ask(page, "Compact");
+  await ui.expectDone(/Rewrote \d files? as \d/);
+  await expect(ui.fact("Hidden rows")).toHaveText("0");
+  await expect(ui.panel("Data files").getByRole("row").nth(1)).toContainText("480");
+  await ui.ask(page, "Optimize");
+  await ui.expectDone("index segment");
+  await expect(ui.row("Indexes", "nearest")).toContainText("100%");
+  await expect(ui.panel("History")).toContainText("tombstone");
+  await ui.inspect("table");
+
+  await page.getByRole("spinbutton", { name: "As of index" }).fill(String(loaded));
+  await page.keyboard.press("Enter");
+  await expect(ui.fact("Rows")).toHaveText("500");
+  await expect(page.getByRole("button", { name: "Drop" })).toHaveCount(0);
+  const past = page.url();
+  await page.getByRole("button", { name: "Latest" }).click();
+  await ui.ask(page, "Expire", { "Type Docs": "Docs" });
+  await ui.expectDone("Expired the history of Docs.");
+  await page.goto(past);
+  await expect(page.getByRole("alert")).toContainText(String(loaded));
+  await ui.inspect("table-expired");
+
+  await ui.open(2, "tables?name=titles");
+  await expect(ui.panel("Preview")).toContainText("Title");
+  await cluster.write("DROP VIEW titles");
+  await ui.open(2, "tables?name=Docs");
+  await ui.ask(page, "Drop", { "Type Docs": "Docs" });
+  await ui.expectDone("Dropped Docs.");
+  await expect(ui.panel("Tables and views")).toContainText("There are no tables");
+});
+
+test("the log is followed, filtered and paged", async ({ cluster, ui, page }) => {
+  await cluster.start(3);
+  await cluster.run(1, "sql", "CREATE TABLE a (id int PRIMARY KEY); CREATE TABLE b (id int)");
+  await cluster.run(1, "sql", "INSERT INTO a VALUES (1);".repeat(70));
+  await ui.open(3, "log");
+  await cluster.run(1, "sql", "INSERT INTO b VALUES (1); DELETE FROM a WHERE id = 1", "--actor", "ada");
+  const rows = ui.panel("Entries").locator("tbody tr");
+  await expect(rows.filter({ hasText: "ada" })).toHaveCount(2);
+  await expect(rows).toHaveCount(50);
+  await ui.inspect("log");
+
+  await page.getByLabel("User").fill("ada");
+  await page.keyboard.press("Enter");
+  await expect(rows).toHaveCount(2);
+  await page.getByLabel("Table", { exact: true }).fill("b");
+  await page.keyboard.press("Enter");
+  await expect(rows).toHaveText([/append\s*b\s*ada/]);
+  await page.getByLabel("Kind").selectOption("seal");
+  await expect(ui.panel("Entries")).toContainText("No entry in the log matches.");
+
+  await ui.open(3, "log?table=a&kind=append");
+  await expect(rows).toHaveCount(50);
+  await page.getByRole("link", { name: "Older" }).click();
+  await expect(rows).toHaveCount(20);
+  await expect(page.getByRole("link", { name: "Older" })).toHaveCount(0);
+  await page.goBack();
+  await expect(rows).toHaveCount(50);
+});
+
+test("10,000 tables are listed a page at a time, and a search reads past a request's bound", async ({ cluster, ui, page }) => {
+  test.slow();
+  await cluster.start(1);
+  const create = async (at: number): Promise<void> => {
+    const body = JSON.stringify({ name: `t${String(at).padStart(5, "0")}`, columns: [{ name: "id", type: "int64" }] });
+    const headers = { "content-type": "application/json" };
+    const response = await fetch(`${cluster.node(1).listening}/catalog/datasets`, { method: "POST", headers, body });
+    expect(response.ok, await response.text()).toBe(true);
+  };
+  for (let from = 0; from < 10_000; from += 50) await Promise.all(Array.from({ length: 50 }, (_, at) => create(from + at)));
+
+  await ui.open(1, "tables");
+  await expect(page.getByText("1–50 of 10,000")).toBeVisible();
+  await page.getByRole("button", { name: "Next" }).click();
+  await expect(page.getByRole("rowheader").first()).toHaveText("t00050");
+  await expect(page.getByRole("rowheader")).toHaveCount(50);
+  await page.getByLabel("Filter by name").fill("T0999");
+  await expect(page.getByRole("rowheader")).toHaveCount(10);
+  await ui.open(1, "log?table=t02000");
+  await expect(ui.panel("Entries").locator("tbody tr")).toHaveText([/register\s*t02000/]);
+});

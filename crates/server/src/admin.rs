@@ -1,0 +1,87 @@
+//! The gRPC service `alluvium.v1.Admin`, for the console, `alluvium top` and the debug bundle.
+
+use std::sync::Arc;
+
+use alluvium_proto::v1;
+use alluvium_proto::v1::admin_server::Admin;
+use futures::StreamExt as _;
+use futures::future::{BoxFuture, Shared};
+use futures::stream::{self, BoxStream};
+use tonic::{Request, Response, Status};
+
+use self::samples::Samples;
+use crate::access::Gate;
+use crate::deadline::within;
+use crate::service::admitted;
+
+pub(crate) mod samples;
+mod watch;
+
+/// The path of the streaming status RPC.
+pub(crate) const WATCH_STATUS: &str = "/alluvium.v1.Admin/WatchStatus";
+
+/// The service. Only `WatchStatus` uses its state.
+#[derive(Debug, Clone)]
+pub(crate) struct AdminService {
+    pub(crate) gate: Gate,
+    pub(crate) samples: Arc<Samples>,
+    pub(crate) shutdown: Shared<BoxFuture<'static, ()>>,
+}
+
+#[tonic::async_trait]
+impl Admin for AdminService {
+    type WatchStatusStream = BoxStream<'static, Result<v1::LiveStatus, Status>>;
+    type RunSqlStream = BoxStream<'static, Result<v1::SqlResult, Status>>;
+
+    async fn watch_status(
+        &self,
+        request: Request<v1::WatchStatusRequest>,
+    ) -> Result<Response<Self::WatchStatusStream>, Status> {
+        let headers = request.into_parts().0.into_headers();
+        let watch = watch::Watch::new(self.gate.clone(), headers, Arc::clone(&self.samples));
+        let messages =
+            stream::try_unfold(watch, async |mut watch| Ok(Some((watch.next().await?, watch))));
+        // An open stream would hold up a graceful shutdown.
+        Ok(Response::new(messages.take_until(self.shutdown.clone()).boxed()))
+    }
+
+    async fn list_tables(
+        &self,
+        request: Request<v1::ListTablesRequest>,
+    ) -> Result<Response<v1::ListTablesResponse>, Status> {
+        let (calls, limit) = admitted(&request)?;
+        within(limit, calls.list_tables(request.into_inner())).await
+    }
+
+    async fn describe_table(
+        &self,
+        request: Request<v1::DescribeTableRequest>,
+    ) -> Result<Response<v1::DescribeTableResponse>, Status> {
+        let (calls, limit) = admitted(&request)?;
+        within(limit, calls.describe_table(request.into_inner())).await
+    }
+
+    async fn list_log(
+        &self,
+        request: Request<v1::ListLogRequest>,
+    ) -> Result<Response<v1::ListLogResponse>, Status> {
+        let (calls, limit) = admitted(&request)?;
+        within(limit, calls.list_log(request.into_inner())).await
+    }
+
+    async fn run_sql(
+        &self,
+        request: Request<v1::RunSqlRequest>,
+    ) -> Result<Response<Self::RunSqlStream>, Status> {
+        let (calls, limit) = admitted(&request)?;
+        calls.run_script(request.into_inner(), limit).map(Response::new)
+    }
+
+    async fn get_diagnostics(
+        &self,
+        request: Request<v1::GetDiagnosticsRequest>,
+    ) -> Result<Response<v1::Diagnostics>, Status> {
+        let (calls, limit) = admitted(&request)?;
+        within(limit, calls.diagnostics()).await
+    }
+}
