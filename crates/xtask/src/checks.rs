@@ -10,7 +10,7 @@ use anyhow::Result;
 
 use crate::commands::{self, BENCH_PEERS};
 use crate::steps::Steps;
-use crate::{binary, child, deny, dist, jepsen, plants, previous, python, setup};
+use crate::{binary, child, console, deny, dist, jepsen, plants, previous, python, setup};
 
 /// How much a run tests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,6 +41,7 @@ pub(crate) fn test(args: &[String]) -> Result<()> {
     };
     static_checks(&mut steps);
     steps.run("Python lints", || python::lint(&python));
+    steps.run("console lints and build", || console::check(&python));
     steps.run("fuzz targets", || lint_fuzz_targets("alluvium-fuzz"));
     steps.run("benchmark peers", bench_peers);
     if steps.run("build, with clippy", binary::dev_with_tests).is_none() {
@@ -49,6 +50,7 @@ pub(crate) fn test(args: &[String]) -> Result<()> {
     steps.run("lints", binary::check_lints);
     steps.run("doc tests", doc_tests);
     steps.run("tests", || child::run(nextest(extent, &python)?.args(&args)));
+    steps.run("console in a browser", || console::test(&python, extent));
     steps.run("simulated transport", || {
         commands::run_sim_transport(&[
             "--kept",
@@ -61,6 +63,7 @@ pub(crate) fn test(args: &[String]) -> Result<()> {
         steps.run("injected bugs: tests", plants::prove);
         steps.run("cargo-deny", || deny::run(&[]));
         steps.run("packages", dist::check);
+        steps.run("deployment files", || deployment_files(&python));
         steps.run("heavy fuzz targets", || lint_fuzz_targets("alluvium-fuzz-heavy"));
     }
     steps.conclude("test")
@@ -124,6 +127,12 @@ fn nextest(extent: Extent, python: &Path) -> Result<Command> {
         }
     }
     Ok(tests)
+}
+
+fn deployment_files(python: &Path) -> Result<()> {
+    let mut check = Command::new(python);
+    check.current_dir(child::root()?).arg("tests/deploy/check.py");
+    child::run(check.arg(child::target_dir()?.join("debug/alluvium")))
 }
 
 fn doc_tests() -> Result<()> {

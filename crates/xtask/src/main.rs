@@ -8,6 +8,8 @@ mod checkouts;
 mod checks;
 mod child;
 mod commands;
+mod conda;
+mod console;
 mod deny;
 mod dist;
 mod jepsen;
@@ -48,6 +50,8 @@ usage: cargo xtask <command>
   jepsen [-- args]            inject faults into a real cluster; --ci takes two minutes
   plants                      check that tests catch the injected bugs that sim and jepsen cannot
   codegen                     regenerate the committed protobuf code
+  console [--test [args]]     rebuild the committed files of the web console; --test then runs
+                              its browser tests
   stats                       print file and function sizes per crate
 ";
 
@@ -82,6 +86,7 @@ fn main() -> ExitCode {
         "sim" => commands::sim(rest),
         "plants" => plants::prove(),
         "codegen" => commands::codegen(rest),
+        "console" => console::run(rest),
         "stats" => commands::stats(),
         "help" | "-h" | "--help" => {
             ui::say(USAGE);

@@ -37,6 +37,9 @@ const PYTHON_PINS: [(&str, &str); 17] = [
 /// What only the long tests and the benchmarks need.
 const LONG_PINS: [(&str, &str); 2] = [("tpchgen-cli", "4.0.0"), ("schemathesis", "4.32.5")];
 
+/// The Kubernetes schemas, against which the manifests are checked.
+const KUBERNETES_PINS: [(&str, &str); 1] = [("kubernetes-validate", "1.37.0")];
+
 /// Spark, which reads our Parquet files in the full test run.
 const SPARK_PINS: [(&str, &str); 1] = [("pyspark", "4.0.5")];
 
@@ -112,6 +115,19 @@ const POSTGRESQL: Need = Need {
     reason: "the differential test compares SQL results with those of PostgreSQL",
     is_present: has_initdb,
 };
+const CHROMIUM: Need = Need {
+    package: "chromium",
+    reason: "the tests drive the web console in a browser",
+    is_present: || {
+        std::env::var_os("ALLUVIUM_TEST_CHROMIUM").is_some()
+            || Path::new("/usr/bin/chromium").exists()
+    },
+};
+const SYSTEMD: Need = Need {
+    package: "systemd",
+    reason: "systemd-analyze checks the unit file",
+    is_present: || child::probe("systemd-analyze", &["--version"]).is_some(),
+};
 const JAVA: Need = Need {
     package: "default-jdk-headless",
     reason: "the tests compile a JDBC client and run Spark",
@@ -152,17 +168,21 @@ pub(crate) fn cargo_deny() -> Result<()> {
 /// Makes sure that the tests of `extent` can run; returns the Python interpreter for the
 /// interoperability tests.
 pub(crate) fn test_tools(extent: Extent) -> Result<PathBuf> {
-    system_packages(&[PYTHON, PYTHON_VENV, PSQL, CURL, POSTGRESQL])?;
+    system_packages(&[PYTHON, PYTHON_VENV, PSQL, CURL, POSTGRESQL, CHROMIUM])?;
     cargo_plugin("nextest", NEXTEST_VERSION, "runs each test in its own process")?;
     let interpreter = python()?;
+    if given_python().is_none() {
+        add_pins(&interpreter, &NODE_PINS)?;
+    }
     if extent == Extent::Quick {
         return Ok(interpreter);
     }
-    system_packages(&[JAVA, JDBC, WORDNET])?;
+    system_packages(&[JAVA, JDBC, WORDNET, SYSTEMD])?;
     ollama::install()?;
     if given_python().is_none() {
         add_pins(&interpreter, &LONG_PINS)?;
         add_pins(&interpreter, &SPARK_PINS)?;
+        add_pins(&interpreter, &KUBERNETES_PINS)?;
         node_packages(&interpreter)?;
     }
     Ok(interpreter)
@@ -333,10 +353,9 @@ fn python() -> Result<PathBuf> {
     Ok(interpreter)
 }
 
-/// Installs Node.js in the interpreter's environment, and the locked packages of npm around it, where it finds them.
+/// Installs the locked npm packages of the client tests where the environment's Node.js finds them.
 fn node_packages(interpreter: &Path) -> Result<()> {
     let environment = child::cache_dir()?.join("venv");
-    add_pins(interpreter, &NODE_PINS)?;
     let lock = child::root()?.join(NODE_LOCK);
     if has_locked(&environment, &lock)? {
         return Ok(());
