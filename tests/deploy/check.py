@@ -44,7 +44,8 @@ def unit_args(root):
     text = (FILES / "alluvium.service").read_text()
     unit = root / "alluvium.service"
     unit.write_text(text.replace("/usr/bin/alluvium", BINARY))
-    verified = subprocess.run(["systemd-analyze", "verify", unit], capture_output=True, text=True, check=True)
+    line = ["systemd-analyze", "verify", unit]
+    verified = subprocess.run(line, capture_output=True, text=True, check=True)
     # A misspelled setting is only a warning.
     assert "alluvium.service" not in verified.stderr, verified.stderr
     line = re.search(r"^ExecStart=\S+ (.*)$", text.replace("\\\n", " "), re.MULTILINE)[1]
@@ -88,7 +89,8 @@ class Cluster:
 
     def is_ready(self, pod):
         trust = ssl.create_default_context(cafile=self.root / "certs/ca.crt")
-        direct = urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=trust))
+        handlers = urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=trust)
+        direct = urllib.request.build_opener(*handlers)
         try:
             return direct.open(f"https://{self.clients[pod]}/readyz", timeout=5).status == 200
         except OSError:
