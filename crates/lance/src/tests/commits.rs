@@ -1,14 +1,16 @@
 //! What a commit writes, keeps and refuses.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use alluvium_materialize::lance::backend::{LanceError, LanceTable as _, TableState};
-use alluvium_storage::{Bucket, BucketKind, FaultRates, FaultStore};
+use alluvium_storage::{Bucket, BucketKind};
 use alluvium_types::{FileId, LogIndex, SchemaVersion};
 use arrow::array::{ArrayRef, AsArray as _, RecordBatch, RecordBatchIterator, StringArray};
 use arrow::datatypes::Int64Type;
 use lance::Dataset;
 use object_store::memory::InMemory;
+use object_store::throttle::{ThrottleConfig, ThrottledStore};
 
 use super::crashes::local_bucket;
 use super::fixture::{Fixture, content, id_rows, ids_of};
@@ -85,8 +87,10 @@ async fn inconsistent_content_is_refused() {
 
 #[tokio::test]
 async fn of_two_writers_only_one_creates_a_version() {
-    let slow = FaultRates { slow_one_in: 1, slow_ms_max: 1, ..FaultRates::NONE };
-    let store = FaultStore::new(Arc::new(InMemory::new()), 1, slow);
+    // Only puts wait, so both writers have listed the versions before either creates one.
+    let slow =
+        ThrottleConfig { wait_put_per_call: Duration::from_millis(20), ..Default::default() };
+    let store = ThrottledStore::new(InMemory::new(), slow);
     let one = Fixture::over(Bucket::over("shared", Arc::new(store), BucketKind::Shared));
     let (other, schema) = (one.reopen(), id_rows(0..0).schema());
     let (first, second) = (one.twin(1, &id_rows(0..2)).await, other.twin(1, &id_rows(2..4)).await);
