@@ -1,8 +1,11 @@
-//! A thread with a large stack, for work that recurses as deep as a statement nests.
+//! Threads with a large stack, for work that recurses as deep as a statement nests.
 //!
-//! Whatever `parse::limits` accepts fits in this stack, also in a debug build.
+//! Whatever `parse::limits` accepts fits in this stack, also in a debug build. Work never waits for
+//! a thread: one is started if none is idle, and admission bounds how many are busy.
 
-use std::sync::Arc;
+use std::collections::VecDeque;
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use datafusion::error::DataFusionError;
 use futures::Future;
@@ -10,13 +13,73 @@ use futures::executor::block_on;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
-use alluvium_stdx::spawn::deep_thread;
+use alluvium_stdx::spawn::{StandBack, deep_thread, stand_back};
 
 use crate::error::Error;
 
 /// DataFusion's planner takes up to 130 KiB of stack for each level of a statement in a debug build. Pages
 /// that no statement reaches are never made.
 pub(crate) const STACK_BYTES: usize = 128 * 1024 * 1024;
+/// A thread ends when it has been idle for this long.
+const IDLE_MAX: Duration = Duration::from_secs(5);
+
+/// Shared by all engines of the process: an idle thread holds nothing of any of them.
+static POOL: Pool = Pool::new();
+
+type Job = Box<dyn FnOnce() + Send>;
+
+struct Pool {
+    state: Mutex<State>,
+    has_job: Condvar,
+}
+
+/// Invariant: there are at most as many jobs as idle threads.
+struct State {
+    jobs: VecDeque<Job>,
+    idle: usize,
+}
+
+impl Pool {
+    const fn new() -> Self {
+        Self {
+            state: Mutex::new(State { jobs: VecDeque::new(), idle: 0 }),
+            has_job: Condvar::new(),
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn submit(&'static self, job: Job) -> std::io::Result<()> {
+        let mut state = self.lock();
+        if state.jobs.len() < state.idle {
+            state.jobs.push_back(job);
+            drop(state);
+            self.has_job.notify_one();
+            return Ok(());
+        }
+        drop(state);
+        let work = move || {
+            // As the query threads. If that is refused, planning only competes with more.
+            drop(stand_back(StandBack::Some));
+            job();
+            while let Some(job) = self.next_job() {
+                job();
+            }
+        };
+        deep_thread("query-plan", STACK_BYTES, work).map(drop)
+    }
+
+    fn next_job(&self) -> Option<Job> {
+        let mut state = self.lock();
+        state.idle += 1;
+        let waited = self.has_job.wait_timeout_while(state, IDLE_MAX, |it| it.jobs.is_empty());
+        let (mut state, _timeout) = waited.unwrap_or_else(PoisonError::into_inner);
+        state.idle -= 1;
+        state.jobs.pop_front()
+    }
+}
 
 /// Plans on a deep stack. Planning waits for nothing but the processor: when nobody awaits it any more it
 /// still goes on to its end, and what it holds counts until then.
@@ -35,10 +98,38 @@ where
         // An error means that the caller has gone.
         drop(sender.send(block_on(work())));
     };
-    deep_thread("query-plan", STACK_BYTES, run)
-        .map_err(|source| Error::setup(DataFusionError::IoError(source)))?;
+    POOL.submit(Box::new(run)).map_err(|source| Error::setup(DataFusionError::IoError(source)))?;
     // A thread that ends without an answer has panicked, and said why.
     let died =
         |_| DataFusionError::Internal("the planning thread ended without a result".to_owned());
     receiver.await.map_err(|error| Error::Internal { source: Arc::new(died(error)) })?
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Barrier;
+    use std::thread::{current, yield_now};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn an_idle_thread_is_reused_and_no_job_waits_for_a_busy_one() {
+        static OWN: Pool = Pool::new();
+        let submit = |together: Arc<Barrier>| {
+            let (sender, receiver) = oneshot::channel();
+            let job = move || {
+                together.wait();
+                sender.send(current().id()).expect("the test waits");
+            };
+            OWN.submit(Box::new(job)).expect("a thread");
+            async { receiver.await.expect("the job ran") }
+        };
+        let first = submit(Arc::new(Barrier::new(1))).await;
+        while OWN.lock().idle == 0 {
+            yield_now();
+        }
+        let together = Arc::new(Barrier::new(3));
+        let threads = futures::future::join_all([(); 3].map(|()| submit(Arc::clone(&together))));
+        assert_eq!(threads.await.iter().filter(|thread| **thread == first).count(), 1);
+    }
 }
