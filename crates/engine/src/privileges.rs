@@ -79,6 +79,7 @@ impl Identity {
             | Command::Checkpoint(_)
             | Command::Access(_)
             | Command::Bucket(_) => self.check_role(Role::Admin),
+            Command::Keyed(keyed) => self.check_permitted(&keyed.write.command()),
             Command::Blob(_) => self.check_role(Role::Writer),
             Command::Maintenance(command) => match command {
                 Maintenance::SealUpload { dataset, .. }

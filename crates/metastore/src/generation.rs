@@ -30,8 +30,8 @@ mod reads;
 const FILE_GONE: &str = "No such file or directory";
 /// How RocksDB says that a sync failed.
 const SYNCS: [&str; 3] = ["While fsync", "While fdatasync", "While sync_file_range"];
-/// The newest format that this binary reads. A store gets it with cluster format 9.
-const FORMAT: u32 = 3;
+/// The newest format that this binary reads. A store gets it with cluster format 10.
+const FORMAT: u32 = 4;
 /// The format of a new store, which every release reads.
 const FIRST_FORMAT: u32 = 1;
 
@@ -305,7 +305,11 @@ fn kind_of(error: &StoreError) -> alluvium_types::ErrorKind {
 
 /// Returns the oldest format that holds a state with this record of its cluster format.
 fn format_for(cluster_format: &[u8]) -> u32 {
-    if codec::decode::<u16>(cluster_format) == Ok(8) { 2 } else { FORMAT }
+    match codec::decode::<u16>(cluster_format) {
+        Ok(8) => 2,
+        Ok(9) => 3,
+        _ => FORMAT,
+    }
 }
 
 fn same_key(one: &VersionKey, two: &VersionKey) -> bool {

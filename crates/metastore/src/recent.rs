@@ -35,6 +35,7 @@ pub(crate) fn is_kept(table: Table) -> bool {
         | Table::Format
         | Table::Policy
         | Table::Lance
+        | Table::RecentWrite
         | Table::Index => true,
         Table::Trial
         | Table::Profile

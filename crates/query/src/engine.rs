@@ -27,7 +27,8 @@ use crate::exec::query_class::is_streaming;
 use crate::exec::registry::{Registration, RunningQueries, RunningQuery};
 use crate::exec::stream::{Limits, QueryStream, Running};
 use crate::exec::{registry, runner};
-use crate::metrics::{CacheBytes, CacheReads, DONE, Seconds};
+use crate::key_lookup::KeyCaches;
+use crate::metrics::{CacheBytes, CacheReads, Seconds};
 use crate::plan::Planner;
 use crate::plan::session::SharedSession;
 use crate::request::{CancelToken, QueryRequest};
@@ -36,14 +37,16 @@ use crate::search::description::{self, IndexInfo, SearchTarget};
 use crate::snapshot::DatasetAt;
 use crate::snapshot::uncommitted::Pending;
 use crate::sources::Sources;
-use crate::statement::delete_keys::ResolvedKeys;
 use crate::statement::describe::Described;
-use crate::statement::{Change, ParsedChange, delete_keys};
+use crate::statement::key_statements::KeySelect;
+use crate::statement::{Change, ParsedChange};
 use crate::stats::QueryStats;
 use crate::stores::QueryStores;
 use crate::tombstones::Resolver;
 
 pub(crate) mod activity;
+mod by_key;
+mod predicate;
 
 /// Bytes of Parquet footers that are kept decoded.
 const FOOTER_CACHE_BYTES: usize = 64 * 1024 * 1024;
@@ -97,6 +100,7 @@ pub struct QueryEngine {
     resolver: Arc<Resolver>,
     footers: Arc<Footers>,
     delta_rows: Arc<DeltaRows>,
+    key_caches: Arc<KeyCaches>,
     pins: Arc<Pins>,
     results: Arc<ResultCache>,
     cache_reads: CacheReads,
@@ -178,6 +182,7 @@ impl QueryEngine {
             resolver,
             footers,
             delta_rows,
+            key_caches: Arc::new(KeyCaches::new()),
             pins,
             results,
             cache_reads,
@@ -216,7 +221,8 @@ impl QueryEngine {
     /// # Errors
     /// Why it is refused or cannot be planned; failures while running come through the stream.
     pub async fn run(&self, sql: &str, request: QueryRequest) -> Result<QueryStream, Error> {
-        let lane = self.lane_of(sql);
+        let by_key = KeySelect::read(sql);
+        let lane = if by_key.is_some() { &self.streaming } else { self.lane_of(sql) };
         let default = Duration::from_millis(self.config.default_timeout_ms);
         let timeout = request.timeout.unwrap_or(default).min(lane.time_max);
         let mut limits = Limits::new(timeout, request.cancel.cancelled());
@@ -225,11 +231,18 @@ impl QueryEngine {
         let scope = Arc::new(QueryScope { settings: request.settings.clone(), ..scope });
         let mut listed = self.list(sql, &request, &scope);
         let memory_bytes = lane.memory_of(&request);
-        let stop = CancelFlag::default();
-        let memory = (Arc::clone(&lane.memory), memory_bytes);
-        let (tell, planned) = oneshot::channel();
-        let started = self.start(sql.to_owned(), Arc::clone(&scope), memory, (stop.clone(), tell));
-        let started = runner::start(lane.spawner.as_ref(), stop, planned, started);
+        let started = async {
+            if let Some(select) = &by_key
+                && let Some(rows) = self.select_by_key(select, &scope).await
+            {
+                return Ok(rows);
+            }
+            let (stop, memory) = (CancelFlag::default(), (Arc::clone(&lane.memory), memory_bytes));
+            let (tell, planned) = oneshot::channel();
+            let started =
+                self.start(sql.to_owned(), Arc::clone(&scope), memory, (stop.clone(), tell));
+            runner::start(lane.spawner.as_ref(), stop, planned, started).await
+        };
         let started = limits.hold(started).await;
         let batches = started.inspect_err(|error| listed.end(error.kind().name()))?;
         listed.begin();
@@ -263,13 +276,17 @@ impl QueryEngine {
         bytes
     }
 
-    /// Lets go of what is in memory and of no use any more: files that were replaced or are pinned no more, and answers about what has
-    /// changed since. No query needs it to be right.
+    /// Evicts stale and unused values from the caches. Call it every two seconds; no result depends
+    /// on it.
     ///
     /// # Errors
     /// A fault of the metadata.
     pub fn release(&self) -> Result<(), Error> {
         let view = self.planner.sources.view.as_ref();
+        self.delta_rows.evict_unused();
+        self.footers.evict_unused();
+        self.key_caches.evict_unused();
+        self.resolver.evict_unused();
         self.pins.release(view)?;
         self.results.release(view)
     }
@@ -384,33 +401,6 @@ impl QueryEngine {
         Limits::new(timeout, never.cancelled()).hold(planned).await
     }
 
-    /// Returns the distinct keys of the visible rows for which `predicate` is true. It is among the running queries, as one of `user`.
-    ///
-    /// # Errors
-    /// [`Error::Predicate`] for one that replicas could answer differently, [`Error::KeyNotUnique`] when
-    /// hiding the keys would hide rows that do not match, and whatever reading rows can end in.
-    pub async fn resolve_predicate(
-        &self,
-        dataset: &DatasetRecord,
-        at: LogIndex,
-        predicate: &str,
-        (pending, user): (&Arc<Pending>, Option<UserName>),
-    ) -> Result<ResolvedKeys, Error> {
-        let request = QueryRequest { user, ..QueryRequest::at(at) };
-        let default = Duration::from_millis(self.config.default_timeout_ms);
-        let mut limits = Limits::new(default, request.cancel.cancelled());
-        let memory_bytes = self.streaming.memory_of(&request);
-        // Nothing but the dataset's own columns can be named.
-        let scope = Arc::new(self.scope(at, pending, (Rights::default(), None)));
-        let shown = format!("DELETE FROM {} WHERE {predicate}", dataset.name);
-        let mut listed = self.list(&shown, &request, &scope);
-        listed.begin();
-        let resolved = self.resolve(dataset.clone(), scope, predicate, memory_bytes);
-        let resolved = limits.hold(runner::run(self.streaming.spawner.as_ref(), resolved)).await;
-        listed.end(resolved.as_ref().map_or_else(|error| error.kind().name(), |_| DONE));
-        resolved
-    }
-
     /// Plans a statement once there is memory for it, and starts it.
     fn start(
         &self,
@@ -434,33 +424,6 @@ impl QueryEngine {
         }
     }
 
-    fn resolve(
-        &self,
-        dataset: DatasetRecord,
-        scope: Arc<QueryScope>,
-        predicate: &str,
-        memory_bytes: usize,
-    ) -> impl Future<Output = Result<ResolvedKeys, Error>> + use<> {
-        let (memory, planner) = (Arc::clone(&self.streaming.memory), Arc::clone(&self.planner));
-        let text = predicate.to_owned();
-        async move {
-            let memory = memory.take(memory_bytes).await?;
-            let (planned, _memory) = on_planning_thread(move || async move {
-                let state = planner.state(&scope, memory_bytes)?;
-                let made = scope.pending.made(dataset.name.as_str());
-                let dataset = match made.filter(|(made, _)| made.dataset == dataset.dataset) {
-                    Some((_, schema)) => DatasetAt::with_schema(dataset, schema.clone(), scope.at),
-                    None => DatasetAt::of(&planner.sources.view, dataset, scope.at)?,
-                };
-                let planned =
-                    delete_keys::plan(&state, &scope, dataset, &text, memory_bytes).await?;
-                Ok((planned, memory))
-            })
-            .await?;
-            planned.resolve().await
-        }
-    }
-
     fn scope(
         &self,
         at: LogIndex,
@@ -480,6 +443,7 @@ impl QueryEngine {
             resolver: Arc::clone(&self.resolver),
             footers: Arc::clone(&self.footers),
             delta_rows: Arc::clone(&self.delta_rows),
+            key_caches: Arc::clone(&self.key_caches),
             pins: Arc::clone(&self.pins),
             results: Arc::clone(&self.results),
             dependencies: self.results.dependencies(!pending.is_empty()),

@@ -1,7 +1,7 @@
 //! SQL on DataFusion: parses, plans and runs a statement at one log index.
 //!
 //! A query reads data files, whose bytes are verified as they are read, and unsealed rows from the
-//! log, minus the rows that tombstones hide. Planning reads only metadata. The crate writes nothing
+//! log, minus the rows that tombstones hide. Planning reads only metadata and the rows of keys. The crate writes nothing
 //! but spill files, and opens no file or address that a user names. A statement that changes
 //! something becomes a [`Change`], which `alluvium-engine` proposes. That crate also chooses the
 //! index.
@@ -50,6 +50,9 @@ mod scope;
 
 // Admission, tasks, retries, cancellation and the result stream.
 mod exec;
+
+// The rows of a key, without a scan.
+mod key_lookup;
 
 // The object stores that a query may read.
 mod stores;
@@ -115,6 +118,8 @@ pub use statement::delete_keys::ResolvedKeys;
 pub use statement::describe::Described;
 pub use statement::grants::{AccessStatement, Password};
 pub use statement::index::IndexStatement;
+pub use statement::key_statements::KeyUpdate;
+pub use statement::literal_insert::LiteralInsert;
 pub use statement::view_sql::NewView;
 pub use statement::{Change, NewRows, NewTable};
 pub use stats::QueryStats;

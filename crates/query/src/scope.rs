@@ -15,6 +15,8 @@ use crate::cache::pinned_files::Pins;
 use crate::cache::results::{Dependencies, ResultCache};
 use crate::error::Error;
 use crate::exec::registry::RunningQueries;
+use crate::key_lookup::{KeyCaches, Lookup};
+use crate::snapshot::DatasetAt;
 use crate::snapshot::uncommitted::Pending;
 use crate::sources::Sources;
 use crate::stats::QueryStats;
@@ -41,6 +43,8 @@ pub(crate) struct QueryScope {
     pub(crate) footers: Arc<Footers>,
     /// Rows of the log that were read before.
     pub(crate) delta_rows: Arc<DeltaRows>,
+    /// What key lookups have read before.
+    pub(crate) key_caches: Arc<KeyCaches>,
     /// Files of pinned datasets.
     pub(crate) pins: Arc<Pins>,
     /// Answers that were given before.
@@ -69,6 +73,29 @@ impl QueryScope {
     /// Returns a setting of the session, by its name in lowercase.
     pub(crate) fn setting(&self, name: &str) -> Option<&str> {
         self.settings.as_ref()?.get(name).map(String::as_str)
+    }
+
+    /// Returns a lookup of some columns of a table, unless the session has turned indexes off.
+    pub(crate) fn key_lookup<'a>(
+        &'a self,
+        dataset: &'a DatasetAt,
+        columns: &'a [usize],
+    ) -> Option<Lookup<'a>> {
+        self.allows_indexes().then_some(Lookup {
+            caches: &self.key_caches,
+            sources: &self.sources,
+            stores: &self.stores,
+            stats: &self.stats,
+            dataset,
+            columns,
+            may_block: true,
+        })
+    }
+
+    pub(crate) fn allows_indexes(&self) -> bool {
+        let is_off =
+            |value: &str| ["off", "false"].iter().any(|off| value.eq_ignore_ascii_case(off));
+        !self.setting("enable_indexscan").is_some_and(is_off)
     }
 
     /// Says whether the one who asks may read everything, and so learn what there is.

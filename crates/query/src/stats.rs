@@ -16,15 +16,21 @@ pub struct QueryStats {
     is_repeated: AtomicBool,
     /// For errors that know a dataset by its key alone; written by planning, read when something fails.
     datasets: Mutex<Vec<(DatasetKey, String)>>,
+    /// Written by planning, and read when it has ended.
+    scans: Mutex<Vec<ScanKeys>>,
     /// Written by planning, and read once when the answer begins.
     names: Mutex<Vec<String>>,
 }
+
+/// A position in `datasets`, and the keys to which one scan of that table is limited, if it is.
+type ScanKeys = (usize, Option<Vec<Vec<u8>>>);
 
 /// What an answer was read from: whoever gets it again has read that, too.
 #[derive(Debug, Clone)]
 pub(crate) struct ReadNames {
     datasets: Vec<(DatasetKey, String)>,
     names: Vec<String>,
+    scans: Vec<ScanKeys>,
 }
 
 impl ReadNames {
@@ -32,7 +38,12 @@ impl ReadNames {
     pub(crate) fn len_bytes(&self) -> usize {
         let datasets = self.datasets.iter();
         let datasets = datasets.map(|(_, name)| size_of::<(DatasetKey, String)>() + name.len());
-        datasets.chain(self.names.iter().map(|name| size_of::<String>() + name.len())).sum()
+        let keys = self.scans.iter().flat_map(|(_, keys)| keys.iter().flatten());
+        let keys = keys.map(|key| size_of::<Vec<u8>>() + key.len());
+        datasets
+            .chain(keys)
+            .chain(self.names.iter().map(|name| size_of::<String>() + name.len()))
+            .sum()
     }
 }
 
@@ -75,7 +86,8 @@ impl QueryStats {
 
     pub(crate) fn note_repeated(&self, read: &ReadNames) {
         self.is_repeated.store(true, Ordering::Relaxed);
-        let ReadNames { datasets, names } = read.clone();
+        let ReadNames { datasets, names, scans } = read.clone();
+        *self.scans.lock().unwrap_or_else(PoisonError::into_inner) = scans;
         *self.datasets.lock().unwrap_or_else(PoisonError::into_inner) = datasets;
         *self.names.lock().unwrap_or_else(PoisonError::into_inner) = names;
     }
@@ -83,7 +95,8 @@ impl QueryStats {
     pub(crate) fn read_names(&self) -> ReadNames {
         let datasets = self.datasets.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let names = self.names();
-        ReadNames { datasets, names }
+        let scans = self.scans.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        ReadNames { datasets, names, scans }
     }
 
     pub(crate) fn note_rows(&self, rows: usize) {
@@ -103,9 +116,34 @@ impl QueryStats {
         self.delta_bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
-    pub(crate) fn note_dataset(&self, key: DatasetKey, name: &str) {
+    /// Notes a reference to a dataset, and returns its number.
+    pub(crate) fn note_dataset(&self, key: DatasetKey, name: &str) -> usize {
         let mut datasets = self.datasets.lock().unwrap_or_else(PoisonError::into_inner);
         datasets.push((key, name.to_owned()));
+        datasets.len() - 1
+    }
+
+    /// Notes a scan through a reference, and the keys to which it is limited.
+    pub(crate) fn note_scan(&self, reference: usize, keys: Option<Vec<Vec<u8>>>) {
+        self.scans.lock().unwrap_or_else(PoisonError::into_inner).push((reference, keys));
+    }
+
+    /// Returns the encoded keys of a dataset whose rows the result depends on, or `None` if it may
+    /// depend on any row.
+    #[must_use]
+    pub fn keys_read(&self, dataset: DatasetKey) -> Option<Vec<Vec<u8>>> {
+        let datasets = self.datasets();
+        let scans = self.scans.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut read: Option<Vec<Vec<u8>>> = None;
+        for reference in (0..datasets.len()).filter(|at| datasets[*at] == dataset) {
+            let mut own = scans.iter().filter(|(of, _)| *of == reference).peekable();
+            // A search function reads a table without a scan.
+            own.peek()?;
+            for (_, keys) in own {
+                read.get_or_insert_default().extend(keys.clone()?);
+            }
+        }
+        read
     }
 
     /// Notes that a view or dataset is read as of `at`, by a query that is asked at `asked_at`.

@@ -16,6 +16,7 @@ mod evolve;
 mod expire;
 mod indexes;
 mod keep;
+mod keyed;
 mod load;
 mod maintenance;
 mod profiles;
@@ -32,9 +33,9 @@ mod views;
 
 use alluvium_stdx::plant;
 use alluvium_types::{
-    AttestIn, Command, CommandKind, DatasetKey, DropView, Envelope, Error, LogIndex, OpenSessionOf,
-    Outcome, PutView, PutViewOver, RegisterWith, Rejection, Response, Tombstone, TombstoneSource,
-    codec, limits,
+    AttestIn, Command, CommandKind, DatasetKey, DropView, Envelope, Error, KeyedWrite, LogIndex,
+    OpenSessionOf, Outcome, PutView, PutViewOver, RegisterWith, Rejection, Response, RowWrite,
+    Tombstone, TombstoneSource, codec, limits,
 };
 use bytes::Bytes;
 
@@ -64,6 +65,10 @@ pub struct EntryRef<'a> {
 /// Returns the hash that tells a retry from the reuse of a sequence number.
 #[must_use]
 pub fn payload_hash(command: &Command, body: &[u8]) -> u128 {
+    if let Command::Keyed(keyed) = command {
+        // A retry reads at another index, or reaches a node that does not declare keys yet.
+        return payload_hash(&keyed.write.command(), body);
+    }
     if let Command::Tombstone(Tombstone { dataset, predicate: Some(text), .. }) = command {
         return predicate_hash(*dataset, text);
     }
@@ -166,8 +171,14 @@ fn is_stale(entry: &EntryRef<'_>, response: &Response) -> bool {
     if matches!(&response.outcome, Outcome::Rejected(Rejection::BaseChanged { .. })) {
         return true;
     }
-    let is_predicate =
-        matches!(&entry.envelope.command, Command::Tombstone(Tombstone { predicate: Some(_), .. }));
+    let is_predicate = matches!(
+        &entry.envelope.command,
+        Command::Tombstone(Tombstone { predicate: Some(_), .. })
+            | Command::Keyed(KeyedWrite {
+                write: RowWrite::Tombstone(Tombstone { predicate: Some(_), .. }),
+                ..
+            })
+    );
     let is_refused =
         matches!(&response.outcome, Outcome::Rejected(Rejection::ExpectedIndex { .. }));
     is_predicate && is_refused
@@ -220,6 +231,7 @@ fn dispatch(draft: &mut Draft<'_>, entry: &EntryRef<'_>) -> Result<Outcome, Stop
         Command::Keep(command) => keep::apply(draft, command),
         Command::Blob(change) => blobs::apply(draft, change),
         Command::Maintenance(command) => maintenance::apply(draft, command),
+        Command::Keyed(command) => keyed::apply(draft, command, entry.body),
     }
 }
 
@@ -232,7 +244,8 @@ fn check_expected(draft: &Draft<'_>, entry: &EntryRef<'_>) -> Result<(), Stop> {
         Command::OpenSession(_)
         | Command::OpenSessionOf(_)
         | Command::Checkpoint(_)
-        | Command::Transaction(_) => return Ok(()),
+        | Command::Transaction(_)
+        | Command::Keyed(KeyedWrite { write: RowWrite::Transaction(_), .. }) => return Ok(()),
         Command::Register(command)
         | Command::RegisterWith(RegisterWith { register: command, .. }) => {
             match catalog::find(draft.view(), &command.name, LogIndex::MAX)? {
@@ -274,6 +287,7 @@ fn check_expected(draft: &Draft<'_>, entry: &EntryRef<'_>) -> Result<(), Stop> {
         | Command::AttestIn(_)
         | Command::Expire(_)
         | Command::Swept(_)
+        | Command::Keyed(_)
         | Command::Drop(_) => {
             let key = entry.envelope.command.dataset().expect("these name a dataset");
             draft.live_dataset(key)?;

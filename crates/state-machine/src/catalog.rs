@@ -19,12 +19,14 @@ use crate::record::{
 use crate::view::{ScanRange, View, ViewError, decode_record, record_at};
 use crate::{Key, Table};
 
+mod conflicts;
 mod current;
 mod maintenance;
 mod search;
 mod storage;
 
-pub use current::{current_files, deltas, deltas_beside, tombstone_sizes};
+pub use conflicts::{KeyCheck, check_keys};
+pub use current::{current_files, deltas, deltas_beside, first_delta, tombstone_sizes};
 pub use maintenance::{format, is_paused, lance, lance_tables, load, policies, policy, uploads};
 pub use search::{active_profile, all_indexes, index_named, indexes, profiles, trials};
 pub use storage::{blob, blobs, files_hash, homes, is_pinned, kept, leaving, rescue};

@@ -118,6 +118,7 @@ pub fn record(bytes: &[u8]) -> bool {
         Table::Index => is_record::<Vec<IndexRecord>>(table, value),
         Table::Trial => is_record::<Vec<TrialRecord>>(table, value),
         Table::Profile => is_record::<ProfileRecord>(table, value),
+        Table::RecentWrite => is_record::<crate::record::RecentWrite>(table, value),
         Table::Lance => is_record::<LanceRecord>(table, value),
     }
 }

@@ -3,14 +3,23 @@
 use bincode::{Decode, Encode};
 
 use alluvium_types::{
-    Attested, Blob, BucketPlace, DatasetKey, DatasetName, DatasetOptions, FileId, Grant, LogIndex,
-    NodeId, Response, Rights, Role, SchemaVersion, Secret, Sequence, StageContent, TablePolicy,
-    UploadId, ViewDefinition,
+    Attested, Blob, BucketPlace, DatasetKey, DatasetName, DatasetOptions, FileId, Grant, KeySet,
+    LogIndex, NodeId, Response, Rights, Role, SchemaVersion, Secret, Sequence, StageContent,
+    TablePolicy, UploadId, ViewDefinition,
 };
 
 mod search;
 
 pub use search::{IndexRecord, ProfileRecord, TrialRecord};
+
+/// The keys that a recent entry changed.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct RecentWrite {
+    /// The entry.
+    pub index: LogIndex,
+    /// The keys in each dataset, and the index of that dataset's previous change.
+    pub written: Vec<(KeySet, LogIndex)>,
+}
 
 /// A client session.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]

@@ -95,7 +95,8 @@ impl References {
                 | Table::Lance
                 | Table::Index
                 | Table::Trial
-                | Table::Profile,
+                | Table::Profile
+                | Table::RecentWrite,
                 _,
             ) => {}
         }

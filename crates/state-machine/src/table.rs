@@ -77,11 +77,13 @@ pub enum Table {
     Trial = 31,
     /// [`crate::record::ProfileRecord`] by name. Latest only.
     Profile = 32,
+    /// [`crate::record::RecentWrite`] by its index modulo a limit. Latest only.
+    RecentWrite = 33,
 }
 
 impl Table {
     /// All tables, in the order of their bytes.
-    pub const ALL: [Self; 32] = [
+    pub const ALL: [Self; 33] = [
         Self::Clock,
         Self::Session,
         Self::SessionResult,
@@ -114,6 +116,7 @@ impl Table {
         Self::Index,
         Self::Trial,
         Self::Profile,
+        Self::RecentWrite,
     ];
 
     /// Returns the byte that stands for the table in stored keys.
@@ -164,7 +167,8 @@ impl Table {
             | Self::Lance
             | Self::Index
             | Self::Trial
-            | Self::Profile => false,
+            | Self::Profile
+            | Self::RecentWrite => false,
         }
     }
 }
@@ -234,6 +238,12 @@ impl Key {
     #[must_use]
     pub fn profile(name: &str) -> Self {
         Self(name.as_bytes().to_vec())
+    }
+
+    /// A key of [`Table::RecentWrite`].
+    #[must_use]
+    pub fn recent_write(index: LogIndex) -> Self {
+        Self((index.0 % alluvium_types::limits::RECENT_WRITES).to_be_bytes().to_vec())
     }
 
     /// A key of [`Table::Trial`].
@@ -343,7 +353,7 @@ mod tests {
             assert_eq!(Table::from_byte(table.byte()), Some(table));
         }
         assert_eq!(Table::from_byte(0), None);
-        assert_eq!(Table::from_byte(33), None);
+        assert_eq!(Table::from_byte(34), None);
     }
 
     #[test]

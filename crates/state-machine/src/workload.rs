@@ -21,6 +21,7 @@ use crate::catalog;
 use crate::record::{DatasetRecord, FileContent, FileRecord};
 use crate::view::{View, ViewError};
 
+mod keyed;
 mod lance;
 mod maintenance;
 mod search;
@@ -87,6 +88,7 @@ impl Workload {
             return Ok(again.clone());
         }
         let (command, body) = self.command(view, index)?;
+        let command = self.keyed(command, index);
         let sent = (self.envelope(command), body);
         if sent.0.session.is_some() {
             if self.sent.len() == SENT_MAX {

@@ -30,9 +30,11 @@ use crate::{
 
 /// The newest format this program reads. An entry has the oldest format that knows what is in it, so that a program which
 /// does not know it says that, and not that the entry is damaged.
-pub const FORMAT_VERSION: u16 = 9;
+pub const FORMAT_VERSION: u16 = 10;
 /// The format of a cluster whose state records none, and of a member that reports none.
 pub const BASE_FORMAT: u16 = 7;
+/// The first format with [`Command::Keyed`].
+pub const KEYED_FORMAT: u16 = 10;
 /// Bodies start at multiples of this many bytes.
 pub const ALIGNMENT: usize = 64;
 const MAGIC: [u8; 4] = *b"ALVE";
@@ -314,6 +316,7 @@ pub(crate) fn version_of(command: &Command) -> u16 {
         | Command::Bucket(BucketChange::Rescue { .. }) => 7,
         Command::Bucket(BucketChange::Put { .. } | BucketChange::Drop { .. }) => 6,
         Command::Checkpoint(_) => 2,
+        Command::Keyed(_) => KEYED_FORMAT,
         Command::Transaction(transaction) => {
             transaction.steps.iter().map(of_step).fold(3, u16::max)
         }

@@ -12,10 +12,12 @@ use crate::{
 };
 
 mod attested;
+mod keyed;
 mod kind;
 mod rows;
 
 pub use attested::{Attested, ColumnStats, FileDigest, StatValue};
+pub use keyed::{KeySet, KeyedWrite, RowWrite};
 pub use kind::CommandKind;
 
 /// A command with who asked, when, and under which conditions.
@@ -97,6 +99,8 @@ pub enum Command {
     Maintenance(Maintenance),
     /// Registers a dataset and changes its settings.
     RegisterWith(RegisterWith),
+    /// Changes rows, and conflicts only with writes to the same keys.
+    Keyed(KeyedWrite),
 }
 
 impl Command {
@@ -126,6 +130,7 @@ impl Command {
             Self::Keep(_) => CommandKind::Keep,
             Self::Blob(_) => CommandKind::Blob,
             Self::Maintenance(_) => CommandKind::Maintenance,
+            Self::Keyed(keyed) => keyed.write.command().kind(),
         }
     }
 
@@ -160,6 +165,7 @@ impl Command {
             Self::Drop(command) => Some(command.dataset),
             Self::Keep(command) => Some(command.dataset),
             Self::Maintenance(command) => command.dataset(),
+            Self::Keyed(keyed) => keyed.write.command().dataset(),
         }
     }
 

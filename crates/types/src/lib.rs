@@ -39,9 +39,9 @@ pub use bucket::{BucketChange, BucketPlace, Credentials};
 pub use codec::{Entry, EntryKind};
 pub use command::{
     Append, Attest, AttestIn, AttestOutcome, Attested, Checkpoint, ColumnStats, Command,
-    CommandKind, Compact, Drop, Envelope, Evolve, Expire, FileDigest, OpenSession, OpenSessionOf,
-    Register, RegisterWith, RowSource, Seal, SessionRef, Stage, StageContent, StatValue, Step,
-    Swept, Tombstone, TombstoneSource, Transaction, Upsert,
+    CommandKind, Compact, Drop, Envelope, Evolve, Expire, FileDigest, KeySet, KeyedWrite,
+    OpenSession, OpenSessionOf, Register, RegisterWith, RowSource, RowWrite, Seal, SessionRef,
+    Stage, StageContent, StatValue, Step, Swept, Tombstone, TombstoneSource, Transaction, Upsert,
 };
 pub use error::Error;
 pub use ids::{

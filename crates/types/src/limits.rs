@@ -87,6 +87,13 @@ pub const SESSION_ACTIVITY_STEP_MS: u64 = 1_000;
 /// Sessions that one entry may close as expired, so that no entry grows without bound.
 pub const SESSIONS_EXPIRED_PER_ENTRY_MAX: usize = 64;
 
+/// Keys that a write may declare as written. A larger write conflicts with its whole table.
+pub const WRITTEN_KEYS_MAX: usize = 256;
+/// Keys that a write may depend on. With more, it depends on whole tables.
+pub const UNCHANGED_KEYS_MAX: usize = 16_384;
+/// Log entries for which the keys of a write are remembered at least.
+pub const RECENT_WRITES: u64 = 16_384;
+
 /// Unsealed bytes of a dataset at which apply cuts a file.
 pub const SEAL_BYTES: u64 = 64 * 1024 * 1024;
 /// The most that a dataset may ask for: a file of them stays below the limit of a file.

@@ -124,9 +124,13 @@ def transactions_are_all_or_nothing(connection):
         connection.execute("UPDATE people SET name = 'mine' WHERE id = 1")
         other.execute("UPDATE people SET name = 'theirs' WHERE id = 4")
         other.commit()
+        connection.commit()
+        connection.execute("UPDATE people SET name = 'mine' WHERE id = 2")
+        other.execute("UPDATE people SET name = 'theirs' WHERE id = 2")
+        other.commit()
         expect(state_of(connection.commit), "40001")
     connection.rollback()
-    expect(names(), [(1, "a"), (2, "b"), (3, "c"), (4, "theirs")])
+    expect(names(), [(1, "mine"), (2, "theirs"), (3, "c"), (4, "theirs")])
     connection.commit()
 
 

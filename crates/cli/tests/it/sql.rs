@@ -17,7 +17,7 @@ fn one_statement_is_answered_with_its_index_and_columns() {
 #[test]
 fn a_plan_is_printed_as_lines_that_a_terminal_has_room_for() {
     let (lake, _) = Lake::embedded().with_cities();
-    let query = "EXPLAIN ANALYZE SELECT name FROM cities WHERE id = 1";
+    let query = "EXPLAIN ANALYZE SELECT name FROM cities WHERE id < 2";
     let plan = lake.run(&["sql", query, "-o", "table"]).ok();
     assert!(plan.starts_with("Plan with Metrics\n  "), "{plan}");
     assert!(plan.contains("\n    ") && plan.contains("DeltaScanExec: dataset=cities"), "{plan}");

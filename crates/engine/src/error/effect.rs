@@ -50,6 +50,11 @@ impl Error {
         if self.is_before_the_log() {
             return Self::Raft(alluvium_raft::Error::Ambiguous);
         }
+        if self.had_no_effect() { Self::Begun { source: Box::new(self) } } else { self }
+    }
+
+    /// Returns whether a call of one entry that failed with this error certainly changed nothing.
+    pub(crate) fn had_no_effect(&self) -> bool {
         match self.kind() {
             ErrorKind::InvalidArgument
             | ErrorKind::NotFound
@@ -58,12 +63,12 @@ impl Error {
             | ErrorKind::Unauthenticated
             | ErrorKind::PermissionDenied
             | ErrorKind::ResourceExhausted
-            | ErrorKind::StorageFull => Self::Begun { source: Box::new(self) },
+            | ErrorKind::StorageFull => true,
             ErrorKind::Unavailable
             | ErrorKind::DeadlineExceeded
             | ErrorKind::Corrupt
             | ErrorKind::OutOfRange
-            | ErrorKind::Internal => self,
+            | ErrorKind::Internal => self.is_before_the_log(),
         }
     }
 }

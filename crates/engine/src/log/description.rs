@@ -94,6 +94,9 @@ pub(crate) fn table_names(command: &Command, name_of: TableNames<'_>) -> Vec<Str
     {
         return vec![register.name.to_string()];
     }
+    if let Command::Keyed(keyed) = command {
+        return table_names(&keyed.write.command(), name_of);
+    }
     if let Command::Transaction(transaction) = command {
         return transaction.steps.iter().filter_map(of_step).collect();
     }
@@ -117,6 +120,7 @@ fn detail(command: &Command, name_of: TableNames<'_>) -> String {
         }
         Command::Evolve(evolve) => counted(evolve.changes.len() as u64, "change"),
         Command::Stage(stage) => format!("part {} of upload {}", stage.part, stage.upload),
+        Command::Keyed(keyed) => detail(&keyed.write.command(), name_of),
         Command::Append(append) => source_detail(append.source),
         Command::Upsert(upsert) => source_detail(upsert.source),
         Command::Tombstone(tombstone) => match (&tombstone.predicate, tombstone.source) {

@@ -10,7 +10,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use alluvium_state_machine::catalog;
-use alluvium_types::codec::{BASE_FORMAT, FORMAT_VERSION};
+use alluvium_types::codec::{BASE_FORMAT, FORMAT_VERSION, KEYED_FORMAT};
 use alluvium_types::{Command, Maintenance, Recipe};
 use futures::future::join_all;
 
@@ -58,6 +58,13 @@ impl Proposer {
 
     pub(crate) fn can_seal_uploads(&self) -> Result<bool, Error> {
         Ok(8 <= self.usable_format()?)
+    }
+
+    /// Returns whether writes may name their keys. An ordinary write must not end a single node's
+    /// option of returning to the first release, so there something else has to raise the format.
+    pub(crate) fn can_write_by_key(&self) -> Result<bool, Error> {
+        let format = self.cluster_format()?;
+        Ok(KEYED_FORMAT <= format || (self.cx.is_single_node() && BASE_FORMAT < format))
     }
 
     /// Returns the recipe of a new table, with the writer version chosen if it was left open.

@@ -164,7 +164,7 @@ impl Proposer {
     }
 
     /// Returns who is written into the log: a known user, or whom the caller names.
-    pub(super) fn actor(&self, caller: &Caller) -> String {
+    pub(crate) fn actor(&self, caller: &Caller) -> String {
         self.who.user.as_ref().map_or_else(|| caller.actor.clone(), ToString::to_string)
     }
 

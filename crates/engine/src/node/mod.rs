@@ -18,6 +18,8 @@ use crate::log::proposer::Proposer;
 use crate::privileges::Identity;
 use crate::replica::Replica;
 use crate::runtime::tasks::Tasks;
+use crate::tables::appender::combiner::Combiner;
+use crate::tables::key_locks::KeyLocks;
 
 mod buckets;
 mod cluster;
@@ -81,6 +83,8 @@ pub struct Node {
 struct Parts {
     query: Arc<QueryEngine>,
     tasks: Tasks,
+    combiner: Arc<Combiner>,
+    key_locks: Arc<KeyLocks>,
     metrics: Arc<metrics::CommandMetrics>,
     request_log: Arc<RequestLog>,
     peer_status: Arc<PeerStatus>,

@@ -244,6 +244,8 @@ impl Parts {
             request_log,
             peer_status,
             authenticator,
+            combiner: Arc::default(),
+            key_locks: Arc::default(),
             awaits_admin: AtomicBool::new(false),
             integrity,
             indexer,

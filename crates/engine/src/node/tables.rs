@@ -21,6 +21,8 @@ impl Node {
         Tables {
             query,
             tasks,
+            combiner: Arc::clone(&self.parts.combiner),
+            key_locks: Arc::clone(&self.parts.key_locks),
             collector: Arc::clone(&self.replica().collector),
             proposer,
             inventory,

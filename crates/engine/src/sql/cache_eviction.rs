@@ -1,4 +1,4 @@
-//! The `caches` job: evicts what queries keep in memory once it is deleted or replaced.
+//! The `caches` job: evicts what queries keep in memory once it is stale or unused.
 //!
 //! No result depends on it: a query checks by itself that what is cached is still current.
 

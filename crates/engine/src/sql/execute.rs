@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use alluvium_query::{Change, Described, NewRows, NewTable, NewView};
+use alluvium_query::{Change, Described, KeyUpdate, LiteralInsert, NewRows, NewTable, NewView};
 use alluvium_state_machine::catalog;
 use alluvium_types::{
     Command, LogIndex, Maintenance, Outcome, PolicySetting, PutView, PutViewOver, Rejection, Role,
@@ -19,7 +19,8 @@ use crate::error::{Error, StatementFault};
 use crate::job_runner::Job;
 use crate::sql::intake::placed;
 use crate::sql::query::SqlExecutor;
-use crate::sql::transaction::returning::Returned;
+use crate::sql::transaction::returning::{Returned, Returning};
+use crate::tables::conflicts::TableRead;
 use crate::tables::types::TombstoneKeys;
 
 /// How often an UPDATE reads its rows again, because the dataset changed meanwhile.
@@ -55,10 +56,32 @@ impl SqlExecutor {
         text: &str,
         accepts: impl Fn(&Returned) -> Result<(), Error> + Send + Sync,
     ) -> Result<Executed, Error> {
+        if let Some(insert) = LiteralInsert::read(text)
+            && let Some(added) = Box::pin(self.insert_literals(caller, &insert)).await?
+        {
+            return Ok(Executed::of("INSERT", &added));
+        }
+        if let Some(update) = KeyUpdate::read(text)
+            && let Some(changed) = Box::pin(self.update_by_key(caller, &update)).await?
+        {
+            return Ok(Executed::of("UPDATE", &changed));
+        }
         let (at, change) = self.plan_change(text).await?;
         if let Some((name, _)) = change.returning() {
-            return Box::pin(self.execute_returning(caller, (name, text), &accepts)).await;
+            let statement =
+                Returning { name, text, is_insert: matches!(change, Change::Insert(_)) };
+            return Box::pin(self.execute_returning(caller, statement, &accepts)).await;
         }
+        Box::pin(self.execute_change(caller, text, at, change)).await
+    }
+
+    async fn execute_change(
+        &self,
+        caller: &Caller,
+        text: &str,
+        at: LogIndex,
+        change: Change,
+    ) -> Result<Executed, Error> {
         let unchanged = |statement| Ok(Executed { statement, index: at, count: 0, rows: None });
         match change {
             Change::Create(table) => self.create_table(caller, table, Vec::new()).await,
@@ -242,9 +265,12 @@ impl SqlExecutor {
                 // The new row would take the place of both.
                 return Err(StatementFault::SharedKey.into());
             }
-            let mut conditional = caller.clone();
-            conditional.expected_index.get_or_insert(changed_at);
-            let mut appender = self.tables.appender(conditional, name, true);
+            let dataset = target.record.dataset;
+            let read =
+                TableRead { dataset, at: newest, changed_at, keys: output.keys_read(dataset) };
+            let (conditional, unchanged) = self.tables.conditions(caller, read)?;
+            let mut appender =
+                self.tables.appender(conditional, name, true).unless_changed(unchanged);
             let schema = alluvium_rows::to_arrow(&target.schema);
             let columns: Vec<String> =
                 schema.fields().iter().map(|field| field.name().clone()).collect();

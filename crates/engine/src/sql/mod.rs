@@ -4,6 +4,8 @@ pub(crate) mod cache_eviction;
 pub(crate) mod execute;
 mod indexes;
 pub(crate) mod intake;
+mod key_update;
+mod literal_insert;
 pub(crate) mod query;
 pub(crate) mod sources;
 pub(crate) mod stream;

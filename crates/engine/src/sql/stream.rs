@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use alluvium_query::{CancelToken, Cancelled};
+use alluvium_query::{CancelToken, Cancelled, QueryStats};
 use alluvium_types::{DatasetKey, LogIndex};
 use arrow::datatypes::SchemaRef;
 use arrow::record_batch::RecordBatch;
@@ -22,7 +22,7 @@ use crate::runtime::lifecycle::Lifecycle;
 pub struct QueryStream {
     schema: SchemaRef,
     index: LogIndex,
-    datasets: Vec<DatasetKey>,
+    stats: Arc<QueryStats>,
     limit: Duration,
     cancel: CancelToken,
     // Read by whoever polls, emptied by the guard at the deadline; held for one poll only.
@@ -52,7 +52,7 @@ impl QueryStream {
         explain: ErrorMapper,
     ) -> (Self, Guard) {
         let (schema, index) = (Arc::clone(&batches.schema), batches.index);
-        let datasets = batches.stats.datasets();
+        let stats = Arc::clone(&batches.stats);
         let running = Running { batches, _lease: lease, span: alluvium_trace::part("execute") };
         let running = Arc::new(Mutex::new(Some(running)));
         let (read, dropped) = oneshot::channel();
@@ -66,17 +66,8 @@ impl QueryStream {
             lifecycle: lifecycle.clone(),
             cancelled,
         };
-        let stream = Self {
-            schema,
-            index,
-            datasets,
-            limit,
-            cancel,
-            running,
-            explain,
-            _read: read,
-            lifecycle,
-        };
+        let stream =
+            Self { schema, index, stats, limit, cancel, running, explain, _read: read, lifecycle };
         (stream, guard)
     }
 
@@ -94,7 +85,12 @@ impl QueryStream {
 
     /// Returns the datasets that the query reads.
     pub(crate) fn datasets(&self) -> Vec<DatasetKey> {
-        self.datasets.clone()
+        self.stats.datasets()
+    }
+
+    /// Returns the keys that the query reads of a dataset, unless it reads more than their rows.
+    pub(crate) fn keys_read(&self, dataset: DatasetKey) -> Option<Vec<Vec<u8>>> {
+        self.stats.keys_read(dataset)
     }
 
     /// Returns all batches.

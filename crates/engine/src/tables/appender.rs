@@ -6,8 +6,8 @@ use alluvium_rows::{KeyEncoder, Piece, slice_bytes, split};
 use alluvium_stdx::plant::is_awake;
 use alluvium_types::limits::BODY_BYTES_MAX;
 use alluvium_types::{
-    Append, Command, LogIndex, Outcome, Rejection, Response, RowSource, Schema, StageContent,
-    Upsert,
+    Append, Command, KeySet, LogIndex, Outcome, Rejection, Response, RowSource, RowWrite, Schema,
+    StageContent, Upsert,
 };
 use arrow::record_batch::RecordBatch;
 
@@ -15,9 +15,12 @@ use crate::api::{Caller, Written};
 use crate::error::Error;
 use crate::log::routing::Route;
 use crate::log::targets::Target;
+use crate::tables::conflicts::{Unchanged, written_keys};
 use crate::tables::ddl::Tables;
 use crate::tables::keys;
 use crate::tables::upload::Upload;
+
+pub(crate) mod combiner;
 
 /// Arrow bytes at which waiting batches become a part. Below a body, because one body must hold them.
 const PART_BYTES: u64 = BODY_BYTES_MAX as u64 / 2;
@@ -44,6 +47,9 @@ pub struct Appender {
     upload: Upload,
     /// The command was answered before: its parts are consumed, so a retry proposes only the command.
     is_answered: bool,
+    unchanged: Unchanged,
+    /// The keys of all rows, if they are few.
+    written: Option<KeySet>,
 }
 
 impl Appender {
@@ -61,7 +67,14 @@ impl Appender {
             rows_before: 0,
             upload,
             is_answered: false,
+            unchanged: Vec::new(),
+            written: None,
         }
+    }
+
+    /// Makes the write fail if one of these keys has changed.
+    pub(crate) fn unless_changed(self, unchanged: Unchanged) -> Self {
+        Self { unchanged, ..self }
     }
 
     /// Returns the schema that the rows must have, for a caller that still has to parse them. For a
@@ -162,6 +175,11 @@ impl Appender {
     /// Cuts what waits into bodies.
     async fn cut(&mut self) -> Result<Vec<Piece>, Error> {
         self.target().await?;
+        if let Some(Target { record, schema }) =
+            self.target.as_ref().filter(|_| self.rows_before == 0)
+        {
+            self.written = written_keys(record.dataset, schema, &self.waiting);
+        }
         match (self.upload.is_empty(), self.upsert) {
             (true, true) => self.split_waiting_by_key(),
             _ => self.split_waiting(),
@@ -337,10 +355,13 @@ impl Appender {
     async fn propose(&mut self, source: RowSource, body: &[u8]) -> Result<Written, Error> {
         let target = self.target.as_ref().expect("finish found the target");
         let (dataset, schema_version) = (target.record.dataset, target.record.schema_version);
-        let command = match self.upsert {
-            true => Command::Upsert(Upsert { dataset, schema_version, source }),
-            false => Command::Append(Append { dataset, schema_version, source }),
+        let write = match self.upsert {
+            true => RowWrite::Upsert(Upsert { dataset, schema_version, source }),
+            false => RowWrite::Append(Append { dataset, schema_version, source }),
         };
+        let written = self.written.take().into_iter().collect();
+        let command =
+            self.tables.command_of(write, std::mem::take(&mut self.unchanged), written)?;
         let response = self.propose_once(command, body).await?;
         let (Outcome::Appended { rows } | Outcome::Upserted { rows }) = response.outcome else {
             unreachable!("append returned {:?}", response.outcome)

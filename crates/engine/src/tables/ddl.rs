@@ -17,12 +17,16 @@ use crate::files::inventory::FileInventory;
 use crate::log::proposer::Proposer;
 use crate::runtime::tasks::Tasks;
 use crate::store::bucket_registry::check_whole;
+use crate::tables::appender::combiner::Combiner;
+use crate::tables::key_locks::KeyLocks;
 
 /// Changes and describes tables on behalf of one client.
 #[derive(Debug, Clone)]
 pub(crate) struct Tables {
     pub(crate) query: Arc<QueryEngine>,
     pub(crate) tasks: Tasks,
+    pub(crate) combiner: Arc<Combiner>,
+    pub(crate) key_locks: Arc<KeyLocks>,
     pub(crate) collector: Arc<GarbageCollector>,
     pub(crate) proposer: Proposer,
     pub(crate) inventory: Arc<FileInventory>,

@@ -6,9 +6,9 @@ use alluvium_query::{Pending, ResolvedKeys};
 use alluvium_rows::KeyEncoder;
 use alluvium_state_machine::record::ResultRecord;
 use alluvium_state_machine::{catalog, predicate_hash};
-use alluvium_types::limits::UPLOAD_PARTS_MAX;
+use alluvium_types::limits::{UPLOAD_PARTS_MAX, WRITTEN_KEYS_MAX};
 use alluvium_types::{
-    Command, DatasetKey, KeyBlock, LogIndex, Outcome, Rejection, StageContent, Tombstone,
+    DatasetKey, KeyBlock, KeySet, LogIndex, Outcome, Rejection, RowWrite, StageContent, Tombstone,
     TombstoneSource,
 };
 use bytes::Bytes;
@@ -17,6 +17,7 @@ use crate::api::{Caller, Written};
 use crate::error::Error;
 use crate::log::sessions::sequence_conflict;
 use crate::log::targets::Target;
+use crate::tables::conflicts::{TableRead, Unchanged};
 use crate::tables::ddl::Tables;
 use crate::tables::keys;
 use crate::tables::types::TombstoneKeys;
@@ -42,11 +43,11 @@ impl Tables {
             }
             TombstoneKeys::Batches(batches) => {
                 let blocks = keys::of_batches(&KeyEncoder::new(&target.schema)?, &batches)?;
-                self.tombstone_keys(caller, &target, blocks, None).await
+                self.tombstone_keys((caller, Vec::new()), &target, blocks, None).await
             }
             TombstoneKeys::Texts(texts) => {
                 let blocks = keys::of_texts(&KeyEncoder::new(&target.schema)?, &texts)?;
-                self.tombstone_keys(caller, &target, blocks, None).await
+                self.tombstone_keys((caller, Vec::new()), &target, blocks, None).await
             }
         }
     }
@@ -63,26 +64,27 @@ impl Tables {
         let at = self.proposer.linearizable().await?;
         let _lease = self.inventory.leases.take(at);
         self.inventory.await_files(at, false).await?;
-        let resolved = self.resolve(&target, at, predicate, &Arc::default()).await?;
+        let (resolved, _) = self.resolve(&target, at, predicate, &Arc::default()).await?;
         Ok(Written { index: at, count: resolved.rows })
     }
 
-    /// Finds the keys of the rows that match. How many there are is told, so it is a read like any other.
+    /// Returns the keys of the rows that match, and the keys that it has read unless it scanned. The
+    /// caller learns their number, so it is audited as a read.
     pub(crate) async fn resolve(
         &self,
         target: &Target,
         at: LogIndex,
         predicate: &str,
         pending: &Arc<Pending>,
-    ) -> Result<ResolvedKeys, Error> {
+    ) -> Result<(ResolvedKeys, Option<Vec<Vec<u8>>>), Error> {
         self.proposer.who.audit_names(at, target.record.name.as_str());
         let asker = (pending, self.proposer.who.user.clone());
-        let resolved = self.query.resolve_predicate(&target.record, at, predicate, asker).await;
+        let resolved = self.query.read_matching_keys(&target.record, at, predicate, asker).await;
         resolved.map_err(|error| Error::from(error).overtaken_at(at))
     }
 
-    /// Resolves a predicate at one index and proposes its keys on the condition that the dataset did not
-    /// change since: the tombstone then hides exactly the rows that matched.
+    /// Resolves a predicate at one index and proposes its keys on the condition that what it has
+    /// read did not change since: the tombstone then hides exactly the rows that matched.
     async fn tombstone_predicate(
         &self,
         caller: &Caller,
@@ -100,15 +102,16 @@ impl Tables {
             let at = self.proposer.linearizable().await?;
             let _lease = self.inventory.leases.take(at);
             self.inventory.await_files(at, false).await?;
-            let resolved = match self.resolve(&target, at, predicate, &Arc::default()).await {
+            let (resolved, keys) = match self.resolve(&target, at, predicate, &Arc::default()).await
+            {
                 Err(Error::Overtaken { .. }) => continue,
                 resolved => resolved?,
             };
             let blocks = keys::blocks_of(resolved.keys)?;
-            let mut conditional = caller.clone();
-            conditional.expected_index = Some(caller.expected_index.unwrap_or(changed_at));
+            let read = TableRead { dataset: target.record.dataset, at, changed_at, keys };
+            let (conditional, unchanged) = self.conditions(caller, read)?;
             let text = Some(predicate.to_owned());
-            match self.tombstone_keys(&conditional, &target, blocks, text).await {
+            match self.tombstone_keys((&conditional, unchanged), &target, blocks, text).await {
                 Err(Error::Rejected(Rejection::ExpectedIndex { .. }))
                     if caller.expected_index.is_none() =>
                 {
@@ -122,7 +125,7 @@ impl Tables {
 
     async fn tombstone_keys(
         &self,
-        caller: &Caller,
+        (caller, unchanged): (&Caller, Unchanged),
         target: &Target,
         blocks: Vec<KeyBlock>,
         predicate: Option<String>,
@@ -142,7 +145,14 @@ impl Tables {
                 (source, Bytes::new(), Some(staged))
             }
         };
-        let command = Command::Tombstone(Tombstone { dataset, source, predicate });
+        let written = match blocks.as_slice() {
+            [block] if block.len() as usize <= WRITTEN_KEYS_MAX => {
+                vec![KeySet::of(dataset, block.iter())]
+            }
+            _ => Vec::new(),
+        };
+        let write = RowWrite::Tombstone(Tombstone { dataset, source, predicate });
+        let command = self.command_of(write, unchanged, written)?;
         let response =
             Upload::commit(&mut staged, self.proposer.propose(caller, command, &body)).await?;
         let Outcome::Tombstoned { keys } = response.outcome else {

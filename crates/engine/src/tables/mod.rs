@@ -3,8 +3,10 @@
 pub(crate) mod appender;
 pub(crate) mod catalog;
 pub(crate) mod compaction;
+pub(crate) mod conflicts;
 pub(crate) mod ddl;
 pub(crate) mod delete;
+pub(crate) mod key_locks;
 pub(crate) mod keys;
 pub(crate) mod listing;
 pub(crate) mod types;

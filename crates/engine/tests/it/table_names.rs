@@ -20,7 +20,7 @@ async fn conflicts_denials_and_log_records_name_their_table() {
     };
     let create = "CREATE TABLE v (id INT)";
     for (own, concurrent, name) in
-        [("DELETE FROM u WHERE id = 1", "INSERT INTO u VALUES (4)", "u"), (create, create, "v")]
+        [("DELETE FROM u WHERE id = 1", "INSERT INTO u VALUES (1)", "u"), (create, create, "v")]
     {
         let error = commit_after(own, concurrent).await;
         assert!(matches!(&error, Error::WriteConflict { table, .. } if table == name), "{error}");
@@ -28,6 +28,10 @@ async fn conflicts_denials_and_log_records_name_their_table() {
     }
     let dropped = commit_after("DELETE FROM u WHERE id = 2", "DROP TABLE u").await;
     assert_eq!(dropped.to_string(), "table \"u\" does not exist");
+
+    lake.execute("CREATE TABLE w (id BIGINT PRIMARY KEY)").await;
+    let dropped = commit_after("INSERT INTO w VALUES (1)", "DROP TABLE w").await;
+    assert_eq!(dropped.to_string(), "table \"w\" does not exist");
 
     let rights = Rights::of(Some(Role::Reader), Vec::new());
     let reader = lake.node.acting_for(Identity { user: None, rights });

@@ -21,7 +21,7 @@ use futures::future::BoxFuture;
 use object_store::ObjectStore;
 use object_store::path::Path;
 
-use super::lru::Cache;
+use super::lru::{Cache, FILE_PASSES};
 
 /// Bytes to read from the end of a file at first: most footers fit.
 pub(crate) const FOOTER_HINT_BYTES: usize = 64 * 1024;
@@ -34,6 +34,10 @@ pub(crate) struct Footers {
 impl Footers {
     pub(crate) fn new(limit_bytes: usize) -> Self {
         Self { cache: Mutex::new(Cache::new(limit_bytes)) }
+    }
+
+    pub(crate) fn evict_unused(&self) {
+        self.cache.lock().unwrap_or_else(PoisonError::into_inner).evict_unused(FILE_PASSES);
     }
 
     fn get(&self, path: &Path) -> Option<Arc<ParquetMetaData>> {

@@ -13,7 +13,7 @@ use alluvium_rows::slice_bytes;
 use alluvium_state_machine::record::DeltaRecord;
 use alluvium_types::{ColumnStats, DatasetKey, LogIndex, Schema};
 
-use super::lru::Cache;
+use super::lru::{Cache, UNSEALED_PASSES};
 use crate::snapshot::DatasetAt;
 use crate::snapshot::pruning::{Part, PartStatistics};
 
@@ -88,6 +88,10 @@ impl DeltaRows {
         let keep = PartStatistics::new(parts.collect(), dataset).keep(predicate);
         assert!(keep.len() == deltas.len(), "one verdict for each delta");
         deltas.into_iter().zip(keep).filter_map(|(delta, keep)| keep.then_some(delta)).collect()
+    }
+
+    pub(crate) fn evict_unused(&self) {
+        self.lock().evict_unused(UNSEALED_PASSES);
     }
 
     fn lock(&self) -> MutexGuard<'_, Cache<(DatasetKey, LogIndex), Kept>> {

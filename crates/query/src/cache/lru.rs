@@ -1,7 +1,13 @@
 //! A least-recently-used cache, bounded in bytes and in entries.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+
+/// For [`Cache::evict_unused`]: how many passes, which a node makes two seconds apart, a value
+/// that belongs to unsealed rows may stay unused. Rows are sealed after a minute by default.
+pub(crate) const UNSEALED_PASSES: usize = 30;
+/// The same for a value that belongs to a data file: ten minutes.
+pub(crate) const FILE_PASSES: usize = 300;
 
 /// A bounded cache. Invariant: `used_bytes` is the sum over `entries` and at most `limit_bytes`.
 pub(crate) struct Cache<K, V> {
@@ -12,6 +18,8 @@ pub(crate) struct Cache<K, V> {
     entries: BTreeMap<K, Slot<V>>,
     /// Keys by last use.
     uses: BTreeMap<u64, K>,
+    /// The value of `ticks` at the last calls of `evict_unused`, oldest first.
+    marks: VecDeque<u64>,
 }
 
 struct Slot<V> {
@@ -22,9 +30,9 @@ struct Slot<V> {
 
 impl<K: Ord + Clone, V> Cache<K, V> {
     pub(crate) fn new(limit_bytes: usize) -> Self {
-        let (entries, uses) = (BTreeMap::new(), BTreeMap::new());
+        let (entries, uses, marks) = (BTreeMap::new(), BTreeMap::new(), VecDeque::new());
         let entries_max = usize::MAX;
-        Self { limit_bytes, entries_max, used_bytes: 0, ticks: 0, entries, uses }
+        Self { limit_bytes, entries_max, used_bytes: 0, ticks: 0, entries, uses, marks }
     }
 
     /// Holds no more values than that, however small they are.
@@ -58,6 +66,22 @@ impl<K: Ord + Clone, V> Cache<K, V> {
         while self.limit_bytes < self.used_bytes || self.entries_max < self.entries.len() {
             let (_, oldest) = self.uses.pop_first().expect("a limit is passed by an entry");
             self.remove(&oldest);
+        }
+    }
+
+    /// Evicts the values that were not used during the last `passes` intervals between calls.
+    ///
+    /// Without it, values that no query needs again, such as those of sealed rows and replaced
+    /// files, would stay until the cache is full.
+    pub(crate) fn evict_unused(&mut self, passes: usize) {
+        self.marks.push_back(self.ticks);
+        if self.marks.len() <= passes {
+            return;
+        }
+        let mark = self.marks.pop_front().expect("one was just added");
+        while let Some(oldest) = self.uses.first_entry().filter(|it| *it.key() <= mark) {
+            let key = oldest.remove();
+            self.remove(&key);
         }
     }
 
@@ -108,6 +132,19 @@ mod tests {
         let (key, value) = &all[1];
         cache.forget(key, value);
         assert_eq!((cache.used_bytes(), cache.all().len()), (4, 1));
+    }
+
+    #[test]
+    fn a_value_is_evicted_once_it_has_been_unused_for_the_given_passes() {
+        let mut cache = Cache::new(10);
+        cache.put("used", Arc::new(1), 1);
+        cache.put("unused", Arc::new(2), 2);
+        let mut pass = || {
+            assert!(cache.get(&"used").is_some());
+            cache.evict_unused(2);
+            cache.used_bytes()
+        };
+        assert_eq!([pass(), pass(), pass(), pass()], [3, 3, 1, 1]);
     }
 
     #[test]

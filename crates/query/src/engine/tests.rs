@@ -165,7 +165,7 @@ async fn explain_analyze_shows_files_and_hidden_rows() {
 async fn explain_analyze_shows_what_was_left_out_when_that_is_everything() {
     let (mut lake, t) = small().await;
     lake.seal(t).await.expect("a file");
-    let plan = lake.sql("EXPLAIN ANALYZE SELECT * FROM t WHERE id = 1000").await.join("\n");
+    let plan = lake.sql("EXPLAIN ANALYZE SELECT * FROM t WHERE id > 1000").await.join("\n");
     for expected in [format!("index={}", lake.at), "files_pruned=2".to_owned()] {
         assert!(plan.contains(&expected), "{expected} is missing: {plan}");
     }

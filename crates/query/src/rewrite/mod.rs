@@ -18,7 +18,7 @@ pub(crate) mod duplicate_columns;
 mod generate_series;
 mod join_using;
 pub(crate) mod numeric_literals;
-mod precedence;
+pub(crate) mod precedence;
 mod recursive_cte;
 mod row_constructors;
 mod search_arguments;

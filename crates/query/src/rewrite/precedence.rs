@@ -14,7 +14,7 @@ use datafusion::sql::sqlparser::ast::{
 use crate::parse::walk::WalkMut as _;
 
 /// Has `IS DISTINCT FROM` bind tighter than `NOT`, `AND` and `OR`.
-pub(super) fn restore(part: &mut impl VisitMut) {
+pub(crate) fn restore(part: &mut impl VisitMut) {
     part.walk_all(&mut Rotate);
 }
 

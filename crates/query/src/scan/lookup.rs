@@ -60,7 +60,7 @@ fn comparison(filter: &Expr, column: &Field) -> Option<(Operator, ScalarValue)> 
 }
 
 /// Returns the only values for which a filter can be true.
-fn values_of(filter: &Expr, column: &Field) -> Option<Vec<ScalarValue>> {
+pub(super) fn values_of(filter: &Expr, column: &Field) -> Option<Vec<ScalarValue>> {
     match filter {
         Expr::InList(list) if !list.negated && is_column(&list.expr, column) => {
             list.list.iter().map(|value| literal(value, column)).collect()

@@ -1,6 +1,6 @@
 //! The DataFusion table provider: data files, unsealed rows and uncommitted rows as one table.
 //!
-//! Planning touches neither an object store nor the log.
+//! Planning touches neither an object store nor the log, except to look up keys.
 //!
 //! Invariant INV-Q4: the hidden index column is in no schema that leaves this module, so no
 //! statement can name it.
@@ -32,10 +32,12 @@ use crate::error::Error;
 use crate::scope::QueryScope;
 use crate::snapshot::uncommitted::{ChangedRows, NotHidden};
 use crate::snapshot::{Contents, DatasetAt, with_schema};
+use by_key::KeyRows;
 use index::IndexSearch;
 use log_rows::{DeltaScan, empty_scan};
 use parquet::FileScan;
 
+mod by_key;
 pub(crate) mod index;
 mod log_rows;
 mod lookup;
@@ -49,13 +51,17 @@ pub(crate) struct DatasetTable {
     scope: Arc<QueryScope>,
     /// With it, the scan leaves out the indexed rows that the search cannot return.
     search: Option<Arc<IndexSearch>>,
+    /// With them, it reads nothing else.
+    key_rows: Option<KeyRows>,
+    /// Its number in the query's statistics.
+    reference: usize,
 }
 
 impl DatasetTable {
     pub(crate) fn new(dataset: DatasetAt, scope: Arc<QueryScope>) -> Self {
-        scope.stats.note_dataset(dataset.key(), dataset.name());
+        let reference = scope.stats.note_dataset(dataset.key(), dataset.name());
         scope.stats.note_name(dataset.name(), dataset.at, scope.at);
-        Self { dataset: Arc::new(dataset), scope, search: None }
+        Self { dataset: Arc::new(dataset), scope, search: None, key_rows: None, reference }
     }
 
     pub(crate) fn dataset(&self) -> &DatasetAt {
@@ -73,10 +79,7 @@ impl DatasetTable {
 
     /// Returns the table with a scan that uses an index, unless the session forbids that.
     pub(crate) fn searching(&self, search: IndexSearch) -> Option<Self> {
-        let is_off =
-            |value: &str| ["off", "false"].iter().any(|off| value.eq_ignore_ascii_case(off));
-        let is_allowed = !self.scope.setting("enable_indexscan").is_some_and(is_off);
-        is_allowed.then(|| Self { search: Some(Arc::new(search)), ..self.clone() })
+        self.scope.allows_indexes().then(|| Self { search: Some(Arc::new(search)), ..self.clone() })
     }
 
     /// Returns the columns that tell its rows apart, if there are any.
@@ -90,6 +93,9 @@ impl DatasetTable {
         projection: Vec<usize>,
         predicate: Option<&Arc<dyn PhysicalExpr>>,
     ) -> PlanResult<Vec<Arc<dyn ExecutionPlan>>> {
+        if let Some(rows) = &self.key_rows {
+            return Ok(vec![rows.plan(&projection)?]);
+        }
         let (dataset, scope) = (&self.dataset, &self.scope);
         let Contents { mut files, deltas } = dataset.contents(&scope.sources.view)?;
         let partitions = state.config().target_partitions();
@@ -111,6 +117,14 @@ impl DatasetTable {
             parts.push(empty_scan(dataset, scope, projection, total)?);
         }
         Ok(parts)
+    }
+
+    /// Returns the table with the rows of the keys that the filters name, if a lookup finds them.
+    async fn with_key_rows(&self, filters: &[Expr], projection: &[usize]) -> Option<Self> {
+        let keys = by_key::keys_of(&self.dataset, filters).filter(|_| self.search.is_none());
+        self.scope.stats.note_scan(self.reference, keys.clone());
+        let keys = keys.filter(|_| self.dataset.key().incarnation != Incarnation::UNMADE)?;
+        Some(Self { key_rows: Some(KeyRows::find(self, &keys, projection).await?), ..self.clone() })
     }
 
     /// Returns the rows of the log at the index, with what a transaction changed laid over them.
@@ -203,9 +217,11 @@ impl TableProvider for DatasetTable {
         let predicate = conjunction(filters.iter().cloned())
             .map(|filter| state.create_physical_expr(filter, &schema))
             .transpose()?;
-        let by_lookup = match self.search {
-            None => lookup::choose(self, filters)?.and_then(|search| self.searching(search)),
-            Some(_) => None,
+        let by_lookup = match (self.with_key_rows(filters, &projection).await, &self.search) {
+            (None, None) => {
+                lookup::choose(self, filters)?.and_then(|search| self.searching(search))
+            }
+            (by_key, _) => by_key,
         };
         let mut parts =
             by_lookup.as_ref().unwrap_or(self).parts(state, &projection, predicate.as_ref())?;

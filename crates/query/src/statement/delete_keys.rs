@@ -10,7 +10,8 @@ use datafusion::catalog::TableProvider;
 use datafusion::datasource::provider_as_source;
 use datafusion::execution::TaskContext;
 use datafusion::execution::context::SessionState;
-use datafusion::logical_expr::{Expr, LogicalPlanBuilder, ident, is_not_true, is_true};
+use datafusion::logical_expr::utils::split_conjunction;
+use datafusion::logical_expr::{Expr, LogicalPlanBuilder, Operator, ident, is_not_true, is_true};
 use datafusion::physical_plan::{ExecutionPlan, execute_stream};
 use futures::TryStreamExt;
 
@@ -68,7 +69,12 @@ pub(crate) async fn plan(
     let (name, index) = (dataset.name().to_owned(), dataset.at);
     let key_columns = dataset.schema.key_columns.clone();
     let table: Arc<dyn TableProvider> = Arc::new(DatasetTable::new(dataset, Arc::clone(scope)));
+    // Rows that share a key agree on these, so they limit both scans.
+    let mut on_keys = split_conjunction(&predicate);
+    on_keys.retain(|part| compares_key(part, &key_columns));
+    let on_keys: Vec<Expr> = on_keys.into_iter().cloned().collect();
     let keys_where = |filter: Expr| {
+        let filter = on_keys.iter().cloned().fold(filter, Expr::and);
         LogicalPlanBuilder::scan("rows", provider_as_source(Arc::clone(&table)), None)?
             .filter(filter)?
             .project(key_columns.iter().map(ident))?
@@ -80,6 +86,24 @@ pub(crate) async fn plan(
     let others = state.create_physical_plan(&others).await.map_err(recovered)?;
     let (scope, context) = (Arc::clone(scope), state.task_ctx());
     Ok(Planned { scope, encoder, memory_bytes, name, index, context, matching, others })
+}
+
+/// Returns whether a condition is `=` or `IN` between a key column and literals.
+#[expect(clippy::wildcard_enum_match_arm, reason = "anything else may read other columns or fail")]
+fn compares_key(condition: &Expr, key_columns: &[String]) -> bool {
+    fn uncast(expr: &Expr) -> &Expr {
+        if let Expr::Cast(cast) = expr { uncast(&cast.expr) } else { expr }
+    }
+    let is_key =
+        |side: &Expr| matches!(uncast(side), Expr::Column(it) if key_columns.contains(&it.name));
+    let is_value = |side: &Expr| matches!(uncast(side), Expr::Literal(..));
+    match condition {
+        Expr::BinaryExpr(it) if it.op == Operator::Eq => {
+            (is_key(&it.left) && is_value(&it.right)) || (is_value(&it.left) && is_key(&it.right))
+        }
+        Expr::InList(it) => is_key(&it.expr) && it.list.iter().all(is_value),
+        _ => false,
+    }
 }
 
 impl Planned {

@@ -1,8 +1,8 @@
 //! `INSERT`, `UPDATE` and `DELETE`, translated to the queries that produce their rows or keys.
 
 use datafusion::sql::sqlparser::ast::{
-    Assignment, AssignmentTarget, ConflictTarget, Delete, Expr, FromTable, Insert, ObjectName,
-    OnConflictAction, OnInsert, SetExpr, TableObject, Update,
+    Assignment, AssignmentTarget, BinaryOperator, ConflictTarget, Delete, Expr, FromTable, Insert,
+    ObjectName, OnConflictAction, OnInsert, SetExpr, TableObject, Update,
 };
 
 use super::returning::{aliased, returning_query};
@@ -127,18 +127,28 @@ impl Planner {
         });
         let columns = columns.collect::<Vec<_>>().join(", ");
         let which = update.selection.as_ref().map_or_else(|| "true".to_owned(), Expr::to_string);
-        let table = quoted(dataset.name());
         let returning =
             returning_query(update.returning.as_deref(), dataset.name(), alias.as_ref())?;
         let called = aliased(dataset.name(), alias.as_ref());
         let rows = unmark_versions(&format!("SELECT {columns} FROM {called} WHERE {which}"));
         let key = dataset.schema.key_columns.iter().map(|name| quoted(name)).collect::<Vec<_>>();
         let key = key.join(", ");
+        let mut condition = update.selection.clone();
+        crate::rewrite::precedence::restore(&mut condition);
+        let parts = condition.iter().flat_map(conjuncts);
+        let (on_keys, others): (Vec<&Expr>, Vec<&Expr>) =
+            parts.partition(|it| compares_key(it, &dataset));
+        let on_keys: Vec<String> = on_keys.iter().map(ToString::to_string).collect();
+        let on_keys = if on_keys.is_empty() { "true".to_owned() } else { on_keys.join(" AND ") };
+        let shared = format!(
+            "SELECT {key} FROM {called} WHERE {on_keys} GROUP BY {key} HAVING count(*) > 1"
+        );
         let shared_keys = match key.is_empty() {
             // It cannot be updated, which whoever does it says.
             true => "SELECT 1 WHERE false".to_owned(),
+            false if others.is_empty() => format!("{shared} LIMIT 1"),
             false => unmark_versions(&format!(
-                "SELECT 1 FROM (SELECT {key} FROM {table} GROUP BY {key} HAVING count(*) > 1) AS shared \
+                "SELECT 1 FROM ({shared}) AS shared \
                  JOIN (SELECT {key} FROM {called} WHERE {which}) AS changed USING ({key}) LIMIT 1"
             )),
         };
@@ -161,18 +171,16 @@ fn is_whole_replacement(
     };
     let OnInsert::OnConflict(conflict) = on else { return Err(other()) };
     let OnConflictAction::DoUpdate(update) = &conflict.action else { return Err(other()) };
-    let key = &dataset.schema.key_columns;
-    let is_key = match &conflict.conflict_target {
-        None => true,
+    let target: Option<Vec<String>> = match &conflict.conflict_target {
+        None => None,
         Some(ConflictTarget::Columns(named)) => {
             let named =
                 named.iter().map(|name| column(dataset, &ObjectName::from(vec![name.clone()])));
-            let named = named.collect::<Result<Vec<_>, _>>()?;
-            named.len() == key.len() && key.iter().all(|name| named.contains(name))
+            Some(named.collect::<Result<_, _>>()?)
         }
-        Some(ConflictTarget::OnConstraint(_)) => false,
+        Some(ConflictTarget::OnConstraint(_)) => return Err(other()),
     };
-    let mut replaced = key.clone();
+    let mut assigned = Vec::new();
     for Assignment { target, value } in &update.assignments {
         let AssignmentTarget::ColumnName(name) = target else { return Err(other()) };
         let name = column(dataset, name)?;
@@ -183,12 +191,67 @@ fn is_whole_replacement(
         if !is_new {
             return Err(other());
         }
-        replaced.push(name);
+        assigned.push(name);
     }
-    let fields = &dataset.schema.fields;
-    let is_whole = |names: &[String]| fields.iter().all(|field| names.contains(&field.name));
-    match is_key && update.selection.is_none() && is_whole(&replaced) && is_whole(columns) {
+    let all: Vec<String> = dataset.schema.fields.iter().map(|field| field.name.clone()).collect();
+    let table = (all.as_slice(), dataset.schema.key_columns.as_slice());
+    match update.selection.is_none()
+        && replaces_whole_rows(table, columns, target.as_deref(), &assigned)
+    {
         true => Ok(true),
         false => Err(other()),
+    }
+}
+
+/// Returns whether an `INSERT` of `inserted` has all columns of a table, its conflict target is the
+/// key, and its `DO UPDATE` assigns all other columns.
+pub(super) fn replaces_whole_rows(
+    (all, key): (&[String], &[String]),
+    inserted: &[String],
+    target: Option<&[String]>,
+    assigned: &[String],
+) -> bool {
+    let is_key =
+        |named: &[String]| named.len() == key.len() && key.iter().all(|it| named.contains(it));
+    target.is_none_or(is_key)
+        && all.iter().all(|it| inserted.contains(it) && (key.contains(it) || assigned.contains(it)))
+}
+
+/// Returns the operands of the outermost `AND`s.
+#[expect(clippy::wildcard_enum_match_arm, reason = "anything else is one operand")]
+fn conjuncts(condition: &Expr) -> Vec<&Expr> {
+    match condition {
+        Expr::Nested(inner) => conjuncts(inner),
+        Expr::BinaryOp { left, op: BinaryOperator::And, right } => {
+            [conjuncts(left), conjuncts(right)].concat()
+        }
+        _ => vec![condition],
+    }
+}
+
+/// Returns whether a condition compares a key column with constants. Rows that share a key then all
+/// match it, or none of them does.
+#[expect(clippy::wildcard_enum_match_arm, reason = "anything else may read other columns")]
+fn compares_key(condition: &Expr, dataset: &DatasetAt) -> bool {
+    let is_key = |side: &Expr| {
+        let word = match side {
+            Expr::Identifier(word) => word,
+            // `a.b` could also be the field of a struct column.
+            Expr::CompoundIdentifier(parts)
+                if parts.len() == 2
+                    && column(dataset, &ObjectName::from(vec![parts[0].clone()])).is_err() =>
+            {
+                &parts[1]
+            }
+            _ => return false,
+        };
+        dataset.schema.key_columns.contains(&word.value)
+    };
+    match condition {
+        Expr::InList { expr, list, .. } => is_key(expr) && list.iter().all(is_constant),
+        Expr::BinaryOp { left, op: BinaryOperator::Eq, right } => {
+            (is_key(left) && is_constant(right)) || (is_constant(left) && is_key(right))
+        }
+        _ => false,
     }
 }

@@ -33,10 +33,13 @@ mod drop;
 mod extension;
 pub(crate) mod grants;
 pub(crate) mod index;
+pub(crate) mod key_statements;
+pub(crate) mod literal_insert;
 pub(crate) mod maintenance;
 pub(crate) mod pin;
 mod returning;
 mod target;
+mod tokens;
 mod values;
 pub(crate) mod view_sql;
 

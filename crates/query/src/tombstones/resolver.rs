@@ -22,13 +22,15 @@ use alluvium_state_machine::catalog;
 use alluvium_types::{DatasetKey, FileId, LogIndex, Schema};
 
 use super::positions::{Hidden, Resolved};
-use crate::cache::lru::Cache;
+use crate::cache::lru::{Cache, FILE_PASSES, UNSEALED_PASSES};
 use crate::error::{Error, SharedError};
 use crate::snapshot::{DatasetAt, RetentionGuard, SharedView};
 
 /// Bytes for what is known of all datasets' tombstones, and of one's.
 const KNOWN_BYTES: usize = 1024 * 1024;
 const KNOWN_ENTRY_BYTES: usize = 128;
+/// An index of tombstones serves only queries at one log index, so it is soon of no use.
+const INDEX_PASSES: usize = 5;
 
 /// A file whose hidden rows are wanted.
 #[derive(Debug)]
@@ -107,6 +109,12 @@ impl Resolver {
             indexes: Mutex::new(Cache::new(half)),
             known: Mutex::new(Cache::new(half.min(KNOWN_BYTES))),
         }
+    }
+
+    pub(crate) fn evict_unused(&self) {
+        lock(&self.files).evict_unused(FILE_PASSES);
+        lock(&self.deltas).evict_unused(UNSEALED_PASSES);
+        lock(&self.indexes).evict_unused(INDEX_PASSES);
     }
 
     /// Says whether a tombstone may hide rows of a dataset that none up to `after` hides.

@@ -8,6 +8,7 @@ mod catalog_commands;
 mod files;
 mod indexes;
 mod keep;
+mod keyed;
 mod lance;
 mod loads;
 mod maintenance;

@@ -57,8 +57,20 @@ pub fn deltas_beside(
     files: &[FileRecord],
     at: LogIndex,
 ) -> Result<Vec<(LogIndex, DeltaRecord)>, ViewError> {
-    let first = first_unsealed(view, key, at)?.min(first_planned(files));
-    deltas_in(view, key, first, LogIndex::MAX, at)
+    deltas_in(view, key, first_delta(view, key, files, at)?, LogIndex::MAX, at)
+}
+
+/// Returns an index below which there is no delta at `at`, given the [`current_files`] there.
+///
+/// # Errors
+/// A local fault.
+pub fn first_delta(
+    view: &dyn View,
+    key: DatasetKey,
+    files: &[FileRecord],
+    at: LogIndex,
+) -> Result<LogIndex, ViewError> {
+    Ok(first_unsealed(view, key, at)?.min(first_planned(files)))
 }
 
 fn first_planned(files: &[FileRecord]) -> LogIndex {

@@ -12,6 +12,7 @@ impl Command {
             Self::Append(Append { source, .. }) | Self::Upsert(Upsert { source, .. }) => {
                 Some(*source)
             }
+            Self::Keyed(keyed) => keyed.write.command().row_source(),
             _ => None,
         }
     }
@@ -40,6 +41,7 @@ impl Command {
         let is_key_block = match self {
             Self::Stage(stage) => stage.content == StageContent::Keys,
             Self::Tombstone(tombstone) => tombstone.source == TombstoneSource::Inline,
+            Self::Keyed(keyed) => return keyed.write.command().inline_keys(body),
             _ => false,
         };
         body.first_chunk().filter(|_| is_key_block).copied().map(u32::from_le_bytes)
@@ -56,6 +58,7 @@ impl Command {
             Self::Transaction(transaction) => {
                 transaction.steps.iter().filter_map(of_step).collect()
             }
+            Self::Keyed(keyed) => keyed.write.command().added_rows(),
             _ => self.dataset().zip(self.row_source()).into_iter().collect(),
         }
     }

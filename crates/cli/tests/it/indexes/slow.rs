@@ -70,6 +70,10 @@ fn compare(run: Run<'_>, prng: &mut Prng) {
             format!("SELECT id FROM docs WHERE body LIKE '%w{word}x' ORDER BY id"),
         ),
         (
+            format!("SELECT * FROM docs WHERE id BETWEEN {id} AND {id} + 2 ORDER BY id"),
+            format!("SELECT * FROM docs WHERE abs(id) BETWEEN {id} AND {id} + 2 ORDER BY id"),
+        ),
+        (
             format!("SELECT * FROM docs WHERE id = {id}"),
             format!("SELECT * FROM docs WHERE abs(id) = {id}"),
         ),

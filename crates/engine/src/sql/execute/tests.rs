@@ -39,3 +39,28 @@ async fn a_view_has_the_columns_that_its_table_has_when_it_is_defined() {
     assert_eq!(late(&node, text, &changes).await, ["pay", "id", "site"]);
     node.shutdown().await.expect("stops");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_update_by_key_checks_only_that_key_for_duplicates() {
+    let root = tempfile::tempdir().expect("temporary directory");
+    let node = Node::open(Config::single(root.path().join("node"))).await.expect("opens");
+    run(&node, "CREATE TABLE t (a INT, b TEXT, n INT, PRIMARY KEY (a, b))").await;
+    run(&node, "INSERT INTO t VALUES (1, 'x', 1), (1, 'y', 2), (2, 'x', 3), (2, 'x', 4)").await;
+    // The condition, whether the whole table is read, and the rows updated unless it is refused.
+    for (condition, reads_all, count) in [
+        ("a = 1 AND 'x' = u.b", false, Some(1)),
+        ("(a = 1)", false, Some(2)),
+        ("a = 2 AND b = 'x'", false, None),
+        ("a = 2 AND b = 'x' AND n = 3", false, None),
+        ("a = 1 AND b IS DISTINCT FROM 'z' OR n = 3", true, None),
+    ] {
+        let text = format!("UPDATE t AS u SET n = n WHERE {condition}");
+        let (_, change) = node.executor().plan_change(&text).await.expect(condition);
+        let Change::Update { shared_keys, .. } = change else { panic!("{change:?}") };
+        assert_eq!(shared_keys.contains("WHERE true GROUP BY"), reads_all, "{condition}");
+        let done = node.execute(&Caller::named("test"), &text).await;
+        let expected = count.ok_or_else(|| Error::from(StatementFault::SharedKey).to_string());
+        assert_eq!(done.map(|it| it.count).map_err(|it| it.to_string()), expected, "{condition}");
+    }
+    node.shutdown().await.expect("stops");
+}

@@ -6,10 +6,11 @@
 use alluvium_query::ChangedRows;
 use alluvium_rows::{KeyEncoder, split};
 use alluvium_state_machine::catalog;
-use alluvium_types::limits::{TRANSACTION_STEPS_MAX, UPLOAD_PARTS_MAX};
+use alluvium_types::limits::{TRANSACTION_STEPS_MAX, UPLOAD_PARTS_MAX, WRITTEN_KEYS_MAX};
 use alluvium_types::{
-    Append, Command, DatasetKey, Incarnation, KeyBlock, LogIndex, RegisterWith, RowSource, Schema,
-    SchemaVersion, StageContent, Step, Tombstone, TombstoneSource, Transaction as Steps, Upsert,
+    Append, DatasetKey, Incarnation, KeyBlock, KeySet, LogIndex, RegisterWith, RowSource, RowWrite,
+    Schema, SchemaVersion, StageContent, Step, Tombstone, TombstoneSource, Transaction as Steps,
+    Upsert,
 };
 use arrow::record_batch::RecordBatch;
 use bytes::Bytes;
@@ -17,6 +18,7 @@ use bytes::Bytes;
 use super::{Transaction, end_of, is_changed};
 use crate::api::Caller;
 use crate::error::Error;
+use crate::tables::conflicts::written_keys;
 use crate::tables::keys;
 use crate::tables::upload::Upload;
 
@@ -41,9 +43,14 @@ impl Transaction {
         if changes.is_empty() && !self.changes_catalog() {
             return Ok(self.at);
         }
+        let (tables, unchanged) = (&self.executor.tables, self.key_conditions()?);
+        let written =
+            changes.iter().filter_map(|(dataset, changed)| self.written(*dataset, changed));
+        let written = written.collect();
         if let [(dataset, changed)] = changes.as_slice()
-            && let Some((caller, command, body)) = self.as_single_command(*dataset, changed)?
+            && let Some((caller, write, body)) = self.as_single_command(*dataset, changed)?
         {
+            let command = tables.command_of(write, unchanged, written)?;
             return Ok(self.executor.proposer.propose(&caller, command, &body).await?.index);
         }
         let mut uploads = Vec::new();
@@ -52,7 +59,8 @@ impl Transaction {
         if limit < value {
             return Err(Error::TooLarge { what: "transaction (in steps)", value, limit });
         }
-        let command = Command::Transaction(Steps { steps });
+        let command =
+            tables.command_of(RowWrite::Transaction(Steps { steps }), unchanged, written)?;
         let proposal = self.executor.proposer.propose(&self.caller, command, &[]);
         let index = Upload::commit(&mut uploads, proposal).await?.index;
         if !self.ended.is_empty() {
@@ -69,6 +77,16 @@ impl Transaction {
         Ok(index)
     }
 
+    /// Returns all keys that the transaction changes in an existing table, if they are few.
+    fn written(&self, dataset: DatasetKey, changed: &ChangedRows) -> Option<KeySet> {
+        if dataset.incarnation == Incarnation::UNMADE || WRITTEN_KEYS_MAX < changed.hidden.len() {
+            return None;
+        }
+        let mut keys = written_keys(dataset, &self.schema_of(dataset).ok()?.0, &changed.rows)?;
+        keys.extend(changed.hidden.iter());
+        Some(keys)
+    }
+
     fn changes_catalog(&self) -> bool {
         !(self.made.is_empty() && self.ended.is_empty() && self.indexes.is_empty())
     }
@@ -78,7 +96,7 @@ impl Transaction {
         &self,
         dataset: DatasetKey,
         changed: &ChangedRows,
-    ) -> Result<Option<(Caller, Command, Bytes)>, Error> {
+    ) -> Result<Option<(Caller, RowWrite, Bytes)>, Error> {
         let is_alone =
             !self.changes_catalog() && self.unchanged.keys().all(|other| *other == dataset);
         if !is_alone {
@@ -93,7 +111,7 @@ impl Transaction {
             let source = TombstoneSource::Inline;
             let is_kept = |text: &String| text.len() <= PREDICATE_BYTES_MAX;
             let predicate = changed.predicate.clone().filter(is_kept);
-            let command = Command::Tombstone(Tombstone { dataset, source, predicate });
+            let command = RowWrite::Tombstone(Tombstone { dataset, source, predicate });
             return Ok(Some((caller, command, block.as_bytes().clone())));
         };
         let encoder = match changed.hidden.is_empty() {
@@ -108,8 +126,8 @@ impl Transaction {
         let (Some(piece), true) = (pieces.pop(), pieces.is_empty()) else { return Ok(None) };
         let source = RowSource::Inline { rows: piece.rows, rows_bytes: piece.rows_bytes };
         let command = match encoder {
-            Some(_) => Command::Upsert(Upsert { dataset, schema_version, source }),
-            None => Command::Append(Append { dataset, schema_version, source }),
+            Some(_) => RowWrite::Upsert(Upsert { dataset, schema_version, source }),
+            None => RowWrite::Append(Append { dataset, schema_version, source }),
         };
         Ok(Some((caller, command, piece.body)))
     }
@@ -164,7 +182,10 @@ impl Transaction {
         }
         let view = self.executor.cx.view();
         let record = catalog::dataset(view, dataset, self.at)?;
-        let version = record.expect("its rows were changed at this index").schema_version;
+        // A concurrent `DROP TABLE` prunes the table's past.
+        let dropped =
+            || Error::DatasetNotFound { name: self.executor.cx.name_of(dataset), similar: None };
+        let version = record.ok_or_else(dropped)?.schema_version;
         Ok((catalog::schema(view, dataset, version, self.at)?, version))
     }
 

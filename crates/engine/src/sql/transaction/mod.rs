@@ -9,10 +9,9 @@ use std::sync::Arc;
 
 use alluvium_query::{ChangedRows, IndexStatement, NewRows, NewTable, Pending};
 use alluvium_rows::{KeyEncoder, slice_bytes};
-use alluvium_state_machine::catalog;
 use alluvium_types::{
-    DatasetKey, Drop as DropDataset, Incarnation, LogIndex, NewIndex, PolicySetting, RegisterWith,
-    Rejection, Step,
+    DatasetKey, Drop as DropDataset, Incarnation, KeySet, LogIndex, NewIndex, PolicySetting,
+    RegisterWith, Rejection, Step,
 };
 use arrow::datatypes::SchemaRef;
 use arrow::record_batch::RecordBatch;
@@ -27,6 +26,7 @@ use crate::sql::intake::{Intake, intake_of, new_rows, placed};
 use crate::sql::query::SqlExecutor;
 use crate::sql::stream::QueryStream;
 use crate::sql::transaction::returning::Returned;
+use crate::tables::conflicts::keys_of;
 use crate::tables::keys;
 
 /// Bytes of rows that a transaction may add: they are in memory until it ends.
@@ -38,12 +38,12 @@ type StatementOutput = (u64, Option<Returned>);
 /// The isolation level of a transaction.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Isolation {
-    /// Snapshot isolation: the commit fails if a table in which the transaction updated or deleted
-    /// rows was changed concurrently.
+    /// Snapshot isolation: the commit fails if a key that the transaction updated or deleted was
+    /// written concurrently.
     #[default]
     Snapshot,
-    /// Serializable: the commit fails if a table that the transaction read was changed
-    /// concurrently. A read-only transaction never fails.
+    /// Serializable: the commit also fails if a key that the transaction looked up, or a table that
+    /// it scanned, was written concurrently. A read-only transaction never fails.
     Serializable,
 }
 
@@ -59,6 +59,10 @@ pub struct Transaction {
     pending: Arc<Pending>,
     /// When datasets had last changed that must not change before the end.
     unchanged: BTreeMap<DatasetKey, LogIndex>,
+    /// Keys that must not change between `at` and the end.
+    unchanged_keys: BTreeMap<DatasetKey, KeySet>,
+    /// A table whose reads are checked at every isolation level.
+    serializable_table: Option<DatasetKey>,
     /// Datasets that are to be made, by name.
     made: BTreeMap<String, RegisterWith>,
     ended: Vec<DatasetKey>,
@@ -107,8 +111,8 @@ impl Transaction {
     /// As [`Node::sql`](crate::Node::sql).
     pub async fn sql(&mut self, text: &str, options: SqlOptions) -> Result<QueryStream, Error> {
         let output = self.read(text, options).await?;
-        if self.isolation == Isolation::Serializable {
-            output.datasets().into_iter().try_for_each(|dataset| self.depend_on(dataset))?;
+        for dataset in output.datasets() {
+            self.depend_on_read(dataset, output.keys_read(dataset))?;
         }
         Ok(output)
     }
@@ -246,19 +250,6 @@ impl Transaction {
         }
     }
 
-    /// Has the transaction refused if a dataset changed since it began, or changes before it ends.
-    fn depend_on(&mut self, dataset: DatasetKey) -> Result<(), Error> {
-        if dataset.incarnation == Incarnation::UNMADE || self.unchanged.contains_key(&dataset) {
-            return Ok(());
-        }
-        let actual = catalog::counters(self.executor.cx.view(), dataset)?.changed_at;
-        if self.at < actual {
-            return Err(self.conflict(Some(self.executor.cx.name_of(dataset)), self.at, actual));
-        }
-        self.unchanged.insert(dataset, actual);
-        Ok(())
-    }
-
     fn create(&mut self, table: NewTable, settings: Vec<PolicySetting>) -> Result<u64, Error> {
         let NewTable { name, schema, key_columns, if_absent } = table;
         match self.target(&name) {
@@ -312,10 +303,11 @@ impl Transaction {
         returning: Option<&str>,
     ) -> Result<StatementOutput, Error> {
         let target = self.keyed_target(name)?;
-        let found =
+        let (found, read) =
             self.executor.tables.resolve(&target, self.at, predicate, &self.pending).await?;
         let returned = self.returned_last(returning).await?;
-        self.depend_on(target.record.dataset)?;
+        self.depend_on_read(target.record.dataset, read)?;
+        self.depend_on_keys(target.record.dataset, &found.keys)?;
         let keys: BTreeSet<Vec<u8>> = found.keys.into_iter().collect();
         let (dataset, pending) = (target.record.dataset, Arc::make_mut(&mut self.pending));
         pending.hide(dataset, &target.schema, keys, Some(predicate))?;
@@ -337,7 +329,7 @@ impl Transaction {
             target.schema.fields.iter().map(|field| field.name.clone()).collect();
         let batches = self.rows(rows, &columns, &target).await?;
         let returned = self.returned(returning, &target, &batches).await?;
-        self.depend_on(target.record.dataset)?;
+        self.depend_on_keys(target.record.dataset, &keys_of(&target.schema, &batches)?)?;
         Ok((self.replace(&target, batches)?, returned))
     }
 
@@ -434,6 +426,8 @@ impl SqlExecutor {
             _lease: lease,
             pending: Arc::default(),
             unchanged: BTreeMap::new(),
+            unchanged_keys: BTreeMap::new(),
+            serializable_table: None,
             made: BTreeMap::new(),
             ended: Vec::new(),
             indexes: Vec::new(),

@@ -30,6 +30,15 @@ pub struct Returned {
     pub batches: Vec<RecordBatch>,
 }
 
+/// A statement with a `RETURNING` clause.
+#[derive(Clone, Copy)]
+pub(crate) struct Returning<'a> {
+    /// The table that it changes.
+    pub(crate) name: &'a str,
+    pub(crate) text: &'a str,
+    pub(crate) is_insert: bool,
+}
+
 impl Transaction {
     /// Answers what is asked of rows that are about to be written.
     pub(super) async fn returned(
@@ -68,11 +77,11 @@ impl Transaction {
 }
 
 impl SqlExecutor {
-    /// Runs a change of `name` whose rows are asked for, as a transaction of its own.
+    /// Runs a statement whose rows are asked for as a transaction of its own.
     pub(crate) async fn execute_returning(
         &self,
         caller: &Caller,
-        (name, text): (&str, &str),
+        statement: Returning<'_>,
         accepts: &(impl Fn(&Returned) -> Result<(), Error> + Send + Sync),
     ) -> Result<Executed, Error> {
         if caller.session.is_some() {
@@ -81,7 +90,7 @@ impl SqlExecutor {
         }
         let mut conflicts = 0;
         while conflicts < TRIES_MAX {
-            match Box::pin(self.try_returning(caller, (name, text), accepts)).await {
+            match Box::pin(self.try_returning(caller, statement, accepts)).await {
                 Err(Error::Overtaken { .. }) => {}
                 // The dataset changed since its rows were read: they are read again.
                 Err(Error::Rejected(Rejection::ExpectedIndex { .. }))
@@ -98,13 +107,15 @@ impl SqlExecutor {
     async fn try_returning(
         &self,
         caller: &Caller,
-        (name, text): (&str, &str),
+        Returning { name, text, is_insert }: Returning<'_>,
         accepts: &(impl Fn(&Returned) -> Result<(), Error> + Send + Sync),
     ) -> Result<Executed, Error> {
         let anytime = Caller { expected_index: None, ..caller.clone() };
         let mut transaction = self.begin(anytime, Isolation::Snapshot).await?;
+        let dataset = transaction.writable(name)?.record.dataset;
+        // As without `RETURNING`.
+        transaction.serializable_table = Some(dataset).filter(|_| !is_insert);
         if let Some(expected) = caller.expected_index {
-            let dataset = transaction.writable(name)?.record.dataset;
             // The log looks at it again, but is not asked when there is nothing to write.
             self.proposer.check_unchanged(caller, dataset)?;
             transaction.unchanged.insert(dataset, expected);

@@ -13,16 +13,28 @@ async fn a_question_for_a_key_passes_over_deltas_that_are_known_not_to_have_it()
     for id in 1..=5 {
         lake.append(t, &rows(&[(id, Some(10), None)]));
     }
-    let by_key = "SELECT id, n FROM t WHERE id = 3";
+    let by_key = "SELECT id, n FROM t WHERE id > 2 AND id < 4";
     let first = explained(&lake, by_key).await;
     assert!(first.contains("deltas=5, rows=5"), "nothing is known of them yet: {first}");
     let second = explained(&lake, by_key).await;
     assert!(second.contains("deltas=1, rows=1"), "{second}");
-    let none = explained(&lake, "SELECT * FROM t WHERE id = 9").await;
+    let none = explained(&lake, "SELECT * FROM t WHERE id > 8").await;
     assert!(none.contains("deltas=0, rows=0"), "{none}");
     // What is not a key says nothing.
     assert!(explained(&lake, "SELECT * FROM t WHERE n = 9").await.contains("deltas=5, rows=5"));
     assert_eq!(lake.sql(by_key).await, ["3|10"]);
+}
+
+#[tokio::test]
+async fn decoded_log_rows_that_no_query_reads_for_a_minute_leave_the_cache() {
+    let mut lake = Lake::new();
+    let t = lake.register("t", keyed_schema());
+    lake.append(t, &rows(&[(1, Some(10), None)]));
+    for (passes, entries_read) in [(0, 1), (30, 0), (31, 1)] {
+        (0..passes).for_each(|_| lake.engine.release().expect("releases"));
+        let plan = explained(&lake, "SELECT * FROM t").await;
+        assert!(plan.contains(&format!("log_entries_read={entries_read}")), "{passes}: {plan}");
+    }
 }
 
 #[tokio::test]

@@ -45,7 +45,7 @@ async fn museum_m05_an_answer_is_given_again_until_its_dataset_changes() {
     assert_eq!(ask(&lake, IDS).await, told(&["1", "3"], true));
     lake.upsert(t, &rows(&[(3, Some(7), None), (4, None, None)]));
     assert_eq!(ask(&lake, IDS).await, told(&["1", "3", "4"], false));
-    let all = "SELECT * FROM t WHERE id = 3";
+    let all = "SELECT * FROM t WHERE n = 7";
     assert_eq!(ask(&lake, all).await, told(&["3|7|"], false));
     let column = field("w", DataType::Utf8, true);
     lake.evolve(t, SchemaChange::Add(column));

@@ -103,7 +103,7 @@ fn applied(view: &dyn View, entry: &EntryRef<'_>) -> Result<Applied, ViewError> 
 #[test]
 fn museum_m27_no_read_that_fails_is_taken_for_an_absence_by_any_command() {
     let mut reads_failed: BTreeMap<CommandKind, usize> = BTreeMap::new();
-    for seed in 0..6 {
+    for seed in 0..12 {
         let (mut machine, mut workload) = (Machine::new(), Workload::from_seed(seed));
         for _ in 0..200 {
             let index = machine.last().next();

@@ -1,0 +1,82 @@
+//! The path of a simple `UPDATE` of one key: a lookup and an upsert, without a query plan.
+
+use alluvium_query::{KeyUpdate, QueryRequest};
+use alluvium_state_machine::catalog;
+use alluvium_types::{ErrorKind, LogIndex, Rejection};
+
+use crate::api::{Caller, Written};
+use crate::error::Error;
+use crate::log::targets::Target;
+use crate::sql::execute::TRIES_MAX;
+use crate::sql::intake::placed;
+use crate::sql::query::SqlExecutor;
+use crate::tables::conflicts::TableRead;
+
+impl SqlExecutor {
+    /// Returns `None`, with nothing changed, if the statement has to be planned. The planner then
+    /// also reports what is wrong with it.
+    pub(super) async fn update_by_key(
+        &self,
+        caller: &Caller,
+        update: &KeyUpdate,
+    ) -> Result<Option<Written>, Error> {
+        if caller.session.is_some() || caller.expected_index.is_some() {
+            return Ok(None);
+        }
+        let Some((target, key)) = self.key_to_update(update, self.cx.applied()) else {
+            return Ok(None);
+        };
+        let _turn = self.tables.key_locks.lock(target.record.dataset, &key).await;
+        for _ in 0..TRIES_MAX {
+            match self.try_update_by_key(caller, update).await {
+                Err(Error::Rejected(Rejection::ExpectedIndex { .. })) => {}
+                Err(error) if error.kind() == ErrorKind::InvalidArgument => return Ok(None),
+                done => return done,
+            }
+        }
+        Err(Error::Contended { tries: TRIES_MAX })
+    }
+
+    fn key_to_update(&self, update: &KeyUpdate, at: LogIndex) -> Option<(Target, Vec<u8>)> {
+        let name = update.table().parse().ok()?;
+        let record = self.proposer.find_readable(&name, at).ok()??;
+        self.proposer.who.check_writer_of(&record).ok()?;
+        let schema =
+            catalog::schema(self.cx.view(), record.dataset, record.schema_version, at).ok()?;
+        let key = update.key(&schema)?;
+        Some((Target { record, schema }, key))
+    }
+
+    async fn try_update_by_key(
+        &self,
+        caller: &Caller,
+        update: &KeyUpdate,
+    ) -> Result<Option<Written>, Error> {
+        let at = self.proposer.linearizable().await?;
+        let Some((target, key)) = self.key_to_update(update, at) else { return Ok(None) };
+        let dataset = target.record.dataset;
+        let _lease = self.inventory.leases.take(at);
+        let request =
+            QueryRequest { rights: self.proposer.who.rights.clone(), ..QueryRequest::at(at) };
+        let found = self.tables.query.updated_row(update, &request);
+        let Ok(Some(rows)) = tokio::time::timeout(self.cx.config.statement_timeout, found).await
+        else {
+            return Ok(None);
+        };
+        self.proposer.who.audit_names(at, update.table());
+        // If the table has changed since `at`, a condition on all of it has to fail.
+        let changed_at = catalog::counters(self.cx.view(), dataset)?.changed_at.min(at);
+        let read = TableRead { dataset, at, changed_at, keys: Some(vec![key]) };
+        let (conditional, unchanged) = self.tables.conditions(caller, read)?;
+        let schema = alluvium_rows::to_arrow(&target.schema);
+        let columns: Vec<String> = schema.fields().iter().map(|it| it.name().clone()).collect();
+        let Ok(rows) = placed(&rows, &columns, &schema) else { return Ok(None) };
+        let mut appender =
+            self.tables.appender(conditional, update.table(), true).unless_changed(unchanged);
+        appender.push(rows).await?;
+        appender.finish().await.map(Some)
+    }
+}
+
+#[cfg(test)]
+mod tests;

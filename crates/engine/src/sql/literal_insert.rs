@@ -1,0 +1,47 @@
+//! The path of `INSERT .. VALUES` with only literals: straight to the appender, without a query
+//! plan or a read index.
+
+use alluvium_query::LiteralInsert;
+use alluvium_state_machine::catalog;
+use alluvium_types::{ErrorKind, LogIndex, Schema};
+use arrow::array::RecordBatch;
+
+use crate::api::{Caller, Written};
+use crate::error::Error;
+use crate::sql::intake::placed;
+use crate::sql::query::SqlExecutor;
+
+impl SqlExecutor {
+    /// Returns `None`, with nothing proposed, if the statement has to be planned. The planner then
+    /// also reports what is wrong with its names or values.
+    pub(super) async fn insert_literals(
+        &self,
+        caller: &Caller,
+        insert: &LiteralInsert,
+    ) -> Result<Option<Written>, Error> {
+        let Ok(name) = insert.table().parse() else { return Ok(None) };
+        if catalog::key_of(self.cx.view(), &name, LogIndex::MAX)?.is_none() {
+            return Ok(None);
+        }
+        let mut appender = self.tables.appender(caller.clone(), insert.table(), insert.is_upsert());
+        let schema = match appender.schema().await {
+            Ok(schema) => schema,
+            // The planner would wait for a leader a second time.
+            Err(error) if error.kind() == ErrorKind::Unavailable => return Err(error),
+            Err(_) => return Ok(None),
+        };
+        let Some(rows) = table_rows(insert, &schema) else { return Ok(None) };
+        appender.push(rows).await?;
+        appender.finish_combined().await.map(Some)
+    }
+}
+
+fn table_rows(insert: &LiteralInsert, schema: &Schema) -> Option<RecordBatch> {
+    let table = alluvium_rows::to_arrow(schema);
+    let rows = insert.rows(&table, &schema.key_columns)?;
+    let columns: Vec<String> = rows.schema().fields().iter().map(|it| it.name().clone()).collect();
+    placed(&rows, &columns, &table).ok()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,196 @@
+//! Combines small appends that wait for the same table into one log entry.
+//!
+//! No append waits for a timer: it waits only while earlier entries of its group are in flight.
+//! Only appends without a session or a condition are combined, because an entry has one of each.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use alluvium_stdx::Spawner as _;
+use alluvium_types::limits::WRITTEN_KEYS_MAX;
+use alluvium_types::{DatasetKey, LogIndex, SchemaVersion};
+use futures::FutureExt as _;
+use tokio::sync::oneshot;
+
+use super::Appender;
+use crate::api::Written;
+use crate::error::Error;
+use crate::tables::ddl::Tables;
+
+/// Entries of one group that may be in flight: one can be prepared while the other is synced.
+const IN_FLIGHT_MAX: usize = 2;
+/// Arrow bytes of a combined entry.
+const BYTES_MAX: u64 = 256 * 1024;
+
+/// Appends that can share an entry: the table and its schema, whether they are upserts, and the
+/// actor that the log records.
+type Group = (DatasetKey, SchemaVersion, bool, String);
+
+/// The groups of a node that have an entry in flight.
+#[derive(Debug, Default)]
+pub(crate) struct Combiner {
+    // Held to add or take appends, never across an await.
+    groups: Mutex<BTreeMap<Group, Queue>>,
+}
+
+#[derive(Debug, Default)]
+struct Queue {
+    in_flight: usize,
+    waiting: Vec<Waiting>,
+}
+
+#[derive(Debug)]
+struct Waiting {
+    appender: Appender,
+    reply: Reply,
+}
+
+/// Takes the entry's index, or `None` if there was no effect. It is dropped if that is unknown.
+type Reply = oneshot::Sender<Option<LogIndex>>;
+
+/// The right to have an entry in flight.
+struct Turn {
+    tables: Tables,
+    /// `None` once it is over.
+    group: Option<Group>,
+}
+
+impl Combiner {
+    fn groups(&self) -> MutexGuard<'_, BTreeMap<Group, Queue>> {
+        self.groups.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Appender {
+    /// Like [`Self::finish`], but the rows may share their entry, and its index, with others.
+    pub(crate) async fn finish_combined(self) -> Result<Written, Error> {
+        let Some(group) = self.group() else { return self.finish().await };
+        let (reply, replied) = oneshot::channel();
+        let turn = {
+            let mut groups = self.tables.combiner.groups();
+            let queue = groups.entry(group.clone()).or_default();
+            if queue.in_flight < IN_FLIGHT_MAX {
+                queue.in_flight += 1;
+                Some(Turn { tables: self.tables.clone(), group: Some(group) })
+            } else {
+                queue.waiting.push(Waiting { appender: self.duplicate(), reply });
+                None
+            }
+        };
+        if let Some(turn) = turn {
+            let written = self.finish().await;
+            turn.pass_on();
+            return written;
+        }
+        match replied.await.map_err(|_unknown| alluvium_raft::Error::Ambiguous)? {
+            Some(index) => Ok(Written { index, count: self.rows_waiting() as u64 }),
+            // The cause may have been another caller's rows.
+            None => self.finish().await,
+        }
+    }
+
+    fn group(&self) -> Option<Group> {
+        let record = &self.target.as_ref()?.record;
+        let is_plain = self.caller.session.is_none()
+            && self.caller.expected_index.is_none()
+            && self.unchanged.is_empty()
+            && self.rows_before == 0;
+        let is_small = self.rows_waiting() < WRITTEN_KEYS_MAX && self.waiting_bytes < BYTES_MAX;
+        let actor = self.tables.proposer.actor(&self.caller);
+        (is_plain && is_small).then_some((
+            record.dataset,
+            record.schema_version,
+            self.upsert,
+            actor,
+        ))
+    }
+
+    fn duplicate(&self) -> Self {
+        Self {
+            target: self.target.clone(),
+            leadership: self.leadership,
+            waiting: self.waiting.clone(),
+            waiting_bytes: self.waiting_bytes,
+            ..self.tables.appender(self.caller.clone(), &self.name, self.upsert)
+        }
+    }
+}
+
+impl Queue {
+    /// Takes the oldest appends that fit one entry whose keys can still be declared.
+    fn take(&mut self) -> Vec<Waiting> {
+        let (mut rows, mut bytes) = (0, 0);
+        let fit = self.waiting.iter().take_while(|Waiting { appender, .. }| {
+            (rows, bytes) = (rows + appender.rows_waiting(), bytes + appender.waiting_bytes);
+            rows <= WRITTEN_KEYS_MAX && bytes <= BYTES_MAX
+        });
+        let count = fit.count();
+        self.waiting.drain(..count).collect()
+    }
+}
+
+impl Turn {
+    /// Takes the next appends to combine. If there are none, the turn is over.
+    fn next(&mut self) -> Option<Vec<Waiting>> {
+        let group = self.group.take()?;
+        let mut groups = self.tables.combiner.groups();
+        let queue = groups.get_mut(&group).expect("it has this turn");
+        let next = queue.take();
+        if !next.is_empty() {
+            self.group = Some(group);
+            return Some(next);
+        }
+        queue.in_flight -= 1;
+        if queue.in_flight == 0 {
+            groups.remove(&group);
+        }
+        None
+    }
+
+    /// Commits what has queued up, in a task: one caller who goes away must not cancel the others.
+    fn pass_on(mut self) {
+        let mut next = self.next();
+        if next.is_none() {
+            return;
+        }
+        let tasks = self.tables.tasks.clone();
+        let work = async move {
+            while let Some(waiting) = next {
+                commit(waiting).await;
+                next = self.next();
+            }
+        };
+        tasks.task("combined-append", work.boxed());
+    }
+}
+
+/// If its holder is cancelled, those who wait propose for themselves.
+impl Drop for Turn {
+    fn drop(&mut self) {
+        while let Some(waiting) = self.next() {
+            reply_all(waiting.into_iter().map(|it| it.reply), None);
+        }
+    }
+}
+
+fn reply_all(replies: impl IntoIterator<Item = Reply>, index: Option<LogIndex>) {
+    for reply in replies {
+        // An error means that the caller has gone.
+        reply.send(index).unwrap_or(());
+    }
+}
+
+async fn commit(waiting: Vec<Waiting>) {
+    let present = waiting.into_iter().filter(|waiting| !waiting.reply.is_closed());
+    let (appenders, replies): (Vec<_>, Vec<_>) = present.map(|it| (it.appender, it.reply)).unzip();
+    let combined = appenders.into_iter().reduce(|mut all, appender| {
+        all.waiting.extend(appender.waiting);
+        all
+    });
+    let Some(combined) = combined else { return };
+    match combined.finish().await {
+        Ok(written) => reply_all(replies, Some(written.index)),
+        Err(error) if error.had_no_effect() => reply_all(replies, None),
+        Err(_) => drop(replies),
+    }
+}

@@ -1,0 +1,86 @@
+//! The keys that a write depends on and those that it changes, by which the log detects conflicts.
+
+use alluvium_rows::KeyEncoder;
+use alluvium_types::limits::{UNCHANGED_KEYS_MAX, WRITTEN_KEYS_MAX};
+use alluvium_types::{Command, DatasetKey, KeySet, KeyedWrite, LogIndex, RowWrite, Schema};
+use arrow::record_batch::RecordBatch;
+
+use crate::api::Caller;
+use crate::error::Error;
+use crate::tables::ddl::Tables;
+
+/// Keys that must not have changed after an index.
+pub(crate) type Unchanged = Vec<(KeySet, LogIndex)>;
+
+/// What a statement has read of the table that it changes.
+pub(crate) struct TableRead {
+    pub(crate) dataset: DatasetKey,
+    pub(crate) at: LogIndex,
+    /// The table's last change before that.
+    pub(crate) changed_at: LogIndex,
+    /// `None` if it has read more than the rows of some keys.
+    pub(crate) keys: Option<Vec<Vec<u8>>>,
+}
+
+impl Tables {
+    /// Returns the conditions under which a statement's write still fits what it has read: on the
+    /// keys if possible, and otherwise on the whole table.
+    pub(crate) fn conditions(
+        &self,
+        caller: &Caller,
+        read: TableRead,
+    ) -> Result<(Caller, Unchanged), Error> {
+        let mut caller = caller.clone();
+        let keys = read.keys.filter(|keys| keys.len() <= UNCHANGED_KEYS_MAX);
+        if let (Some(keys), None) = (keys, caller.expected_index)
+            && self.proposer.can_write_by_key()?
+        {
+            return Ok((caller, vec![(KeySet::of(read.dataset, keys), read.at)]));
+        }
+        caller.expected_index.get_or_insert(read.changed_at);
+        Ok((caller, Vec::new()))
+    }
+
+    /// Returns the command for a write, with its keys where it has any and the cluster reads them.
+    pub(crate) fn command_of(
+        &self,
+        write: RowWrite,
+        unchanged: Unchanged,
+        mut written: Vec<KeySet>,
+    ) -> Result<Command, Error> {
+        let mut keys = 0;
+        written.retain(|set| {
+            keys += set.hashes.len().max(1);
+            keys <= WRITTEN_KEYS_MAX
+        });
+        if unchanged.is_empty() && (written.is_empty() || !self.proposer.can_write_by_key()?) {
+            return Ok(write.command());
+        }
+        Ok(Command::Keyed(KeyedWrite { write, unchanged, written }))
+    }
+}
+
+/// Returns the keys of rows, unless there are too many to declare or the table has no key.
+pub(crate) fn written_keys(
+    dataset: DatasetKey,
+    schema: &Schema,
+    batches: &[RecordBatch],
+) -> Option<KeySet> {
+    let rows: usize = batches.iter().map(RecordBatch::num_rows).sum();
+    if WRITTEN_KEYS_MAX < rows || schema.key_columns.is_empty() {
+        return None;
+    }
+    Some(KeySet::of(dataset, keys_of(schema, batches).ok()?))
+}
+
+/// Returns the encoded key of each row.
+pub(crate) fn keys_of(schema: &Schema, batches: &[RecordBatch]) -> Result<Vec<Vec<u8>>, Error> {
+    let (encoder, mut keys) = (KeyEncoder::new(schema)?, Vec::new());
+    for batch in batches {
+        encoder.encode_rows(batch, |_, key| {
+            keys.push(key.to_vec());
+            Ok(())
+        })?;
+    }
+    Ok(keys)
+}

@@ -1,0 +1,89 @@
+//! Resolves the condition of a `DELETE` to the keys that it matches.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use alluvium_state_machine::record::DatasetRecord;
+use alluvium_types::{LogIndex, Rights, UserName};
+
+use super::QueryEngine;
+use crate::error::Error;
+use crate::exec::planning_thread::on_planning_thread;
+use crate::exec::runner;
+use crate::exec::stream::Limits;
+use crate::metrics::DONE;
+use crate::request::QueryRequest;
+use crate::scope::QueryScope;
+use crate::snapshot::DatasetAt;
+use crate::snapshot::uncommitted::Pending;
+use crate::statement::delete_keys::{self, ResolvedKeys};
+
+impl QueryEngine {
+    /// Returns the distinct keys of the visible rows for which `predicate` is true. It is among the running queries, as one of `user`.
+    ///
+    /// # Errors
+    /// [`Error::Predicate`] for one that replicas could answer differently, [`Error::KeyNotUnique`] when
+    /// hiding the keys would hide rows that do not match, and whatever reading rows can end in.
+    pub async fn resolve_predicate(
+        &self,
+        dataset: &DatasetRecord,
+        at: LogIndex,
+        predicate: &str,
+        (pending, user): (&Arc<Pending>, Option<UserName>),
+    ) -> Result<ResolvedKeys, Error> {
+        Ok(self.read_matching_keys(dataset, at, predicate, (pending, user)).await?.0)
+    }
+
+    /// Like [`Self::resolve_predicate`], and also returns its [`keys_read`](crate::QueryStats::keys_read).
+    ///
+    /// # Errors
+    /// As [`Self::resolve_predicate`].
+    pub async fn read_matching_keys(
+        &self,
+        dataset: &DatasetRecord,
+        at: LogIndex,
+        predicate: &str,
+        (pending, user): (&Arc<Pending>, Option<UserName>),
+    ) -> Result<(ResolvedKeys, Option<Vec<Vec<u8>>>), Error> {
+        let request = QueryRequest { user, ..QueryRequest::at(at) };
+        let default = Duration::from_millis(self.config.default_timeout_ms);
+        let mut limits = Limits::new(default, request.cancel.cancelled());
+        let memory_bytes = self.streaming.memory_of(&request);
+        // Nothing but the dataset's own columns can be named.
+        let scope = Arc::new(self.scope(at, pending, (Rights::default(), None)));
+        let shown = format!("DELETE FROM {} WHERE {predicate}", dataset.name);
+        let mut listed = self.list(&shown, &request, &scope);
+        listed.begin();
+        let resolved = self.resolve(dataset.clone(), Arc::clone(&scope), predicate, memory_bytes);
+        let resolved = limits.hold(runner::run(self.streaming.spawner.as_ref(), resolved)).await;
+        listed.end(resolved.as_ref().map_or_else(|error| error.kind().name(), |_| DONE));
+        Ok((resolved?, scope.stats.keys_read(dataset.dataset)))
+    }
+
+    fn resolve(
+        &self,
+        dataset: DatasetRecord,
+        scope: Arc<QueryScope>,
+        predicate: &str,
+        memory_bytes: usize,
+    ) -> impl Future<Output = Result<ResolvedKeys, Error>> + use<> {
+        let (memory, planner) = (Arc::clone(&self.streaming.memory), Arc::clone(&self.planner));
+        let text = predicate.to_owned();
+        async move {
+            let memory = memory.take(memory_bytes).await?;
+            let (planned, _memory) = on_planning_thread(move || async move {
+                let state = planner.state(&scope, memory_bytes)?;
+                let made = scope.pending.made(dataset.name.as_str());
+                let dataset = match made.filter(|(made, _)| made.dataset == dataset.dataset) {
+                    Some((_, schema)) => DatasetAt::with_schema(dataset, schema.clone(), scope.at),
+                    None => DatasetAt::of(&planner.sources.view, dataset, scope.at)?,
+                };
+                let planned =
+                    delete_keys::plan(&state, &scope, dataset, &text, memory_bytes).await?;
+                Ok((planned, memory))
+            })
+            .await?;
+            planned.resolve().await
+        }
+    }
+}

@@ -1,0 +1,91 @@
+//! A scan whose filters name its keys: it is replaced by a lookup, made while it is planned.
+
+use std::fmt;
+use std::sync::Arc;
+
+use datafusion::arrow::array::RecordBatch;
+use datafusion::common::ScalarValue;
+use datafusion::error::Result as PlanResult;
+use datafusion::execution::TaskContext;
+use datafusion::logical_expr::Expr;
+use futures::{StreamExt as _, stream};
+
+use super::DatasetTable;
+use super::lookup::values_of;
+use super::search_exec::{Batches, Plan, Search, SearchExec};
+use crate::key_lookup::{KEYS_MAX, encode_column};
+use crate::snapshot::DatasetAt;
+
+/// Returns the distinct encoded keys outside which no row passes all `filters`, if they are few.
+pub(super) fn keys_of(dataset: &DatasetAt, filters: &[Expr]) -> Option<Vec<Vec<u8>>> {
+    let mut keys = Some(vec![Vec::new()]).filter(|_| dataset.is_keyed())?;
+    for field in dataset.schema.key_fields() {
+        let column = dataset.arrow.field_with_name(&field.name).ok()?;
+        let values = filters.iter().filter_map(|it| values_of(it, column)).min_by_key(Vec::len)?;
+        if KEYS_MAX < keys.len() * values.len() {
+            return None;
+        }
+        let values = encode_column(field, ScalarValue::iter_to_array(values).ok()?).ok()?;
+        let extended =
+            |key: &Vec<u8>| values.iter().map(|it| [&key[..], it].concat()).collect::<Vec<_>>();
+        keys = keys.iter().flat_map(extended).collect();
+    }
+    keys.sort();
+    keys.dedup();
+    Some(keys)
+}
+
+/// The result of a lookup.
+#[derive(Debug, Clone)]
+pub(super) struct KeyRows {
+    dataset: Arc<DatasetAt>,
+    keys: usize,
+    /// The positions in the table of the columns of `rows`.
+    columns: Vec<usize>,
+    rows: Vec<RecordBatch>,
+}
+
+impl KeyRows {
+    /// Looks up the projected columns, and the key columns for a transaction's own deletes.
+    pub(super) async fn find(
+        table: &DatasetTable,
+        keys: &[Vec<u8>],
+        projection: &[usize],
+    ) -> Option<Self> {
+        let dataset = Arc::clone(&table.dataset);
+        let mut columns = projection.to_vec();
+        columns.extend(table.key_columns().iter().filter_map(|it| dataset.arrow.index_of(it).ok()));
+        columns.sort();
+        columns.dedup();
+        let rows = table.scope.key_lookup(&dataset, &columns)?.rows(keys).await.ok()?;
+        Some(Self { dataset, keys: keys.len(), columns, rows })
+    }
+
+    pub(super) fn plan(&self, projection: &[usize]) -> PlanResult<Plan> {
+        let place = |column| self.columns.binary_search(column).expect("it was looked up");
+        let places: Vec<usize> = projection.iter().map(place).collect();
+        let rows = self.rows.iter().map(|row| row.project(&places)).collect::<Result<_, _>>()?;
+        let projected = Self { columns: projection.to_vec(), rows, ..self.clone() };
+        Ok(SearchExec::plan(
+            projected,
+            Arc::new(self.dataset.arrow.project(projection)?),
+            Vec::new(),
+        ))
+    }
+}
+
+impl fmt::Display for KeyRows {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "dataset={}, index={}, keys={}", self.dataset.name(), self.dataset.at, self.keys)
+    }
+}
+
+impl Search for KeyRows {
+    fn name(&self) -> &'static str {
+        "KeyLookupExec"
+    }
+
+    fn run(self: Arc<Self>, _inputs: Vec<Plan>, _context: Arc<TaskContext>) -> Batches {
+        stream::iter(self.rows.clone()).map(Ok).boxed()
+    }
+}

@@ -1,0 +1,105 @@
+//! `INSERT .. VALUES` with only literals, whose rows are built without a parser or a query plan.
+//!
+//! It reports no errors. Whatever it does not recognize, or might read differently, is `None` and
+//! left to the planner.
+
+use datafusion::arrow::array::RecordBatch;
+use datafusion::arrow::datatypes::Schema as ArrowSchema;
+use datafusion::sql::sqlparser::tokenizer::Token;
+
+use super::dml::replaces_whole_rows;
+use super::tokens::{Cell, cell, keywords, name, parenthesized, separated, sign, values};
+use crate::parse::cursor::{Cursor, words};
+use crate::parse::{is_main, keep_printable};
+
+/// An `INSERT` of literal rows, optionally with an `ON CONFLICT` clause that makes it an upsert.
+#[derive(Debug, Clone)]
+pub struct LiteralInsert {
+    table: String,
+    /// Empty if the statement names none.
+    columns: Vec<String>,
+    rows: Vec<Vec<Cell>>,
+    conflict: Option<Conflict>,
+}
+
+/// `ON CONFLICT (target) DO UPDATE SET assigned = EXCLUDED.assigned, ..`.
+#[derive(Debug, Clone)]
+struct Conflict {
+    target: Option<Vec<String>>,
+    assigned: Vec<String>,
+}
+
+impl LiteralInsert {
+    /// Recognizes the statement by its tokens.
+    #[must_use]
+    pub fn read(sql: &str) -> Option<Self> {
+        let tokens = words(sql).ok()?;
+        let cursor = &mut Cursor::new(&tokens);
+        keywords(cursor, &["INSERT", "INTO"])?;
+        let table = match cursor.name().ok()?.as_slice() {
+            [table] => table.value.clone(),
+            [schema, table] if is_main(&schema.value) => table.value.clone(),
+            _ => return None,
+        };
+        let has_columns = cursor.next() == Some(&Token::LParen);
+        let columns = if has_columns { parenthesized(cursor, name)? } else { Vec::new() };
+        keywords(cursor, &["VALUES"])?;
+        let rows = separated(cursor, |cursor| parenthesized(cursor, cell))?;
+        let conflict = if cursor.take("ON") { Some(conflict(cursor)?) } else { None };
+        cursor.end().ok()?;
+        // The planner refuses some names and characters.
+        tokens.into_iter().try_for_each(|mut token| keep_printable(&mut token)).ok()?;
+        Some(Self { table, columns, rows, conflict })
+    }
+
+    /// Returns the table's name as it is written.
+    #[must_use]
+    pub fn table(&self) -> &str {
+        &self.table
+    }
+
+    /// Returns whether the rows replace those with the same keys.
+    #[must_use]
+    pub fn is_upsert(&self) -> bool {
+        self.conflict.is_some()
+    }
+
+    /// Returns the rows for a table, under the names of their columns. The values have the types of
+    /// their literals, and still have to be assigned to the columns' types.
+    #[must_use]
+    pub fn rows(&self, table: &ArrowSchema, key: &[String]) -> Option<RecordBatch> {
+        let all: Vec<String> = table.fields().iter().map(|field| field.name().clone()).collect();
+        let columns = if self.columns.is_empty() { &all } else { &self.columns };
+        let is_upsert = |Conflict { target, assigned }: &Conflict| {
+            assigned.iter().all(|name| all.contains(name))
+                && replaces_whole_rows((&all, key), columns, target.as_deref(), assigned)
+        };
+        if self.rows.iter().any(|row| row.len() != columns.len())
+            || (1..columns.len()).any(|at| columns[..at].contains(&columns[at]))
+            || !self.conflict.as_ref().is_none_or(is_upsert)
+        {
+            return None;
+        }
+        let column = |(at, name): (usize, &String)| {
+            let cells: Vec<&Cell> = self.rows.iter().map(|row| &row[at]).collect();
+            Some((name.clone(), values(&cells, table.field_with_name(name).ok()?.data_type())?))
+        };
+        let columns: Option<Vec<_>> = columns.iter().enumerate().map(column).collect();
+        RecordBatch::try_from_iter(columns?).ok()
+    }
+}
+
+fn conflict(cursor: &mut Cursor<'_>) -> Option<Conflict> {
+    keywords(cursor, &["CONFLICT"])?;
+    let has_target = cursor.next() == Some(&Token::LParen);
+    let target = if has_target { Some(parenthesized(cursor, name)?) } else { None };
+    keywords(cursor, &["DO", "UPDATE", "SET"])?;
+    let assigned = separated(cursor, |cursor| {
+        let column = name(cursor)?;
+        sign(cursor, &Token::Eq)?;
+        keywords(cursor, &["EXCLUDED"])?;
+        sign(cursor, &Token::Period)?;
+        name(cursor).filter(|source| *source == column)
+    })?;
+    Some(Conflict { target, assigned })
+}

@@ -1,0 +1,182 @@
+//! Literals and lists in the tokens of the statements that run without a query plan.
+//!
+//! Whatever is not recognized, or might be read differently by the planner, is `None`.
+
+#![expect(clippy::wildcard_enum_match_arm, reason = "everything else is left to the planner")]
+
+use std::sync::Arc;
+
+use datafusion::arrow::array::{ArrayRef, BooleanArray, Int64Array, NullArray, StringArray};
+use datafusion::arrow::datatypes::{DataType, TimeUnit};
+use datafusion::sql::sqlparser::tokenizer::Token;
+
+use alluvium_rows::cast::cast;
+
+use crate::parse::cursor::Cursor;
+
+/// A longer number could exceed the digits that the planner keeps exactly.
+const NUMBER_CHARS_MAX: usize = 38;
+
+#[derive(Debug, Clone, PartialEq)]
+pub(super) enum Cell {
+    Null,
+    Boolean(bool),
+    /// With its sign.
+    Number(String),
+    /// A string, or `CAST('string' AS type)`, as which a typed parameter is written.
+    Text(String, DataType),
+}
+
+/// Builds one column, if its cells are all of one kind.
+pub(super) fn values(cells: &[&Cell], to: &DataType) -> Option<ArrayRef> {
+    let Some(first) = cells.iter().find(|cell| ***cell != Cell::Null) else {
+        return Some(Arc::new(NullArray::new(cells.len())));
+    };
+    Some(match first {
+        Cell::Boolean(_) => Arc::new(collect::<_, BooleanArray>(cells, |cell| match cell {
+            Cell::Boolean(value) => Some(*value),
+            _ => None,
+        })?),
+        _ if to.is_integer() && integer(first).is_some() => {
+            Arc::new(collect::<_, Int64Array>(cells, integer)?)
+        }
+        Cell::Number(_) if to.is_floating() || to.is_decimal() => {
+            let texts: StringArray = collect(cells, |cell| match cell {
+                Cell::Number(text) => Some(text.as_str()),
+                _ => None,
+            })?;
+            cast(&texts, to).ok()?
+        }
+        Cell::Text(_, from) => {
+            let texts: StringArray = collect(cells, |cell| match cell {
+                Cell::Text(text, own) if own == from => Some(text.as_str()),
+                _ => None,
+            })?;
+            cast(&texts, from).ok()?
+        }
+        Cell::Number(_) | Cell::Null => return None,
+    })
+}
+
+/// Collects the values that `read` finds, unless it finds none in a cell that is not NULL.
+fn collect<'a, T, A: FromIterator<Option<T>>>(
+    cells: &[&'a Cell],
+    read: impl Fn(&'a Cell) -> Option<T>,
+) -> Option<A> {
+    let value =
+        |cell: &&'a Cell| if **cell == Cell::Null { Some(None) } else { read(cell).map(Some) };
+    cells.iter().map(value).collect()
+}
+
+pub(super) fn integer(cell: &Cell) -> Option<i64> {
+    match cell {
+        Cell::Number(text) | Cell::Text(text, DataType::Int64) => text.parse().ok(),
+        _ => None,
+    }
+}
+
+pub(super) fn keywords(cursor: &mut Cursor<'_>, words: &[&str]) -> Option<()> {
+    words.iter().all(|word| cursor.take(word)).then_some(())
+}
+
+pub(super) fn sign(cursor: &mut Cursor<'_>, token: &Token) -> Option<()> {
+    cursor.sign(token).then_some(())
+}
+
+pub(super) fn name(cursor: &mut Cursor<'_>) -> Option<String> {
+    Some(cursor.ident().ok()?.value)
+}
+
+pub(super) fn separated<T>(
+    cursor: &mut Cursor<'_>,
+    item: impl Fn(&mut Cursor<'_>) -> Option<T>,
+) -> Option<Vec<T>> {
+    let mut items = vec![item(cursor)?];
+    while cursor.sign(&Token::Comma) {
+        items.push(item(cursor)?);
+    }
+    Some(items)
+}
+
+pub(super) fn parenthesized<T>(
+    cursor: &mut Cursor<'_>,
+    item: impl Fn(&mut Cursor<'_>) -> Option<T>,
+) -> Option<Vec<T>> {
+    sign(cursor, &Token::LParen)?;
+    let items = separated(cursor, item)?;
+    sign(cursor, &Token::RParen).map(|()| items)
+}
+
+pub(super) fn cell(cursor: &mut Cursor<'_>) -> Option<Cell> {
+    for (word, cell) in [
+        ("NULL", Cell::Null),
+        ("DEFAULT", Cell::Null),
+        ("TRUE", Cell::Boolean(true)),
+        ("FALSE", Cell::Boolean(false)),
+    ] {
+        if cursor.take(word) {
+            return Some(cell);
+        }
+    }
+    if cursor.take("CAST") {
+        sign(cursor, &Token::LParen)?;
+        let text = string(cursor)?;
+        keywords(cursor, &["AS"])?;
+        let data_type = cast_type(cursor)?;
+        return sign(cursor, &Token::RParen).map(|()| Cell::Text(text, data_type));
+    }
+    if let Some(text) = string(cursor) {
+        return Some(Cell::Text(text, DataType::Utf8));
+    }
+    let minus = if cursor.sign(&Token::Minus) { "-" } else { "" };
+    let digits = number(cursor)?;
+    // Whether a negative zero keeps its sign depends on its type.
+    let is_zero = digits.bytes().all(|byte| matches!(byte, b'0' | b'.'));
+    (minus.is_empty() || !is_zero).then(|| Cell::Number(format!("{minus}{digits}")))
+}
+
+fn string(cursor: &mut Cursor<'_>) -> Option<String> {
+    let Token::SingleQuotedString(text) = cursor.next()? else { return None };
+    let text = text.clone();
+    cursor.at += 1;
+    Some(text)
+}
+
+/// Reads digits with an optional point.
+fn number(cursor: &mut Cursor<'_>) -> Option<String> {
+    let Token::Number(digits, false) = cursor.next()? else { return None };
+    let is_plain = digits.len() <= NUMBER_CHARS_MAX
+        && digits.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
+    let digits = is_plain.then(|| digits.clone())?;
+    cursor.at += 1;
+    Some(digits)
+}
+
+/// Reads the types with which `parse::parameters` writes values.
+fn cast_type(cursor: &mut Cursor<'_>) -> Option<DataType> {
+    for (word, data_type) in [
+        ("BIGINT", DataType::Int64),
+        ("DOUBLE", DataType::Float64),
+        ("REAL", DataType::Float32),
+        ("DATE", DataType::Date32),
+    ] {
+        if cursor.take(word) {
+            return Some(data_type);
+        }
+    }
+    if cursor.take("TIMESTAMP") {
+        let zone = match cursor.take("WITH") {
+            true => Some(keywords(cursor, &["TIME", "ZONE"]).map(|()| "UTC".into())?),
+            false => None,
+        };
+        return Some(DataType::Timestamp(TimeUnit::Nanosecond, zone));
+    }
+    keywords(cursor, &["DECIMAL"])?;
+    let size = parenthesized(cursor, |cursor| number(cursor)?.parse::<u8>().ok())?;
+    match *size.as_slice() {
+        [precision @ 1..=38, scale] if scale <= precision => {
+            Some(DataType::Decimal128(precision, scale.cast_signed()))
+        }
+        _ => None,
+    }
+}

@@ -1,0 +1,59 @@
+//! A keyed write: checks that its keys are unchanged, runs the write, and records the keys that it
+//! changed.
+
+use std::collections::BTreeSet;
+
+use alluvium_types::{KeySet, KeyedWrite, Outcome, Rejection, RowWrite, limits};
+use bytes::Bytes;
+
+use super::draft::{Draft, Stop};
+use super::{append, tombstone, transaction, upsert};
+use crate::catalog::{self, KeyCheck};
+use crate::record::RecentWrite;
+use crate::{Key, Table};
+
+pub(super) fn apply(
+    draft: &mut Draft<'_>,
+    command: &KeyedWrite,
+    body: &Bytes,
+) -> Result<Outcome, Stop> {
+    check_sets(draft, command.written.iter(), limits::WRITTEN_KEYS_MAX)?;
+    check_sets(draft, command.unchanged.iter().map(|(keys, _)| keys), limits::UNCHANGED_KEYS_MAX)?;
+    for (keys, since) in &command.unchanged {
+        draft.live_dataset(keys.dataset)?;
+        if let KeyCheck::ChangedAt(actual) = catalog::check_keys(draft.view(), keys, *since)? {
+            return Err(Rejection::ExpectedIndex { expected: *since, actual }.into());
+        }
+    }
+    let mut written = Vec::new();
+    for keys in &command.written {
+        written.push((keys.clone(), catalog::counters(draft.view(), keys.dataset)?.changed_at));
+    }
+    let outcome = match &command.write {
+        RowWrite::Append(write) => append::apply(draft, write, body),
+        RowWrite::Upsert(write) => upsert::apply(draft, write, body),
+        RowWrite::Tombstone(write) => tombstone::apply(draft, write, body),
+        RowWrite::Transaction(write) => transaction::apply(draft, write),
+    }?;
+    if !written.is_empty() {
+        let index = draft.index;
+        draft.put(Table::RecentWrite, Key::recent_write(index), &RecentWrite { index, written })?;
+    }
+    Ok(outcome)
+}
+
+fn check_sets<'a>(
+    draft: &Draft<'_>,
+    mut sets: impl Iterator<Item = &'a KeySet>,
+    keys_max: usize,
+) -> Result<(), Stop> {
+    let (mut datasets, mut keys) = (BTreeSet::new(), 0);
+    let is_valid = sets.all(|set| {
+        keys += set.hashes.len().max(1);
+        keys <= keys_max && datasets.insert(set.dataset) && set.hashes.is_sorted_by(|a, b| a < b)
+    });
+    match is_valid {
+        true => Ok(()),
+        false => Err(draft.illegal("its key sets are too large, repeated or not sorted")),
+    }
+}

@@ -1,0 +1,80 @@
+//! Writes that conflict by key instead of by table (ADR 0051).
+
+use bincode::{Decode, Encode};
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::{Append, Command, Tombstone, Transaction, Upsert};
+use crate::{DatasetKey, LogIndex};
+
+/// A write, with the keys that it depends on and those that it changes.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct KeyedWrite {
+    /// The write. It has the body of the entry.
+    pub write: RowWrite,
+    /// The write is rejected if one of these keys may have changed after the index beside it.
+    pub unchanged: Vec<(KeySet, LogIndex)>,
+    /// All keys that it changes in these datasets. In any other, it counts as changing every key.
+    pub written: Vec<KeySet>,
+}
+
+/// The commands that change rows.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub enum RowWrite {
+    /// As [`Command::Append`].
+    Append(Append),
+    /// As [`Command::Upsert`].
+    Upsert(Upsert),
+    /// As [`Command::Tombstone`].
+    Tombstone(Tombstone),
+    /// As [`Command::Transaction`].
+    Transaction(Transaction),
+}
+
+impl RowWrite {
+    /// Returns the same write as a command of its own.
+    #[must_use]
+    pub fn command(&self) -> Command {
+        match self.clone() {
+            Self::Append(append) => Command::Append(append),
+            Self::Upsert(upsert) => Command::Upsert(upsert),
+            Self::Tombstone(tombstone) => Command::Tombstone(tombstone),
+            Self::Transaction(transaction) => Command::Transaction(transaction),
+        }
+    }
+}
+
+/// Keys of one dataset, by hash. A collision can only cause a needless conflict.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct KeySet {
+    /// The dataset.
+    pub dataset: DatasetKey,
+    /// The low 32 bits of the XXH3-64 of each encoded key, strictly ascending.
+    pub hashes: Vec<u32>,
+}
+
+impl KeySet {
+    /// Returns the set of some encoded keys.
+    #[must_use]
+    pub fn of(dataset: DatasetKey, keys: impl IntoIterator<Item = impl AsRef<[u8]>>) -> Self {
+        let mut set = Self { dataset, hashes: Vec::new() };
+        set.extend(keys);
+        set
+    }
+
+    /// Adds encoded keys.
+    pub fn extend(&mut self, keys: impl IntoIterator<Item = impl AsRef<[u8]>>) {
+        self.hashes.extend(keys.into_iter().map(|key| {
+            let [a, b, c, d, ..] = xxh3_64(key.as_ref()).to_le_bytes();
+            u32::from_le_bytes([a, b, c, d])
+        }));
+        self.hashes.sort();
+        self.hashes.dedup();
+    }
+
+    /// Returns whether the two may have a key in common.
+    #[must_use]
+    pub fn overlaps(&self, other: &Self) -> bool {
+        self.dataset == other.dataset
+            && other.hashes.iter().any(|hash| self.hashes.binary_search(hash).is_ok())
+    }
+}
