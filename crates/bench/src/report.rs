@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result};
 
-use crate::benches::SEARCH_TITLE;
+use crate::benches::OWN_PARTS;
 use crate::contest::{Contender, Contested, Outcome};
 use crate::plan::Plan;
 use crate::sample::Sample;
@@ -15,9 +15,6 @@ const PAGE: &str = "docs/internals/benchmarks.md";
 /// What stands around the part of the page that another command writes.
 const CLUSTER_BEGIN: &str = "<!-- three nodes: begin -->";
 const CLUSTER_END: &str = "<!-- three nodes: end -->";
-/// What stands around the section of `search`, which is written separately.
-const SEARCH_BEGIN: &str = "<!-- search: begin -->";
-const SEARCH_END: &str = "<!-- search: end -->";
 const QUICK: &str = "- **This was a quick run: sizes are small and the figures mean nothing.**\n";
 
 /// What one benchmark found.
@@ -177,28 +174,31 @@ pub(crate) fn write_page(
 }
 
 /// Returns the page with the parts replaced that `sections` belong to. The parts are the main
-/// one, that of `search` and that of `cargo xtask bench-cluster`; each names its own machine.
+/// one, [`OWN_PARTS`] and that of `cargo xtask bench-cluster`; each names its own machine.
 fn updated(before: &str, machine: &str, plan: &Plan, sections: &[Section]) -> String {
-    let (search, others): (Vec<Section>, Vec<Section>) =
-        sections.iter().cloned().partition(|section| section.title == SEARCH_TITLE);
-    let old_search = kept(before, SEARCH_BEGIN, SEARCH_END);
+    let has_own_part = |section: &Section| OWN_PARTS.iter().any(|(_, it)| *it == section.title);
+    let others: Vec<Section> = sections.iter().filter(|it| !has_own_part(it)).cloned().collect();
     let cluster = kept(before, CLUSTER_BEGIN, CLUSTER_END);
-    let main = if others.is_empty() && !before.is_empty() {
-        before.replace(&old_search, "").replace(&cluster, "")
-    } else {
-        page(machine, plan, &others)
-    };
-    let search = search.last().map_or(old_search, |section| {
-        format!(
-            "\n{SEARCH_BEGIN}\n{}\n`cargo xtask bench search --write` writes this section. It ran \
-             for {} rounds on this machine:\n\n{}\n{}{SEARCH_END}\n",
-            section.render(),
-            plan.rounds,
-            machine.trim(),
-            if plan.quick { QUICK } else { "" },
-        )
-    });
-    main + &search + &cluster
+    let (mut main, mut own) = (before.replace(&cluster, ""), String::new());
+    for (name, title) in OWN_PARTS {
+        let (begin, end) = (format!("<!-- {name}: begin -->"), format!("<!-- {name}: end -->"));
+        let old = kept(before, &begin, &end);
+        main = main.replace(&old, "");
+        own += &sections.iter().rfind(|section| section.title == title).map_or(old, |section| {
+            format!(
+                "\n{begin}\n{}\n`cargo xtask bench {name} --write` writes this section. It ran \
+                 for {} rounds on this machine:\n\n{}\n{}{end}\n",
+                section.render(),
+                plan.rounds,
+                machine.trim(),
+                if plan.quick { QUICK } else { "" },
+            )
+        });
+    }
+    if !others.is_empty() || before.is_empty() {
+        main = page(machine, plan, &others);
+    }
+    main + &own + &cluster
 }
 
 /// Returns the part of the page from one marker to another, with the line breaks around it.
@@ -305,7 +305,7 @@ mod tests {
 
     #[test]
     fn a_run_replaces_only_its_own_part_of_the_page() {
-        let search = || Section { title: SEARCH_TITLE, ..section() };
+        let search = || Section { title: OWN_PARTS[0].1, ..section() };
         let write = |before: &str, machine: &str, section: Section| {
             updated(before, machine, &quick_plan(), &[section])
         };
@@ -313,7 +313,10 @@ mod tests {
         let main = write("", "- first", section());
         let both = write(&format!("{main}{cluster}"), "- second", search());
         assert!(both.starts_with(&main) && both.ends_with(&cluster), "{both}");
-        assert!(kept(&both, SEARCH_BEGIN, SEARCH_END).contains("- second"), "{both}");
+        assert!(
+            kept(&both, "<!-- search: begin", "<!-- search: end").contains("- second"),
+            "{both}"
+        );
         assert_eq!(write(&both, "- third", search()), both.replace("- second", "- third"));
         assert_eq!(write(&both, "- third", section()), both.replace("- first", "- third"));
     }

@@ -190,7 +190,7 @@ pub(crate) fn test_tools(extent: Extent) -> Result<PathBuf> {
 
 /// Makes sure that every peer of the benchmarks can run; returns the Python interpreter that has them.
 pub(crate) fn bench_tools() -> Result<PathBuf> {
-    system_packages(&[PYTHON, PYTHON_VENV])?;
+    system_packages(&[PYTHON, PYTHON_VENV, POSTGRESQL])?;
     let interpreter = python()?;
     if given_python().is_none() {
         add_pins(&interpreter, &LONG_PINS)?;

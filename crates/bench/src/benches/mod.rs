@@ -5,6 +5,7 @@
 mod append;
 mod compact;
 mod connections;
+mod pgbench;
 mod planning;
 mod points;
 mod reopen;
@@ -22,7 +23,9 @@ use anyhow::Result;
 use crate::contest::Harness;
 use crate::report::Section;
 
-pub(crate) use search::TITLE as SEARCH_TITLE;
+/// The name and title of each benchmark that has a part of the page to itself.
+pub(crate) const OWN_PARTS: [(&str, &str); 2] =
+    [("search", search::TITLE), ("pgbench", pgbench::TITLE)];
 
 /// What an acknowledgement means when it comes after a sync.
 pub(crate) const SYNCED: &str = "yes";
@@ -55,6 +58,7 @@ pub(crate) enum Benchmark {
     /// TPC-H at scale 1.
     TpchOne,
     Search,
+    Pgbench,
 }
 
 impl Benchmark {
@@ -92,11 +96,12 @@ impl Benchmark {
             Self::Connections => "connections",
             Self::TpchOne => "tpch-1",
             Self::Search => "search",
+            Self::Pgbench => "pgbench",
         }
     }
 
     pub(crate) fn named(name: &str) -> Option<Self> {
-        let mut all = Self::ALL.into_iter().chain([Self::TpchOne, Self::Search]);
+        let mut all = Self::ALL.into_iter().chain([Self::TpchOne, Self::Search, Self::Pgbench]);
         all.find(|benchmark| benchmark.name() == name)
     }
 
@@ -117,6 +122,7 @@ impl Benchmark {
             Self::Connections => Ok(connections::run(harness)),
             Self::TpchOne => tpch::run(harness, tpch::Scale::One),
             Self::Search => search::run(harness),
+            Self::Pgbench => pgbench::run(harness),
         }
     }
 }

@@ -1,0 +1,67 @@
+//! Single-row statements under unmodified pgbench, against PostgreSQL.
+
+use anyhow::Result;
+
+use super::{READS, SYNCED};
+use crate::contest::{Better, Case, Contender, Contested, Harness, Outcome, beside};
+use crate::report::Section;
+use crate::sample::Params;
+
+pub(crate) const TITLE: &str = "pgbench: single-row statements against PostgreSQL";
+
+const PEER: &str = "pgbench.py";
+
+/// The script, the nodes, the clients and the goal of each case.
+const CASES: [(&str, u64, u64, Option<f64>); 7] = [
+    ("select", 1, 1, None),
+    ("select", 1, 16, Some(0.5)),
+    ("update", 1, 1, None),
+    ("update", 1, 16, Some(0.3)),
+    ("insert", 1, 1, None),
+    ("insert", 1, 64, Some(1.0)),
+    ("insert", 3, 64, Some(1.5)),
+];
+
+pub(super) fn run(harness: &Harness) -> Result<Section> {
+    let (binary, rows) = (beside("alluvium")?, harness.plan.sql_rows);
+    let seconds = harness.plan.millis.div_ceil(1_000);
+    let contest = |(script, nodes, clients, goal): (&str, u64, u64, Option<f64>)| {
+        let durability = if script == "select" { READS } else { SYNCED };
+        let contender = |name, work| {
+            let params = Params::new(work).with("script", script).path("binary", &binary);
+            let params = params.with("nodes", nodes).with("clients", clients).with("rows", rows);
+            Contender::python(name, durability, PEER, params.with("seconds", seconds))
+        };
+        let nodes = if nodes == 1 { "one node".to_owned() } else { format!("{nodes} nodes") };
+        let plural = if clients == 1 { "" } else { "s" };
+        let case = Case {
+            name: format!("{}, {nodes}, {clients} client{plural}", script.to_uppercase()),
+            better: Better::Higher,
+            contenders: vec![
+                contender("Alluvium", "alluvium"),
+                Contender { goal, ..contender("PostgreSQL", "postgres") },
+            ],
+        };
+        match binary.exists() {
+            true => harness.contest(case),
+            false => Contested::unmeasured(case, Outcome::Absent("alluvium".to_owned())),
+        }
+    };
+    Ok(Section {
+        title: TITLE,
+        note: format!(
+            "pgbench sends prepared statements over loopback for {seconds} s, after a warm-up of \
+             1 s. Each run has new servers with default settings, except that Alluvium's result \
+             cache is off. SELECT and UPDATE name a random key of {rows} rows, which were compacted \
+             or vacuumed first. INSERT adds a row of 256 bytes to an empty table; PostgreSQL \
+             enforces its primary key, and Alluvium does not. With three nodes, PostgreSQL waits \
+             for one of two standbys. Failed statements are serialization failures, and are not in \
+             the rate. The stored writes must equal the acknowledged ones. Peak memory is that of \
+             the largest node; for PostgreSQL, of its postmaster only."
+        ),
+        figure: "statements/s",
+        extras: &[("failed", "failed")],
+        details: &[],
+        cases: CASES.into_iter().map(contest).collect(),
+    })
+}
