@@ -55,7 +55,8 @@ pub(crate) fn is_kept(table: Table) -> bool {
     }
 }
 
-/// A stored version. Its version is zero in latest-only tables; no value is a deletion marker.
+/// A stored version. Its version is zero in latest-only tables; no value is a deletion marker, or at
+/// version zero a key that is not stored.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Latest {
     pub(crate) version: LogIndex,

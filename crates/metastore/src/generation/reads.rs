@@ -52,7 +52,9 @@ impl Generation {
     fn look_up(&self, table: Table, key: &Key, at: LogIndex) -> Result<Option<Vec<u8>>, ViewError> {
         let quiet = self.recent.quiet().filter(|_| recent::is_kept(table));
         let newest = quiet.and_then(|_| self.state().raft.applied);
-        let Some(found) = self.stored_at(table, key, at)? else { return Ok(None) };
+        // An absence is kept too: every statement asks whether its table's name is a view.
+        let absent = Latest { version: LogIndex(0), value: None };
+        let found = self.stored_at(table, key, at)?.unwrap_or(absent);
         if let Some(quiet) = quiet
             && (!table.is_versioned() || newest.is_some_and(|newest| newest.index <= at))
         {
