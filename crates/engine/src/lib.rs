@@ -120,8 +120,8 @@ pub use {
     alluvium_query::vector,
     alluvium_query::{
         Control, Copy, CopyFormat, CopyRows, Described, IndexInfo, Literal, Modes, NewView,
-        Setting, Spoken, bind, is_change, is_transactional, list_of, parameters, settings_within,
-        statements,
+        ParameterPlaces, Setting, Spoken, bind, is_change, is_transactional, list_of, parameters,
+        settings_within, statements,
     },
     alluvium_query::{JobReport, QueryReport, Timings},
     alluvium_rows::cast::{cast, plain_decimal},

@@ -33,9 +33,11 @@ const STATEMENT: u8 = b'S';
 const SYNC: u8 = b'S';
 
 /// A statement that is there to be bound.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct Prepared {
     text: String,
+    /// Found by the first `Bind`, and shared by all clones.
+    places: std::sync::Arc<std::sync::OnceLock<alluvium_engine::ParameterPlaces>>,
     /// Nothing for a text without a statement.
     what: Option<Control>,
     parameters: Vec<Type>,
@@ -97,7 +99,7 @@ impl Session {
         };
         let spoken = statements(&text).map_err(|error| Failure::of_text(&error.into(), &text))?;
         let prepared = match spoken.as_slice() {
-            [] => Prepared { text, what: None, parameters: Vec::new(), columns: None },
+            [] => Prepared { text, ..Prepared::default() },
             [only] => self.prepare(&only.text, &only.what, &declared).await?,
             [_, _, ..] => {
                 let message = "a prepared statement cannot contain multiple statements";
@@ -121,6 +123,7 @@ impl Session {
             what: Some(what.clone()),
             parameters,
             columns,
+            ..Prepared::default()
         };
         match what {
             Control::Question | Control::Change => {}
@@ -165,7 +168,8 @@ impl Session {
         })?;
         let stored = StoredStatement::new(String::new(), (), Vec::new());
         let portal = Bound::try_new(bound, std::sync::Arc::new(stored)).map_err(Failure::from)?;
-        let text = parameters::bound(&prepared.text, &portal, &prepared.parameters)?;
+        let text =
+            parameters::bound((&prepared.text, &prepared.places), &portal, &prepared.parameters)?;
         let (format, progress) = (portal.result_column_format.clone(), Progress::Bound);
         let name = bound.portal_name.clone().unwrap_or_default();
         if self.portals.len() >= NAMES_MAX && !self.portals.contains_key(&name) {
@@ -209,7 +213,8 @@ impl Session {
         let rows = self.ask(question, &format).await?;
         let (text, what) = (question.to_owned(), Some(Control::Question));
         let (parameters, columns) = (Vec::new(), Some(rows.schema()));
-        let prepared = Prepared { text: text.clone(), what, parameters, columns };
+        let prepared =
+            Prepared { text: text.clone(), what, parameters, columns, ..Prepared::default() };
         let progress = Progress::Running { rows, tag: "FETCH" };
         self.portals.insert(name.to_owned(), Portal { prepared, text, format, progress });
         Ok(Outcome::Done("DECLARE CURSOR".to_owned()))

@@ -2,7 +2,9 @@
 //!
 //! Invariant: a value means the same in either format, and is refused if it is not of its type.
 
-use alluvium_engine::{Literal, bind, list_of, plain_decimal};
+use std::sync::OnceLock;
+
+use alluvium_engine::{Literal, ParameterPlaces, bind, list_of, plain_decimal};
 use bytes::Buf as _;
 use chrono::{DateTime, FixedOffset, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta};
 use pgwire::api::Type;
@@ -53,14 +55,23 @@ pub(crate) fn typed_parameter(index: usize, data_type: &Type) -> Option<Literal>
     Some(Literal::Parameter { number: index + 1, sql_type })
 }
 
-/// Returns a statement with the values of a portal in place of its parameters.
-pub(crate) fn bound(text: &str, portal: &Portal<()>, types: &[Type]) -> Result<String, Failure> {
+/// Returns a statement with the values of a portal in place of its parameters. `places` keeps
+/// where those are, for the next portal.
+pub(crate) fn bound(
+    (text, places): (&str, &OnceLock<ParameterPlaces>),
+    portal: &Portal<()>,
+    types: &[Type],
+) -> Result<String, Failure> {
     let values = values(portal, types)?;
     if values.is_empty() {
         return Ok(text.to_owned());
     }
-    let bind = |text: &str, values: &[Option<Literal>]| {
-        bind(text, values).map_err(|error| Failure::from(alluvium_engine::Error::from(error)))
+    let failure = |error| Failure::from(alluvium_engine::Error::from(error));
+    let places = if let Some(places) = places.get() {
+        places
+    } else {
+        let found = ParameterPlaces::of(text).map_err(failure)?;
+        places.get_or_init(|| found)
     };
     // A NULL keeps a type that changes the arithmetic around it, as in `coalesce($1, 1) / 2`, or
     // the meaning of `<=>`.
@@ -72,8 +83,8 @@ pub(crate) fn bound(text: &str, portal: &Portal<()>, types: &[Type]) -> Result<S
     let casts: Vec<_> = values.iter().zip(types).enumerate().map(cast).collect();
     let values: Vec<_> = values.into_iter().map(Some).collect();
     match casts.iter().any(Option::is_some) {
-        true => bind(&bind(text, &casts)?, &values),
-        false => bind(text, &values),
+        true => places.bind(text, &casts).and_then(|cast| bind(&cast, &values)).map_err(failure),
+        false => places.bind(text, &values).map_err(failure),
     }
 }
 

@@ -231,10 +231,12 @@ impl QueryEngine {
         let scope = Arc::new(QueryScope { settings: request.settings.clone(), ..scope });
         let mut listed = self.list(sql, &request, &scope);
         let memory_bytes = lane.memory_of(&request);
+        let mut is_complete = false;
         let started = async {
             if let Some(select) = &by_key
                 && let Some(rows) = self.select_by_key(select, &scope).await
             {
+                is_complete = true;
                 return Ok(rows);
             }
             let (stop, memory) = (CancelFlag::default(), (Arc::clone(&lane.memory), memory_bytes));
@@ -248,7 +250,9 @@ impl QueryEngine {
         listed.begin();
         let row_limit = request.row_limit;
         let running = Running { batches, limits, row_limit, memory_bytes, listed };
-        Ok(QueryStream::new(request.at, Arc::clone(&scope.stats), running))
+        let mut stream = QueryStream::new(request.at, Arc::clone(&scope.stats), running);
+        stream.is_complete = is_complete;
+        Ok(stream)
     }
 
     /// Returns how long queries took since the engine was made, by how they ended.

@@ -107,7 +107,7 @@ pub use engine::{QueryConfig, QueryEngine};
 pub use error::{Error, PredicateFault, SharedError};
 pub use exec::stream::QueryStream;
 pub use metrics::{CacheBytes, CacheReads, Seconds, Timings, seconds};
-pub use parse::parameters::{Literal, bind, parameters};
+pub use parse::parameters::{Literal, ParameterPlaces, bind, parameters};
 pub use parse::{check_condition, is_change};
 pub use request::{CancelToken, Cancelled, QueryRequest};
 pub use rewrite::array_literals::list_of;

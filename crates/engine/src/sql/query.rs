@@ -107,10 +107,13 @@ impl SqlExecutor {
         let planned = self.tables.query.run(text, request).instrument(alluvium_trace::part("plan"));
         let batches = planned.await.map_err(|error| explain(error))?;
         self.audit_read(at, &batches.stats);
-        let limit = batches.timeout;
+        let (limit, needs_guard) = (batches.timeout, !batches.is_complete);
+        let lease = needs_guard.then_some(lease);
         let (stream, guard) =
             QueryStream::new(batches, lease, (limit, cancel, self.cx.lifecycle.clone()), explain);
-        self.tables.tasks.task("query-guard", guard.watch().boxed());
+        if needs_guard {
+            self.tables.tasks.task("query-guard", guard.watch().boxed());
+        }
         Ok(stream)
     }
 

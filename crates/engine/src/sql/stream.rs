@@ -39,7 +39,7 @@ pub(super) type ErrorMapper = Arc<dyn Fn(alluvium_query::Error) -> Error + Send 
 /// What a query holds while it runs: its plan, its memory, and the files that it may yet read.
 struct Running {
     batches: alluvium_query::QueryStream,
-    _lease: Lease,
+    _lease: Option<Lease>,
     /// What a trace shows of the query from its plan to its end.
     span: Span,
 }
@@ -47,7 +47,7 @@ struct Running {
 impl QueryStream {
     pub(super) fn new(
         batches: alluvium_query::QueryStream,
-        lease: Lease,
+        lease: Option<Lease>,
         (limit, cancel, lifecycle): (Duration, CancelToken, Lifecycle),
         explain: ErrorMapper,
     ) -> (Self, Guard) {

@@ -149,6 +149,31 @@ async fn the_hidden_column_is_neither_shown_nor_named() {
 }
 
 #[tokio::test]
+async fn text_keys_are_grouped_as_views_over_files_of_two_schemas_and_the_log() {
+    let (mut lake, t) = small().await;
+    let check = async |lake: &Lake| {
+        for (sql, expected) in [
+            ("SELECT v, count(*) FROM t GROUP BY v ORDER BY v", &["a|1", "d|1", "|1"][..]),
+            ("SELECT DISTINCT x.v, n FROM t AS x WHERE n > 0 ORDER BY 1 LIMIT 1", &["a|10"]),
+            ("SELECT v, arrow_typeof(v) FROM t WHERE id = 4 GROUP BY v", &["d|Utf8"]),
+            ("SELECT v, max(v) FROM t WHERE v > 'a' GROUP BY v", &["d|d"]),
+            ("SELECT v, sum(n + 1), min(n + 1) FROM t GROUP BY v HAVING v = 'a'", &["a|11|11"]),
+            ("SELECT v FROM t WHERE n > 99 GROUP BY v", &[]),
+        ] {
+            let mut found = lake.sql(sql).await;
+            found.sort();
+            assert_eq!(found, expected, "{sql}");
+        }
+    };
+    check(&lake).await;
+    lake.evolve(t, SchemaChange::Add(field("w", alluvium_types::DataType::Utf8, true)));
+    lake.make_planned().await;
+    check(&lake).await;
+    let plan = lake.sql("EXPLAIN ANALYZE SELECT v, count(*) FROM t GROUP BY v").await.join("\n");
+    assert!(plan.contains("CAST(v@0 AS Utf8)"), "{plan}");
+}
+
+#[tokio::test]
 async fn explain_analyze_shows_files_and_hidden_rows() {
     let (mut lake, t) = small().await;
     lake.seal(t).await.expect("a file");

@@ -3,6 +3,7 @@
 
 pub(crate) mod admission;
 pub(crate) mod cancellation;
+pub(crate) mod context;
 pub(crate) mod error_mapping;
 pub(crate) mod planning_thread;
 pub(crate) mod query_class;

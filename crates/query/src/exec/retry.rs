@@ -5,15 +5,16 @@
 use std::sync::Arc;
 
 use datafusion::error::{DataFusionError, Result as PlanResult};
+use datafusion::execution::SendableRecordBatchStream;
 use datafusion::execution::context::SessionState;
 use datafusion::execution::disk_manager::{DiskManagerBuilder, DiskManagerMode};
-use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_plan::execute_stream;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
 use super::cancellation::CancelFlag;
+use super::context::{runtime_of, task_context};
 use super::planning_thread::on_planning_thread;
 use crate::memory::batch_split::{BATCH_ROWS, copies_bytes_max, split_batches};
 use crate::memory::long_values::LongValues;
@@ -66,7 +67,7 @@ impl Execution {
         let (state, repeats) = (&self.state, LongValues::new(rows_max, self.memory_bytes));
         let physical = state.query_planner().create_physical_plan(&self.plan, state).await?;
         let (guarded, has_nested_loops) = self.stop.guard(split_batches(physical, &repeats)?)?;
-        let mut runtime = state.runtime_env().as_ref().clone();
+        let mut runtime = runtime_of(state);
         // Tasks of the attempt before give back what they hold a moment later.
         runtime.memory_pool = memory_pool(self.memory_bytes);
         if has_nested_loops {
@@ -75,7 +76,6 @@ impl Execution {
             let disk = DiskManagerBuilder::default().with_mode(DiskManagerMode::Disabled);
             runtime.disk_manager = Arc::new(disk.build()?);
         }
-        let context = TaskContext::from(state).with_runtime(Arc::new(runtime));
-        Ok((execute_stream(guarded, Arc::new(context))?, repeats))
+        Ok((execute_stream(guarded, task_context(state, runtime))?, repeats))
     }
 }

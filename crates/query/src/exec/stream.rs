@@ -32,6 +32,8 @@ pub struct QueryStream {
     pub stats: Arc<QueryStats>,
     /// How long it may take, read or not.
     pub timeout: Duration,
+    /// Whether its few rows are in memory already, so that it needs no file, thread or reservation.
+    pub is_complete: bool,
     running: Option<Running>,
 }
 
@@ -84,7 +86,7 @@ impl QueryStream {
     pub(crate) fn new(index: LogIndex, stats: Arc<QueryStats>, running: Running) -> Self {
         let schema = running.batches.schema();
         let timeout = Duration::from_millis(running.limits.timeout_ms);
-        Self { schema, index, stats, timeout, running: Some(running) }
+        Self { schema, index, stats, timeout, is_complete: false, running: Some(running) }
     }
 
     /// Returns the whole answer.

@@ -117,35 +117,59 @@ fn quote(text: &str, out: &mut String) {
 /// # Errors
 /// [`Error::ParameterMissing`] for one that has no value; [`Error::Syntax`]; [`Error::TooComplex`] when it becomes too long to be run.
 pub fn bind(text: &str, values: &[Option<Literal>]) -> Result<String, Error> {
-    let places = places(text)?;
-    let ends = |place: &Occurrence| [place.span.start, place.span.end, place.numeric_end];
-    let offsets = offsets(text, places.iter().flat_map(ends));
-    let mut bound = String::with_capacity(text.len());
-    let mut rest = 0;
-    for (Occurrence { number, .. }, &[start, end, numeric_end]) in
-        places.into_iter().zip(offsets.as_chunks::<3>().0)
-    {
-        bound.push_str(text.get(rest..start).expect("tokens follow each other"));
-        rest = end;
-        let value = number.checked_sub(1).and_then(|place| values.get(place));
-        let value = value.ok_or(Error::ParameterMissing { number })?;
-        match value {
-            Some(value) => value.write(&mut bound),
-            None => write_to(&mut bound, format_args!("${number}")),
-        }
-        // A plain `numeric` has a fixed scale here, which would round the value.
-        if end < numeric_end
-            && let Some((whole, scale)) = value.as_ref().and_then(Literal::decimal_digits)
-        {
-            bound.push_str(text.get(end..numeric_end).expect("tokens follow each other"));
-            write_to(&mut bound, format_args!("({}, {scale})", whole.saturating_add(scale)));
-            rest = numeric_end;
-        }
-        // A value can stand in a text thousands of times.
-        check_bytes(&bound)?;
+    ParameterPlaces::of(text)?.bind(text, values)
+}
+
+/// Where the parameters of a text are, for a statement that is bound many times.
+#[derive(Debug, Clone)]
+pub struct ParameterPlaces {
+    /// The number of each, and the offsets of its start, its end and the end of its numeric cast.
+    places: Vec<(usize, [usize; 3])>,
+}
+
+impl ParameterPlaces {
+    /// Finds them.
+    ///
+    /// # Errors
+    /// As [`parameters`].
+    pub fn of(text: &str) -> Result<Self, Error> {
+        let places = places(text)?;
+        let ends = |place: &Occurrence| [place.span.start, place.span.end, place.numeric_end];
+        let offsets = offsets(text, places.iter().flat_map(ends));
+        let numbers = places.iter().map(|place| place.number);
+        Ok(Self { places: numbers.zip(offsets.as_chunks::<3>().0.iter().copied()).collect() })
     }
-    bound.push_str(text.get(rest..).expect("a token ends where a letter begins"));
-    Ok(bound)
+
+    /// As [`bind`]. `text` must be the one that they were found in.
+    ///
+    /// # Errors
+    /// As [`bind`].
+    pub fn bind(&self, text: &str, values: &[Option<Literal>]) -> Result<String, Error> {
+        let mut bound = String::with_capacity(text.len() + 32 * self.places.len());
+        let mut rest = 0;
+        for &(number, [start, end, numeric_end]) in &self.places {
+            bound.push_str(text.get(rest..start).expect("tokens follow each other"));
+            rest = end;
+            let value = number.checked_sub(1).and_then(|place| values.get(place));
+            let value = value.ok_or(Error::ParameterMissing { number })?;
+            match value {
+                Some(value) => value.write(&mut bound),
+                None => write_to(&mut bound, format_args!("${number}")),
+            }
+            // A plain `numeric` has a fixed scale here, which would round the value.
+            if end < numeric_end
+                && let Some((whole, scale)) = value.as_ref().and_then(Literal::decimal_digits)
+            {
+                bound.push_str(text.get(end..numeric_end).expect("tokens follow each other"));
+                write_to(&mut bound, format_args!("({}, {scale})", whole.saturating_add(scale)));
+                rest = numeric_end;
+            }
+            // A value can stand in a text thousands of times.
+            check_bytes(&bound)?;
+        }
+        bound.push_str(text.get(rest..).expect("a token ends where a letter begins"));
+        Ok(bound)
+    }
 }
 
 /// Returns how many parameters a statement has: the highest number of one.

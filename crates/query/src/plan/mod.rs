@@ -32,6 +32,7 @@ use session::SharedSession;
 mod cacheability;
 mod point_lookup;
 pub(crate) mod session;
+mod text_keys;
 
 /// Plans the statements of an engine.
 pub(crate) struct Planner {
@@ -99,7 +100,8 @@ impl Planner {
             // The candidates are too few to be worth a second thread.
             state.config_mut().options_mut().optimizer.enable_round_robin_repartition = false;
         }
-        let attempts = Execution { state, plan: plan.data, memory_bytes, stop: stop.clone() };
+        let plan = text_keys::read_as_views(plan.data).map_err(recovered)?;
+        let attempts = Execution { state, plan, memory_bytes, stop: stop.clone() };
         let batches = attempts.start().await.map(restore_column_names).map_err(recovered)?;
         Ok(match lookup {
             Some(lookup) => scope.results.keep(lookup, batches, &scope.stats),

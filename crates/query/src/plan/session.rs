@@ -125,11 +125,11 @@ impl SharedSession {
         config.options_mut().execution.sort_spill_reservation_bytes = merge_bytes;
         let partitions = config.target_partitions().min(memory_bytes / PARTITION_BYTES).max(1);
         let config = config.with_target_partitions(partitions);
-        let mut state = SessionStateBuilder::new_from_existing(self.template.clone())
-            .with_config(config)
-            .with_runtime_env(Arc::new(runtime))
-            .with_catalog_list(catalog)
-            .build();
+        // Building a session would register every function again. A copy cannot be given another
+        // runtime, so that travels in its settings: see `exec::context`.
+        let mut state = self.template.clone();
+        *state.config_mut() = config.with_extension(Arc::new(runtime));
+        state.register_catalog_list(catalog);
         // `now()` is when the statement began, not when the node did.
         state.mark_start_execution();
         Ok(state)

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use datafusion::arrow::datatypes::SchemaRef;
+use datafusion::arrow::datatypes::{DataType, Field, FieldRef, Fields, Schema, SchemaRef};
 use datafusion::catalog::{Session, TableProvider};
 use datafusion::common::DFSchema;
 use datafusion::datasource::TableType;
@@ -17,7 +17,7 @@ use datafusion::datasource::memory::MemorySourceConfig;
 use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::utils::conjunction;
 use datafusion::logical_expr::{Expr, TableProviderFilterPushDown};
-use datafusion::physical_expr::expressions::Column;
+use datafusion::physical_expr::expressions::{Column, cast};
 use datafusion::physical_plan::empty::EmptyExec;
 use datafusion::physical_plan::filter::FilterExec;
 use datafusion::physical_plan::projection::ProjectionExec;
@@ -53,6 +53,8 @@ pub(crate) struct DatasetTable {
     search: Option<Arc<IndexSearch>>,
     /// With them, it reads nothing else.
     key_rows: Option<KeyRows>,
+    /// The table's schema, in which some text columns may be string views.
+    schema: SchemaRef,
     /// Its number in the query's statistics.
     reference: usize,
 }
@@ -61,7 +63,8 @@ impl DatasetTable {
     pub(crate) fn new(dataset: DatasetAt, scope: Arc<QueryScope>) -> Self {
         let reference = scope.stats.note_dataset(dataset.key(), dataset.name());
         scope.stats.note_name(dataset.name(), dataset.at, scope.at);
-        Self { dataset: Arc::new(dataset), scope, search: None, key_rows: None, reference }
+        let (schema, dataset) = (Arc::clone(&dataset.arrow), Arc::new(dataset));
+        Self { dataset, scope, search: None, key_rows: None, schema, reference }
     }
 
     pub(crate) fn dataset(&self) -> &DatasetAt {
@@ -80,6 +83,39 @@ impl DatasetTable {
     /// Returns the table with a scan that uses an index, unless the session forbids that.
     pub(crate) fn searching(&self, search: IndexSearch) -> Option<Self> {
         self.scope.allows_indexes().then(|| Self { search: Some(Arc::new(search)), ..self.clone() })
+    }
+
+    /// Returns the table with the text columns among `names` as string views, if there is one. No
+    /// filter of its scan may read them.
+    pub(crate) fn with_views(&self, names: &[&str]) -> Option<Self> {
+        let as_view = |field: &FieldRef| match *field.data_type() == DataType::Utf8
+            && names.contains(&field.name().as_str())
+        {
+            true => Arc::new(Field::clone(field).with_data_type(DataType::Utf8View)),
+            false => Arc::clone(field),
+        };
+        let fields: Fields = self.schema.fields().iter().map(as_view).collect();
+        let schema = Arc::new(Schema::new_with_metadata(fields, self.schema.metadata().clone()));
+        (schema != self.schema).then(|| Self { schema, ..self.clone() })
+    }
+
+    /// Casts the columns of one part of a scan that it has not read as views itself.
+    fn as_views(
+        &self,
+        part: Arc<dyn ExecutionPlan>,
+        projection: &[usize],
+    ) -> PlanResult<Arc<dyn ExecutionPlan>> {
+        let (found, mut columns, mut is_cast) = (part.schema(), Vec::new(), false);
+        for (place, wanted) in projection.iter().map(|it| self.schema.field(*it)).enumerate() {
+            let mut column: Arc<dyn PhysicalExpr> = Arc::new(Column::new(wanted.name(), place));
+            if *wanted.data_type() == DataType::Utf8View
+                && *found.field(place).data_type() == DataType::Utf8
+            {
+                (column, is_cast) = (cast(column, &found, DataType::Utf8View)?, true);
+            }
+            columns.push((column, wanted.name().clone()));
+        }
+        Ok(if is_cast { Arc::new(ProjectionExec::try_new(columns, part)?) } else { part })
     }
 
     /// Returns the columns that tell its rows apart, if there are any.
@@ -101,8 +137,18 @@ impl DatasetTable {
         let partitions = state.config().target_partitions();
         let is_pinned = scope.pins.wants(scope.sources.view.as_ref(), dataset.key())?;
         let projected = &projection;
-        let scan =
-            FileScan { dataset, scope, projection: projected, predicate, partitions, is_pinned };
+        // A transaction's deletes, and index searches, read keys in the table's own types.
+        let is_plain = self.search.is_none() && scope.pending.of(dataset.key()).is_none();
+        let views = Some(&self.schema).filter(|schema| is_plain && **schema != dataset.arrow);
+        let scan = FileScan {
+            dataset,
+            scope,
+            projection: projected,
+            predicate,
+            partitions,
+            is_pinned,
+            views,
+        };
         let total = files.len();
         let mut parts = match &self.search {
             Some(search) => index::plan(&scan, search, &mut files)?,
@@ -189,7 +235,7 @@ impl DatasetTable {
 #[async_trait]
 impl TableProvider for DatasetTable {
     fn schema(&self) -> SchemaRef {
-        Arc::clone(&self.dataset.arrow)
+        Arc::clone(&self.schema)
     }
 
     fn table_type(&self) -> TableType {
@@ -223,11 +269,13 @@ impl TableProvider for DatasetTable {
             }
             (by_key, _) => by_key,
         };
-        let mut parts =
+        let parts =
             by_lookup.as_ref().unwrap_or(self).parts(state, &projection, predicate.as_ref())?;
+        let parts = parts.into_iter().map(|part| self.as_views(part, &projection));
+        let mut parts = parts.collect::<PlanResult<Vec<_>>>()?;
         match (parts.pop(), parts.is_empty()) {
             (None, _) => {
-                let empty = Arc::new(self.dataset.arrow.project(&projection)?);
+                let empty = Arc::new(self.schema.project(&projection)?);
                 Ok(Arc::new(EmptyExec::new(empty)))
             }
             (Some(only), true) => Ok(only),

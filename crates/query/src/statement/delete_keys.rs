@@ -20,6 +20,7 @@ use alluvium_types::LogIndex;
 
 use crate::condition::{check_clauses, condition};
 use crate::error::{Error, PredicateFault};
+use crate::exec::context::{runtime_of, task_context};
 use crate::exec::error_mapping::from_datafusion;
 use crate::scan::DatasetTable;
 use crate::scope::QueryScope;
@@ -84,7 +85,7 @@ pub(crate) async fn plan(
     let matching = state.create_physical_plan(&matching).await.map_err(recovered)?;
     let others = keys_where(is_not_true(predicate)).map_err(recovered)?;
     let others = state.create_physical_plan(&others).await.map_err(recovered)?;
-    let (scope, context) = (Arc::clone(scope), state.task_ctx());
+    let (scope, context) = (Arc::clone(scope), task_context(state, runtime_of(state)));
     Ok(Planned { scope, encoder, memory_bytes, name, index, context, matching, others })
 }
 

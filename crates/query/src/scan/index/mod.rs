@@ -198,6 +198,7 @@ impl IndexScan {
             predicate: self.predicate.as_ref(),
             partitions: 1,
             is_pinned: false,
+            views: None,
         };
         let plans = scan.plan(vec![file.record.clone()])?.into_iter();
         let streams: Vec<_> = plans.map(|plan| execute_stream(plan, Arc::clone(context))).collect();

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::common::Statistics;
 use datafusion::common::stats::Precision;
 use datafusion::datasource::listing::PartitionedFile;
@@ -41,6 +42,8 @@ pub(crate) struct FileScan<'a> {
     pub(crate) partitions: usize,
     /// Whether the files are to be read from memory.
     pub(crate) is_pinned: bool,
+    /// The table's schema with string views. Files of older schema versions are read without.
+    pub(crate) views: Option<&'a SchemaRef>,
 }
 
 /// The files of one schema version.
@@ -163,7 +166,10 @@ impl FileScan<'_> {
         let Version { files, rows, hides, store } = version;
         let store = store.expect("a version is here because it has a file");
         let (dataset, scope) = (self.dataset, self.scope);
-        let schema = TableSchema::from_file_schema(Arc::clone(&dataset.arrow_with_index));
+        let views = self.views.filter(|_| number == dataset.record.schema_version);
+        let schema =
+            views.map_or_else(|| Arc::clone(&dataset.arrow_with_index), alluvium_rows::with_index);
+        let schema = TableSchema::from_file_schema(schema);
         let footers =
             footers::FooterReaders::new(Arc::clone(&store.store), Arc::clone(&scope.footers));
         let mut parquet = ParquetSource::new(schema)
