@@ -4,7 +4,6 @@
 //! meanwhile has an index above the cutoff and is applied by readers. Invariant INV-F2: rows in as the log attests
 //! them, minus rows hidden, are the rows out, by count and by hash sum of what was read back.
 
-use alluvium_parquet::Projection;
 use alluvium_rows::{KeyEncoder, adapt};
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::{FileContent, FileRecord};
@@ -133,21 +132,28 @@ impl<'a> Rewrite<'a> {
         let is_adapted = from != to;
         let expected = Sums { rows: attested.rows, hash_sum: attested.row_hash_sum };
         let mut read = Sums { rows: 0, hash_sum: if is_adapted { 0 } else { expected.hash_sum } };
-        let batches = alluvium_parquet::open(bytes, &Projection::All);
-        for batch in batches.map_err(|source| parquet(record, source))? {
-            if is_stopping() {
-                return Err(Error::Stopped);
-            }
-            for batch in slices(&batch.map_err(|source| parquet(record, source))?, to) {
-                let rows = adapt(&batch, from, to)?;
-                if is_adapted {
-                    read.add(&hashes(record, &batch)?);
-                    self.rows_in.add(&hashes(self.plan, &rows)?);
-                } else {
-                    read.rows += rows.num_rows() as u64;
+        let unreadable = |source| parquet(record, source);
+        for group in alluvium_parquet::row_groups(&bytes).map_err(unreadable)? {
+            // Its rows so far, while it may still be copied as it is.
+            let mut unchanged = (!is_adapted && self.output.can_copy(&group)).then(Vec::new);
+            for batch in group.open().map_err(unreadable)? {
+                if is_stopping() {
+                    return Err(Error::Stopped);
                 }
-                self.copy(&rows, record.folded_to)?;
-                yield_now().await;
+                for batch in slices(&batch.map_err(unreadable)?, to) {
+                    let rows = adapt(&batch, from, to)?;
+                    if is_adapted {
+                        read.add(&hashes(record, &batch)?);
+                        self.rows_in.add(&hashes(self.plan, &rows)?);
+                    } else {
+                        read.rows += rows.num_rows() as u64;
+                    }
+                    self.add(rows, record.folded_to, &mut unchanged)?;
+                    yield_now().await;
+                }
+            }
+            if let Some(rows) = unchanged {
+                self.output.copy(&group, &rows)?;
             }
         }
         if read != expected {
@@ -160,7 +166,14 @@ impl<'a> Rewrite<'a> {
         Ok(())
     }
 
-    fn copy(&mut self, rows: &RecordBatch, folded_to: LogIndex) -> Result<(), Error> {
+    /// Writes the visible rows of a batch, or keeps them in `unchanged` while none is hidden.
+    fn add(
+        &mut self,
+        batch: RecordBatch,
+        folded_to: LogIndex,
+        unchanged: &mut Option<Vec<RecordBatch>>,
+    ) -> Result<(), Error> {
+        let rows = &batch;
         let hidden = match &self.tombstones {
             Some(folded) => {
                 folded.index.resolve_after(&folded.keys, rows, folded_to, self.cutoff)?
@@ -168,7 +181,12 @@ impl<'a> Rewrite<'a> {
             None => RoaringBitmap::new(),
         };
         if hidden.is_empty() {
-            return self.output.write(rows);
+            let Some(unchanged) = unchanged else { return self.output.write(rows) };
+            unchanged.push(batch);
+            return Ok(());
+        }
+        for earlier in unchanged.take().into_iter().flatten() {
+            self.output.write(&earlier)?;
         }
         let is_kept = |row: usize| !u32::try_from(row).is_ok_and(|row| hidden.contains(row));
         let kept: BooleanArray = (0..rows.num_rows()).map(|row| Some(is_kept(row))).collect();

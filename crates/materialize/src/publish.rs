@@ -6,8 +6,8 @@
 use std::sync::Arc;
 
 use alluvium_parquet::{
-    ColumnStats as WrittenStats, ParquetTableWriter, StatValue as WrittenValue, TableWriter,
-    WrittenFile, row_hashes,
+    ColumnStats as WrittenStats, ParquetTableWriter, RowGroup, StatValue as WrittenValue,
+    TableWriter, WrittenFile, row_hashes,
 };
 use alluvium_rows::{INDEX_COLUMN, to_arrow, with_index};
 use alluvium_state_machine::record::FileRecord;
@@ -49,13 +49,27 @@ impl<'a> Output<'a> {
     }
 
     pub(crate) fn write(&mut self, rows: &RecordBatch) -> Result<(), Error> {
+        self.count(rows);
+        self.writer.write(rows).map_err(|source| parquet(self.plan, source))
+    }
+
+    pub(crate) fn can_copy(&self, group: &RowGroup) -> bool {
+        self.writer.can_copy(group)
+    }
+
+    /// Adds a row group without encoding its rows again.
+    pub(crate) fn copy(&mut self, group: &RowGroup, rows: &[RecordBatch]) -> Result<(), Error> {
+        rows.iter().for_each(|batch| self.count(batch));
+        self.writer.copy(group, rows).map_err(|source| parquet(self.plan, source))
+    }
+
+    fn count(&mut self, rows: &RecordBatch) {
         self.rows += rows.num_rows() as u64;
         let index = rows.column_by_name(INDEX_COLUMN).expect("rows carry their index");
         for &index in index.as_primitive::<UInt64Type>().values() {
             let (low, high) = self.indexes.unwrap_or((index, index));
             self.indexes = Some((low.min(index), high.max(index)));
         }
-        self.writer.write(rows).map_err(|source| parquet(self.plan, source))
     }
 
     /// Returns how many rows went in.

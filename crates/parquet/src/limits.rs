@@ -1,4 +1,4 @@
-//! Every bound of this crate, named once. Those that shape bytes are fixed for writer versions 1 and 2.
+//! Every bound of this crate, named once. Those that shape bytes are fixed for all writer versions.
 
 /// Rows handed to the encoder at once; fixes where pages may end.
 pub const CHUNK_ROWS: usize = 16 * 1024;

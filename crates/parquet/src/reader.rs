@@ -97,7 +97,7 @@ fn verify_group(bytes: &Bytes, footer: &ArrowReaderMetadata, group: usize) -> Re
     Ok(verified)
 }
 
-fn open_groups(
+pub(crate) fn open_groups(
     bytes: &Bytes,
     footer: &ArrowReaderMetadata,
     groups: &[usize],
@@ -149,7 +149,7 @@ fn positions(footer: &ArrowReaderMetadata, projection: &Projection) -> Result<Ve
 }
 
 /// One batch that is already decoded, or a reader.
-struct Batches {
+pub(crate) struct Batches {
     decoded: Option<RecordBatch>,
     reader: Option<ParquetRecordBatchReader>,
 }
@@ -173,6 +173,6 @@ impl Iterator for Batches {
 /// Turns a decoder's panic on damaged bytes into an error.
 ///
 /// The decoder indexes by lengths that the file claims. Its state is dropped after a panic and never used.
-fn guarded<T>(work: impl FnOnce() -> Result<T>) -> Result<T> {
+pub(crate) fn guarded<T>(work: impl FnOnce() -> Result<T>) -> Result<T> {
     catch_unwind(AssertUnwindSafe(work)).unwrap_or(Err(Error::DecoderPanicked))
 }

@@ -21,7 +21,7 @@ pub struct Recipe {
     pub writer_version: u16,
     /// The compression of pages.
     pub codec: Codec,
-    /// Rows of a row group; the last one may be shorter, and large vectors shorten all.
+    /// Rows of a row group; shorter at the end, around copied row groups, and with large vectors.
     pub row_group_rows: u32,
 }
 
@@ -44,7 +44,8 @@ pub enum Codec {
 /// The first writer version, which every build supports.
 pub const WRITER_VERSION: u16 = 1;
 /// The latest writer version. Version 2 does not use `BYTE_STREAM_SPLIT`, which Spark 4.0 rejects.
-pub const WRITER_VERSION_MAX: u16 = 2;
+/// Version 3 also copies row groups in a compaction.
+pub const WRITER_VERSION_MAX: u16 = 3;
 
 impl Recipe {
     /// The default codec and row group size, with the first writer version.

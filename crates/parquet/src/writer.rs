@@ -19,11 +19,12 @@ use parquet::errors::ParquetError;
 use parquet::file::properties::WriterPropertiesPtr;
 use parquet::file::writer::SerializedFileWriter;
 
-use crate::canonical::{Rechunker, chunk_rows};
+use crate::canonical::{Rechunker, canonical_batch, chunk_rows};
 use crate::encoding::choose;
 use crate::error::{Error, Result};
 use crate::limits::VECTOR_GROUP_BYTES;
 use crate::recipe::Recipe;
+use crate::row_group::RowGroup;
 use crate::schema::{canonical_schema, check_supported};
 use crate::stats::{ColumnStats, StatsCollector};
 use crate::vector;
@@ -116,14 +117,67 @@ impl ParquetTableWriter {
         }
         writer.finish()
     }
+
+    /// Returns whether [`Self::copy`] takes a row group: from writer version 3 on, if it has this
+    /// file's columns and is at least half full. Smaller ones are merged.
+    #[must_use]
+    pub fn can_copy(&self, group: &RowGroup) -> bool {
+        let (output, group) = (&self.output, group.metadata());
+        let rows = usize::try_from(group.num_rows()).unwrap_or(0);
+        let own = || ArrowSchemaConverter::new().convert(&output.schema);
+        3 <= output.recipe.writer_version
+            && output.row_group_rows() / 2 <= rows
+            && own().is_ok_and(|own| own.columns() == group.schema_descr().columns())
+    }
+
+    /// Ends the current row group, and adds `group` as it is encoded. `rows` must be all of its
+    /// rows; they give the file's statistics.
+    ///
+    /// # Errors
+    /// As [`TableWriter::write`].
+    pub fn copy(&mut self, group: &RowGroup, rows: &[RecordBatch]) -> Result<()> {
+        self.flush()?;
+        let output = &mut self.output;
+        let rows = rows.iter().map(|batch| canonical_batch(&output.schema, batch));
+        let rows = rows.collect::<Result<Vec<_>>>()?;
+        for batch in &rows {
+            self.stats.observe(batch);
+            self.rows += batch.num_rows() as u64;
+        }
+        // The first batch stands for the row group: a full trial would cost what copying saves.
+        output.start_with(&rows[..rows.len().min(1)])?;
+        let encoder = output.encoder.as_mut().expect("started above");
+        encoder.row_groups += 1;
+        group.append_to(&mut encoder.file).map_err(Error::Encode)
+    }
+
+    /// Encodes the rows that fill no row group.
+    fn flush(&mut self) -> Result<()> {
+        let schema = Arc::clone(&self.output.schema);
+        let empty = Rechunker::new(Arc::clone(&schema), chunk_rows(&schema));
+        if let Some(chunk) = std::mem::replace(&mut self.rechunker, empty).finish()? {
+            self.stats.observe(&chunk);
+            self.output.push(&chunk)?;
+        }
+        if 0 < self.output.held_rows {
+            self.output.start()?;
+            let rest = self.output.take(self.output.held_rows);
+            self.output.encode(&rest)?;
+        }
+        Ok(())
+    }
 }
 
 impl Output {
+    fn row_group_rows(&self) -> usize {
+        let rows = usize::try_from(self.recipe.row_group_rows).expect("u32 fits in usize");
+        vector::rows_within(&self.schema, VECTOR_GROUP_BYTES, rows)
+    }
+
     fn push(&mut self, chunk: &RecordBatch) -> Result<()> {
         self.held.push(chunk.clone());
         self.held_rows += chunk.num_rows();
-        let row_group = usize::try_from(self.recipe.row_group_rows).expect("u32 fits in usize");
-        let row_group = vector::rows_within(&self.schema, VECTOR_GROUP_BYTES, row_group);
+        let row_group = self.row_group_rows();
         while row_group <= self.held_rows {
             self.start()?;
             let full = self.take(row_group);
@@ -134,10 +188,14 @@ impl Output {
 
     /// Chooses the encodings by what is held, unless a file was started.
     fn start(&mut self) -> Result<()> {
+        self.start_with(&self.held.clone())
+    }
+
+    fn start_with(&mut self, first_rows: &[RecordBatch]) -> Result<()> {
         if self.encoder.is_some() {
             return Ok(());
         }
-        let choices = choose(&self.schema, &self.recipe, &self.held)?;
+        let choices = choose(&self.schema, &self.recipe, first_rows)?;
         let properties = self.recipe.properties(&choices)?;
         let options = ArrowWriterOptions::new().with_properties(properties);
         let schema = Arc::clone(&self.schema);
@@ -189,10 +247,6 @@ impl Output {
     /// Returns the file and how many rows its footer counts.
     fn finish(mut self) -> Result<(Vec<u8>, u64)> {
         self.start()?;
-        if 0 < self.held_rows {
-            let rest = self.take(self.held_rows);
-            self.encode(&rest)?;
-        }
         let mut file = self.encoder.expect("started above").file;
         let footer = file.finish().map_err(Error::Encode)?;
         let rows = u64::try_from(footer.file_metadata().num_rows()).unwrap_or(u64::MAX);
@@ -242,10 +296,7 @@ impl TableWriter for ParquetTableWriter {
     }
 
     fn finish(mut self: Box<Self>) -> Result<WrittenFile> {
-        if let Some(chunk) = self.rechunker.finish()? {
-            self.stats.observe(&chunk);
-            self.output.push(&chunk)?;
-        }
+        self.flush()?;
         let (bytes, in_footer) = self.output.finish()?;
         assert!(in_footer == self.rows, "INV-P2: {in_footer} rows in the footer of {}", self.rows);
         assert!(bytes.ends_with(b"PAR1"), "INV-P2: the encoder left no footer");

@@ -266,7 +266,8 @@ impl EntryKind {
 pub(crate) fn version_of(command: &Command) -> u16 {
     let of_step = |step: &Step| match step {
         Step::Create(register) => version_of_register(register),
-        Step::CreateWith(_) | Step::CreateIndex(..) => 9,
+        Step::CreateWith(with) => version_of_register(&with.register).max(9),
+        Step::CreateIndex(..) => 9,
         Step::Unchanged { .. } | Step::Tombstone(_) | Step::Append(_) | Step::Drop(_) => 1,
     };
     match command {
@@ -284,8 +285,8 @@ pub(crate) fn version_of(command: &Command) -> u16 {
         ) => 8,
         Command::Stage(stage) if UPLOAD_PARTS_MAX <= stage.part => 8,
         Command::Register(register) => version_of_register(register),
-        Command::RegisterWith(_)
-        | Command::Maintenance(
+        Command::RegisterWith(with) => version_of_register(&with.register).max(9),
+        Command::Maintenance(
             Maintenance::CreateIndex { .. }
             | Maintenance::AlterIndex { .. }
             | Maintenance::Profile(_),
@@ -352,7 +353,11 @@ fn version_of_setting(setting: PolicySetting) -> u16 {
 
 /// Returns the first format that has a recipe. Every format refuses an unknown writer version.
 fn version_of_recipe(recipe: &Recipe) -> u16 {
-    if recipe.writer_version == 2 { 8 } else { 1 }
+    match recipe.writer_version {
+        2 => 8,
+        3 => 10,
+        _ => 1,
+    }
 }
 
 fn check_size(part: &'static str, length: usize, limit: u32) -> Result<u32, Error> {

@@ -34,7 +34,7 @@ const ROW_GROUP_ROWS_MIN: u32 = 1_024;
 /// The most rows that a row group may be given.
 const ROW_GROUP_ROWS_MAX: u32 = 16 * 1024 * 1024;
 /// The newest version of the writer's choices. It needs entry format 8.
-const WRITER_VERSION_MAX: u16 = 2;
+const WRITER_VERSION_MAX: u16 = 3;
 
 impl Recipe {
     /// As a writer version in the options of a new dataset: the newest that every member has. The
@@ -44,7 +44,11 @@ impl Recipe {
     /// Returns the newest writer version of an entry format.
     #[must_use]
     pub fn newest_writer_of(format: u16) -> u16 {
-        if format < 8 { 1 } else { WRITER_VERSION_MAX }
+        match format {
+            ..8 => 1,
+            8 | 9 => 2,
+            _ => WRITER_VERSION_MAX,
+        }
     }
 
     /// Says what is wrong with the recipe: a file by it could never be written.
@@ -96,8 +100,8 @@ mod tests {
         assert_eq!(fault(|recipe| recipe.codec = Codec::Zstd { level: 0 }), level);
         assert_eq!(fault(|recipe| recipe.codec = Codec::Zstd { level: 23 }), level);
         let version = Some("the writer has no such version");
-        assert_eq!(fault(|recipe| recipe.writer_version = 2), None);
-        assert_eq!(fault(|recipe| recipe.writer_version = 3), version);
+        assert_eq!(fault(|recipe| recipe.writer_version = 3), None);
+        assert_eq!(fault(|recipe| recipe.writer_version = 4), version);
         assert_eq!(fault(|recipe| recipe.writer_version = Recipe::NEWEST_WRITER), version);
     }
 }

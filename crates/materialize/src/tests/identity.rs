@@ -90,3 +90,22 @@ fn a_replica_that_comes_late_writes_the_same_files() {
     // A second try meets its own earlier object and succeeds.
     assert_eq!(lake.make(&second).expect("made again"), compacted);
 }
+
+#[test]
+fn writer_version_3_copies_only_large_row_groups_without_deleted_rows() {
+    let recipe = Recipe { writer_version: 3, ..recipe() };
+    let mut lake = Lake::with(DatasetOptions { recipe, ..DatasetOptions::standard() });
+    for keys in [0..5_000_u32, 5_000..5_100, 5_100..6_600] {
+        lake.append(&keys.map(|key| row(&key.to_be_bytes(), "v")).collect::<Vec<_>>());
+        lake.seal();
+    }
+    lake.tombstone(&[&4_000_u32.to_be_bytes()]);
+    let compacted = lake.compact().expect("rows are left");
+    let groups = alluvium_parquet::row_groups(&lake.bytes(&compacted)).expect("reads");
+    let rows = |group: &alluvium_parquet::RowGroup| -> usize {
+        group.open().expect("opens").map(|batch| batch.expect("reads").num_rows()).sum()
+    };
+    // Copied; then 2,047, 904 and 100 rows merged; then copied.
+    assert_eq!(groups.iter().map(rows).collect::<Vec<_>>(), [2_048, 2_048, 1_003, 1_500]);
+    lake.check();
+}

@@ -1,4 +1,4 @@
-//! Golden hashes of both writer versions, for every physical type, encoding and codec.
+//! Golden hashes of all writer versions, for every physical type, encoding and codec.
 //!
 //! A changed hash means that members of different builds write different bytes. Keep the bytes, or
 //! add a writer version.
@@ -8,10 +8,12 @@ use std::sync::Arc;
 
 use alluvium_parquet::recipe::WRITER_VERSION_MAX;
 use alluvium_parquet::{Codec, Recipe};
+use alluvium_parquet::{ParquetTableWriter, TableWriter as _, row_groups, verify};
 use arrow::array::{ArrayRef, Int64Array, RecordBatch};
 use arrow::compute::cast;
 use arrow::datatypes::DataType;
 use bytes::Bytes;
+use parquet::file::metadata::{PageIndexPolicy, ParquetMetaData, ParquetMetaDataReader};
 use parquet::file::reader::{FileReader, SerializedFileReader};
 use xxhash_rust::xxh3::xxh3_128;
 
@@ -35,7 +37,17 @@ const HASHES: [[&str; 6]; WRITER_VERSION_MAX as usize] = [
         "d26c85818b44f242fe1fa6a09ba7d44b",
         "3df31712e3a607dd6075a02706ed41c6",
     ],
+    [
+        "1516f055dbe2828cf11ef98e99018931",
+        "060c8c721ff43a7d5cd424ccf100e99b",
+        "cf2030244866e0bfc9179f798a27de88",
+        "a4bd643f6464908e83fe21b6bcdfd651",
+        "2dc31b968a797e36d8e9e412c7122938",
+        "b5adbe66f3f7e0b80d713ada29f887df",
+    ],
 ];
+/// A file of writer version 3 with copied row groups.
+const COPIED_HASH: &str = "a5543336ea3e18dd1b08dada00271946";
 
 /// The encodings of a column chunk's data pages that all writer versions can choose. The
 /// Parquet library does not use dictionaries for fixed-length values in version 1 pages.
@@ -110,4 +122,51 @@ fn golden_hashes_cover_every_encoding_of_writer_version_1() {
 #[test]
 fn golden_hashes_cover_every_encoding_of_writer_version_2() {
     check(2, &[]);
+}
+
+#[test]
+fn golden_hashes_cover_every_encoding_of_writer_version_3() {
+    check(3, &[]);
+}
+
+#[test]
+fn writer_version_3_copies_row_groups_of_every_type_with_their_page_indexes() {
+    let all = batch(column_types().iter().flat_map(|kind| columns(kind, 2_500)).collect());
+    let recipe =
+        |writer_version| Recipe { writer_version, row_group_rows: 1_024, ..Recipe::standard() };
+    let writer = |version| ParquetTableWriter::new(&all.schema(), &recipe(version)).expect("opens");
+    let input = write(&all, &recipe(3));
+    let groups = row_groups(&input).expect("reads");
+    let copyable =
+        |version| groups.iter().map(|it| writer(version).can_copy(it)).collect::<Vec<_>>();
+    assert_eq!((copyable(2), copyable(3)), (vec![false; 3], vec![true, true, false]));
+
+    let mut output = Box::new(writer(3));
+    let mut expected = Vec::new();
+    for group in [&groups[0], &groups[2], &groups[1]] {
+        let rows: Vec<_> = group.open().expect("opens").collect::<Result<_, _>>().expect("reads");
+        match output.can_copy(group) {
+            true => output.copy(group, &rows).expect("copies"),
+            false => rows.iter().for_each(|batch| output.write(batch).expect("writes")),
+        }
+        expected.extend(rows);
+    }
+    let copied = output.finish().expect("finishes");
+    let encoded =
+        ParquetTableWriter::write_all(&all.schema(), &recipe(3), &expected).expect("writes");
+    assert_eq!(copied.stats, encoded.stats);
+    let sums = |file: &Bytes| verify(file.clone(), 2_500).expect("decodes");
+    assert_eq!(sums(&copied.bytes), sums(&input));
+    let footer = |file: &Bytes| {
+        let reader = ParquetMetaDataReader::new().with_page_index_policy(PageIndexPolicy::Required);
+        reader.parse_and_finish(file).expect("has page indexes")
+    };
+    let (before, after) = (footer(&input), footer(&copied.bytes));
+    let sizes: Vec<i64> = after.row_groups().iter().map(|group| group.num_rows()).collect();
+    assert_eq!(sizes, [1_024, 452, 1_024]);
+    let bounds = |footer: &ParquetMetaData, group: usize| {
+        format!("{:?}", footer.column_index().expect("has bounds")[group])
+    };
+    assert_eq!(bounds(&after, 2), bounds(&before, 1));
+    assert_eq!(format!("{:032x}", xxh3_128(&copied.bytes)), COPIED_HASH);
 }

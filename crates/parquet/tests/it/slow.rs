@@ -65,7 +65,7 @@ fn write_vectors(directory: &Path) {
     let vectors = Arc::clone(crate::vectors::vectors(30_000, 32, None).column(0));
     let ids: ArrayRef = Arc::new(Int64Array::from_iter_values(0..30_000));
     let rows = batch(vec![("e".to_owned(), vectors), ("id".to_owned(), ids)]);
-    let bytes = write(&rows, &Recipe { writer_version: 2, ..Recipe::standard() });
+    let bytes = write(&rows, &Recipe { writer_version: 3, ..Recipe::standard() });
     alluvium_stdx::durable::write(&directory.join("0.parquet"), &bytes).expect("write");
 }
 

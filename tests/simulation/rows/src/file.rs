@@ -140,6 +140,44 @@ impl ParquetTableWriter {
     }
 }
 
+/// A whole file, as its only row group.
+#[derive(Debug, Clone)]
+pub struct RowGroup(Bytes);
+
+/// Returns the one row group of a file.
+///
+/// # Errors
+/// Never; a corrupt file fails when it is opened.
+pub fn row_groups(file: &Bytes) -> Result<Vec<RowGroup>, Error> {
+    Ok(vec![RowGroup(file.clone())])
+}
+
+impl RowGroup {
+    /// Returns its batches.
+    ///
+    /// # Errors
+    /// As [`open`].
+    pub fn open(&self) -> Result<impl Iterator<Item = Result<RecordBatch, Error>> + use<>, Error> {
+        Ok(open(self.0.clone(), &Projection::All)?.collect::<Vec<_>>().into_iter())
+    }
+}
+
+impl ParquetTableWriter {
+    /// Returns whether a row group may be copied, which here is the same as writing its rows.
+    #[must_use]
+    pub fn can_copy(&self, _group: &RowGroup) -> bool {
+        true
+    }
+
+    /// Writes the rows of a row group.
+    ///
+    /// # Errors
+    /// As [`TableWriter::write`].
+    pub fn copy(&mut self, _group: &RowGroup, rows: &[RecordBatch]) -> Result<(), Error> {
+        rows.iter().try_for_each(|batch| self.write(batch))
+    }
+}
+
 impl TableWriter for ParquetTableWriter {
     fn write(&mut self, rows: &RecordBatch) -> Result<(), Error> {
         for (row, index) in indexed(rows)? {

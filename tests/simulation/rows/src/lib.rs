@@ -22,8 +22,8 @@ pub mod vector;
 
 pub use error::Error;
 pub use file::{
-    Codec, ColumnStats, ParquetTableWriter, Projection, Recipe, StatValue, TableWriter, Verified,
-    WrittenFile, open, verify,
+    Codec, ColumnStats, ParquetTableWriter, Projection, Recipe, RowGroup, StatValue, TableWriter,
+    Verified, WrittenFile, open, row_groups, verify,
 };
 pub use row::{
     INDEX_COLUMN, KeyEncoder, Row, adapt, decode_body, row_hash, row_hashes, rows_in, rows_part,

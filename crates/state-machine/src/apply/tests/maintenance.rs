@@ -22,9 +22,12 @@ fn with_writer(name: &str, writer_version: u16) -> Command {
 #[test]
 fn the_first_entry_of_a_newer_format_raises_the_cluster_format_and_snapshots_carry_it() {
     let raise = |format| Command::Maintenance(Maintenance::RaiseFormat { format });
-    for (command, format, version) in
-        [(raise(8), 8, 2), (with_writer("b", 2), 8, 2), (raise(9), 9, 3)]
-    {
+    for (command, format, version) in [
+        (raise(8), 8, 2),
+        (with_writer("b", 2), 8, 2),
+        (raise(9), 9, 3),
+        (with_writer("b", 3), 10, 4),
+    ] {
         let mut machine = Machine::new();
         machine.register("a");
         assert_eq!(
