@@ -10,7 +10,6 @@ use alluvium_proto::v1;
 use alluvium_proto::v1::lake_client::LakeClient;
 use anyhow::{Context as _, Result};
 use bytes::Bytes;
-use futures::future::BoxFuture;
 use futures::stream;
 use serde_json::Value;
 use tonic::transport::Channel;
@@ -232,19 +231,6 @@ impl Cluster {
             works.push(append(lake, session, appends));
         }
         Ok(works)
-    }
-
-    /// Returns clients that each open sessions.
-    pub(crate) async fn sessions(&self, at: usize, clients: usize) -> Result<Vec<Work>> {
-        let channels = connections(self.url(at), clients).await?;
-        let work = |client: usize| {
-            let lake = LakeClient::new(channels[client % channels.len()].clone());
-            Box::new(move || -> BoxFuture<'static, Result<()>> {
-                let mut lake = lake.clone();
-                Box::pin(async move { open_session(&mut lake).await.map(drop) })
-            }) as Work
-        };
-        Ok((0..clients).map(work).collect())
     }
 
     /// Returns a client without a session, whose connection is made anew when it broke.

@@ -43,6 +43,12 @@ pub(crate) fn of_value(value: &Bytes) -> Result<Bytes> {
     of_values(std::slice::from_ref(value))
 }
 
+/// Makes one row with one value.
+pub(crate) fn batch_of_value(value: &Bytes) -> Result<RecordBatch> {
+    let column: ArrayRef = Arc::new(BinaryArray::from_vec(vec![value]));
+    Ok(RecordBatch::try_from_iter([(VALUE[0].0, column)])?)
+}
+
 /// Makes the stream of a row for each value.
 pub(crate) fn of_values(values: &[Bytes]) -> Result<Bytes> {
     let values = values.iter().map(Bytes::as_ref).collect();

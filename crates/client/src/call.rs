@@ -21,6 +21,7 @@ use crate::error::Failure;
 use crate::limits::{ASK_LEADER_MAX, FOREVER, GRACE};
 use crate::nodes::{AttemptCounts, Nodes, Routing, SelectedNode};
 use crate::options::{Options, Retry};
+use crate::pipeline::Pipeline;
 use crate::retry::{self, Next, Repeat, RetryState};
 use crate::rows::BoxError;
 use crate::session::Sessions;
@@ -62,6 +63,7 @@ pub(crate) struct Call {
 #[derive(Debug, Clone)]
 pub(crate) struct Attempt {
     pub(crate) lake: LakeClient<Channel>,
+    pub(crate) pipeline: Arc<Pipeline>,
     pub(crate) url: String,
     /// When it is over.
     pub(crate) end: Instant,
@@ -223,7 +225,8 @@ impl Shared {
         let own = call.try_limit.map(|limit| Instant::now() + limit);
         let end = own.map_or(call.end, |own| own.min(call.end));
         let (lake, url) = (selected.lake.clone(), selected.url.clone());
-        Attempt { lake, url, end, call_end: call.end, bearer: self.bearer.clone() }
+        let pipeline = Arc::clone(&selected.pipeline);
+        Attempt { lake, pipeline, url, end, call_end: call.end, bearer: self.bearer.clone() }
     }
 
     /// Reads a fault, and remembers what it says about the nodes.

@@ -18,6 +18,7 @@ use crate::Error;
 use crate::answers::Answer;
 use crate::call::{Attempt, AttemptError};
 use crate::limits::KEYS_PER_MESSAGE;
+use crate::pipeline;
 use crate::rows::{BoxError, Rows, encode};
 
 /// The keys that a tombstone deletes.
@@ -152,6 +153,9 @@ impl WriteRequest {
             }
             Command::Append { name, upsert, rows } => {
                 let target = v1::AppendTarget { caller, name: name.clone(), upsert: *upsert };
+                if let Some(rows) = rows.small() {
+                    return Ok(pipeline::append(to, target, rows).await?.into());
+                }
                 let (failed, failure) = oneshot::channel();
                 append(to, target, rows.messages(failed), failure).await?.into()
             }

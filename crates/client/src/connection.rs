@@ -148,6 +148,6 @@ impl Connection {
     fn attempt(&self) -> Attempt {
         let Self { lake, url, bearer, limit, .. } = self.clone();
         let end = Instant::now() + limit;
-        Attempt { lake, url, end, call_end: end, bearer }
+        Attempt { lake, pipeline: std::sync::Arc::default(), url, end, call_end: end, bearer }
     }
 }

@@ -51,6 +51,7 @@ pub mod limits;
 mod nodes;
 pub mod options;
 mod pending;
+mod pipeline;
 mod read;
 mod retry;
 mod rows;

@@ -29,6 +29,8 @@ pub(crate) const ENVELOPE_BYTES: usize = 1024;
 pub const ANSWER_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// The number of text keys per message.
 pub const KEYS_PER_MESSAGE: usize = 4_096;
+/// Bytes of kept rows up to which concurrent appends share a stream.
+pub(crate) const PIPELINED_BYTES: usize = 128 * 1024;
 /// Bytes of kept rows up to which an append is a short call.
 pub(crate) const SHORT_APPEND_BYTES: usize = 8 * 1024 * 1024;
 

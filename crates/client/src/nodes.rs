@@ -1,7 +1,7 @@
 //! The known nodes, and the choice of one for each attempt. A node whose connection failed is
 //! chosen last.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use alluvium_proto::v1::lake_client::LakeClient;
@@ -10,6 +10,7 @@ use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint};
 
 use crate::Error;
 use crate::limits::{ANSWER_BYTES_MAX, AVOID, CONNECT_MAX, NODES_MAX, PING_EVERY, PING_MAX};
+use crate::pipeline::Pipeline;
 
 /// Which node a call is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,6 +29,7 @@ pub(crate) struct SelectedNode {
     pub(crate) at: usize,
     pub(crate) url: String,
     pub(crate) lake: LakeClient<Channel>,
+    pub(crate) pipeline: Arc<Pipeline>,
 }
 
 /// What a call has asked so far: tries by node.
@@ -78,6 +80,7 @@ struct Directory {
 struct NodeEntry {
     url: String,
     lake: LakeClient<Channel>,
+    pipeline: Arc<Pipeline>,
     node: Option<u64>,
     avoid_until: Option<Instant>,
 }
@@ -251,8 +254,8 @@ impl Directory {
     }
 
     fn selected(&self, at: usize) -> SelectedNode {
-        let NodeEntry { url, lake, .. } = &self.known[at];
-        SelectedNode { at, url: url.clone(), lake: lake.clone() }
+        let NodeEntry { url, lake, pipeline, .. } = &self.known[at];
+        SelectedNode { at, url: url.clone(), lake: lake.clone(), pipeline: Arc::clone(pipeline) }
     }
 
     /// Returns where a URL is, new or not; nothing when there is no room for it.
@@ -275,6 +278,7 @@ impl Directory {
         self.known.push(NodeEntry {
             url,
             lake: connect_lazily(&endpoint),
+            pipeline: Arc::default(),
             node: None,
             avoid_until: None,
         });

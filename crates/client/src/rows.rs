@@ -13,7 +13,9 @@ use futures::stream::{self, BoxStream};
 use tokio::sync::oneshot;
 
 use crate::Error;
-use crate::limits::{ENVELOPE_BYTES, MESSAGE_BYTES, MESSAGE_BYTES_MAX, SHORT_APPEND_BYTES};
+use crate::limits::{
+    ENVELOPE_BYTES, MESSAGE_BYTES, MESSAGE_BYTES_MAX, PIPELINED_BYTES, SHORT_APPEND_BYTES,
+};
 
 /// The error of a source of rows.
 pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
@@ -75,6 +77,12 @@ impl Rows {
     /// Says whether sending them is a matter of moments.
     pub(crate) fn is_short(&self) -> bool {
         matches!(self.source, Source::Kept { bytes, .. } if bytes <= SHORT_APPEND_BYTES)
+    }
+
+    /// Returns the rows if they are one small message.
+    pub(crate) fn small(&self) -> Option<Bytes> {
+        let Source::Kept { messages, bytes } = &self.source else { return None };
+        messages.first().filter(|_| messages.len() == 1 && *bytes <= PIPELINED_BYTES).cloned()
     }
 
     /// Returns the messages of one try; a failure goes to `failed`, and then they never end.

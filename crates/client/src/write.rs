@@ -103,7 +103,8 @@ impl Client {
         self.written(Command::Evolve(message), options).await
     }
 
-    /// Appends rows atomically. They are durable on a quorum when this returns.
+    /// Appends rows atomically. They are durable on a quorum when this returns. Concurrent small
+    /// appends without an expected index may share a log entry, and so an index.
     ///
     /// # Errors
     /// [`Error::Refused`] if the rows do not match the schema; [`Error::Rows`] if their source

@@ -69,6 +69,7 @@ pub const TABLE: &[Line] = &[
     line("/alluvium.v1.Lake/SetLance", GLOBAL_WRITER),
     line("/alluvium.v1.Lake/Evolve", GLOBAL_WRITER),
     line("/alluvium.v1.Lake/Append", WRITER),
+    line("/alluvium.v1.Lake/AppendPipelined", WRITER),
     line("/alluvium.v1.Lake/Tombstone", WRITER),
     line("/alluvium.v1.Lake/Seal", WRITER),
     line("/alluvium.v1.Lake/Compact", WRITER),

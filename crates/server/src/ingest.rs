@@ -67,6 +67,23 @@ pub(crate) async fn append(
     finished(node, &caller, Box::pin(appended).await).await
 }
 
+/// Appends or upserts the rows of one message, which may share their log entry with other appends.
+pub(crate) async fn append_combined(
+    node: &Node,
+    target: v1::AppendTarget,
+    rows: &Bytes,
+) -> Result<v1::WriteResponse, Status> {
+    let caller = caller_from(target.caller);
+    let appended = async {
+        let mut appender = node.appender(caller.clone(), &target.name, target.upsert);
+        for batch in decode(rows)? {
+            appender.push(batch).await?;
+        }
+        Ok::<_, WriteError>(appender.finish_combined().await?)
+    };
+    finished(node, &caller, appended.await).await
+}
+
 /// Appends or upserts the rows of a file that was sent, as one visible unit.
 ///
 /// They are read as the dataset's columns are or, for a number that was answered, as they were then: a retry of the same

@@ -28,6 +28,7 @@ mod ingest;
 pub mod limits;
 mod origin;
 mod panics;
+mod pipeline;
 pub mod replies;
 pub mod returned;
 mod service;

@@ -28,6 +28,10 @@ pub const VALUES_BYTES_MAX: u64 = 64 * 1024 * 1024;
 pub const DICTIONARIES_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// Keys as text in one message.
 pub const TEXT_KEYS_MAX: usize = 65_536;
+/// Bytes of rows in one message of `AppendPipelined`.
+pub const PIPELINED_BYTES_MAX: usize = 256 * 1024;
+/// Appends of one `AppendPipelined` stream that run at one time. Later messages wait unread.
+pub const PIPELINED_APPENDS_MAX: usize = 256;
 /// Texts in one `Embed` request.
 pub const EMBED_TEXTS_MAX: usize = 256;
 /// Bytes of keys that one tombstone may send.

@@ -4,16 +4,22 @@ use std::time::Duration;
 
 use alluvium_proto::v1;
 use alluvium_proto::v1::lake_server::Lake;
+use futures::future::{BoxFuture, Shared};
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::access;
+use crate::access::{self, Gate};
 use crate::answer::{self, Messages};
 use crate::calls::Calls;
 use crate::deadline::{self, within};
+use crate::pipeline;
 
-/// The service. It has no state: authentication attaches the node to each request.
+/// The service. Only `AppendPipelined` uses its state: authentication attaches the node to each
+/// request.
 #[derive(Debug, Clone)]
-pub(crate) struct Service;
+pub(crate) struct Service {
+    pub(crate) gate: Gate,
+    pub(crate) shutdown: Shared<BoxFuture<'static, ()>>,
+}
 
 /// Returns the calls available to the request's user, and the time limit.
 pub(crate) fn admitted<T>(request: &Request<T>) -> Result<(Calls, Duration), Status> {
@@ -30,6 +36,15 @@ macro_rules! lake {
     ) => {
         #[tonic::async_trait]
         impl Lake for Service {
+            type AppendPipelinedStream = pipeline::Results;
+
+            async fn append_pipelined(
+                &self,
+                request: Request<Streaming<v1::PipelinedAppend>>,
+            ) -> Result<Response<pipeline::Results>, Status> {
+                Ok(Response::new(pipeline::start(self.gate.clone(), self.shutdown.clone(), request)))
+            }
+
             $(type $stream = Messages;
 
             async fn $streaming(

@@ -186,7 +186,8 @@ impl Server {
         let flight = flight.max_decoding_message_size(REQUEST_BYTES_MAX);
         let gate = Gate::new(node.clone(), !self.options.auth);
         let http = http::routes(gate.clone(), Arc::clone(&origins));
-        let lake = LakeServer::new(Service).max_decoding_message_size(REQUEST_BYTES_MAX);
+        let lake = LakeServer::new(Service { gate: gate.clone(), shutdown: shutdown.clone() });
+        let lake = lake.max_decoding_message_size(REQUEST_BYTES_MAX);
         let admin = AdminServer::new(AdminService {
             gate: gate.clone(),
             samples: Arc::clone(&samples),

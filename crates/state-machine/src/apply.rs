@@ -231,7 +231,7 @@ fn dispatch(draft: &mut Draft<'_>, entry: &EntryRef<'_>) -> Result<Outcome, Stop
         Command::Keep(command) => keep::apply(draft, command),
         Command::Blob(change) => blobs::apply(draft, change),
         Command::Maintenance(command) => maintenance::apply(draft, command),
-        Command::Keyed(command) => keyed::apply(draft, command, entry.body),
+        Command::Keyed(command) => keyed::apply(draft, command, entry),
     }
 }
 

@@ -17,7 +17,7 @@ mod kind;
 mod rows;
 
 pub use attested::{Attested, ColumnStats, FileDigest, StatValue};
-pub use keyed::{KeySet, KeyedWrite, RowWrite};
+pub use keyed::{KeySet, KeyedWrite, RowWrite, Share};
 pub use kind::CommandKind;
 
 /// A command with who asked, when, and under which conditions.

@@ -41,7 +41,8 @@ pub use command::{
     Append, Attest, AttestIn, AttestOutcome, Attested, Checkpoint, ColumnStats, Command,
     CommandKind, Compact, Drop, Envelope, Evolve, Expire, FileDigest, KeySet, KeyedWrite,
     OpenSession, OpenSessionOf, Register, RegisterWith, RowSource, RowWrite, Seal, SessionRef,
-    Stage, StageContent, StatValue, Step, Swept, Tombstone, TombstoneSource, Transaction, Upsert,
+    Share, Stage, StageContent, StatValue, Step, Swept, Tombstone, TombstoneSource, Transaction,
+    Upsert,
 };
 pub use error::Error;
 pub use ids::{

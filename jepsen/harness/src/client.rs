@@ -173,6 +173,35 @@ impl Lake {
         Ok(self.answer(client.append(self.request(stream::iter(messages)))).await?.index)
     }
 
+    /// As [`Lake::append`], but the rows may share their entry with others of the same actor.
+    pub(crate) async fn append_pipelined(
+        &self,
+        write: &Write<'_>,
+        (columns, rows): (&[&str], &[Vec<i64>]),
+        upsert: bool,
+    ) -> Result<u64, Fault> {
+        use v1::pipelined_result::Result::{Error, Written};
+        let (caller, name) = (write.caller(), write.name.to_owned());
+        let message = v1::PipelinedAppend {
+            id: 0,
+            target: Some(v1::AppendTarget { caller, name, upsert }),
+            arrow_stream: encode(columns, rows)?,
+            timeout_ms: u64::try_from(self.deadline.as_millis()).ok(),
+        };
+        let mut client = self.client.clone();
+        let call = async move {
+            let results = client.append_pipelined(self.request(stream::iter([message]))).await?;
+            match results.into_inner().message().await?.and_then(|it| it.result) {
+                Some(Written(written)) => Ok(written.index),
+                Some(Error(it)) => {
+                    Err(Status::with_details(it.code.into(), it.message, it.details).into())
+                }
+                None => Err(Fault::silence()),
+            }
+        };
+        self.bounded(call).await
+    }
+
     /// Hides rows by key and returns the index.
     pub(crate) async fn tombstone(
         &self,

@@ -2,11 +2,14 @@
 
 use std::path::{Path, PathBuf};
 
+use alluvium_client::{Client, Options, Rows, WriteOptions};
 use anyhow::Result;
+use bytes::Bytes;
 
 use super::turn;
 use crate::alluvium::{self, Append};
 use crate::args::Args;
+use crate::closed_loop::Work;
 use crate::contest::{Better, Case, Contender, SYNCED, Sample, Section};
 use crate::{closed_loop, etcd, limits, rows};
 
@@ -21,36 +24,31 @@ struct Shape {
     /// A figure is so many of these for each command.
     weight: f64,
     figure: &'static str,
-    /// Other commands of Alluvium beside it, which show what an append costs beyond its way through the log.
+    /// Other ways of sending the same to Alluvium.
     others: &'static [(&'static str, What)],
 }
 
 /// What a client of Alluvium asks for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum What {
-    /// An append under a number of its session.
-    Append,
-    /// An append without a number.
-    Unnumbered,
-    /// A session: a command without rows, which needs no dataset.
-    Session,
+    /// An append through the Rust client.
+    Client,
+    /// An `Append` RPC under a number of its session.
+    Rpc,
 }
 
 const SMALL: Shape = Shape {
     title: "commits: commands of 256 B",
     bytes: 256,
-    points: &[(1, None), (16, None), (64, Some(4.0)), (256, Some(4.0))],
+    points: &[(1, None), (16, None), (64, Some(3.0)), (256, Some(3.0))],
     weight: 1.0,
     figure: "commands/s",
-    others: &[
-        ("Alluvium, append without a session", What::Unnumbered),
-        ("Alluvium, only opening a session", What::Session),
-    ],
+    others: &[("Alluvium, one RPC per append", What::Rpc)],
 };
 const LARGE: Shape = Shape {
     title: "commits: commands of 64 KiB",
     bytes: 64 * 1024,
-    points: &[(1, None), (16, Some(4.0)), (64, None)],
+    points: &[(1, None), (16, Some(2.0)), (64, Some(2.0))],
     weight: 1.0 / 16.0,
     figure: "MiB/s",
     others: &[],
@@ -77,7 +75,7 @@ async fn contest(args: &Args, scratch: &Path, shape: &Shape) -> Result<Section> 
         for (at, (clients, _)) in points.iter().enumerate() {
             let what = |who| format!("{}, {clients} clients, {who}, round {round}", shape.title);
             let ours = turn(scratch, what("Alluvium"), |directory| {
-                alluvium_turn(args, directory, shape, (*clients, What::Append))
+                alluvium_turn(args, directory, shape, (*clients, What::Client))
             });
             cases[at].contenders[0].take(ours.await);
             let theirs = turn(scratch, what("etcd"), |directory| {
@@ -95,11 +93,11 @@ async fn contest(args: &Args, scratch: &Path, shape: &Shape) -> Result<Section> 
     Ok(Section {
         title: shape.title,
         note: "Clients call the leader over at most 16 connections and wait for each response. \
-               For Alluvium, a command appends one row with a random value in the client's \
-               session, so it is safe to retry. It is an Arrow stream with a schema, so more than \
-               the value is sent and logged. For etcd, a command puts the same bytes under a new \
-               key. Appending without a session, and only opening a session, show what an append \
-               costs beyond the log. The clients and the three nodes share two cores."
+               For Alluvium, a command is an append of one row with a random value through the Rust \
+               client, one per connection. It has a sequence number, so it is safe to retry, and is \
+               sent as an Arrow stream with a schema. For etcd, a command puts the same bytes under \
+               a new key. \"One RPC per append\" calls `Append` directly, which gives each append a \
+               log entry of its own. The clients and the three nodes share two cores."
             .to_owned(),
         figure: shape.figure,
         extras: &["p50 us", "p99 us"],
@@ -122,16 +120,34 @@ async fn alluvium_turn(
     let mut cluster = alluvium::Cluster::start(&args.binary, &directory, &[]).await?;
     let leader = cluster.leader().await?;
     cluster.register(NAME, &rows::VALUE).await?;
-    let mut appends = Vec::new();
-    for value in rows::values(shape.bytes, limits::PAYLOADS) {
-        appends.push(Append { name: NAME, streams: vec![rows::of_value(&value)?] });
-    }
+    let values = rows::values(shape.bytes, limits::PAYLOADS);
     let works = match what {
-        What::Append => cluster.appends(leader, clients, (&appends, true)).await?,
-        What::Unnumbered => cluster.appends(leader, clients, (&appends, false)).await?,
-        What::Session => cluster.sessions(leader, clients).await?,
+        What::Client => client_appends(cluster.url(leader), clients, &values)?,
+        What::Rpc => {
+            let append = |value| Ok(Append { name: NAME, streams: vec![rows::of_value(value)?] });
+            let appends = values.iter().map(append).collect::<Result<Vec<_>>>()?;
+            cluster.appends(leader, clients, (&appends, true)).await?
+        }
     };
     closed_loop::run(works, args.millis).await?.sample(shape.weight)
+}
+
+fn client_appends(url: &str, clients: usize, values: &[Bytes]) -> Result<Vec<Work>> {
+    let encode = |value| Ok(Rows::kept(&[rows::batch_of_value(value)?])?);
+    let rows = values.iter().map(encode).collect::<Result<Vec<_>>>()?;
+    let connect = |_| Client::connect([url], Options::named(alluvium::ACTOR));
+    let connections = (0..clients.min(limits::CONNECTIONS_MAX)).map(connect);
+    let connections = connections.collect::<Result<Vec<_>, _>>()?;
+    let work = |client: Client| -> Work {
+        let mut rows = rows.clone().into_iter().cycle();
+        Box::new(move || {
+            let (client, rows) = (client.clone(), rows.next().expect("it cycles"));
+            Box::pin(async move {
+                Ok(client.append(NAME, rows, WriteOptions::default()).await.map(drop)?)
+            })
+        })
+    };
+    Ok(connections.into_iter().cycle().take(clients).map(work).collect())
 }
 
 async fn etcd_turn(

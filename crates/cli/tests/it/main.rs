@@ -20,6 +20,7 @@ mod installed;
 mod lance;
 mod manual;
 mod operations;
+mod pipelined;
 mod released;
 mod repair;
 mod rolling;

@@ -283,6 +283,15 @@ type Answers<T> = Result<Response<T>, Status>;
 
 #[tonic::async_trait]
 impl Lake for Scripted {
+    type AppendPipelinedStream = stream::Empty<Result<v1::PipelinedResult, Status>>;
+
+    async fn append_pipelined(
+        &self,
+        _: Request<Streaming<v1::PipelinedAppend>>,
+    ) -> Answers<Self::AppendPipelinedStream> {
+        not_scripted()
+    }
+
     async fn open_session(
         &self,
         _: Request<v1::OpenSessionRequest>,

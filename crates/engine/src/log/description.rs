@@ -120,7 +120,13 @@ fn detail(command: &Command, name_of: TableNames<'_>) -> String {
         }
         Command::Evolve(evolve) => counted(evolve.changes.len() as u64, "change"),
         Command::Stage(stage) => format!("part {} of upload {}", stage.part, stage.upload),
-        Command::Keyed(keyed) => detail(&keyed.write.command(), name_of),
+        Command::Keyed(keyed) => {
+            let write = detail(&keyed.write.command(), name_of);
+            match keyed.shares.len() as u64 {
+                0 => write,
+                shares => format!("{write}; combines {} of sessions", counted(shares, "write")),
+            }
+        }
         Command::Append(append) => source_detail(append.source),
         Command::Upsert(upsert) => source_detail(upsert.source),
         Command::Tombstone(tombstone) => match (&tombstone.predicate, tombstone.source) {

@@ -6,8 +6,8 @@ use alluvium_rows::{KeyEncoder, Piece, slice_bytes, split};
 use alluvium_stdx::plant::is_awake;
 use alluvium_types::limits::BODY_BYTES_MAX;
 use alluvium_types::{
-    Append, Command, KeySet, LogIndex, Outcome, Rejection, Response, RowSource, RowWrite, Schema,
-    StageContent, Upsert,
+    Append, Command, KeySet, KeyedWrite, LogIndex, Outcome, Rejection, Response, RowSource,
+    RowWrite, Schema, Share, StageContent, Upsert,
 };
 use arrow::record_batch::RecordBatch;
 
@@ -50,6 +50,8 @@ pub struct Appender {
     unchanged: Unchanged,
     /// The keys of all rows, if they are few.
     written: Option<KeySet>,
+    /// The writes with a session that these rows combine.
+    shares: Vec<Share>,
 }
 
 impl Appender {
@@ -69,6 +71,7 @@ impl Appender {
             is_answered: false,
             unchanged: Vec::new(),
             written: None,
+            shares: Vec::new(),
         }
     }
 
@@ -352,16 +355,23 @@ impl Appender {
         Upload::commit([&mut staged], proposal).await
     }
 
-    async fn propose(&mut self, source: RowSource, body: &[u8]) -> Result<Written, Error> {
-        let target = self.target.as_ref().expect("finish found the target");
+    fn write_of(&self, source: RowSource) -> RowWrite {
+        let target = self.target.as_ref().expect("push or finish found the target");
         let (dataset, schema_version) = (target.record.dataset, target.record.schema_version);
-        let write = match self.upsert {
+        match self.upsert {
             true => RowWrite::Upsert(Upsert { dataset, schema_version, source }),
             false => RowWrite::Append(Append { dataset, schema_version, source }),
+        }
+    }
+
+    async fn propose(&mut self, source: RowSource, body: &[u8]) -> Result<Written, Error> {
+        let keyed = KeyedWrite {
+            write: self.write_of(source),
+            unchanged: std::mem::take(&mut self.unchanged),
+            written: self.written.take().into_iter().collect(),
+            shares: std::mem::take(&mut self.shares),
         };
-        let written = self.written.take().into_iter().collect();
-        let command =
-            self.tables.command_of(write, std::mem::take(&mut self.unchanged), written)?;
+        let command = self.tables.command_or_plain(keyed)?;
         let response = self.propose_once(command, body).await?;
         let (Outcome::Appended { rows } | Outcome::Upserted { rows }) = response.outcome else {
             unreachable!("append returned {:?}", response.outcome)

@@ -46,17 +46,23 @@ impl Tables {
         &self,
         write: RowWrite,
         unchanged: Unchanged,
-        mut written: Vec<KeySet>,
+        written: Vec<KeySet>,
     ) -> Result<Command, Error> {
+        self.command_or_plain(KeyedWrite { write, unchanged, written, shares: Vec::new() })
+    }
+
+    /// Returns a keyed write, or only the write in it if the rest says nothing that is needed.
+    pub(crate) fn command_or_plain(&self, mut keyed: KeyedWrite) -> Result<Command, Error> {
         let mut keys = 0;
-        written.retain(|set| {
+        keyed.written.retain(|set| {
             keys += set.hashes.len().max(1);
             keys <= WRITTEN_KEYS_MAX
         });
-        if unchanged.is_empty() && (written.is_empty() || !self.proposer.can_write_by_key()?) {
-            return Ok(write.command());
+        let is_needed = !keyed.unchanged.is_empty() || !keyed.shares.is_empty();
+        match is_needed || (!keyed.written.is_empty() && self.proposer.can_write_by_key()?) {
+            true => Ok(Command::Keyed(keyed)),
+            false => Ok(keyed.write.command()),
         }
-        Ok(Command::Keyed(KeyedWrite { write, unchanged, written }))
     }
 }
 

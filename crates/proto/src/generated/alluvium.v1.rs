@@ -235,6 +235,49 @@ pub struct AppendTarget {
     #[prost(bool, tag = "3")]
     pub upsert: bool,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PipelinedAppend {
+    /// Chosen by the client, and repeated in the result.
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    #[prost(message, optional, tag = "2")]
+    pub target: ::core::option::Option<AppendTarget>,
+    /// A complete Arrow IPC stream of at most 256 KiB.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub arrow_stream: ::prost::bytes::Bytes,
+    /// The deadline of this append. The default is that of an RPC.
+    #[prost(uint64, optional, tag = "4")]
+    pub timeout_ms: ::core::option::Option<u64>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PipelinedResult {
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    #[prost(oneof = "pipelined_result::Result", tags = "2, 3")]
+    pub result: ::core::option::Option<pipelined_result::Result>,
+}
+/// Nested message and enum types in `PipelinedResult`.
+pub mod pipelined_result {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Result {
+        #[prost(message, tag = "2")]
+        Written(super::WriteResponse),
+        #[prost(message, tag = "3")]
+        Error(super::PipelinedError),
+    }
+}
+/// The status with which Append would have failed.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PipelinedError {
+    /// The gRPC status code.
+    #[prost(int32, tag = "1")]
+    pub code: i32,
+    #[prost(string, tag = "2")]
+    pub message: ::prost::alloc::string::String,
+    /// An encoded google.rpc.Status, as in the trailer grpc-status-details-bin.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub details: ::prost::bytes::Bytes,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TombstoneRequest {
     #[prost(oneof = "tombstone_request::Part", tags = "1, 2, 3")]
@@ -2587,6 +2630,33 @@ pub mod lake_client {
                 .insert(GrpcMethod::new("alluvium.v1.Lake", "GetActiveProfile"));
             self.inner.unary(req, path, codec).await
         }
+        /// Runs many small appends or upserts on one stream, without waiting for each response. They are
+        /// independent: each is atomic, they may commit and be answered in any order, and several may share
+        /// a log index. If the stream ends first, the outcome of an unanswered one is unknown.
+        pub async fn append_pipelined(
+            &mut self,
+            request: impl tonic::IntoStreamingRequest<Message = super::PipelinedAppend>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::PipelinedResult>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/AppendPipelined",
+            );
+            let mut req = request.into_streaming_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "AppendPipelined"));
+            self.inner.streaming(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -2883,6 +2953,22 @@ pub mod lake_server {
             &self,
             request: tonic::Request<super::GetActiveProfileRequest>,
         ) -> std::result::Result<tonic::Response<super::ActiveProfile>, tonic::Status>;
+        /// Server streaming response type for the AppendPipelined method.
+        type AppendPipelinedStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::PipelinedResult, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Runs many small appends or upserts on one stream, without waiting for each response. They are
+        /// independent: each is atomic, they may commit and be answered in any order, and several may share
+        /// a log index. If the stream ends first, the outcome of an unanswered one is unknown.
+        async fn append_pipelined(
+            &self,
+            request: tonic::Request<tonic::Streaming<super::PipelinedAppend>>,
+        ) -> std::result::Result<
+            tonic::Response<Self::AppendPipelinedStream>,
+            tonic::Status,
+        >;
     }
     /// The client API of Alluvium. A dataset is a table. Every write is an entry in a replicated log,
     /// and responses report the log index that was read or written.
@@ -4877,6 +4963,51 @@ pub mod lake_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/alluvium.v1.Lake/AppendPipelined" => {
+                    struct AppendPipelinedSvc<T: Lake>(pub Arc<T>);
+                    impl<T: Lake> tonic::server::StreamingService<super::PipelinedAppend>
+                    for AppendPipelinedSvc<T> {
+                        type Response = super::PipelinedResult;
+                        type ResponseStream = T::AppendPipelinedStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<
+                                tonic::Streaming<super::PipelinedAppend>,
+                            >,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Lake>::append_pipelined(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AppendPipelinedSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.streaming(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

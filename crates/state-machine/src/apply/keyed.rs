@@ -4,10 +4,9 @@
 use std::collections::BTreeSet;
 
 use alluvium_types::{KeySet, KeyedWrite, Outcome, Rejection, RowWrite, limits};
-use bytes::Bytes;
 
 use super::draft::{Draft, Stop};
-use super::{append, tombstone, transaction, upsert};
+use super::{EntryRef, append, session, tombstone, transaction, upsert};
 use crate::catalog::{self, KeyCheck};
 use crate::record::RecentWrite;
 use crate::{Key, Table};
@@ -15,8 +14,9 @@ use crate::{Key, Table};
 pub(super) fn apply(
     draft: &mut Draft<'_>,
     command: &KeyedWrite,
-    body: &Bytes,
+    entry: &EntryRef<'_>,
 ) -> Result<Outcome, Stop> {
+    let body = entry.body;
     check_sets(draft, command.written.iter(), limits::WRITTEN_KEYS_MAX)?;
     check_sets(draft, command.unchanged.iter().map(|(keys, _)| keys), limits::UNCHANGED_KEYS_MAX)?;
     for (keys, since) in &command.unchanged {
@@ -39,7 +39,34 @@ pub(super) fn apply(
         let index = draft.index;
         draft.put(Table::RecentWrite, Key::recent_write(index), &RecentWrite { index, written })?;
     }
+    answer_shares(draft, command, entry)?;
     Ok(outcome)
+}
+
+fn answer_shares(
+    draft: &mut Draft<'_>,
+    command: &KeyedWrite,
+    entry: &EntryRef<'_>,
+) -> Result<(), Stop> {
+    for share in &command.shares {
+        let is_valid =
+            entry.envelope.session.is_none() && command.shares.len() <= limits::WRITTEN_KEYS_MAX;
+        let rows = u64::from(share.rows);
+        let outcome = match &command.write {
+            RowWrite::Append(_) if is_valid => Outcome::Appended { rows },
+            RowWrite::Upsert(_) if is_valid => Outcome::Upserted { rows },
+            RowWrite::Append(_)
+            | RowWrite::Upsert(_)
+            | RowWrite::Tombstone(_)
+            | RowWrite::Transaction(_) => {
+                return Err(draft.illegal(
+                    "only an append or upsert without a session has shares, at most 256",
+                ));
+            }
+        };
+        session::answer_share(draft, (share, &entry.envelope.actor), outcome)?;
+    }
+    Ok(())
 }
 
 fn check_sets<'a>(

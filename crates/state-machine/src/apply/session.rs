@@ -5,7 +5,8 @@
 
 use alluvium_stdx::plant::{self, is_awake};
 use alluvium_types::{
-    LogIndex, Outcome, Rejection, Response, Sequence, SessionId, SessionRef, UserName, limits,
+    LogIndex, Outcome, Rejection, Response, Sequence, SessionId, SessionRef, Share, UserName,
+    limits,
 };
 
 use crate::record::{ResultRecord, SessionRecord};
@@ -14,6 +15,9 @@ use crate::{Key, Table, catalog};
 
 use super::EntryRef;
 use super::draft::{Draft, Stop};
+
+/// Up to this many results, reading each one costs less than a scan.
+const POINT_READS_MAX: u64 = 16;
 
 /// What becomes of a command, by its session.
 pub(super) enum Admission {
@@ -26,16 +30,46 @@ pub(super) enum Admission {
 }
 
 pub(super) fn admit(draft: &Draft<'_>, entry: &EntryRef<'_>) -> Result<Admission, ViewError> {
-    let Some(SessionRef { id, sequence }) = entry.envelope.session else {
-        return Ok(Admission::Execute(None));
-    };
+    match entry.envelope.session {
+        Some(session) => admit_number(draft, session, &entry.envelope.actor, entry.payload_hash),
+        None => Ok(Admission::Execute(None)),
+    }
+}
+
+/// Records the response of one share of a combined write. Apply cannot take a share's rows out of
+/// the body, so one that must not run rejects the whole write.
+pub(super) fn answer_share(
+    draft: &mut Draft<'_>,
+    (share, actor): (&Share, &str),
+    outcome: Outcome,
+) -> Result<(), Stop> {
+    let Share { session, payload_hash, .. } = *share;
+    match admit_number(draft, session, actor, payload_hash)? {
+        Admission::Execute(Some(record)) => {
+            let response = Response { index: draft.index, outcome };
+            Ok(store_result(draft, session, record, &ResultRecord { payload_hash, response })?)
+        }
+        Admission::Refuse(rejection) => Err(rejection.into()),
+        Admission::Replay(_) | Admission::Execute(None) => {
+            let SessionRef { id, sequence } = session;
+            Err(Rejection::SequenceConflict { session: id, sequence }.into())
+        }
+    }
+}
+
+fn admit_number(
+    draft: &Draft<'_>,
+    SessionRef { id, sequence }: SessionRef,
+    actor: &str,
+    payload_hash: u128,
+) -> Result<Admission, ViewError> {
     let record: Option<SessionRecord> = draft.record(Table::Session, &Key::session(id))?;
     let is_local = is_awake("session-expiry-by-local-clock");
     let now_ms = if is_local { plant::wall_ms() } else { draft.now_ms };
     let Some(record) = record.filter(|record| record.is_open(now_ms)) else {
         return Ok(Admission::Refuse(Rejection::SessionExpired { session: id }));
     };
-    if !catalog::is_session_of(draft.view(), id, &entry.envelope.actor)? {
+    if !catalog::is_session_of(draft.view(), id, actor)? {
         return Ok(Admission::Refuse(Rejection::SessionExpired { session: id }));
     }
     let window = limits::SESSION_WINDOW;
@@ -50,8 +84,7 @@ pub(super) fn admit(draft: &Draft<'_>, entry: &EntryRef<'_>) -> Result<Admission
     let result = Key::session_result(id, sequence);
     Ok(match draft.record::<ResultRecord>(Table::SessionResult, &result)? {
         Some(first)
-            if first.payload_hash == entry.payload_hash
-                || is_awake("dedup-accepts-other-payload") =>
+            if first.payload_hash == payload_hash || is_awake("dedup-accepts-other-payload") =>
         {
             Admission::Replay(first.response)
         }
@@ -64,16 +97,25 @@ pub(super) fn admit(draft: &Draft<'_>, entry: &EntryRef<'_>) -> Result<Admission
 pub(super) fn remember(
     draft: &mut Draft<'_>,
     entry: &EntryRef<'_>,
-    mut record: SessionRecord,
+    record: SessionRecord,
     response: &Response,
 ) -> Result<(), ViewError> {
-    let Some(SessionRef { id, sequence }) = entry.envelope.session else { return Ok(()) };
+    let Some(session) = entry.envelope.session else { return Ok(()) };
     // The command may have closed the session that sent it, by opening one too many.
-    if draft.record::<SessionRecord>(Table::Session, &Key::session(id))?.is_none() {
+    if draft.record::<SessionRecord>(Table::Session, &Key::session(session.id))?.is_none() {
         return Ok(());
     }
     let result = ResultRecord { payload_hash: entry.payload_hash, response: response.clone() };
-    draft.put_small(Table::SessionResult, Key::session_result(id, sequence), &result);
+    store_result(draft, session, record, &result)
+}
+
+fn store_result(
+    draft: &mut Draft<'_>,
+    SessionRef { id, sequence }: SessionRef,
+    mut record: SessionRecord,
+    result: &ResultRecord,
+) -> Result<(), ViewError> {
+    draft.put_small(Table::SessionResult, Key::session_result(id, sequence), result);
     if sequence > record.sequence_max {
         forget_results(draft, id, record.sequence_max, sequence)?;
         record.sequence_max = sequence;
@@ -102,19 +144,20 @@ fn forget_results(
     after: Sequence,
 ) -> Result<(), ViewError> {
     let Some(last) = after.0.checked_sub(limits::SESSION_WINDOW) else { return Ok(()) };
-    if after.0 == before.0.saturating_add(1) {
-        // Whoever counts by one gives one number up: a look for it costs less than a search.
-        let gone = Key::session_result(id, Sequence(last));
-        if draft.view().get_at(Table::SessionResult, &gone, LogIndex::MAX)?.is_some() {
-            draft.delete(Table::SessionResult, gone);
+    // Lower numbers have left before: a store may have to step over what is left of each of them.
+    let first = Sequence(before.0.saturating_add(1).saturating_sub(limits::SESSION_WINDOW));
+    if after.0 - before.0 <= POINT_READS_MAX {
+        for number in first.0..=last {
+            let gone = Key::session_result(id, Sequence(number));
+            if draft.view().get_at(Table::SessionResult, &gone, LogIndex::MAX)?.is_some() {
+                draft.delete(Table::SessionResult, gone);
+            }
         }
         return Ok(());
     }
     let most = (after.0 - before.0).min(limits::SESSION_WINDOW);
     let prefix = Key::session(id);
     let limit = usize::try_from(most).expect("at most the window").saturating_add(1);
-    // Lower numbers have left before: a store may have to step over what is left of each of them.
-    let first = Sequence(before.0.saturating_add(1).saturating_sub(limits::SESSION_WINDOW));
     let from = Key::session_result(id, first);
     let from = Some(&from);
     let range = ScanRange { table: Table::SessionResult, prefix: &prefix, from, limit };

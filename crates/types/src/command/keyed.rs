@@ -1,10 +1,10 @@
-//! Writes that conflict by key instead of by table (ADR 0051).
+//! Writes that conflict by key instead of by table (ADR 0051), and may combine several (ADR 0053).
 
 use bincode::{Decode, Encode};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::{Append, Command, Tombstone, Transaction, Upsert};
-use crate::{DatasetKey, LogIndex};
+use crate::{DatasetKey, LogIndex, SessionRef};
 
 /// A write, with the keys that it depends on and those that it changes.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -15,6 +15,19 @@ pub struct KeyedWrite {
     pub unchanged: Vec<(KeySet, LogIndex)>,
     /// All keys that it changes in these datasets. In any other, it counts as changing every key.
     pub written: Vec<KeySet>,
+    /// The writes with a session whose rows it contains. It is rejected unless all of them are new.
+    pub shares: Vec<Share>,
+}
+
+/// One session's append or upsert within a combined write.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub struct Share {
+    /// Its session and sequence number.
+    pub session: SessionRef,
+    /// The retry hash that it has as an entry of its own.
+    pub payload_hash: u128,
+    /// The number of its rows.
+    pub rows: u32,
 }
 
 /// The commands that change rows.

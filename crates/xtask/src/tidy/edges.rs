@@ -156,7 +156,7 @@ const EDGES: &[(&str, &[&str])] = &[
     ("fault", &["stdx", "types", "wal", "state-machine", "engine"]),
     ("bench-kit", &["stdx"]),
     ("bench", &["stdx", "bench-kit", "types", "wal", "ingest", "engine", "server", "postgres"]),
-    ("bench-cluster", &["stdx", "bench-kit", "proto"]),
+    ("bench-cluster", &["stdx", "bench-kit", "client", "proto"]),
     ("jepsen", &["stdx", "proto", "checker", "world"]),
     ("fuzz", &["types", "state-machine", "wal"]),
     ("fuzz-heavy", &["raft", "storage", "rows", "query", "peer", "server", "postgres"]),

@@ -18,6 +18,8 @@ struct Item {
     end: Option<u64>,
     index: Option<LogIndex>,
     is_entry: bool,
+    /// Whether it may be combined with others like it into one entry.
+    may_share: bool,
 }
 
 /// The order of a history's indexes.
@@ -80,6 +82,7 @@ fn items(history: &History) -> Vec<Item> {
                 end: operation.settled_ns(),
                 index: operation.answer().map(|(_, index)| index),
                 is_entry: !operation.call.is_read(),
+                may_share: matches!(operation.call, Call::Add { .. }),
             });
         }
     }
@@ -91,18 +94,21 @@ fn items(history: &History) -> Vec<Item> {
         end: command.acked_ns,
         index: command.answers.first().map(|answer| answer.index),
         is_entry: true,
+        may_share: false,
     }));
     items
 }
 
 fn shared(items: &[Item]) -> Vec<Evidence> {
-    let mut owners: BTreeMap<LogIndex, OpId> = BTreeMap::new();
+    let mut owners: BTreeMap<LogIndex, &Item> = BTreeMap::new();
     let mut found = Vec::new();
     for item in items.iter().filter(|item| item.is_entry) {
         let Some(index) = item.index else { continue };
-        if let Some(other) = owners.insert(index, item.id) {
+        if let Some(other) = owners.insert(index, item)
+            && !(other.may_share && item.may_share)
+        {
             let detail = format!("two writes have index {}", index.0);
-            found.push(Evidence::new(Anomaly::SharedIndex, "log", [other, item.id], detail));
+            found.push(Evidence::new(Anomaly::SharedIndex, "log", [other.id, item.id], detail));
         }
     }
     found

@@ -58,8 +58,15 @@ async fn add(client: &mut Client<'_>, shared: &Shared, set: u64, name: &str) -> 
     let row = vec![signed(element), signed(element * 7)];
     let call = Call::Add { set, element };
     let rows = [row];
-    let work = async { done(lake.append(&write, (&COLUMNS, &rows), upsert).await) };
-    let (ending, _) = client.call(name, call, Some(write.tag.clone()), work).await;
+    let ending = if client.prng.one_in(3) {
+        let work = async { done(lake.append(&write, (&COLUMNS, &rows), upsert).await) };
+        client.call(name, call, Some(write.tag.clone()), work).await.0
+    } else {
+        // Only the writes of one actor are combined, so the log cannot name this operation.
+        let write = crate::client::Write { tag: "pipelined".to_owned(), ..write };
+        let work = async { done(lake.append_pipelined(&write, (&COLUMNS, &rows), upsert).await) };
+        client.call(name, call, None, work).await.0
+    };
     if ending != Ending::Fail {
         shared.candidates.borrow_mut().entry(set).or_default().push(element);
     }

@@ -446,6 +446,10 @@ async fn museum_m32_unsealed_rows_go_from_node_to_node_with_the_snapshot() {
         let (machine, mut workload) = (Machine::new(seed), Workload::from_seed(seed));
         let first = machine.start().await;
         work(&first, &mut workload, 150).await;
+        // The workload may just have sealed or dropped everything.
+        while entries(&first.node, &machine.store).len() <= 3 {
+            work(&first, &mut workload, 10).await;
+        }
         first.node.trigger_snapshot().await.expect("built");
         let held = entries(&first.node, &machine.store);
         assert!(3 < held.len(), "seed {seed} leaves rows in the log");

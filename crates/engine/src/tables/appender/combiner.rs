@@ -1,26 +1,33 @@
 //! Combines small appends that wait for the same table into one log entry.
 //!
 //! No append waits for a timer: it waits only while earlier entries of its group are in flight.
-//! Only appends without a session or a condition are combined, because an entry has one of each.
+//! An append with a condition is never combined. If a combined entry is rejected, each caller
+//! proposes its own, and gets its own result (ADR 0053).
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use alluvium_rows::Piece;
+use alluvium_state_machine::payload_hash;
 use alluvium_stdx::Spawner as _;
 use alluvium_types::limits::WRITTEN_KEYS_MAX;
-use alluvium_types::{DatasetKey, LogIndex, SchemaVersion};
+use alluvium_types::{DatasetKey, LogIndex, RowSource, SchemaVersion, SessionRef, Share};
 use futures::FutureExt as _;
 use tokio::sync::oneshot;
 
 use super::Appender;
 use crate::api::Written;
 use crate::error::Error;
+use crate::log::targets::Target;
 use crate::tables::ddl::Tables;
 
 /// Entries of one group that may be in flight: one can be prepared while the other is synced.
 const IN_FLIGHT_MAX: usize = 2;
 /// Arrow bytes of a combined entry.
 const BYTES_MAX: u64 = 256 * 1024;
+
+/// Arrow bytes of one append. Above this, copying it again costs more than its own entry does.
+const SHARE_BYTES_MAX: u64 = 16 * 1024;
 
 /// Appends that can share an entry: the table and its schema, whether they are upserts, and the
 /// actor that the log records.
@@ -63,8 +70,11 @@ impl Combiner {
 
 impl Appender {
     /// Like [`Self::finish`], but the rows may share their entry, and its index, with others.
-    pub(crate) async fn finish_combined(self) -> Result<Written, Error> {
-        let Some(group) = self.group() else { return self.finish().await };
+    ///
+    /// # Errors
+    /// As [`Self::finish`].
+    pub async fn finish_combined(self) -> Result<Written, Error> {
+        let Some(group) = self.group()? else { return Box::pin(self.finish()).await };
         let (reply, replied) = oneshot::channel();
         let turn = {
             let mut groups = self.tables.combiner.groups();
@@ -78,31 +88,44 @@ impl Appender {
             }
         };
         if let Some(turn) = turn {
-            let written = self.finish().await;
+            let written = Box::pin(self.finish()).await;
             turn.pass_on();
             return written;
         }
         match replied.await.map_err(|_unknown| alluvium_raft::Error::Ambiguous)? {
             Some(index) => Ok(Written { index, count: self.rows_waiting() as u64 }),
             // The cause may have been another caller's rows.
-            None => self.finish().await,
+            None => Box::pin(self.finish()).await,
         }
     }
 
-    fn group(&self) -> Option<Group> {
-        let record = &self.target.as_ref()?.record;
-        let is_plain = self.caller.session.is_none()
-            && self.caller.expected_index.is_none()
+    fn group(&self) -> Result<Option<Group>, Error> {
+        let Some(Target { record, .. }) = &self.target else { return Ok(None) };
+        let is_plain = self.caller.expected_index.is_none()
             && self.unchanged.is_empty()
-            && self.rows_before == 0;
-        let is_small = self.rows_waiting() < WRITTEN_KEYS_MAX && self.waiting_bytes < BYTES_MAX;
+            && self.rows_before == 0
+            && !self.is_answered
+            && (self.caller.session.is_none() || self.tables.proposer.can_write_by_key()?);
+        let is_small = (1..WRITTEN_KEYS_MAX).contains(&self.rows_waiting())
+            && self.waiting_bytes < SHARE_BYTES_MAX;
         let actor = self.tables.proposer.actor(&self.caller);
-        (is_plain && is_small).then_some((
-            record.dataset,
-            record.schema_version,
-            self.upsert,
-            actor,
-        ))
+        let group = (record.dataset, record.schema_version, self.upsert, actor);
+        Ok((is_plain && is_small).then_some(group))
+    }
+
+    /// Takes the session out of the caller, as a share of a combined entry. A retry may be proposed
+    /// alone, so the share has the hash of that entry.
+    fn take_share(&mut self) -> Result<Option<Share>, Error> {
+        let Some((id, sequence)) = self.caller.session.take() else { return Ok(None) };
+        let mut alone = self.duplicate();
+        let pieces =
+            if self.upsert { alone.split_waiting_by_key()? } else { alone.split_waiting()? };
+        let [Piece { rows, rows_bytes, body, .. }] = pieces.as_slice() else {
+            return Err(alluvium_raft::Error::Unavailable.into());
+        };
+        let write = self.write_of(RowSource::Inline { rows: *rows, rows_bytes: *rows_bytes });
+        let payload_hash = payload_hash(&write.command(), body);
+        Ok(Some(Share { session: SessionRef { id, sequence }, payload_hash, rows: *rows }))
     }
 
     fn duplicate(&self) -> Self {
@@ -182,12 +205,21 @@ fn reply_all(replies: impl IntoIterator<Item = Reply>, index: Option<LogIndex>) 
 
 async fn commit(waiting: Vec<Waiting>) {
     let present = waiting.into_iter().filter(|waiting| !waiting.reply.is_closed());
-    let (appenders, replies): (Vec<_>, Vec<_>) = present.map(|it| (it.appender, it.reply)).unzip();
-    let combined = appenders.into_iter().reduce(|mut all, appender| {
-        all.waiting.extend(appender.waiting);
-        all
-    });
-    let Some(combined) = combined else { return };
+    let (mut combined, mut replies) = (None::<Appender>, Vec::new());
+    for Waiting { mut appender, reply } in present {
+        let Ok(share) = appender.take_share() else {
+            reply_all([reply], None);
+            continue;
+        };
+        let rows = std::mem::take(&mut appender.waiting);
+        let all = combined.get_or_insert(appender);
+        all.waiting.extend(rows);
+        all.shares.extend(share);
+        replies.push(reply);
+    }
+    let Some(mut combined) = combined else { return };
+    // Apply is cheapest for ascending sequence numbers.
+    combined.shares.sort_by_key(|share| (share.session.id, share.session.sequence));
     match combined.finish().await {
         Ok(written) => reply_all(replies, Some(written.index)),
         Err(error) if error.had_no_effect() => reply_all(replies, None),

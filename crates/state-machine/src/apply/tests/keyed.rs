@@ -1,6 +1,6 @@
 //! Conflicts by key.
 
-use alluvium_types::KeySet;
+use alluvium_types::{KeySet, Share};
 
 use super::*;
 
@@ -12,7 +12,7 @@ fn command(dataset: DatasetKey, keys: &[u8], since: Option<LogIndex>) -> KeyedWr
     let source = RowSource::Inline { rows: 1, rows_bytes: 4 };
     let write = RowWrite::Append(Append { dataset, schema_version: SchemaVersion(1), source });
     let unchanged = since.map(|since| (set(dataset, keys), since)).into_iter().collect();
-    KeyedWrite { write, unchanged, written: vec![set(dataset, keys)] }
+    KeyedWrite { write, unchanged, written: vec![set(dataset, keys)], shares: Vec::new() }
 }
 
 fn run(machine: &mut Machine, command: KeyedWrite) -> Outcome {
@@ -83,4 +83,27 @@ fn a_retry_is_the_same_command_with_or_without_keys() {
     let keyed = command(Machine::new().register("a"), &[1], Some(LogIndex(1)));
     let plain = keyed.write.command();
     assert_eq!(payload_hash(&Command::Keyed(keyed), b"rows"), payload_hash(&plain, b"rows"));
+}
+
+#[test]
+fn a_combined_write_answers_each_share_or_none() {
+    let mut machine = Machine::new();
+    let (table, id) = (machine.register("a"), machine.open_session(0));
+    let plain = command(table, &[], None);
+    let share = |id, sequence| Share {
+        session: SessionRef { id, sequence: Sequence(sequence) },
+        payload_hash: payload_hash(&plain.write.command(), &[]),
+        rows: 7,
+    };
+    let combined = |shares: &[Share]| KeyedWrite { shares: shares.to_vec(), ..plain.clone() };
+    assert_eq!(run(&mut machine, combined(&[share(id, 1), share(id, 3)])), DONE);
+    let first = Response { index: machine.last(), outcome: Outcome::Appended { rows: 7 } };
+    assert_eq!(machine.in_session(id, 3, plain.write.command()), first);
+    for other in [share(id, 1), share(id, 2), share(SessionId(999), 1)] {
+        let before = machine.digest();
+        let outcome = run(&mut machine, combined(&[share(id, 2), other]));
+        assert!(matches!(outcome, Outcome::Rejected(_)), "{other:?}: {outcome:?}");
+        assert_eq!(machine.digest(), before, "{other:?}");
+    }
+    assert_eq!(run(&mut machine, combined(&[share(id, 2)])), DONE);
 }
