@@ -25,27 +25,37 @@ const CASES: [(&str, u64, u64, Option<f64>); 7] = [
 pub(super) fn run(harness: &Harness) -> Result<Section> {
     let (binary, rows) = (beside("alluvium")?, harness.plan.sql_rows);
     let seconds = harness.plan.millis.div_ceil(1_000);
-    let contest = |(script, nodes, clients, goal): (&str, u64, u64, Option<f64>)| {
+    let contender = |name, work, (script, nodes, clients): (&str, u64, u64), rows: u64| {
         let durability = if script == "select" { READS } else { SYNCED };
-        let contender = |name, work| {
-            let params = Params::new(work).with("script", script).path("binary", &binary);
-            let params = params.with("nodes", nodes).with("clients", clients).with("rows", rows);
-            Contender::python(name, durability, PEER, params.with("seconds", seconds))
-        };
+        let params = Params::new(work).with("script", script).path("binary", &binary);
+        let params = params.with("nodes", nodes).with("clients", clients).with("rows", rows);
+        Contender::python(name, durability, PEER, params.with("seconds", seconds))
+    };
+    let against_postgres = |(script, nodes, clients, goal): (&str, u64, u64, Option<f64>)| {
+        let contender = |name, work| contender(name, work, (script, nodes, clients), rows);
         let nodes = if nodes == 1 { "one node".to_owned() } else { format!("{nodes} nodes") };
         let plural = if clients == 1 { "" } else { "s" };
-        let case = Case {
+        Case {
             name: format!("{}, {nodes}, {clients} client{plural}", script.to_uppercase()),
             better: Better::Higher,
             contenders: vec![
                 contender("Alluvium", "alluvium"),
                 Contender { goal, ..contender("PostgreSQL", "postgres") },
             ],
-        };
-        match binary.exists() {
-            true => harness.contest(case),
-            false => Contested::unmeasured(case, Outcome::Absent("alluvium".to_owned())),
         }
+    };
+    let select = |name, rows| contender(name, "alluvium", ("select", 1, 1), rows);
+    let growth = Case {
+        name: "SELECT, ten times the rows, 1 client".to_owned(),
+        better: Better::Higher,
+        contenders: vec![
+            select("Alluvium", 10 * rows),
+            select("Alluvium, as above", rows).goal(0.67),
+        ],
+    };
+    let contest = |case| match binary.exists() {
+        true => harness.contest(case),
+        false => Contested::unmeasured(case, Outcome::Absent("alluvium".to_owned())),
     };
     Ok(Section {
         title: TITLE,
@@ -62,6 +72,6 @@ pub(super) fn run(harness: &Harness) -> Result<Section> {
         figure: "statements/s",
         extras: &[("failed", "failed")],
         details: &[],
-        cases: CASES.into_iter().map(contest).collect(),
+        cases: CASES.into_iter().map(against_postgres).chain([growth]).map(contest).collect(),
     })
 }

@@ -14,7 +14,7 @@ const QUERIES: [&str; 3] = [
 ];
 
 pub(super) fn run(harness: &Harness) -> Result<Section> {
-    let rows = harness.plan.sql_rows;
+    let rows = table_rows(harness);
     let mut cases = Vec::new();
     let without = fill(harness, 0, "no")?;
     for tombstones in [0, rows / 1_000, rows] {
@@ -33,7 +33,7 @@ pub(super) fn run(harness: &Harness) -> Result<Section> {
                 "sql_duckdb.py",
                 clean.clone().path("dir", &peer),
             )
-            .goal(0.83),
+            .goal(0.8),
             Contender::own("Alluvium, clean files", READS, ours("yes", clean)),
         ];
         if tombstones > 0 {
@@ -44,6 +44,10 @@ pub(super) fn run(harness: &Harness) -> Result<Section> {
         cases.push(harness.contest(Case { name, better: Better::Lower, contenders }));
     }
     Ok(section(cases))
+}
+
+fn table_rows(harness: &Harness) -> u64 {
+    3 * harness.plan.sql_rows
 }
 
 fn section(cases: Vec<crate::contest::Contested>) -> Section {
@@ -72,7 +76,7 @@ fn fill(harness: &Harness, tombstones: u64, clean: &str) -> Result<Params> {
         Params::new(work)
             .path("dir", &directory)
             .path("sample", &harness.root.join(SAMPLE))
-            .with("rows", harness.plan.sql_rows)
+            .with("rows", table_rows(harness))
             .with("tombstones", tombstones)
             .with("clean", clean)
     };

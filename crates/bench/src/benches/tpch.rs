@@ -63,7 +63,7 @@ fn case(scale: &str, params: &impl Fn(&str) -> Params) -> Case {
         contenders: vec![
             Contender::own("Alluvium", READS, ask("alluvium")),
             Contender::python("DuckDB", READS, PEER, params("tpch-ask")).goal(0.83),
-            Contender::own("limit: plain DataFusion", READS, ask("datafusion")).goal(0.9),
+            Contender::own("limit: plain DataFusion", READS, ask("datafusion")).goal(1.0),
         ],
     }
 }
