@@ -24,7 +24,7 @@ use super::parts::LiveFile;
 use super::{ENTRY_BYTES, FileKey, Found, INDEX_CACHE_BYTES, Lookup, Miss, lock};
 use crate::cache::footers::FOOTER_HINT_BYTES;
 
-/// What a key index takes for each row beside its key.
+/// What a key index takes for each row beside its key, at most.
 const INDEX_ROW_BYTES: usize = 13;
 
 /// A file that a lookup reads.
@@ -64,7 +64,7 @@ impl Lookup<'_> {
         let open = OpenFile { lookup: self, file, key: id, layout };
         for (group, rows) in spans {
             let index = open.key_index(group, rows.clone()).await?;
-            for row in index.rows_of(key).map(|row| rows.start + row) {
+            for row in index.rows_of(key).into_iter().map(|row| rows.start + row) {
                 if deleted_at <= file.visible_after
                     || deleted_at <= open.written_at(group, row).await?
                 {

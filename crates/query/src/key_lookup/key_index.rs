@@ -9,43 +9,106 @@ use super::{ENTRY_BYTES, Miss};
 
 const ROW_BITS: u64 = u32::MAX as u64;
 
+/// A page of ascending integers takes two or three bytes a row.
 pub(super) struct KeyIndex {
-    /// The encoded keys in row order, and where each begins and the last one ends.
-    keys: Vec<u8>,
+    /// What all encoded keys begin with.
+    prefix: Vec<u8>,
+    /// The rest of each key, in row order.
+    suffixes: Vec<u8>,
+    /// Where each suffix begins and the last one ends. Empty if all have `width` bytes.
     offsets: Vec<u32>,
-    /// Sorted. The high half is of the key's hash, and the low half is its row.
-    rows: Vec<u64>,
+    width: usize,
+    rows: usize,
+    /// Sorted: the high half is of the suffix's hash, and the low half is its row. Empty if the
+    /// keys ascend.
+    by_hash: Vec<u64>,
 }
 
 impl KeyIndex {
     pub(super) fn new(encoder: &KeyEncoder, batch: &RecordBatch) -> Result<Self, Miss> {
-        let (mut keys, mut offsets) = (Vec::new(), Vec::with_capacity(batch.num_rows() + 1));
-        let mut rows = Vec::with_capacity(batch.num_rows());
-        offsets.push(0);
-        encoder.encode_rows(batch, |row, key| {
-            keys.extend_from_slice(key);
-            offsets.push(u32::try_from(keys.len()).unwrap_or(u32::MAX));
-            rows.push((xxh3_64(key) & !ROW_BITS) | row as u64);
+        let (mut bytes, mut ends) = (Vec::new(), vec![0]);
+        encoder.encode_rows(batch, |_, key| {
+            bytes.extend_from_slice(key);
+            ends.push(bytes.len());
             Ok(())
         })?;
-        u32::try_from(keys.len())?;
-        keys.shrink_to_fit();
-        rows.sort();
-        Ok(Self { keys, offsets, rows })
+        let keys: Vec<&[u8]> = ends.windows(2).map(|pair| &bytes[pair[0]..pair[1]]).collect();
+        Self::of_keys(&keys)
+    }
+
+    fn of_keys(keys: &[&[u8]]) -> Result<Self, Miss> {
+        let first = keys.first().copied().unwrap_or_default();
+        let prefix = keys.iter().fold(first, |prefix, key| {
+            &prefix[..prefix.iter().zip(*key).take_while(|(a, b)| a == b).count()]
+        });
+        let has_width = keys.iter().all(|key| key.len() == first.len());
+        let is_sorted = keys.is_sorted();
+        let (mut suffixes, mut by_hash) = (Vec::new(), Vec::new());
+        let mut offsets = if has_width { Vec::new() } else { vec![0] };
+        for (row, key) in (0..).zip(keys) {
+            let suffix = &key[prefix.len()..];
+            suffixes.extend_from_slice(suffix);
+            if !has_width {
+                offsets.push(u32::try_from(suffixes.len())?);
+            }
+            if !is_sorted {
+                by_hash.push((xxh3_64(suffix) & !ROW_BITS) | row);
+            }
+        }
+        suffixes.shrink_to_fit();
+        offsets.shrink_to_fit();
+        by_hash.shrink_to_fit();
+        by_hash.sort_unstable();
+        let (width, rows) = (first.len() - prefix.len(), keys.len());
+        Ok(Self { prefix: prefix.to_vec(), suffixes, offsets, width, rows, by_hash })
     }
 
     pub(super) fn bytes(&self) -> usize {
-        ENTRY_BYTES + self.keys.len() + size_of_val(&*self.offsets) + size_of_val(&*self.rows)
+        let keys = self.prefix.len() + self.suffixes.len();
+        ENTRY_BYTES + keys + size_of_val(&*self.offsets) + size_of_val(&*self.by_hash)
+    }
+
+    fn suffix(&self, row: usize) -> &[u8] {
+        match self.offsets.is_empty() {
+            true => &self.suffixes[row * self.width..][..self.width],
+            false => &self.suffixes[self.offsets[row] as usize..self.offsets[row + 1] as usize],
+        }
     }
 
     /// Returns the rows that have a key, ascending.
-    pub(super) fn rows_of(&self, key: &[u8]) -> impl Iterator<Item = usize> {
-        let hash = xxh3_64(key) & !ROW_BITS;
-        let from = self.rows.partition_point(|entry| *entry < hash);
-        let same_hash = self.rows[from..].iter().take_while(move |it| **it & !ROW_BITS == hash);
-        let rows = same_hash.map(|entry| (entry & ROW_BITS) as usize);
-        rows.filter(move |row| {
-            self.keys[self.offsets[*row] as usize..self.offsets[row + 1] as usize] == *key
-        })
+    pub(super) fn rows_of(&self, key: &[u8]) -> Vec<usize> {
+        let Some(suffix) = key.strip_prefix(self.prefix.as_slice()) else { return Vec::new() };
+        let has_key = |row: &usize| self.suffix(*row) == suffix;
+        if self.by_hash.is_empty() {
+            let (mut low, mut high) = (0, self.rows);
+            while low < high {
+                let middle = low.midpoint(high);
+                if self.suffix(middle) < suffix { low = middle + 1 } else { high = middle }
+            }
+            return (low..self.rows).take_while(has_key).collect();
+        }
+        let hash = xxh3_64(suffix) & !ROW_BITS;
+        let from = self.by_hash.partition_point(|entry| *entry < hash);
+        let same_hash = self.by_hash[from..].iter().take_while(|it| **it & !ROW_BITS == hash);
+        same_hash.map(|entry| (entry & ROW_BITS) as usize).filter(has_key).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_layout_finds_the_rows_that_a_search_of_all_finds() {
+        for keys in ["ka ka", "ka kb kb kc", "kc ka kb ka", "k ka kaa kb", "kb k kaa k", "a", "a b"]
+        {
+            let keys: Vec<&[u8]> = keys.split(' ').map(str::as_bytes).collect();
+            let Ok(index) = KeyIndex::of_keys(&keys) else { panic!("{keys:?}") };
+            for key in ["", "a", "b", "k", "ka", "kaa", "kb", "kc", "kd"].map(str::as_bytes) {
+                let expected: Vec<usize> =
+                    (0..keys.len()).filter(|row| keys[*row] == key).collect();
+                assert_eq!(index.rows_of(key), expected, "{key:?} in {keys:?}");
+            }
+        }
     }
 }

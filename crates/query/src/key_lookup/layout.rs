@@ -13,6 +13,9 @@ use super::{Bounds, ENTRY_BYTES, Miss, encode_column};
 /// A column is decoded and cached in chunks of about this size, and of at most one page's rows.
 const CHUNK_BYTES: usize = 256 * 1024;
 const CHUNK_ROWS_MAX: usize = 4_096;
+/// Pages of one row group that may have the same key. With more, the group gets one index. A
+/// parallel load writes sorted batches in any order, so its pages overlap a little.
+const OVERLAP_MAX: usize = 8;
 
 pub(super) struct Layout {
     pub(super) footer: ArrowReaderMetadata,
@@ -27,18 +30,40 @@ pub(super) struct Group {
     pub(super) chunk_rows: Vec<usize>,
     /// Of the key columns, decoded.
     pub(super) key_row_bytes: usize,
-    /// Ranges of rows with ascending bounds: the pages if they are sorted, else the whole group.
     /// `None` without statistics.
-    spans: Option<Vec<(Bounds, Range<usize>)>>,
+    spans: Option<Spans>,
+}
+
+/// The bounds of a row group's keys.
+struct Spans {
+    all: Bounds,
+    /// Of each page. Empty if too many of them overlap.
+    pages: Vec<(Bounds, Range<usize>)>,
 }
 
 impl Group {
     /// Returns the ranges of rows that may have a key.
     pub(super) fn candidates(&self, key: &[u8]) -> impl Iterator<Item = Range<usize>> {
-        let spans = self.spans.as_deref().unwrap_or_default();
-        let spans = &spans[spans.partition_point(|(bounds, _)| bounds.is_below(key))..];
-        let spans = spans.iter().take_while(move |(bounds, _)| *bounds.min <= *key);
-        spans.map(|(_, rows)| rows.clone()).chain(self.spans.is_none().then_some(0..self.rows))
+        let (pages, is_whole) = match &self.spans {
+            Some(spans) if spans.all.may_have(key) => (&spans.pages[..], spans.pages.is_empty()),
+            spans => (&[][..], spans.is_none()),
+        };
+        let pages = pages.iter().filter(move |(bounds, _)| bounds.may_have(key));
+        pages.map(|(_, rows)| rows.clone()).chain(is_whole.then_some(0..self.rows))
+    }
+}
+
+impl Spans {
+    fn of(mut pages: Vec<(Bounds, Range<usize>)>) -> Option<Self> {
+        let (mut mins, mut maxes): (Vec<_>, Vec<_>) =
+            pages.iter().map(|(it, _)| (&it.min, &it.max)).unzip();
+        mins.sort();
+        maxes.sort();
+        let all = Bounds { min: (*mins.first()?).clone(), max: (*maxes.last()?).clone() };
+        if maxes.iter().zip(mins.iter().skip(OVERLAP_MAX)).any(|(max, later)| later <= max) {
+            pages = Vec::new();
+        }
+        Some(Self { all, pages })
     }
 }
 
@@ -65,7 +90,7 @@ impl Layout {
     }
 
     pub(super) fn bytes(&self) -> usize {
-        let spans = self.groups.iter().flat_map(|group| group.spans.iter().flatten());
+        let spans = self.groups.iter().flat_map(|group| &group.spans).flat_map(|it| &it.pages);
         let spans: usize = spans.map(|(it, _)| 96 + it.min.len() + it.max.len()).sum();
         ENTRY_BYTES + self.footer.metadata().memory_size() + spans
     }
@@ -92,12 +117,7 @@ fn row_bytes(group: &RowGroupMetaData, schema: &Schema) -> Result<Vec<usize>, Mi
     bytes.into_iter().enumerate().map(per_row).collect()
 }
 
-fn spans(
-    footer: &ArrowReaderMetadata,
-    group: usize,
-    rows: usize,
-    field: &Field,
-) -> Option<Vec<(Bounds, Range<usize>)>> {
+fn spans(footer: &ArrowReaderMetadata, group: usize, rows: usize, field: &Field) -> Option<Spans> {
     let (columns, offsets) = (footer.metadata().column_index()?, footer.metadata().offset_index()?);
     let pages =
         StatisticsConverter::try_new(&field.name, footer.schema(), footer.parquet_schema()).ok()?;
@@ -108,13 +128,32 @@ fn spans(
     if mins.len() != locations.len() {
         return None;
     }
-    // Where pages share a bound, many of them could have one key.
-    if maxes.iter().zip(mins.iter().skip(1)).any(|(max, next)| next <= max) {
-        let bounds = Bounds { min: mins.into_iter().min()?, max: maxes.into_iter().max()? };
-        return Some(vec![(bounds, 0..rows)]);
-    }
     let starts = locations.iter().map(|page| usize::try_from(page.first_row_index).ok());
     let starts: Vec<usize> = starts.chain([Some(rows)]).collect::<Option<_>>()?;
     let bounds = mins.into_iter().zip(maxes).map(|(min, max)| Bounds { min, max });
-    Some(bounds.zip(starts.windows(2).map(|pair| pair[0]..pair[1])).collect())
+    Spans::of(bounds.zip(starts.windows(2).map(|pair| pair[0]..pair[1])).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn candidates(pages: &[(u8, u8)], key: u8) -> Vec<(usize, usize)> {
+        let page = |(row, (min, max)): (usize, &(u8, u8))| {
+            (Bounds { min: vec![*min], max: vec![*max] }, row..row + 1)
+        };
+        let spans = Spans::of(pages.iter().enumerate().map(page).collect());
+        let group = Group { rows: pages.len(), chunk_rows: Vec::new(), key_row_bytes: 1, spans };
+        group.candidates(&[key]).map(|rows| (rows.start, rows.end)).collect()
+    }
+
+    #[test]
+    fn pages_are_selected_in_any_order_unless_many_overlap() {
+        let shuffled = [(20, 29), (0, 9), (30, 49), (10, 39)];
+        assert_eq!(candidates(&shuffled, 5), [(1, 2)]);
+        assert_eq!(candidates(&shuffled, 29), [(0, 1), (3, 4)]);
+        assert_eq!(candidates(&shuffled, 50), []);
+        assert_eq!(candidates(&[(0, 9); OVERLAP_MAX + 1], 5), [(0, OVERLAP_MAX + 1)]);
+        assert_eq!(candidates(&[(0, 9); OVERLAP_MAX + 1], 10), []);
+    }
 }
