@@ -102,7 +102,7 @@ class ServedTable:
         require(sealed == ROWS, f"a seal or compaction left {sealed} rows in files, not {ROWS}")
 
     def check_fetch(self, key: int) -> None:
-        self.check_plan(BTREE, FETCH, key)
+        self.check_plan("KeyLookupExec", FETCH, key)
 
     def segments(self) -> int:
         return int(self.rows(f"SELECT segments FROM system.indexes WHERE name = '{INDEX}'")[0][0])

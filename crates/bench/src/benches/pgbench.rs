@@ -32,6 +32,8 @@ pub(super) fn run(harness: &Harness) -> Result<Section> {
         Contender::python(name, durability, PEER, params.with("seconds", seconds))
     };
     let against_postgres = |(script, nodes, clients, goal): (&str, u64, u64, Option<f64>)| {
+        // pgbench counts the time to connect, which could use up the second of a smoke test.
+        let clients = if harness.plan.quick { clients.min(2) } else { clients };
         let contender = |name, work| contender(name, work, (script, nodes, clients), rows);
         let nodes = if nodes == 1 { "one node".to_owned() } else { format!("{nodes} nodes") };
         let plural = if clients == 1 { "" } else { "s" };

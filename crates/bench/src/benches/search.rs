@@ -159,7 +159,8 @@ fn note(plan: &Plan, threads: usize) -> String {
          - **Unsealed and deleted.** After the build, 10% of the rows are deleted and 1% more are \
          appended, with automatic seals and compactions off. pylance gets the same changes and \
          does not update its index.\n\
-         - **Fetch.** One row with its vector, through a btree on ids that are in random order.\n\
+         - **Fetch.** One row with its vector, by ids that are in random order: a key lookup \
+         in Alluvium, and a btree in Lance.\n\
          - **Build.** The Lance files exist beforehand. Alluvium's time runs from `CREATE INDEX` \
          until `system.indexes`, polled every 100 ms, shows all rows as indexed.\n\
          - **Memory.** The peak resident size of a new process that only builds, or only serves \

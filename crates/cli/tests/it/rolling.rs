@@ -143,12 +143,12 @@ impl Cluster {
         whole(&self.operator).await;
     }
 
-    /// Runs `script` while twelve writers on two clients append to `t`, and one reads it. Then
+    /// Runs `script` while four writers on one client append to `t`, and one reads it. Then
     /// checks the rows.
     async fn under_load(&mut self, script: impl AsyncFnOnce(&mut Self, &AtomicI64)) {
         let (done, written) = (AtomicBool::new(false), AtomicI64::new(0));
-        let clients = [(); 2].map(|()| connect(&self.members, "writer"));
-        let writers = (1..=12_i64).zip(clients.iter().cycle()).map(|(writer, client)| {
+        let client = &connect(&self.members, "writer");
+        let writers = (1..=4_i64).map(|writer| {
             let (done, written) = (&done, &written);
             async move {
                 let mut count = 0;

@@ -233,7 +233,8 @@ fn exercise(dev: &Dev, prng: &mut Prng) {
     for server in servers {
         await_coverage(&on(server));
         compare(&on(server), prng);
-        let shown = on(server)(&["sql", "EXPLAIN SELECT id FROM docs WHERE id = 5"]).to_string();
+        let shown = on(server)(&["sql", "EXPLAIN SELECT id FROM docs WHERE id BETWEEN 5 AND 7"])
+            .to_string();
         assert!(shown.contains("index=docs_id_idx"), "{shown}");
     }
 }
