@@ -19,11 +19,12 @@ use crate::snapshot::uncommitted::Pending;
 use crate::statement::delete_keys::{self, ResolvedKeys};
 
 impl QueryEngine {
-    /// Returns the distinct keys of the visible rows for which `predicate` is true. It is among the running queries, as one of `user`.
+    /// Returns the distinct keys of the visible rows for which `predicate` is true. It
+    /// is listed as a running query of `user`.
     ///
     /// # Errors
-    /// [`Error::Predicate`] for one that replicas could answer differently, [`Error::KeyNotUnique`] when
-    /// hiding the keys would hide rows that do not match, and whatever reading rows can end in.
+    /// [`Error::Predicate`] for a nondeterministic predicate, [`Error::KeyNotUnique`] when
+    /// deleting the keys would delete rows that do not match, and any error of a scan.
     pub async fn resolve_predicate(
         &self,
         dataset: &DatasetRecord,
@@ -49,7 +50,7 @@ impl QueryEngine {
         let default = Duration::from_millis(self.config.default_timeout_ms);
         let mut limits = Limits::new(default, request.cancel.cancelled());
         let memory_bytes = self.streaming.memory_of(&request);
-        // Nothing but the dataset's own columns can be named.
+        // The predicate can name only the table's own columns.
         let scope = Arc::new(self.scope(at, pending, (Rights::default(), None)));
         let shown = format!("DELETE FROM {} WHERE {predicate}", dataset.name);
         let mut listed = self.list(&shown, &request, &scope);
