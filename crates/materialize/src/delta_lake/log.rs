@@ -120,6 +120,18 @@ impl<'a> Log<'a> {
         if follows { self.ensure_checkpoint().await } else { Ok(()) }
     }
 
+    /// Returns whether the newest version has a checkpoint that contradicts its commit.
+    pub(super) async fn has_wrong_checkpoint(&self) -> Result<bool, Error> {
+        let Some((version, snapshot)) = self.newest().zip(self.intact()) else { return Ok(false) };
+        if snapshot.log_index.is_some() {
+            // Contiguous versions were never overwritten.
+            return Ok(false);
+        }
+        let found = self.bucket.get(self.name.checkpoint(version).path()).await?;
+        let Some(found) = found else { return Ok(false) };
+        Ok(super::verify::checkpoint_problem(snapshot, found)? == Some(super::verify::DIFFERS))
+    }
+
     /// Writes the checkpoint of the newest version if it is missing.
     pub(super) async fn ensure_checkpoint(&self) -> Result<(), Error> {
         let Some((version, snapshot)) = self.newest().zip(self.intact()) else { return Ok(()) };

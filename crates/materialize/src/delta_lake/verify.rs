@@ -75,6 +75,23 @@ pub async fn verify_delta_lake(
     Ok(Vec::new())
 }
 
+/// The problem of a checkpoint that can be read, but is not that of its commit.
+pub(super) const DIFFERS: &str = "differs from the version's commit";
+
+/// Returns what is wrong with the checkpoint of a version, if anything.
+pub(super) fn checkpoint_problem(
+    snapshot: &Snapshot,
+    found: Bytes,
+) -> Result<Option<&'static str>, Error> {
+    // Rows are compared, because another release of Parquet may encode them differently.
+    let expected = json_lines(&[actions::checkpoint(&snapshot.actions())?]);
+    Ok(match read_file(found, &Projection::All).ok().as_deref().and_then(json_lines) {
+        None => Some("is corrupt"),
+        found if found != expected => Some(DIFFERS),
+        Some(_) => None,
+    })
+}
+
 /// The check of one version.
 struct Check<'a> {
     context: &'a FileContext,
@@ -135,12 +152,8 @@ impl Check<'_> {
             }
             return Ok(());
         };
-        // Rows are compared, because another release of Parquet may encode them differently.
-        let expected = json_lines(&[actions::checkpoint(&snapshot.actions())?]);
-        match read_file(found, &Projection::All).ok().as_deref().and_then(json_lines) {
-            None => self.report(&key, "is corrupt"),
-            found if found != expected => self.report(&key, "differs from the version's commit"),
-            Some(_) => {}
+        if let Some(problem) = checkpoint_problem(snapshot, found)? {
+            self.report(&key, problem);
         }
         Ok(())
     }

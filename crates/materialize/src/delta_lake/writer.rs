@@ -98,6 +98,8 @@ impl DeltaLakeWriter {
         }
         let known = versions.into_iter().chain(self.published).collect();
         let mut log = Log::read(context, self.format, known, applied()).await?;
+        // The first release overwrote a version's checkpoint and then its commit, and could stop between.
+        self.needs_repair |= self.published.is_none() && log.has_wrong_checkpoint().await?;
         log.is_intact &= !self.needs_repair;
         let Some(index) = self.publish(context, &mut log, &cut, &schema).await? else {
             return Ok(DeltaLakeTable::NeedsSeal);

@@ -173,3 +173,14 @@ fn a_late_version_is_reported_only_once_its_data_files_are_deleted() {
     let found = findings(&lake, writer.published());
     assert_eq!(found.into_iter().map(|found| found.problem).collect::<Vec<_>>(), [problem]);
 }
+
+#[test]
+fn a_new_writer_replaces_a_version_whose_overwrite_by_the_first_release_was_interrupted() {
+    let (mut lake, earlier) = table(INDEXES);
+    inject(&lake, Fault::Revert(Object::Checkpoint));
+    let version = publish(&mut lake, &mut DeltaLakeWriter::new(INDEXES));
+    assert!(earlier.published() < Some(version));
+    assert_eq!(findings(&lake, Some(version)), []);
+    assert_eq!(read(&lake, version), lake.expected(lake.last()));
+    assert_eq!(publish(&mut lake, &mut DeltaLakeWriter::new(INDEXES)), version);
+}
