@@ -311,9 +311,13 @@ fn describes(add: &Value, expected: &Value) -> bool {
     ["size", "stats", "partitionValues"].iter().all(|field| add[field] == expected[field])
 }
 
-fn json_lines(batches: &[RecordBatch]) -> Option<Vec<u8>> {
+/// Returns the rows as JSON, sorted: the first release listed files in another order.
+fn json_lines(batches: &[RecordBatch]) -> Option<Vec<String>> {
     let mut writer = LineDelimitedWriter::new(Vec::new());
     batches.iter().try_for_each(|batch| writer.write(batch)).ok()?;
     writer.finish().ok()?;
-    Some(writer.into_inner())
+    let text = String::from_utf8(writer.into_inner()).ok()?;
+    let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
+    lines.sort();
+    Some(lines)
 }

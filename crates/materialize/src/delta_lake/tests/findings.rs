@@ -184,3 +184,17 @@ fn a_new_writer_replaces_a_version_whose_overwrite_by_the_first_release_was_inte
     assert_eq!(read(&lake, version), lake.expected(lake.last()));
     assert_eq!(publish(&mut lake, &mut DeltaLakeWriter::new(INDEXES)), version);
 }
+
+#[test]
+fn a_checkpoint_may_list_its_files_in_any_order() {
+    let (lake, writer) = table(INDEXES);
+    let version = writer.published().expect("published");
+    let commit = get(&lake, &key_of(&lake, Object::Commit, version));
+    let mut reversed = snapshot::Snapshot::parse(&commit).expect("parses").actions();
+    reversed[2..].reverse();
+    let reversed = file(&actions::checkpoint(&reversed).expect("converts")).expect("encodes");
+    let key = key_of(&lake, Object::Checkpoint, version);
+    assert_ne!(get(&lake, &key), reversed);
+    block_on(lake.bucket.put_outside(&key, reversed)).expect("puts");
+    assert_eq!(findings(&lake, Some(version)), []);
+}
