@@ -65,7 +65,7 @@ async fn blame(context: &FileContext, inputs: &[(FileRecord, Attested)], error: 
     error
 }
 
-/// What hides rows of a keyed dataset; none for a keyless one.
+/// The tombstones that a compaction folds.
 struct TombstoneFilter {
     keys: KeyEncoder,
     index: TombstoneIndex,
@@ -82,6 +82,9 @@ fn tombstones(
     }
     let mut blocks = catalog::tombstones(context.view.as_ref(), context.key(), at)?;
     blocks.retain(|(index, _)| *index <= cutoff);
+    if blocks.is_empty() {
+        return Ok(None);
+    }
     let index = TombstoneIndex::from_blocks(&blocks);
     Ok(Some(TombstoneFilter { keys: KeyEncoder::new(schema)?, index }))
 }
@@ -134,8 +137,18 @@ impl<'a> Rewrite<'a> {
         let mut read = Sums { rows: 0, hash_sum: if is_adapted { 0 } else { expected.hash_sum } };
         let unreadable = |source| parquet(record, source);
         for group in alluvium_parquet::row_groups(&bytes).map_err(unreadable)? {
+            let can_copy = !is_adapted && self.output.can_copy(&group);
+            if can_copy && self.tombstones.is_none() {
+                if is_stopping() {
+                    return Err(Error::Stopped);
+                }
+                read.rows += group.rows();
+                self.output.copy(&group)?;
+                yield_now().await;
+                continue;
+            }
             // Its rows so far, while it may still be copied as it is.
-            let mut unchanged = (!is_adapted && self.output.can_copy(&group)).then(Vec::new);
+            let mut unchanged = can_copy.then(Vec::new);
             for batch in group.open().map_err(unreadable)? {
                 if is_stopping() {
                     return Err(Error::Stopped);
@@ -152,8 +165,8 @@ impl<'a> Rewrite<'a> {
                     yield_now().await;
                 }
             }
-            if let Some(rows) = unchanged {
-                self.output.copy(&group, &rows)?;
+            if unchanged.is_some() {
+                self.output.copy(&group)?;
             }
         }
         if read != expected {

@@ -15,8 +15,7 @@ use alluvium_stdx::plant::is_awake;
 use alluvium_storage::VerifiedFile;
 use alluvium_types::limits::{FILE_BYTES_MAX, HEADER_BYTES_MAX};
 use alluvium_types::{Attested, ColumnStats, LogIndex, Schema, StatValue, codec};
-use arrow::array::{AsArray, RecordBatch};
-use arrow::datatypes::UInt64Type;
+use arrow::array::RecordBatch;
 use bytes::Bytes;
 use object_store::path::Path;
 
@@ -32,8 +31,6 @@ pub(crate) struct Output<'a> {
     schema: &'a Schema,
     writer: Box<ParquetTableWriter>,
     rows: u64,
-    /// The lowest and highest index of a row so far.
-    indexes: Option<(u64, u64)>,
 }
 
 impl<'a> Output<'a> {
@@ -45,11 +42,11 @@ impl<'a> Output<'a> {
         let recipe = parquet_recipe(&context.dataset.options.recipe);
         let writer = ParquetTableWriter::new(&with_index(&to_arrow(schema)), &recipe);
         let writer = Box::new(writer.map_err(|source| parquet(plan, source))?);
-        Ok(Self { plan, schema, writer, rows: 0, indexes: None })
+        Ok(Self { plan, schema, writer, rows: 0 })
     }
 
     pub(crate) fn write(&mut self, rows: &RecordBatch) -> Result<(), Error> {
-        self.count(rows);
+        self.rows += rows.num_rows() as u64;
         self.writer.write(rows).map_err(|source| parquet(self.plan, source))
     }
 
@@ -57,19 +54,10 @@ impl<'a> Output<'a> {
         self.writer.can_copy(group)
     }
 
-    /// Adds a row group without encoding its rows again.
-    pub(crate) fn copy(&mut self, group: &RowGroup, rows: &[RecordBatch]) -> Result<(), Error> {
-        rows.iter().for_each(|batch| self.count(batch));
-        self.writer.copy(group, rows).map_err(|source| parquet(self.plan, source))
-    }
-
-    fn count(&mut self, rows: &RecordBatch) {
-        self.rows += rows.num_rows() as u64;
-        let index = rows.column_by_name(INDEX_COLUMN).expect("rows carry their index");
-        for &index in index.as_primitive::<UInt64Type>().values() {
-            let (low, high) = self.indexes.unwrap_or((index, index));
-            self.indexes = Some((low.min(index), high.max(index)));
-        }
+    /// Adds a row group without decoding it.
+    pub(crate) fn copy(&mut self, group: &RowGroup) -> Result<(), Error> {
+        self.rows += group.rows();
+        self.writer.copy(group).map_err(|source| parquet(self.plan, source))
     }
 
     /// Returns how many rows went in.
@@ -85,7 +73,7 @@ impl<'a> Output<'a> {
         rows_hidden: u64,
         compare: impl FnOnce(Sums) -> Result<(), Error>,
     ) -> Result<Attested, Error> {
-        let Self { plan, schema, writer, rows: written, indexes } = self;
+        let Self { plan, schema, writer, rows: written } = self;
         let WrittenFile { bytes, rows, stats } =
             writer.finish().map_err(|source| parquet(plan, source))?;
         assert!(rows == written, "INV-F1: {rows} rows written of {written}");
@@ -94,15 +82,19 @@ impl<'a> Output<'a> {
         let key = context.object(plan.file, plan.generation);
         let unverified = is_awake("attest-before-upload").then(|| bytes.clone());
         let put = context.bucket.put_new(&key, bytes).await;
-        let found = match unverified {
-            Some(bytes) => sums_of(plan, bytes, rows)?,
+        let stored = match unverified {
+            Some(bytes) => bytes,
             None => {
                 put?;
-                read_back(context, plan, &digest, rows).await?
+                read_checked(context, plan, &digest).await?
             }
         };
+        let (found, stats) = match stats.is_empty() {
+            true => sums_and_stats_of(plan, &stored, rows)?,
+            false => (sums_of(plan, stored, rows)?, stats),
+        };
         compare(found)?;
-        let (first, last) = indexes.expect("a file that is published has rows");
+        let (first, last) = index_range(&stats).expect("a file that is published has rows");
         let mut attested = Attested {
             digest: log_digest(digest),
             rows,
@@ -153,13 +145,41 @@ pub(crate) async fn read_back(
     digest: &alluvium_storage::FileDigest,
     rows: u64,
 ) -> Result<Sums, Error> {
+    sums_of(plan, read_checked(context, plan, digest).await?, rows)
+}
+
+/// Reads a file from its bucket, and compares the hash of the whole file too.
+async fn read_checked(
+    context: &FileContext,
+    plan: &FileRecord,
+    digest: &alluvium_storage::FileDigest,
+) -> Result<Bytes, Error> {
     let bytes = read_whole(context, plan, digest.clone()).await?;
     if alluvium_storage::FileDigest::of(&bytes) != *digest {
         let key = context.object(plan.file, plan.generation).to_string();
         let bucket = context.bucket.name().to_owned();
         return Err(alluvium_storage::Error::FileHash { bucket, key }.into());
     }
-    sums_of(plan, bytes, rows)
+    Ok(bytes)
+}
+
+/// Returns the lowest and highest log index of a file's rows.
+fn index_range(stats: &[WrittenStats]) -> Option<(u64, u64)> {
+    let index = stats.iter().find(|column| column.name == INDEX_COLUMN)?;
+    match (&index.min, &index.max) {
+        (Some(WrittenValue::U64(first)), Some(WrittenValue::U64(last))) => Some((*first, *last)),
+        _ => None,
+    }
+}
+
+fn sums_and_stats_of(
+    plan: &FileRecord,
+    bytes: &Bytes,
+    rows: u64,
+) -> Result<(Sums, Vec<WrittenStats>), Error> {
+    let verified = alluvium_parquet::verify_with_stats(bytes, rows);
+    let (verified, stats) = verified.map_err(|source| parquet(plan, source))?;
+    Ok((Sums { rows: verified.rows, hash_sum: verified.hash_sum }, stats))
 }
 
 /// Decodes every row of a file.

@@ -30,7 +30,7 @@ mod vector;
 pub mod writer;
 
 pub use error::{Error, Result};
-pub use reader::{Projection, Verified, open, read_file, verify};
+pub use reader::{Projection, Verified, open, read_file, verify, verify_with_stats};
 pub use recipe::{Codec, Recipe};
 pub use row_group::{RowGroup, row_groups};
 pub use rowhash::{row_hash_sum, row_hashes};

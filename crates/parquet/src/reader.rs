@@ -20,6 +20,7 @@ use parquet::arrow::arrow_reader::{
 use crate::error::{Error, Result};
 use crate::limits::{OPEN_COLUMNS, READ_BATCH_ROWS, VECTOR_CHUNK_BYTES};
 use crate::rowhash::row_hash_sum;
+use crate::stats::{ColumnStats, StatsCollector};
 use crate::vector;
 
 /// Which top-level columns to read.
@@ -66,19 +67,43 @@ pub fn read_file(bytes: Bytes, projection: &Projection) -> Result<Vec<RecordBatc
 /// # Errors
 /// `Rows` when there are more or fewer than `expected_rows`; else as [`read_file`].
 pub fn verify(bytes: Bytes, expected_rows: u64) -> Result<Verified> {
-    let footer = load_footer(&bytes)?;
+    Ok(verify_groups(&bytes, expected_rows, false)?.0)
+}
+
+/// Like [`verify`], and also returns the statistics that a writer computes of the same rows.
+///
+/// # Errors
+/// As [`verify`].
+pub fn verify_with_stats(
+    bytes: &Bytes,
+    expected_rows: u64,
+) -> Result<(Verified, Vec<ColumnStats>)> {
+    verify_groups(bytes, expected_rows, true)
+}
+
+fn verify_groups(
+    bytes: &Bytes,
+    expected_rows: u64,
+    with_stats: bool,
+) -> Result<(Verified, Vec<ColumnStats>)> {
+    let footer = load_footer(bytes)?;
+    let collector = || with_stats.then(|| StatsCollector::new(footer.schema()));
     let groups = (0..footer.metadata().num_row_groups()).collect();
     let found = spawn::side_by_side("verify", spawn::workers(), groups, |group| {
-        verify_group(&bytes, &footer, group)
+        let mut stats = collector();
+        verify_group(bytes, &footer, group, &mut stats).map(|verified| (verified, stats))
     });
-    let mut verified = Verified { rows: 0, hash_sum: 0 };
+    let (mut verified, mut stats) = (Verified { rows: 0, hash_sum: 0 }, collector());
     for group in found {
-        let group = group?;
+        let (group, group_stats) = group?;
         verified.rows += group.rows;
         verified.hash_sum = verified.hash_sum.wrapping_add(group.hash_sum);
+        if let Some((stats, group_stats)) = stats.as_mut().zip(group_stats) {
+            stats.merge(group_stats);
+        }
     }
     if verified.rows == expected_rows {
-        return Ok(verified);
+        return Ok((verified, stats.map(StatsCollector::finish).unwrap_or_default()));
     }
     Err(Error::Rows { expected: expected_rows, found: verified.rows })
 }
@@ -87,12 +112,20 @@ fn load_footer(bytes: &Bytes) -> Result<ArrowReaderMetadata> {
     guarded(|| ArrowReaderMetadata::load(bytes, ArrowReaderOptions::new()).map_err(Error::Decode))
 }
 
-fn verify_group(bytes: &Bytes, footer: &ArrowReaderMetadata, group: usize) -> Result<Verified> {
+fn verify_group(
+    bytes: &Bytes,
+    footer: &ArrowReaderMetadata,
+    group: usize,
+    stats: &mut Option<StatsCollector>,
+) -> Result<Verified> {
     let mut verified = Verified { rows: 0, hash_sum: 0 };
     for batch in guarded(|| open_groups(bytes, footer, &[group], &Projection::All))? {
         let batch = batch?;
         verified.rows += batch.num_rows() as u64;
         verified.hash_sum = verified.hash_sum.wrapping_add(row_hash_sum(&batch)?);
+        if let Some(stats) = stats {
+            stats.observe(&batch);
+        }
     }
     Ok(verified)
 }

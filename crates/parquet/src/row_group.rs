@@ -40,6 +40,12 @@ impl RowGroup {
         guarded(|| open_groups(&self.file, &self.footer, &[self.number], &Projection::All))
     }
 
+    /// Returns the number of rows that its footer claims.
+    #[must_use]
+    pub fn rows(&self) -> u64 {
+        u64::try_from(self.metadata().num_rows()).unwrap_or(0)
+    }
+
     pub(crate) fn metadata(&self) -> &RowGroupMetaData {
         self.footer.metadata().row_group(self.number)
     }

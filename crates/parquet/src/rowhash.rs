@@ -198,7 +198,7 @@ impl Encoder {
 
 fn fixed<const N: usize>(
     out: &mut Vec<u8>,
-    array: &dyn Array,
+    array: &impl Array,
     row: usize,
     value: impl FnOnce() -> [u8; N],
 ) {
@@ -210,7 +210,7 @@ fn fixed<const N: usize>(
     out.extend_from_slice(&value());
 }
 
-fn sized<'a>(out: &mut Vec<u8>, array: &dyn Array, row: usize, value: impl FnOnce() -> &'a [u8]) {
+fn sized<'a>(out: &mut Vec<u8>, array: &impl Array, row: usize, value: impl FnOnce() -> &'a [u8]) {
     if array.is_null(row) {
         out.push(NULL);
         return;

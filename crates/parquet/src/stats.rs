@@ -78,6 +78,15 @@ impl StatsCollector {
         }
     }
 
+    /// Adds the rows that another collector of the same schema has observed.
+    pub(crate) fn merge(&mut self, other: Self) {
+        for (column, other) in self.columns.iter_mut().zip(other.columns) {
+            column.stats.null_count += other.stats.null_count;
+            column.unsure |= other.unsure;
+            column.widen(known(other.stats.min, other.stats.max, |bound| bound));
+        }
+    }
+
     /// Returns the statistics, bounds cut to their limit.
     #[must_use]
     pub fn finish(self) -> Vec<ColumnStats> {
@@ -95,10 +104,13 @@ enum Bounds {
 impl Column {
     fn observe(&mut self, values: &ArrayRef) {
         self.stats.null_count += values.null_count() as u64;
-        if self.unsure {
-            return;
+        if !self.unsure {
+            self.widen(bounds(values));
         }
-        match bounds(values) {
+    }
+
+    fn widen(&mut self, bounds: Bounds) {
+        match bounds {
             Bounds::Empty => {}
             Bounds::Unsure => self.unsure = true,
             Bounds::Known(min, max) => {

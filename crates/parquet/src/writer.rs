@@ -51,7 +51,8 @@ pub struct WrittenFile {
     pub bytes: Bytes,
     /// Rows in it.
     pub rows: u64,
-    /// One entry per top-level column, in schema order.
+    /// One entry per top-level column, in schema order. Empty if a row group was copied: see
+    /// [`crate::verify_with_stats`].
     pub stats: Vec<ColumnStats>,
 }
 
@@ -60,6 +61,7 @@ pub struct WrittenFile {
 pub struct ParquetTableWriter {
     rechunker: Rechunker,
     stats: StatsCollector,
+    has_copied: bool,
     rows: u64,
     output: Output,
 }
@@ -99,7 +101,7 @@ impl ParquetTableWriter {
         let rechunker = Rechunker::new(Arc::clone(&schema), chunk_rows(&schema));
         let recipe = recipe.clone();
         let output = Output { schema, recipe, held: Vec::new(), held_rows: 0, encoder: None };
-        Ok(Self { rechunker, stats, rows: 0, output })
+        Ok(Self { rechunker, stats, has_copied: false, rows: 0, output })
     }
 
     /// Writes all `batches` into one file.
@@ -130,22 +132,19 @@ impl ParquetTableWriter {
             && own().is_ok_and(|own| own.columns() == group.schema_descr().columns())
     }
 
-    /// Ends the current row group, and adds `group` as it is encoded. `rows` must be all of its
-    /// rows; they give the file's statistics.
+    /// Ends the current row group, and adds `group` without decoding it.
     ///
     /// # Errors
     /// As [`TableWriter::write`].
-    pub fn copy(&mut self, group: &RowGroup, rows: &[RecordBatch]) -> Result<()> {
+    pub fn copy(&mut self, group: &RowGroup) -> Result<()> {
         self.flush()?;
         let output = &mut self.output;
-        let rows = rows.iter().map(|batch| canonical_batch(&output.schema, batch));
-        let rows = rows.collect::<Result<Vec<_>>>()?;
-        for batch in &rows {
-            self.stats.observe(batch);
-            self.rows += batch.num_rows() as u64;
+        if output.encoder.is_none() {
+            // The first batch chooses the encodings: a full trial would cost what copying saves.
+            let first = group.open()?.take(1).map(|batch| canonical_batch(&output.schema, &batch?));
+            output.start_with(&first.collect::<Result<Vec<_>>>()?)?;
         }
-        // The first batch stands for the row group: a full trial would cost what copying saves.
-        output.start_with(&rows[..rows.len().min(1)])?;
+        (self.rows, self.has_copied) = (self.rows + group.rows(), true);
         let encoder = output.encoder.as_mut().expect("started above");
         encoder.row_groups += 1;
         group.append_to(&mut encoder.file).map_err(Error::Encode)
@@ -286,7 +285,7 @@ fn leaf_writers(
 
 impl TableWriter for ParquetTableWriter {
     fn write(&mut self, batch: &RecordBatch) -> Result<()> {
-        let Self { rechunker, stats, rows, output } = self;
+        let Self { rechunker, stats, rows, output, .. } = self;
         rechunker.push(batch, |chunk| {
             stats.observe(chunk);
             output.push(chunk)
@@ -300,6 +299,7 @@ impl TableWriter for ParquetTableWriter {
         let (bytes, in_footer) = self.output.finish()?;
         assert!(in_footer == self.rows, "INV-P2: {in_footer} rows in the footer of {}", self.rows);
         assert!(bytes.ends_with(b"PAR1"), "INV-P2: the encoder left no footer");
-        Ok(WrittenFile { bytes: bytes.into(), rows: self.rows, stats: self.stats.finish() })
+        let stats = if self.has_copied { Vec::new() } else { self.stats.finish() };
+        Ok(WrittenFile { bytes: bytes.into(), rows: self.rows, stats })
     }
 }

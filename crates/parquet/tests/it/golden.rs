@@ -8,7 +8,9 @@ use std::sync::Arc;
 
 use alluvium_parquet::recipe::WRITER_VERSION_MAX;
 use alluvium_parquet::{Codec, Recipe};
-use alluvium_parquet::{ParquetTableWriter, TableWriter as _, row_groups, verify};
+use alluvium_parquet::{
+    ParquetTableWriter, TableWriter as _, row_groups, verify, verify_with_stats,
+};
 use arrow::array::{ArrayRef, Int64Array, RecordBatch};
 use arrow::compute::cast;
 use arrow::datatypes::DataType;
@@ -146,7 +148,7 @@ fn writer_version_3_copies_row_groups_of_every_type_with_their_page_indexes() {
     for group in [&groups[0], &groups[2], &groups[1]] {
         let rows: Vec<_> = group.open().expect("opens").collect::<Result<_, _>>().expect("reads");
         match output.can_copy(group) {
-            true => output.copy(group, &rows).expect("copies"),
+            true => output.copy(group).expect("copies"),
             false => rows.iter().for_each(|batch| output.write(batch).expect("writes")),
         }
         expected.extend(rows);
@@ -154,7 +156,8 @@ fn writer_version_3_copies_row_groups_of_every_type_with_their_page_indexes() {
     let copied = output.finish().expect("finishes");
     let encoded =
         ParquetTableWriter::write_all(&all.schema(), &recipe(3), &expected).expect("writes");
-    assert_eq!(copied.stats, encoded.stats);
+    assert_eq!(copied.stats, []);
+    assert_eq!(verify_with_stats(&copied.bytes, 2_500).expect("decodes").1, encoded.stats);
     let sums = |file: &Bytes| verify(file.clone(), 2_500).expect("decodes");
     assert_eq!(sums(&copied.bytes), sums(&input));
     let footer = |file: &Bytes| {

@@ -117,7 +117,7 @@ pub trait TableWriter: Send {
 pub struct ParquetTableWriter {
     bytes: Vec<u8>,
     rows: u64,
-    keys: Option<(u64, u64)>,
+    has_copied: bool,
 }
 
 impl ParquetTableWriter {
@@ -136,7 +136,7 @@ impl ParquetTableWriter {
         bytes.extend_from_slice(&recipe.writer_version.to_le_bytes());
         bytes.extend_from_slice(&[codec, level]);
         bytes.extend_from_slice(&recipe.row_group_rows.to_le_bytes());
-        Ok(Self { bytes, rows: 0, keys: None })
+        Ok(Self { bytes, rows: 0, has_copied: false })
     }
 }
 
@@ -153,6 +153,12 @@ pub fn row_groups(file: &Bytes) -> Result<Vec<RowGroup>, Error> {
 }
 
 impl RowGroup {
+    /// Returns the number of its rows, or zero if it is corrupt.
+    #[must_use]
+    pub fn rows(&self) -> u64 {
+        read(&self.0).map_or(0, |rows| rows.len() as u64)
+    }
+
     /// Returns its batches.
     ///
     /// # Errors
@@ -173,8 +179,9 @@ impl ParquetTableWriter {
     ///
     /// # Errors
     /// As [`TableWriter::write`].
-    pub fn copy(&mut self, _group: &RowGroup, rows: &[RecordBatch]) -> Result<(), Error> {
-        rows.iter().try_for_each(|batch| self.write(batch))
+    pub fn copy(&mut self, group: &RowGroup) -> Result<(), Error> {
+        self.has_copied = true;
+        group.open()?.try_for_each(|batch| self.write(&batch?))
     }
 }
 
@@ -185,23 +192,45 @@ impl TableWriter for ParquetTableWriter {
             self.bytes.extend_from_slice(&index.to_le_bytes());
             self.bytes.extend_from_slice(&length.to_le_bytes());
             self.bytes.extend_from_slice(row);
-            let key = Row::parse(row).ok_or(Error::Truncated)?.key;
-            let (low, high) = self.keys.unwrap_or((key, key));
-            self.keys = Some((low.min(key), high.max(key)));
             self.rows += 1;
         }
         Ok(())
     }
 
     fn finish(self: Box<Self>) -> Result<WrittenFile, Error> {
-        let Self { mut bytes, rows, keys } = *self;
+        let Self { mut bytes, rows, has_copied } = *self;
         bytes.extend_from_slice(&rows.to_le_bytes());
         bytes.extend_from_slice(MAGIC);
-        let (min, max) =
-            keys.map(|(low, high)| (StatValue::U64(low), StatValue::U64(high))).unzip();
-        let stats = vec![ColumnStats { name: "id".to_owned(), null_count: 0, min, max }];
-        Ok(WrittenFile { bytes: bytes.into(), rows, stats })
+        let bytes = Bytes::from(bytes);
+        let stats = if has_copied { Vec::new() } else { stats_of(&bytes)? };
+        Ok(WrittenFile { bytes, rows, stats })
     }
+}
+
+fn stats_of(file: &Bytes) -> Result<Vec<ColumnStats>, Error> {
+    let (mut keys, mut indexes) = (Vec::new(), Vec::new());
+    for (row, index) in read(file)? {
+        keys.push(Row::parse(&row).ok_or(Error::Truncated)?.key);
+        indexes.push(index);
+    }
+    let column = |name: &str, values: &[u64]| ColumnStats {
+        name: name.to_owned(),
+        null_count: 0,
+        min: values.iter().copied().min().map(StatValue::U64),
+        max: values.iter().copied().max().map(StatValue::U64),
+    };
+    Ok(vec![column("id", &keys), column(INDEX_COLUMN, &indexes)])
+}
+
+/// Like [`verify`], and also returns the file's statistics.
+///
+/// # Errors
+/// As [`verify`].
+pub fn verify_with_stats(
+    bytes: &Bytes,
+    expected: u64,
+) -> Result<(Verified, Vec<ColumnStats>), Error> {
+    Ok((verify(bytes.clone(), expected)?, stats_of(bytes)?))
 }
 
 /// Opens a file and returns its batches one by one.

@@ -23,7 +23,7 @@ pub mod vector;
 pub use error::Error;
 pub use file::{
     Codec, ColumnStats, ParquetTableWriter, Projection, Recipe, RowGroup, StatValue, TableWriter,
-    Verified, WrittenFile, open, row_groups, verify,
+    Verified, WrittenFile, open, row_groups, verify, verify_with_stats,
 };
 pub use row::{
     INDEX_COLUMN, KeyEncoder, Row, adapt, decode_body, row_hash, row_hashes, rows_in, rows_part,
