@@ -161,6 +161,19 @@ impl<'a> Log<'a> {
         Ok(true)
     }
 
+    /// Marks the older versions that have no commit as obsolete. A write that fails after its
+    /// checkpoint leaves one.
+    pub(super) async fn find_incomplete(&mut self) -> Result<(), Error> {
+        let older = self.versions.iter().rev().skip(1).take(CONTIGUOUS_VERSIONS_KEPT);
+        for version in older.copied().collect::<Vec<_>>() {
+            if self.bucket.head(self.name.commit(version).path()).await?.is_none() {
+                self.versions.remove(&version);
+                self.obsolete.insert(version);
+            }
+        }
+        Ok(())
+    }
+
     /// Deletes the versions that are no longer kept, and the deletion vectors that only they use.
     pub(super) async fn clean_up(mut self) -> Result<(), Error> {
         let Some(newest) = self.newest() else { return Ok(()) };

@@ -36,6 +36,8 @@ pub struct DeltaLakeWriter {
     pub(super) hidden: HiddenRows,
     published: Option<u64>,
     needs_repair: bool,
+    /// Whether its last write finished, so that every version has its commit.
+    is_clean: bool,
 }
 
 /// A version that is about to be committed.
@@ -50,7 +52,8 @@ impl DeltaLakeWriter {
     /// Returns a writer that continues from whatever the bucket has, in either format.
     #[must_use]
     pub fn new(format: DeltaLakeFormat) -> Self {
-        Self { format, hidden: HiddenRows::default(), published: None, needs_repair: false }
+        let hidden = HiddenRows::default();
+        Self { format, hidden, published: None, needs_repair: false, is_clean: false }
     }
 
     /// Returns the last version that this writer completed, or found complete.
@@ -101,11 +104,16 @@ impl DeltaLakeWriter {
         // The first release overwrote a version's checkpoint and then its commit, and could stop between.
         self.needs_repair |= self.published.is_none() && log.has_wrong_checkpoint().await?;
         log.is_intact &= !self.needs_repair;
+        let was_clean = std::mem::take(&mut self.is_clean);
         let Some(index) = self.publish(context, &mut log, &cut, &schema).await? else {
             return Ok(DeltaLakeTable::NeedsSeal);
         };
         self.write_manifest(context, &cut, index).await?;
+        if !was_clean {
+            log.find_incomplete().await?;
+        }
         log.clean_up().await?;
+        self.is_clean = true;
         let files = cut.files.iter().map(|record| record.file).collect();
         Ok(DeltaLakeTable::At { index, schema_version, files })
     }

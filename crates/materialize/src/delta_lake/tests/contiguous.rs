@@ -112,6 +112,19 @@ fn a_writer_with_an_old_listing_cannot_overwrite_a_version() {
 }
 
 #[test]
+fn an_older_version_without_its_commit_is_deleted() {
+    let (mut lake, mut writer) = (Lake::new(), DeltaLakeWriter::new(CONTIGUOUS));
+    for key in [b"a", b"b", b"c"] {
+        sealed(&mut lake, &[key]);
+        publish(&mut lake, &mut writer);
+    }
+    block_on(lake.bucket.delete(name_of(lake.dataset).commit(1).path())).expect("deletes");
+    sealed(&mut lake, &[b"d"]);
+    assert_eq!(publish(&mut lake, &mut DeltaLakeWriter::new(CONTIGUOUS)), 3);
+    assert_eq!(there(&lake), [2, 3]);
+}
+
+#[test]
 fn a_change_of_format_continues_above_the_newest_version() {
     let mut lake = Lake::new();
     sealed(&mut lake, &[b"a", b"b"]);
