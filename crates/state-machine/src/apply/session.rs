@@ -16,8 +16,8 @@ use crate::{Key, Table, catalog};
 use super::EntryRef;
 use super::draft::{Draft, Stop};
 
-/// Up to this many results, reading each one costs less than a scan.
-const POINT_READS_MAX: u64 = 16;
+/// Up to this many results, deleting each one costs less than a scan.
+const POINT_DELETES_MAX: u64 = 16;
 
 /// What becomes of a command, by its session.
 pub(super) enum Admission {
@@ -146,12 +146,10 @@ fn forget_results(
     let Some(last) = after.0.checked_sub(limits::SESSION_WINDOW) else { return Ok(()) };
     // Lower numbers have left before: a store may have to step over what is left of each of them.
     let first = Sequence(before.0.saturating_add(1).saturating_sub(limits::SESSION_WINDOW));
-    if after.0 - before.0 <= POINT_READS_MAX {
+    if after.0 - before.0 <= POINT_DELETES_MAX {
+        // Deleting a missing key changes nothing, and the commit reads each key anyway.
         for number in first.0..=last {
-            let gone = Key::session_result(id, Sequence(number));
-            if draft.view().get_at(Table::SessionResult, &gone, LogIndex::MAX)?.is_some() {
-                draft.delete(Table::SessionResult, gone);
-            }
+            draft.delete(Table::SessionResult, Key::session_result(id, Sequence(number)));
         }
         return Ok(());
     }
