@@ -21,6 +21,7 @@ mod nesting;
 mod output_size;
 mod point_lookup;
 mod result_cache;
+mod semi_joins;
 mod watched;
 
 pub(crate) type Row = (i64, Option<i32>, Option<&'static str>);

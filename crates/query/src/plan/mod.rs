@@ -31,6 +31,7 @@ use session::SharedSession;
 
 mod cacheability;
 mod point_lookup;
+pub(crate) mod semi_joins;
 pub(crate) mod session;
 mod text_keys;
 

@@ -18,6 +18,8 @@ use datafusion::physical_plan::projection::{ProjectionExec, remove_unnecessary_p
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties as _};
 
+use crate::plan::semi_joins::build_on_groups;
+
 type Plan = Arc<dyn ExecutionPlan>;
 type Rule = Arc<dyn PhysicalOptimizerRule + Send + Sync>;
 
@@ -29,6 +31,9 @@ pub(super) fn rules() -> Vec<Rule> {
         match rule.name() {
             // It moves a HAVING without columns below its aggregate. Scans have their filters.
             "FilterPushdown" => Vec::new(),
+            "join_selection" => {
+                vec![rule, guard("BuildOnGroups", |plan, _| replace_each(plan, build_on_groups))]
+            }
             "ProjectionPushdown" => vec![guard("ProjectionPushdown", push_down_projections)],
             "EnsureCooperative" => {
                 vec![guard("SeparateTopK", |plan, _| replace_each(plan, separate_top_k)), rule]
