@@ -16,6 +16,7 @@ mod alike;
 mod answers;
 mod bounds;
 mod committed;
+mod conflicts;
 mod conserved;
 mod digests;
 mod disks;

@@ -50,3 +50,14 @@ fn a_cluster_goes_on_when_an_applied_entry_rots_in_every_log() {
         assert!(outcome.counts.contains_key("entry given up"), "seed {seed} gives nothing up");
     }
 }
+
+#[test]
+fn writes_that_conflict_by_key_lose_no_update() {
+    let mut keyed = 0;
+    for seed in [47, 287] {
+        let outcome = run(Plan::from_seed(seed), false);
+        assert_eq!(outcome.violation, None, "cargo xtask sim --seed {seed}");
+        keyed += outcome.counts["lake: keyed"];
+    }
+    assert!(20 < keyed, "only {keyed} keyed writes were accepted");
+}

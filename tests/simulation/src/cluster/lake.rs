@@ -30,6 +30,7 @@ use crate::objects::Objects;
 use crate::plan::Mischief;
 
 mod errands;
+mod keyed;
 mod reading;
 mod spoils;
 
@@ -51,6 +52,8 @@ pub(super) struct Lake {
     judge: Files,
     /// Rows that were written to the dataset with keys.
     written: u64,
+    /// Whether those writes conflict by key.
+    is_keyed: bool,
     spoiled: Option<Spoiled>,
     /// Who reads now, as of which index, by numbers.
     reads: BTreeMap<u64, (Process, LogIndex)>,
@@ -122,6 +125,7 @@ impl Lake {
                 open: BTreeMap::new(),
                 judge: Files::default(),
                 written: 0,
+                is_keyed: seed % 40 == 7,
                 spoiled: None,
                 reads: BTreeMap::new(),
                 read: 0,
@@ -358,6 +362,7 @@ impl Cluster {
             ("store: puts of what was there", raced),
         ];
         self.trace.counts.extend(counted);
+        self.trace.counts.extend(lake.is_keyed.then_some(("lake: keyed", lake.judge.model.keyed)));
         let injected = [
             ("bucket: call without effect", faults.without_effect),
             ("bucket: lost reply", faults.lost_replies),

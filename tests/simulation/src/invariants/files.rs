@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use super::alike::Alike;
 use super::model::Model;
-use super::{STREAM, Violation, conserved, readable, swept};
+use super::{STREAM, Violation, conflicts, conserved, readable, swept};
 use crate::objects::{Deed, in_home};
 
 /// Judges data files.
@@ -42,7 +42,9 @@ impl Files {
                     break;
                 }
                 let id = (record.index, record.tag);
-                self.model.apply(id, &record.payload, conserved::check)?;
+                self.model.apply(id, &record.payload, |taken| {
+                    conserved::check(taken).and_then(|()| conflicts::check(taken))
+                })?;
             }
         }
         let Ok(state) = log.state(STREAM) else { return Ok(()) };

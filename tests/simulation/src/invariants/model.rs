@@ -12,7 +12,7 @@ use alluvium_state_machine::{
 };
 use alluvium_types::{
     Command, DatasetKey, Drop, Entry, EntryKind, Envelope, FileId, Keep, KeepChange, KeyBlock,
-    LogIndex, NodeId, Outcome, RowSource, Stage, UploadId,
+    KeySet, LogIndex, NodeId, Outcome, RowSource, Stage, UploadId,
 };
 use bytes::Bytes;
 
@@ -41,6 +41,8 @@ pub(crate) struct Model {
     files: BTreeMap<(DatasetKey, FileId), Vec<(u64, Bytes)>>,
     /// Rows that were written, files that were attested, and datasets that were moved.
     pub(crate) taken: [u64; 3],
+    /// Keyed writes that were accepted.
+    pub(crate) keyed: u64,
 }
 
 /// A command that was taken, with the state before it.
@@ -88,8 +90,13 @@ impl Model {
         }
         self.store.commit(result.commit).expect("a store in memory has no faults");
         if let Some(((envelope, body), _)) = taken {
-            self.take(index, &envelope.command, &body);
-            self.plan(index, &envelope.command);
+            let mut command = envelope.command;
+            if let Command::Keyed(keyed) = &command {
+                self.keyed += 1;
+                command = keyed.write.command();
+            }
+            self.take(index, &command, &body);
+            self.plan(index, &command);
         }
         Ok(())
     }
@@ -179,6 +186,13 @@ impl Model {
         let hides =
             |(since, named): &(u64, Vec<u8>)| *index < *since && *since <= at && *named == key;
         history.is_some_and(|history| history.tombstones.iter().any(hides))
+    }
+
+    /// Returns the index of the last upsert or tombstone of one of the keys, or zero.
+    pub(crate) fn last_change_of(&self, keys: &KeySet) -> u64 {
+        let changes = self.datasets.get(&keys.dataset).into_iter().flat_map(|it| &it.tombstones);
+        let own = changes.filter(|(_, key)| keys.overlaps(&KeySet::of(keys.dataset, [key])));
+        own.map(|(index, _)| *index).max().unwrap_or(0)
     }
 
     pub(crate) fn file(&self, dataset: DatasetKey, file: FileId) -> Option<FileRecord> {

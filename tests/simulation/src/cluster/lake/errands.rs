@@ -100,6 +100,7 @@ impl Cluster {
             true => tombstone(dataset, &mut lake.prng),
             false => upsert(dataset, lake.written, &mut lake.prng),
         };
+        let command = self.by_key(command, &body, &store);
         self.have_done(command, body);
     }
 
