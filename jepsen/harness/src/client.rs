@@ -24,6 +24,8 @@ use crate::rows::{Decoding, Row, encode};
 pub(crate) struct Address {
     pub(crate) node: NodeId,
     pub(crate) url: String,
+    /// The host and port of its PostgreSQL listener, if that is known.
+    pub(crate) postgres: Option<String>,
 }
 
 /// A connection to one node.
@@ -31,6 +33,7 @@ pub(crate) struct Address {
 pub(crate) struct Lake {
     node: NodeId,
     client: LakeClient<Channel>,
+    postgres: Option<String>,
     deadline: Duration,
 }
 
@@ -81,11 +84,15 @@ impl Lake {
             .tcp_nodelay(true)
             .connect_lazy();
         let client = LakeClient::new(channel).max_decoding_message_size(limits::ANSWER_BYTES_MAX);
-        Ok(Self { node: address.node, client, deadline })
+        Ok(Self { node: address.node, client, postgres: address.postgres.clone(), deadline })
     }
 
     pub(crate) fn node(&self) -> NodeId {
         self.node
+    }
+
+    pub(crate) fn postgres(&self) -> Option<&str> {
+        self.postgres.as_deref()
     }
 
     /// The same connection, with another deadline.
@@ -215,6 +222,18 @@ impl Lake {
         let messages = parts.map(|part| v1::TombstoneRequest { part: Some(part) });
         let mut client = self.client.clone();
         Ok(self.answer(client.tombstone(self.request(stream::iter(messages)))).await?.index)
+    }
+
+    /// Runs a statement that changes rows, and returns their number and the index.
+    pub(crate) async fn execute(
+        &self,
+        write: &Write<'_>,
+        sql: String,
+    ) -> Result<(u64, u64), Fault> {
+        let message = v1::ExecuteRequest { caller: write.caller(), sql };
+        let mut client = self.client.clone();
+        let executed = self.answer(client.execute(self.request(message))).await?;
+        Ok((executed.count, executed.index))
     }
 
     pub(crate) async fn query(&self, sql: &str, reading: Reading) -> Result<Answer, Fault> {

@@ -19,6 +19,7 @@ mod runner;
 mod schedule;
 mod stage;
 mod timeline;
+mod transaction;
 mod troupe;
 mod verdict;
 mod watch;

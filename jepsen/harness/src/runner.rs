@@ -77,8 +77,11 @@ impl Run {
 
     /// Works on a cluster that runs already.
     pub(crate) fn beside(&mut self) -> anyhow::Result<()> {
-        let address =
-            |(url, node): (&String, u64)| Address { node: NodeId(node), url: url.clone() };
+        let address = |(url, node): (&String, u64)| Address {
+            node: NodeId(node),
+            url: url.clone(),
+            postgres: None,
+        };
         let addresses: Vec<Address> = self.args.connect.iter().zip(1..).map(address).collect();
         let nodes: Vec<u64> = addresses.iter().map(|address| address.node.0).collect();
         let watch = Watch::begin(addresses.clone())?;
@@ -190,6 +193,7 @@ impl Run {
         let address = |node: alluvium_world::NodeId| Address {
             node: NodeId(u64::from(node.0)),
             url: world.client_url(node),
+            postgres: Some(world.postgres_address(node)),
         };
         world.places().into_iter().map(address).collect()
     }

@@ -214,8 +214,11 @@ mod tests {
     #[tokio::test]
     async fn a_client_that_is_bound_to_a_node_does_not_move_on() {
         let clock = Arc::new(alluvium_stdx::SystemClock::new());
-        let address =
-            |node| Address { node: NodeId(node), url: format!("http://127.0.0.1:{node}") };
+        let address = |node| Address {
+            node: NodeId(node),
+            url: format!("http://127.0.0.1:{node}"),
+            postgres: None,
+        };
         let addresses = (1..=3).map(address).collect();
         let stage = Stage::new(Recorder::new(clock), addresses, Duration::ZERO);
         let mut client = Client::new(&stage, Workload::W7, 5).expect("no call is made yet");

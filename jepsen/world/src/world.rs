@@ -208,6 +208,12 @@ impl World {
         format!("http://{}:7171", wire::address(node.0))
     }
 
+    /// Returns the address of a node's PostgreSQL listener. It never changes.
+    #[must_use]
+    pub fn postgres_address(&self, node: NodeId) -> String {
+        format!("{}:5432", wire::address(node.0))
+    }
+
     /// Returns the id of a node in the cluster; nothing when it is no member.
     #[must_use]
     pub fn member_id(&self, node: NodeId) -> Option<u64> {

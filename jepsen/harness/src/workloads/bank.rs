@@ -1,5 +1,5 @@
 //! W4: accounts between which money moves by one command, computed from a read at an index and refused if the
-//! dataset changed since.
+//! dataset changed since; or by an `UPDATE`, which conflicts by key.
 //!
 //! Balances are also read as of older indexes, where the total must be the same; those reads are a book of their
 //! own, because they are not of the present. Must not make money.
@@ -72,7 +72,24 @@ async fn transfer(client: &mut Client<'_>, name: &str) -> Ending {
     let (lake, write) = (client.lake(), client.write(name));
     let tag = Some(write.tag.clone());
     let call = Call::Transfer { from, to, amount };
-    client.call(name, call, tag, moved(&lake, write, (from, to, amount))).await.0
+    match client.prng.one_in(2) {
+        true => client.call(name, call, tag, moved(&lake, write, (from, to, amount))).await.0,
+        // After a conflict the server runs it again, so its tag can be in the log several times.
+        false => client.call(name, call, None, updated(&lake, write, (from, to, amount))).await.0,
+    }
+}
+
+/// An overdraft would set the balance to NULL, which fails the whole statement.
+async fn updated(lake: &Lake, write: Write<'_>, (from, to, amount): (u64, u64, i64)) -> Told {
+    let sql = format!(
+        "UPDATE \"{}\" SET balance = CASE WHEN account = {to} THEN balance + {amount} \
+         WHEN {amount} <= balance THEN balance - {amount} END WHERE account IN ({from}, {to})",
+        write.name
+    );
+    match lake.execute(&write, sql).await? {
+        (2, index) => Ok((Reply::Done, index)),
+        (rows, _) => Err(Fault::wrong(format!("a transfer updated {rows} accounts"))),
+    }
 }
 
 async fn moved(lake: &Lake, write: Write<'_>, (from, to, amount): (u64, u64, i64)) -> Told {

@@ -1,5 +1,5 @@
 //! W2: appends to lists. Some are transactions that read lists and append to several, refused if the dataset
-//! changed since the read; others append blindly.
+//! changed since the read or, as `SERIALIZABLE` SQL, if one of those lists did; others append blindly.
 //!
 //! A scan of blindly appended rows tells no order, so that a read of them is completed after the run: the log
 //! says in which order they came. Must not append a value twice.
@@ -17,6 +17,8 @@ use crate::outcome::Fault;
 use crate::recorder::{Ending, Recorder, Told};
 use crate::stage::{Client, harmless};
 use crate::workloads::sets::signed;
+
+mod serializable;
 
 pub(crate) const TRANSACTIONS: &str = "w2";
 pub(crate) const BLIND: &str = "w2blind";
@@ -82,7 +84,12 @@ async fn transact(client: &mut Client<'_>, name: &str, steps: Vec<Step>) -> Endi
     let is_read = steps.iter().all(|step| matches!(step, Step::Read { .. }));
     let tag = (!is_read).then(|| write.tag.clone());
     let call = Call::Transact { steps: steps.clone() };
+    let is_sql = !is_read && lake.postgres().is_some() && client.prng.one_in(2);
     match name.starts_with(BLIND) {
+        // The log cannot name the operation of a PostgreSQL connection.
+        false if is_sql => {
+            client.call(name, call, None, serializable::transact(&lake, name, &steps)).await.0
+        }
         true => client.call(name, call, tag, blindly(&lake, write, &steps)).await.0,
         false => client.call(name, call, tag, atomically(&lake, write, &steps)).await.0,
     }
@@ -99,9 +106,8 @@ fn answers(steps: &[Step], lists: &Lists) -> Vec<Option<Vec<u64>>> {
     steps.iter().map(answer).collect()
 }
 
-async fn atomically(lake: &Lake, write: Write<'_>, steps: &[Step]) -> Told {
-    let (changed_at, index) = last_change(lake, write.name).await?;
-    let lists = placed(lake, write.name, index).await.map_err(harmless)?;
+/// Returns the rows that put the appended values at the ends of their lists.
+fn appended_rows(steps: &[Step], lists: &Lists) -> Vec<Vec<i64>> {
     let mut ends: BTreeMap<u64, usize> =
         lists.iter().map(|(list, values)| (*list, values.len())).collect();
     let mut rows = Vec::new();
@@ -111,6 +117,13 @@ async fn atomically(lake: &Lake, write: Write<'_>, steps: &[Step]) -> Told {
         rows.push(vec![signed(*key), signed(*end as u64), signed(*value)]);
         *end += 1;
     }
+    rows
+}
+
+async fn atomically(lake: &Lake, write: Write<'_>, steps: &[Step]) -> Told {
+    let (changed_at, index) = last_change(lake, write.name).await?;
+    let lists = placed(lake, write.name, index).await.map_err(harmless)?;
+    let rows = appended_rows(steps, &lists);
     let lists = answers(steps, &lists);
     if rows.is_empty() {
         return Ok((Reply::Transacted { lists }, index));

@@ -131,6 +131,7 @@ impl World {
         };
         words.extend(self.member_words(place, true));
         words.extend(["--listen".to_owned(), format!("{}:7171", wire::address(place.0))]);
+        words.extend(["--postgres".to_owned(), self.postgres_address(place)]);
         let level = self.config.log_level.clone();
         words.extend(["--insecure", "--log-level", &level].map(str::to_owned));
         words.extend(self.store_words());
