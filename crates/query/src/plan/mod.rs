@@ -31,7 +31,6 @@ use session::SharedSession;
 
 mod cacheability;
 mod point_lookup;
-pub(crate) mod semi_joins;
 pub(crate) mod session;
 mod text_keys;
 

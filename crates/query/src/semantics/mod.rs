@@ -50,6 +50,7 @@ mod relations;
 mod rewrite;
 mod rows;
 mod scalars;
+mod semi_joins;
 mod set_operations;
 mod simplifier;
 mod subqueries;

@@ -18,7 +18,7 @@ use datafusion::physical_plan::projection::{ProjectionExec, remove_unnecessary_p
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties as _};
 
-use crate::plan::semi_joins::build_on_groups;
+use super::semi_joins::build_on_groups;
 
 type Plan = Arc<dyn ExecutionPlan>;
 type Rule = Arc<dyn PhysicalOptimizerRule + Send + Sync>;

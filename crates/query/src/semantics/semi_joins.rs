@@ -19,7 +19,7 @@ type Plan = Arc<dyn ExecutionPlan>;
 
 /// Returns the join with its sides swapped, if it is such a join. It must run before the plan is
 /// repartitioned.
-pub(crate) fn build_on_groups(plan: &Plan) -> PlanResult<Option<Plan>> {
+pub(super) fn build_on_groups(plan: &Plan) -> PlanResult<Option<Plan>> {
     let Some(join) = plan.downcast_ref::<HashJoinExec>() else { return Ok(None) };
     let is_wanted = *join.join_type() == JoinType::LeftSemi
         && is_grouped(join.right())
