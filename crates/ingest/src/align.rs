@@ -1,44 +1,74 @@
-//! Columns of a file matched by name to the columns of a dataset.
+//! Columns of a file matched by name to the columns of a table.
 //!
-//! It must not match by position or fold case: two files with swapped columns give the same rows. Invariant:
-//! an [`Alignment`] that exists has a source for every column that may not be NULL.
+//! It never matches by position, except for a column without a name. Invariant: an [`Alignment`]
+//! has a source for every column that may not be NULL.
 
 use std::sync::Arc;
 
 use alluvium_rows::vector;
 use alluvium_types::{Field, Schema};
-use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions, new_null_array};
-use arrow::compute::{CastOptions, cast_with_options};
+use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions, UInt32Array, new_null_array};
 use arrow::datatypes::SchemaRef;
 
+use crate::builder::Builder;
+use crate::convert::convert;
+use crate::files::{DataFile, Partition};
+use crate::names::{self, Positions};
 use crate::{Error, Location};
 
-/// Where each column of the dataset is in the file.
+/// Where each column of the table is in the file.
 #[derive(Debug)]
 pub(crate) struct Alignment {
     schema: Schema,
     arrow: SchemaRef,
-    sources: Vec<Option<usize>>,
+    sources: Vec<Option<Origin>>,
+    /// The positions of the file's columns that have no name, and no column in the table.
+    unnamed: Vec<usize>,
+}
+
+#[derive(Debug, Clone)]
+enum Origin {
+    Position(usize),
+    /// The one value that the file's path gives all its rows.
+    Partition(ArrayRef),
 }
 
 impl Alignment {
-    pub(crate) fn new(file: &str, names: &[String], schema: &Schema) -> Result<Self, Error> {
-        check_twice(file, names)?;
-        let unknown = |name: &&String| schema.field(name).is_none();
-        let columns: Vec<String> = names.iter().filter(unknown).cloned().collect();
-        if !columns.is_empty() {
-            return Err(Error::Unknown { columns, known: column_names(schema) });
+    pub(crate) fn new(file: &DataFile, header: &[String], schema: &Schema) -> Result<Self, Error> {
+        let (positions, mut sources) = (Positions::of(schema), vec![None; schema.fields.len()]);
+        let (mut unknown, mut unnamed) = (Vec::new(), Vec::new());
+        for (position, (written, name)) in header.iter().zip(names::of_header(header)).enumerate() {
+            let columns = [positions.find(written), positions.find(&name)];
+            match columns.into_iter().flatten().find(|column| sources[*column].is_none()) {
+                Some(column) => sources[column] = Some(Origin::Position(position)),
+                None if columns[0].is_some() => {
+                    return Err(Error::Twice { name: file.source.name(), column: written.clone() });
+                }
+                None if written.trim().is_empty() => unnamed.push(position),
+                None => unknown.push(name),
+            }
         }
-        let position = |field: &Field| names.iter().position(|name| *name == field.name);
-        let sources: Vec<Option<usize>> = schema.fields.iter().map(position).collect();
+        for partition in &file.partitions {
+            match positions.find(&partition.column) {
+                Some(column) if sources[column].is_none() => {
+                    let value = partition_value(file, partition, &schema.fields[column])?;
+                    sources[column] = Some(Origin::Partition(value));
+                }
+                None if partition.is_required => unknown.push(partition.column.clone()),
+                Some(_) | None => {}
+            }
+        }
+        if !unknown.is_empty() {
+            return Err(Error::Unknown { columns: unknown, known: column_names(schema) });
+        }
         let lacking = schema.fields.iter().zip(&sources);
         let lacking = lacking.filter(|(field, source)| !field.nullable && source.is_none());
         let columns: Vec<String> = lacking.map(|(field, _)| field.name.clone()).collect();
         if !columns.is_empty() {
-            return Err(Error::Missing { columns, found: names.to_vec() });
+            return Err(Error::Missing { columns, found: header.to_vec() });
         }
         let arrow = alluvium_rows::to_arrow(schema);
-        Ok(Self { schema: schema.clone(), arrow, sources })
+        Ok(Self { schema: schema.clone(), arrow, sources, unnamed })
     }
 
     pub(crate) fn schema(&self) -> &Schema {
@@ -50,13 +80,25 @@ impl Alignment {
         vector::batch_rows(&self.arrow, rows)
     }
 
-    /// Returns the dataset's columns that the file has, with their positions in it.
+    /// Returns the table's columns that the file has, with their positions in it.
     pub(crate) fn present(&self) -> impl Iterator<Item = (usize, &Field)> {
-        let pairs = self.schema.fields.iter().zip(&self.sources);
-        pairs.filter_map(|(field, source)| source.map(|source| (source, field)))
+        self.schema.fields.iter().zip(&self.sources).filter_map(|(field, source)| match source {
+            Some(Origin::Position(position)) => Some((*position, field)),
+            Some(Origin::Partition(_)) | None => None,
+        })
     }
 
-    /// Returns the rows in the dataset's order; `columns` are in the file's order.
+    /// Returns the positions that are not loaded. The caller must check that they are empty.
+    pub(crate) fn unnamed(&self) -> &[usize] {
+        &self.unnamed
+    }
+
+    pub(crate) fn unnamed_error(&self, position: usize) -> Error {
+        let columns = vec![names::or_numbered("", position)];
+        Error::Unknown { columns, known: column_names(&self.schema) }
+    }
+
+    /// Returns the rows in the table's order; `columns` are in the file's order.
     pub(crate) fn batch(
         &self,
         columns: &[ArrayRef],
@@ -64,17 +106,38 @@ impl Alignment {
         locate: impl Fn(usize) -> Location,
     ) -> Result<RecordBatch, Error> {
         let pairs = self.schema.fields.iter().zip(self.arrow.fields()).zip(&self.sources);
-        let aligned = pairs.map(|((field, arrow), source)| {
-            match source.and_then(|source| columns.get(source)) {
-                Some(column) => widen(column, field, arrow.data_type()),
-                None => Ok(new_null_array(arrow.data_type(), rows)),
+        let aligned = pairs.map(|((field, arrow), source)| match source {
+            Some(Origin::Position(at)) => convert(&columns[*at], field, arrow.data_type()),
+            Some(Origin::Partition(value)) => {
+                let repeated = arrow::compute::take(value, &UInt32Array::from(vec![0; rows]), None);
+                repeated
+                    .map_err(|source| alluvium_rows::Error::Arrow { operation: "repeat", source })
             }
+            None => Ok(new_null_array(arrow.data_type(), rows)),
         });
         let aligned = aligned.collect::<Result<Vec<_>, _>>();
-        let aligned = aligned.map_err(|source| Error::Rows { at: locate(0), source })?;
-        let batch = loose_batch(&self.schema, aligned, rows);
-        alluvium_rows::conform(&batch, &self.schema).map_err(|source| at_row(source, &locate))
+        let batch = aligned.map(|aligned| loose_batch(&self.schema, aligned, rows));
+        let batch = batch.and_then(|batch| alluvium_rows::conform(&batch, &self.schema));
+        batch.map_err(|source| at_row(source, &locate))
     }
+}
+
+fn partition_value(
+    file: &DataFile,
+    partition: &Partition,
+    field: &Field,
+) -> Result<ArrayRef, Error> {
+    let mut builder = Builder::new(field);
+    let pushed = match &partition.value {
+        Some(text) => builder.push_text(text),
+        None => builder.push_null(field),
+    };
+    pushed.map_err(|_fault| Error::Partition {
+        name: file.source.name(),
+        column: field.name.clone(),
+        expected: field.data_type.clone(),
+    })?;
+    builder.finish(Location::Row(1))
 }
 
 /// Puts the columns together without asking whether they fit: that is `conform`'s question.
@@ -87,28 +150,6 @@ fn loose_batch(schema: &Schema, columns: Vec<ArrayRef>, rows: usize) -> RecordBa
     let options = RecordBatchOptions::new().with_row_count(Some(rows));
     RecordBatch::try_new_with_options(arrow, columns, &options)
         .expect("the fields were made from these columns, and a decoder gave them one length")
-}
-
-/// Casts to a type that holds every value of the column's own; leaves others for `conform` to refuse.
-fn widen(
-    column: &ArrayRef,
-    field: &Field,
-    target: &arrow::datatypes::DataType,
-) -> Result<ArrayRef, alluvium_rows::Error> {
-    // `conform` converts to a vector, also from types that no column has.
-    if vector::dimensions(target).is_some() {
-        return Ok(Arc::clone(column));
-    }
-    let own = arrow::datatypes::Field::new(&field.name, column.data_type().clone(), true);
-    let own = arrow::datatypes::Schema::new(vec![own]);
-    let own = alluvium_rows::from_arrow(&own, &[])?;
-    let is_narrower = own.fields.iter().any(|own| own.data_type.widens_to(&field.data_type));
-    if !is_narrower {
-        return Ok(Arc::clone(column));
-    }
-    let options = CastOptions { safe: false, ..CastOptions::default() };
-    cast_with_options(column, target, &options)
-        .map_err(|source| alluvium_rows::Error::Arrow { operation: "widen a column", source })
 }
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "every other error is of the batch as a whole")]
@@ -127,14 +168,6 @@ fn at_row(source: alluvium_rows::Error, locate: impl Fn(usize) -> Location) -> E
             Error::Rows { at: locate(row), source: source.moved_by(first_row) }
         }
         _ => Error::Rows { at: locate(0), source },
-    }
-}
-
-fn check_twice(file: &str, names: &[String]) -> Result<(), Error> {
-    let twice = names.iter().enumerate().find(|(position, name)| names[..*position].contains(name));
-    match twice {
-        Some((_, column)) => Err(Error::Twice { name: file.to_owned(), column: column.clone() }),
-        None => Ok(()),
     }
 }
 

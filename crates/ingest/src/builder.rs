@@ -174,8 +174,9 @@ fn has_json_kind(value: &Json<'_>, data_type: &DataType) -> bool {
             is_number || JSON_NOT_FINITE.contains(&value.text())
         }
         DataType::Decimal128(..) => is_number || is_string,
-        DataType::Utf8
-        | DataType::Binary
+        // Any other kind is kept as its JSON text.
+        DataType::Utf8 => true,
+        DataType::Binary
         | DataType::FixedSizeBinary(_)
         | DataType::Date32
         | DataType::Time64Microsecond

@@ -3,6 +3,7 @@
 //! It must not let a damaged file end the program: a decoder that panics is a typed error. Invariant: one
 //! batch of rows is decoded at a time.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{BufReader, Read};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -11,6 +12,7 @@ use std::sync::Arc;
 use alluvium_rows::{to_arrow, vector};
 use alluvium_types::Schema;
 use arrow::array::{Array as _, RecordBatch};
+use arrow::compute::concat_batches;
 use arrow::datatypes::SchemaRef;
 use arrow::error::ArrowError;
 use arrow::ipc::reader::{FileReader, StreamReader};
@@ -19,11 +21,14 @@ use parquet::arrow::arrow_reader::{
     ArrowReaderMetadata, ArrowReaderOptions, ParquetRecordBatchReader,
     ParquetRecordBatchReaderBuilder,
 };
+use parquet::file::metadata::{FileMetaData, ParquetMetaData};
 use parquet::file::reader::{ChunkReader, SerializedFileReader};
 
 use crate::align::Alignment;
+use crate::files::DataFile;
 use crate::int96::{Check, choose_units, has_int96};
 use crate::limits::{BATCH_ROWS, RECEIVED_BATCH_ROWS};
+use crate::rejected::{Rejects, is_of_one_row};
 use crate::source::{Input, Opened, Source};
 use crate::{Error, Format, Location};
 
@@ -82,7 +87,7 @@ impl Decoder {
         match self {
             Self::Parquet { .. } => {
                 let name = source.name();
-                let open = || open_parquet(source, Purpose::NullsOf(columns));
+                let open = || open_parquet(source, Purpose::Checking(columns));
                 let damaged = |_panic| {
                     Err(Error::Damaged { name: name.clone(), format: Format::Parquet, row: 0 })
                 };
@@ -92,16 +97,17 @@ impl Decoder {
         }
     }
 
-    /// Reads to the end and refuses a NULL in `columns`.
-    pub(crate) fn refuse_nulls(
+    /// Reads to the end and refuses a NULL in `keys`. Returns those of `vectors` that hold NaN or
+    /// other elements that a vector cannot.
+    pub(crate) fn check(
         mut self,
-        name: &str,
-        format: Format,
-        columns: &[String],
-    ) -> Result<(), Error> {
-        let mut rows = 0_u64;
+        (name, format): (&str, Format),
+        keys: &[String],
+        vectors: &[String],
+    ) -> Result<BTreeSet<String>, Error> {
+        let (mut rows, mut lists) = (0_u64, BTreeSet::new());
         while let Some(batch) = self.next_caught(name, format, rows)? {
-            for column in columns {
+            for column in keys {
                 let nulls = batch.column_by_name(column).and_then(|values| values.logical_nulls());
                 let first = nulls.and_then(|nulls| nulls.iter().position(|is_valid| !is_valid));
                 if let Some(row) = first {
@@ -109,9 +115,15 @@ impl Decoder {
                     return Err(Error::NullKey { at, column: column.clone() });
                 }
             }
+            let is_list = |column: &&String| {
+                let values = batch.column_by_name(column);
+                let sized = values.and_then(|it| Some((it, vector::dimensions(it.data_type())?)));
+                sized.is_some_and(|(values, length)| vector::convert(values, length).is_err())
+            };
+            lists.extend(vectors.iter().filter(is_list).cloned());
             rows += batch.num_rows() as u64;
         }
-        Ok(())
+        Ok(lists)
     }
 
     pub(crate) fn schema(&self) -> SchemaRef {
@@ -168,8 +180,8 @@ fn file_of(source: &Source, format: Format) -> Result<File, Error> {
 enum Purpose<'a> {
     /// All columns, for a schema or else with their own types.
     Rows(Option<&'a Schema>),
-    /// Only the NULLs of these columns.
-    NullsOf(&'a [String]),
+    /// Only these columns, to check their values.
+    Checking(&'a [String]),
 }
 
 fn open_parquet(source: &Source, purpose: Purpose<'_>) -> Result<Decoder, Error> {
@@ -190,6 +202,10 @@ fn decode_parquet<R: ChunkReader + 'static>(
     let input = open()?;
     let mut metadata =
         ArrowReaderMetadata::load(&input, ArrowReaderOptions::new()).map_err(failed)?;
+    if let Some(recounted) = recounted(metadata.metadata()) {
+        metadata = ArrowReaderMetadata::try_new(Arc::new(recounted), ArrowReaderOptions::new())
+            .map_err(failed)?;
+    }
     let mut int96 = Vec::new();
     if let Purpose::Rows(target) = purpose
         && has_int96(metadata.parquet_schema())
@@ -205,7 +221,7 @@ fn decode_parquet<R: ChunkReader + 'static>(
     let schema = SchemaRef::clone(builder.schema());
     let rows = u64::try_from(builder.metadata().file_metadata().num_rows()).unwrap_or(0);
     let wanted = match purpose {
-        Purpose::NullsOf(columns) => {
+        Purpose::Checking(columns) => {
             let fields = schema.fields().iter().enumerate();
             let wanted = fields.filter(|(_, field)| columns.contains(field.name()));
             ProjectionMask::roots(builder.parquet_schema(), wanted.map(|(position, _)| position))
@@ -215,11 +231,25 @@ fn decode_parquet<R: ChunkReader + 'static>(
     let batch_rows = match purpose {
         Purpose::Rows(Some(target)) => vector::batch_rows(&to_arrow(target), batch_rows),
         Purpose::Rows(None) => vector::batch_rows(&schema, batch_rows),
-        Purpose::NullsOf(_) => batch_rows,
+        Purpose::Checking(_) => batch_rows,
     };
     let builder = builder.with_projection(wanted).with_batch_size(batch_rows);
     let reader = builder.build().map_err(failed)?;
     Ok(Decoder::Parquet { reader: Box::new(reader), schema, rows, int96 })
+}
+
+/// Corrects a footer whose row count is not that of its row groups. Some writers leave it at zero,
+/// and Arrow's reader then returns no rows.
+fn recounted(footer: &ParquetMetaData) -> Option<ParquetMetaData> {
+    let (file, groups) = (footer.file_metadata(), footer.row_groups());
+    let rows = groups.iter().fold(0_i64, |rows, group| rows.saturating_add(group.num_rows()));
+    (rows != file.num_rows()).then(|| {
+        let (writer, pairs) =
+            (file.created_by().map(str::to_owned), file.key_value_metadata().cloned());
+        let (schema, orders) = (file.schema_descr_ptr(), file.column_orders().cloned());
+        let file = FileMetaData::new(file.version(), rows, writer, pairs, schema, orders);
+        ParquetMetaData::new(file, groups.to_vec())
+    })
 }
 
 fn open_arrow_file(source: &Source, name: &str) -> Result<Decoder, Error> {
@@ -233,14 +263,17 @@ fn open_arrow_file(source: &Source, name: &str) -> Result<Decoder, Error> {
 impl ColumnarBatches {
     pub(crate) fn new(
         decoder: Decoder,
-        name: &str,
+        file: &DataFile,
         format: Format,
         schema: &Schema,
     ) -> Result<Self, Error> {
         let names: Vec<String> =
             decoder.schema().fields().iter().map(|field| field.name().clone()).collect();
-        let alignment = Alignment::new(name, &names, schema)?;
-        Ok(Self { decoder, name: name.to_owned(), format, alignment, rest: None, rows: 0 })
+        let alignment = Alignment::new(file, &names, schema)?;
+        if let Some(position) = alignment.unnamed().first() {
+            return Err(alignment.unnamed_error(*position));
+        }
+        Ok(Self { decoder, name: file.source.name(), format, alignment, rest: None, rows: 0 })
     }
 
     /// Returns the rows read so far, and how many there are when the file says it.
@@ -248,11 +281,7 @@ impl ColumnarBatches {
         (self.rows, self.decoder.rows())
     }
 
-    pub(crate) fn schema(&self) -> &Schema {
-        self.alignment.schema()
-    }
-
-    pub(crate) fn next(&mut self) -> Result<Option<RecordBatch>, Error> {
+    pub(crate) fn next(&mut self, rejects: &mut Rejects) -> Result<Option<RecordBatch>, Error> {
         loop {
             let next = match self.rest.take() {
                 Some(rest) => Some(rest),
@@ -267,11 +296,38 @@ impl ColumnarBatches {
                 self.rest = Some(batch.slice(rows, batch.num_rows() - rows));
                 batch = batch.slice(0, rows);
             }
-            let first = self.rows + 1;
-            let locate = |row: usize| Location::Row(first + row as u64);
-            let aligned = self.alignment.batch(batch.columns(), batch.num_rows(), locate)?;
+            let mut good = Vec::new();
+            self.align(&batch, self.rows + 1, rejects, &mut good)?;
             self.rows += batch.num_rows() as u64;
-            return Ok(Some(aligned));
+            let joined = concat_batches(&to_arrow(self.alignment.schema()), &good);
+            let (name, format) = (self.name.clone(), self.format);
+            return joined.map(Some).map_err(|source| Error::Arrow { name, format, source });
         }
+    }
+
+    /// Converts the rows from number `first` on, and finds those to reject by bisection.
+    fn align(
+        &self,
+        batch: &RecordBatch,
+        first: u64,
+        rejects: &mut Rejects,
+        good: &mut Vec<RecordBatch>,
+    ) -> Result<(), Error> {
+        let rows = batch.num_rows();
+        let convert =
+            || self.alignment.batch(batch.columns(), rows, |row| Location::Row(first + row as u64));
+        let converted = catch_unwind(AssertUnwindSafe(convert)).unwrap_or_else(|_panic| {
+            Err(Error::Damaged { name: self.name.clone(), format: self.format, row: first })
+        });
+        match converted {
+            Ok(batch) => good.push(batch),
+            Err(error) if 1 < rows && rejects.is_on() && is_of_one_row(&error) => {
+                let half = rows / 2;
+                self.align(&batch.slice(0, half), first, rejects, good)?;
+                self.align(&batch.slice(half, rows - half), first + half as u64, rejects, good)?;
+            }
+            Err(error) => rejects.add(error, || None)?,
+        }
+        Ok(())
     }
 }

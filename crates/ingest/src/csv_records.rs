@@ -5,9 +5,9 @@
 
 use std::io::{self, BufRead};
 
+use crate::dialect::Dialect;
 use crate::limits::RECORD_BYTES_MAX;
-use crate::source::BYTE_ORDER_MARK;
-use crate::{Error, Location};
+use crate::{Error, Location, Options};
 
 /// The records of a CSV file, after its header.
 pub(crate) struct Records<R> {
@@ -17,16 +17,29 @@ pub(crate) struct Records<R> {
     scanner: Scanner,
     /// Bytes consumed so far.
     offset: usize,
+    /// How many rows of only separators were skipped; `None` if they are kept.
+    empty_rows: Option<u64>,
 }
 
 impl<R: BufRead> Records<R> {
-    pub(crate) fn open(name: &str, mut input: R) -> Result<Self, Error> {
-        let start = input.fill_buf().map_err(|source| read_error(name, source))?;
-        let offset = if start.starts_with(BYTE_ORDER_MARK) { BYTE_ORDER_MARK.len() } else { 0 };
-        input.consume(offset);
-        let scanner = Scanner { line: 1, ..Scanner::default() };
-        let mut records =
-            Self { name: name.to_owned(), input, header: Vec::new(), scanner, offset };
+    /// Opens a file at its first record, which is not read as a header.
+    pub(crate) fn without_header(name: &str, input: R, dialect: Dialect) -> Result<Self, Error> {
+        let Dialect { separator, has_spaces, .. } = dialect;
+        let scanner = Scanner { line: 1, separator, has_spaces, ..Scanner::default() };
+        let (name, header) = (name.to_owned(), Vec::new());
+        let mut records = Self { name, input, header, scanner, offset: 0, empty_rows: None };
+        while records.scanner.line <= dialect.skip_lines && records.skip_line()? {}
+        Ok(records)
+    }
+
+    pub(crate) fn open(
+        name: &str,
+        input: R,
+        dialect: Dialect,
+        options: &Options,
+    ) -> Result<Self, Error> {
+        let mut records = Self::without_header(name, input, dialect)?;
+        records.empty_rows = (!options.keep_empty_rows).then_some(0);
         let line = loop {
             match records.read()? {
                 None => return Err(Error::Empty { name: name.to_owned() }),
@@ -45,18 +58,71 @@ impl<R: BufRead> Records<R> {
 
     /// Reads the next record and checks its number of fields. Returns the line where it starts.
     ///
-    /// A blank line is a record in a file with one column, and is skipped in any other.
+    /// A blank line is a record in a file with one column. In any other it is skipped, and so is a
+    /// row of only separators.
     pub(crate) fn next(&mut self) -> Result<Option<u64>, Error> {
         while let Some(line) = self.read()? {
             let (expected, found) = (self.header.len(), self.scanner.ends.len());
-            if expected == found {
-                return Ok(Some(line));
-            }
-            if !self.is_blank() {
-                return Err(Error::Ragged { line, expected, found });
+            let Scanner { bytes, quoted, .. } = &self.scanner;
+            let is_empty = 1 < expected && bytes.trim_ascii().is_empty() && !quoted.contains(&true);
+            match &mut self.empty_rows {
+                _ if is_empty && found == 1 => {}
+                Some(count) if is_empty => *count += 1,
+                _ if expected == found => return Ok(Some(line)),
+                _ => return Err(Error::Ragged { line, expected, found }),
             }
         }
         Ok(None)
+    }
+
+    /// Returns the line and the fields of the next record. A malformed one has a single field.
+    pub(crate) fn next_leniently(&mut self) -> Option<(u64, Vec<String>)> {
+        let line = self.scanner.line;
+        match self.read() {
+            Ok(read) => Some((read?, self.fields())),
+            Err(Error::TextAfterQuote { .. }) => {
+                self.skip_line().ok().map(|_| (line, vec!["\"".to_owned()]))
+            }
+            Err(_) => None,
+        }
+    }
+
+    /// Returns the number of skipped rows that had only separators.
+    pub(crate) fn empty_rows(&self) -> u64 {
+        self.empty_rows.unwrap_or(0)
+    }
+
+    /// Returns the current record as a line of CSV.
+    pub(crate) fn line_text(&self) -> String {
+        let quote = |(field, is_quoted): (String, &bool)| match is_quoted {
+            true => format!("\"{}\"", field.replace('"', "\"\"")),
+            false => field,
+        };
+        let fields = self.fields().into_iter().zip(&self.scanner.quoted).map(quote);
+        fields.collect::<Vec<_>>().join(&char::from(self.scanner.separator).to_string())
+    }
+
+    fn fields(&self) -> Vec<String> {
+        let Scanner { bytes, ends, .. } = &self.scanner;
+        let starts = std::iter::once(&0).chain(ends);
+        starts
+            .zip(ends)
+            .map(|(start, end)| String::from_utf8_lossy(&bytes[*start..*end]).into())
+            .collect()
+    }
+
+    /// Skips the rest of a line, whatever quotes it has. Returns false at the end of the input.
+    fn skip_line(&mut self) -> Result<bool, Error> {
+        loop {
+            let available = self.input.fill_buf().map_err(|it| read_error(&self.name, it))?;
+            let Some(&byte) = available.first() else { return Ok(false) };
+            self.input.consume(1);
+            let was_after_cr = std::mem::replace(&mut self.scanner.is_after_cr, byte == b'\r');
+            if byte == b'\r' || (byte == b'\n' && !was_after_cr) {
+                self.scanner.line += 1;
+                return Ok(true);
+            }
+        }
     }
 
     /// Returns a field of the current record.
@@ -157,6 +223,8 @@ enum State {
 /// unquoted field is an ordinary character.
 #[derive(Default)]
 struct Scanner {
+    separator: u8,
+    has_spaces: bool,
     state: State,
     /// The fields of the record, without quotes and separators.
     bytes: Vec<u8>,
@@ -194,7 +262,7 @@ impl Scanner {
                     self.bytes.push(byte);
                     State::Quoted
                 }
-                (_, b',') => {
+                _ if byte == self.separator => {
                     self.end_field();
                     State::FieldStart
                 }
@@ -205,6 +273,7 @@ impl Scanner {
                     self.state = State::RecordEnd;
                     break;
                 }
+                (State::FieldStart, b' ') if self.has_spaces => State::FieldStart,
                 (State::AfterQuote, _) => {
                     self.state = State::Malformed;
                     break;
@@ -214,7 +283,12 @@ impl Scanner {
                     State::Quoted
                 }
                 _ => {
-                    self.bytes.push(byte);
+                    let is_end =
+                        |byte: &u8| *byte == self.separator || matches!(byte, b'\n' | b'\r');
+                    let rest = &input[used..];
+                    let more = rest.iter().position(is_end).unwrap_or(rest.len());
+                    self.bytes.extend_from_slice(&input[used - 1..used + more]);
+                    used += more;
                     State::Unquoted
                 }
             };
@@ -246,7 +320,12 @@ mod tests {
             let bytes = writer.into_inner().expect("flushed");
             for capacity in [1, 2, 7, 4096] {
                 let input = BufReader::with_capacity(capacity, bytes.as_slice());
-                let mut records = Records::open("a.csv", input).expect("header");
+                let (dialect, mut options) = (
+                    Dialect { separator: b',', skip_lines: 0, has_spaces: false },
+                    Options::default(),
+                );
+                options.keep_empty_rows = true;
+                let mut records = Records::open("a.csv", input, dialect, &options).expect("header");
                 let mut expected_line = 2;
                 for row in &rows {
                     let line = records.next().expect("valid").expect("a record");

@@ -8,7 +8,7 @@ use alluvium_types::{DataType, ErrorKind};
 use arrow::error::ArrowError;
 use parquet::errors::ParquetError;
 
-use crate::Format;
+use crate::{Format, Source};
 
 /// A place in a file, counted from one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -89,7 +89,7 @@ pub enum Error {
     /// A time with a UTC offset, for a type without a time zone.
     #[error("{at}, column {column:?}: {text:?} has a UTC offset, but {expected} has no time zone")]
     Offset { at: Location, column: String, text: String, expected: DataType },
-    /// A JSON column for which no type can be inferred.
+    /// A mix of JSON kinds. No reader returns this, since such a column is text.
     #[error("{at}, column {column:?}: cannot infer a type for a mix of objects and other values")]
     MixedKinds { at: Location, column: String },
     /// No value where one must be.
@@ -175,16 +175,59 @@ pub enum Error {
     /// A type was declared for a column that the file lacks.
     #[error("column {column:?} does not exist in {name}")]
     NotInFile { name: String, column: String, found: Vec<String> },
+    /// A number whose mark nothing else in the file explains.
+    #[error("{at}, column {column:?}: {text:?} is ambiguous: it has a fraction, or thousands")]
+    AmbiguousNumber { at: Location, column: String, text: String },
+    /// A date whose order nothing else in the file explains.
+    #[error("{at}, column {column:?}: the date {text:?} is ambiguous: day or month first")]
+    AmbiguousDate { at: Location, column: String, text: String },
+    /// A CSV file that two separators split equally well.
+    #[error("the separator of {name} is ambiguous: {:?} or {:?}", separators[0], separators[1])]
+    AmbiguousSeparator { name: String, separators: [char; 2] },
+    /// A ZIP or OLE container.
+    #[error("{name} is an Excel workbook or an archive, which is not supported")]
+    Archive { name: String },
+    /// A format that needs a seekable file was compressed as a whole.
+    #[error("cannot read {name}: {format} must not be compressed as a whole")]
+    Compressed { name: String, format: Format },
+    /// A folder or pattern without a file to load.
+    #[error("no CSV, JSON, Parquet or Arrow files found for {name}")]
+    NoFiles { name: String },
+    /// A folder whose files are not all current.
+    #[error("{name} is a Delta Lake table, whose files may hold deleted rows")]
+    DeltaTable { name: String },
+    /// A folder name that is not a value of its column.
+    #[error("the partition {column:?} in the path {name} is not a valid {expected}")]
+    Partition { name: String, column: String, expected: DataType },
+    /// A column that no type holds in all files.
+    #[error("column {column:?} has type {found}, but {earlier} in an earlier file")]
+    TypeConflict { column: String, earlier: String, found: String },
+    /// An error in one of several files.
+    #[error("{name}: {source}")]
+    InFile {
+        name: String,
+        #[source]
+        source: Box<Error>,
+    },
 }
 
 impl Error {
+    /// Adds the name of the file, if it is one of several.
+    #[must_use]
+    pub fn in_file(self, source: &Source, files: usize) -> Self {
+        match files {
+            1 => self,
+            _ => Self::InFile { name: source.name(), source: Box::new(self) },
+        }
+    }
+
     /// Returns what the caller can do, where that is not plain from the message.
     #[must_use]
     pub fn hint(&self) -> Option<String> {
         let hint = match self {
             Self::NotSeekable { .. } => "pass the file's path, or pipe an Arrow IPC stream",
             Self::Ragged { found, expected, .. } if found > expected => {
-                "a field that contains the separator must be quoted"
+                "quote a field that contains the separator, or set --separator or --skip-rows"
             }
             Self::Ragged { .. } => "write a field for every column; an empty field is NULL",
             Self::RecordTooLarge { .. } => "check for an unclosed quote at or before this position",
@@ -199,22 +242,25 @@ impl Error {
                 "write two hexadecimal digits for each byte"
             }
             Self::NotUtf8 { .. } | Self::NotText { .. } => {
-                "convert the file to UTF-8, for example with iconv"
+                "name the file's encoding with --encoding"
             }
+            Self::AmbiguousNumber { .. } => "use --decimal comma or --decimal point",
+            Self::AmbiguousDate { .. } => "use --date-order dmy or --date-order mdy",
+            Self::AmbiguousSeparator { .. } => "use --separator",
+            Self::Archive { .. } => "save the sheet as CSV, or unpack the archive",
+            Self::Compressed { .. } => "decompress the file first",
+            Self::DeltaTable { .. } => "export its current rows with a Delta Lake reader first",
+            Self::TypeConflict { .. } => "choose its type with --column NAME:TYPE",
+            Self::InFile { source, .. } => return source.hint(),
             Self::Unknown { known, .. } | Self::UnknownAt { known, .. } => {
                 return Some(format!(
-                    "columns are matched by exact name; the table has {}; add a column with \
-                 `alluvium dataset evolve --add`",
+                    "the table has {}; add a column with `alluvium dataset evolve --add`",
                     list(known)
                 ));
             }
             Self::NumpyText { .. } => "convert each array with .tolist() before writing the file",
-            Self::Schema { source, .. } => return vector_hint(source),
             Self::Missing { found, .. } | Self::NotInFile { found, .. } => {
-                return Some(format!(
-                    "columns are matched by exact name; the file has {}",
-                    list(found)
-                ));
+                return Some(format!("the file has {}", list(found)));
             }
             Self::NoTextForm { .. } => "use Parquet, NDJSON or Arrow IPC",
             Self::NothingToInfer { .. } => "define the columns with --column NAME:TYPE",
@@ -235,6 +281,9 @@ impl Error {
             | Self::TwiceAt { .. }
             | Self::Twice { .. }
             | Self::Rows { .. }
+            | Self::Schema { .. }
+            | Self::NoFiles { .. }
+            | Self::Partition { .. }
             | Self::Vector { .. }
             | Self::Parquet { .. }
             | Self::Arrow { .. }
@@ -252,7 +301,10 @@ impl Error {
         match self {
             Self::RecordTooLarge { .. } => ErrorKind::ResourceExhausted,
             Self::Rows { source, .. } | Self::Schema { source, .. } => source.kind(),
-            Self::Read { .. } => ErrorKind::Internal,
+            Self::InFile { source, .. } => source.kind(),
+            Self::Read { source, .. } if source.kind() != io::ErrorKind::InvalidData => {
+                ErrorKind::Internal
+            }
             _ => ErrorKind::InvalidArgument,
         }
     }
@@ -279,10 +331,15 @@ impl Error {
             | Self::NullKey { at, column }
             | Self::Vector { at, column, .. }
             | Self::NumpyText { at, column }
+            | Self::AmbiguousNumber { at, column, .. }
+            | Self::AmbiguousDate { at, column, .. }
             | Self::TwiceAt { at, column } => (Some(*at), Some(column)),
             Self::Twice { column, .. }
             | Self::NoTextForm { column, .. }
+            | Self::Partition { column, .. }
+            | Self::TypeConflict { column, .. }
             | Self::NotInFile { column, .. } => (None, Some(column)),
+            Self::InFile { source, .. } => source.place(),
             Self::Open { .. }
             | Self::Read { .. }
             | Self::Empty { .. }
@@ -296,21 +353,14 @@ impl Error {
             | Self::Schema { .. }
             | Self::Parquet { .. }
             | Self::Arrow { .. }
+            | Self::AmbiguousSeparator { .. }
+            | Self::Archive { .. }
+            | Self::Compressed { .. }
+            | Self::NoFiles { .. }
+            | Self::DeltaTable { .. }
             | Self::Damaged { .. } => (None, None),
         }
     }
-}
-
-/// Returns the hint for a fixed-size list whose elements are numbers, but not `float32`.
-fn vector_hint(error: &alluvium_rows::Error) -> Option<String> {
-    let alluvium_rows::Error::Unsupported { column, data_type } = error else { return None };
-    let arrow::datatypes::DataType::FixedSizeList(element, length) = &**data_type else {
-        return None;
-    };
-    let is_other_number =
-        element.data_type().is_numeric() && vector::dimensions(data_type).is_none();
-    is_other_number
-        .then(|| format!("to store it as float32, add --column '{column}:vector({length})'"))
 }
 
 fn list(names: &[String]) -> String {

@@ -1,118 +1,242 @@
-//! Type inference for CSV and JSON.
+//! Infers the columns of a table from files.
 //!
-//! The first mebibyte decides what kind of value a column has. A later value of another kind is an
-//! error when the file is loaded.
+//! A file is read to its end, so that it fits the types. Only a pipe is judged by its start.
 
-use std::io::{Cursor, Read};
+use std::sync::Arc;
 
-use arrow::datatypes::Schema;
+use alluvium_types::{Field, Schema};
+use arrow::datatypes::{DataType, Field as ArrowField, FieldRef};
 
+use crate::columnar::Decoder;
+use crate::convert::storable_field;
 use crate::csv_records::Records;
+use crate::files::DataFile;
 use crate::json::parse_object;
-use crate::limits::SAMPLE_BYTES;
-use crate::objects::{Elements, Objects};
-use crate::source::{Opened, Source, Stream};
-use crate::{Error, Format};
+use crate::objects::Objects;
+use crate::rejected::is_of_one_row;
+use crate::source::{Opened, Source};
+use crate::{Error, Format, Options, dialect, names};
 
 mod csv_types;
 mod json_types;
+mod merge;
 mod numeric;
 
 use csv_types::CsvTypes;
 use json_types::JsonTypes;
+use merge::Columns;
 
-/// Takes a sample off the start of the stream, and puts it back in front.
-pub(crate) fn sample(opened: &mut Opened) -> Result<Sample, Error> {
-    let mut bytes = Vec::new();
-    let taken = opened.stream.by_ref().take(SAMPLE_BYTES as u64).read_to_end(&mut bytes);
-    taken.map_err(|source| opened.read_error(source))?;
-    let is_whole = bytes.len() < SAMPLE_BYTES;
-    let empty: Box<dyn std::io::BufRead + Send> = Box::new(std::io::empty());
-    let rest = std::mem::replace(&mut opened.stream, empty);
-    opened.stream = Box::new(Cursor::new(bytes.clone()).chain(rest));
-    Ok(Sample { bytes, is_whole })
+/// A malformed row among these fails inference. A later one is left for the load to report.
+const STRICT_ROWS: u64 = 1_000;
+
+/// The columns of a file as those of a dataset.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Inferred {
+    /// The columns; those of the key are not nullable.
+    pub schema: Schema,
+    /// Key columns that the file lets be NULL. None of them is.
+    pub tightened: Vec<String>,
 }
 
-/// The start of a file, and whether that is all of it.
-pub(crate) struct Sample {
-    bytes: Vec<u8>,
-    is_whole: bool,
+/// Returns the schema of a table for the columns of `source`, with the given key.
+///
+/// Key columns become not nullable, and must have no NULL in the file.
+///
+/// # Errors
+/// When it cannot be read, its columns have no place in a dataset, or a key column holds a NULL.
+pub fn infer_schema(source: &Source, key_columns: &[String]) -> Result<Inferred, Error> {
+    infer_schema_with(source, key_columns, &[])
 }
 
-impl Sample {
-    /// Returns the columns of a text file, and the complete records of the sample.
-    pub(crate) fn infer(&self, source: &Source, format: Format) -> Result<(Schema, &[u8]), Error> {
-        match format {
-            Format::Ndjson => self.infer_json(&source.name(), Objects::Lines),
-            Format::Json => self.infer_json(&source.name(), Objects::Elements(Elements::default())),
-            Format::Csv | Format::Parquet | Format::ArrowFile | Format::ArrowStream => {
-                self.infer_csv(source)
-            }
-        }
-    }
+/// As [`infer_schema`], but the columns in `declared` have the definitions given there.
+///
+/// # Errors
+/// As [`infer_schema`], and when the file lacks a declared column.
+pub fn infer_schema_with(
+    source: &Source,
+    key_columns: &[String],
+    declared: &[Field],
+) -> Result<Inferred, Error> {
+    infer_table(&[source.clone().into()], key_columns, declared, &Options::default())
+}
 
-    fn infer_csv(&self, source: &Source) -> Result<(Schema, &[u8]), Error> {
-        let name = source.name();
-        let mut records = Records::open(&name, self.bytes.as_slice())?;
-        let mut types = CsvTypes::new(records.header());
-        let mut end = None;
-        loop {
-            let read = records.next();
-            // The end of the sample may have cut this record.
-            if !self.is_whole && records.offset() == self.bytes.len() {
-                break;
-            }
-            let Some(line) = read? else { break };
-            for column in 0..records.header().len() {
-                types.observe(column, records.text(column, line)?, records.is_quoted(column));
-            }
-            end = Some(records.offset());
-        }
-        let Some(end) = end else { return Err(Error::NothingToInfer { name }) };
-        if !self.is_whole && types.needs_late_values() && source.can_reopen() {
-            observe_whole_file(source, &mut types)?;
-        }
-        Ok((types.schema(), self.bytes.get(..end).unwrap_or_default()))
-    }
-
-    fn infer_json(&self, name: &str, mut places: Objects) -> Result<(Schema, &[u8]), Error> {
-        let is_lines = matches!(places, Objects::Lines);
-        let end = match self.is_whole || !is_lines {
-            true => self.bytes.len(),
-            false => self.bytes.iter().rposition(|byte| *byte == b'\n').unwrap_or(0),
+/// As [`infer_schema_with`], for the columns of all files together and those of their partitions.
+///
+/// # Errors
+/// As [`infer_schema_with`], and when no type holds a column of two files. With several files, an
+/// error in one of them is an [`Error::InFile`].
+pub fn infer_table(
+    files: &[DataFile],
+    key_columns: &[String],
+    declared: &[Field],
+    options: &Options,
+) -> Result<Inferred, Error> {
+    let wanted = Wanted { key_columns, declared, options };
+    let (mut columns, mut tightened) = (Columns::default(), Vec::new());
+    for file in files {
+        let mut add = || {
+            let mut opened = file.source.open(options)?;
+            let is_text = matches!(opened.format, Format::Csv | Format::Ndjson | Format::Json);
+            let fields = match is_text {
+                true => wanted.text_fields(&file.source, &mut opened)?,
+                false => wanted.columnar_fields(&file.source, opened, &mut tightened)?,
+            };
+            columns.add(fields, is_text, |name| wanted.is_declared(name))
         };
-        let whole = self.bytes.get(..end).unwrap_or_default();
-        let mut stream: Stream = Box::new(Cursor::new(whole.to_vec()));
+        add().map_err(|error| error.in_file(&file.source, files.len()))?;
+    }
+    let mut fields = columns.fields();
+    let is_new = |it: &FieldRef| fields.iter().all(|own| !is_same(own.name(), it.name()));
+    let partitions: Vec<_> = csv_types::of_partitions(files).into_iter().filter(is_new).collect();
+    fields.extend(partitions);
+    let name = match files {
+        [file] => file.source.name(),
+        _ => "the files".to_owned(),
+    };
+    tightened.sort();
+    tightened.dedup();
+    Ok(Inferred { schema: wanted.schema(&name, &fields)?, tightened })
+}
+
+/// Returns a file's own columns, and leaves it at its start.
+pub(crate) fn own_text_schema(source: &Source, opened: &mut Opened) -> Result<Schema, Error> {
+    let wanted = Wanted { key_columns: &[], declared: &[], options: &Options::default() };
+    let fields = wanted.text_fields(source, opened)?;
+    wanted.schema(&opened.name, &fields)
+}
+
+/// Returns the columns in which a table stores those of a Parquet or Arrow file.
+pub(crate) fn own_columnar_schema(name: &str, decoder: &Decoder) -> Result<Schema, Error> {
+    let wanted = Wanted { key_columns: &[], declared: &[], options: &Options::default() };
+    wanted.schema(name, &named(decoder))
+}
+
+fn named(decoder: &Decoder) -> Vec<FieldRef> {
+    let name = |(position, field): (usize, &FieldRef)| {
+        // Another file may have the values of a column of NULLs.
+        let is_null = field.data_type().is_null();
+        let field = if is_null { Arc::clone(field) } else { storable_field(field, false) };
+        Arc::new(ArrowField::clone(&field).with_name(names::or_numbered(field.name(), position)))
+    };
+    decoder.schema().fields().iter().enumerate().map(name).collect()
+}
+
+fn is_same(one: &str, other: &str) -> bool {
+    one == other || names::fold(one) == names::fold(other)
+}
+
+/// What the user has specified about a table.
+struct Wanted<'a> {
+    key_columns: &'a [String],
+    declared: &'a [Field],
+    options: &'a Options,
+}
+
+impl Wanted<'_> {
+    fn is_key(&self, name: &str) -> bool {
+        self.key_columns.iter().any(|key| is_same(key, name))
+    }
+
+    fn is_declared(&self, name: &str) -> bool {
+        self.declared.iter().any(|field| is_same(&field.name, name))
+    }
+
+    fn text_fields(&self, source: &Source, opened: &mut Opened) -> Result<Vec<FieldRef>, Error> {
+        let (sample, options) = (opened.sample()?, self.options);
+        let (name, (mut stream, is_whole)) = (&opened.name, sample.or_whole(source, options)?);
+        if opened.format == Format::Csv {
+            let dialect = dialect::detect(name, &sample.bytes, None, options)?;
+            let mut records = Records::open(name, stream, dialect, options)?;
+            let mut types = CsvTypes::new(records.header(), self);
+            self.each_row(is_whole, || {
+                let Some(line) = records.next()? else { return Ok(false) };
+                types.observe_record(&records, line).map(|()| true)
+            })?;
+            return types.fields(dialect.separator, self);
+        }
+        let mut objects = Objects::of(opened.format, &sample.bytes);
         let (mut types, mut text, mut last) = (JsonTypes::default(), Vec::new(), 0);
-        loop {
-            let at = match places.next(name, &mut stream, &mut text, last) {
-                Ok(Some(at)) => at,
-                Ok(None) => break,
-                // The sample's end, not the array's.
-                Err(Error::ArrayUnended { .. }) if !self.is_whole => break,
-                Err(error) => return Err(error),
+        self.each_row(is_whole, || {
+            let Some(at) = objects.next(name, &mut stream, &mut text, last)? else {
+                return Ok(false);
             };
             last = at.number();
-            types.observe(&parse_object(&text, at)?, at)?;
+            types.observe_row(&parse_object(&text, at)?, at, self).map(|()| true)
+        })?;
+        Ok(types.fields().to_vec())
+    }
+
+    /// Calls `row` until it returns false.
+    fn each_row(
+        &self,
+        is_whole: bool,
+        mut row: impl FnMut() -> Result<bool, Error>,
+    ) -> Result<(), Error> {
+        let (mut rows, rejects_rows) = (0, self.options.rejects_rows);
+        loop {
+            rows += 1;
+            let is_late = STRICT_ROWS < rows;
+            match row() {
+                Ok(true) => {}
+                Ok(false) => return Ok(()),
+                Err(Error::NullKey { .. }) if rejects_rows => {}
+                Err(error @ (Error::NullKey { .. } | Error::Read { .. })) => return Err(error),
+                Err(error) if (rejects_rows || is_late) && is_of_one_row(&error) => {}
+                // A sample may end within a record. The load reports any other cause.
+                Err(_) if is_late || !is_whole => return Ok(()),
+                Err(error) => return Err(error),
+            }
         }
-        if last == 0 {
+    }
+
+    fn columnar_fields(
+        &self,
+        source: &Source,
+        opened: Opened,
+        tightened: &mut Vec<String>,
+    ) -> Result<Vec<FieldRef>, Error> {
+        let (name, format) = (opened.name.clone(), opened.format);
+        let decoder = Decoder::open(source, opened, None)?;
+        let mut fields = named(&decoder);
+        let names = |is_wanted: &dyn Fn(&FieldRef) -> bool| -> Vec<String> {
+            fields.iter().filter(|it| is_wanted(it)).map(|it| it.name().clone()).collect()
+        };
+        let keys =
+            names(&|it| it.is_nullable() && self.is_key(it.name()) && !self.options.rejects_rows);
+        let vectors = names(&|it| {
+            matches!(it.data_type(), DataType::FixedSizeList(..)) && !self.is_declared(it.name())
+        });
+        if !keys.is_empty() || !vectors.is_empty() {
+            let decoder = decoder.narrowed(source, &[&keys[..], &vectors].concat())?;
+            let lists = decoder.check((&name, format), &keys, &vectors)?;
+            for field in fields.iter_mut().filter(|field| lists.contains(field.name())) {
+                *field = storable_field(field, true);
+            }
+        }
+        tightened.extend(keys);
+        Ok(fields)
+    }
+
+    fn schema(&self, name: &str, fields: &[FieldRef]) -> Result<Schema, Error> {
+        if fields.is_empty() {
             return Err(Error::NothingToInfer { name: name.to_owned() });
         }
-        Ok((Schema::new(types.fields()), whole))
-    }
-}
-
-/// Reads the file to its end for values that the load cannot catch. A postal code such as `00501`
-/// after the sample is a valid integer, for example.
-fn observe_whole_file(source: &Source, types: &mut CsvTypes) -> Result<(), Error> {
-    let opened = source.open()?;
-    let mut records = Records::open(&opened.name, opened.stream)?;
-    let width = records.header().len();
-    // The load reports a malformed record.
-    while let Ok(Some(line)) = records.next() {
-        for column in 0..width {
-            types.observe_late(column, || records.text(column, line).unwrap_or_default());
+        let mut fields: Vec<_> = fields.iter().map(|it| storable_field(it, false)).collect();
+        let declared = Schema { fields: self.declared.to_vec(), key_columns: Vec::new() };
+        for field in alluvium_rows::to_arrow(&declared).fields() {
+            let Some(position) = fields.iter().position(|it| is_same(it.name(), field.name()))
+            else {
+                let found = fields.iter().map(|field| field.name().clone()).collect();
+                let (name, column) = (name.to_owned(), field.name().clone());
+                return Err(Error::NotInFile { name, column, found });
+            };
+            fields[position] = Arc::clone(field);
         }
+        let as_in_file = |key: &String| {
+            fields.iter().map(|it| it.name()).find(|it| is_same(it, key)).unwrap_or(key).clone()
+        };
+        let keys: Vec<String> = self.key_columns.iter().map(as_in_file).collect();
+        alluvium_rows::from_arrow(&arrow::datatypes::Schema::new(fields), &keys)
+            .map_err(|source| Error::Schema { name: name.to_owned(), source })
     }
-    Ok(())
 }

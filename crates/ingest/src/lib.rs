@@ -1,37 +1,51 @@
 //! Readers that turn Parquet, CSV, JSON and Arrow IPC files into Arrow batches in bounded memory.
 //!
-//! Every batch from a [`Reader`] has exactly the columns of its schema. No value is truncated or
-//! replaced by NULL, and only float and vector columns round. A bad row is never skipped: it is an
-//! error that names its line (or row) and column. No input makes a reader panic or hold more than
-//! one batch and one line.
+//! Every batch from a [`Reader`] has exactly the columns of its schema. No value is truncated, and
+//! only float and vector columns round. A bad row is an error that names its line (or row) and
+//! column, unless the caller collects such rows. No input makes a reader panic or hold more than a
+//! sample, one batch and one line.
 //!
-//! Start with `source` (the input) and `reader` (batches). `align` matches columns by name;
-//! `csv_batches`, `ndjson` and `columnar` read the formats; `builder` parses values from text;
-//! `infer` infers types.
+//! Start with `source` (the input) and `reader` (batches). `encoding`, `dialect` and `spelling`
+//! detect how a text is written (ADR 0054); `align` matches columns by name; `csv_batches`, `ndjson`
+//! and `columnar` read the formats; `builder` parses values from text; `infer` infers types.
 
 #![deny(missing_docs)]
 
 mod align;
 mod builder;
 mod columnar;
+mod convert;
 mod csv_batches;
 mod csv_records;
+mod csv_values;
+mod dialect;
+mod encoding;
 mod error;
+mod files;
 mod infer;
 mod int96;
 mod json;
 mod limits;
+mod names;
 mod ndjson;
 mod numbers;
 mod objects;
+mod options;
 mod reader;
+mod rejected;
 mod source;
+mod spelling;
+mod stream;
 mod text;
 mod times;
 mod vectors;
 
 pub use alluvium_rows::text::{JSON_INTEGER_MAX, JSON_NOT_FINITE};
 pub use error::{Error, Location};
+pub use files::{DataFile, find_files};
+pub use infer::{Inferred, infer_schema, infer_schema_with, infer_table};
 pub use limits::{BATCH_BYTES, BATCH_ROWS, RECORD_BYTES_MAX, SAMPLE_BYTES};
-pub use reader::{Inferred, Progress, Reader, infer_schema, infer_schema_with, open};
+pub use options::{DateOrder, DecimalMark, Encoding, InvalidOption, Options, Separator};
+pub use reader::{Progress, Reader, open, open_with};
+pub use rejected::Rejected;
 pub use source::{Format, Input, Source};

@@ -8,7 +8,9 @@ pub(crate) const RECEIVED_BATCH_ROWS: usize = 512;
 pub const BATCH_BYTES: usize = 4 * 1024 * 1024;
 /// Bytes of one line or CSV record. A larger one could not become a row: an entry holds 8 MiB.
 pub const RECORD_BYTES_MAX: usize = 16 * 1024 * 1024;
-/// Bytes of a file from which types are inferred.
+/// Bytes to which a compressed request body may expand.
+pub(crate) const RECEIVED_BYTES_MAX: u64 = 1024 * 1024 * 1024;
+/// Bytes of a text from which its dialect is detected, and its types if it cannot be read twice.
 pub const SAMPLE_BYTES: usize = 1024 * 1024;
 
 const _: () = assert!(BATCH_BYTES <= RECORD_BYTES_MAX && SAMPLE_BYTES <= RECORD_BYTES_MAX);

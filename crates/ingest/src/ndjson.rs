@@ -1,16 +1,18 @@
-//! JSON objects as batches: one object per line, or the elements of an array.
-//!
-//! At most one batch is in memory.
+//! JSON objects as batches. At most one batch is in memory.
 
 use alluvium_types::Schema;
 use arrow::array::RecordBatch;
 
 use crate::align::{Alignment, column_names};
 use crate::builder::Builder;
-use crate::json::{Object, parse_object};
+use crate::files::DataFile;
+use crate::json::parse_object;
 use crate::limits::{BATCH_BYTES, BATCH_ROWS};
+use crate::names::Positions;
 use crate::objects::Objects;
-use crate::source::Stream;
+use crate::rejected::Rejects;
+use crate::source::Opened;
+use crate::stream::Stream;
 use crate::{Error, Location};
 
 /// Batches of a JSON file.
@@ -19,6 +21,9 @@ pub(crate) struct JsonBatches {
     stream: Stream,
     objects: Objects,
     alignment: Alignment,
+    positions: Positions,
+    /// By column, the partition value for an object that lacks it.
+    defaults: Vec<Option<String>>,
     /// The object that was read last, and its line or row.
     object: Vec<u8>,
     number: u64,
@@ -26,60 +31,77 @@ pub(crate) struct JsonBatches {
 
 impl JsonBatches {
     pub(crate) fn open(
-        name: &str,
-        stream: Stream,
-        objects: Objects,
+        file: &DataFile,
+        mut opened: Opened,
         schema: &Schema,
     ) -> Result<Self, Error> {
-        let alignment = Alignment::new(name, &column_names(schema), schema)?;
-        Ok(Self {
-            name: name.to_owned(),
-            stream,
-            objects,
-            alignment,
-            object: Vec::new(),
-            number: 0,
-        })
-    }
-
-    pub(crate) fn next(&mut self) -> Result<Option<RecordBatch>, Error> {
-        let Self { name, stream, objects, alignment, object, number } = self;
-        let schema = alignment.schema();
-        let mut builders: Vec<Builder> = schema.fields.iter().map(Builder::new).collect();
-        let (mut places, mut bytes) = (Vec::new(), 0);
-        let batch_rows = alignment.batch_rows(BATCH_ROWS);
-        while places.len() < batch_rows && bytes < BATCH_BYTES {
-            let Some(at) = objects.next(name, stream, object, *number)? else { break };
-            *number = at.number();
-            push_object(&mut builders, &parse_object(object, at)?, schema, at)?;
-            bytes += object.len();
-            places.push(at);
+        let objects = Objects::of(opened.format, &opened.sample()?.bytes);
+        let (Opened { name, stream, .. }, positions) = (opened, Positions::of(schema));
+        let alignment = Alignment::new(file, &column_names(schema), schema)?;
+        let mut defaults = vec![None; schema.fields.len()];
+        for partition in &file.partitions {
+            if let Some(position) = positions.find(&partition.column) {
+                defaults[position].clone_from(&partition.value);
+            }
         }
-        let Some(&first) = places.first() else { return Ok(None) };
-        let columns = builders.into_iter().map(|builder| builder.finish(first));
-        let columns = columns.collect::<Result<Vec<_>, _>>()?;
-        let locate = |row: usize| places.get(row).copied().unwrap_or(first);
-        alignment.batch(&columns, places.len(), locate).map(Some)
+        let object = Vec::new();
+        Ok(Self { name, stream, objects, alignment, positions, defaults, object, number: 0 })
     }
-}
 
-fn push_object(
-    builders: &mut [Builder],
-    object: &Object<'_>,
-    schema: &Schema,
-    at: Location,
-) -> Result<(), Error> {
-    let unknown = object.keys().filter(|name| schema.field(name).is_none());
-    let unknown: Vec<String> = unknown.map(|name| name.clone().into_owned()).collect();
-    if !unknown.is_empty() {
-        return Err(Error::UnknownAt { at, columns: unknown, known: column_names(schema) });
+    pub(crate) fn next(&mut self, rejects: &mut Rejects) -> Result<Option<RecordBatch>, Error> {
+        let mut builders = self.builders();
+        // A builder cannot take back part of a row, so a row that may be rejected is tried first.
+        let mut trial = rejects.is_on().then(|| self.builders());
+        let (mut places, mut count, mut bytes) = (Vec::new(), 0, 0);
+        let batch_rows = self.alignment.batch_rows(BATCH_ROWS);
+        while count < batch_rows && bytes < BATCH_BYTES {
+            let Self { name, stream, objects, object, number, .. } = self;
+            let Some(at) = objects.next(name, stream, object, *number)? else { break };
+            (*number, count, bytes) = (at.number(), count + 1, bytes + object.len());
+            let tried = trial.iter_mut().try_for_each(|trial| self.push_object(trial, at));
+            match tried.and_then(|()| self.push_object(&mut builders, at)) {
+                Ok(()) => places.push(at),
+                Err(error) => {
+                    rejects
+                        .add(error, || Some(String::from_utf8_lossy(&self.object).trim().into()))?;
+                    trial = Some(self.builders());
+                }
+            }
+        }
+        if count == 0 {
+            return Ok(None);
+        }
+        let locate = |row: usize| places.get(row).copied().unwrap_or(Location::Row(self.number));
+        let columns = builders.into_iter().map(|builder| builder.finish(locate(0)));
+        let columns = columns.collect::<Result<Vec<_>, _>>()?;
+        self.alignment.batch(&columns, places.len(), locate).map(Some)
     }
-    for (builder, field) in builders.iter_mut().zip(&schema.fields) {
-        let (pushed, text) = match object.get(field.name.as_str()) {
-            Some(value) => (builder.push_json(value, field), value.text()),
-            None => (builder.push_null(field), ""),
-        };
-        pushed.map_err(|fault| fault.at(at, field, text))?;
+
+    fn builders(&self) -> Vec<Builder> {
+        self.alignment.schema().fields.iter().map(Builder::new).collect()
     }
-    Ok(())
+
+    fn push_object(&self, builders: &mut [Builder], at: Location) -> Result<(), Error> {
+        let (object, schema) = (parse_object(&self.object, at)?, self.alignment.schema());
+        let (mut values, mut unknown) = (vec![None; builders.len()], Vec::new());
+        for (key, value) in &object {
+            match self.positions.find(key).map(|position| values[position].replace(value)) {
+                Some(None) => {}
+                Some(Some(_)) => return Err(Error::TwiceAt { at, column: key.to_string() }),
+                None => unknown.push(key.to_string()),
+            }
+        }
+        if !unknown.is_empty() {
+            return Err(Error::UnknownAt { at, columns: unknown, known: column_names(schema) });
+        }
+        for (column, (builder, field)) in builders.iter_mut().zip(&schema.fields).enumerate() {
+            let (pushed, text) = match (values[column], &self.defaults[column]) {
+                (Some(value), _) => (builder.push_json(value, field), value.text()),
+                (None, Some(text)) => (builder.push_text(text), text.as_str()),
+                (None, None) => (builder.push_null(field), ""),
+            };
+            pushed.map_err(|fault| fault.at(at, field, text))?;
+        }
+        Ok(())
+    }
 }

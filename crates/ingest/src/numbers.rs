@@ -88,7 +88,8 @@ fn split_digits(text: &str) -> (&str, &str) {
 }
 
 pub(crate) fn parse_integer<T: TryFrom<i128>>(text: &str) -> Result<T, Fault> {
-    text.parse::<i128>().ok().and_then(|wide| T::try_from(wide).ok()).ok_or(Fault::Invalid)
+    let wide = text.parse::<i64>().map(i128::from).or_else(|_large| text.parse());
+    wide.ok().and_then(|wide| T::try_from(wide).ok()).ok_or(Fault::Invalid)
 }
 
 /// Returns the unscaled value of a decimal that fits the precision and scale exactly.

@@ -1,17 +1,19 @@
-//! The objects of a JSON text: one a line, or the elements of one array.
+//! The objects of a JSON text: one per line, indented one after another, or in one array.
 //!
 //! This module only finds where an object ends; `json` parses it. At most one object is in memory.
 
 use std::io::{self, BufRead, Read as _};
 
 use crate::limits::RECORD_BYTES_MAX;
-use crate::source::{BYTE_ORDER_MARK, Stream};
-use crate::{Error, Location};
+use crate::stream::Stream;
+use crate::{Error, Format, Location};
 
 /// Where the next object is found.
 pub(crate) enum Objects {
     /// A line each; blank lines are none.
     Lines,
+    /// Objects of several lines each, as `jq` prints them.
+    Indented,
     /// An element each.
     Elements(Elements),
 }
@@ -32,6 +34,20 @@ enum ArrayError {
 }
 
 impl Objects {
+    /// Returns where the objects of a text are, given its start.
+    pub(crate) fn of(format: Format, sample: &[u8]) -> Self {
+        let first_line = sample.trim_ascii_start().split(|byte| *byte == b'\n').next();
+        match format {
+            Format::Json => Self::Elements(Elements::default()),
+            _ if first_line.is_some_and(|line| line.trim_ascii() == b"{") => Self::Indented,
+            Format::Ndjson
+            | Format::Csv
+            | Format::Parquet
+            | Format::ArrowFile
+            | Format::ArrowStream => Self::Lines,
+        }
+    }
+
     /// Reads the next object's text into `text`; returns its place, or nothing at the end. `number` is that of the last.
     pub(crate) fn next(
         &mut self,
@@ -52,13 +68,17 @@ impl Objects {
                 if !read? {
                     return Ok(None);
                 }
-                if number == 1 && text.starts_with(BYTE_ORDER_MARK) {
-                    text.drain(..BYTE_ORDER_MARK.len());
-                }
                 if !text.trim_ascii().is_empty() {
                     return Ok(Some(at));
                 }
             },
+            Self::Indented => {
+                let at = Location::Row(number + 1);
+                match read_indented(stream, text).map_err(failed)? {
+                    Ok(is_read) => Ok(is_read.then_some(at)),
+                    Err(TooLong) => Err(Error::RecordTooLarge { at, limit }),
+                }
+            }
             Self::Elements(elements) => {
                 let at = Location::Row(number + 1);
                 match elements.next(stream, text).map_err(failed)? {
@@ -177,6 +197,27 @@ fn read_line(stream: &mut impl BufRead, line: &mut Vec<u8>) -> io::Result<Result
         line.pop();
     }
     Ok(Ok(count > 0))
+}
+
+/// Reads lines until their brackets are balanced; false at the end.
+fn read_indented(stream: &mut Stream, object: &mut Vec<u8>) -> io::Result<Result<bool, TooLong>> {
+    let (mut nesting, mut line) = (Nesting::default(), Vec::new());
+    object.clear();
+    loop {
+        match read_line(stream, &mut line)? {
+            Ok(true) if object.len() + line.len() <= RECORD_BYTES_MAX => {}
+            Ok(true) | Err(TooLong) => return Ok(Err(TooLong)),
+            Ok(false) => return Ok(Ok(!object.trim_ascii().is_empty())),
+        }
+        for byte in &line {
+            nesting.ends_before(*byte);
+        }
+        object.extend_from_slice(&line);
+        object.push(b'\n');
+        if nesting.depth == 0 && !line.trim_ascii().is_empty() {
+            return Ok(Ok(true));
+        }
+    }
 }
 
 /// A line over its limit.

@@ -3,16 +3,18 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use alluvium_types::{Field, Schema};
+use alluvium_types::Schema;
 use arrow::array::RecordBatch;
 
 use crate::columnar::{ColumnarBatches, Decoder};
 use crate::csv_batches::CsvBatches;
-use crate::infer::sample;
+use crate::encoding::Detected;
+use crate::files::DataFile;
+use crate::infer::{own_columnar_schema, own_text_schema};
 use crate::ndjson::JsonBatches;
-use crate::objects::{Elements, Objects};
-use crate::source::{Opened, Source};
-use crate::{Error, Format};
+use crate::rejected::{Rejected, Rejects};
+use crate::source::Source;
+use crate::{Error, Format, Options};
 
 /// Reads batches of one schema. After an error it is at its end.
 pub struct Reader {
@@ -21,22 +23,15 @@ pub struct Reader {
     schema: Schema,
     position: Arc<AtomicU64>,
     length: Option<u64>,
+    encoding: Detected,
+    rejects: Rejects,
     is_over: bool,
     /// A batch that was read and not yet handed out.
     ahead: Option<RecordBatch>,
 }
 
-/// The columns of a file as those of a dataset.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Inferred {
-    /// The columns; those of the key are not nullable.
-    pub schema: Schema,
-    /// Key columns that the file lets be NULL. None of them is.
-    pub tightened: Vec<String>,
-}
-
 enum Batches {
-    Csv(CsvBatches),
+    Csv(Box<CsvBatches>),
     Json(JsonBatches),
     Columnar(ColumnarBatches),
 }
@@ -55,148 +50,44 @@ pub struct Progress {
 /// # Errors
 /// When it cannot be opened, or its columns are not those of `target`.
 pub fn open(source: &Source, target: Option<&Schema>) -> Result<Reader, Error> {
-    let mut opened = source.open()?;
-    let (format, length) = (opened.format, opened.length);
-    let position = Arc::clone(&opened.position);
-    let (batches, schema) = match format {
-        Format::Csv | Format::Ndjson | Format::Json => {
-            let schema = match target {
-                Some(target) => target.clone(),
-                None => infer_text(source, &mut opened, &[], &[])?,
-            };
-            (open_text(opened, &schema)?, schema)
-        }
-        Format::Parquet | Format::ArrowFile | Format::ArrowStream => {
-            let name = opened.name.clone();
-            let decoder = Decoder::open(source, opened, target)?;
-            let own = || canonical(&name, &decoder.schema(), &[], &[]);
-            let schema = target.map_or_else(own, |target| Ok(target.clone()))?;
-            let batches = ColumnarBatches::new(decoder, &name, format, &schema)?;
-            assert!(*batches.schema() == schema, "a reader has the schema it was opened for");
-            (Batches::Columnar(batches), schema)
-        }
-    };
-    Ok(Reader { batches, format, schema, position, length, is_over: false, ahead: None })
+    Reader::open(&source.clone().into(), target, &Options::default())
 }
 
-/// Returns the schema of a dataset for the columns of `source`, with the given key.
-///
-/// The types of a text file come from its first mebibyte, except that the numbers and instants of a
-/// CSV file are checked to its end. Key columns become not nullable: if the file declares one
-/// nullable, it is read to its end to find any NULL.
+/// Opens a file for the columns of `target`, with options.
 ///
 /// # Errors
-/// When it cannot be read, its columns have no place in a dataset, or a key column holds a NULL.
-pub fn infer_schema(source: &Source, key_columns: &[String]) -> Result<Inferred, Error> {
-    infer_schema_with(source, key_columns, &[])
-}
-
-/// As [`infer_schema`], but the columns in `declared` have the definitions given there.
-///
-/// # Errors
-/// As [`infer_schema`], and when the file lacks a declared column.
-pub fn infer_schema_with(
-    source: &Source,
-    key_columns: &[String],
-    declared: &[Field],
-) -> Result<Inferred, Error> {
-    let mut opened = source.open()?;
-    match opened.format {
-        Format::Csv | Format::Ndjson | Format::Json => {
-            // Text says of no column that it may be NULL.
-            let schema = infer_text(source, &mut opened, key_columns, declared)?;
-            Ok(Inferred { schema, tightened: Vec::new() })
-        }
-        Format::Parquet | Format::ArrowFile | Format::ArrowStream => {
-            let (name, format) = (opened.name.clone(), opened.format);
-            let decoder = Decoder::open(source, opened, None)?;
-            let arrow = decoder.schema();
-            let schema = canonical(&name, &arrow, key_columns, declared)?;
-            let is_key = |name: &String| key_columns.contains(name);
-            let nullable = arrow.fields().iter().filter(|field| field.is_nullable());
-            let tightened: Vec<String> =
-                nullable.map(|field| field.name().clone()).filter(is_key).collect();
-            if !tightened.is_empty() {
-                let decoder = decoder.narrowed(source, &tightened)?;
-                decoder.refuse_nulls(&name, format, &tightened)?;
-            }
-            Ok(Inferred { schema, tightened })
-        }
-    }
-}
-
-fn open_text(opened: Opened, schema: &Schema) -> Result<Batches, Error> {
-    match opened.format {
-        Format::Ndjson => {
-            let objects = Objects::Lines;
-            Ok(Batches::Json(JsonBatches::open(&opened.name, opened.stream, objects, schema)?))
-        }
-        Format::Json => {
-            let objects = Objects::Elements(Elements::default());
-            Ok(Batches::Json(JsonBatches::open(&opened.name, opened.stream, objects, schema)?))
-        }
-        Format::Csv | Format::Parquet | Format::ArrowFile | Format::ArrowStream => {
-            Ok(Batches::Csv(CsvBatches::open(&opened.name, opened.stream, schema)?))
-        }
-    }
-}
-
-fn infer_text(
-    source: &Source,
-    opened: &mut Opened,
-    key_columns: &[String],
-    declared: &[Field],
-) -> Result<Schema, Error> {
-    let sample = sample(opened)?;
-    let (inferred, records) = sample.infer(source, opened.format)?;
-    let schema = canonical(&opened.name, &inferred, key_columns, declared)?;
-    if !key_columns.is_empty() {
-        refuse_null_keys(opened, records, &schema)?;
-    }
-    Ok(schema)
-}
-
-/// Refuses a key without a value in the sample of a text file.
-fn refuse_null_keys(opened: &Opened, records: &[u8], schema: &Schema) -> Result<(), Error> {
-    let sample = Opened {
-        name: opened.name.clone(),
-        format: opened.format,
-        stream: Box::new(std::io::Cursor::new(records.to_vec())),
-        position: Arc::default(),
-        length: None,
-    };
-    let mut batches = open_text(sample, schema)?;
-    loop {
-        match batches.next() {
-            Ok(Some(_)) => {}
-            Err(Error::Null { at, column }) => return Err(Error::NullKey { at, column }),
-            // What else is wrong with a row is for those to hear who append it.
-            Ok(None) | Err(_) => return Ok(()),
-        }
-    }
-}
-
-fn canonical(
-    name: &str,
-    schema: &arrow::datatypes::Schema,
-    key_columns: &[String],
-    declared: &[Field],
-) -> Result<Schema, Error> {
-    let declared = Schema { fields: declared.to_vec(), key_columns: Vec::new() };
-    let mut fields = schema.fields().to_vec();
-    for field in alluvium_rows::to_arrow(&declared).fields() {
-        let Ok(position) = schema.index_of(field.name()) else {
-            let found = fields.iter().map(|field| field.name().clone()).collect();
-            let (name, column) = (name.to_owned(), field.name().clone());
-            return Err(Error::NotInFile { name, column, found });
-        };
-        fields[position] = Arc::clone(field);
-    }
-    alluvium_rows::from_arrow(&arrow::datatypes::Schema::new(fields), key_columns)
-        .map_err(|source| Error::Schema { name: name.to_owned(), source })
+/// As [`open`].
+pub fn open_with(file: &DataFile, target: &Schema, options: &Options) -> Result<Reader, Error> {
+    Reader::open(file, Some(target), options)
 }
 
 impl Reader {
+    fn open(file: &DataFile, target: Option<&Schema>, options: &Options) -> Result<Self, Error> {
+        let source = &file.source;
+        let mut opened = source.open(options)?;
+        let (format, length) = (opened.format, opened.length);
+        let (position, encoding) = (Arc::clone(&opened.position), Arc::clone(&opened.encoding));
+        let given = target.cloned().map(Ok);
+        let (batches, schema) = match format {
+            Format::Csv => {
+                let schema = given.unwrap_or_else(|| own_text_schema(source, &mut opened))?;
+                (Batches::Csv(Box::new(CsvBatches::open(file, opened, &schema, options)?)), schema)
+            }
+            Format::Ndjson | Format::Json => {
+                let schema = given.unwrap_or_else(|| own_text_schema(source, &mut opened))?;
+                (Batches::Json(JsonBatches::open(file, opened, &schema)?), schema)
+            }
+            Format::Parquet | Format::ArrowFile | Format::ArrowStream => {
+                let decoder = Decoder::open(source, opened, target)?;
+                let schema =
+                    given.unwrap_or_else(|| own_columnar_schema(&source.name(), &decoder))?;
+                (Batches::Columnar(ColumnarBatches::new(decoder, file, format, &schema)?), schema)
+            }
+        };
+        let (rejects, is_over, ahead) = (Rejects(options.rejects_rows.then(Vec::new)), false, None);
+        Ok(Self { batches, format, schema, position, length, encoding, rejects, is_over, ahead })
+    }
+
     /// Returns the columns of every batch.
     #[must_use]
     pub fn schema(&self) -> &Schema {
@@ -233,15 +124,23 @@ impl Reader {
             }
         }
     }
-}
 
-impl Batches {
-    fn next(&mut self) -> Result<Option<RecordBatch>, Error> {
-        match self {
-            Self::Csv(batches) => batches.next(),
-            Self::Json(batches) => batches.next(),
-            Self::Columnar(batches) => batches.next(),
+    /// Describes what was detected so far, such as an encoding or skipped rows, for a user to check.
+    #[must_use]
+    pub fn notes(&self) -> Vec<String> {
+        let encoding = self.encoding.get().filter(|encoding| **encoding != encoding_rs::UTF_8);
+        let mut notes = Vec::from_iter(encoding.map(|it| format!("encoding {}", it.name())));
+        if let Batches::Csv(batches) = &self.batches {
+            notes.extend(batches.notes());
         }
+        notes.dedup();
+        notes
+    }
+
+    /// Returns the rows that were set aside since the last call, with [`Options::rejects_rows`].
+    /// Call it after each batch, which may then have no rows.
+    pub fn take_rejected(&mut self) -> Vec<Rejected> {
+        self.rejects.0.as_mut().map(std::mem::take).unwrap_or_default()
     }
 }
 
@@ -255,7 +154,11 @@ impl Iterator for Reader {
         if self.is_over {
             return None;
         }
-        let next = self.batches.next();
+        let next = match &mut self.batches {
+            Batches::Csv(batches) => batches.next(&mut self.rejects),
+            Batches::Json(batches) => batches.next(&mut self.rejects),
+            Batches::Columnar(batches) => batches.next(&mut self.rejects),
+        };
         self.is_over = !matches!(next, Ok(Some(_)));
         next.transpose()
     }

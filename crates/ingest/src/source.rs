@@ -4,21 +4,24 @@
 
 use std::fmt;
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, Read};
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::AtomicU64;
 
 use bytes::Bytes;
 
-use crate::Error;
+use crate::encoding::{Detected, as_utf8};
+use crate::limits::{RECEIVED_BYTES_MAX, SAMPLE_BYTES};
+use crate::stream::{Counted, Stream, buffered, decompressed, peek};
+use crate::{Error, Options};
 
 /// A format that rows are read from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Format {
     /// Apache Parquet.
     Parquet,
-    /// Comma-separated values with a header.
+    /// Separated values with a header.
     Csv,
     /// One JSON object a line.
     Ndjson,
@@ -91,48 +94,73 @@ impl Source {
         }
     }
 
-    pub(crate) fn open(&self) -> Result<Opened, Error> {
+    /// Opens the source, decompressed, and as UTF-8 if it is text.
+    pub(crate) fn open(&self, options: &Options) -> Result<Opened, Error> {
         let name = self.name();
-        let (raw, length): (Box<dyn Read + Send>, Option<u64>) = match &self.input {
+        let (raw, length, limit): (Box<dyn Read + Send>, _, _) = match &self.input {
             Input::Path(path) => {
-                let opened = open_file(path).map_err(|source| Error::Open { name, source });
-                let (file, length) = opened?;
-                (Box::new(file), Some(length))
+                let failed = |source| Error::Open { name: name.clone(), source };
+                let (file, length) = open_file(path).map_err(failed)?;
+                (Box::new(file), Some(length), u64::MAX)
             }
-            Input::Stdin => (Box::new(io::stdin()), None),
+            Input::Stdin => (Box::new(io::stdin()), None, u64::MAX),
             Input::Received(bytes) => {
-                (Box::new(io::Cursor::new(bytes.clone())), Some(bytes.len() as u64))
+                let length = Some(bytes.len() as u64);
+                (Box::new(io::Cursor::new(bytes.clone())), length, RECEIVED_BYTES_MAX)
             }
         };
+        let failed = |source| Error::Read { name: name.clone(), source };
         let position = Arc::new(AtomicU64::new(0));
-        let counted = Counted { inner: raw, position: Arc::clone(&position) };
-        let mut stream = BufReader::with_capacity(128 * 1024, counted);
-        let format = self.find_format(&mut stream)?;
-        Ok(Opened { name: self.name(), format, stream: Box::new(stream), position, length })
+        let counted = buffered(Counted { inner: raw, position: Arc::clone(&position) });
+        let (mut stream, is_compressed) = decompressed(counted, limit).map_err(failed)?;
+        let start = peek(&mut stream, 8).map_err(failed)?;
+        if start.starts_with(b"PK\x03\x04") || start.starts_with(b"\xd0\xcf\x11\xe0") {
+            return Err(Error::Archive { name });
+        }
+        if start.is_empty() && self.format.is_none() {
+            return Err(Error::Empty { name });
+        }
+        let extension = self.extension();
+        let format = self.format.or_else(|| by_magic(&start)).or_else(|| by_extension(&extension));
+        let encoding = Detected::default();
+        let format = match format {
+            Some(format @ (Format::Parquet | Format::ArrowFile)) if is_compressed => {
+                return Err(Error::Compressed { name, format });
+            }
+            Some(format @ (Format::Parquet | Format::ArrowFile | Format::ArrowStream)) => format,
+            Some(Format::Csv | Format::Ndjson | Format::Json) | None => {
+                let given = options.encoding.map(|encoding| encoding.0);
+                stream = as_utf8(stream, given, &encoding).map_err(failed)?;
+                match format {
+                    Some(format) => format,
+                    None => by_look(&peek(&mut stream, 4096).map_err(failed)?, &extension),
+                }
+            }
+        };
+        Ok(Opened { name, format, stream, position, length, encoding })
     }
 
-    fn find_format(&self, stream: &mut impl BufRead) -> Result<Format, Error> {
-        if let Some(format) = self.format {
-            return Ok(format);
-        }
-        let name = self.name();
-        let start = stream.fill_buf().map_err(|source| Error::Read { name, source })?;
-        if start.is_empty() {
-            return Err(Error::Empty { name: self.name() });
-        }
-        Ok(by_magic(start).or_else(|| self.by_extension()).unwrap_or_else(|| by_look(start)))
+    /// Returns the lowercase extension, ignoring that of a compression.
+    fn extension(&self) -> String {
+        let Input::Path(path) = &self.input else { return String::new() };
+        extension_of(path)
     }
+}
 
-    fn by_extension(&self) -> Option<Format> {
-        let Input::Path(path) = &self.input else { return None };
-        match path.extension()?.to_str()?.to_ascii_lowercase().as_str() {
-            "csv" => Some(Format::Csv),
-            "ndjson" | "jsonl" | "json" => Some(Format::Ndjson),
-            "parquet" | "pq" => Some(Format::Parquet),
-            "arrow" | "feather" | "ipc" => Some(Format::ArrowFile),
-            "arrows" => Some(Format::ArrowStream),
-            _ => None,
-        }
+pub(crate) fn extension_of(path: &Path) -> String {
+    let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
+    let mut extensions = name.split('.').skip(1).collect::<Vec<_>>().into_iter().rev();
+    extensions.find(|it| !matches!(*it, "gz" | "gzip" | "zst" | "zstd")).unwrap_or_default().into()
+}
+
+/// JSON is left out, because its content tells an array from lines.
+pub(crate) fn by_extension(extension: &str) -> Option<Format> {
+    match extension {
+        "csv" | "tsv" | "tab" | "psv" => Some(Format::Csv),
+        "parquet" | "pq" => Some(Format::Parquet),
+        "arrow" | "feather" | "ipc" => Some(Format::ArrowFile),
+        "arrows" => Some(Format::ArrowStream),
+        _ => None,
     }
 }
 
@@ -155,19 +183,14 @@ fn by_magic(start: &[u8]) -> Option<Format> {
     start.starts_with(&[0xff; 4]).then_some(Format::ArrowStream)
 }
 
-fn by_look(start: &[u8]) -> Format {
-    let text = start.strip_prefix(BYTE_ORDER_MARK).unwrap_or(start);
-    match text.iter().find(|byte| !byte.is_ascii_whitespace()) {
-        Some(b'{') => Format::Ndjson,
+fn by_look(text: &[u8], extension: &str) -> Format {
+    let mut characters = text.iter().filter(|byte| !byte.is_ascii_whitespace());
+    match (characters.next(), characters.next(), extension) {
+        (Some(b'['), Some(b'{' | b']'), _) | (Some(b'['), _, "json") => Format::Json,
+        (Some(b'{'), ..) | (_, _, "json" | "jsonl" | "ndjson") => Format::Ndjson,
         _ => Format::Csv,
     }
 }
-
-/// What some programs write before UTF-8 text.
-pub(crate) const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
-
-/// A stream of bytes that can be handed to a decoder.
-pub(crate) type Stream = Box<dyn BufRead + Send>;
 
 /// A source whose format is known, at its first byte.
 pub(crate) struct Opened {
@@ -176,24 +199,41 @@ pub(crate) struct Opened {
     pub(crate) stream: Stream,
     pub(crate) position: Arc<AtomicU64>,
     pub(crate) length: Option<u64>,
+    pub(crate) encoding: Detected,
+}
+
+/// The start of a text.
+pub(crate) struct Sample {
+    pub(crate) bytes: Vec<u8>,
+    /// Whether it is the whole text. Otherwise its last record may be incomplete.
+    pub(crate) is_whole: bool,
 }
 
 impl Opened {
-    pub(crate) fn read_error(&self, source: io::Error) -> Error {
-        Error::Read { name: self.name.clone(), source }
+    /// Returns the start of the text, which stays in the stream.
+    pub(crate) fn sample(&mut self) -> Result<Sample, Error> {
+        let failed = |source| Error::Read { name: self.name.clone(), source };
+        let mut bytes = peek(&mut self.stream, SAMPLE_BYTES).map_err(failed)?;
+        let is_whole = bytes.len() < SAMPLE_BYTES;
+        let line_end = bytes.iter().rposition(|byte| matches!(byte, b'\n' | b'\r'));
+        if let Some(end) = line_end.filter(|_| !is_whole) {
+            bytes.truncate(end + 1);
+        }
+        Ok(Sample { bytes, is_whole })
     }
 }
 
-/// Counts the bytes that were taken, for progress.
-struct Counted<R> {
-    inner: R,
-    position: Arc<AtomicU64>,
-}
-
-impl<R: Read> Read for Counted<R> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let count = self.inner.read(buffer)?;
-        self.position.fetch_add(count as u64, Ordering::Relaxed);
-        Ok(count)
+impl Sample {
+    /// Returns the whole text if the source can be read again, and otherwise this sample of it. Also
+    /// returns whether it is whole.
+    pub(crate) fn or_whole(
+        &self,
+        source: &Source,
+        options: &Options,
+    ) -> Result<(Stream, bool), Error> {
+        match !self.is_whole && source.can_reopen() {
+            true => Ok((source.open(options)?.stream, true)),
+            false => Ok((Box::new(io::Cursor::new(self.bytes.clone())), self.is_whole)),
+        }
     }
 }

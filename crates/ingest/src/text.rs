@@ -24,6 +24,10 @@ pub(crate) enum Fault {
     Vector(vector::Fault),
     /// It is a vector that NumPy abbreviated, or printed with the types of its elements.
     NumpyText,
+    /// Its comma could be a decimal mark, or group thousands.
+    AmbiguousNumber,
+    /// Its day and month could be in either order.
+    AmbiguousDate,
 }
 
 impl Fault {
@@ -36,6 +40,8 @@ impl Fault {
             Self::Offset => Error::Offset { at, column, text, expected },
             Self::Null => Error::Null { at, column },
             Self::Vector(fault) => Error::Vector { at, column, fault },
+            Self::AmbiguousNumber => Error::AmbiguousNumber { at, column, text },
+            Self::AmbiguousDate => Error::AmbiguousDate { at, column, text },
             Self::NumpyText => Error::NumpyText { at, column },
         }
     }

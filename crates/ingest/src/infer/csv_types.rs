@@ -1,28 +1,50 @@
 //! The types of CSV columns. A column is text unless another type keeps all its values.
 
+use std::io::BufRead;
+use std::sync::Arc;
+
 use alluvium_rows::cast::without_offset;
 use arrow::array::timezone::Tz;
-use arrow::datatypes::{DataType, Field, Schema, TimeUnit};
+use arrow::datatypes::{DataType, Field, FieldRef, TimeUnit};
 
+use super::Wanted;
 use super::numeric::Numeric;
+use crate::csv_records::Records;
+use crate::files::DataFile;
 use crate::numbers::Numeral;
+use crate::spelling::{Evidence, Spelling, iso_date, null_marker, plain_number};
+use crate::text::excerpt;
 use crate::times::{fraction, parse_instant, utc};
+use crate::{DateOrder, DecimalMark, Error, Location, Options, names};
 
 /// The types that the fields seen so far allow.
-pub(super) struct CsvTypes {
-    columns: Vec<(String, Guess)>,
+pub(super) struct CsvTypes<'a> {
+    columns: Vec<Column>,
+    options: &'a Options,
     utc: Tz,
 }
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Default)]
+struct Column {
+    name: String,
+    is_unnamed: bool,
+    is_key: bool,
+    guess: Guess,
+    evidence: Evidence,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
 enum Guess {
     /// Only NULLs.
+    #[default]
     Unknown,
-    /// Only NULLs and `""`, which is NULL too in any column but text.
+    /// Only NULLs, `""` and NULL markers, which are NULL too in any column but text.
     Empty,
     Boolean,
-    Number(Numeric),
-    Time(Temporal),
+    /// The numbers as read with a decimal point and with a decimal comma, where all are valid.
+    Number([Option<Numeric>; 2]),
+    /// With whether all dates are valid with the day first, and with the month first.
+    Time(Temporal, [bool; 2]),
     Text,
 }
 
@@ -35,82 +57,173 @@ struct Temporal {
     fits_nanoseconds: bool,
 }
 
-impl CsvTypes {
-    pub(super) fn new(header: &[String]) -> Self {
-        let columns = header.iter().map(|name| (name.clone(), Guess::Unknown)).collect();
-        Self { columns, utc: utc() }
-    }
-
-    pub(super) fn observe(&mut self, column: usize, text: &str, is_quoted: bool) {
-        let guess = &mut self.columns[column].1;
-        let new = match *guess {
-            Guess::Unknown if text.is_empty() && is_quoted => Some(Guess::Empty),
-            same if text.is_empty() => Some(same),
-            Guess::Unknown | Guess::Empty => boolean(text)
-                .or_else(|| number(Numeric::default(), text))
-                .or_else(|| temporal(text, &self.utc).map(Guess::Time)),
-            Guess::Boolean => boolean(text),
-            Guess::Number(numeric) => number(numeric, text),
-            Guess::Time(seen) => temporal(text, &self.utc).and_then(|new| seen.merge(new)),
-            Guess::Text => None,
+impl<'a> CsvTypes<'a> {
+    pub(super) fn new(header: &[String], wanted: &Wanted<'a>) -> Self {
+        let column = |(written, name): (&String, String)| Column {
+            is_unnamed: written.trim().is_empty(),
+            is_key: wanted.is_key(&name),
+            name,
+            ..Column::default()
         };
-        *guess = new.unwrap_or(Guess::Text);
+        let columns = header.iter().zip(names::of_header(header)).map(column).collect();
+        Self { columns, options: wanted.options, utc: utc() }
     }
 
-    /// Observes a field after the sample. Only a value that the load would accept and misread
-    /// changes the type: a number in a numeric column, or a local time among instants.
-    pub(super) fn observe_late<'a>(&mut self, column: usize, text: impl FnOnce() -> &'a str) {
-        let Some((_, guess)) = self.columns.get_mut(column) else { return };
-        if let Guess::Number(numeric) = *guess {
-            *guess = number(numeric, text()).unwrap_or(*guess);
-        } else if guess.has_offset() {
-            let text = text();
-            if without_offset(text) == text && temporal(text, &self.utc).is_some() {
-                *guess = Guess::Text;
+    pub(super) fn observe_record(
+        &mut self,
+        records: &Records<impl BufRead>,
+        line: u64,
+    ) -> Result<(), Error> {
+        for (position, column) in self.columns.iter_mut().enumerate() {
+            let (text, is_quoted) = (records.text(position, line)?, records.is_quoted(position));
+            // An empty key of a text column is the empty string, and blank lines may end a file.
+            let is_typed = !matches!(column.guess, Guess::Unknown | Guess::Empty | Guess::Text);
+            if column.is_key && is_typed && text.is_empty() && !records.is_blank() {
+                return Err(Error::NullKey {
+                    at: Location::Line(line),
+                    column: column.name.clone(),
+                });
             }
+            column.observe((text, is_quoted), line, self.options, &self.utc);
         }
+        Ok(())
     }
 
-    /// Returns whether [`Self::observe_late`] can change a type.
-    pub(super) fn needs_late_values(&self) -> bool {
-        self.columns
-            .iter()
-            .any(|(_, guess)| matches!(guess, Guess::Number(_)) || guess.has_offset())
-    }
-
-    pub(super) fn schema(&self) -> Schema {
-        let field = |(name, guess): &(String, Guess)| Field::new(name, guess.data_type(), true);
-        Schema::new(self.columns.iter().map(field).collect::<Vec<_>>())
+    /// Returns the columns, without those that have neither a name nor a value.
+    pub(super) fn fields(
+        &self,
+        separator: u8,
+        wanted: &Wanted<'_>,
+    ) -> Result<Vec<FieldRef>, Error> {
+        let typed = self.columns.iter().filter(|it| !matches!(it.guess, Guess::Text));
+        let file: Vec<&Evidence> = typed.map(|column| &column.evidence).collect();
+        let kept =
+            |column: &&Column| !(column.is_unnamed && matches!(column.guess, Guess::Unknown));
+        let field = |column: &Column| {
+            let spelling = column.evidence.spelling(&file, separator, self.options);
+            let data_type = match wanted.is_declared(&column.name) {
+                true => DataType::Null,
+                false => column.data_type(spelling, separator)?,
+            };
+            Ok(Arc::new(Field::new(&column.name, data_type, true)))
+        };
+        self.columns.iter().filter(kept).map(field).collect()
     }
 }
 
-impl Guess {
-    fn has_offset(self) -> bool {
-        matches!(self, Self::Time(Temporal { has_offset: true, .. }))
+/// Returns the partition columns of the files. Their values must be in the plain spelling.
+pub(super) fn of_partitions(files: &[DataFile]) -> Vec<FieldRef> {
+    let (mut columns, utc) = (Vec::<Column>::new(), utc());
+    let options = Options { nulls: Some(Vec::new()), ..Options::default() };
+    for partition in files.iter().flat_map(|file| &file.partitions) {
+        let position = columns.iter().position(|it| super::is_same(&it.name, &partition.column));
+        let position = position.unwrap_or_else(|| {
+            columns.push(Column { name: partition.column.clone(), ..Column::default() });
+            columns.len() - 1
+        });
+        let (column, text) = (&mut columns[position], partition.value.as_deref().unwrap_or(""));
+        column.observe((text, false), 0, &options, &utc);
+        let is_plain = match column.guess {
+            Guess::Number(_) => Numeral::parse(text).is_some(),
+            Guess::Time(..) => temporal(text, &utc).is_some(),
+            Guess::Unknown | Guess::Empty | Guess::Boolean | Guess::Text => true,
+        };
+        if !is_plain && !text.is_empty() {
+            column.guess = Guess::Text;
+        }
+    }
+    let field = |column: &Column| {
+        let data_type = column.data_type(Spelling::default(), b',').unwrap_or(DataType::Utf8);
+        Arc::new(Field::new(&column.name, data_type, true))
+    };
+    columns.iter().map(field).collect()
+}
+
+impl Column {
+    fn observe(&mut self, (text, is_quoted): (&str, bool), line: u64, options: &Options, utc: &Tz) {
+        if matches!(self.guess, Guess::Text) {
+            return;
+        }
+        let is_listed = options.nulls.iter().flatten().any(|null| null == text);
+        let text = text.trim_ascii();
+        let new = match self.guess {
+            Guess::Unknown if text.is_empty() && is_quoted => Some(Guess::Empty),
+            same if text.is_empty() || is_listed => Some(same),
+            Guess::Unknown | Guess::Empty => boolean(text)
+                .or_else(|| number([Some(Numeric::default()); 2], text))
+                .or_else(|| time(None, text, utc)),
+            Guess::Boolean => boolean(text),
+            Guess::Number(readings) => number(readings, text),
+            Guess::Time(seen, orders) => time(Some((seen, orders)), text, utc),
+            Guess::Text => None,
+        };
+        match new {
+            Some(Guess::Number(_)) if !is_listed => self.evidence.observe_number(line, text),
+            Some(Guess::Time(..)) if !is_listed => self.evidence.observe_date(line, text),
+            _ => {}
+        }
+        self.guess = new.unwrap_or_else(|| match self.guess {
+            _ if null_marker(text, options).is_none() => Guess::Text,
+            Guess::Unknown => Guess::Empty,
+            same @ (Guess::Empty
+            | Guess::Boolean
+            | Guess::Number(_)
+            | Guess::Time(..)
+            | Guess::Text) => same,
+        });
     }
 
-    fn data_type(self) -> DataType {
-        match self {
-            Self::Unknown => DataType::Null,
-            Self::Boolean => DataType::Boolean,
-            Self::Number(numeric) => numeric.csv_type(),
-            Self::Time(Temporal { unit: None, .. }) => DataType::Date32,
-            Self::Time(Temporal { unit: Some(unit), has_offset, .. }) => {
-                DataType::Timestamp(unit, has_offset.then(|| "UTC".into()))
+    fn data_type(&self, spelling: Spelling, separator: u8) -> Result<DataType, Error> {
+        let located = |(line, text): &(u64, String)| {
+            (Location::Line(*line), self.name.clone(), excerpt(text))
+        };
+        Ok(match self.guess {
+            Guess::Unknown => DataType::Null,
+            Guess::Boolean => DataType::Boolean,
+            Guess::Number([point, comma]) => {
+                let ambiguous = self.evidence.ambiguous_number().filter(|it| it.1.contains(','));
+                let numeric = match (spelling.mark, ambiguous.map(located)) {
+                    (Some(DecimalMark::Comma), _) => comma,
+                    (Some(DecimalMark::Point), _) | (None, None) => point,
+                    // Between commas it may also be a list, so it stays as it is.
+                    (None, Some(_)) if separator == b',' => None,
+                    (None, Some((at, column, text))) => {
+                        return Err(Error::AmbiguousNumber { at, column, text });
+                    }
+                };
+                numeric.map_or(DataType::Utf8, Numeric::csv_type)
             }
-            Self::Empty | Self::Text => DataType::Utf8,
-        }
+            Guess::Time(temporal, [day_first, month_first]) => {
+                let is_valid = match (spelling.order, self.evidence.ambiguous_date().map(located)) {
+                    (Some(DateOrder::DayFirst), _) | (None, None) => day_first,
+                    (Some(DateOrder::MonthFirst), _) => month_first,
+                    (None, Some((at, column, text))) => {
+                        return Err(Error::AmbiguousDate { at, column, text });
+                    }
+                };
+                if is_valid { temporal.data_type() } else { DataType::Utf8 }
+            }
+            Guess::Empty | Guess::Text => DataType::Utf8,
+        })
     }
 }
 
 impl Temporal {
+    fn data_type(self) -> DataType {
+        let zone = self.has_offset.then(|| "UTC".into());
+        self.unit.map_or(DataType::Date32, |unit| DataType::Timestamp(unit, zone))
+    }
+
     /// No type holds both instants and local times.
-    fn merge(self, other: Self) -> Option<Guess> {
+    fn merge(self, other: Self) -> Option<Self> {
         let unit = self.unit.max(other.unit);
         let fits_nanoseconds = self.fits_nanoseconds && other.fits_nanoseconds;
         let fits = fits_nanoseconds || unit != Some(TimeUnit::Nanosecond);
-        let merged = Guess::Time(Self { unit, fits_nanoseconds, ..self });
-        (fits && self.has_offset == other.has_offset).then_some(merged)
+        (fits && self.has_offset == other.has_offset).then_some(Self {
+            unit,
+            fits_nanoseconds,
+            ..self
+        })
     }
 }
 
@@ -120,17 +233,39 @@ fn boolean(text: &str) -> Option<Guess> {
 }
 
 /// Postal codes and telephone numbers start with a zero or a plus sign that a number would lose.
-fn number(mut numeric: Numeric, text: &str) -> Option<Guess> {
+fn number(mut readings: [Option<Numeric>; 2], text: &str) -> Option<Guess> {
+    let digits = text.strip_prefix('-').unwrap_or(text).as_bytes();
+    if matches!(digits, [b'1'..=b'9', ..] | [b'0'])
+        && digits.len() <= 15
+        && digits.iter().all(u8::is_ascii_digit)
+    {
+        readings.iter_mut().flatten().for_each(|it| it.observe_short_integer(digits.len()));
+        return Some(Guess::Number(readings));
+    }
     if matches!(text, "NaN" | "nan" | "inf" | "-inf") {
-        numeric.observe_non_finite();
-        return Some(Guess::Number(numeric));
+        readings.iter_mut().flatten().for_each(Numeric::observe_non_finite);
+        return Some(Guess::Number(readings));
     }
-    let numeral = Numeral::parse(text)?;
-    if numeral.has_leading_zero() || text.starts_with('+') {
-        return Some(Guess::Text);
+    for (reading, mark) in readings.iter_mut().zip([DecimalMark::Point, DecimalMark::Comma]) {
+        *reading = reading.and_then(|mut numeric| {
+            let plain = plain_number(text, mark).filter(|plain| !plain.starts_with('+'))?;
+            numeric.observe(&plain, Numeral::parse(&plain).filter(|it| !it.has_leading_zero())?);
+            Some(numeric)
+        });
     }
-    numeric.observe(text, numeral);
-    Some(Guess::Number(numeric))
+    readings.iter().any(Option::is_some).then_some(Guess::Number(readings))
+}
+
+fn time(seen: Option<(Temporal, [bool; 2])>, text: &str, utc: &Tz) -> Option<Guess> {
+    let readings = match temporal(text, utc) {
+        Some(iso) => [Some(iso); 2],
+        None => [DateOrder::DayFirst, DateOrder::MonthFirst]
+            .map(|order| temporal(&iso_date(text, order)?, utc)),
+    };
+    let new = readings[0].or(readings[1])?;
+    let (seen, [day_first, month_first]) = seen.unwrap_or((new, [true; 2]));
+    let orders = [day_first && readings[0].is_some(), month_first && readings[1].is_some()];
+    orders.contains(&true).then_some(Guess::Time(seen.merge(new)?, orders))
 }
 
 /// Recognizes `2024-05-01`, and `2024-05-01T10:00:00` with an optional fraction and offset.
@@ -144,6 +279,7 @@ fn temporal(text: &str, utc: &Tz) -> Option<Temporal> {
         _ => return None,
     };
     parse_instant(text, unit.unwrap_or(TimeUnit::Second), utc).ok()?;
-    let fits_nanoseconds = parse_instant(text, TimeUnit::Nanosecond, utc).is_ok();
+    let fits_nanoseconds =
+        ("1678".."2262").contains(&text) || parse_instant(text, TimeUnit::Nanosecond, utc).is_ok();
     Some(Temporal { unit, has_offset: without_offset(text) != text, fits_nanoseconds })
 }

@@ -6,9 +6,14 @@ use alluvium_rows::text::JSON_NOT_FINITE;
 use arrow::datatypes::{DataType, Field, Fields};
 
 use super::numeric::Numeric;
+use super::{Wanted, is_same};
 use crate::json::{Json, Kind, Object};
+use crate::names::tidy;
 use crate::numbers::Numeral;
 use crate::{Error, Location};
+
+/// The most fields of an inferred struct.
+const FIELDS_MAX: usize = 256;
 
 /// The fields of the objects seen so far, each with its position in the schema.
 #[derive(Default)]
@@ -23,18 +28,36 @@ enum Shape {
     Number(Numeric),
     /// Only the strings that stand for NaN and infinity: text, unless numbers follow.
     NonFinite,
-    /// Strings, or scalars of several kinds.
+    /// Strings, or values of several kinds, which are kept as JSON text.
     Text,
     List(Box<Shape>),
     Struct(JsonTypes),
 }
 
 impl JsonTypes {
-    pub(super) fn observe(&mut self, object: &Object<'_>, at: Location) -> Result<(), Error> {
-        for (key, value) in object {
-            if !self.field(key).observe(value) {
-                return Err(Error::MixedKinds { at, column: key.clone().into_owned() });
+    /// Observes a row. Its keys are columns, whose names do not differ by case alone.
+    pub(super) fn observe_row(
+        &mut self,
+        object: &Object<'_>,
+        at: Location,
+        wanted: &Wanted<'_>,
+    ) -> Result<(), Error> {
+        for key in wanted.key_columns {
+            let found = object.iter().find(|(name, _)| is_same(name, key)).map(|(_, it)| it);
+            // An absent key may be a partition column, or misspelled.
+            if found.is_some_and(|value| matches!(value.kind, Kind::Null)) {
+                return Err(Error::NullKey { at, column: key.clone() });
             }
+        }
+        let is_ordered = wanted.options.keys_in_file_order;
+        for (key, value) in entries(object, is_ordered) {
+            let name = match self.0.contains_key(key) {
+                true => key.to_owned(),
+                false => {
+                    self.0.keys().find(|it| is_same(it, key)).cloned().unwrap_or_else(|| tidy(key))
+                }
+            };
+            self.field(&name).observe(value, is_ordered);
         }
         Ok(())
     }
@@ -52,29 +75,36 @@ impl JsonTypes {
     }
 }
 
+/// Returns the entries of an object by name, or in the order of its text.
+fn entries<'a>(object: &'a Object<'a>, is_ordered: bool) -> Vec<(&'a str, &'a Json<'a>)> {
+    let mut entries: Vec<_> = object.iter().map(|(key, value)| (&**key, value)).collect();
+    if is_ordered {
+        entries.sort_by_key(|(_, value)| value.source.as_ptr());
+    }
+    entries
+}
+
 impl Shape {
-    /// Returns false if an object meets another kind of value.
-    fn observe(&mut self, value: &Json<'_>) -> bool {
-        let mut is_consistent = true;
+    fn observe(&mut self, value: &Json<'_>, is_ordered: bool) {
         let is_non_finite = JSON_NOT_FINITE.contains(&value.text());
-        *self = match (std::mem::take(self), &value.kind) {
+        let seen = match (std::mem::take(self), &value.kind) {
+            (Self::Unknown, Kind::Object(_)) => Self::Struct(JsonTypes::default()),
+            (Self::Unknown, Kind::Array(_)) => Self::List(Box::default()),
+            (seen, _) => seen,
+        };
+        *self = match (seen, &value.kind) {
             (same, Kind::Null) => same,
-            (Self::Unknown, Kind::Object(_)) => {
-                let mut shape = Self::Struct(JsonTypes::default());
-                is_consistent = shape.observe(value);
-                shape
-            }
             (Self::Struct(mut fields), Kind::Object(object)) => {
-                is_consistent = object.iter().all(|(key, value)| fields.field(key).observe(value));
-                Self::Struct(fields)
+                for (key, value) in entries(object, is_ordered) {
+                    fields.field(key).observe(value, is_ordered);
+                }
+                // So many keys are data, such as IDs, and not fields.
+                if FIELDS_MAX < fields.0.len() { Self::Text } else { Self::Struct(fields) }
             }
-            (Self::Struct(_), _) | (_, Kind::Object(_)) => return false,
-            (seen, Kind::Array(items)) => {
-                let mut item = if let Self::List(item) = seen { item } else { Box::new(seen) };
-                is_consistent = items.iter().all(|value| item.observe(value));
+            (Self::List(mut item), Kind::Array(items)) => {
+                items.iter().for_each(|value| item.observe(value, is_ordered));
                 Self::List(item)
             }
-            (list @ Self::List(_), _) => list,
             (Self::Unknown | Self::Boolean, Kind::Boolean) => Self::Boolean,
             (Self::Unknown | Self::NonFinite, _) if is_non_finite => Self::NonFinite,
             (Self::Unknown, Kind::Number) => number(Numeric::default(), value),
@@ -88,7 +118,6 @@ impl Shape {
             }
             _ => Self::Text,
         };
-        is_consistent
     }
 
     fn data_type(&self) -> DataType {
@@ -98,6 +127,7 @@ impl Shape {
             Self::Number(numeric) => numeric.json_type(),
             Self::NonFinite | Self::Text => DataType::Utf8,
             Self::List(item) => DataType::new_list(item.data_type(), true),
+            Self::Struct(fields) if fields.0.is_empty() => DataType::Utf8,
             Self::Struct(fields) => DataType::Struct(fields.fields()),
         }
     }

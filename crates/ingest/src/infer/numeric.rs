@@ -49,6 +49,11 @@ impl Numeric {
         }
     }
 
+    /// Observes an integer that a double holds. CSV has no unsigned type, so its sign is ignored.
+    pub(super) fn observe_short_integer(&mut self, digits: usize) {
+        self.whole_digits = self.whole_digits.max(digits as i64);
+    }
+
     pub(super) fn observe_non_finite(&mut self) {
         self.has_fractions = true;
         self.has_non_finite = true;
@@ -62,10 +67,9 @@ impl Numeric {
         }
     }
 
-    /// Returns the type of a JSON column. If none is exact, the rules for a declared `float64`
-    /// apply: the load rounds a fraction and refuses an integer that would change.
+    /// Returns the type of a JSON column, which is text if no numeric type is exact.
     pub(super) fn json_type(self) -> DataType {
-        self.exact_type().unwrap_or(DataType::Float64)
+        self.exact_type().unwrap_or(DataType::Utf8)
     }
 
     fn exact_type(self) -> Option<DataType> {

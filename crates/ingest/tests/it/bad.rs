@@ -25,9 +25,9 @@ fn check_json(content: &str, message: &str, hint: &str) {
     check_with(Some(&parcels()), "a.ndjson", content.as_bytes(), message, hint);
 }
 
-const KNOWN: &str = "columns are matched by exact name; the table has \"id\", \"city\", \"weight\", \
+const KNOWN: &str = "the table has \"id\", \"city\", \"weight\", \
                      \"price\", \"sent\"; add a column with `alluvium dataset evolve --add`";
-const UTF8: &str = "convert the file to UTF-8, for example with iconv";
+const UTF8: &str = "name the file's encoding with --encoding";
 const WHOLE: &str = "write one complete JSON object per line";
 
 #[test]
@@ -35,17 +35,21 @@ fn museum_m25_each_csv_cause_has_its_own_text_and_advice() {
     check_csv(
         b"id,city\n1,Bonn\n2,K\xc3\xb6ln,extra\n",
         "line 3: found 3 fields, but the header has 2",
-        "a field that contains the separator must be quoted",
+        "quote a field that contains the separator, or set --separator or --skip-rows",
     );
     check_csv(
         b"id,city\n1\n",
         "line 2: found 1 fields, but the header has 2",
         "write a field for every column; an empty field is NULL",
     );
-    check_csv(b"id,city\n1,a\n2,K\xf6ln\n", "line 3, column \"city\": not valid UTF-8", UTF8);
-    check_csv(b"id,c\xff\n", "line 1, column \"number 2\": not valid UTF-8", UTF8);
+    check_csv(
+        b"id,city\n1,\xc3\xa4\n2,K\xf6ln\n",
+        "line 3, column \"city\": not valid UTF-8",
+        UTF8,
+    );
+    check_csv(b"id,c\x81\n", "line 1, column \"number 2\": not valid UTF-8", UTF8);
     check_csv(b"id\n1\nx7\n", "line 3, column \"id\": \"x7\" is not a valid int64", "");
-    check_csv(b"id\n1\n 2\n", "line 3, column \"id\": \" 2\" is not a valid int64", "");
+    check_csv(b"id\n1\n2 3\n", "line 3, column \"id\": \"2 3\" is not a valid int64", "");
     check_csv(
         b"id,weight\n1,heavy\n",
         "line 2, column \"weight\": \"heavy\" is not a valid float64",
@@ -76,12 +80,8 @@ fn museum_m25_each_csv_cause_has_its_own_text_and_advice() {
         "columns do not exist in the table: \"town\", \"zip\"",
         KNOWN,
     );
-    check_csv(b"ID,city\n1,a\n", "columns do not exist in the table: \"ID\"", KNOWN);
-    check_csv(
-        b"city\nBonn\n",
-        "missing NOT NULL columns: \"id\"",
-        "columns are matched by exact name; the file has \"city\"",
-    );
+    check_csv(b"id,\n1,a\n", "columns do not exist in the table: \"column_2\"", KNOWN);
+    check_csv(b"city\nBonn\n", "missing NOT NULL columns: \"id\"", "the file has \"city\"");
     check_csv(b"id,id\n1,2\n", "duplicate column \"id\" in a.csv", "");
     check_csv(b"", "a.csv is empty", "");
 }
@@ -116,11 +116,6 @@ fn museum_m25_each_json_cause_has_its_own_text_and_advice() {
     check_json("{\"id\": \"1\"}\n", "line 1, column \"id\": \"1\" is not a valid int64", "");
     check_json("\n\n{\"id\": 1.5}\n", "line 3, column \"id\": \"1.5\" is not a valid int64", "");
     check_json(
-        "{\"id\": 1, \"city\": 5}\n",
-        "line 1, column \"city\": \"5\" is not a valid utf8",
-        "",
-    );
-    check_json(
         "{\"id\": 1, \"price\": 1.999}\n",
         "line 1, column \"price\": \"1.999\" does not fit decimal128(10, 2) exactly",
         "",
@@ -144,7 +139,7 @@ fn museum_m25_each_json_cause_has_its_own_text_and_advice() {
     check_with(
         Some(&parcels()),
         "a.ndjson",
-        b"{\"id\": 1}\n{\"city\": \"K\xf6ln\"}\n",
+        b"{\"id\": 1}\n{\"city\": \"K\x81ln\"}\n",
         "line 2: not valid UTF-8",
         UTF8,
     );
@@ -200,9 +195,9 @@ fn a_list_in_csv_must_be_a_json_array() {
 fn a_sample_without_rows_says_so() {
     check_with(
         None,
-        "a.csv",
-        b"id,city\n",
-        "cannot infer column types: a.csv has no rows",
+        "a.json",
+        b"[]",
+        "cannot infer column types: a.json has no rows",
         "define the columns with --column NAME:TYPE",
     );
 }

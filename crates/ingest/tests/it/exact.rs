@@ -109,11 +109,7 @@ fn inference_keeps_digits_that_a_double_would_lose() {
     }
     assert_eq!(inferred("a.csv", "v\n12345678901234567.89\n").1, ["12345678901234567.89"]);
     assert_eq!(inferred("a.jsonl", &json("\"NaN\"", "0.5")).1, ["NaN", "0.5"]);
-    let error = TestFile::new("a.jsonl", json("0.5", "9007199254740993")).read(None);
-    assert_eq!(
-        error.expect_err("rounded").to_string(),
-        "line 2, column \"v\": \"9007199254740993\" does not fit float64 exactly"
-    );
+    assert_eq!(inferred("a.jsonl", &json("0.5", "9007199254740993")).0, "utf8");
 }
 
 #[test]

@@ -1,10 +1,13 @@
 //! Files as a user has them: good ones of every format, and each way in which one can be bad.
 
 mod bad;
+mod conversions;
+mod detection;
 mod exact;
 mod formats;
 mod int96;
 mod mangled;
+mod several;
 mod vectors;
 
 use alluvium_ingest::{Error, Source, open};

@@ -116,8 +116,8 @@ fn only_a_fixed_size_list_of_float32_is_inferred_and_other_columns_can_be_declar
         assert_eq!(infer_schema(&file.source(), &[]).expect("infers").schema.fields, declared);
     }
     for file in files(Arrow::Float64) {
-        let hint = infer_schema(&file.source(), &[]).expect_err("it would round").hint();
-        assert_eq!(hint.as_deref(), Some("to store it as float32, add --column 'e:vector(2)'"));
+        let own = infer_schema(&file.source(), &[]).expect("infers").schema;
+        assert_eq!(own.fields[0].data_type.to_string(), "list<float64>", "a vector would round");
         let inferred = infer_schema_with(&file.source(), &[], &declared).expect("declared");
         assert_eq!(inferred.schema.fields, declared);
     }

@@ -1,0 +1,103 @@
+//! Dates and timestamps that are not written in ISO 8601.
+//!
+//! The year must have four digits, because the century of a shorter one is a guess.
+
+use chrono::{Month, NaiveDate};
+
+use crate::DateOrder;
+
+/// Returns whether a date starts with two numbers that could each be the day or the month.
+pub(super) fn has_order(text: &str) -> bool {
+    text.split_once(['/', '-']).is_some_and(|(first, rest)| {
+        number(first, 1..=2).is_some() && rest.starts_with(|it: char| it.is_ascii_digit())
+    })
+}
+
+/// Rewrites a date, with an optional time, in ISO 8601. With points, the day is always first.
+pub(crate) fn iso_date(text: &str, order: DateOrder) -> Option<String> {
+    let (date, time) = match text.find(':') {
+        Some(colon) => text.split_at(text.get(..colon)?.rfind([' ', 'T'])?),
+        None => (text, ""),
+    };
+    let parts = date.split(['/', '-', '.', ' ', ',']).filter(|part| !part.is_empty());
+    let [first, second, third] = parts.take(4).collect::<Vec<_>>()[..] else { return None };
+    let name = |text: &str| text.parse::<Month>().ok().map(|month| month.number_from_month());
+    let small = |text| number(text, 1..=2);
+    let (year, month, day) = match (name(first), name(second)) {
+        (Some(month), _) => (third, month, small(second)?),
+        (_, Some(month)) if first.len() == 4 => (first, month, small(third)?),
+        (_, Some(month)) => (third, month, small(first)?),
+        _ => {
+            // Numbers have the same single separator twice, so `1, 2, 2024` is no date.
+            let between =
+                date.get(first.len()..)?.chars().next().filter(|it| "/-.".contains(*it))?;
+            if date.trim_end_matches(',') != format!("{first}{between}{second}{between}{third}") {
+                return None;
+            }
+            match (first.len(), order) {
+                (4, _) => (first, small(second)?, small(third)?),
+                (_, DateOrder::MonthFirst) if between != '.' => {
+                    (third, small(first)?, small(second)?)
+                }
+                _ => (third, small(second)?, small(first)?),
+            }
+        }
+    };
+    let date = NaiveDate::from_ymd_opt(number(year, 4..=4)?.try_into().ok()?, month, day)?;
+    match time.get(1..) {
+        Some(time) => Some(format!("{date}T{}", iso_time(time)?)),
+        None => Some(date.to_string()),
+    }
+}
+
+/// Completes `9:05`, and replaces `PM` and `UTC`. A fraction and an offset stay as they are.
+fn iso_time(text: &str) -> Option<String> {
+    let end = text.find(|it: char| !it.is_ascii_digit() && it != ':' && it != '.');
+    let (clock, rest) = text.split_at(end.unwrap_or(text.len()));
+    let (hour, minutes) = clock.split_once(':')?;
+    let (hour, rest) = (number(hour, 1..=2)?, rest.trim_start().to_ascii_uppercase());
+    let (hour, zone) = match rest.split_at_checked(2) {
+        Some(("AM" | "PM", _)) if !(1..=12).contains(&hour) => return None,
+        Some(("AM", zone)) => (hour % 12, zone.trim_start()),
+        Some(("PM", zone)) => (hour % 12 + 12, zone.trim_start()),
+        _ => (hour, rest.as_str()),
+    };
+    let zone = match zone {
+        "UTC" | "GMT" | "Z" => "Z",
+        _ if zone.is_empty() || zone.starts_with(['+', '-']) => zone,
+        _ => return None,
+    };
+    let seconds = if minutes.contains(':') { "" } else { ":00" };
+    Some(format!("{hour:02}:{minutes}{seconds}{zone}"))
+}
+
+fn number(text: &str, digits: std::ops::RangeInclusive<usize>) -> Option<u32> {
+    let is_valid = digits.contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_digit());
+    text.parse().ok().filter(|_| is_valid)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn common_spellings_become_iso() {
+        for text in [
+            "2024/3/5",
+            "3/5/2024",
+            "03-05-2024",
+            "5.3.2024",
+            "Mar 5 2024",
+            "March 5, 2024",
+            "05-MAR-2024",
+        ] {
+            let iso = |text: &str| iso_date(text, DateOrder::MonthFirst).expect(text);
+            assert_eq!(iso(text), "2024-03-05");
+            assert_eq!(iso(&format!("{text} 12:07 AM")), "2024-03-05T00:07:00");
+            assert_eq!(iso(&format!("{text}, 9:07:01.5 UTC")), "2024-03-05T09:07:01.5Z");
+        }
+        for text in ["3/5/24", "2/30/2024", "1, 2, 2024", "1.2.3", "3/5/2024 13:00 PM", "é:é"] {
+            assert_eq!(iso_date(text, DateOrder::MonthFirst), None, "{text}");
+        }
+    }
+}

@@ -1,0 +1,158 @@
+//! Text files as people save them give the rows of the clean file, or name what is ambiguous.
+
+use std::io::Write as _;
+
+use alluvium_ingest::{
+    DateOrder, DecimalMark, Error, Options, SAMPLE_BYTES, infer_table, open_with,
+};
+use arrow::array::RecordBatch;
+
+use crate::{TestFile, show};
+
+const CLEAN: &str = "id,city,price,day\n1,Köln,1234.5,2024-03-04\n2,,,2024-12-25\n";
+
+/// Infers the columns and then loads the file, as two separate commands would.
+fn load(file: &TestFile, options: &Options) -> Result<Vec<RecordBatch>, Error> {
+    let file = file.source().into();
+    let schema = infer_table(std::slice::from_ref(&file), &[], &[], options)?.schema;
+    open_with(&file, &schema, options)?.collect()
+}
+
+/// Returns the types and the values.
+fn loaded(name: &'static str, content: impl AsRef<[u8]>, options: &Options) -> String {
+    let text = String::from_utf8_lossy(content.as_ref()).into_owned();
+    let batches = load(&TestFile::new(name, content), options).expect(&text);
+    let schema = batches[0].schema();
+    let types: Vec<_> = schema.fields().iter().map(|it| it.data_type().to_string()).collect();
+    format!("{}\n{}", types.join(" "), show(&batches))
+}
+
+fn csv(content: impl AsRef<[u8]>) -> String {
+    loaded("a.csv", content, &Options::default())
+}
+
+fn refused(content: impl AsRef<[u8]>) -> String {
+    let file = TestFile::new("a.csv", content);
+    let error = load(&file, &Options::default()).expect_err("is refused");
+    file.plain(&format!("{error}; {}", error.hint().unwrap_or_default()))
+}
+
+#[test]
+fn separators_titles_empty_rows_and_local_spellings_give_the_clean_rows() {
+    assert!(csv(CLEAN).starts_with("Int64 Utf8 Float64 Date32"));
+    for variant in [
+        CLEAN.replace(',', ";"),
+        CLEAN.replace(',', "\t").replace('\n', "\r\n"),
+        CLEAN.replace(',', "|").replace('\n', "\r"),
+        format!("sep=;\n{}", CLEAN.replace(',', ";")),
+        format!("Prices\n{CLEAN}"),
+        format!("\"Prices\" of March, 2024\nby Ann, Bob, Cy, Di and Ed, too\n\n{CLEAN}"),
+        format!("Prices,,,\n,,,\n{CLEAN},,,\n \n,,,\n"),
+        format!("# one\n# two\n{CLEAN}"),
+        CLEAN.replace('\n', ",,\n"),
+        CLEAN.lines().map(|line| format!(",{line}\n")).collect(),
+        CLEAN.replace("id,city", " id , city").replace(",1234.5", ", 1234.5 "),
+        CLEAN.replace(',', ", ").replace("Köln", "\"Köln\""),
+        CLEAN.replace("2,,,", "2,NA,NA,"),
+        CLEAN.replace("2,,,", "2,\\N,\\N,"),
+        CLEAN.replace("1234.5", "\"1,234.5\""),
+        "id;city;price;day\n1;Köln;1.234,5;04.03.2024\n2;;;25.12.2024\n".to_owned(),
+        "id,city,price,day\n1,Köln,\"1234,5\",4/3/2024\n2,,,25/12/2024\n".to_owned(),
+        "id,city,price,day\n1,Köln,1234.5,3/4/2024\n2,,,12/25/2024\n".to_owned(),
+        "id,city,price,day\n1,Köln,1234.5,Mar 4 2024\n2,,,25-Dec-2024\n".to_owned(),
+    ] {
+        assert_eq!(csv(&variant), csv(CLEAN), "{variant}");
+    }
+}
+
+#[test]
+fn encodings_and_compressions_give_the_clean_rows() {
+    let units = || format!("\u{feff}{CLEAN}").encode_utf16().collect::<Vec<_>>().into_iter();
+    let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+    gzip.write_all(CLEAN.as_bytes()).expect("compresses");
+    let gzip = gzip.finish().expect("finishes");
+    for variant in [
+        units().flat_map(u16::to_le_bytes).collect(),
+        units().flat_map(u16::to_be_bytes).collect(),
+        units().skip(1).flat_map(u16::to_le_bytes).collect(),
+        encoding_rs::WINDOWS_1252.encode(CLEAN).0.into_owned(),
+        zstd::encode_all(CLEAN.as_bytes(), 1).expect("compresses"),
+        gzip.clone(),
+    ] {
+        assert_eq!(csv(variant), csv(CLEAN));
+    }
+    let error = load(&TestFile::new("a.csv.gz", &gzip[..gzip.len() - 3]), &Options::default());
+    assert_eq!(error.expect_err("is cut").kind(), alluvium_types::ErrorKind::InvalidArgument);
+}
+
+#[test]
+fn an_encoding_that_is_not_western_must_be_named() {
+    let cyrillic = encoding_rs::WINDOWS_1251.encode("id,city\n1,Москва\n").0;
+    assert!(
+        refused(&cyrillic).ends_with("not valid UTF-8; name the file's encoding with --encoding")
+    );
+    let mut options = Options::default();
+    options.encoding = "windows-1251".parse().ok();
+    assert_eq!(loaded("a.csv", cyrillic, &options), csv("id,city\n1,Москва\n"));
+}
+
+#[test]
+fn an_ambiguous_file_is_refused_with_the_flag_that_settles_it() {
+    let (dates, numbers) = ("id,day\n1,01/01/2025\n2,03/04/2025\n", "id;n\n1;1,234\n");
+    assert_eq!(
+        refused(dates),
+        "line 3, column \"day\": the date \"03/04/2025\" is ambiguous: day or month first; \
+         use --date-order dmy or --date-order mdy"
+    );
+    assert!(refused(numbers).ends_with("use --decimal comma or --decimal point"));
+    assert!(refused("a,b;c\n1,2;3\n").ends_with("',' or ';'; use --separator"));
+    let mut options = Options::default();
+    (options.date_order, options.decimal) = (Some(DateOrder::MonthFirst), Some(DecimalMark::Point));
+    assert_eq!(loaded("a.csv", dates, &options), csv("id,day\n1,2025-01-01\n2,2025-03-04\n"));
+    assert_eq!(loaded("a.csv", numbers, &options), csv("id,n\n1,1234\n"));
+}
+
+#[test]
+fn what_only_resembles_a_local_spelling_keeps_its_text() {
+    for values in [
+        ["NA", "DE"],
+        ["192.168.100.200", "172.100.100.100"],
+        ["\"1,234\"", "\"100,200\""],
+        ["13/01/2024", "01/13/2024"],
+    ] {
+        let [first, second] = values;
+        let result = csv(format!("id,v\n1,{first}\n2,{second}\n"));
+        assert!(
+            result.starts_with("Int64 Utf8") && result.contains(first.trim_matches('"')),
+            "{result}"
+        );
+    }
+    // A short header is not a title, and neither is the name of the only column.
+    assert!(refused("id,city\n1,a,x\n2,b,y\n").starts_with("line 2: found 3 fields"));
+    assert!(refused("name\nSmith, John\nDoe, Jane\n").starts_with("line 2: found 2 fields"));
+    assert_eq!(csv(",id\n0,7\n"), csv("column_1,id\n0,7\n"));
+    assert_eq!(csv("id,ID\n1,2\n"), csv("id,ID_2\n1,2\n"));
+}
+
+#[test]
+fn values_beyond_the_sample_decide_types_and_spellings() {
+    let last_row = |early: &str, late: &[u8]| {
+        let rows = early.repeat(SAMPLE_BYTES / early.len() + 1);
+        let file = TestFile::new("a.csv", [b"a;b\n", rows.as_bytes(), late].concat());
+        let batches = load(&file, &Options::default()).expect("loads");
+        let last = batches.last().expect("has rows");
+        let shown = show(&[batches[0].slice(0, 1), last.slice(last.num_rows() - 1, 1)]);
+        shown.lines().skip(3).take(2).flat_map(str::split_whitespace).collect::<String>()
+    };
+    assert_eq!(last_row("1;0000000000000000\n", b"x;K\xf6ln\n"), "|1|0000000000000000||x|Köln|");
+    assert_eq!(last_row("7;03/04/2025\n", b"7,5;30/04/2025\n"), "|7.0|2025-04-03||7.5|2025-04-30|");
+}
+
+#[test]
+fn json_loads_as_lines_arrays_and_indented_objects_with_any_mix_of_kinds() {
+    let json = |text: &str| loaded("a.json", text, &Options::default());
+    let expected = json("{\"a\":\"Up\",\"b\":null}\n{\"a\":\"{\\\"n\\\": 1}\"}\n");
+    assert!(expected.starts_with("Utf8 Utf8"));
+    assert_eq!(json("\u{feff} [{\"a\":\"Up\",\"b\":null},\n{\"A\":{\"n\": 1}}]"), expected);
+    assert_eq!(json("{\n \"a\": \"Up\",\n \"b\": null\n}\n{\n \"a\": {\"n\": 1}\n}"), expected);
+}
