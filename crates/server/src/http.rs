@@ -36,6 +36,7 @@ mod catalog;
 mod cluster;
 mod console;
 mod dataset_types;
+mod file_options;
 pub(crate) mod fuzz;
 mod middleware;
 mod monitoring;

@@ -5,7 +5,7 @@
 
 use alluvium_engine::search::Embed;
 use alluvium_engine::{Appender, Caller, Node, TombstoneKeys, Written};
-use alluvium_ingest::Source;
+use alluvium_ingest::{DataFile, Options};
 use alluvium_proto::v1;
 use alluvium_rows::StreamLimits;
 use alluvium_types::{DataType, ErrorKind, Field, Schema};
@@ -24,7 +24,7 @@ use crate::session_errors::WriteError;
 /// Rows that arrived in one piece.
 pub(crate) enum SentRows {
     /// A file, whose values are converted to the table's types.
-    File(Source),
+    File(DataFile, Options),
     /// An Arrow IPC stream with exactly the expected columns.
     Stream(Bytes),
 }
@@ -91,13 +91,14 @@ pub(crate) async fn append_combined(
 pub(crate) async fn append_file(
     node: &Node,
     target: v1::AppendTarget,
-    source: &Source,
+    file: &DataFile,
+    options: &Options,
 ) -> Result<v1::WriteResponse, Status> {
     let caller = caller_from(target.caller);
     let mut appender = node.appender(caller.clone(), &target.name, target.upsert);
     let appended = async {
         let schema = appender.schema().await?;
-        if let Err(error) = push_file(&mut appender, source, &schema).await {
+        if let Err(error) = push_file(&mut appender, file, options, &schema).await {
             if let WriteError::Status(_) = error {
                 // The file was judged by these columns.
                 appender.confirm_schema().await?;
@@ -111,10 +112,11 @@ pub(crate) async fn append_file(
 
 async fn push_file(
     appender: &mut Appender,
-    source: &Source,
+    file: &DataFile,
+    options: &Options,
     schema: &Schema,
 ) -> Result<(), WriteError> {
-    let batches = alluvium_ingest::open(source, Some(schema));
+    let batches = alluvium_ingest::open_with(file, schema, options);
     let (mut rows, mut bytes) = (0_u64, 0_u64);
     for batch in batches.map_err(|error| ingest_status(&error))? {
         let batch = batch.map_err(|error| ingest_status(&error))?;
@@ -166,8 +168,8 @@ async fn read_for_embedding(
     };
     let decoded: Box<dyn Iterator<Item = Result<RecordBatch, _>> + Send> = match rows {
         SentRows::Stream(bytes) => Box::new(decode(&bytes)?.into_iter().map(Ok)),
-        SentRows::File(source) => {
-            Box::new(alluvium_ingest::open(&source, Some(&input)).map_err(refused)?)
+        SentRows::File(file, options) => {
+            Box::new(alluvium_ingest::open_with(&file, &input, &options).map_err(refused)?)
         }
     };
     let (mut batches, mut rows, mut bytes) = (Vec::new(), 0_u64, 0_u64);

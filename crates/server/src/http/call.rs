@@ -59,7 +59,20 @@ impl Call {
 
     /// Returns the parameters of the address.
     pub(crate) fn parameters<T: DeserializeOwned>(&self) -> Result<T, Status> {
-        let Query(parameters) = Query::try_from_uri(&self.parts.uri).map_err(|error| {
+        self.parameters_without(&[])
+    }
+
+    /// Returns the query parameters other than those with these names.
+    pub(crate) fn parameters_without<T: DeserializeOwned>(
+        &self,
+        names: &[&str],
+    ) -> Result<T, Status> {
+        let pairs = self.parts.uri.query().unwrap_or_default().split('&');
+        let kept =
+            pairs.filter(|pair| !names.contains(&pair.split('=').next().unwrap_or_default()));
+        let uri = format!("/?{}", kept.collect::<Vec<_>>().join("&")).parse();
+        let uri = uri.map_err(|error| misuse(format!("invalid query parameters: {error}")))?;
+        let Query(parameters) = Query::try_from_uri(&uri).map_err(|error| {
             let cause = std::error::Error::source(&error).map(chain);
             misuse(format!("invalid query parameters: {}", cause.unwrap_or_default()))
         })?;

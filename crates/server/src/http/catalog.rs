@@ -1,6 +1,6 @@
 //! Handlers for tables: DDL, writes and maintenance.
 
-use alluvium_ingest::{Format as Kind, Input, Source};
+use alluvium_ingest::{Format as Kind, Input, Options, Source};
 use alluvium_proto::v1;
 use axum::http::header::LOCATION;
 use axum::http::{HeaderValue, StatusCode};
@@ -114,23 +114,26 @@ fn change(change: Change) -> v1::SchemaChange {
 }
 
 /// The types of bodies with rows, and which of them are read as files: an Arrow stream is what gRPC takes, too.
-const ROW_TYPES: [(&str, Option<Kind>); 5] = [
+const ROW_TYPES: [(&str, Option<Kind>); 6] = [
     (JSON, Some(Kind::Json)),
     ("application/x-ndjson", Some(Kind::Ndjson)),
     ("text/csv", Some(Kind::Csv)),
+    (TSV, Some(Kind::Csv)),
     (ARROW, None),
     ("application/vnd.apache.parquet", Some(Kind::Parquet)),
 ];
 const JSON: &str = "application/json";
+pub(super) const TSV: &str = "text/tab-separated-values";
 /// The Arrow IPC stream format.
 pub(super) const ARROW: &str = "application/vnd.apache.arrow.stream";
 
 /// Returns the rows in the body of a request.
-pub(super) fn rows(call: &Call) -> Result<SentRows, Problem> {
+pub(super) fn rows(call: &Call, options: Options) -> Result<SentRows, Problem> {
     let sent = accept::sent(&call.parts.headers);
     match ROW_TYPES.iter().find(|(name, _)| sent.as_deref() == Some(name)) {
         Some((_, Some(kind))) => {
-            Ok(SentRows::File(Source { input: Input::Received(call.bytes()), format: Some(*kind) }))
+            let source = Source { input: Input::Received(call.bytes()), format: Some(*kind) };
+            Ok(SentRows::File(source.into(), options))
         }
         Some((_, None)) => Ok(SentRows::Stream(call.bytes())),
         None => Err(other_type(sent.as_deref(), &ROW_TYPES.map(|(name, _)| name))),
@@ -138,16 +141,16 @@ pub(super) fn rows(call: &Call) -> Result<SentRows, Problem> {
 }
 
 pub(super) async fn append(call: Call) -> HandlerResult {
-    let AppendParams { upsert } = call.parameters()?;
-    append_body(call, upsert).await
+    let (options, AppendParams { upsert }) = super::file_options::split(&call)?;
+    append_body(call, upsert, options).await
 }
 
-pub(super) async fn append_body(call: Call, upsert: bool) -> HandlerResult {
+pub(super) async fn append_body(call: Call, upsert: bool, options: Options) -> HandlerResult {
     use v1::append_request::Part;
     let target = v1::AppendTarget { caller: call.caller()?, name: call.named.clone(), upsert };
-    let written = match rows(&call)? {
-        SentRows::File(source) => {
-            Box::pin(ingest::append_file(call.calls.node(), target, &source)).await?
+    let written = match rows(&call, options)? {
+        SentRows::File(file, options) => {
+            Box::pin(ingest::append_file(call.calls.node(), target, &file, &options)).await?
         }
         SentRows::Stream(bytes) => {
             let parts = [Part::Target(target), Part::ArrowStream(bytes)];

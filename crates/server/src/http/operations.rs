@@ -19,8 +19,9 @@ mod vectors;
 use method::Method;
 pub(super) use parameters::ALWAYS;
 use parameters::{
-    ACTOR, AFTER, AS_OF, BUCKET, ERRORS, FROM, IF_MATCH, IF_NONE_MATCH, LIMIT, LOST, MINUTES,
-    OBJECT_MATCH, OBJECT_NONE_MATCH, OBJECTS, SESSION, SINCE, UPSERT,
+    ACTOR, AFTER, AS_OF, BUCKET, DATE_ORDER, DECIMAL, ENCODING, ERRORS, FROM, IF_MATCH,
+    IF_NONE_MATCH, KEEP_EMPTY_ROWS, LIMIT, LOST, MINUTES, NULL, OBJECT_MATCH, OBJECT_NONE_MATCH,
+    OBJECTS, SEPARATOR, SESSION, SINCE, SKIP_ROWS, UPSERT,
 };
 
 /// One operation.
@@ -114,6 +115,7 @@ const NEW_ROWS: &[Content] = &[
     json::<dataset_types::NewRows>(),
     plain(Format::Ndjson.media_type()),
     plain(Format::Csv.media_type()),
+    plain(catalog::TSV),
     plain(catalog::ARROW),
     plain(Format::Parquet.media_type()),
 ];
@@ -184,7 +186,16 @@ static OPERATIONS: &[Operation] = &[
         path: "/catalog/datasets/by-name/{name}/rows",
         name: "append",
         summary: "Appends or upserts rows atomically.",
-        parameters: &[UPSERT],
+        parameters: &[
+            UPSERT,
+            SEPARATOR,
+            ENCODING,
+            SKIP_ROWS,
+            KEEP_EMPTY_ROWS,
+            NULL,
+            DECIMAL,
+            DATE_ORDER,
+        ],
         takes: NEW_ROWS,
         gives: &[(200, &[json::<dataset_types::Appended>()])],
         call: |call| catalog::append(call).boxed(),

@@ -87,15 +87,16 @@ pub(super) async fn document(call: Call) -> HandlerResult {
 }
 
 pub(super) async fn append(call: Call) -> HandlerResult {
-    let AppendParams { upsert, embed, into, model } = call.parameters()?;
+    let (options, AppendParams { upsert, embed, into, model }) = super::file_options::split(&call)?;
     let Some(text_column) = embed else {
         if into.is_some() || model.is_some() {
             return Err(invalid("the parameters into and model require embed").into());
         }
-        return catalog::append_body(call, upsert).await;
+        return catalog::append_body(call, upsert, options).await;
     };
     let target = v1::AppendTarget { caller: call.caller()?, name: call.named.clone(), upsert };
-    let (embed, rows) = (Embed { text_column, vector_column: into, model }, catalog::rows(&call)?);
+    let (embed, rows) =
+        (Embed { text_column, vector_column: into, model }, catalog::rows(&call, options)?);
     let written =
         Box::pin(ingest::append_embedded(call.calls.node(), target, &embed, rows)).await?;
     let appended = Appended { index: written.index, rows: written.count };

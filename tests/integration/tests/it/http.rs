@@ -528,3 +528,20 @@ pub(crate) async fn call(
     poll_fn(|context| channel.poll_ready(context)).await?;
     channel.call(request).await
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn uploaded_text_is_detected_and_parameters_settle_what_is_ambiguous() {
+    let lake = Lake::keyed().await;
+    with_http(&lake, async |http| {
+        let (tsv, body) = ("text/tab-separated-values", b"Title\nKey\tValue\nK\xf6ln\t1,234\n");
+        let problem = send(http, ROWS, tsv, body).await.problem(400);
+        assert_eq!(problem["hint"], "use --decimal comma or --decimal point");
+        for wrong in ["decimal=dot", "decimals=point"] {
+            send(http, &format!("{ROWS}?{wrong}"), tsv, body).await.problem(400);
+        }
+        let settled = format!("{ROWS}?decimal=point&upsert=true");
+        assert_eq!(send(http, &settled, tsv, body).await.document()["rows"], 1);
+    })
+    .await;
+    assert_eq!(lake.rows().await, expect(&[("Köln", 1_234)]));
+}

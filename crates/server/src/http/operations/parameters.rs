@@ -13,6 +13,41 @@ pub(super) const UPSERT: Parameter = Parameter {
     kind: "boolean",
     about: "Replace existing rows that have the same keys, atomically.",
 };
+pub(super) const SEPARATOR: Parameter = Parameter {
+    name: "separator",
+    kind: "string",
+    about: "The CSV field separator: one character, or `tab`. Default: detected.",
+};
+pub(super) const ENCODING: Parameter = Parameter {
+    name: "encoding",
+    kind: "string",
+    about: "The character encoding. Default: UTF-8, UTF-16 or Windows-1252, detected.",
+};
+pub(super) const SKIP_ROWS: Parameter = Parameter {
+    name: "skip_rows",
+    kind: "integer",
+    about: "The number of lines above the CSV header. Default: detected.",
+};
+pub(super) const KEEP_EMPTY_ROWS: Parameter = Parameter {
+    name: "keep_empty_rows",
+    kind: "boolean",
+    about: "Load a CSV row that has only separators as a row of NULLs.",
+};
+pub(super) const NULL: Parameter = Parameter {
+    name: "null",
+    kind: "string",
+    about: "A CSV field that means NULL; repeatable. Default: detected.",
+};
+pub(super) const DECIMAL: Parameter = Parameter {
+    name: "decimal",
+    kind: "string",
+    about: "The decimal mark in CSV: `point` or `comma`. Default: detected.",
+};
+pub(super) const DATE_ORDER: Parameter = Parameter {
+    name: "date_order",
+    kind: "string",
+    about: "The order of a CSV date such as 03/04/2025: `dmy` or `mdy`. Default: detected.",
+};
 pub(super) const FROM: Parameter = Parameter {
     name: "from",
     kind: "integer",

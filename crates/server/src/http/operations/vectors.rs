@@ -4,7 +4,8 @@ use futures::FutureExt as _;
 
 use super::method::Method;
 use super::parameters::{
-    ACTOR, AS_OF, COLUMN, EMBED, ID, INDEX_NAME, INTO, MODEL, SESSION, UPSERT,
+    ACTOR, AS_OF, COLUMN, DATE_ORDER, DECIMAL, EMBED, ENCODING, ID, INDEX_NAME, INTO,
+    KEEP_EMPTY_ROWS, MODEL, NULL, SEPARATOR, SESSION, SKIP_ROWS, UPSERT,
 };
 use super::{COMMAND, NEW_ROWS, Operation, READ, READ_BY_POST, RESULT, json};
 use crate::http::{dataset_types, profiles, vector_types, vectors};
@@ -87,7 +88,19 @@ pub(super) static OPERATIONS: &[Operation] = &[
         path: "/vectors/lance/append/{name}",
         name: "appendEmbedded",
         summary: "Appends or upserts rows atomically, optionally embedding a text column first.",
-        parameters: &[EMBED, INTO, MODEL, UPSERT],
+        parameters: &[
+            EMBED,
+            INTO,
+            MODEL,
+            UPSERT,
+            SEPARATOR,
+            ENCODING,
+            SKIP_ROWS,
+            KEEP_EMPTY_ROWS,
+            NULL,
+            DECIMAL,
+            DATE_ORDER,
+        ],
         takes: NEW_ROWS,
         gives: &[(200, &[json::<dataset_types::Appended>()])],
         call: |call| vectors::append(call).boxed(),
