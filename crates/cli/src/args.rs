@@ -20,6 +20,7 @@ mod cluster;
 mod dataset;
 mod export;
 mod global;
+mod load;
 mod profile;
 mod rows;
 mod search;
@@ -31,8 +32,9 @@ pub(crate) use cluster::{Certs, Cluster, Dev, Founded, Peer};
 pub(crate) use dataset::{AsOf, Condition, Dataset, DropDataset, Evolve, Lance, Register, Switch};
 pub(crate) use export::{Export, ExportFormat};
 pub(crate) use global::{Global, LogFormat};
+pub(crate) use load::{LoadFiles, LoadMode, Reading};
 pub(crate) use profile::Profile;
-pub(crate) use rows::{Expire, FileFormat, Load, Named, Tombstone};
+pub(crate) use rows::{Expire, Load, Named, Tombstone};
 pub(crate) use search::Search;
 pub(crate) use serve::{DeltaLake, LogSize, Reinstall, Serve};
 pub(crate) use user::{GrantRole, Role, RoleOrNone, User};
@@ -50,8 +52,7 @@ const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (", env!("ALLUVIUM_CO
 #[command(name = "alluvium", version = VERSION, max_term_width = 100, verbatim_doc_comment)]
 #[command(after_help = examples!(
     "alluvium demo",
-    "alluvium dataset register flights --schema-from flights.csv --data-dir lake",
-    "alluvium append flights flights.csv --data-dir lake",
+    "alluvium load flights flights.csv --data-dir lake",
     "alluvium serve --data-dir lake",
     "alluvium sql 'SELECT count(*) FROM flights' --connect http://127.0.0.1:7171",
 ))]
@@ -121,9 +122,23 @@ pub(crate) enum Command {
         "alluvium dataset register flights --schema-from flights.csv --key id",
     ))]
     Dataset(Dataset),
+    /// Load CSV, JSON, Parquet or Arrow files into a table, and create it if needed
+    ///
+    /// Either all rows of all files are loaded or none. The types of a new table are inferred from
+    /// the whole files. Folders named COLUMN=VALUE add partition columns. Text may be compressed
+    /// with gzip or zstd. Without a data directory or a server, it uses ./alluvium-data, which
+    /// other commands then find too.
+    ///
+    /// Prints index, rows, files, rejected and created.
+    #[command(verbatim_doc_comment, after_help = examples!(
+        "alluvium load flights flights.csv",
+        "alluvium load orders 'exports/*.csv.gz' --key id --mode upsert --column zip:text",
+        "alluvium load events events/ --rejects bad_events --date-order dmy",
+    ))]
+    Load(Box<LoadFiles>),
     /// Append the rows of a file to a table
     ///
-    /// Either all rows are loaded or none. Columns are matched by exact name, in any order; a
+    /// Either all rows are loaded or none. Columns are matched by name, in any order; a
     /// nullable column that the file lacks is NULL.
     ///
     /// With --embed, the file omits the vector column. All rows are embedded before any is loaded,

@@ -12,13 +12,13 @@ use alluvium_client::{AttemptError, Connection, Error as ClientError, Keys, Opti
 use alluvium_engine::{
     Caller, Config, Node, Ollama, QueryStream, RealMachine, TombstoneKeys, token_parts,
 };
-use alluvium_ingest::Reader;
 use alluvium_proto::v1;
 use alluvium_proto::v1::admin_client::AdminClient;
 use alluvium_proto::v1::lake_client::LakeClient;
 use alluvium_server::convert::{caller_to, field_to};
 use alluvium_server::{Calls, replies};
 use alluvium_types::{ErrorKind, Schema};
+use arrow::array::RecordBatch;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
@@ -26,7 +26,6 @@ use tonic::{Request, Response, Status};
 use crate::config::{Place, Settings, Token};
 use crate::failure::Failure;
 use crate::output::QueryResult;
-use crate::terminal::Loading;
 
 /// The deadline of a call to a server without `--statement-timeout`.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(600);
@@ -89,7 +88,7 @@ fn refuse_missing(directory: &Path) -> Result<(), Failure> {
     }
     let message = format!("data directory {} does not exist", directory.display());
     Err(Failure::usage(message)
-        .with_hint("`alluvium serve` or `alluvium dataset register` creates it"))
+        .with_hint("`alluvium load`, `alluvium serve` or `alluvium dataset register` creates it"))
 }
 
 /// Verifies a directory without changing it. Also returns what opening it would repair.
@@ -246,25 +245,14 @@ impl Backend {
         }
     }
 
-    /// Appends or upserts the rows of a file atomically, reading one batch at a time.
+    /// Appends or upserts rows atomically. An error among the batches aborts the write.
     pub(crate) async fn load(
         &self,
         target: v1::AppendTarget,
-        mut reader: Reader,
-        loading: Loading,
+        batches: impl Iterator<Item = Result<RecordBatch, Failure>> + Send + 'static,
     ) -> Result<v1::WriteResponse, Failure> {
-        let mut rows = 0;
-        let batches = std::iter::from_fn(move || {
-            Some(reader.next()?.inspect(|batch| {
-                rows += batch.num_rows() as u64;
-                loading.advance(reader.progress(), rows);
-            }))
-        });
         match self {
-            Self::Embedded(node) => {
-                let batches = batches.map(|batch| batch.map_err(Failure::from));
-                Calls::new(node.clone()).append_batches(target, batches).await
-            }
+            Self::Embedded(node) => Calls::new(node.clone()).append_batches(target, batches).await,
             Self::Remote(connection) => {
                 let appended = connection.append(target, stream::iter(batches).err_into().boxed());
                 appended.await.map_err(Failure::of_call(connection))

@@ -115,6 +115,14 @@ impl Failure {
     }
 }
 
+impl std::fmt::Display for Failure {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.message)
+    }
+}
+
+impl std::error::Error for Failure {}
+
 impl From<alluvium_engine::Error> for Failure {
     fn from(error: alluvium_engine::Error) -> Self {
         let hint = if let alluvium_engine::Error::DirectoryLocked { .. } = &error {
@@ -155,8 +163,8 @@ impl From<AttemptError> for Failure {
             AttemptError::Malformed(what) => {
                 local(ErrorKind::Internal, format!("malformed response: {what}"), None)
             }
-            AttemptError::Rows(error) => match error.downcast::<alluvium_ingest::Error>() {
-                Ok(file) => Self::from(*file),
+            AttemptError::Rows(error) => match error.downcast::<Self>() {
+                Ok(failure) => *failure,
                 Err(error) => {
                     let encoding = error.downcast_ref::<alluvium_client::Error>();
                     let kind = encoding.map_or(ErrorKind::Internal, alluvium_client::Error::kind);

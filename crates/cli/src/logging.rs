@@ -33,6 +33,7 @@ fn default_level(command: &Command) -> &'static str {
         | Command::User(_)
         | Command::Bucket(_)
         | Command::Dataset(_)
+        | Command::Load(_)
         | Command::Append(_)
         | Command::Upsert(_)
         | Command::Tombstone(_)

@@ -4,6 +4,8 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueEnum};
 
+use super::Reading;
+
 #[derive(Debug, Subcommand)]
 pub(crate) enum Dataset {
     /// Create a table
@@ -107,6 +109,8 @@ pub(crate) struct Register {
     pub(crate) lance: bool,
     #[command(flatten)]
     pub(crate) condition: Condition,
+    #[command(flatten)]
+    pub(crate) reading: Reading,
 }
 
 #[derive(Debug, Args)]

@@ -2,9 +2,9 @@
 
 use std::path::PathBuf;
 
-use clap::{ArgAction, ArgGroup, Args, ValueEnum};
+use clap::{ArgAction, ArgGroup, Args};
 
-use super::Condition;
+use super::{Condition, Reading};
 
 #[derive(Debug, Args)]
 pub(crate) struct Load {
@@ -12,9 +12,6 @@ pub(crate) struct Load {
     pub(crate) name: String,
     /// Parquet, CSV, JSON or Arrow IPC file; `-` reads standard input (not for Parquet)
     pub(crate) file: PathBuf,
-    /// File format [default: detected from the first bytes and the extension]
-    #[arg(long, value_enum)]
-    pub(crate) format: Option<FileFormat>,
     /// Compute each row's vector from this text column, with Ollama
     #[arg(long, value_name = "COLUMN")]
     pub(crate) embed: Option<String>,
@@ -26,16 +23,8 @@ pub(crate) struct Load {
     pub(crate) model: Option<String>,
     #[command(flatten)]
     pub(crate) condition: Condition,
-}
-
-/// A file's format.
-#[derive(Debug, Clone, Copy, ValueEnum)]
-pub(crate) enum FileFormat {
-    Parquet,
-    Csv,
-    Ndjson,
-    ArrowFile,
-    ArrowStream,
+    #[command(flatten)]
+    pub(crate) reading: Reading,
 }
 
 #[derive(Debug, Args)]

@@ -2,7 +2,7 @@
 
 use std::io::{self, IsTerminal};
 
-use alluvium_ingest::Source;
+use alluvium_ingest::{DataFile, Options, Source};
 use alluvium_proto::v1;
 use alluvium_proto::v1::lake_client::LakeClient;
 use alluvium_server::Calls;
@@ -45,7 +45,15 @@ async fn register(
     let columns = arguments.column.iter().map(|text| type_text::column(text));
     let columns: Vec<Field> = columns.collect::<Result<_, _>>()?;
     let schema = match &arguments.schema_from {
-        Some(path) => schema_of_file(&Source::at(path), &columns, &arguments.key)?,
+        Some(path) => {
+            let source = Source { format: arguments.reading.format(), ..Source::at(path) };
+            schema_of_files(
+                &[source.into()],
+                &columns,
+                &arguments.key,
+                &arguments.reading.options(),
+            )?
+        }
         None => typed_schema(columns, &arguments.key)?,
     };
     let caller = caller(settings, arguments.condition);
@@ -68,16 +76,21 @@ async fn register(
     print_record(settings.output, &record)
 }
 
-/// Returns the schema of a file's columns, and says which of its key columns it lets be NULL.
-fn schema_of_file(source: &Source, declared: &[Field], key: &[String]) -> Result<Schema, Failure> {
+/// Infers the schema of files, and reports the key columns that become NOT NULL.
+pub(super) fn schema_of_files(
+    files: &[DataFile],
+    declared: &[Field],
+    key: &[String],
+    options: &Options,
+) -> Result<Schema, Failure> {
     if !declared.is_empty() {
         typed_schema(declared.to_vec(), &[])?;
     }
-    let inferred = alluvium_ingest::infer_schema_with(source, key, declared)?;
+    let inferred = alluvium_ingest::infer_table(files, key, declared, options)?;
+    let name = if let [file] = files { file.source.name() } else { "the files".to_owned() };
     for column in &inferred.tightened {
         note(&format!(
-            "key column {column:?} is nullable in {} but has no NULLs; it becomes NOT NULL",
-            source.name()
+            "key column {column:?} is nullable in {name} but has no NULLs; it becomes NOT NULL"
         ));
     }
     Ok(inferred.schema)

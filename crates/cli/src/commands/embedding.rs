@@ -8,7 +8,7 @@ use std::io::Seek as _;
 use std::os::fd::AsRawFd as _;
 
 use alluvium_engine::search::Embed;
-use alluvium_ingest::{Format, Source};
+use alluvium_ingest::{Format, Options, Source};
 use alluvium_proto::v1;
 use alluvium_proto::v1::lake_client::LakeClient;
 use alluvium_server::Calls;
@@ -48,7 +48,7 @@ pub(super) fn requested(arguments: &Load) -> Option<Embed> {
 
 /// Embeds all rows of `source` for a table.
 pub(super) async fn spool(
-    source: &Source,
+    (source, options): (&Source, &Options),
     (name, schema): (&str, &Schema),
     embed: &Embed,
     backend: &Backend,
@@ -57,7 +57,8 @@ pub(super) async fn spool(
         vectors_given(&error, schema).map_or_else(|| Failure::from(error), Failure::from)
     };
     let input = embed.input_schema(schema)?;
-    let mut reader = alluvium_ingest::open(source, Some(&input)).map_err(refused)?;
+    let mut reader =
+        alluvium_ingest::open_with(&source.clone().into(), &input, options).map_err(refused)?;
     let mut file =
         tempfile::tempfile().map_err(|error| Failure::io("create a temporary file", &error))?;
     let (loading, mut rows) = (Loading::start(), 0);

@@ -9,6 +9,7 @@ mod demo;
 mod dev;
 mod embedding;
 mod export;
+mod load;
 mod maintain;
 mod observe;
 mod preview;
@@ -22,17 +23,24 @@ mod status;
 mod top;
 mod user;
 
+use std::path::PathBuf;
+
 use alluvium_engine::Caller;
 use alluvium_types::LogIndex;
 
 use crate::args::{Command, Condition};
 use crate::backend::{Backend, Missing};
-use crate::config::Settings;
+use crate::config::{Place, Settings};
 use crate::failure::Failure;
+
+/// The data directory that `load` creates if nothing else is configured.
+const DEFAULT_DIRECTORY: &str = "alluvium-data";
 
 /// Runs one command to its end.
 pub(crate) async fn run(command: Command, settings: &Settings) -> Result<(), Failure> {
+    let settings = &with_default_directory(&command, settings);
     match command {
+        Command::Load(arguments) => Box::pin(load::run(&arguments, settings)).await,
         Command::Serve(arguments) => Box::pin(serve::run(&arguments, settings)).await,
         Command::Dev(arguments) => dev::run(&arguments, settings).await,
         Command::Certs(arguments) => certs::run(&arguments, settings.output),
@@ -80,6 +88,18 @@ pub(crate) async fn run(command: Command, settings: &Settings) -> Result<(), Fai
     }
 }
 
+fn with_default_directory(command: &Command, settings: &Settings) -> Settings {
+    let directory = PathBuf::from(DEFAULT_DIRECTORY);
+    let has_own = matches!(command, Command::Demo(_) | Command::Dev(_));
+    let is_wanted = matches!(command, Command::Load(_)) || (!has_own && directory.is_dir());
+    let mut settings = settings.clone();
+    if matches!(settings.place, Place::Unknown) && is_wanted {
+        (settings.place, settings.data_dir) =
+            (Place::Directory(directory.clone()), Some(directory));
+    }
+    settings
+}
+
 async fn open_and_run(command: Command, settings: &Settings) -> Result<(), Failure> {
     let backend = Backend::open(settings, Missing::Refuse).await?;
     let done = Box::pin(run_open(command, &backend, settings)).await;
@@ -104,6 +124,7 @@ async fn run_open(command: Command, backend: &Backend, settings: &Settings) -> R
         Command::User(user) => user::run(user, backend, settings).await,
         Command::Bucket(command) => Box::pin(bucket::run(command, backend, settings)).await,
         Command::Serve(_)
+        | Command::Load(_)
         | Command::Dev(_)
         | Command::Certs(_)
         | Command::Cluster(_)

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use alluvium_engine::{Caller, TombstoneKeys};
-use alluvium_ingest::{Format as FileKind, Input, Source};
+use alluvium_ingest::{Input, Source};
 use alluvium_proto::v1;
 use alluvium_proto::v1::lake_client::LakeClient;
 use alluvium_server::Calls;
@@ -13,8 +13,9 @@ use alluvium_types::{Rejection, Schema, Sequence, SessionId, limits};
 use arrow::array::RecordBatch;
 use serde_json::json;
 
+use super::load::files::{Files, Summary};
 use super::{caller, embedding, preview};
-use crate::args::{FileFormat, Load, Tombstone};
+use crate::args::{Condition, Load, Tombstone};
 use crate::backend::{Backend, DEADLINE, ReadPoint};
 use crate::config::{Place, Settings};
 use crate::failure::Failure;
@@ -44,8 +45,8 @@ pub(super) async fn load(
     backend: &Backend,
     settings: &Settings,
 ) -> Result<(), Failure> {
-    let mut source = Source::at(&arguments.file);
-    source.format = arguments.format.map(file_kind);
+    let source = Source { format: arguments.reading.format(), ..Source::at(&arguments.file) };
+    let options = arguments.reading.options();
     let dataset = backend.dataset(&arguments.name, None).await?;
     let schema = schema_of(&dataset)?;
     let spool = match embedding::requested(arguments) {
@@ -55,50 +56,71 @@ pub(super) async fn load(
             if upsert && schema.key_columns.is_empty() {
                 return Err(alluvium_engine::Error::Rejected(Rejection::Keyless).into());
             }
-            Some(embedding::spool(&source, (&dataset.name, &schema), &embed, backend).await?)
+            Some(
+                embedding::spool((&source, &options), (&dataset.name, &schema), &embed, backend)
+                    .await?,
+            )
         }
         None => None,
     };
     let source = spool.as_ref().map_or(source, embedding::Spool::source);
-    let can_repeat = source.input != Input::Stdin;
-    let mut reader = alluvium_ingest::open(&source, Some(&schema))?;
-    // A file that is refused at its start asks nothing of the log, not even for a session.
-    if !reader.look_ahead()? {
-        preview::check_condition(arguments.condition, &dataset)?;
-        return Err(alluvium_engine::Error::Rejected(Rejection::NoRows).into());
-    }
-    let ttl = session_ttl(&source.input, settings);
-    let caller = in_session(caller(settings, arguments.condition), backend, ttl).await?;
-    let (caller, name) = (Some(caller_to(&caller)), arguments.name.clone());
-    let target = v1::AppendTarget { caller, name, upsert };
-    let loading = Loading::start();
-    let mut first = Some(reader);
-    let written = with_retries(Backoff::STANDARD, can_repeat, || {
-        let ready = first.take();
-        let (source, schema, target, loading) = (&source, &schema, target.clone(), loading.clone());
-        async move {
-            let open = || alluvium_ingest::open(source, Some(schema));
-            let reader = ready.map_or_else(open, Ok)?;
-            Box::pin(backend.load(target, reader, loading)).await
-        }
-    });
-    let written = written.await;
-    let seconds = loading.finish();
-    let written = written?;
-    let speed = rate(written.count, seconds);
-    note(&format!("{} in {seconds:.2} s ({speed})", counted(written.count, "row")));
+    let files = Files { table: dataset.name.clone(), schema, files: vec![source.into()], options };
+    let (written, _) =
+        write(&files, (upsert, arguments.condition), &dataset, backend, settings).await?;
     let record = vec![("index", json!(written.index)), ("rows", json!(written.count))];
     print_record(settings.output, &record)
 }
 
-fn file_kind(format: FileFormat) -> FileKind {
-    match format {
-        FileFormat::Parquet => FileKind::Parquet,
-        FileFormat::Csv => FileKind::Csv,
-        FileFormat::Ndjson => FileKind::Ndjson,
-        FileFormat::ArrowFile => FileKind::ArrowFile,
-        FileFormat::ArrowStream => FileKind::ArrowStream,
+/// Writes the rows of files atomically, and reports what was detected. Without rows, nothing is
+/// written, and the index is that of the table's last change.
+pub(super) async fn write(
+    files: &Files,
+    (upsert, condition): (bool, Condition),
+    dataset: &v1::Dataset,
+    backend: &Backend,
+    settings: &Settings,
+) -> Result<(v1::WriteResponse, Summary), Failure> {
+    let loading = Loading::start();
+    let written = async {
+        let (mut batches, mut summary) = files.read(&loading)?;
+        // A file that is refused at its start asks nothing of the log, not even for a session.
+        let Some(first) = batches.next().transpose()? else {
+            preview::check_condition(condition, dataset)?;
+            return Ok((v1::WriteResponse { index: dataset.changed_at, count: 0 }, summary));
+        };
+        // Several files may take as long as a pipe.
+        let input = if let [file] = &files.files[..] { &file.source.input } else { &Input::Stdin };
+        let caller = in_session(caller(settings, condition), backend, session_ttl(input, settings));
+        let caller = Some(caller_to(&caller.await?));
+        let target = v1::AppendTarget { caller, name: files.table.clone(), upsert };
+        let can_repeat = files.files.iter().all(|file| file.source.input != Input::Stdin);
+        let mut begun = Some((first, batches));
+        let written = with_retries(Backoff::STANDARD, can_repeat, || {
+            let batches = match begun.take() {
+                Some((first, rest)) => Ok((Some(Ok(first)), rest)),
+                None => files.read(&loading).map(|(all, next)| {
+                    summary = next;
+                    (None, all)
+                }),
+            };
+            let target = target.clone();
+            async move {
+                let (first, rest) = batches?;
+                Box::pin(backend.load(target, first.into_iter().chain(rest))).await
+            }
+        });
+        Ok::<_, Failure>((written.await?, summary))
+    };
+    let written = written.await;
+    let seconds = loading.finish();
+    let (written, summary) = written?;
+    let summary = summary.try_recv().unwrap_or_default();
+    if !summary.notes.is_empty() {
+        note(&format!("read with: {}", summary.notes.join(", ")));
     }
+    let speed = rate(written.count, seconds);
+    note(&format!("{} in {seconds:.2} s ({speed})", counted(written.count, "row")));
+    Ok((written, summary))
 }
 
 pub(super) fn schema_of(dataset: &v1::Dataset) -> Result<Schema, Failure> {

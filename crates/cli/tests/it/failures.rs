@@ -102,11 +102,12 @@ fn a_schema_that_cannot_be_is_refused_and_nothing_is_registered() {
 fn a_bad_csv_file_is_refused_by_line_and_column() {
     for lake in Lake::both() {
         let (lake, _) = lake.with_cities();
-        let quoted = Some("a field that contains the separator must be quoted");
+        let quoted =
+            Some("quote a field that contains the separator, or set --separator or --skip-rows");
         let ragged = "id,name,area\n4,Ulm,1\n5,Köln, am Rhein,2\n";
         check_file(&lake, "a.csv", ragged, "line 3: found 4 fields, but the header has 3", quoted);
-        let utf8 = Some("convert the file to UTF-8, for example with iconv");
-        let latin = b"id,name\n4,Ulm\n5,K\xf6ln\n";
+        let utf8 = Some("name the file's encoding with --encoding");
+        let latin = b"id,name\n4,Ulm\n5,K\x81ln\n";
         check_file(&lake, "b.csv", latin, "line 3, column \"name\": not valid UTF-8", utf8);
         let typed = "id,area\n4,1.5\n5,large\n";
         check_file(
@@ -235,7 +236,7 @@ fn a_key_that_is_none_is_refused() {
 fn a_directory_that_is_not_there_is_not_made_by_asking_for_rows() {
     let lake = Lake::embedded();
     let message = format!("data directory {} does not exist", lake.dir());
-    let hint = Some("`alluvium serve` or `alluvium dataset register` creates it");
+    let hint = Some("`alluvium load`, `alluvium serve` or `alluvium dataset register` creates it");
     let commands: [&[&str]; 4] =
         [&["sql", "SELECT 1"], &["dataset", "list"], &["status"], &["seal", "cities"]];
     for command in commands {

@@ -18,6 +18,7 @@ mod health;
 mod indexes;
 mod installed;
 mod lance;
+mod load;
 mod manual;
 mod operations;
 mod pipelined;

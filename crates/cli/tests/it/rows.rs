@@ -125,8 +125,9 @@ fn a_file_without_rows_appends_nothing_and_says_so() {
     for lake in Lake::both() {
         lake.json(&REGISTER);
         let file = lake.file("header.csv", "id,name,area\n");
-        let error = lake.error(1, &["append", "cities", &file]);
-        assert_eq!(error["message"], json!("the write contains no rows"));
+        let before = commands_in_log(&lake);
+        assert_eq!(lake.json(&["append", "cities", &file])["rows"], json!(0));
+        assert_eq!(commands_in_log(&lake), before);
         assert_eq!(lake.ids(), Vec::<i64>::new());
     }
 }
@@ -145,10 +146,9 @@ fn a_file_that_is_refused_before_its_first_row_leaves_no_entry_in_the_log() {
         let before = commands_in_log(&lake);
         let files = [
             lake.file("ragged.csv", "id,name,area\n4,Ulm,1\n5,a,b,2\n"),
-            lake.file("latin.csv", b"id,name\n4,K\xf6ln\n"),
+            lake.file("binary.csv", b"id,name\n4,K\x81ln\n"),
             lake.file("type.csv", "id,area\n4,large\n"),
             lake.file("unknown.csv", "id,town\n4,Ulm\n"),
-            lake.file("header.csv", "id,name,area\n"),
             lake.file("empty.csv", ""),
             lake.file("bad.ndjson", "{\"id\": }\n"),
             lake.file("cut.parquet", "PAR1"),
@@ -172,8 +172,8 @@ fn a_file_without_rows_is_refused_by_its_condition_first() {
     let error = lake.error(1, &["append", "cities", &file, "--expected-index", &stale]);
     assert_eq!(error["kind"], json!("PRECONDITION"));
     let seen = appended.to_string();
-    let error = lake.error(1, &["append", "cities", &file, "--expected-index", &seen]);
-    assert_eq!(error["message"], json!("the write contains no rows"));
+    let nothing = lake.json(&["append", "cities", &file, "--expected-index", &seen]);
+    assert_eq!(nothing, json!({"index": appended, "rows": 0}));
 }
 
 #[test]
@@ -182,7 +182,7 @@ fn columns_of_a_file_are_matched_by_name() {
         let (lake, _) = lake.with_cities();
         let reordered = lake.file("reordered.csv", "area,id,name\n118.7,4,Ulm\n");
         lake.json(&["append", "cities", &reordered]);
-        let fewer = lake.file("fewer.csv", "name,id\nKiel,5\n");
+        let fewer = lake.file("fewer.csv", "Name, ID\nKiel,5\n");
         lake.json(&["append", "cities", &fewer]);
         let expected = json!([
             {"id": 4, "name": "Ulm", "area": 118.7},
@@ -192,7 +192,6 @@ fn columns_of_a_file_are_matched_by_name() {
         assert_eq!(found, expected);
         let refused = [
             ("id,town\n6,Ulm\n", "columns do not exist in the table: \"town\""),
-            ("ID,name\n6,Ulm\n", "columns do not exist in the table: \"ID\""),
             ("name,area\nUlm,1\n", "missing NOT NULL columns: \"id\""),
             ("id,area\n6,wide\n", "line 2, column \"area\": \"wide\" is not a valid float64"),
         ];

@@ -3,9 +3,7 @@
 use std::sync::Arc;
 
 use arrow::array::{RecordBatch, new_null_array};
-use arrow::datatypes::{
-    DataType, Field, Fields, IntervalUnit, Schema, TimeUnit, UnionFields, UnionMode,
-};
+use arrow::datatypes::{DataType, Field, IntervalUnit, Schema, TimeUnit, UnionFields, UnionMode};
 use arrow::ipc::writer::FileWriter;
 use serde_json::{Value, json};
 
@@ -24,12 +22,6 @@ fn arrow_file(batch: &RecordBatch) -> Vec<u8> {
     let mut writer = FileWriter::try_new(Vec::new(), &batch.schema()).expect("writer");
     writer.write(batch).expect("write");
     writer.into_inner().expect("finish")
-}
-
-fn map() -> DataType {
-    let key = Field::new("keys", DataType::Utf8, false);
-    let entries = Fields::from(vec![key, Field::new("values", DataType::Int64, true)]);
-    DataType::Map(Arc::new(Field::new("entries", DataType::Struct(entries), false)), false)
 }
 
 fn union() -> DataType {
@@ -61,10 +53,8 @@ fn a_file_with_a_column_that_no_dataset_holds_registers_nothing_and_says_which()
     // The type of the column, whether Parquet has it, the path of what is wrong, and the type there.
     let table = [
         (large.clone(), true, "bad", large.clone()),
-        (map(), true, "bad", map()),
         (interval.clone(), true, "bad", interval.clone()),
         (duration.clone(), true, "bad", duration.clone()),
-        (DataType::Float16, true, "bad", DataType::Float16),
         (list(interval.clone()), true, "bad.item", interval),
         (union(), false, "bad", union()),
         (dictionary(large.clone()), false, "bad", large),

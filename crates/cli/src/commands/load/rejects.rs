@@ -1,0 +1,65 @@
+//! The rejected rows of a load, which wait in a temporary file until it has committed.
+
+use std::io::Write as _;
+
+use alluvium_ingest::{Format, Rejected, Source};
+use alluvium_types::{DataType, Field, FieldId, Schema};
+use serde_json::json;
+use tempfile::NamedTempFile;
+
+use crate::failure::Failure;
+
+/// The most bytes of a rejected row that are recorded.
+const RECORD_BYTES_MAX: usize = 64 * 1024;
+
+/// Rejected rows as JSON Lines.
+#[derive(Debug, Default)]
+pub(super) struct Rejects {
+    file: Option<NamedTempFile>,
+    pub(super) count: u64,
+}
+
+/// Returns the columns of a table of rejected rows.
+pub(super) fn schema() -> Schema {
+    let field = |name: &str| Field {
+        id: FieldId(0),
+        name: name.to_owned(),
+        data_type: if name == "line" { DataType::Int64 } else { DataType::Utf8 },
+        nullable: true,
+    };
+    let fields = ["file", "line", "column_name", "reason", "record"].map(field).to_vec();
+    Schema { fields, key_columns: Vec::new() }
+}
+
+impl Rejects {
+    pub(super) fn add(&mut self, name: &str, rows: Vec<Rejected>) -> Result<(), Failure> {
+        if rows.is_empty() {
+            return Ok(());
+        }
+        let failed = |error| Failure::io("write rejected rows to a temporary file", &error);
+        let line = |Rejected { at, reason, text, .. }: &Rejected| {
+            let record = text.as_ref().map(|it| &it[..it.floor_char_boundary(RECORD_BYTES_MAX)]);
+            let row = json!({
+                "file": name,
+                "line": at.number(),
+                "column_name": reason.place().1,
+                "reason": reason.to_string(),
+                "record": record,
+            });
+            row.to_string() + "\n"
+        };
+        let file = self.file.take().map_or_else(NamedTempFile::new, Ok).map_err(failed)?;
+        let lines: String = rows.iter().map(line).collect();
+        self.count += rows.len() as u64;
+        self.file.insert(file).write_all(lines.as_bytes()).map_err(failed)
+    }
+
+    pub(super) fn source(&self) -> Option<Source> {
+        Some(Source { format: Some(Format::Ndjson), ..Source::at(self.file.as_ref()?.path()) })
+    }
+
+    /// Keeps the file after the process ends.
+    pub(super) fn keep(&mut self) {
+        self.file.iter_mut().for_each(|file| file.disable_cleanup(true));
+    }
+}

@@ -1,0 +1,63 @@
+//! `alluvium load`.
+
+use serde_json::json;
+
+use crate::support::{CITIES, Lake, Ran, cities, program};
+
+#[test]
+fn a_load_creates_its_table_and_takes_all_files_or_none() {
+    for lake in Lake::both() {
+        let first = lake.file("1.csv", format!("Cities\n\n{}", CITIES.replace("id,", "ID ,")));
+        let ran = lake.run(&["load", "cities", &first, "--key", "id", "--column", "id:int32"]);
+        assert!(ran.err.contains("  id    int32 (key)\n  name  utf8\n"), "{}", ran.err);
+        assert!(ran.err.contains("read with: header on line 3"), "{}", ran.err);
+        ran.ok();
+        assert_eq!(lake.cities(), cities());
+
+        lake.file("more-1.csv", "id;area\n3;7,5\n");
+        lake.file("more-2.csv", "id,area\n4,1\nx,2\n");
+        let pattern = format!("{}/more-*.csv", lake.root().display());
+        let upsert = ["load", "cities", &pattern, "--mode", "upsert"];
+        let message = lake.error(1, &upsert)["message"].to_string();
+        assert!(message.contains("more-2.csv: line 3, column"), "{message}");
+        assert_eq!(lake.cities(), cities());
+
+        let loaded = lake.json(&[&upsert[..], &["--rejects", "bad"]].concat());
+        assert_eq!([&loaded["rows"], &loaded["files"], &loaded["rejected"]], [2, 2, 1]);
+        let areas = lake.rows("SELECT area FROM cities WHERE 2 < id ORDER BY id");
+        assert_eq!(areas, json!([{"area": 7.5}, {"area": 1.0}]));
+        let bad = lake.rows("SELECT line, column_name, record FROM bad WHERE file LIKE '%-2.csv'");
+        assert_eq!(bad, json!([{"line": 3, "column_name": "id", "record": "x,2"}]));
+    }
+}
+
+#[test]
+fn a_failed_first_load_leaves_no_table_and_drift_names_the_command() {
+    let lake = Lake::served();
+    let file = lake.file("a.csv", "id\n1\n300\n");
+    lake.error(1, &["load", "t", &file, "--column", "id:int8"]);
+    assert_eq!(lake.error(1, &["dataset", "show", "t"])["kind"], "NOT_FOUND");
+
+    let empty = lake.json(&["load", "t", &lake.file("b.csv", "id\n"), "--column", "id:int8"]);
+    assert_eq!((&empty["rows"], &empty["created"]), (&json!(0), &json!(true)));
+    let drifted = lake.file("c.csv", "id,day\n300,2024-05-01\n");
+    for change in [["--add", "day:date32"], ["--widen", "id:int64"]] {
+        let hint =
+            format!("to change the table, run: alluvium dataset evolve t {}", change.join(" "));
+        assert_eq!(lake.error(1, &["load", "t", &drifted])["hint"], hint);
+        lake.json(&[&["dataset", "evolve", "t"], &change[..]].concat());
+    }
+    assert_eq!(lake.json(&["load", "t", &drifted])["rows"], 1);
+}
+
+#[test]
+fn a_load_needs_no_earlier_command_and_no_setting() {
+    let lake = Lake::embedded();
+    lake.file("cities.csv", CITIES);
+    let run = |args: &[&str]| {
+        let mut command = program(lake.root());
+        Ran::of(command.current_dir(lake.root()).args(args).output().expect("it starts")).ok()
+    };
+    run(&["load", "cities", "cities.csv"]);
+    assert_eq!(run(&["sql", "SELECT count(*) AS n FROM cities", "-o", "csv"]), "n\n3\n");
+}
