@@ -17,7 +17,7 @@ pub(super) fn run(harness: &Harness) -> Result<Section> {
     let rows = table_rows(harness);
     let mut cases = Vec::new();
     let without = fill(harness, 0, "no")?;
-    for tombstones in [0, rows / 1_000, rows] {
+    for tombstones in [0, rows / 1_000, rows / 3] {
         let clean = fill(harness, tombstones, "yes")?;
         let node = match tombstones {
             0 => without.clone(),
