@@ -39,6 +39,9 @@ pub(crate) fn is_kept(table: Table) -> bool {
         | Table::Index => true,
         Table::Trial
         | Table::Profile
+        | Table::Lineage
+        | Table::Personal
+        | Table::Connector
         | Table::SessionResult
         | Table::SessionByActivity
         | Table::Upload

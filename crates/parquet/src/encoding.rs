@@ -76,6 +76,7 @@ fn candidates(data_type: &DataType, writer_version: u16) -> &'static [Choice] {
         | DataType::Date64
         | DataType::Time32(_)
         | DataType::Time64(_)
+        | DataType::Duration(_)
         | DataType::Timestamp(_, _) => {
             &[PLAIN, Choice::Dictionary, Choice::Direct(Encoding::DELTA_BINARY_PACKED)]
         }

@@ -94,6 +94,7 @@ impl Encoder {
             | DataType::Int64
             | DataType::Date64
             | DataType::Time64(_)
+            | DataType::Duration(_)
             | DataType::Timestamp(_, _) => signed(&to(&DataType::Int64)?),
             DataType::UInt8 | DataType::UInt16 | DataType::UInt32 | DataType::UInt64 => {
                 Self::Unsigned(to(&DataType::UInt64)?.as_primitive().clone())
@@ -122,7 +123,6 @@ impl Encoder {
             DataType::FixedSizeList(_, _) => Self::vectors(column, array.as_fixed_size_list())?,
             DataType::Null
             | DataType::Float16
-            | DataType::Duration(_)
             | DataType::Interval(_)
             | DataType::ListView(_)
             | DataType::LargeListView(_)

@@ -63,6 +63,7 @@ fn check(column: &str, data_type: &DataType, depth: usize) -> Result<(), Unsuppo
         | DataType::Date64
         | DataType::Time32(_)
         | DataType::Time64(_)
+        | DataType::Duration(_)
         | DataType::Timestamp(_, _) => Ok(()),
         DataType::FixedSizeBinary(len) if 0 < *len => Ok(()),
         DataType::Decimal128(_, scale) if 0 <= *scale => Ok(()),
@@ -78,7 +79,6 @@ fn check(column: &str, data_type: &DataType, depth: usize) -> Result<(), Unsuppo
         | DataType::Struct(_)
         | DataType::Null
         | DataType::Float16
-        | DataType::Duration(_)
         | DataType::Interval(_)
         | DataType::BinaryView
         | DataType::Utf8View

@@ -169,6 +169,7 @@ fn bounds(values: &ArrayRef) -> Bounds {
         | DataType::Int64
         | DataType::Date64
         | DataType::Time64(_)
+        | DataType::Duration(_)
         | DataType::Timestamp(_, _) => {
             through(&DataType::Int64).map_or(Bounds::Unsure, |array| integer(&array))
         }

@@ -72,6 +72,8 @@ pub fn cast(values: &dyn Array, to: &DataType) -> Result<ArrayRef, ArrowError> {
             strict(&times::round_timestamp(values, (*from, *unit), zone)?, to)
         }
         (Duration(unit), Interval(IntervalUnit::MonthDayNano)) => times::to_interval(values, *unit),
+        (Utf8, Duration(_)) => cast(&times::text_to_interval(values.as_string())?, to),
+        (Interval(IntervalUnit::MonthDayNano), Duration(unit)) => times::to_duration(values, *unit),
         (List(_), List(element)) => {
             let lists = values.as_list::<i32>();
             let elements = cast(lists.values(), element.data_type())?;

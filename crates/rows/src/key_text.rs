@@ -58,6 +58,7 @@ pub(crate) fn parse(field: &types::Field, text: &str) -> Result<ArrayRef, Error>
         // A validated schema has no such key.
         types::DataType::Float32
         | types::DataType::Float64
+        | types::DataType::Duration(_)
         | types::DataType::List(_)
         | types::DataType::Struct(_)
         | types::DataType::Vector(_) => None,

@@ -77,6 +77,7 @@ pub(crate) fn arrow_type(data_type: &types::DataType) -> DataType {
         types::DataType::Timestamp(unit, zone) => {
             DataType::Timestamp(arrow_unit(*unit), zone.as_deref().map(Arc::from))
         }
+        types::DataType::Duration(unit) => DataType::Duration(arrow_unit(*unit)),
         types::DataType::Decimal128(precision, scale) => DataType::Decimal128(*precision, *scale),
         types::DataType::List(element) => DataType::List(Arc::new(arrow_field(element))),
         types::DataType::Struct(fields) => {
@@ -225,6 +226,7 @@ fn canonical_scalar(data_type: &DataType) -> Option<types::DataType> {
         DataType::Timestamp(unit, zone) => {
             types::DataType::Timestamp(log_unit(*unit), zone.as_deref().map(str::to_owned))
         }
+        DataType::Duration(unit) => types::DataType::Duration(log_unit(*unit)),
         // A negative scale has no form in Parquet.
         DataType::Decimal32(precision, scale)
         | DataType::Decimal64(precision, scale)

@@ -163,6 +163,7 @@ fn scalar(field: &ipc::Field<'_>) -> Option<DataType> {
             let timestamp = field.type_as_timestamp()?;
             DataType::Timestamp(unit(timestamp.unit())?, timestamp.timezone().map(Arc::from))
         }
+        ipc::Type::Duration => DataType::Duration(unit(field.type_as_duration()?.unit())?),
         ipc::Type::Decimal => decimal(field.type_as_decimal()?)?,
         _ => return None,
     })

@@ -21,12 +21,14 @@ use crate::{Key, Table};
 
 mod conflicts;
 mod current;
+mod lineage;
 mod maintenance;
 mod search;
 mod storage;
 
 pub use conflicts::{KeyCheck, check_keys};
 pub use current::{current_files, deltas, deltas_beside, first_delta, tombstone_sizes};
+pub use lineage::{connector, connectors, lineage, personal_columns, redacting_view};
 pub use maintenance::{format, is_paused, lance, lance_tables, load, policies, policy, uploads};
 pub use search::{active_profile, all_indexes, index_named, indexes, profiles, trials};
 pub use storage::{blob, blobs, files_hash, homes, is_pinned, kept, leaving, rescue};

@@ -119,6 +119,9 @@ pub fn record(bytes: &[u8]) -> bool {
         Table::Trial => is_record::<Vec<TrialRecord>>(table, value),
         Table::Profile => is_record::<ProfileRecord>(table, value),
         Table::RecentWrite => is_record::<crate::record::RecentWrite>(table, value),
+        Table::Lineage => is_record::<crate::record::LineageRecord>(table, value),
+        Table::Personal => is_record::<crate::record::PersonalColumns>(table, value),
+        Table::Connector => is_record::<crate::record::ConnectorRecord>(table, value),
         Table::Lance => is_record::<LanceRecord>(table, value),
     }
 }

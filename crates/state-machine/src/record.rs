@@ -8,8 +8,10 @@ use alluvium_types::{
     TablePolicy, UploadId, ViewDefinition,
 };
 
+mod lineage;
 mod search;
 
+pub use lineage::{ConnectorRecord, LineageRecord, PersonalColumns};
 pub use search::{IndexRecord, ProfileRecord, TrialRecord};
 
 /// The keys that a recent entry changed.
@@ -297,7 +299,7 @@ pub struct FileRecord {
     pub folded_to: LogIndex,
     /// Where it stands.
     pub state: FileState,
-    /// The compaction that is rewriting it, if any.
+    /// The compaction that is rewriting it, or the index of the truncation that removed its rows.
     pub reserved_by: Option<FileId>,
 }
 
@@ -403,6 +405,13 @@ impl FileRecord {
             | FileState::Replaced { attested, .. }
             | FileState::Staged(attested) => Some(attested),
         }
+    }
+
+    /// Returns whether it is a planned seal of truncated rows. It is written only for reads of the
+    /// past, and never becomes live.
+    #[must_use]
+    pub fn is_truncated_plan(&self) -> bool {
+        self.state == FileState::Planned && self.reserved_by.is_some()
     }
 
     /// Says whether readers at the record's index use the file.

@@ -96,7 +96,10 @@ impl References {
                 | Table::Index
                 | Table::Trial
                 | Table::Profile
-                | Table::RecentWrite,
+                | Table::RecentWrite
+                | Table::Lineage
+                | Table::Personal
+                | Table::Connector,
                 _,
             ) => {}
         }

@@ -79,11 +79,17 @@ pub enum Table {
     Profile = 32,
     /// [`crate::record::RecentWrite`] by its index modulo a limit. Latest only.
     RecentWrite = 33,
+    /// [`crate::record::LineageRecord`] by dataset and index. Latest only.
+    Lineage = 34,
+    /// The columns that look like personal data, by dataset; absent without any. Latest only.
+    Personal = 35,
+    /// [`crate::record::ConnectorRecord`] by dataset. Latest only.
+    Connector = 36,
 }
 
 impl Table {
     /// All tables, in the order of their bytes.
-    pub const ALL: [Self; 33] = [
+    pub const ALL: [Self; 36] = [
         Self::Clock,
         Self::Session,
         Self::SessionResult,
@@ -117,6 +123,9 @@ impl Table {
         Self::Trial,
         Self::Profile,
         Self::RecentWrite,
+        Self::Lineage,
+        Self::Personal,
+        Self::Connector,
     ];
 
     /// Returns the byte that stands for the table in stored keys.
@@ -168,7 +177,10 @@ impl Table {
             | Self::Index
             | Self::Trial
             | Self::Profile
-            | Self::RecentWrite => false,
+            | Self::RecentWrite
+            | Self::Lineage
+            | Self::Personal
+            | Self::Connector => false,
         }
     }
 }
@@ -278,7 +290,7 @@ impl Key {
         Self::dataset(key).then(&version.0.to_be_bytes())
     }
 
-    /// A key of [`Table::Delta`].
+    /// A key of [`Table::Delta`] and [`Table::Lineage`].
     #[must_use]
     pub fn delta(key: DatasetKey, visible_at: LogIndex) -> Self {
         Self::dataset(key).then(&visible_at.0.to_be_bytes())
@@ -353,7 +365,7 @@ mod tests {
             assert_eq!(Table::from_byte(table.byte()), Some(table));
         }
         assert_eq!(Table::from_byte(0), None);
-        assert_eq!(Table::from_byte(34), None);
+        assert_eq!(Table::from_byte(37), None);
     }
 
     #[test]

@@ -23,6 +23,7 @@ use crate::view::{View, ViewError};
 
 mod keyed;
 mod lance;
+mod lineage;
 mod maintenance;
 mod search;
 
@@ -131,6 +132,9 @@ impl Workload {
         let dataset = record.dataset;
         if MAINTENANCE <= self.format && self.prng.one_in(10) {
             return Ok((self.maintenance(dataset), Bytes::new()));
+        }
+        if alluvium_types::codec::LINEAGE_FORMAT <= self.format && self.prng.one_in(16) {
+            return Ok((self.lineage(view, dataset)?, Bytes::new()));
         }
         if LANCE <= self.format && self.prng.one_in(12) {
             return Ok((self.lance(dataset), Bytes::new()));

@@ -30,11 +30,13 @@ use crate::{
 
 /// The newest format this program reads. An entry has the oldest format that knows what is in it, so that a program which
 /// does not know it says that, and not that the entry is damaged.
-pub const FORMAT_VERSION: u16 = 10;
+pub const FORMAT_VERSION: u16 = 11;
 /// The format of a cluster whose state records none, and of a member that reports none.
 pub const BASE_FORMAT: u16 = 7;
 /// The first format with [`Command::Keyed`].
 pub const KEYED_FORMAT: u16 = 10;
+/// The first format with truncation, lineage, connectors and durations.
+pub const LINEAGE_FORMAT: u16 = 11;
 /// Bodies start at multiples of this many bytes.
 pub const ALIGNMENT: usize = 64;
 const MAGIC: [u8; 4] = *b"ALVE";
@@ -268,6 +270,9 @@ pub(crate) fn version_of(command: &Command) -> u16 {
         Step::Create(register) => version_of_register(register),
         Step::CreateWith(with) => version_of_register(&with.register).max(9),
         Step::CreateIndex(..) => 9,
+        Step::Truncate(_) | Step::Upsert(_) | Step::Lineage(..) | Step::Connector(..) => {
+            LINEAGE_FORMAT
+        }
         Step::Unchanged { .. } | Step::Tombstone(_) | Step::Append(_) | Step::Drop(_) => 1,
     };
     match command {
@@ -317,7 +322,7 @@ pub(crate) fn version_of(command: &Command) -> u16 {
         | Command::Bucket(BucketChange::Rescue { .. }) => 7,
         Command::Bucket(BucketChange::Put { .. } | BucketChange::Drop { .. }) => 6,
         Command::Checkpoint(_) => 2,
-        Command::Keyed(_) => KEYED_FORMAT,
+        Command::Keyed(keyed) => version_of(&keyed.write.command()).max(KEYED_FORMAT),
         Command::Transaction(transaction) => {
             transaction.steps.iter().map(of_step).fold(3, u16::max)
         }
@@ -339,7 +344,11 @@ fn version_of_change(change: &SchemaChange) -> u16 {
 
 /// Counts a nested vector too: apply rejects it, but must be able to decode it first.
 fn version_of_type(data_type: &DataType) -> u16 {
-    if data_type.holds_vectors() { 9 } else { 1 }
+    if matches!(data_type, DataType::Duration(_)) {
+        return LINEAGE_FORMAT;
+    }
+    let own = if data_type.holds_vectors() { 9 } else { 1 };
+    data_type.children().iter().map(|child| version_of_type(&child.data_type)).fold(own, u16::max)
 }
 
 fn version_of_setting(setting: PolicySetting) -> u16 {

@@ -464,6 +464,14 @@ pub enum Step {
     CreateWith(RegisterWith),
     /// Defines an index; on a dataset of an earlier step under [`crate::Incarnation::UNMADE`].
     CreateIndex(DatasetKey, crate::NewIndex),
+    /// Removes all rows, and keeps their history. It must precede the steps that add rows.
+    Truncate(DatasetKey),
+    /// Adds rows and hides older rows with the same keys.
+    Upsert(Upsert),
+    /// Records where the rows of this entry came from.
+    Lineage(DatasetKey, crate::Origin),
+    /// Changes a connector; of a dataset of an earlier step under [`crate::Incarnation::UNMADE`].
+    Connector(DatasetKey, crate::ConnectorChange),
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@ mod access;
 mod bucket;
 pub mod codec;
 mod command;
+mod connector;
 mod error;
 pub mod fuzz;
 mod ids;
@@ -23,6 +24,7 @@ mod keys;
 mod kind;
 mod lance;
 pub mod limits;
+mod lineage;
 mod maintenance;
 mod name;
 mod profile;
@@ -44,6 +46,9 @@ pub use command::{
     Share, Stage, StageContent, StatValue, Step, Swept, Tombstone, TombstoneSource, Transaction,
     Upsert,
 };
+pub use connector::{
+    Connector, ConnectorChange, ConnectorFault, PasswordRef, Progress, SourceShape,
+};
 pub use error::Error;
 pub use ids::{
     DatasetId, DatasetKey, FieldId, FileId, Incarnation, LogIndex, NodeId, SchemaVersion, Sequence,
@@ -56,6 +61,7 @@ pub use index::{
 pub use keep::{Blob, BlobChange, Keep, KeepChange, bucket_of, home_in};
 pub use keys::{KeyBlock, KeyBlockBuilder, KeyValue, encode_key};
 pub use kind::ErrorKind;
+pub use lineage::{Origin, OriginKind, PersonalKind};
 pub use maintenance::{Maintenance, PolicySetting, TablePolicy};
 pub use name::{BucketName, DatasetName, SecretName, UserName};
 pub use profile::{Profile, ProfileChange, ProfileFault};

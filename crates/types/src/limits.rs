@@ -65,6 +65,10 @@ pub const INDEXES_MAX: u32 = 64;
 pub const TRIALS_MAX: usize = 256;
 /// Search profiles.
 pub const PROFILES_MAX: usize = 256;
+/// Connectors of a cluster.
+pub const CONNECTORS_MAX: usize = 256;
+/// The newest loads and imports of a table whose lineage is kept.
+pub const LINEAGE_MAX: usize = 1_024;
 /// Key columns of a dataset.
 pub const KEY_COLUMNS_MAX: usize = 16;
 /// Bytes of one encoded key.

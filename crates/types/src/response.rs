@@ -412,6 +412,14 @@ pub enum Rejection {
         /// Why.
         reason: ProfileFault,
     },
+    /// A command on a connector, or on its table, is refused.
+    #[error("table \"{table}\" {reason}")]
+    Connector {
+        /// The table.
+        table: DatasetName,
+        /// Why.
+        reason: crate::ConnectorFault,
+    },
 }
 
 fn users_of(datasets: &[DatasetName]) -> String {
@@ -454,6 +462,7 @@ impl Rejection {
             Self::File { reason, .. } => reason.kind(),
             Self::Index { reason, .. } => reason.kind(),
             Self::Profile { reason, .. } => reason.kind(),
+            Self::Connector { reason, .. } => reason.kind(),
             Self::SequenceConflict { .. }
             | Self::Illegal { .. }
             | Self::Keyless

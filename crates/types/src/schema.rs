@@ -71,6 +71,8 @@ pub enum DataType {
     Struct(Vec<Field>),
     /// A vector of finite 32-bit floats, with 1 to 16,000 dimensions. It cannot be nested.
     Vector(u16),
+    /// A signed length of time. It cannot be part of a key.
+    Duration(TimeUnit),
 }
 
 /// A column, or a field within one.
@@ -296,6 +298,8 @@ impl DataType {
             Self::Float32 | Self::Float64 | Self::List(_) | Self::Struct(_) | Self::Vector(_) => {
                 false
             }
+            // Keys have no encoding for it.
+            Self::Duration(_) => false,
             Self::Boolean
             | Self::Int8
             | Self::Int16
@@ -386,6 +390,7 @@ impl DataType {
             | Self::Time64Microsecond
             | Self::Timestamp(..)
             | Self::Decimal128(..)
+            | Self::Duration(_)
             | Self::Vector(_) => &[],
         }
     }
@@ -412,6 +417,7 @@ impl DataType {
             | Self::Decimal128(..)
             | Self::List(_)
             | Self::Struct(_)
+            | Self::Duration(_)
             | Self::Vector(_) => None,
         }
     }
@@ -439,6 +445,7 @@ impl fmt::Display for DataType {
             Self::Timestamp(unit, None) => write!(f, "timestamp({})", unit.symbol()),
             Self::Timestamp(unit, Some(zone)) => write!(f, "timestamp({}, {zone})", unit.symbol()),
             Self::Decimal128(precision, scale) => write!(f, "decimal128({precision}, {scale})"),
+            Self::Duration(unit) => write!(f, "duration({})", unit.symbol()),
             Self::Vector(dimensions) => write!(f, "vector({dimensions})"),
             Self::List(element) => write!(f, "list<{}>", element.data_type),
             Self::Struct(fields) => {

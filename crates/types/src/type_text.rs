@@ -9,7 +9,7 @@ use crate::{DataType, Field, FieldId, TimeUnit};
 /// What a text may say, for those who said something else.
 pub const TYPE_TEXTS: &str = "types: boolean, int8 to int64, uint8 to uint64, float32, float64, utf8 (or text), \
                               binary, date, time, timestamp(s|ms|us|ns[, zone]), decimal(precision, scale), \
-                              fixed_size_binary(bytes), list<type>, vector(dimensions)";
+                              duration(s|ms|us|ns), fixed_size_binary(bytes), list<type>, vector(dimensions)";
 
 impl DataType {
     /// Reads a type; nothing when the text is none.
@@ -56,6 +56,7 @@ fn scalar(name: &str) -> Option<DataType> {
         "binary" | "bytes" => DataType::Binary,
         "date" | "date32" => DataType::Date32,
         "time" => DataType::Time64Microsecond,
+        "duration" => DataType::Duration(TimeUnit::Microsecond),
         "timestamp" => DataType::Timestamp(TimeUnit::Microsecond, None),
         _ => return None,
     })
@@ -68,6 +69,7 @@ fn with_parameters(name: &str, inner: &str) -> Option<DataType> {
     };
     match (name, second) {
         ("timestamp", zone) => Some(DataType::Timestamp(unit(first)?, zone.map(str::to_owned))),
+        ("duration", None) => Some(DataType::Duration(unit(first)?)),
         ("time64", None) if first == "us" => Some(DataType::Time64Microsecond),
         ("fixed_size_binary", None) => Some(DataType::FixedSizeBinary(first.parse().ok()?)),
         ("vector", None) => Some(DataType::Vector(first.parse().ok()?)),
@@ -129,6 +131,7 @@ mod tests {
             DataType::Timestamp(micros, zone),
             DataType::Decimal128(38, -2),
             DataType::Vector(768),
+            DataType::Duration(TimeUnit::Nanosecond),
         ];
         for data_type in types {
             let text = data_type.to_string();

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use arrow::array::{RecordBatch, new_null_array};
-use arrow::datatypes::{DataType, Field, IntervalUnit, Schema, TimeUnit, UnionFields, UnionMode};
+use arrow::datatypes::{DataType, Field, IntervalUnit, Schema, UnionFields, UnionMode};
 use arrow::ipc::writer::FileWriter;
 use serde_json::{Value, json};
 
@@ -47,18 +47,16 @@ fn commands(lake: &Lake) -> Vec<Value> {
 
 #[test]
 fn a_file_with_a_column_that_no_dataset_holds_registers_nothing_and_says_which() {
-    let duration = DataType::Duration(TimeUnit::Millisecond);
     let interval = DataType::Interval(IntervalUnit::DayTime);
     let large = DataType::Decimal256(50, 3);
     // The type of the column, whether Parquet has it, the path of what is wrong, and the type there.
     let table = [
         (large.clone(), true, "bad", large.clone()),
         (interval.clone(), true, "bad", interval.clone()),
-        (duration.clone(), true, "bad", duration.clone()),
-        (list(interval.clone()), true, "bad.item", interval),
+        (list(interval.clone()), true, "bad.item", interval.clone()),
         (union(), false, "bad", union()),
         (dictionary(large.clone()), false, "bad", large),
-        (dictionary(list(duration.clone())), false, "bad.item", duration),
+        (dictionary(list(interval.clone())), false, "bad.item", interval),
     ];
     for lake in Lake::both() {
         // The directory is made by a register that succeeds.
@@ -106,7 +104,7 @@ fn a_typed_column_that_no_dataset_holds_registers_nothing_and_says_which() {
                 (&json!("INVALID_ARGUMENT"), &json!(message))
             );
         }
-        let words = ["interval", "map<utf8, int64>", "union", "decimal256(50, 3)", "duration(s)"];
+        let words = ["interval", "map<utf8, int64>", "union", "decimal256(50, 3)", "duration(h)"];
         for word in words {
             let column = format!("bad:{word}");
             let error = lake.error(2, &["dataset", "register", "t", "--column", &column]);

@@ -84,7 +84,7 @@ fn type_of(data_type: &DataType) -> Option<Value> {
             let is_legal = u8::try_from(*scale).is_ok_and(|scale| scale <= *precision);
             return is_legal.then(|| json!(format!("decimal({precision},{scale})")));
         }
-        DataType::Time64Microsecond => return None,
+        DataType::Time64Microsecond | DataType::Duration(_) => return None,
         DataType::List(element) => {
             let kind = type_of(&element.data_type)?;
             let contains_null = element.nullable;

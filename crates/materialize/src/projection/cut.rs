@@ -5,7 +5,7 @@
 
 use alluvium_state_machine::record::{DatasetRecord, FileContent, FileRecord, FileState};
 use alluvium_state_machine::{View, catalog};
-use alluvium_types::{DatasetKey, LogIndex};
+use alluvium_types::{DatasetKey, FileId, LogIndex};
 
 use super::attested;
 use crate::Error;
@@ -83,8 +83,8 @@ fn first_listable(record: &FileRecord) -> LogIndex {
     record.folded_to.max(attested(record).last_index)
 }
 
-/// Returns whether rows that were in files at `last` went into a compaction that left no rows. No
-/// output file records how far that compaction folded tombstones.
+/// Returns whether rows that were in files at `last` went into a compaction that left no rows (no
+/// output file records how far it folded tombstones), or were truncated by the next entry.
 fn was_emptied(
     view: &dyn View,
     key: DatasetKey,
@@ -92,8 +92,16 @@ fn was_emptied(
     applied: LogIndex,
 ) -> Result<bool, Error> {
     // The entry after `last` has the first unsealed rows; all earlier rows have a file by then.
+    let first = FileId(last.next().0);
+    for file in catalog::current_files(view, key, last)?.iter().map(|it| it.file).chain([first]) {
+        let then = catalog::file(view, key, file, last.next())?;
+        if then.is_some_and(|then| then.reserved_by == Some(first)) {
+            return Ok(true);
+        }
+    }
     for record in catalog::current_files(view, key, last.next())? {
-        if !record.is_live() && !matches!(record.content, FileContent::Seal { .. }) {
+        let is_seal = matches!(record.content, FileContent::Seal { .. });
+        if record.is_truncated_plan() || (!record.is_live() && !is_seal) {
             continue;
         }
         let mut next = Some(record.file);

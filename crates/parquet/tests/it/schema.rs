@@ -6,7 +6,7 @@ use alluvium_parquet::{
     Codec, Error, ParquetTableWriter, Recipe, canonical_schema, check_supported,
 };
 use arrow::array::{ArrayRef, Int32Array, RecordBatch, StringArray};
-use arrow::datatypes::{DataType, Field, IntervalUnit, Schema, TimeUnit};
+use arrow::datatypes::{DataType, Field, IntervalUnit, Schema};
 
 use crate::rows::random;
 
@@ -42,7 +42,6 @@ fn unsupported_types_are_refused_with_the_path_to_them() {
         (map.clone(), "c", map.clone()),
         (deep, "c.item.m", map),
         (DataType::Float16, "c", DataType::Float16),
-        (DataType::Duration(TimeUnit::Second), "c", DataType::Duration(TimeUnit::Second)),
         (DataType::Interval(IntervalUnit::DayTime), "c", DataType::Interval(IntervalUnit::DayTime)),
         (DataType::Decimal256(50, 2), "c", DataType::Decimal256(50, 2)),
         (DataType::FixedSizeBinary(0), "c", DataType::FixedSizeBinary(0)),

@@ -17,6 +17,13 @@ fn through(text: &str, types: &[DataType]) -> Option<String> {
 }
 
 #[test]
+fn an_interval_becomes_a_duration_only_exactly() {
+    let seconds = |text| through(text, &[DataType::Duration(Second), DataType::Int64]);
+    assert_eq!(seconds("2 days -1 hour").as_deref(), Some("169200"));
+    assert_eq!([seconds("1 month"), seconds("0.5 seconds")], [None, None]);
+}
+
+#[test]
 fn a_narrower_type_gets_the_value_that_postgres_gives() {
     let (nanos, money) = (Timestamp(Nanosecond, None), Decimal128(10, 2));
     for (text, types, expected) in [

@@ -10,8 +10,8 @@ use arrow::compute::kernels::cast_utils::{
     self, IntervalParseConfig, parse_interval_month_day_nano_config, string_to_datetime,
 };
 use arrow::datatypes::{
-    ArrowNativeTypeOp as _, DataType, Int64Type, IntervalMonthDayNano, IntervalUnit,
-    Time64MicrosecondType, Time64NanosecondType, TimeUnit,
+    ArrowNativeTypeOp as _, DataType, Int64Type, IntervalMonthDayNano, IntervalMonthDayNanoType,
+    IntervalUnit, Time64MicrosecondType, Time64NanosecondType, TimeUnit,
 };
 use arrow::error::ArrowError;
 use chrono::Utc;
@@ -140,4 +140,16 @@ pub(super) fn to_interval(values: &dyn Array, unit: TimeUnit) -> Result<ArrayRef
     });
     let intervals: IntervalMonthDayNanoArray = intervals?;
     Ok(Arc::new(intervals))
+}
+
+/// Counts a day as 24 hours. Refuses months, and digits beyond the unit.
+pub(super) fn to_duration(values: &dyn Array, unit: TimeUnit) -> Result<ArrayRef, ArrowError> {
+    let (to, per) = (DataType::Duration(unit), i128::from(nanos_per(unit)));
+    let counts = values.as_primitive::<IntervalMonthDayNanoType>().try_unary(|it| {
+        let nanos = i128::from(it.days) * i128::from(NANOS_PER_DAY) + i128::from(it.nanoseconds);
+        let count = i64::try_from(nanos / per).ok().filter(|_| it.months == 0 && nanos % per == 0);
+        count.ok_or_else(|| out_of_range("an interval with months or finer digits", &to))
+    });
+    let counts: Int64Array = counts?;
+    strict(&counts, &to)
 }

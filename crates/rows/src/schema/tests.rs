@@ -58,7 +58,6 @@ fn a_type_without_a_place_is_refused_with_its_column_and_its_path() {
         DataType::Float16,
         DataType::Decimal256(40, 2),
         DataType::Decimal128(10, -2),
-        DataType::Duration(TimeUnit::Second),
         DataType::Struct(arrow::datatypes::Fields::empty()),
     ] {
         let error = one(data_type.clone()).expect_err("refused");

@@ -1,7 +1,7 @@
 //! Append: rows become a delta, visible at the entry's index.
 
 use alluvium_types::{
-    Append, DatasetKey, LogIndex, Outcome, Rejection, RowSource, SchemaVersion, limits,
+    Append, DatasetKey, FileId, LogIndex, Outcome, Rejection, RowSource, SchemaVersion, limits,
 };
 use bytes::Bytes;
 
@@ -102,7 +102,9 @@ pub(super) fn add_delta(
     let due = counters.unsealed_bytes >= options.seal_bytes
         || counters.unsealed_rows >= options.seal_rows
         || counters.unsealed_deltas >= limits::SEAL_DELTAS;
-    if due {
+    // An entry plans one file of a dataset, and a truncation may have done so.
+    let own_file = Key::file(dataset, FileId(draft.index.0));
+    if due && draft.view().get(Table::File, &own_file)?.is_none() {
         seal::plan(draft, record)?;
     }
     Ok(rows)

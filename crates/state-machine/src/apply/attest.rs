@@ -127,8 +127,13 @@ fn make_live(
     planned: &FileRecord,
     attested: &Attested,
 ) -> Result<(), Stop> {
-    let live = FileRecord { state: FileState::Live(Box::new(attested.clone())), ..planned.clone() };
-    draft.put(Table::File, Key::file(dataset, planned.file), &live)
+    let attested = Box::new(attested.clone());
+    let state = match planned.is_truncated_plan() {
+        true => FileState::Replaced { attested, since: draft.index },
+        false => FileState::Live(attested),
+    };
+    let key = Key::file(dataset, planned.file);
+    draft.put(Table::File, key, &FileRecord { state, ..planned.clone() })
 }
 
 /// Makes the inputs of a compaction replaced. Returns the lowest and highest index of their rows.
@@ -152,7 +157,7 @@ fn replace(
     Ok((first, last))
 }
 
-fn abandon(
+pub(super) fn abandon(
     draft: &mut Draft<'_>,
     record: &DatasetRecord,
     planned: &FileRecord,
@@ -214,7 +219,7 @@ fn conservation(rows_in: u64, rows_hidden: u64, rows_out: u64) -> Stop {
 
 /// Deletes the tombstones that hide nothing any more: no live file has a row below them that they
 /// were not folded into, and no delta is below them.
-fn remove_tombstones(draft: &mut Draft<'_>, dataset: DatasetKey) -> Result<(), Stop> {
+pub(super) fn remove_tombstones(draft: &mut Draft<'_>, dataset: DatasetKey) -> Result<(), Stop> {
     // A tombstone is needed while it is above this bound of some file or delta.
     let mut safe = LogIndex::MAX;
     for file in catalog::current_files(draft.view(), dataset, LogIndex::MAX)? {

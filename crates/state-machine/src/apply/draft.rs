@@ -41,6 +41,8 @@ pub(super) struct Draft<'a> {
     pub(super) index: LogIndex,
     /// The state machine's time, this entry's included.
     pub(super) now_ms: u64,
+    /// The user who requested the entry.
+    pub(super) actor: &'a str,
     command: CommandKind,
 }
 
@@ -51,10 +53,10 @@ pub(super) struct Done {
 }
 
 impl<'a> Draft<'a> {
-    pub(super) fn new(view: &'a dyn View, entry: &EntryRef<'_>, now_ms: u64) -> Self {
+    pub(super) fn new(view: &'a dyn View, entry: &EntryRef<'a>, now_ms: u64) -> Self {
         let command = entry.envelope.command.kind();
-        let overlay = Overlay::new(view);
-        Self { overlay, effects: Vec::new(), index: entry.index, now_ms, command }
+        let (overlay, actor) = (Overlay::new(view), entry.envelope.actor.as_str());
+        Self { overlay, effects: Vec::new(), index: entry.index, now_ms, actor, command }
     }
 
     /// Returns a draft on top of this one, to be absorbed or thrown away.

@@ -3,7 +3,7 @@
 //! Invariant: nothing of it is live afterwards, and every object it may have is scheduled for
 //! deletion.
 
-use alluvium_types::{Drop, LogIndex, Object, Outcome};
+use alluvium_types::{ConnectorFault, Drop, LogIndex, Object, Outcome, Rejection};
 
 use crate::record::{DatasetRecord, NameRecord};
 use crate::view::Effect;
@@ -17,6 +17,11 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Drop) -> Result<Outcome, St
     let dataset = command.dataset;
     let record = draft.live_dataset(dataset)?;
     views::check_unneeded(draft, &record.name)?;
+    if catalog::connector(draft.view(), dataset)?.is_some() {
+        // Its replication slot would stay behind, and fill the disk of the source.
+        let (table, reason) = (record.name, ConnectorFault::Exists);
+        return Err(Rejection::Connector { table, reason }.into());
+    }
     let prefix = Key::dataset(dataset);
     let files = catalog::files(draft.view(), dataset, LogIndex::MAX)?;
     for file in &files {
@@ -27,7 +32,7 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Drop) -> Result<Outcome, St
     if !files.is_empty() {
         draft.effect(Effect::Sweep { dataset });
     }
-    for table in [Table::Planned, Table::Delta, Table::Tombstone, Table::Schema] {
+    for table in [Table::Planned, Table::Delta, Table::Tombstone, Table::Schema, Table::Lineage] {
         for key in catalog::keys(draft.view(), table, &prefix)? {
             draft.delete(table, key);
         }
@@ -38,7 +43,7 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Drop) -> Result<Outcome, St
         }
     }
     draft.delete(Table::Counters, prefix.clone());
-    for table in [Table::Policy, Table::Lance] {
+    for table in [Table::Policy, Table::Lance, Table::Personal] {
         if draft.view().get(table, &prefix)?.is_some() {
             draft.delete(table, prefix.clone());
         }

@@ -152,6 +152,7 @@ fn children_mut(data_type: &mut DataType) -> &mut [Field] {
         | DataType::Time64Microsecond
         | DataType::Timestamp(..)
         | DataType::Decimal128(..)
+        | DataType::Duration(_)
         | DataType::Vector(_) => &mut [],
     }
 }

@@ -5,6 +5,7 @@
 mod access;
 mod buckets;
 mod catalog_commands;
+mod connectors;
 mod files;
 mod indexes;
 mod keep;
@@ -19,6 +20,7 @@ mod rows;
 mod sequences;
 mod sessions;
 mod transactions;
+mod truncation;
 mod views;
 
 use alluvium_types::{

@@ -14,7 +14,9 @@ use bytes::Bytes;
 use crate::catalog;
 
 use super::draft::{Draft, Stop};
-use super::{append, drop_dataset, indexes, register, tombstone};
+use super::{
+    append, connector, drop_dataset, indexes, lineage, register, tombstone, truncate, upsert,
+};
 
 /// The rows and keys of a transaction are in uploads.
 const NO_BODY: Bytes = Bytes::new();
@@ -38,6 +40,12 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Transaction) -> Result<Outc
                 indexes::create(draft, resolved(draft, *dataset), index).map(drop)
             }
             Step::Drop(command) => drop_dataset::apply(draft, command).map(drop),
+            Step::Truncate(dataset) => truncate::apply(draft, *dataset),
+            Step::Upsert(command) => upsert::apply(draft, command, &NO_BODY).map(drop),
+            Step::Lineage(dataset, origin) => lineage::apply(draft, *dataset, origin),
+            Step::Connector(dataset, change) => {
+                connector::apply(draft, resolved(draft, *dataset), change)
+            }
         }?;
     }
     let steps = u32::try_from(command.steps.len()).expect("steps are few");
@@ -52,7 +60,11 @@ fn check(draft: &Draft<'_>, steps: &[Step]) -> Result<(), Stop> {
     let is_first = steps.iter().all(|step| match step {
         Step::Append(append) => filled.insert(append.dataset),
         Step::Tombstone(tombstone) => hidden.insert(tombstone.dataset),
+        Step::Upsert(upsert) => filled.insert(upsert.dataset) && hidden.insert(upsert.dataset),
+        Step::Truncate(dataset) => !filled.contains(dataset) && !hidden.contains(dataset),
         Step::Unchanged { .. }
+        | Step::Lineage(..)
+        | Step::Connector(..)
         | Step::Create(_)
         | Step::CreateWith(_)
         | Step::CreateIndex(..)

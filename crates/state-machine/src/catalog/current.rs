@@ -32,7 +32,8 @@ pub fn current_files(
     Ok(found)
 }
 
-/// Returns the deltas of a dataset that no attested file covers, by visible index.
+/// Returns the deltas of a dataset that no attested file covers, by visible index. Those of
+/// truncated rows are included, because the log must keep them until they are sealed.
 ///
 /// # Errors
 /// A local fault.
@@ -43,11 +44,11 @@ pub fn deltas(
 ) -> Result<Vec<(LogIndex, DeltaRecord)>, ViewError> {
     // In this order: a seal that is planned between the two reads is seen by the second.
     let unsealed = first_unsealed(view, key, at)?;
-    let planned = first_planned(&current_files(view, key, at)?);
+    let planned = first_planned(current_files(view, key, at)?.iter());
     deltas_in(view, key, unsealed.min(planned), LogIndex::MAX, at)
 }
 
-/// Like [`deltas`], for a caller who has the [`current_files`] at an applied index.
+/// Returns the [`deltas`] that a query reads, given the [`current_files`] at an applied index.
 ///
 /// # Errors
 /// A local fault.
@@ -60,7 +61,7 @@ pub fn deltas_beside(
     deltas_in(view, key, first_delta(view, key, files, at)?, LogIndex::MAX, at)
 }
 
-/// Returns an index below which there is no delta at `at`, given the [`current_files`] there.
+/// Returns an index below which a query reads no delta at `at`, given the [`current_files`] there.
 ///
 /// # Errors
 /// A local fault.
@@ -70,11 +71,12 @@ pub fn first_delta(
     files: &[FileRecord],
     at: LogIndex,
 ) -> Result<LogIndex, ViewError> {
-    Ok(first_unsealed(view, key, at)?.min(first_planned(files)))
+    let planned = first_planned(files.iter().filter(|record| !record.is_truncated_plan()));
+    Ok(first_unsealed(view, key, at)?.min(planned))
 }
 
-fn first_planned(files: &[FileRecord]) -> LogIndex {
-    let planned = files.iter().filter(|record| record.state == FileState::Planned);
+fn first_planned<'a>(files: impl Iterator<Item = &'a FileRecord>) -> LogIndex {
+    let planned = files.filter(|record| record.state == FileState::Planned);
     planned.filter_map(first_sealed_by).min().unwrap_or(LogIndex::MAX)
 }
 

@@ -52,6 +52,7 @@ impl Command {
     pub fn added_rows(&self) -> Vec<(DatasetKey, RowSource)> {
         let of_step = |step: &Step| match step {
             Step::Append(append) => Some((append.dataset, append.source)),
+            Step::Upsert(upsert) => Some((upsert.dataset, upsert.source)),
             _ => None,
         };
         match self {

@@ -94,7 +94,7 @@ proptest! {
 #[test]
 fn the_workload_reaches_every_outcome() {
     let mut reached = std::collections::BTreeSet::new();
-    for seed in 0..64 {
+    for seed in 0..160 {
         let (_, _, answers) = record(seed, 300);
         for answer in answers {
             let text = format!("{:?}", answer.outcome);

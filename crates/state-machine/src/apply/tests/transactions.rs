@@ -5,7 +5,7 @@ use alluvium_types::{Incarnation, Stage, StageContent, Step, Transaction, Upload
 use super::*;
 
 impl Machine {
-    fn stage(&mut self, dataset: DatasetKey, upload: u128, rows: u32) -> RowSource {
+    pub(super) fn stage(&mut self, dataset: DatasetKey, upload: u128, rows: u32) -> RowSource {
         let (part, schema_version) = (0, SchemaVersion(1));
         let content = StageContent::Rows { schema_version, rows };
         let stage = Stage { dataset, upload: UploadId(upload), part, content };
@@ -14,7 +14,7 @@ impl Machine {
         RowSource::Staged { upload: UploadId(upload), parts: 1, content_hash: 0 }
     }
 
-    fn commit(&mut self, steps: Vec<Step>) -> Outcome {
+    pub(super) fn commit(&mut self, steps: Vec<Step>) -> Outcome {
         self.run(Command::Transaction(Transaction { steps }))
     }
 
@@ -24,7 +24,7 @@ impl Machine {
     }
 }
 
-fn append_of(dataset: DatasetKey, source: RowSource) -> Step {
+pub(super) fn append_of(dataset: DatasetKey, source: RowSource) -> Step {
     Step::Append(Append { dataset, schema_version: SchemaVersion(1), source })
 }
 

@@ -1,0 +1,92 @@
+//! Connectors. Invariant: a position changes only in the entry that has the rows up to it, and only
+//! from the record that its proposer has read.
+
+use alluvium_types::limits::CONNECTORS_MAX;
+use alluvium_types::{
+    Connector, ConnectorChange, ConnectorFault, DatasetKey, OriginKind, Progress, Rejection,
+};
+
+use super::draft::{Draft, Stop};
+use super::lineage;
+use crate::record::{ConnectorRecord, LineageRecord};
+use crate::{Key, Table, catalog};
+
+pub(super) fn apply(
+    draft: &mut Draft<'_>,
+    dataset: DatasetKey,
+    change: &ConnectorChange,
+) -> Result<(), Stop> {
+    let (table, key) = (draft.live_dataset(dataset)?.name, Key::dataset(dataset));
+    let refuse = |reason| Err(Rejection::Connector { table, reason }.into());
+    let record = match (change, catalog::connector(draft.view(), dataset)?) {
+        (ConnectorChange::Create(_), Some(_)) => return refuse(ConnectorFault::Exists),
+        (ConnectorChange::Create(connector), None) => {
+            if CONNECTORS_MAX <= catalog::connectors(draft.view())?.len() {
+                return refuse(ConnectorFault::TooMany);
+            }
+            created(draft, connector)
+        }
+        (_, None) => return refuse(ConnectorFault::NotFound),
+        (ConnectorChange::Progress(read_at, _), Some(record)) if *read_at != record.changed_at => {
+            return refuse(ConnectorFault::Changed);
+        }
+        (ConnectorChange::Progress(_, progress), Some(record)) => {
+            progressed(draft, dataset, record, progress.clone())?
+        }
+        (ConnectorChange::Resume, Some(record)) if record.pause.is_none() => {
+            return refuse(ConnectorFault::NotPaused);
+        }
+        (ConnectorChange::Resume, Some(record)) => {
+            ConnectorRecord { position: None, shape: None, pause: None, ..record }
+        }
+        (ConnectorChange::Drop, Some(record)) => {
+            draft.delete(Table::Connector, key);
+            return record.changes.map_or(Ok(()), |it| lineage::add(draft, dataset, &it));
+        }
+    };
+    draft.put(Table::Connector, key, &ConnectorRecord { changed_at: draft.index, ..record })
+}
+
+fn created(draft: &Draft<'_>, connector: &Connector) -> ConnectorRecord {
+    ConnectorRecord {
+        connector: connector.clone(),
+        actor: draft.actor.to_owned(),
+        since: draft.index,
+        changed_at: draft.index,
+        position: None,
+        shape: None,
+        pause: None,
+        changes: None,
+    }
+}
+
+fn progressed(
+    draft: &mut Draft<'_>,
+    dataset: DatasetKey,
+    mut record: ConnectorRecord,
+    progress: Progress,
+) -> Result<ConnectorRecord, Stop> {
+    match progress {
+        Progress::Copied { position, shape } => {
+            if let Some(changes) = record.changes.take() {
+                lineage::add(draft, dataset, &changes)?;
+            }
+            (record.position, record.shape) = (Some(position), Some(shape));
+        }
+        Progress::Advanced { position, rows: 0 } => record.position = Some(position),
+        Progress::Advanced { position, rows } => {
+            record.position = Some(position);
+            record.changes = Some(LineageRecord {
+                index: draft.index,
+                at_ms: draft.now_ms,
+                actor: record.actor.clone(),
+                kind: OriginKind::Follow,
+                source: record.connector.source(),
+                position: record.position.clone(),
+                rows: record.changes.as_ref().map_or(0, |it| it.rows).saturating_add(rows),
+            });
+        }
+        Progress::Paused { reason } => record.pause = Some(reason),
+    }
+    Ok(record)
+}
