@@ -15,6 +15,7 @@ use arrow::buffer::OffsetBuffer;
 use arrow::datatypes::{self as arrow_types, ArrowPrimitiveType, ArrowTimestampType, TimeUnit};
 use arrow::error::ArrowError;
 
+use crate::durations::parse_duration;
 use crate::json::{Json, Kind};
 use crate::numbers::{parse_decimal, parse_double, parse_float, parse_integer};
 use crate::text::{Fault, parse_binary, parse_boolean};
@@ -51,6 +52,23 @@ impl Builder {
     /// Adds a value to a column that is not nested.
     pub(crate) fn push_text(&mut self, text: &str) -> Result<(), Fault> {
         if let Node::Scalar(values) = &mut self.0 { values.push(text) } else { Err(Fault::Invalid) }
+    }
+
+    /// Adds a list of values that are not nested.
+    pub(crate) fn push_texts(&mut self, items: &[Option<String>]) -> Result<(), Fault> {
+        let Node::List { lengths, nulls, values, .. } = &mut self.0 else {
+            return Err(Fault::Invalid);
+        };
+        let Node::Scalar(values) = values.as_mut() else { return Err(Fault::Invalid) };
+        lengths.push(items.len());
+        nulls.append_non_null();
+        for item in items {
+            match item {
+                Some(text) => values.push(text)?,
+                None => values.push_null(),
+            }
+        }
+        Ok(())
     }
 
     pub(crate) fn push_null(&mut self, field: &Field) -> Result<(), Fault> {
@@ -180,6 +198,7 @@ fn has_json_kind(value: &Json<'_>, data_type: &DataType) -> bool {
         | DataType::FixedSizeBinary(_)
         | DataType::Date32
         | DataType::Time64Microsecond
+        | DataType::Duration(_)
         | DataType::Timestamp(..) => is_string,
         DataType::Vector(_) => is_string || matches!(value.kind, Kind::Array(_)),
         DataType::List(_) | DataType::Struct(_) => false,
@@ -187,7 +206,7 @@ fn has_json_kind(value: &Json<'_>, data_type: &DataType) -> bool {
 }
 
 /// A builder of a type without children.
-pub(crate) trait Scalar {
+pub(crate) trait Scalar: Send {
     fn push(&mut self, text: &str) -> Result<(), Fault>;
     fn push_null(&mut self);
     fn finish(&mut self) -> ArrayRef;
@@ -236,6 +255,21 @@ fn scalar(data_type: &ArrowType) -> Box<dyn Scalar> {
             TimeUnit::Microsecond => timestamp::<TimestampMicrosecondType>(data_type),
             TimeUnit::Nanosecond => timestamp::<TimestampNanosecondType>(data_type),
         },
+        ArrowType::Duration(unit) => {
+            let parse = move |text: &str| parse_duration(text, unit);
+            match unit {
+                TimeUnit::Second => primitive::<arrow_types::DurationSecondType>(data_type, parse),
+                TimeUnit::Millisecond => {
+                    primitive::<arrow_types::DurationMillisecondType>(data_type, parse)
+                }
+                TimeUnit::Microsecond => {
+                    primitive::<arrow_types::DurationMicrosecondType>(data_type, parse)
+                }
+                TimeUnit::Nanosecond => {
+                    primitive::<arrow_types::DurationNanosecondType>(data_type, parse)
+                }
+            }
+        }
         _ => unreachable!("{data_type} is not a scalar column type"),
     }
 }
@@ -253,7 +287,7 @@ fn timestamp<T: ArrowTimestampType>(data_type: &ArrowType) -> Box<dyn Scalar> {
 
 fn primitive<T: ArrowPrimitiveType>(
     data_type: &ArrowType,
-    parse: impl Fn(&str) -> Result<T::Native, Fault> + 'static,
+    parse: impl Fn(&str) -> Result<T::Native, Fault> + Send + 'static,
 ) -> Box<dyn Scalar> {
     let values = PrimitiveBuilder::<T>::new().with_data_type(data_type.clone());
     Box::new(Primitive { values, parse })
@@ -264,7 +298,11 @@ struct Primitive<T: ArrowPrimitiveType, F> {
     parse: F,
 }
 
-impl<T: ArrowPrimitiveType, F: Fn(&str) -> Result<T::Native, Fault>> Scalar for Primitive<T, F> {
+impl<T, F> Scalar for Primitive<T, F>
+where
+    T: ArrowPrimitiveType,
+    F: Fn(&str) -> Result<T::Native, Fault> + Send,
+{
     fn push(&mut self, text: &str) -> Result<(), Fault> {
         (self.parse)(text).map(|value| self.values.append_value(value))
     }

@@ -118,6 +118,7 @@ fn converted(column: &ArrayRef, target: &DataType) -> Result<ArrayRef, Failure> 
         {
             checked_cast(column, target)
         }
+        (DataType::Duration(_), DataType::Duration(_)) => checked_cast(column, target),
         _ if own.is_numeric() && target.is_numeric() => checked_cast(column, target),
         _ => Ok(Arc::clone(column)),
     }

@@ -43,7 +43,7 @@ fn kind_of(data_type: &DataType) -> Kind {
         T::Float32 | T::Float64 | T::Decimal128(..) => Kind::Number,
         T::Date32 | T::Timestamp(..) => Kind::Date,
         T::Utf8 | T::Binary => Kind::Text,
-        T::Boolean | T::Time64Microsecond | T::FixedSizeBinary(_) => Kind::Other,
+        T::Boolean | T::Time64Microsecond | T::Duration(_) | T::FixedSizeBinary(_) => Kind::Other,
         T::List(_) | T::Struct(_) | T::Vector(_) => Kind::Other,
     }
 }

@@ -184,14 +184,17 @@ pub enum Error {
     /// A CSV file that two separators split equally well.
     #[error("the separator of {name} is ambiguous: {:?} or {:?}", separators[0], separators[1])]
     AmbiguousSeparator { name: String, separators: [char; 2] },
-    /// A ZIP or OLE container.
-    #[error("{name} is an Excel workbook or an archive, which is not supported")]
+    /// A ZIP or OLE container that is not a workbook.
+    #[error("{name} is an archive, or a workbook that is encrypted or corrupt")]
     Archive { name: String },
+    /// A workbook that cannot be read.
+    #[error("cannot read the workbook {name}: {reason}")]
+    Workbook { name: String, reason: String },
     /// A format that needs a seekable file was compressed as a whole.
     #[error("cannot read {name}: {format} must not be compressed as a whole")]
     Compressed { name: String, format: Format },
     /// A folder or pattern without a file to load.
-    #[error("no CSV, JSON, Parquet or Arrow files found for {name}")]
+    #[error("no CSV, JSON, Parquet, Arrow or Excel files found for {name}")]
     NoFiles { name: String },
     /// A folder whose files are not all current.
     #[error("{name} is a Delta Lake table, whose files may hold deleted rows")]
@@ -247,7 +250,7 @@ impl Error {
             Self::AmbiguousNumber { .. } => "use --decimal comma or --decimal point",
             Self::AmbiguousDate { .. } => "use --date-order dmy or --date-order mdy",
             Self::AmbiguousSeparator { .. } => "use --separator",
-            Self::Archive { .. } => "save the sheet as CSV, or unpack the archive",
+            Self::Archive { .. } => "unpack the archive, or save the workbook without a password",
             Self::Compressed { .. } => "decompress the file first",
             Self::DeltaTable { .. } => "export its current rows with a Delta Lake reader first",
             Self::TypeConflict { .. } => "choose its type with --column NAME:TYPE",
@@ -268,6 +271,7 @@ impl Error {
             Self::Json { at: Location::Line(_), .. } => "write one complete JSON object per line",
             Self::NotAnArray { .. } => "write the rows as an array of objects: [{...}, {...}]",
             Self::Open { .. }
+            | Self::Workbook { .. }
             | Self::Read { .. }
             | Self::Empty { .. }
             | Self::Value { .. }
@@ -355,6 +359,7 @@ impl Error {
             | Self::Arrow { .. }
             | Self::AmbiguousSeparator { .. }
             | Self::Archive { .. }
+            | Self::Workbook { .. }
             | Self::Compressed { .. }
             | Self::NoFiles { .. }
             | Self::DeltaTable { .. }

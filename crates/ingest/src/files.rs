@@ -9,6 +9,8 @@ use crate::{Error, Source};
 
 /// What Hive writes for a NULL partition value.
 const HIVE_NULL: &str = "__HIVE_DEFAULT_PARTITION__";
+/// The extensions of files whose content tells their format.
+const BY_CONTENT: [&str; 8] = ["json", "jsonl", "ndjson", "xlsx", "xlsm", "xlsb", "xls", "ods"];
 /// The deepest folder that is searched, which also ends a cycle of links.
 const DEPTH_MAX: usize = 32;
 
@@ -98,10 +100,7 @@ fn walk(folder: &Path, depth: usize, files: &mut Vec<PathBuf>) -> Result<(), Err
         match path.is_dir() {
             _ if is_hidden(&path) => {}
             true => walk(&path, depth + 1, files)?,
-            // A workbook is refused by name, not ignored.
-            false if matches!(&*extension, "json" | "jsonl" | "ndjson" | "xlsx" | "xls") => {
-                files.push(path)
-            }
+            false if BY_CONTENT.contains(&&*extension) => files.push(path),
             false => files.extend(by_extension(&extension).map(|_| path)),
         }
     }
@@ -111,7 +110,10 @@ fn walk(folder: &Path, depth: usize, files: &mut Vec<PathBuf>) -> Result<(), Err
 /// Spark's `_SUCCESS` and `.crc` files are hidden, but not a partition such as `_day=1`.
 fn is_hidden(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
-    name.starts_with('.') || (name.starts_with('_') && !name.contains('='))
+    // Excel keeps the lock file `~$name` beside an open workbook.
+    name.starts_with('.')
+        || name.starts_with("~$")
+        || (name.starts_with('_') && !name.contains('='))
 }
 
 fn partitions_of(file: &Path, root_depth: usize) -> Vec<Partition> {

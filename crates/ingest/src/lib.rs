@@ -1,9 +1,9 @@
-//! Readers that turn Parquet, CSV, JSON and Arrow IPC files into Arrow batches in bounded memory.
+//! Readers that turn Parquet, CSV, JSON, Arrow IPC and Excel files into Arrow batches.
 //!
 //! Every batch from a [`Reader`] has exactly the columns of its schema. No value is truncated, and
 //! only float and vector columns round. A bad row is an error that names its line (or row) and
 //! column, unless the caller collects such rows. No input makes a reader panic or hold more than a
-//! sample, one batch and one line.
+//! sample, one batch and one line, except that a workbook is read into memory.
 //!
 //! Start with `source` (the input) and `reader` (batches). `encoding`, `dialect` and `spelling`
 //! detect how a text is written (ADR 0054); `align` matches columns by name; `csv_batches`, `ndjson`
@@ -19,6 +19,7 @@ mod csv_batches;
 mod csv_records;
 mod csv_values;
 mod dialect;
+mod durations;
 mod encoding;
 mod error;
 mod files;
@@ -37,8 +38,10 @@ mod source;
 mod spelling;
 mod stream;
 mod text;
+mod text_column;
 mod times;
 mod vectors;
+mod workbook;
 
 pub use alluvium_rows::text::{JSON_INTEGER_MAX, JSON_NOT_FINITE};
 pub use error::{Error, Location};
@@ -49,3 +52,4 @@ pub use options::{DateOrder, DecimalMark, Encoding, InvalidOption, Options, Sepa
 pub use reader::{Progress, Reader, open, open_with};
 pub use rejected::Rejected;
 pub use source::{Format, Input, Source};
+pub use text_column::TextColumn;

@@ -10,6 +10,8 @@ pub const BATCH_BYTES: usize = 4 * 1024 * 1024;
 pub const RECORD_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Bytes to which a compressed request body may expand.
 pub(crate) const RECEIVED_BYTES_MAX: u64 = 1024 * 1024 * 1024;
+/// Bytes of a workbook, and of one of its sheets as text.
+pub(crate) const SHEET_BYTES_MAX: usize = 1024 * 1024 * 1024;
 /// Bytes of a text from which its dialect is detected, and its types if it cannot be read twice.
 pub const SAMPLE_BYTES: usize = 1024 * 1024;
 

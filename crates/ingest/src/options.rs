@@ -20,6 +20,8 @@ pub struct Options {
     pub decimal: Option<DecimalMark>,
     /// The order of day and month in CSV dates that end with the year.
     pub date_order: Option<DateOrder>,
+    /// The sheet of a workbook.
+    pub sheet: Option<String>,
     /// Infer JSON columns in the order of the file, instead of sorted by name.
     pub keys_in_file_order: bool,
     /// Set bad rows aside instead of failing; see [`crate::Reader::take_rejected`].

@@ -24,6 +24,7 @@ pub struct Reader {
     position: Arc<AtomicU64>,
     length: Option<u64>,
     encoding: Detected,
+    note: Option<String>,
     rejects: Rejects,
     is_over: bool,
     /// A batch that was read and not yet handed out.
@@ -65,7 +66,7 @@ impl Reader {
     fn open(file: &DataFile, target: Option<&Schema>, options: &Options) -> Result<Self, Error> {
         let source = &file.source;
         let mut opened = source.open(options)?;
-        let (format, length) = (opened.format, opened.length);
+        let (format, length, note) = (opened.format, opened.length, opened.note.take());
         let (position, encoding) = (Arc::clone(&opened.position), Arc::clone(&opened.encoding));
         let given = target.cloned().map(Ok);
         let (batches, schema) = match format {
@@ -85,7 +86,18 @@ impl Reader {
             }
         };
         let (rejects, is_over, ahead) = (Rejects(options.rejects_rows.then(Vec::new)), false, None);
-        Ok(Self { batches, format, schema, position, length, encoding, rejects, is_over, ahead })
+        Ok(Self {
+            batches,
+            format,
+            schema,
+            position,
+            length,
+            encoding,
+            note,
+            rejects,
+            is_over,
+            ahead,
+        })
     }
 
     /// Returns the columns of every batch.
@@ -130,6 +142,7 @@ impl Reader {
     pub fn notes(&self) -> Vec<String> {
         let encoding = self.encoding.get().filter(|encoding| **encoding != encoding_rs::UTF_8);
         let mut notes = Vec::from_iter(encoding.map(|it| format!("encoding {}", it.name())));
+        notes.extend(self.note.clone());
         if let Batches::Csv(batches) = &self.batches {
             notes.extend(batches.notes());
         }

@@ -12,8 +12,9 @@ use std::sync::atomic::AtomicU64;
 use bytes::Bytes;
 
 use crate::encoding::{Detected, as_utf8};
-use crate::limits::{RECEIVED_BYTES_MAX, SAMPLE_BYTES};
+use crate::limits::{RECEIVED_BYTES_MAX, SAMPLE_BYTES, SHEET_BYTES_MAX};
 use crate::stream::{Counted, Stream, buffered, decompressed, peek};
+use crate::workbook::{self, Sheet};
 use crate::{Error, Options};
 
 /// A format that rows are read from.
@@ -115,7 +116,7 @@ impl Source {
         let (mut stream, is_compressed) = decompressed(counted, limit).map_err(failed)?;
         let start = peek(&mut stream, 8).map_err(failed)?;
         if start.starts_with(b"PK\x03\x04") || start.starts_with(b"\xd0\xcf\x11\xe0") {
-            return Err(Error::Archive { name });
+            return self.open_sheet(stream, options);
         }
         if start.is_empty() && self.format.is_none() {
             return Err(Error::Empty { name });
@@ -137,7 +138,24 @@ impl Source {
                 }
             }
         };
-        Ok(Opened { name, format, stream, position, length, encoding })
+        Ok(Opened { name, format, stream, position, length, encoding, note: None })
+    }
+
+    fn open_sheet(&self, stream: Stream, options: &Options) -> Result<Opened, Error> {
+        let (name, mut bytes) = (self.name(), Vec::new());
+        if let Input::Received(_) = self.input {
+            // A few bytes of a workbook can ask for any amount of memory.
+            let reason = "a server does not read workbooks; use `alluvium load`".to_owned();
+            return Err(Error::Workbook { name, reason });
+        }
+        let read = stream.take(SHEET_BYTES_MAX as u64).read_to_end(&mut bytes);
+        read.map_err(|source| Error::Read { name: name.clone(), source })?;
+        let Sheet { csv, note } = workbook::read(&name, &bytes, options.sheet.as_deref())?;
+        let (position, length) = (Arc::default(), Some(csv.len() as u64));
+        let stream =
+            buffered(Counted { inner: io::Cursor::new(csv), position: Arc::clone(&position) });
+        let (format, encoding) = (Format::Csv, Detected::default());
+        Ok(Opened { name, format, stream, position, length, encoding, note })
     }
 
     /// Returns the lowercase extension, ignoring that of a compression.
@@ -200,6 +218,8 @@ pub(crate) struct Opened {
     pub(crate) position: Arc<AtomicU64>,
     pub(crate) length: Option<u64>,
     pub(crate) encoding: Detected,
+    /// Which sheet of a workbook it is.
+    pub(crate) note: Option<String>,
 }
 
 /// The start of a text.

@@ -43,7 +43,7 @@ fn the_files_of_a_folder_share_their_columns_and_get_their_partitions() {
     assert_eq!(show(&batches), expected);
 
     let error = find_files(&[dir.path().join("*.parquet")]).expect_err("matches nothing");
-    assert!(error.to_string().starts_with("no CSV, JSON, Parquet or Arrow files found"));
+    assert!(error.to_string().starts_with("no CSV, JSON, Parquet, Arrow or Excel files found"));
     write(dir.path(), "_delta_log/0.json", "{}");
     let error = find_files(&[dir.path().to_owned()]).expect_err("may have deleted rows");
     assert!(error.to_string().contains("is a Delta Lake table"));
