@@ -103,6 +103,7 @@ const EDGES: &[(&str, &[&str])] = &[
     ("export", &["stdx", "rows", "parquet", "lance"]),
     ("query", &["stdx", "types", "state-machine", "storage", "rows", "parquet", "materialize"]),
     ("ingest", &["stdx", "types", "rows"]),
+    ("import", &["types", "rows", "ingest"]),
     ("client", &["stdx", "types", "rows", "proto", "messages"]),
     (
         "engine",
@@ -117,6 +118,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "parquet",
             "materialize",
             "query",
+            "import",
             "raft",
             "peer",
             "wal",
