@@ -20,6 +20,7 @@ mod cluster;
 mod dataset;
 mod export;
 mod global;
+mod import;
 mod load;
 mod profile;
 mod rows;
@@ -32,6 +33,7 @@ pub(crate) use cluster::{Certs, Cluster, Dev, Founded, Peer};
 pub(crate) use dataset::{AsOf, Condition, Dataset, DropDataset, Evolve, Lance, Register, Switch};
 pub(crate) use export::{Export, ExportFormat};
 pub(crate) use global::{Global, LogFormat};
+pub(crate) use import::{Connector, Import};
 pub(crate) use load::{LoadFiles, LoadMode, Reading};
 pub(crate) use profile::Profile;
 pub(crate) use rows::{Expire, Load, Named, Tombstone};
@@ -122,7 +124,7 @@ pub(crate) enum Command {
         "alluvium dataset register flights --schema-from flights.csv --key id",
     ))]
     Dataset(Dataset),
-    /// Load CSV, JSON, Parquet or Arrow files into a table, and create it if needed
+    /// Load CSV, JSON, Parquet, Arrow or Excel files into a table, and create it if needed
     ///
     /// Either all rows of all files are loaded or none. The types of a new table are inferred from
     /// the whole files. Folders named COLUMN=VALUE add partition columns. Text may be compressed
@@ -136,6 +138,20 @@ pub(crate) enum Command {
         "alluvium load events events/ --rejects bad_events --date-order dmy",
     ))]
     Load(Box<LoadFiles>),
+    /// Import a table or query from PostgreSQL or MySQL, and create the table if needed
+    ///
+    /// The node connects to the database and loads one consistent snapshot atomically. With
+    /// --follow it creates a connector, and the command returns once that has copied the table.
+    ///
+    /// Prints index, rows, position and created; with --dry-run, column, source_type, type and key.
+    #[command(verbatim_doc_comment, after_help = examples!(
+        "alluvium import orders --from postgresql://etl@db.example/shop --table orders",
+        "alluvium import orders --from mysql://etl@db.example/shop --table orders --follow",
+    ))]
+    Import(Box<Import>),
+    /// List, resume and drop the connectors that `import --follow` creates
+    #[command(subcommand, after_help = examples!("alluvium connector list"))]
+    Connector(Connector),
     /// Append the rows of a file to a table
     ///
     /// Either all rows are loaded or none. Columns are matched by name, in any order; a

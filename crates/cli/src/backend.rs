@@ -245,6 +245,22 @@ impl Backend {
         }
     }
 
+    /// As [`Backend::load`], in any mode and with lineage.
+    pub(crate) async fn load_with_lineage(
+        &self,
+        target: v1::LoadTarget,
+        batches: impl Iterator<Item = Result<RecordBatch, Failure>> + Send + 'static,
+    ) -> Result<v1::LoadResponse, Failure> {
+        let batches = stream::iter(batches);
+        match self {
+            Self::Embedded(node) => Calls::new(node.clone()).load_batches(target, batches).await,
+            Self::Remote(connection) => {
+                let loaded = connection.load(target, batches.err_into().boxed());
+                loaded.await.map_err(Failure::of_call(connection))
+            }
+        }
+    }
+
     /// Appends or upserts rows atomically. An error among the batches aborts the write.
     pub(crate) async fn load(
         &self,

@@ -34,6 +34,8 @@ fn default_level(command: &Command) -> &'static str {
         | Command::Bucket(_)
         | Command::Dataset(_)
         | Command::Load(_)
+        | Command::Import(_)
+        | Command::Connector(_)
         | Command::Append(_)
         | Command::Upsert(_)
         | Command::Tombstone(_)

@@ -45,9 +45,22 @@ fn give_lance_two_threads() {
     }
 }
 
+/// Removes from a usage error the arguments that may be a URL with a password.
+fn without_passwords(mut error: clap::Error) -> clap::Error {
+    let is_suspect = |text: &str| {
+        text.contains("password=")
+            || text.rsplit_once('@').is_some_and(|(start, _)| start.contains(':'))
+    };
+    let suspects = error.context().filter(|(_, value)| is_suspect(&value.to_string()));
+    for kind in suspects.map(|(kind, _)| kind).collect::<Vec<_>>() {
+        error.insert(kind, clap::error::ContextValue::String("a URL".to_owned()));
+    }
+    error
+}
+
 fn main() -> ExitCode {
     give_lance_two_threads();
-    let arguments = Arguments::parse();
+    let arguments = Arguments::try_parse().unwrap_or_else(|error| without_passwords(error).exit());
     // A bad configuration is reported in the format that the flag asks for: the file's is not known yet.
     let asked = arguments.global.output.unwrap_or(Format::Table);
     let settings = match config::load(&arguments.global) {

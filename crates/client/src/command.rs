@@ -206,11 +206,31 @@ pub(crate) fn append(
     .boxed()
 }
 
-/// A stream with a name, because the compiler cannot prove of one without that a call with it may go to another thread.
-struct Requests(BoxStream<'static, v1::AppendRequest>);
+/// Sends the rows of a load, as [`append`] does.
+pub(crate) fn load(
+    to: Attempt,
+    target: v1::LoadTarget,
+    messages: BoxStream<'static, Bytes>,
+    failure: oneshot::Receiver<BoxError>,
+) -> BoxFuture<'static, Result<v1::LoadResponse, AttemptError>> {
+    use v1::load_request::Part;
+    let parts = stream::iter([Part::Target(target)]).chain(messages.map(Part::ArrowStream));
+    let requests = Requests(parts.map(|part| v1::LoadRequest { part: Some(part) }).boxed());
+    async move {
+        let mut lake = to.lake.clone();
+        tokio::select! {
+            answer = to.answer(lake.load(to.request(requests))) => answer,
+            Ok(failure) = failure => Err(AttemptError::Rows(failure)),
+        }
+    }
+    .boxed()
+}
 
-impl Stream for Requests {
-    type Item = v1::AppendRequest;
+/// A stream with a name, because the compiler cannot prove of one without that a call with it may go to another thread.
+struct Requests<T>(BoxStream<'static, T>);
+
+impl<T> Stream for Requests<T> {
+    type Item = T;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         self.0.poll_next_unpin(context)

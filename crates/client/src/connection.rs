@@ -130,6 +130,19 @@ impl Connection {
         command::append(self.attempt(), target, encoded(batches, failed), failure).await
     }
 
+    /// Appends, upserts or replaces rows atomically, and records their lineage.
+    ///
+    /// # Errors
+    /// As [`Connection::append`].
+    pub async fn load(
+        &self,
+        target: v1::LoadTarget,
+        batches: BatchStream,
+    ) -> Result<v1::LoadResponse, AttemptError> {
+        let (failed, failure) = oneshot::channel();
+        command::load(self.attempt(), target, encoded(batches, failed), failure).await
+    }
+
     /// Deletes rows by key, or counts them in a dry run. `keys` overrides `target.predicate`.
     ///
     /// # Errors

@@ -40,10 +40,11 @@ pub(crate) enum Job {
     Lance,
     Index,
     Autotune,
+    Import,
 }
 
 impl Job {
-    const ALL: [Self; 15] = [
+    const ALL: [Self; 16] = [
         Self::Seal,
         Self::Compact,
         Self::Expire,
@@ -59,6 +60,7 @@ impl Job {
         Self::Lance,
         Self::Index,
         Self::Autotune,
+        Self::Import,
     ];
 
     pub(crate) fn name(self) -> &'static str {
@@ -78,6 +80,7 @@ impl Job {
             Self::Lance => "lance",
             Self::Index => "index",
             Self::Autotune => "autotune",
+            Self::Import => "import",
         }
     }
 
@@ -94,6 +97,7 @@ impl Job {
                 | Self::Uploads
                 | Self::Digests
                 | Self::Autotune
+                | Self::Import
         )
     }
 
@@ -110,6 +114,7 @@ impl Job {
                 | Self::Lance
                 | Self::Index
                 | Self::Autotune
+                | Self::Import
         )
     }
 }

@@ -59,6 +59,9 @@ pub mod health;
 pub mod search;
 
 #[cfg(not(simulation))]
+pub mod import;
+
+#[cfg(not(simulation))]
 mod sql;
 
 #[cfg(not(simulation))]
@@ -149,6 +152,7 @@ pub use {
     sql::transaction::returning::Returned,
     sql::transaction::{Isolation, Savepoint, Transaction},
     tables::appender::Appender,
+    tables::appender::loader::{LoadMode, Loaded, Loader},
     tables::listing::{FileSummary, Relation, TableDetails, TableFilter, TablePage},
     tables::types::{DatasetInfo, TombstoneKeys},
     tables::views::ViewInfo,

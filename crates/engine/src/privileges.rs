@@ -111,6 +111,11 @@ impl Identity {
                     | Step::Drop(_) => self.check_role(Role::Writer),
                     Step::Tombstone(tombstone) => self.check_writer(tombstone.dataset),
                     Step::Append(append) => self.check_writer(append.dataset),
+                    Step::Upsert(upsert) => self.check_writer(upsert.dataset),
+                    Step::Truncate(dataset) | Step::Lineage(dataset, _) => {
+                        self.check_writer(*dataset)
+                    }
+                    Step::Connector(..) => self.check_role(Role::Admin),
                 })
             }
         }

@@ -105,6 +105,7 @@ fn type_from(message: v1::DataType, depth: usize) -> Result<DataType, Error> {
             let too_many = |_out_of_range| impossible("vector dimensions", dimensions);
             Ok(DataType::Vector(u16::try_from(dimensions).map_err(too_many)?))
         }
+        Kind::Duration(unit) => Ok(DataType::Duration(unit_from(unit)?)),
         Kind::Timestamp(timestamp) => {
             Ok(DataType::Timestamp(unit_from(timestamp.unit)?, timestamp.zone))
         }
@@ -177,6 +178,7 @@ pub fn type_to(data_type: &DataType) -> v1::DataType {
         DataType::Time64Microsecond => scalar(v1::Scalar::Time64Us),
         DataType::FixedSizeBinary(width) => Kind::FixedSizeBinary(u32::from(*width)),
         DataType::Vector(dimensions) => Kind::Vector(u32::from(*dimensions)),
+        DataType::Duration(unit) => Kind::Duration(unit_to(*unit).into()),
         DataType::Timestamp(unit, zone) => {
             Kind::Timestamp(v1::Timestamp { unit: unit_to(*unit).into(), zone: zone.clone() })
         }

@@ -38,6 +38,7 @@ mod console;
 mod dataset_types;
 mod file_options;
 pub(crate) mod fuzz;
+mod imports;
 mod middleware;
 mod monitoring;
 mod monitoring_types;

@@ -29,7 +29,7 @@ pub(crate) enum SentRows {
     Stream(Bytes),
 }
 
-fn decode(bytes: &Bytes) -> Result<Vec<RecordBatch>, Status> {
+pub(crate) fn decode(bytes: &Bytes) -> Result<Vec<RecordBatch>, Status> {
     let decoded = alluvium_rows::decode_stream(bytes, STREAM_LIMITS);
     decoded.map(|(_, batches)| batches).map_err(|error| rows_status(&error))
 }

@@ -111,6 +111,10 @@ lake! {
     drop_profile(v1::ProfileRequest) -> v1::WriteResponse;
     activate_profile(v1::ProfileRequest) -> v1::ActiveProfile;
     deactivate_profile(v1::DeactivateProfileRequest) -> v1::ActiveProfile;
+    import(v1::ImportRequest) -> v1::ImportResponse;
+    resume_connector(v1::DatasetRequest) -> v1::WriteResponse;
+    drop_connector(v1::DatasetRequest) -> v1::DropConnectorResponse;
+    load(Streaming<v1::LoadRequest>) -> v1::LoadResponse;
     append(Streaming<v1::AppendRequest>) -> v1::WriteResponse;
     tombstone(Streaming<v1::TombstoneRequest>) -> v1::WriteResponse;
     status(v1::StatusRequest) -> v1::StatusResponse = |calls| calls.status();

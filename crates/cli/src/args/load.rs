@@ -36,8 +36,22 @@ pub(crate) struct LoadFiles {
 pub(crate) enum LoadMode {
     /// Keep them
     Append,
-    /// Replace those whose keys are in the files
+    /// Replace those that have the key of a new row
     Upsert,
+    /// Replace all of them; AS OF still reads them
+    Replace,
+}
+
+impl LoadMode {
+    /// Returns its number in requests.
+    pub(crate) fn number(self) -> i32 {
+        use alluvium_proto::v1::LoadMode as Wire;
+        i32::from(match self {
+            Self::Append => Wire::Append,
+            Self::Upsert => Wire::Upsert,
+            Self::Replace => Wire::Replace,
+        })
+    }
 }
 
 /// Flags that override what the reader detects.
@@ -67,6 +81,9 @@ pub(crate) struct Reading {
     /// Order of a CSV date such as 03/04/2025: dmy or mdy [default: detected]
     #[arg(long, value_name = "ORDER")]
     date_order: Option<DateOrder>,
+    /// Sheet of a workbook [default: the first with a value]
+    #[arg(long, value_name = "NAME")]
+    sheet: Option<String>,
 }
 
 /// A file's format.
@@ -101,6 +118,7 @@ impl Reading {
         options.nulls = Some(self.null.clone()).filter(|nulls| !nulls.is_empty());
         options.decimal = self.decimal;
         options.date_order = self.date_order;
+        options.sheet.clone_from(&self.sheet);
         options
     }
 }

@@ -8,7 +8,7 @@ use alluvium_types::{Field, Rejection, Schema};
 use serde_json::json;
 use tempfile::NamedTempFile;
 
-use super::rows::{self, schema_of};
+use super::rows::{self, Write, schema_of};
 use super::{caller, close, dataset};
 use crate::args::{Condition, LoadFiles, LoadMode};
 use crate::backend::{Backend, Missing, dataset_request};
@@ -67,6 +67,23 @@ pub(super) async fn run(arguments: &LoadFiles, settings: &Settings) -> Result<()
     close(backend, done).await
 }
 
+/// Returns the paths of a load as its lineage names them.
+fn source_of(paths: &[std::path::PathBuf]) -> String {
+    let absolute = |path: &std::path::PathBuf| match std::path::absolute(path) {
+        Ok(absolute) if path.as_os_str() != "-" => absolute.display().to_string(),
+        Ok(_) | Err(_) => Source::at(path).name(),
+    };
+    paths.iter().map(absolute).collect::<Vec<_>>().join(", ")
+}
+
+pub(super) fn note_personal_data(loaded: &v1::LoadResponse) {
+    if let Some(view) = &loaded.suggested_view {
+        let columns = loaded.personal_columns.join(", ");
+        note(&format!("these columns look like personal data: {columns}; to redact them, run:"));
+        note(&format!("  {view}"));
+    }
+}
+
 /// Replaces a pipe with a temporary file, because a load reads its input more than once. Returns
 /// that file and the name of the pipe.
 fn copy_if_piped(source: &mut Source) -> Result<Option<(NamedTempFile, String)>, Failure> {
@@ -103,9 +120,10 @@ impl Load<'_> {
         if let Some(table) = &rejects_table {
             self.record(&mut rejects, table, written.index).await?;
         }
+        note_personal_data(&written);
         let record = vec![
             ("index", json!(written.index)),
-            ("rows", json!(written.count)),
+            ("rows", json!(written.rows)),
             ("files", json!(self.files.len())),
             ("rejected", json!(rejects.count)),
             ("created", json!(is_created)),
@@ -178,7 +196,7 @@ impl Load<'_> {
         &self,
         table: &v1::Dataset,
         condition: Condition,
-    ) -> Result<(v1::WriteResponse, Rejects, Option<v1::Dataset>), Failure> {
+    ) -> Result<(v1::LoadResponse, Rejects, Option<v1::Dataset>), Failure> {
         let (schema, upsert) = (schema_of(table)?, self.arguments.mode == LoadMode::Upsert);
         if upsert && schema.key_columns.is_empty() {
             return Err(alluvium_engine::Error::Rejected(Rejection::Keyless).into());
@@ -189,7 +207,9 @@ impl Load<'_> {
         };
         let (files, options) = (self.files.clone(), self.options.clone());
         let files = Files { table: table.name.clone(), schema, files, options };
-        let written = rows::write(&files, (upsert, condition), table, self.backend, self.settings);
+        let (mode, source) = (self.arguments.mode, &source_of(&self.arguments.paths));
+        let how = (Write::Load { mode, source }, condition);
+        let written = rows::write(&files, how, table, self.backend, self.settings);
         let (written, summary) = written.await?;
         Ok((written, summary.rejects, rejects_table))
     }
@@ -225,8 +245,8 @@ impl Load<'_> {
         note(&format!("recording {} in table {name}", counted(rejects.count, "rejected row")));
         let (schema, files) = (schema_of(table)?, vec![source.into()]);
         let files = Files { table: name.clone(), schema, files, options: Options::default() };
-        let written =
-            rows::write(&files, (false, Condition::default()), table, self.backend, self.settings);
+        let how = (Write::Plain { upsert: false }, Condition::default());
+        let written = rows::write(&files, how, table, self.backend, self.settings);
         written.await.map(drop).map_err(|failure| {
             rejects.keep();
             let message = format!("the load committed at index {index}, but recording its rejected rows failed: {failure}");

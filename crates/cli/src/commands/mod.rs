@@ -9,6 +9,7 @@ mod demo;
 mod dev;
 mod embedding;
 mod export;
+mod import;
 mod load;
 mod maintain;
 mod observe;
@@ -33,7 +34,7 @@ use crate::backend::{Backend, Missing};
 use crate::config::{Place, Settings};
 use crate::failure::Failure;
 
-/// The data directory that `load` creates if nothing else is configured.
+/// The data directory that `load` and `import` create if nothing else is configured.
 const DEFAULT_DIRECTORY: &str = "alluvium-data";
 
 /// Runs one command to its end.
@@ -41,6 +42,7 @@ pub(crate) async fn run(command: Command, settings: &Settings) -> Result<(), Fai
     let settings = &with_default_directory(&command, settings);
     match command {
         Command::Load(arguments) => Box::pin(load::run(&arguments, settings)).await,
+        Command::Import(arguments) => Box::pin(import::run(&arguments, settings)).await,
         Command::Serve(arguments) => Box::pin(serve::run(&arguments, settings)).await,
         Command::Dev(arguments) => dev::run(&arguments, settings).await,
         Command::Certs(arguments) => certs::run(&arguments, settings.output),
@@ -79,6 +81,7 @@ pub(crate) async fn run(command: Command, settings: &Settings) -> Result<(), Fai
         | Command::Expire(_)
         | Command::Search(_)
         | Command::Profile(_)
+        | Command::Connector(_)
         | Command::Sql(_)
         | Command::Log(_)
         | Command::User(_)
@@ -91,7 +94,8 @@ pub(crate) async fn run(command: Command, settings: &Settings) -> Result<(), Fai
 fn with_default_directory(command: &Command, settings: &Settings) -> Settings {
     let directory = PathBuf::from(DEFAULT_DIRECTORY);
     let has_own = matches!(command, Command::Demo(_) | Command::Dev(_));
-    let is_wanted = matches!(command, Command::Load(_)) || (!has_own && directory.is_dir());
+    let is_wanted = matches!(command, Command::Load(_) | Command::Import(_))
+        || (!has_own && directory.is_dir());
     let mut settings = settings.clone();
     if matches!(settings.place, Place::Unknown) && is_wanted {
         (settings.place, settings.data_dir) =
@@ -116,6 +120,9 @@ async fn run_open(command: Command, backend: &Backend, settings: &Settings) -> R
         Command::Optimize(named) => maintain::optimize(&named, backend, settings).await,
         Command::Search(search) => Box::pin(search::run(*search, backend, settings)).await,
         Command::Profile(command) => Box::pin(profile::run(command, backend, settings)).await,
+        Command::Connector(command) => {
+            Box::pin(import::connector(command, backend, settings)).await
+        }
         Command::Expire(expire) => maintain::expire(&expire, backend, settings).await,
         Command::Sql(sql) => sql::run(&sql, backend, settings).await,
         Command::Log(log) => observe::log(&log, backend, settings.output).await,
@@ -125,6 +132,7 @@ async fn run_open(command: Command, backend: &Backend, settings: &Settings) -> R
         Command::Bucket(command) => Box::pin(bucket::run(command, backend, settings)).await,
         Command::Serve(_)
         | Command::Load(_)
+        | Command::Import(_)
         | Command::Dev(_)
         | Command::Certs(_)
         | Command::Cluster(_)

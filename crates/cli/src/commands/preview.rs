@@ -155,6 +155,7 @@ fn literal(field: &Field, text: &str) -> String {
         DataType::Date32 => format!("CAST('{text}' AS DATE)"),
         DataType::Time64Microsecond => format!("arrow_cast('{text}', 'Time64(Microsecond)')"),
         DataType::Utf8
+        | DataType::Duration(_)
         | DataType::Timestamp(..)
         | DataType::Float32
         | DataType::Float64

@@ -15,7 +15,7 @@ use serde_json::json;
 
 use super::load::files::{Files, Summary};
 use super::{caller, embedding, preview};
-use crate::args::{Condition, Load, Tombstone};
+use crate::args::{Condition, Load, LoadMode, Tombstone};
 use crate::backend::{Backend, DEADLINE, ReadPoint};
 use crate::config::{Place, Settings};
 use crate::failure::Failure;
@@ -65,39 +65,77 @@ pub(super) async fn load(
     };
     let source = spool.as_ref().map_or(source, embedding::Spool::source);
     let files = Files { table: dataset.name.clone(), schema, files: vec![source.into()], options };
-    let (written, _) =
-        write(&files, (upsert, arguments.condition), &dataset, backend, settings).await?;
-    let record = vec![("index", json!(written.index)), ("rows", json!(written.count))];
+    let how = (Write::Plain { upsert }, arguments.condition);
+    let (written, _) = write(&files, how, &dataset, backend, settings).await?;
+    let record = vec![("index", json!(written.index)), ("rows", json!(written.rows))];
     print_record(settings.output, &record)
 }
 
-/// Writes the rows of files atomically, and reports what was detected. Without rows, nothing is
-/// written, and the index is that of the table's last change.
+/// How rows are written.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Write<'a> {
+    /// In a format that every release reads.
+    Plain { upsert: bool },
+    /// With `source` in the table's lineage.
+    Load { mode: LoadMode, source: &'a str },
+}
+
+impl Write<'_> {
+    async fn send(
+        self,
+        (caller, name): (Option<v1::Caller>, String),
+        batches: impl Iterator<Item = Result<RecordBatch, Failure>> + Send + 'static,
+        backend: &Backend,
+    ) -> Result<v1::LoadResponse, Failure> {
+        match self {
+            Self::Plain { upsert } => {
+                let written =
+                    backend.load(v1::AppendTarget { caller, name, upsert }, batches).await?;
+                Ok(v1::LoadResponse {
+                    index: written.index,
+                    rows: written.count,
+                    ..Default::default()
+                })
+            }
+            Self::Load { mode, source } => {
+                let target =
+                    v1::LoadTarget { caller, name, mode: mode.number(), source: source.to_owned() };
+                backend.load_with_lineage(target, batches).await
+            }
+        }
+    }
+}
+
+/// Writes the rows of files atomically, and reports what was detected. Without rows, only a
+/// replacement writes; otherwise the index is that of the table's last change.
 pub(super) async fn write(
     files: &Files,
-    (upsert, condition): (bool, Condition),
+    (how, condition): (Write<'_>, Condition),
     dataset: &v1::Dataset,
     backend: &Backend,
     settings: &Settings,
-) -> Result<(v1::WriteResponse, Summary), Failure> {
+) -> Result<(v1::LoadResponse, Summary), Failure> {
     let loading = Loading::start();
     let written = async {
         let (mut batches, mut summary) = files.read(&loading)?;
         // A file that is refused at its start asks nothing of the log, not even for a session.
-        let Some(first) = batches.next().transpose()? else {
+        let first = batches.next().transpose()?;
+        if first.is_none() && !matches!(how, Write::Load { mode: LoadMode::Replace, .. }) {
             preview::check_condition(condition, dataset)?;
-            return Ok((v1::WriteResponse { index: dataset.changed_at, count: 0 }, summary));
-        };
+            return Ok((
+                v1::LoadResponse { index: dataset.changed_at, ..Default::default() },
+                summary,
+            ));
+        }
         // Several files may take as long as a pipe.
         let input = if let [file] = &files.files[..] { &file.source.input } else { &Input::Stdin };
         let caller = in_session(caller(settings, condition), backend, session_ttl(input, settings));
-        let caller = Some(caller_to(&caller.await?));
-        let target = v1::AppendTarget { caller, name: files.table.clone(), upsert };
+        let target = (Some(caller_to(&caller.await?)), files.table.clone());
         let can_repeat = files.files.iter().all(|file| file.source.input != Input::Stdin);
         let mut begun = Some((first, batches));
         let written = with_retries(Backoff::STANDARD, can_repeat, || {
             let batches = match begun.take() {
-                Some((first, rest)) => Ok((Some(Ok(first)), rest)),
+                Some((first, rest)) => Ok((first.map(Ok), rest)),
                 None => files.read(&loading).map(|(all, next)| {
                     summary = next;
                     (None, all)
@@ -106,7 +144,7 @@ pub(super) async fn write(
             let target = target.clone();
             async move {
                 let (first, rest) = batches?;
-                Box::pin(backend.load(target, first.into_iter().chain(rest))).await
+                Box::pin(how.send(target, first.into_iter().chain(rest), backend)).await
             }
         });
         Ok::<_, Failure>((written.await?, summary))
@@ -118,8 +156,8 @@ pub(super) async fn write(
     if !summary.notes.is_empty() {
         note(&format!("read with: {}", summary.notes.join(", ")));
     }
-    let speed = rate(written.count, seconds);
-    note(&format!("{} in {seconds:.2} s ({speed})", counted(written.count, "row")));
+    let speed = rate(written.rows, seconds);
+    note(&format!("{} in {seconds:.2} s ({speed})", counted(written.rows, "row")));
     Ok((written, summary))
 }
 

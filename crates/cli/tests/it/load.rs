@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::support::{CITIES, Lake, Ran, cities, program};
+use crate::support::{CITIES, Lake, Ran, USER, cities, index_of, program};
 
 #[test]
 fn a_load_creates_its_table_and_takes_all_files_or_none() {
@@ -60,4 +60,41 @@ fn a_load_needs_no_earlier_command_and_no_setting() {
     };
     run(&["load", "cities", "cities.csv"]);
     assert_eq!(run(&["sql", "SELECT count(*) AS n FROM cities", "-o", "csv"]), "n\n3\n");
+}
+
+#[test]
+fn a_replacement_keeps_the_past_and_each_load_has_its_lineage() {
+    for lake in Lake::both() {
+        let first = lake.file("1.csv", "id,took,contact\n1,PT1.5S,ada@example.com\n");
+        let ran = lake.run(&["load", "t", &first, "--column", "took:duration(ms)"]);
+        assert!(ran.err.contains("look like personal data: contact"), "{}", ran.err);
+        let second = lake.file("2.csv", "id,took\n2,-26:00:00\n");
+        let index = index_of(&lake.json(&["load", "t", &second, "--mode", "replace"]));
+        for then in ["seal", "compact"] {
+            let past = lake.rows(&format!("SELECT id, took FROM t AS OF {}", index - 1));
+            assert_eq!(past, json!([{"id": 1, "took": "PT1.5S"}]));
+            let present = lake.rows("SELECT id, took FROM t WHERE took < INTERVAL '1 second'");
+            assert_eq!(present, json!([{"id": 2, "took": "-PT93600S"}]));
+            assert_eq!(lake.rows("SELECT count(*) AS n FROM t"), json!([{"n": 1}]));
+            lake.json(&[then, "t"]);
+        }
+        let lineage = lake.rows("SELECT source, actor FROM system.lineage ORDER BY index");
+        assert_eq!(lineage, json!([first, second].map(|it| json!({"source": it, "actor": USER}))));
+        assert_eq!(lake.json(&["verify"])["damage"], json!([]));
+    }
+}
+
+#[test]
+fn a_sheet_of_a_workbook_loads_with_its_types() {
+    let lake = Lake::served();
+    let file = lake.file("stock.xlsx", include_bytes!("../../../../tests/testdata/stock.xlsx"));
+    lake.json(&["load", "stock", &file]);
+    let rows = json!([
+        {"id": 1, "name": "Tea, \"green\"", "price": 4.5, "zip": "00501", "day": "2024-03-04"},
+        {"id": 2, "name": "Köln", "price": null, "zip": "10001", "day": "2024-04-03"},
+    ]);
+    assert_eq!(lake.rows("SELECT * FROM stock ORDER BY id"), rows);
+    assert_eq!(lake.json(&["load", "notes", &file, "--sheet", "notes"])["rows"], 1);
+    let message = lake.error(1, &["load", "t", &file, "--sheet", "other"])["message"].to_string();
+    assert!(message.contains("has no sheet"), "{message}");
 }

@@ -319,6 +319,25 @@ impl Lake for Scripted {
         not_scripted()
     }
 
+    async fn load(&self, _: Request<Streaming<v1::LoadRequest>>) -> Answers<v1::LoadResponse> {
+        not_scripted()
+    }
+
+    async fn import(&self, _: Request<v1::ImportRequest>) -> Answers<v1::ImportResponse> {
+        not_scripted()
+    }
+
+    async fn resume_connector(&self, _: Request<v1::DatasetRequest>) -> Answers<v1::WriteResponse> {
+        not_scripted()
+    }
+
+    async fn drop_connector(
+        &self,
+        _: Request<v1::DatasetRequest>,
+    ) -> Answers<v1::DropConnectorResponse> {
+        not_scripted()
+    }
+
     async fn set_lance(&self, _: Request<v1::SetLanceRequest>) -> Answers<v1::WriteResponse> {
         not_scripted()
     }

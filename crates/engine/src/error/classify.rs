@@ -5,7 +5,18 @@ use alluvium_types::ErrorKind;
 use super::Error;
 use super::kinds::{invalid_kind, is_full, raft_kind, storage_kind, store_kind, wal_kind};
 
+impl From<alluvium_storage::Error> for Error {
+    fn from(error: alluvium_storage::Error) -> Self {
+        Self::Storage(Box::new(error))
+    }
+}
+
 impl Error {
+    pub(crate) fn is_marker_missing(&self) -> bool {
+        let Self::Storage(error) = self else { return false };
+        matches!(error.as_ref(), alluvium_storage::Error::MarkerMissing { .. })
+    }
+
     /// Returns the kind by which every protocol reports it.
     #[must_use]
     pub fn kind(&self) -> ErrorKind {
@@ -25,6 +36,7 @@ impl Error {
             Self::NotReached { .. } => ErrorKind::DeadlineExceeded,
             Self::TooLarge { .. } => ErrorKind::ResourceExhausted,
             Self::JobFailed { kind, .. }
+            | Self::Import { kind, .. }
             | Self::CompactionAbandoned { kind, .. }
             | Self::SweepFailed { kind, .. } => *kind,
             Self::Reopen
@@ -48,9 +60,8 @@ impl Error {
             Self::DirectoryLocked { .. } | Self::Begun { .. } => ErrorKind::Unavailable,
             Self::NodeRuns { .. } => ErrorKind::Conflict,
             Self::WriteConflict { .. } => ErrorKind::Precondition,
-            Self::NotPermitted { .. } | Self::NotWritable { .. } | Self::OwnBucket => {
-                ErrorKind::PermissionDenied
-            }
+            Self::NotPermitted { .. } | Self::NotWritable { .. } => ErrorKind::PermissionDenied,
+            Self::OwnBucket => ErrorKind::PermissionDenied,
             Self::Place(fault) => fault.kind(),
             Self::Statement(fault) => fault.kind(),
             Self::Search(fault) => fault.kind(),

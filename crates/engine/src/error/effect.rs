@@ -15,6 +15,7 @@ impl Error {
             self,
             Self::Place(_)
                 | Self::Search(_)
+                | Self::Import { .. }
                 | Self::Backlog { .. }
                 | Self::Contended { .. }
                 | Self::Overtaken { .. }

@@ -293,7 +293,7 @@ pub enum Error {
     },
     /// No job of that name can be paused.
     #[error(
-        "job {job:?} cannot be paused; valid jobs are seal, compact, expire, scrub, delta, lance, index, autotune and rescue"
+        "job {job:?} cannot be paused; valid jobs are seal, compact, expire, scrub, delta, lance, index, autotune, import and rescue"
     )]
     NotPausable {
         /// The name.
@@ -377,6 +377,16 @@ pub enum Error {
     /// A search or an embedding failed.
     #[error(transparent)]
     Search(#[from] SearchFault),
+    /// A source database could not be read, or does not fit the table. Nothing was written.
+    #[error("{message}")]
+    Import {
+        /// What to do about it.
+        kind: ErrorKind,
+        /// What is wrong. It never has a password.
+        message: String,
+        /// Advice.
+        hint: Option<&'static str>,
+    },
     /// An operation failed after its first log entry was committed.
     #[error("the operation failed after part of it was committed")]
     Begun {
@@ -484,17 +494,4 @@ pub enum Error {
         #[source]
         source: io::Error,
     },
-}
-
-impl From<alluvium_storage::Error> for Error {
-    fn from(error: alluvium_storage::Error) -> Self {
-        Self::Storage(Box::new(error))
-    }
-}
-
-impl Error {
-    pub(crate) fn is_marker_missing(&self) -> bool {
-        let Self::Storage(error) = self else { return false };
-        matches!(error.as_ref(), alluvium_storage::Error::MarkerMissing { .. })
-    }
 }

@@ -183,6 +183,22 @@ impl HealthChecker {
         alarms
     }
 
+    pub(super) fn connector_alarms(&self) -> Vec<Alarm> {
+        // Metadata that cannot be read has an alarm of its own.
+        let connectors = catalog::connectors(self.cx.view()).into_iter().flatten();
+        let alarm = |(dataset, reason): (DatasetKey, String)| {
+            let table =
+                if self.may_see_details() { self.cx.name_of(dataset) } else { "TABLE".into() };
+            let message = self.detailed("its connector is paused", &reason);
+            let command = format!("alluvium connector resume {table}");
+            Alarm::new(AlarmKind::JobFailing, self.table_object(dataset), message, command)
+        };
+        connectors
+            .filter_map(|(dataset, record)| Some((dataset, record.pause?)))
+            .map(alarm)
+            .collect()
+    }
+
     /// Returns the command that diagnoses a failed file operation.
     fn storage_command(&self, kind: ErrorKind) -> String {
         if kind == ErrorKind::StorageFull {

@@ -48,6 +48,7 @@ impl HealthChecker {
         alarms.extend(self.write_alarm());
         alarms.extend(self.corruption_alarms());
         alarms.extend(self.job_alarms());
+        alarms.extend(self.connector_alarms());
         alarms.extend(self.peer_alarms());
         alarms.extend(self.disk_alarm());
         alarms.sort_by_key(|alarm| alarm.kind);

@@ -3,9 +3,10 @@
 use alluvium_raft::Frame;
 use alluvium_types::{
     AccessChange, AttestIn, AttestOutcome, BlobChange, BucketChange, Checkpoint, Command,
-    DatasetKey, DropView, Entry, EntryKind, Envelope, IndexChange, KeepChange, LogIndex,
-    Maintenance, NewIndex, Object, OpenSession, OpenSessionOf, PolicySetting, ProfileChange,
-    PutView, PutViewOver, RegisterWith, Role, RowSource, Step, TombstoneSource,
+    ConnectorChange, DatasetKey, DropView, Entry, EntryKind, Envelope, IndexChange, KeepChange,
+    LogIndex, Maintenance, NewIndex, Object, OpenSession, OpenSessionOf, PolicySetting,
+    ProfileChange, Progress, PutView, PutViewOver, RegisterWith, Role, RowSource, Step,
+    TombstoneSource,
 };
 use bytes::Bytes;
 
@@ -87,7 +88,11 @@ pub(crate) fn table_names(command: &Command, name_of: TableNames<'_>) -> Vec<Str
         Step::Tombstone(tombstone) => known(tombstone.dataset),
         Step::Append(append) => known(append.dataset),
         Step::Drop(drop) => known(drop.dataset),
-        Step::CreateIndex(dataset, _) => known(*dataset),
+        Step::Upsert(upsert) => known(upsert.dataset),
+        Step::CreateIndex(dataset, _)
+        | Step::Truncate(dataset)
+        | Step::Lineage(dataset, _)
+        | Step::Connector(dataset, _) => known(*dataset),
     };
     if let Command::Register(register) | Command::RegisterWith(RegisterWith { register, .. }) =
         command
@@ -289,8 +294,27 @@ fn steps(steps: &[Step], name_of: TableNames<'_>) -> String {
         Step::Append(append) => format!("append to {}", name_of(append.dataset)),
         Step::CreateIndex(_, index) => index_creation(index),
         Step::Drop(drop) => format!("drop {}", name_of(drop.dataset)),
+        Step::Truncate(dataset) => format!("truncate {}", name_of(*dataset)),
+        Step::Upsert(upsert) => format!("upsert into {}", name_of(upsert.dataset)),
+        Step::Lineage(_, origin) => format!("{} from {}", origin.kind.name(), origin.source),
+        Step::Connector(_, change) => connector(change),
     };
     steps.iter().map(step).collect::<Vec<_>>().join(", ")
+}
+
+fn connector(change: &ConnectorChange) -> String {
+    match change {
+        ConnectorChange::Create(connector) => format!("follow {}", connector.source()),
+        ConnectorChange::Progress(
+            _,
+            Progress::Copied { position, .. } | Progress::Advanced { position, .. },
+        ) => format!("source position {position}"),
+        ConnectorChange::Progress(_, Progress::Paused { reason }) => {
+            format!("pause connector: {reason}")
+        }
+        ConnectorChange::Resume => "resume connector".to_owned(),
+        ConnectorChange::Drop => "drop connector".to_owned(),
+    }
 }
 
 fn source_detail(source: RowSource) -> String {

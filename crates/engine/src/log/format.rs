@@ -10,7 +10,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use alluvium_state_machine::catalog;
-use alluvium_types::codec::{BASE_FORMAT, FORMAT_VERSION, KEYED_FORMAT};
+use alluvium_types::codec::{BASE_FORMAT, FORMAT_VERSION, KEYED_FORMAT, LINEAGE_FORMAT};
 use alluvium_types::{Command, Maintenance, Recipe};
 use futures::future::join_all;
 
@@ -58,6 +58,11 @@ impl Proposer {
 
     pub(crate) fn can_seal_uploads(&self) -> Result<bool, Error> {
         Ok(8 <= self.usable_format()?)
+    }
+
+    pub(crate) async fn can_record_lineage(&self) -> Result<bool, Error> {
+        Box::pin(self.refresh_format()).await?;
+        Ok(LINEAGE_FORMAT <= self.usable_format()?)
     }
 
     /// Returns whether writes may name their keys. An ordinary write must not end a single node's

@@ -23,6 +23,7 @@ use crate::tables::key_locks::KeyLocks;
 
 mod buckets;
 mod cluster;
+mod import;
 pub(crate) mod inspection;
 pub(crate) mod lance;
 mod log;

@@ -29,6 +29,7 @@ use crate::export::lance::directory::LanceDirectory;
 use crate::export::lance::exporter::{LanceExporter, LanceJob};
 use crate::export::lance::indexer::Indexer;
 use crate::files::local_files::LocalFiles;
+use crate::import::job::ImportJob;
 use crate::integrity::findings::{Findings, Integrity};
 use crate::integrity::log_repair::open_log;
 use crate::integrity::reinstall::run_if_wanted;
@@ -153,6 +154,7 @@ impl Node {
         tasks.extend(replica.control_tasks());
         tasks.extend([
             replica.periodic(Arc::clone(&self.parts.query), EvictionJob),
+            replica.periodic(Arc::new(own.importer()), ImportJob::new(replica.runner.clone())),
             replica.until_stopped("peer-health", async move { health.poll_members().await }),
             Task::new("corruption-watch", async move { watcher.watch_corruption().await }),
             Task::new("bucket-errors", async move { request_log.run(&lifecycle).await }),

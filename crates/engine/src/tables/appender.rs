@@ -21,6 +21,7 @@ use crate::tables::keys;
 use crate::tables::upload::Upload;
 
 pub(crate) mod combiner;
+pub(crate) mod loader;
 
 /// Arrow bytes at which waiting batches become a part. Below a body, because one body must hold them.
 const PART_BYTES: u64 = BODY_BYTES_MAX as u64 / 2;

@@ -76,7 +76,7 @@ impl Tables {
         let files = catalog::current_files(view, dataset, at)?;
         let live: Vec<_> = files.iter().filter(|file| file.is_live()).collect();
         let attested = || live.iter().filter_map(|file| file.attested());
-        let deltas = catalog::deltas(view, dataset, at)?;
+        let deltas = catalog::deltas_beside(view, dataset, &files, at)?;
         let changed_at = catalog::counters(view, dataset)?.changed_at;
         let tombstones = catalog::tombstone_sizes(view, dataset, LogIndex(0), at)?.len() as u64;
         // Read last: what an expire prunes between two reads above is then an error, not a smaller dataset.

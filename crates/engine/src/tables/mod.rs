@@ -9,6 +9,7 @@ pub(crate) mod delete;
 pub(crate) mod key_locks;
 pub(crate) mod keys;
 pub(crate) mod listing;
+mod personal;
 pub(crate) mod types;
 pub(crate) mod upload;
 pub(crate) mod views;

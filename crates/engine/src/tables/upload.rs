@@ -6,12 +6,14 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use alluvium_rows::split;
 use alluvium_stdx::Spawner as _;
 use alluvium_types::limits::{LOAD_PARTS_MAX, UPLOAD_PARTS_MAX};
 use alluvium_types::{
-    Command, DatasetKey, FileId, LogIndex, Maintenance, Outcome, Rejection, Stage, StageContent,
-    UploadFault, UploadId,
+    Command, DatasetKey, FileId, LogIndex, Maintenance, Outcome, Rejection, RowSource,
+    SchemaVersion, Stage, StageContent, UploadFault, UploadId,
 };
+use arrow::record_batch::RecordBatch;
 use futures::FutureExt as _;
 use xxhash_rust::xxh3::Xxh3;
 
@@ -179,6 +181,31 @@ impl Upload {
             }
             Err(error) => Err(error),
         }
+    }
+}
+
+impl Tables {
+    /// Stages rows for a step of a transaction.
+    pub(crate) async fn stage_rows(
+        &self,
+        caller: &Caller,
+        dataset: DatasetKey,
+        schema_version: SchemaVersion,
+        rows: &RecordBatch,
+    ) -> Result<(RowSource, Upload), Error> {
+        let pieces = split(rows, None)?;
+        let parts = u32::try_from(pieces.len()).unwrap_or(u32::MAX);
+        if UPLOAD_PARTS_MAX < parts {
+            let (value, limit) = (u64::from(parts), u64::from(UPLOAD_PARTS_MAX));
+            return Err(Error::TooLarge { what: "transaction (in log entries)", value, limit });
+        }
+        let mut staged = Upload::new(self, caller);
+        for piece in &pieces {
+            let rows = StageContent::Rows { schema_version, rows: piece.rows };
+            staged.stage(dataset, rows, &piece.body).await?;
+        }
+        let (upload, parts, content_hash) = staged.identity();
+        Ok((RowSource::Staged { upload, parts, content_hash }, staged))
     }
 }
 

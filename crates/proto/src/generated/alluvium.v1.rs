@@ -117,7 +117,7 @@ pub struct Column {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DataType {
-    #[prost(oneof = "data_type::Kind", tags = "1, 2, 3, 4, 5, 6, 7")]
+    #[prost(oneof = "data_type::Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
     pub kind: ::core::option::Option<data_type::Kind>,
 }
 /// Nested message and enum types in `DataType`.
@@ -141,6 +141,9 @@ pub mod data_type {
         /// The number of float32 dimensions, 1 to 16,000. In Arrow, a fixed-size list of float32.
         #[prost(uint32, tag = "7")]
         Vector(u32),
+        /// A signed length of time in this unit.
+        #[prost(enumeration = "super::TimeUnit", tag = "8")]
+        Duration(i32),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -234,6 +237,121 @@ pub struct AppendTarget {
     /// Replace existing rows that have the same keys, atomically.
     #[prost(bool, tag = "3")]
     pub upsert: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LoadRequest {
+    #[prost(oneof = "load_request::Part", tags = "1, 2")]
+    pub part: ::core::option::Option<load_request::Part>,
+}
+/// Nested message and enum types in `LoadRequest`.
+pub mod load_request {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Part {
+        /// Required in the first message and not allowed in later ones.
+        #[prost(message, tag = "1")]
+        Target(super::LoadTarget),
+        /// As in AppendRequest.
+        #[prost(bytes, tag = "2")]
+        ArrowStream(::prost::bytes::Bytes),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LoadTarget {
+    #[prost(message, optional, tag = "1")]
+    pub caller: ::core::option::Option<Caller>,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(enumeration = "LoadMode", tag = "3")]
+    pub mode: i32,
+    /// Where the rows come from, for system.lineage.
+    #[prost(string, tag = "4")]
+    pub source: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LoadResponse {
+    #[prost(uint64, tag = "1")]
+    pub index: u64,
+    #[prost(uint64, tag = "2")]
+    pub rows: u64,
+    /// The table's columns that look like personal data.
+    #[prost(string, repeated, tag = "3")]
+    pub personal_columns: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// A statement that creates a view with those columns redacted.
+    #[prost(string, optional, tag = "4")]
+    pub suggested_view: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ImportRequest {
+    #[prost(message, optional, tag = "1")]
+    pub caller: ::core::option::Option<Caller>,
+    /// The table here, which is created if it does not exist.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// A postgresql:// or mysql:// URL without a password.
+    #[prost(string, tag = "3")]
+    pub url: ::prost::alloc::string::String,
+    /// The table to read. Exactly one of table and query is required.
+    #[prost(string, optional, tag = "4")]
+    pub table: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(string, optional, tag = "5")]
+    pub query: ::core::option::Option<::prost::alloc::string::String>,
+    /// The environment variable of the node that holds the password.
+    #[prost(string, optional, tag = "6")]
+    pub password_env: ::core::option::Option<::prost::alloc::string::String>,
+    /// The absolute path of the node's file that holds the password.
+    #[prost(string, optional, tag = "7")]
+    pub password_file: ::core::option::Option<::prost::alloc::string::String>,
+    /// The key of a new table. Default: the primary key of the source.
+    #[prost(string, repeated, tag = "8")]
+    pub key_columns: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Columns of a new table that get another type than the default one.
+    #[prost(message, repeated, tag = "9")]
+    pub columns: ::prost::alloc::vec::Vec<Column>,
+    #[prost(enumeration = "LoadMode", tag = "10")]
+    pub mode: i32,
+    /// Create a connector, which copies the table in the background and then applies its changes.
+    #[prost(bool, tag = "11")]
+    pub follow: bool,
+    /// Only check the request and report the columns.
+    #[prost(bool, tag = "12")]
+    pub dry_run: bool,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ImportResponse {
+    /// With follow, the index of the connector and no rows. All zero in a dry run.
+    #[prost(message, optional, tag = "1")]
+    pub loaded: ::core::option::Option<LoadResponse>,
+    /// The position of the snapshot in the log of the source.
+    #[prost(string, optional, tag = "2")]
+    pub position: ::core::option::Option<::prost::alloc::string::String>,
+    /// Whether the table is new.
+    #[prost(bool, tag = "3")]
+    pub created: bool,
+    #[prost(message, repeated, tag = "4")]
+    pub columns: ::prost::alloc::vec::Vec<ImportedColumn>,
+    /// What the table does not keep of the source.
+    #[prost(string, repeated, tag = "5")]
+    pub losses: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ImportedColumn {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Its type in the source, and in the table.
+    #[prost(string, tag = "2")]
+    pub source_type: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub r#type: ::prost::alloc::string::String,
+    #[prost(bool, tag = "4")]
+    pub key: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DropConnectorResponse {
+    #[prost(uint64, tag = "1")]
+    pub index: u64,
+    /// Set if the replication slot could not be dropped.
+    #[prost(string, optional, tag = "2")]
+    pub warning: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PipelinedAppend {
@@ -1472,6 +1590,39 @@ impl TimeUnit {
         }
     }
 }
+/// What a load or import does with the rows that the table already has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum LoadMode {
+    /// Keeps them.
+    Append = 0,
+    /// Replaces those with the keys of new rows.
+    Upsert = 1,
+    /// Replaces all of them.
+    Replace = 2,
+}
+impl LoadMode {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Append => "LOAD_MODE_APPEND",
+            Self::Upsert => "LOAD_MODE_UPSERT",
+            Self::Replace => "LOAD_MODE_REPLACE",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "LOAD_MODE_APPEND" => Some(Self::Append),
+            "LOAD_MODE_UPSERT" => Some(Self::Upsert),
+            "LOAD_MODE_REPLACE" => Some(Self::Replace),
+            _ => None,
+        }
+    }
+}
 /// Each role includes the privileges of those before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -2657,6 +2808,93 @@ pub mod lake_client {
                 .insert(GrpcMethod::new("alluvium.v1.Lake", "AppendPipelined"));
             self.inner.streaming(req, path, codec).await
         }
+        /// Appends, upserts or replaces rows atomically, and records their lineage. The first message names
+        /// the table; the rest carry rows.
+        pub async fn load(
+            &mut self,
+            request: impl tonic::IntoStreamingRequest<Message = super::LoadRequest>,
+        ) -> std::result::Result<tonic::Response<super::LoadResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/Load");
+            let mut req = request.into_streaming_request();
+            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "Load"));
+            self.inner.client_streaming(req, path, codec).await
+        }
+        /// Imports one snapshot of a PostgreSQL or MySQL database atomically, or creates a connector that
+        /// follows one of its tables. The node connects to the database.
+        pub async fn import(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ImportRequest>,
+        ) -> std::result::Result<tonic::Response<super::ImportResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/Import");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "Import"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Resumes the paused connector of a table, which copies its source again.
+        pub async fn resume_connector(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DatasetRequest>,
+        ) -> std::result::Result<tonic::Response<super::WriteResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/ResumeConnector",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "ResumeConnector"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Drops the connector of a table, and its replication slot. The table keeps its rows.
+        pub async fn drop_connector(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DatasetRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DropConnectorResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/DropConnector",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "DropConnector"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -2967,6 +3205,31 @@ pub mod lake_server {
             request: tonic::Request<tonic::Streaming<super::PipelinedAppend>>,
         ) -> std::result::Result<
             tonic::Response<Self::AppendPipelinedStream>,
+            tonic::Status,
+        >;
+        /// Appends, upserts or replaces rows atomically, and records their lineage. The first message names
+        /// the table; the rest carry rows.
+        async fn load(
+            &self,
+            request: tonic::Request<tonic::Streaming<super::LoadRequest>>,
+        ) -> std::result::Result<tonic::Response<super::LoadResponse>, tonic::Status>;
+        /// Imports one snapshot of a PostgreSQL or MySQL database atomically, or creates a connector that
+        /// follows one of its tables. The node connects to the database.
+        async fn import(
+            &self,
+            request: tonic::Request<super::ImportRequest>,
+        ) -> std::result::Result<tonic::Response<super::ImportResponse>, tonic::Status>;
+        /// Resumes the paused connector of a table, which copies its source again.
+        async fn resume_connector(
+            &self,
+            request: tonic::Request<super::DatasetRequest>,
+        ) -> std::result::Result<tonic::Response<super::WriteResponse>, tonic::Status>;
+        /// Drops the connector of a table, and its replication slot. The table keeps its rows.
+        async fn drop_connector(
+            &self,
+            request: tonic::Request<super::DatasetRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DropConnectorResponse>,
             tonic::Status,
         >;
     }
@@ -5008,6 +5271,176 @@ pub mod lake_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/alluvium.v1.Lake/Load" => {
+                    struct LoadSvc<T: Lake>(pub Arc<T>);
+                    impl<
+                        T: Lake,
+                    > tonic::server::ClientStreamingService<super::LoadRequest>
+                    for LoadSvc<T> {
+                        type Response = super::LoadResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<tonic::Streaming<super::LoadRequest>>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Lake>::load(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = LoadSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.client_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/alluvium.v1.Lake/Import" => {
+                    struct ImportSvc<T: Lake>(pub Arc<T>);
+                    impl<T: Lake> tonic::server::UnaryService<super::ImportRequest>
+                    for ImportSvc<T> {
+                        type Response = super::ImportResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ImportRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Lake>::import(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ImportSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/alluvium.v1.Lake/ResumeConnector" => {
+                    struct ResumeConnectorSvc<T: Lake>(pub Arc<T>);
+                    impl<T: Lake> tonic::server::UnaryService<super::DatasetRequest>
+                    for ResumeConnectorSvc<T> {
+                        type Response = super::WriteResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DatasetRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Lake>::resume_connector(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ResumeConnectorSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/alluvium.v1.Lake/DropConnector" => {
+                    struct DropConnectorSvc<T: Lake>(pub Arc<T>);
+                    impl<T: Lake> tonic::server::UnaryService<super::DatasetRequest>
+                    for DropConnectorSvc<T> {
+                        type Response = super::DropConnectorResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DatasetRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Lake>::drop_connector(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DropConnectorSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

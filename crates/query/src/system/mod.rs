@@ -25,6 +25,7 @@ use crate::scope::QueryScope;
 mod bucket_requests;
 mod buckets;
 mod indexes;
+mod lineage;
 mod log;
 mod maintenance;
 mod mirror;
@@ -49,7 +50,7 @@ enum Rows {
 }
 
 /// A table's position gives its OID, so a new one goes last.
-const TABLES: [Definition; 15] = [
+const TABLES: [Definition; 18] = [
     ("log", log::schema, Rows::Log),
     ("datasets", tables::datasets_schema, Rows::At(tables::datasets)),
     ("files", tables::files_schema, Rows::At(tables::files)),
@@ -65,6 +66,9 @@ const TABLES: [Definition; 15] = [
     ("policies", maintenance::policies_schema, Rows::At(maintenance::policies)),
     ("indexes", indexes::schema, Rows::Now(indexes::rows)),
     ("index_trials", indexes::trials_schema, Rows::Now(indexes::trials)),
+    ("lineage", lineage::lineage_schema, Rows::At(lineage::lineage)),
+    ("personal_data", lineage::personal_schema, Rows::At(lineage::personal)),
+    ("connectors", lineage::connectors_schema, Rows::At(lineage::connectors)),
 ];
 
 pub(crate) fn names() -> impl Iterator<Item = &'static str> {

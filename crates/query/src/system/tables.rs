@@ -30,7 +30,7 @@ pub(super) fn batch(schema: SchemaRef, columns: Vec<ArrayRef>) -> Result<RecordB
 
 /// Reads something about every dataset that can be read at the index, as a list does: what one dataset has
 /// expired closes no other.
-fn each<T>(
+pub(super) fn each<T>(
     scope: &QueryScope,
     at: LogIndex,
     read: impl Fn(&dyn View, &DatasetRecord) -> Result<T, Error>,

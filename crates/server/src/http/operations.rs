@@ -12,6 +12,7 @@ use super::{
 };
 use crate::formats::Format;
 
+mod imports;
 mod method;
 mod parameters;
 mod vectors;
@@ -130,7 +131,7 @@ const RESULT: &[Content] = &[
 
 /// Returns every operation.
 pub(super) fn all() -> impl Iterator<Item = &'static Operation> {
-    OPERATIONS.iter().chain(vectors::OPERATIONS)
+    OPERATIONS.iter().chain(vectors::OPERATIONS).chain(imports::OPERATIONS)
 }
 
 static OPERATIONS: &[Operation] = &[

@@ -6,11 +6,10 @@
 use alluvium_query::ChangedRows;
 use alluvium_rows::{KeyEncoder, split};
 use alluvium_state_machine::catalog;
-use alluvium_types::limits::{TRANSACTION_STEPS_MAX, UPLOAD_PARTS_MAX, WRITTEN_KEYS_MAX};
+use alluvium_types::limits::{TRANSACTION_STEPS_MAX, WRITTEN_KEYS_MAX};
 use alluvium_types::{
     Append, DatasetKey, Incarnation, KeyBlock, KeySet, LogIndex, RegisterWith, RowSource, RowWrite,
-    Schema, SchemaVersion, StageContent, Step, Tombstone, TombstoneSource, Transaction as Steps,
-    Upsert,
+    Schema, SchemaVersion, Step, Tombstone, TombstoneSource, Transaction as Steps, Upsert,
 };
 use arrow::record_batch::RecordBatch;
 use bytes::Bytes;
@@ -159,7 +158,9 @@ impl Transaction {
             }
             if let Some(rows) = joined(&changed.rows)? {
                 let (_, schema_version) = self.schema_of(dataset)?;
-                let (source, staged) = self.stage_rows(dataset, schema_version, &rows).await?;
+                let (tables, caller) = (&self.executor.tables, self.staging_caller());
+                let (source, staged) =
+                    tables.stage_rows(&caller, dataset, schema_version, &rows).await?;
                 uploads.push(staged);
                 steps.push(Step::Append(Append { dataset, schema_version, source }));
             }
@@ -187,27 +188,6 @@ impl Transaction {
             || Error::DatasetNotFound { name: self.executor.cx.name_of(dataset), similar: None };
         let version = record.ok_or_else(dropped)?.schema_version;
         Ok((catalog::schema(view, dataset, version, self.at)?, version))
-    }
-
-    async fn stage_rows(
-        &self,
-        dataset: DatasetKey,
-        schema_version: SchemaVersion,
-        rows: &RecordBatch,
-    ) -> Result<(RowSource, Upload), Error> {
-        let pieces = split(rows, None)?;
-        let parts = u32::try_from(pieces.len()).unwrap_or(u32::MAX);
-        if UPLOAD_PARTS_MAX < parts {
-            let (value, limit) = (u64::from(parts), u64::from(UPLOAD_PARTS_MAX));
-            return Err(Error::TooLarge { what: "transaction (in log entries)", value, limit });
-        }
-        let mut staged = Upload::new(&self.executor.tables, &self.staging_caller());
-        for piece in &pieces {
-            let rows = StageContent::Rows { schema_version, rows: piece.rows };
-            staged.stage(dataset, rows, &piece.body).await?;
-        }
-        let (upload, parts, content_hash) = staged.identity();
-        Ok((RowSource::Staged { upload, parts, content_hash }, staged))
     }
 }
 

@@ -1,0 +1,230 @@
+//! `alluvium import` and `alluvium connector`.
+
+use std::time::Duration;
+
+use alluvium_engine::import::{Address, Dialect};
+use alluvium_proto::v1;
+use alluvium_proto::v1::lake_client::LakeClient;
+use alluvium_server::Calls;
+use alluvium_server::convert::{caller_to, field_to};
+use alluvium_server::limits::DEADLINE_MAX;
+use arrow::util::display::array_value_to_string;
+use serde_json::json;
+
+use super::load::note_personal_data;
+use super::rows::quoted;
+use super::{caller, close};
+use crate::args::{Condition, Connector, Import};
+use crate::backend::{Backend, Missing, ReadPoint, dataset_request};
+use crate::config::{Place, Settings};
+use crate::failure::Failure;
+use crate::output::{print_record, print_records, print_result};
+use crate::terminal::{Loading, counted, note, rate};
+use crate::type_text;
+
+/// How often `--follow` checks whether the table has been copied.
+const POLL_EVERY: Duration = Duration::from_millis(200);
+
+pub(super) async fn run(arguments: &Import, settings: &Settings) -> Result<(), Failure> {
+    let request = request_of(arguments, settings)?;
+    let is_remote = matches!(settings.place, Place::Server(_));
+    let statement_timeout = settings.statement_timeout.or(is_remote.then_some(DEADLINE_MAX));
+    let settings = &Settings { statement_timeout, ..settings.clone() };
+    let backend = Backend::open(settings, Missing::Create).await?;
+    let done = Box::pin(import(request, &backend, settings)).await;
+    close(backend, done).await
+}
+
+fn request_of(arguments: &Import, settings: &Settings) -> Result<v1::ImportRequest, Failure> {
+    // Here too, so that a URL with a password is never sent.
+    let address: Address = arguments.from.parse().map_err(alluvium_engine::Error::from)?;
+    let usual = if address.dialect == Dialect::Mysql { "MYSQL_PWD" } else { "PGPASSWORD" };
+    let is_here = !matches!(settings.place, Place::Server(_));
+    let has_usual =
+        is_here && arguments.password_file.is_none() && std::env::var_os(usual).is_some();
+    let path = |path: &std::path::PathBuf| {
+        let absolute = std::path::absolute(path).ok().filter(|_| is_here);
+        absolute.as_ref().unwrap_or(path).display().to_string()
+    };
+    let columns =
+        arguments.column.iter().map(|text| type_text::column(text).map(|it| field_to(&it)));
+    Ok(v1::ImportRequest {
+        caller: Some(caller_to(&caller(settings, arguments.condition))),
+        name: arguments.name.clone(),
+        url: arguments.from.clone(),
+        table: arguments.table.clone(),
+        query: arguments.query.clone(),
+        password_env: arguments
+            .password_env
+            .clone()
+            .or_else(|| has_usual.then(|| usual.to_owned())),
+        password_file: arguments.password_file.as_ref().map(path),
+        key_columns: arguments.key.clone(),
+        columns: columns.collect::<Result<_, _>>()?,
+        mode: arguments.mode.number(),
+        follow: arguments.follow,
+        dry_run: arguments.dry_run,
+    })
+}
+
+async fn import(
+    request: v1::ImportRequest,
+    backend: &Backend,
+    settings: &Settings,
+) -> Result<(), Failure> {
+    let dry_run = v1::ImportRequest { dry_run: true, ..request.clone() };
+    let plan = backend.read(dry_run, Calls::import, LakeClient::import).await?;
+    let (name, follows) = (request.name.clone(), request.follow);
+    if plan.created && !request.dry_run {
+        note_columns(&name, &plan.columns);
+    }
+    plan.losses.iter().for_each(|loss| note(&format!("lossy: {loss}")));
+    if request.dry_run {
+        let fields = ["column", "source_type", "type", "key"];
+        let record = |it: &v1::ImportedColumn| {
+            fields
+                .into_iter()
+                .zip([json!(it.name), json!(it.source_type), json!(it.r#type), json!(it.key)])
+                .collect()
+        };
+        return print_records(
+            settings.output,
+            &fields,
+            &plan.columns.iter().map(record).collect::<Vec<_>>(),
+        );
+    }
+    let loading = Loading::start();
+    let imported = async {
+        let mut imported = backend.write(request, Calls::import, LakeClient::import).await?;
+        if follows {
+            await_copy(&name, &mut imported, backend).await?;
+        }
+        Ok::<_, Failure>(imported)
+    };
+    let (imported, seconds) = (imported.await, loading.finish());
+    let v1::ImportResponse { loaded, position, created, .. } = imported?;
+    let loaded = loaded.unwrap_or_default();
+    note(&format!(
+        "{} in {seconds:.2} s ({})",
+        counted(loaded.rows, "row"),
+        rate(loaded.rows, seconds)
+    ));
+    note_personal_data(&loaded);
+    match (follows, backend) {
+        (true, Backend::Embedded(_)) => {
+            note("changes are applied while `alluvium serve` runs on this data directory")
+        }
+        (true, Backend::Remote(_)) => {
+            note("the cluster now follows the table; see `alluvium connector list`")
+        }
+        (false, _) => {}
+    }
+    let record = vec![
+        ("index", json!(loaded.index)),
+        ("rows", json!(loaded.rows)),
+        ("position", json!(position)),
+        ("created", json!(created)),
+    ];
+    print_record(settings.output, &record)
+}
+
+fn note_columns(table: &str, columns: &[v1::ImportedColumn]) {
+    note(&format!("creating table {table}:"));
+    let width = |of: fn(&v1::ImportedColumn) -> &str| {
+        columns.iter().map(|it| of(it).chars().count()).max().unwrap_or(0)
+    };
+    let (names, types) = (width(|it| &it.name), width(|it| &it.r#type));
+    for v1::ImportedColumn { name, source_type, r#type: own, key } in columns {
+        let key = if *key { " (key)" } else { "" };
+        note(&format!("  {name:names$}  {own:types$}  from {source_type}{key}"));
+    }
+}
+
+/// Returns the rows of a query as text, with an empty text for NULL.
+async fn texts<const N: usize>(
+    backend: &Backend,
+    query: &str,
+) -> Result<Vec<[String; N]>, Failure> {
+    let batches = backend.sql(query, ReadPoint::default()).await?.collect().await?;
+    let rows = batches.iter().flat_map(|batch| {
+        let text = move |row, at| array_value_to_string(batch.column(at), row).unwrap_or_default();
+        (0..batch.num_rows()).map(move |row| std::array::from_fn(|at| text(row, at)))
+    });
+    Ok(rows.collect())
+}
+
+/// Waits until a new connector has copied its table, and completes the result with that copy.
+async fn await_copy(
+    table: &str,
+    imported: &mut v1::ImportResponse,
+    backend: &Backend,
+) -> Result<(), Failure> {
+    let (loaded, own) =
+        (imported.loaded.get_or_insert_default(), format!("dataset = {}", quoted(table, '\'')));
+    let copy = format!(
+        "SELECT index, rows, position FROM system.lineage WHERE {own} AND kind = 'import' AND {} < index ORDER BY index DESC",
+        loaded.index
+    );
+    let state = format!(
+        "SELECT pause_reason, (SELECT last_error FROM system.jobs WHERE name = 'import' AND state = 'failing') FROM system.connectors WHERE {own}"
+    );
+    let mut last_error = String::new();
+    let [index, rows, position] = loop {
+        if let Some(first) = texts(backend, &copy).await?.pop() {
+            break first;
+        }
+        let Some([pause, error]) = texts(backend, &state).await?.pop() else {
+            return Err(Failure::check(format!("the connector of table {table:?} was dropped")));
+        };
+        if !pause.is_empty() {
+            let hint = format!(
+                "remove the cause and run `alluvium connector resume {table}`, or drop the connector"
+            );
+            return Err(
+                Failure::check(format!("the connector has paused: {pause}")).with_hint(&hint)
+            );
+        }
+        if !error.is_empty() && error != last_error {
+            note(&format!("retrying: {error}"));
+            last_error = error;
+        }
+        tokio::time::sleep(POLL_EVERY).await;
+    };
+    (loaded.index, loaded.rows) = (index.parse().unwrap_or(0), rows.parse().unwrap_or(0));
+    imported.position = Some(position);
+    let personal =
+        format!("SELECT column_name, suggested_view FROM system.personal_data WHERE {own}");
+    for [column, view] in texts(backend, &personal).await? {
+        loaded.personal_columns.push(column);
+        loaded.suggested_view = Some(view);
+    }
+    Ok(())
+}
+
+pub(super) async fn connector(
+    command: Connector,
+    backend: &Backend,
+    settings: &Settings,
+) -> Result<(), Failure> {
+    let request = |name: &str| dataset_request(&caller(settings, Condition::default()), name);
+    let index = match command {
+        Connector::List => {
+            let rows = backend.sql("SELECT * FROM system.connectors", ReadPoint::default()).await?;
+            return print_result(settings.output, rows).await.map(drop);
+        }
+        Connector::Resume { name } => {
+            backend
+                .write(request(&name), Calls::resume_connector, LakeClient::resume_connector)
+                .await?
+                .index
+        }
+        Connector::Drop { name } => {
+            let dropped = backend
+                .write(request(&name), Calls::drop_connector, LakeClient::drop_connector)
+                .await?;
+            dropped.warning.iter().for_each(|warning| note(&format!("warning: {warning}")));
+            dropped.index
+        }
+    };
+    print_record(settings.output, &vec![("index", json!(index))])
+}

@@ -1,0 +1,59 @@
+//! The facade's methods for loads, imports and connectors.
+
+use alluvium_types::LogIndex;
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
+
+use crate::api::Caller;
+use crate::error::Error;
+use crate::import::{Import, Imported, Importer};
+use crate::node::Node;
+use crate::tables::appender::loader::{LoadMode, Loader};
+
+impl Node {
+    pub(super) fn importer(&self) -> Importer {
+        Importer { executor: self.executor() }
+    }
+
+    /// Returns a loader, whose batches become visible atomically when it is finished.
+    /// `system.lineage` shows `source` as their origin.
+    #[must_use]
+    pub fn loader(&self, caller: Caller, name: &str, mode: LoadMode, source: &str) -> Loader {
+        self.tables().loader(caller, name, mode, source)
+    }
+
+    /// Imports one snapshot of a PostgreSQL or MySQL database atomically, or creates a connector.
+    ///
+    /// # Errors
+    /// Without the admin role; [`Error::Import`] if the source cannot be read or does not fit the
+    /// table; otherwise as [`Node::append`].
+    #[must_use]
+    pub fn import<'a>(
+        &'a self,
+        caller: &'a Caller,
+        import: &'a Import,
+    ) -> BoxFuture<'a, Result<Imported, Error>> {
+        async move { self.importer().import(caller, import).await }.boxed()
+    }
+
+    /// Resumes the paused connector of a table, which copies its source again.
+    ///
+    /// # Errors
+    /// Without the admin role, or if the table has no paused connector.
+    pub async fn resume_connector(&self, caller: &Caller, table: &str) -> Result<LogIndex, Error> {
+        self.importer().resume(caller, table).await
+    }
+
+    /// Drops the connector of a table, which keeps its rows. Also returns a warning if its
+    /// replication slot could not be dropped.
+    ///
+    /// # Errors
+    /// Without the admin role, or if the table has no connector.
+    pub async fn drop_connector(
+        &self,
+        caller: &Caller,
+        table: &str,
+    ) -> Result<(LogIndex, Option<String>), Error> {
+        Box::pin(self.importer().drop_connector(caller, table)).await
+    }
+}

@@ -1,0 +1,125 @@
+//! Calls that load files and import databases with their lineage, and those on connectors.
+
+use alluvium_engine::import::{Address, Import, Imported, Selection};
+use alluvium_engine::{Error, LoadMode, Loaded};
+use alluvium_proto::v1;
+use alluvium_types::PasswordRef;
+use arrow::array::RecordBatch;
+use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
+use tonic::Status;
+
+use super::{Calls, bad_message, invalid};
+use crate::{convert, ingest};
+
+impl Calls {
+    /// Loads a stream of encoded rows atomically.
+    pub(crate) async fn load(
+        &self,
+        mut requests: impl Stream<Item = Result<v1::LoadRequest, Status>> + Unpin,
+    ) -> Result<v1::LoadResponse, Status> {
+        use v1::load_request::Part;
+        let first = requests.next().await.transpose()?.and_then(|request| request.part);
+        let Some(Part::Target(target)) = first else {
+            return Err(invalid("the first message of a load must be its target"));
+        };
+        let decoded = requests.map(|request| match request?.part {
+            Some(Part::ArrowStream(bytes)) => {
+                Ok(stream::iter(ingest::decode(&bytes)?.into_iter().map(Ok)))
+            }
+            Some(Part::Target(_)) | None => {
+                Err(invalid("a later message of a load must have rows"))
+            }
+        });
+        self.load_batches(target, decoded.try_flatten()).await
+    }
+
+    /// Loads decoded rows atomically. An error from `batches` aborts the write.
+    pub async fn load_batches<E: From<Status>>(
+        &self,
+        target: v1::LoadTarget,
+        mut batches: impl Stream<Item = Result<RecordBatch, E>> + Unpin,
+    ) -> Result<v1::LoadResponse, E> {
+        let (caller, mode) = (convert::caller_from(target.caller), mode_from(target.mode)?);
+        let mut loader = self.node.loader(caller.clone(), &target.name, mode, &target.source);
+        while let Some(batch) = batches.next().await {
+            let pushed = Box::pin(loader.push(batch?)).await;
+            self.done(&caller, pushed).await?;
+        }
+        let loaded = Box::pin(loader.finish()).await;
+        Ok(loaded_to(self.done(&caller, loaded).await?))
+    }
+
+    /// Imports a snapshot of a database, or creates a connector.
+    pub async fn import(&self, request: v1::ImportRequest) -> Result<v1::ImportResponse, Status> {
+        let address: Address =
+            request.url.parse().map_err(|error| self.failed(&Error::from(error)))?;
+        let selection = match (request.table, request.query) {
+            (Some(table), None) => Selection::Table(table),
+            (None, Some(query)) => Selection::Query(query),
+            _ => return Err(invalid("an import needs either a table or a query")),
+        };
+        let mut import = Import::new(request.name, address, selection);
+        import.password = match (request.password_env, request.password_file) {
+            (None, None) => PasswordRef::None,
+            (Some(variable), None) => PasswordRef::Variable(variable),
+            (None, Some(path)) => PasswordRef::File(path),
+            (Some(_), Some(_)) => {
+                return Err(invalid("a password is in a variable or in a file, not in both"));
+            }
+        };
+        import.columns =
+            convert::fields_from(request.columns).map_err(|error| bad_message(&error))?;
+        (import.key, import.mode) = (request.key_columns, mode_from(request.mode)?);
+        (import.follow, import.dry_run) = (request.follow, request.dry_run);
+        let caller = convert::caller_from(request.caller);
+        let imported = self.node.import(&caller, &import).await;
+        self.done(&caller, imported).await.map(imported_to)
+    }
+
+    /// Resumes the paused connector of a table.
+    pub async fn resume_connector(
+        &self,
+        request: v1::DatasetRequest,
+    ) -> Result<v1::WriteResponse, Status> {
+        let caller = convert::caller_from(request.caller);
+        let resumed = self.node.resume_connector(&caller, &request.name).await;
+        Ok(v1::WriteResponse { index: self.done(&caller, resumed).await?.0, count: 1 })
+    }
+
+    /// Drops the connector of a table.
+    pub async fn drop_connector(
+        &self,
+        request: v1::DatasetRequest,
+    ) -> Result<v1::DropConnectorResponse, Status> {
+        let caller = convert::caller_from(request.caller);
+        let dropped = self.node.drop_connector(&caller, &request.name).await;
+        let (index, warning) = self.done(&caller, dropped).await?;
+        Ok(v1::DropConnectorResponse { index: index.0, warning })
+    }
+}
+
+fn mode_from(mode: i32) -> Result<LoadMode, Status> {
+    match v1::LoadMode::try_from(mode) {
+        Ok(v1::LoadMode::Append) => Ok(LoadMode::Append),
+        Ok(v1::LoadMode::Upsert) => Ok(LoadMode::Upsert),
+        Ok(v1::LoadMode::Replace) => Ok(LoadMode::Replace),
+        Err(_) => Err(invalid("unknown load mode")),
+    }
+}
+
+fn loaded_to(Loaded { index, rows, personal, suggested_view, .. }: Loaded) -> v1::LoadResponse {
+    let personal_columns = personal.into_iter().map(|(name, _)| name).collect();
+    v1::LoadResponse { index: index.0, rows, personal_columns, suggested_view }
+}
+
+fn imported_to(imported: Imported) -> v1::ImportResponse {
+    let Imported { loaded, position, created, schema, source_types, losses, .. } = imported;
+    let column = |(name, source_type): (String, String)| {
+        let field =
+            schema.fields.iter().find(|it| it.name.to_lowercase() == name.to_lowercase())?;
+        let (r#type, key) = (field.data_type.to_string(), schema.key_columns.contains(&field.name));
+        Some(v1::ImportedColumn { name, source_type, r#type, key })
+    };
+    let columns = source_types.into_iter().filter_map(column).collect();
+    v1::ImportResponse { loaded: Some(loaded_to(loaded)), position, created, columns, losses }
+}
