@@ -14,7 +14,7 @@ const NEXTEST_VERSION: &str = "0.9.143";
 const DENY_VERSION: &str = "0.19.0";
 
 /// Readers of Parquet, a server of S3 and clients of Postgres and Flight SQL that are not ours: the interoperability tests work with them.
-const PYTHON_PINS: [(&str, &str); 17] = [
+const PYTHON_PINS: [(&str, &str); 18] = [
     ("ruff", "0.17.8"),
     ("mypy", "2.5.0"),
     ("pyarrow", "26.0.1"),
@@ -27,6 +27,7 @@ const PYTHON_PINS: [(&str, &str); 17] = [
     ("asyncpg", "0.32.0"),
     ("psycopg2-binary", "2.9.13"),
     ("pgvector", "0.5.1"),
+    ("pymysql", "1.2.4"),
     ("sqlalchemy", "2.1.10"),
     ("pandas", "3.1.2"),
     ("adbc-driver-manager", "1.13.0"),
@@ -112,8 +113,23 @@ const CURL: Need = Need {
 };
 const POSTGRESQL: Need = Need {
     package: "postgresql",
-    reason: "the differential test compares SQL results with those of PostgreSQL",
+    reason: "the tests compare SQL results with those of PostgreSQL, and import from it",
     is_present: has_initdb,
+};
+const MARIADB: Need = Need {
+    package: "mariadb-server-core",
+    reason: "the tests import from MariaDB",
+    is_present: || Path::new("/usr/sbin/mariadbd").exists(),
+};
+const MARIADB_CLIENT: Need = Need {
+    package: "mariadb-client",
+    reason: "it has tools that create and dump a MariaDB database",
+    is_present: || child::probe("mariadb-dump", &["--version"]).is_some(),
+};
+const OPENSSL: Need = Need {
+    package: "openssl",
+    reason: "it makes the certificates of the databases that the tests import from",
+    is_present: || child::probe("openssl", &["version"]).is_some(),
 };
 const CHROMIUM: Need = Need {
     package: "chromium",
@@ -169,6 +185,7 @@ pub(crate) fn cargo_deny() -> Result<()> {
 /// interoperability tests.
 pub(crate) fn test_tools(extent: Extent) -> Result<PathBuf> {
     system_packages(&[PYTHON, PYTHON_VENV, PSQL, CURL, POSTGRESQL, CHROMIUM])?;
+    system_packages(&[MARIADB, MARIADB_CLIENT, OPENSSL])?;
     cargo_plugin("nextest", NEXTEST_VERSION, "runs each test in its own process")?;
     let interpreter = python()?;
     if given_python().is_none() {
@@ -190,7 +207,7 @@ pub(crate) fn test_tools(extent: Extent) -> Result<PathBuf> {
 
 /// Makes sure that every peer of the benchmarks can run; returns the Python interpreter that has them.
 pub(crate) fn bench_tools() -> Result<PathBuf> {
-    system_packages(&[PYTHON, PYTHON_VENV, POSTGRESQL])?;
+    system_packages(&[PYTHON, PYTHON_VENV, POSTGRESQL, MARIADB, MARIADB_CLIENT, OPENSSL])?;
     let interpreter = python()?;
     if given_python().is_none() {
         add_pins(&interpreter, &LONG_PINS)?;

@@ -15,6 +15,7 @@ mod failures;
 mod faults;
 mod formats;
 mod health;
+mod imports;
 mod indexes;
 mod installed;
 mod lance;

@@ -1,0 +1,252 @@
+"""Imports from real databases. Usage: ALLUVIUM_BINARY=PATH python checks.py [CLASS[.TEST]]"""
+
+import json
+import os
+import unittest
+import urllib.error
+import urllib.request
+
+import columns
+from servers import PASSWORD, Mariadb, Node, Postgres, free_port, wait_for
+
+
+class Checks:
+    """What holds for both databases. Each test has a table `t` of its own on both sides."""
+
+    maxDiff = None
+
+    @classmethod
+    def setUpClass(cls):
+        cls.source = cls.enterClassContext(cls.database())
+        cls.node = cls.enterClassContext(Node(os.environ["ALLUVIUM_BINARY"]))
+
+    def setUp(self):
+        self.t = self.id().rsplit(".test_")[-1][:40]
+        self.words = ["import", self.t, *self.source.flags(), "--table", self.t]
+
+    def tearDown(self):
+        self.node.attempt("connector", "drop", self.t)
+
+    def execute(self, *statements):
+        return self.source.execute(*(it.replace("$t", self.t) for it in statements))
+
+    def rows(self, query):
+        return self.node.rows(query.replace("$t", self.t))
+
+    def create(self):
+        self.execute(
+            "CREATE TABLE $t (id int PRIMARY KEY, note text)",
+            "INSERT INTO $t VALUES (1, 'one'), (2, NULL)",
+        )
+
+    def follow(self):
+        self.create()
+        self.assertEqual(self.node.cli(*self.words, "--follow")["rows"], 2)
+
+    def await_equal(self):
+        query = "SELECT * FROM $t ORDER BY id"
+        wait_for(lambda: self.rows(query), self.execute(query))
+
+    def copies(self):
+        query = "SELECT count(*) FROM system.lineage WHERE dataset = '$t' AND kind = 'import'"
+        return self.rows(query)[0][0]
+
+    def pause_reason(self):
+        return self.rows("SELECT pause_reason FROM system.connectors WHERE dataset = '$t'")[0][0]
+
+    def has_table(self):
+        return self.rows("SELECT count(*) FROM system.datasets WHERE name = '$t'") == [(1,)]
+
+    def test_types_are_exact_in_a_snapshot_and_in_changes(self):
+        declared, given, types, values = zip(*self.columns, strict=True)
+        definitions = ", ".join(f"c{at} {it} NULL" for at, it in enumerate(declared))
+        self.execute(f"CREATE TABLE $t (id int PRIMARY KEY, {definitions})")
+
+        def insert(key):
+            full = f"INSERT INTO $t VALUES ({key}, {', '.join(given)})"
+            self.execute(full, f"INSERT INTO $t (id) VALUES ({key + 1})")
+
+        def check(key):
+            full, empty = self.rows(f"SELECT * FROM $t WHERE id - {key} IN (0, 1) ORDER BY id")
+            self.assertEqual(*([*zip(declared, it, strict=True)] for it in (full[1:], values)))
+            self.assertEqual(set(empty[1:]), {None})
+
+        insert(1)
+        plan = self.node.attempt(*self.words, "--dry-run")
+        self.assertEqual(tuple(it["type"] for it in json.loads(plan.stdout)[1:]), types)
+        self.assertEqual(plan.stderr.count("lossy: "), self.losses)
+        self.assertFalse(self.has_table())
+        self.node.cli(*self.words, "--follow")
+        check(1)
+        insert(3)
+        wait_for(lambda: self.rows("SELECT count(*) FROM $t"), [(4,)])
+        check(3)
+        self.node.cli("seal", self.t)
+        check(3)
+        self.assertEqual(self.copies(), 1)
+
+    def test_every_kind_of_change_is_followed(self):
+        self.follow()
+        # PostgreSQL stores such a value out of line, and omits it from an update of other columns.
+        large = os.urandom(8_000).hex()
+        for statements in [
+            [f"INSERT INTO $t VALUES (3, '{large}'), (4, 'four')"],
+            ["UPDATE $t SET id = 30 WHERE id = 3", "DELETE FROM $t WHERE id = 1"],
+            ["UPDATE $t SET id = id", "UPDATE $t SET note = 'two' WHERE id = 2"],
+            ["BEGIN", "DELETE FROM $t", "ROLLBACK", "INSERT INTO $t VALUES (5, '')"],
+            ["TRUNCATE TABLE $t"],
+            ["INSERT INTO $t VALUES (2, 'again')"],
+        ]:
+            self.execute(*statements)
+            self.await_equal()
+        self.assertEqual(self.copies(), 1)
+        progress = "SELECT progress FROM system.jobs WHERE name = 'import'"
+        wait_for(lambda: f"table {self.t}: lag " in self.rows(progress)[0][0])
+        self.assertIn("connector drop", self.node.failure("sql", f"DROP TABLE {self.t}"))
+
+    def test_an_added_column_is_followed(self):
+        self.follow()
+        self.execute("ALTER TABLE $t ADD more int DEFAULT 7", "INSERT INTO $t VALUES (3, 'c', 8)")
+        self.await_equal()
+
+    def test_another_schema_change_pauses(self):
+        self.follow()
+        self.execute("ALTER TABLE $t DROP note", "INSERT INTO $t VALUES (3)")
+        wait_for(self.pause_reason, 'source column "note" was dropped or renamed')
+        self.assertEqual(self.rows("SELECT * FROM $t ORDER BY id"), [(1, "one"), (2, None)])
+        wait_for(lambda: "dropped or renamed" in self.node.attempt("status").stdout)
+        self.node.cli("connector", "resume", self.t)
+        wait_for(lambda: self.rows("SELECT count(*), count(note) FROM $t"), [(3, 0)])
+
+    def test_modes_queries_and_lineage(self):
+        self.create()
+        first = self.node.cli(*self.words)
+        self.execute("UPDATE $t SET id = 3 WHERE id = 2")
+        for mode, ids in [("append", [1, 1, 2, 3]), ("upsert", [1, 2, 3]), ("replace", [1, 3])]:
+            self.node.cli(*self.words, "--mode", mode)
+            self.assertEqual([it for (it,) in self.rows("SELECT id FROM $t ORDER BY id")], ids)
+        self.assertEqual(self.rows(f"SELECT max(id) FROM $t AS OF {first['index']}"), [(2,)])
+        lineage = "SELECT index, source, position, actor, rows FROM system.lineage"
+        source = f"{self.source.url} table {self.t}"
+        self.assertEqual(
+            self.rows(f"{lineage} WHERE dataset = '$t' ORDER BY index")[0],
+            (first["index"], source, first["position"], "tester", 2),
+        )
+        query = f"SELECT id, concat(note, '@example.com') AS contact FROM {self.t} WHERE id = 1;"
+        self.node.cli("import", "people", *self.source.flags(), "--query", query)
+        flagged = "SELECT column_name, suggested_view FROM system.personal_data"
+        [(column, view)] = self.rows(f"{flagged} WHERE dataset = 'people'")
+        self.assertEqual(column, "contact")
+        self.node.cli("sql", view)
+        self.assertEqual(self.rows("SELECT contact LIKE '%@%' FROM people_redacted"), [(False,)])
+
+    def test_a_failed_import_changes_nothing(self):
+        self.create()
+        misfit = self.node.failure(*self.words, "--column", "note:int64")
+        self.assertIn('"one"', misfit.replace("\\", ""))
+        self.assertIn("has no table", self.node.failure(*self.words[:-1], "absent"))
+        self.execute("CREATE TABLE $t_heap (id int)")
+        keyless = self.node.failure(*self.words[:-1], f"{self.t}_heap", "--follow")
+        self.assertIn("no primary key", keyless)
+        unused = f"{self.source.scheme}://tester@127.0.0.1:{free_port()}/shop"
+        unreachable = self.node.failure("import", self.t, "--from", unused, "--table", "t")
+        self.assertIn("refused", unreachable)
+        self.assertFalse(self.has_table())
+
+    def test_tls_is_used_and_verified_on_request(self):
+        def words(parameters):
+            return ["import", self.t, *self.source.flags(parameters), "--query", self.uses_tls]
+
+        trusted = f"?sslmode=verify-full&sslrootcert={self.source.certificate}"
+        for parameters, uses in [("?sslmode=disable", 0), ("", 1), (trusted, 1)]:
+            self.node.cli(*words(parameters), "--mode", "replace")
+            self.assertEqual(self.rows("SELECT * FROM $t"), [(uses,)], parameters)
+        self.assertIn("certificate", self.node.failure(*words("?sslmode=verify-full")))
+
+    def test_no_password_is_shown_or_stored(self):
+        self.follow()
+        url = self.source.url.replace("@", f":{PASSWORD}@")
+        shown = self.node.failure("import", "other", "--from", url, "--table", self.t)
+        self.assertIn("must not contain a password", shown)
+        shown += self.node.failure("import", "other", url)
+        for flag in ["--password-env", "--password-file"]:
+            words = ["--from", self.source.url, "--table", self.t, flag, PASSWORD]
+            shown += self.node.failure("import", "other", *words)
+        status, body = self.post({"name": "other", "from": url, "table": self.t})
+        self.assertEqual(status, 400)
+        secret = PASSWORD[-16:]
+        self.assertNotIn(secret, shown + json.dumps(body))
+        files = [path for path in self.node.directory.rglob("*") if path.is_file()]
+        self.assertEqual([path for path in files if secret.encode() in path.read_bytes()], [])
+
+    def test_http_imports(self):
+        self.create()
+        source = {"from": self.source.url, "password_file": str(self.source.password_file)}
+        status, body = self.post({"name": self.t, "table": self.t, **source})
+        self.assertEqual((status, body.get("rows")), (200, 2), body)
+        self.await_equal()
+
+    def post(self, body):
+        headers = {"Content-Type": "application/json"}
+        url = self.node.url + self.route
+        request = urllib.request.Request(url, json.dumps(body).encode(), headers)
+        try:
+            response = urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request)
+        except urllib.error.HTTPError as error:
+            response = error
+        with response:
+            return response.status, json.load(response)
+
+
+class FromPostgres(Checks, unittest.TestCase):
+    database, columns, losses, route = Postgres, columns.POSTGRES, 3, "/ingest/db"
+    uses_tls = "SELECT ssl::int FROM pg_stat_ssl WHERE pid = pg_backend_pid()"
+
+    def test_a_lost_slot_is_replaced_and_a_dropped_one_removed(self):
+        self.follow()
+        slots = "SELECT slot_name FROM pg_replication_slots"
+        self.node.kill()
+        wait_for(lambda: self.execute(f"{slots} WHERE active"), [])
+        self.execute("SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots")
+        self.execute("DELETE FROM $t WHERE id = 1")
+        self.node.start()
+        self.await_equal()
+        self.assertEqual((self.copies(), len(self.execute(slots))), (2, 1))
+        self.node.cli("connector", "drop", self.t)
+        self.assertEqual(self.execute(f"{slots} UNION SELECT pubname FROM pg_publication"), [])
+
+    def test_partitions_are_followed_as_one_table(self):
+        self.execute(
+            "CREATE TABLE $t (id int PRIMARY KEY, note text) PARTITION BY RANGE (id)",
+            "CREATE TABLE $t_low PARTITION OF $t FOR VALUES FROM (0) TO (10)",
+            "CREATE TABLE $t_high PARTITION OF $t DEFAULT",
+            "INSERT INTO $t VALUES (1, 'a'), (11, 'b')",
+        )
+        self.node.cli(*self.words, "--follow")
+        self.execute("UPDATE $t SET id = id + 20")
+        self.await_equal()
+        self.assertEqual(self.copies(), 1)
+
+
+class FromMariadb(Checks, unittest.TestCase):
+    database, columns, losses, route = Mariadb, columns.MARIADB, 1, "/ingest/mysql"
+    uses_tls = (
+        "SELECT count(*) AS n FROM information_schema.session_status "
+        "WHERE variable_name = 'SSL_CIPHER' AND variable_value <> ''"
+    )
+
+    def test_a_purged_binlog_or_a_logged_statement_is_not_missed(self):
+        self.follow()
+        self.execute("SET binlog_format = STATEMENT", "UPDATE $t SET note = 'all'")
+        self.await_equal()
+        self.node.kill()
+        self.execute("DELETE FROM $t WHERE id = 1", "FLUSH BINARY LOGS")
+        last = self.execute("SHOW BINARY LOGS")[-1][0]
+        wait_for(lambda: len(self.execute(f"PURGE BINARY LOGS TO '{last}'", "SHOW BINARY LOGS")), 1)
+        self.node.start()
+        self.await_equal()
+        self.assertEqual(self.copies(), 3)
+
+
+if __name__ == "__main__":
+    unittest.main()
