@@ -25,18 +25,19 @@ usage: cargo xtask bench [<name>..] [options]
   rescue       reading rescue copies of a table whose bucket is unavailable
   connections  memory for 1,000 idle connections
 
-These take many minutes and run only when named; `all tpch-1 search pgbench` writes the whole page:
+These take many minutes and run only when named; with `all` they write the whole page:
 
   tpch-1       tpch at scale 1
   search       vector search, fetch by id and index builds against pylance
   pgbench      SELECT, UPDATE and INSERT of one row against PostgreSQL
+  ingest       loading CSV against DuckDB; importing and following PostgreSQL and MariaDB
 
   --quick        smoke test: small sizes, one round
   --millis N     length of one timed run
   --rounds N     number of rounds; the median is reported
   --dir PATH     data directory (default: next to the target directory)
   --write        write docs/internals/benchmarks.md with the benchmarks that ran;
-                 `search` and `pgbench` each replace only their own section
+                 `search`, `pgbench` and `ingest` replace only their own section
 ";
 
 /// What the process is for.

@@ -5,6 +5,7 @@
 mod append;
 mod compact;
 mod connections;
+mod ingest;
 mod pgbench;
 mod planning;
 mod points;
@@ -24,8 +25,8 @@ use crate::contest::Harness;
 use crate::report::Section;
 
 /// The name and title of each benchmark that has a part of the page to itself.
-pub(crate) const OWN_PARTS: [(&str, &str); 2] =
-    [("search", search::TITLE), ("pgbench", pgbench::TITLE)];
+pub(crate) const OWN_PARTS: [(&str, &str); 3] =
+    [("search", search::TITLE), ("pgbench", pgbench::TITLE), ("ingest", ingest::TITLE)];
 
 /// What an acknowledgement means when it comes after a sync.
 pub(crate) const SYNCED: &str = "yes";
@@ -59,6 +60,7 @@ pub(crate) enum Benchmark {
     TpchOne,
     Search,
     Pgbench,
+    Ingest,
 }
 
 impl Benchmark {
@@ -97,12 +99,13 @@ impl Benchmark {
             Self::TpchOne => "tpch-1",
             Self::Search => "search",
             Self::Pgbench => "pgbench",
+            Self::Ingest => "ingest",
         }
     }
 
     pub(crate) fn named(name: &str) -> Option<Self> {
-        let mut all = Self::ALL.into_iter().chain([Self::TpchOne, Self::Search, Self::Pgbench]);
-        all.find(|benchmark| benchmark.name() == name)
+        let long = [Self::TpchOne, Self::Search, Self::Pgbench, Self::Ingest];
+        Self::ALL.into_iter().chain(long).find(|benchmark| benchmark.name() == name)
     }
 
     pub(crate) fn run(self, harness: &Harness) -> Result<Section> {
@@ -123,6 +126,7 @@ impl Benchmark {
             Self::TpchOne => tpch::run(harness, tpch::Scale::One),
             Self::Search => search::run(harness),
             Self::Pgbench => pgbench::run(harness),
+            Self::Ingest => ingest::run(harness),
         }
     }
 }
