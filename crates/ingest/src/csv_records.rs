@@ -9,6 +9,10 @@ use crate::dialect::Dialect;
 use crate::limits::RECORD_BYTES_MAX;
 use crate::{Error, Location, Options};
 
+mod scanner;
+
+use scanner::{Scanner, Span, State};
+
 /// The records of a CSV file, after its header.
 pub(crate) struct Records<R> {
     name: String,
@@ -24,8 +28,7 @@ pub(crate) struct Records<R> {
 impl<R: BufRead> Records<R> {
     /// Opens a file at its first record, which is not read as a header.
     pub(crate) fn without_header(name: &str, input: R, dialect: Dialect) -> Result<Self, Error> {
-        let Dialect { separator, has_spaces, .. } = dialect;
-        let scanner = Scanner { line: 1, separator, has_spaces, ..Scanner::default() };
+        let scanner = Scanner::new(dialect.separator, dialect.has_spaces);
         let (name, header) = (name.to_owned(), Vec::new());
         let mut records = Self { name, input, header, scanner, offset: 0, empty_rows: None };
         while records.scanner.line <= dialect.skip_lines && records.skip_line()? {}
@@ -47,7 +50,7 @@ impl<R: BufRead> Records<R> {
                 Some(line) => break line,
             }
         };
-        let names = (0..records.scanner.ends.len()).map(|column| records.text(column, line));
+        let names = (0..records.scanner.fields.len()).map(|column| records.text(column, line));
         records.header = names.map(|name| name.map(str::to_owned)).collect::<Result<_, _>>()?;
         Ok(records)
     }
@@ -62,9 +65,10 @@ impl<R: BufRead> Records<R> {
     /// row of only separators.
     pub(crate) fn next(&mut self) -> Result<Option<u64>, Error> {
         while let Some(line) = self.read()? {
-            let (expected, found) = (self.header.len(), self.scanner.ends.len());
-            let Scanner { bytes, quoted, .. } = &self.scanner;
-            let is_empty = 1 < expected && bytes.trim_ascii().is_empty() && !quoted.contains(&true);
+            let (expected, found) = (self.header.len(), self.scanner.fields.len());
+            let is_empty =
+                |it: &Span| !it.is_quoted && self.scanner.field(*it).trim_ascii().is_empty();
+            let is_empty = 1 < expected && self.scanner.fields.iter().all(is_empty);
             match &mut self.empty_rows {
                 _ if is_empty && found == 1 => {}
                 Some(count) if is_empty => *count += 1,
@@ -94,21 +98,17 @@ impl<R: BufRead> Records<R> {
 
     /// Returns the current record as a line of CSV.
     pub(crate) fn line_text(&self) -> String {
-        let quote = |(field, is_quoted): (String, &bool)| match is_quoted {
+        let quote = |(field, span): (String, &Span)| match span.is_quoted {
             true => format!("\"{}\"", field.replace('"', "\"\"")),
             false => field,
         };
-        let fields = self.fields().into_iter().zip(&self.scanner.quoted).map(quote);
+        let fields = self.fields().into_iter().zip(&self.scanner.fields).map(quote);
         fields.collect::<Vec<_>>().join(&char::from(self.scanner.separator).to_string())
     }
 
     fn fields(&self) -> Vec<String> {
-        let Scanner { bytes, ends, .. } = &self.scanner;
-        let starts = std::iter::once(&0).chain(ends);
-        starts
-            .zip(ends)
-            .map(|(start, end)| String::from_utf8_lossy(&bytes[*start..*end]).into())
-            .collect()
+        let text = |span: &Span| String::from_utf8_lossy(self.scanner.field(*span)).into();
+        self.scanner.fields.iter().map(text).collect()
     }
 
     /// Skips the rest of a line, whatever quotes it has. Returns false at the end of the input.
@@ -126,22 +126,22 @@ impl<R: BufRead> Records<R> {
     }
 
     /// Returns a field of the current record.
+    #[inline]
     pub(crate) fn text(&self, column: usize, line: u64) -> Result<&str, Error> {
-        let Scanner { bytes, ends, .. } = &self.scanner;
-        let start = column.checked_sub(1).map_or(0, |previous| ends[previous]);
-        std::str::from_utf8(&bytes[start..ends[column]]).map_err(|_invalid| Error::NotUtf8 {
+        self.scanner.text(column).ok_or_else(|| Error::NotUtf8 {
             at: Location::Line(line),
             column: self.column_name(column),
         })
     }
 
     pub(crate) fn is_quoted(&self, column: usize) -> bool {
-        self.scanner.quoted[column]
+        self.scanner.fields[column].is_quoted
     }
 
     /// Returns whether the current record is a line without any character.
     pub(crate) fn is_blank(&self) -> bool {
-        self.scanner.bytes.is_empty() && self.scanner.quoted == [false]
+        self.scanner.record().is_empty()
+            && matches!(self.scanner.fields[..], [only] if !only.is_quoted)
     }
 
     /// Returns the offset of the first byte that was not read yet.
@@ -189,7 +189,7 @@ impl<R: BufRead> Records<R> {
                 Err(Error::UnclosedQuote { at, column })
             }
             State::FieldStart | State::Unquoted | State::AfterQuote | State::RecordEnd => {
-                self.scanner.end_field();
+                self.scanner.end_record();
                 Ok(Some(line))
             }
         }
@@ -197,104 +197,12 @@ impl<R: BufRead> Records<R> {
 
     /// Returns where the quoted field that is being read starts.
     fn open_quote(&self) -> (Location, String) {
-        (Location::Line(self.scanner.quote_line), self.column_name(self.scanner.ends.len()))
+        (Location::Line(self.scanner.quote_line), self.column_name(self.scanner.fields.len()))
     }
 }
 
 fn read_error(name: &str, source: io::Error) -> Error {
     Error::Read { name: name.to_owned(), source }
-}
-
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-enum State {
-    #[default]
-    RecordStart,
-    FieldStart,
-    Unquoted,
-    Quoted,
-    /// After a quote in a quoted field: it closes the field, or another quote follows.
-    AfterQuote,
-    RecordEnd,
-    /// Text follows a closing quote.
-    Malformed,
-}
-
-/// The state machine of RFC 4180. A record ends with LF, CR LF or CR, and a quote inside an
-/// unquoted field is an ordinary character.
-#[derive(Default)]
-struct Scanner {
-    separator: u8,
-    has_spaces: bool,
-    state: State,
-    /// The fields of the record, without quotes and separators.
-    bytes: Vec<u8>,
-    ends: Vec<usize>,
-    quoted: Vec<bool>,
-    line: u64,
-    quote_line: u64,
-    /// The previous record ended with CR, so an LF that follows belongs to it.
-    is_after_cr: bool,
-}
-
-impl Scanner {
-    fn begin_record(&mut self) {
-        self.state = State::RecordStart;
-        self.bytes.clear();
-        self.ends.clear();
-        self.quoted.clear();
-    }
-
-    fn end_field(&mut self) {
-        self.ends.push(self.bytes.len());
-        self.quoted.push(self.state == State::AfterQuote);
-    }
-
-    /// Consumes input until the record ends or is malformed. Returns the number of bytes used.
-    fn scan(&mut self, input: &[u8]) -> usize {
-        let mut used = usize::from(std::mem::take(&mut self.is_after_cr) && input[0] == b'\n');
-        while used < input.len() {
-            let byte = input[used];
-            used += 1;
-            self.state = match (self.state, byte) {
-                (State::Quoted, b'"') => State::AfterQuote,
-                (State::Quoted, _) | (State::AfterQuote, b'"') => {
-                    self.line += u64::from(byte == b'\n');
-                    self.bytes.push(byte);
-                    State::Quoted
-                }
-                _ if byte == self.separator => {
-                    self.end_field();
-                    State::FieldStart
-                }
-                (_, b'\n' | b'\r') => {
-                    self.end_field();
-                    self.line += 1;
-                    self.is_after_cr = byte == b'\r';
-                    self.state = State::RecordEnd;
-                    break;
-                }
-                (State::FieldStart, b' ') if self.has_spaces => State::FieldStart,
-                (State::AfterQuote, _) => {
-                    self.state = State::Malformed;
-                    break;
-                }
-                (State::RecordStart | State::FieldStart, b'"') => {
-                    self.quote_line = self.line;
-                    State::Quoted
-                }
-                _ => {
-                    let is_end =
-                        |byte: &u8| *byte == self.separator || matches!(byte, b'\n' | b'\r');
-                    let rest = &input[used..];
-                    let more = rest.iter().position(is_end).unwrap_or(rest.len());
-                    self.bytes.extend_from_slice(&input[used - 1..used + more]);
-                    used += more;
-                    State::Unquoted
-                }
-            };
-        }
-        used
-    }
 }
 
 #[cfg(test)]

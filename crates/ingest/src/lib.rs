@@ -25,6 +25,7 @@ mod error;
 mod files;
 mod infer;
 mod int96;
+mod iso_time;
 mod json;
 mod limits;
 mod names;

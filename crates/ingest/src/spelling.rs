@@ -96,6 +96,11 @@ impl Evidence {
         }
     }
 
+    /// Observes a number that is valid only with a decimal point.
+    pub(crate) fn require_point(&mut self) {
+        self.marks.require(DecimalMark::Point);
+    }
+
     pub(crate) fn observe_date(&mut self, line: u64, text: &str) {
         if !dates::has_order(text) {
             return;

@@ -10,6 +10,7 @@ use arrow::compute::kernels::cast_utils::{
 };
 use arrow::datatypes::{Date32Type, TimeUnit};
 
+use crate::iso_time::IsoTime;
 use crate::text::Fault;
 
 pub(crate) const NANOS_PER_SECOND: i128 = 1_000_000_000;
@@ -28,6 +29,9 @@ pub(crate) fn utc() -> Tz {
 
 /// Returns days since 1970. A time of day may follow the date if it is midnight.
 pub(crate) fn parse_date(text: &str, utc: &Tz) -> Result<i32, Fault> {
+    if let Some(IsoTime { days, unit: None, .. }) = IsoTime::parse(text) {
+        return Ok(days);
+    }
     if !text.contains(['T', 't', ' ']) {
         return Date32Type::parse(text).ok_or(Fault::Invalid);
     }
@@ -50,12 +54,18 @@ pub(crate) fn parse_time(text: &str) -> Result<i64, Fault> {
 
 /// Parses a timestamp with a time zone. Text without an offset is a local time of `zone`.
 pub(crate) fn parse_instant(text: &str, unit: TimeUnit, zone: &Tz) -> Result<i64, Fault> {
-    in_unit(instant_nanos(text, zone)?, unit).ok_or(Fault::Inexact)
+    match IsoTime::parse(text).filter(|it| it.offset.is_some()).and_then(|it| it.in_unit(unit)) {
+        Some(value) => Ok(value),
+        None => in_unit(instant_nanos(text, zone)?, unit).ok_or(Fault::Inexact),
+    }
 }
 
 /// Parses a timestamp without a time zone.
 pub(crate) fn parse_local(text: &str, unit: TimeUnit, utc: &Tz) -> Result<i64, Fault> {
-    in_unit(local_nanos(text, utc)?, unit).ok_or(Fault::Inexact)
+    match IsoTime::parse(text).filter(|it| it.offset.is_none()).and_then(|it| it.in_unit(unit)) {
+        Some(value) => Ok(value),
+        None => in_unit(local_nanos(text, utc)?, unit).ok_or(Fault::Inexact),
+    }
 }
 
 /// Converts nanoseconds to a unit, if it holds them exactly.
@@ -104,4 +114,37 @@ fn with_short_year(text: &str) -> Result<(std::borrow::Cow<'_, str>, i128), Faul
     let short = base + year.rem_euclid(400);
     let shift = (year - short) / 400 * DAYS_PER_CYCLE * NANOS_PER_DAY;
     Ok((format!("{short:04}-{rest}").into(), shift))
+}
+
+#[cfg(test)]
+mod tests {
+    use alluvium_stdx::Prng;
+
+    use super::*;
+
+    #[test]
+    fn the_fast_parser_agrees_with_the_general_one() {
+        let parts: [&[&str]; 7] = [
+            &["0000", "1677", "1969", "2024", "2100", "2262", "9999", "20x4"],
+            &["-01-01", "-02-29", "-09-21", "-12-31", "-04-31", "-13-01", "-00-10"],
+            &[" ", "T", "_"],
+            &["00:00", "23:59", "24:00", "07:60"],
+            &[":00", ":59", ":60", ":/1"],
+            &["", "", ".", ".5", ".120", ".000001", ".123456789", ".1234567891"],
+            &["", "", "Z", "+00", "-03", "+05:30", "-23:59", "+24:00", "+05:60", " 05"],
+        ];
+        let (mut prng, mut parsed) = (Prng::from_seed(5), 0);
+        for _ in 0..20_000 {
+            let count = if prng.below(10) == 0 { 2 } else { parts.len() };
+            let text: String =
+                parts[..count].iter().map(|it| *prng.pick(it).expect("a part")).collect();
+            let Some(time) = IsoTime::parse(&text) else { continue };
+            let nanos = instant_nanos(&text, &utc()).expect(&text);
+            for unit in [TimeUnit::Second, TimeUnit::Millisecond, TimeUnit::Nanosecond] {
+                assert_eq!(time.in_unit(unit), in_unit(nanos, unit), "{text}");
+            }
+            parsed += 1;
+        }
+        assert!(1_000 < parsed, "{parsed}");
+    }
 }

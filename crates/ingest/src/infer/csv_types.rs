@@ -11,6 +11,7 @@ use super::Wanted;
 use super::numeric::Numeric;
 use crate::csv_records::Records;
 use crate::files::DataFile;
+use crate::iso_time::IsoTime;
 use crate::numbers::Numeral;
 use crate::spelling::{Evidence, Spelling, iso_date, null_marker, plain_number};
 use crate::text::excerpt;
@@ -140,7 +141,43 @@ pub(super) fn of_partitions(files: &[DataFile]) -> Vec<FieldRef> {
 }
 
 impl Column {
-    fn observe(&mut self, (text, is_quoted): (&str, bool), line: u64, options: &Options, utc: &Tz) {
+    #[inline]
+    fn observe(&mut self, field: (&str, bool), line: u64, options: &Options, utc: &Tz) {
+        let is_listed = options.nulls.iter().flatten().any(|null| null == field.0);
+        if is_listed || !self.confirms(field.0) {
+            self.revise(field, line, options, utc);
+        }
+    }
+
+    /// Takes a plainly spelled value of the type that is guessed already, as nearly all are.
+    #[inline]
+    fn confirms(&mut self, text: &str) -> bool {
+        match &mut self.guess {
+            Guess::Text => true,
+            Guess::Number([Some(point), comma]) => match short_number(text) {
+                Some((whole, [])) => {
+                    point.observe_short(whole, &[]);
+                    comma.iter_mut().for_each(|it| it.observe_short(whole, &[]));
+                    true
+                }
+                // Three digits after a point may be thousands.
+                Some((whole, fraction)) if fraction.len() != 3 => {
+                    point.observe_short(whole, fraction);
+                    *comma = None;
+                    self.evidence.require_point();
+                    true
+                }
+                Some(_) | None => false,
+            },
+            Guess::Time(seen, _) => {
+                let merged = iso_temporal(text).and_then(|new| seen.merge(new));
+                merged.map(|merged| *seen = merged).is_some()
+            }
+            Guess::Unknown | Guess::Empty | Guess::Boolean | Guess::Number(_) => false,
+        }
+    }
+
+    fn revise(&mut self, (text, is_quoted): (&str, bool), line: u64, options: &Options, utc: &Tz) {
         if matches!(self.guess, Guess::Text) {
             return;
         }
@@ -234,12 +271,8 @@ fn boolean(text: &str) -> Option<Guess> {
 
 /// Postal codes and telephone numbers start with a zero or a plus sign that a number would lose.
 fn number(mut readings: [Option<Numeric>; 2], text: &str) -> Option<Guess> {
-    let digits = text.strip_prefix('-').unwrap_or(text).as_bytes();
-    if matches!(digits, [b'1'..=b'9', ..] | [b'0'])
-        && digits.len() <= 15
-        && digits.iter().all(u8::is_ascii_digit)
-    {
-        readings.iter_mut().flatten().for_each(|it| it.observe_short_integer(digits.len()));
+    if let Some((whole, [])) = short_number(text) {
+        readings.iter_mut().flatten().for_each(|it| it.observe_short(whole, &[]));
         return Some(Guess::Number(readings));
     }
     if matches!(text, "NaN" | "nan" | "inf" | "-inf") {
@@ -256,6 +289,21 @@ fn number(mut readings: [Option<Numeric>; 2], text: &str) -> Option<Guess> {
     readings.iter().any(Option::is_some).then_some(Guess::Number(readings))
 }
 
+/// Returns the digits before and after the point of a number such as `-7` or `0.25`, if a double
+/// holds it.
+#[inline]
+fn short_number(text: &str) -> Option<(&[u8], &[u8])> {
+    let digits = text.strip_prefix('-').unwrap_or(text).as_bytes();
+    let (whole, rest) = digits.split_at(digits.iter().take_while(|it| it.is_ascii_digit()).count());
+    let fraction = match rest {
+        [] => rest,
+        [b'.', rest @ ..] if !rest.is_empty() && rest.iter().all(u8::is_ascii_digit) => rest,
+        _ => return None,
+    };
+    let is_short = whole.len() + fraction.len() <= 15;
+    (is_short && matches!(whole, [b'1'..=b'9', ..] | [b'0'])).then_some((whole, fraction))
+}
+
 fn time(seen: Option<(Temporal, [bool; 2])>, text: &str, utc: &Tz) -> Option<Guess> {
     let readings = match temporal(text, utc) {
         Some(iso) => [Some(iso); 2],
@@ -266,6 +314,13 @@ fn time(seen: Option<(Temporal, [bool; 2])>, text: &str, utc: &Tz) -> Option<Gue
     let (seen, [day_first, month_first]) = seen.unwrap_or((new, [true; 2]));
     let orders = [day_first && readings[0].is_some(), month_first && readings[1].is_some()];
     orders.contains(&true).then_some(Guess::Time(seen.merge(new)?, orders))
+}
+
+#[inline]
+fn iso_temporal(text: &str) -> Option<Temporal> {
+    let time = IsoTime::parse(text)?;
+    time.in_unit(TimeUnit::Nanosecond)?;
+    Some(Temporal { unit: time.unit, has_offset: time.offset.is_some(), fits_nanoseconds: true })
 }
 
 /// Recognizes `2024-05-01`, and `2024-05-01T10:00:00` with an optional fraction and offset.

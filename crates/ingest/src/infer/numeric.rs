@@ -49,9 +49,15 @@ impl Numeric {
         }
     }
 
-    /// Observes an integer that a double holds. CSV has no unsigned type, so its sign is ignored.
-    pub(super) fn observe_short_integer(&mut self, digits: usize) {
-        self.whole_digits = self.whole_digits.max(digits as i64);
+    /// Observes the digits of a number that a double holds. CSV has no unsigned type, so the sign
+    /// does not matter.
+    #[inline]
+    pub(super) fn observe_short(&mut self, whole: &[u8], fraction: &[u8]) {
+        let whole_digits = if whole == b"0" { 0 } else { whole.len() };
+        let scale = fraction.iter().rposition(|digit| *digit != b'0').map_or(0, |last| last + 1);
+        self.whole_digits = self.whole_digits.max(whole_digits as i64);
+        self.scale = self.scale.max(scale as i64);
+        self.has_fractions |= !fraction.is_empty();
     }
 
     pub(super) fn observe_non_finite(&mut self) {
