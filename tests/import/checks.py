@@ -215,6 +215,30 @@ class FromPostgres(Checks, unittest.TestCase):
         self.node.cli("connector", "drop", self.t)
         self.assertEqual(self.execute(f"{slots} UNION SELECT pubname FROM pg_publication"), [])
 
+    def test_values_that_ddl_rewrites_are_copied_again(self):
+        self.execute(
+            "CREATE TYPE $t_state AS ENUM ('new')",
+            "CREATE TABLE $t (id int PRIMARY KEY, price int, state $t_state)",
+            "INSERT INTO $t VALUES (1, 2, 'new')",
+        )
+        self.node.cli(*self.words, "--follow")
+        self.execute("ALTER TABLE $t ALTER price TYPE int USING price * 100")
+        self.await_equal()
+        self.execute("ALTER TYPE $t_state RENAME VALUE 'new' TO 'open'")
+        self.await_equal()
+
+    def test_an_omitted_value_is_found_by_any_key(self):
+        large = os.urandom(8_000).hex()
+        self.execute(
+            "CREATE TABLE $t (a bytea, b boolean, c timestamptz, d numeric(4, 2), e time, f date, "
+            "body text, n int, PRIMARY KEY (a, b, c, d, e, f))",
+            f"INSERT INTO $t VALUES ('\\x01ab', true, now(), 1.5, '10:00', now(), '{large}', 1)",
+        )
+        self.node.cli(*self.words, "--follow")
+        self.execute("UPDATE $t SET n = 2")
+        wait_for(lambda: self.rows("SELECT body, n FROM $t"), [(large, 2)])
+        self.assertEqual(self.copies(), 1)
+
     def test_partitions_are_followed_as_one_table(self):
         self.execute(
             "CREATE TABLE $t (id int PRIMARY KEY, note text) PARTITION BY RANGE (id)",
@@ -246,6 +270,39 @@ class FromMariadb(Checks, unittest.TestCase):
         self.node.start()
         self.await_equal()
         self.assertEqual(self.copies(), 3)
+
+    def test_xa_transactions_are_not_missed(self):
+        self.create()
+        self.execute("CREATE TABLE $t_other (id int)")
+
+        def prepare(statement):
+            self.execute("XA START 'a'", statement, "XA END 'a'", "XA PREPARE 'a'")
+
+        def commit():
+            # The server releases it only after it has closed the connection that prepared it.
+            others = "SELECT count(*) FROM information_schema.innodb_trx WHERE trx_mysql_thread_id"
+            wait_for(lambda: self.execute(others), [(0,)])
+            self.execute("XA COMMIT 'a'")
+
+        prepare("INSERT INTO $t VALUES (3, 'prepared before the copy')")
+        self.node.cli(*self.words, "--follow")
+        commit()
+        self.await_equal()
+        prepare("INSERT INTO $t_other VALUES (1)")
+        commit()
+        self.execute("DELETE FROM $t WHERE id = 1")
+        self.await_equal()
+        self.assertEqual(self.copies(), 2)
+
+    def test_a_binlog_that_omits_the_changes_is_refused(self):
+        self.create()
+        self.execute(f"CHANGE MASTER TO master_host='127.0.0.1', master_port={self.source.port}")
+        self.addCleanup(self.execute, "RESET SLAVE ALL")
+        self.assertIn("log_slave_updates = OFF", self.node.failure(*self.words, "--follow"))
+        with Mariadb(["binlog-ignore-db=shop"]) as source:
+            source.execute("CREATE TABLE t (id int PRIMARY KEY)")
+            words = ["import", self.t, *source.flags(), "--table", "t", "--follow"]
+            self.assertIn("binlog_ignore_db", self.node.failure(*words))
 
 
 if __name__ == "__main__":

@@ -16,7 +16,8 @@ pub struct Column {
     pub data_type: DataType,
     /// What that type loses.
     pub loss: Option<&'static str>,
-    /// A text that changes whenever the column is replaced or gets another type.
+    /// A text that changes whenever the column is replaced or gets another type. What follows
+    /// a line break in it also changes when the values may have changed without replication.
     pub(crate) definition: String,
 }
 
@@ -49,7 +50,9 @@ impl Description {
         for (name, definition) in &earlier.columns {
             match self.columns.iter().find(|column| column.name == *name) {
                 None => return changed(format!("source column {name:?} was dropped or renamed")),
-                Some(Column { definition: now, source_type, .. }) if now != definition => {
+                Some(Column { definition: now, source_type, .. })
+                    if now.lines().next() != definition.lines().next() =>
+                {
                     return changed(format!(
                         "source column {name:?} was redefined as {source_type}"
                     ));

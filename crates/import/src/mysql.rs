@@ -130,13 +130,20 @@ async fn begin(connection: &mut Conn) -> Result<Option<Position>, Error> {
     Ok(place.map(|(file, offset)| Position { file, offset, server }))
 }
 
-async fn end_of_log(connection: &mut Conn) -> Result<Option<Position>, Error> {
-    let status = match texts(connection, "SHOW BINARY LOG STATUS").await {
+/// Returns the binlog's file and offset, the databases that it is limited to, and those it ignores.
+async fn log_status(connection: &mut Conn) -> Result<Vec<[String; 4]>, Error> {
+    match texts(connection, "SHOW BINARY LOG STATUS").await {
         // Its name before MySQL 8.2.
         Err(Error::Server { .. }) => texts(connection, "SHOW MASTER STATUS").await,
         status => status,
-    };
-    let place = status?.pop().and_then(|[file, offset]| Some((file, offset.parse().ok()?)));
+    }
+}
+
+async fn end_of_log(connection: &mut Conn) -> Result<Option<Position>, Error> {
+    let place = log_status(connection)
+        .await?
+        .pop()
+        .and_then(|[file, offset, ..]| Some((file, offset.parse().ok()?)));
     let server = server_of(connection).await?;
     Ok(place.map(|(file, offset)| Position { file, offset, server }))
 }

@@ -134,8 +134,8 @@ impl Follower {
         match failure {
             // A changed password or privilege may be restored, but a first copy has a waiting user.
             Failure::Source(error) => {
-                let is_refused =
-                    self.record.position.is_none() && error.kind() != ErrorKind::Unavailable;
+                let is_refused = self.record.changed_at == self.record.since
+                    && error.kind() != ErrorKind::Unavailable;
                 (error.to_string(), error.is_of_table() || is_refused)
             }
             Failure::Node(error) => {

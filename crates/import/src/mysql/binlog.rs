@@ -1,5 +1,6 @@
 //! The binlog as a change stream. A position is reported only between transactions.
 
+use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use futures::StreamExt as _;
@@ -22,6 +23,11 @@ const CANNOT_READ_LOG: u16 = 1236;
 const MARIADB_GTID: (u8, u8) = (162, 1);
 /// MariaDB's compressed statements and rows.
 const MARIADB_COMPRESSED: std::ops::RangeInclusive<u8> = 165..=171;
+/// A server sends no heartbeat within a long transaction, so one is made after so many events.
+const EVENTS_PER_HEARTBEAT: u64 = 1_024;
+/// The most XA transactions that are remembered.
+const UNRELATED_MAX: usize = 10_000;
+const XA_CHANGE: &str = "an XA transaction may have changed the table";
 const UNREADABLE: &str = "a change cannot be read";
 
 /// The error is the reason for a reload.
@@ -40,6 +46,9 @@ pub(super) struct Binlog {
     is_in_transaction: bool,
     /// Whether the format of the events is known, without which a checksum is read as data.
     has_format: bool,
+    /// The undecided XA transactions that are known to have no row of the table.
+    unrelated: BTreeSet<String>,
+    events: u64,
 }
 
 impl Binlog {
@@ -65,6 +74,8 @@ impl Binlog {
             has_rows: false,
             is_in_transaction: false,
             has_format: false,
+            unrelated: BTreeSet::new(),
+            events: 0,
         })
     }
 
@@ -93,15 +104,13 @@ impl Binlog {
                     (next.name().into_owned(), next.position().max(4));
                 self.position.offset = self.offset;
             }
-            EventData::HeartbeatEvent => {
-                return Ok(Some(Commit::default().end(self.position.to_string(), None)));
-            }
+            EventData::HeartbeatEvent => return Ok(Some(self.heartbeat())),
             EventData::XidEvent(_) => return Ok(Some(self.commit(at_ms))),
             EventData::XaPrepareLogEvent(_) if !self.has_rows => {
                 return Ok(Some(self.commit(at_ms)));
             }
             EventData::XaPrepareLogEvent(_) => {
-                return Err("an XA transaction has changed the table");
+                return Err(XA_CHANGE);
             }
             EventData::RowsEvent(rows) => self.change(&rows)?,
             EventData::QueryEvent(query) => {
@@ -117,6 +126,7 @@ impl Binlog {
     }
 
     fn statement(&mut self, text: &str, database: &str, at_ms: u64) -> Step<Option<Event>> {
+        self.follow_xa(text)?;
         match meaning(text, database, (&self.table.database, &self.table.name)) {
             Meaning::Begin => self.is_in_transaction = true,
             Meaning::Commit => self.is_in_transaction = false,
@@ -131,6 +141,32 @@ impl Binlog {
             Meaning::Unclear | Meaning::Nothing => {}
         }
         Ok((!self.is_in_transaction).then(|| self.commit(at_ms)))
+    }
+
+    /// The rows of an XA transaction are logged when it is prepared, which may be before a snapshot
+    /// that lacks them.
+    fn follow_xa(&mut self, statement: &str) -> Step<()> {
+        let Some((verb, id)) = statement.strip_prefix("XA ").and_then(|it| it.split_once(' '))
+        else {
+            return Ok(());
+        };
+        match verb {
+            "END" if !self.has_rows => {
+                // One that commits in a single phase is never removed.
+                if UNRELATED_MAX <= self.unrelated.len() {
+                    self.unrelated.clear();
+                }
+                self.unrelated.insert(id.to_owned());
+            }
+            "COMMIT" if !self.unrelated.remove(id) => return Err(XA_CHANGE),
+            "ROLLBACK" => _ = self.unrelated.remove(id),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn heartbeat(&self) -> Event {
+        Commit::default().end(self.position.to_string(), None)
     }
 
     fn commit(&mut self, at_ms: u64) -> Event {
@@ -188,6 +224,10 @@ impl ChangeStream for Binlog {
                 if let Some(event) = self.take(&event).unwrap_or_else(|it| Some(Event::Reload(it)))
                 {
                     return Ok(event);
+                }
+                self.events += 1;
+                if self.events.is_multiple_of(EVENTS_PER_HEARTBEAT) {
+                    return Ok(self.heartbeat());
                 }
             }
         })

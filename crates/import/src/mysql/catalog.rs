@@ -5,8 +5,8 @@ use mysql_async::consts::{ColumnFlags, ColumnType};
 use mysql_async::prelude::Queryable as _;
 use mysql_async::{Conn, Statement};
 
-use super::texts;
 use super::values::{Kind, Logged};
+use super::{log_status, texts};
 use crate::description::decimal;
 use crate::{Column, Description, Error};
 
@@ -96,6 +96,7 @@ impl Table {
                 "the server has {name} = {value}, but needs an uncompressed binlog with binlog_format = ROW and binlog_row_image = FULL"
             )));
         }
+        self.check_logged(connection).await?;
         let (own, keys) = (
             condition("table_schema", &self.database, &self.name),
             condition("constraint_schema", &self.database, &self.name),
@@ -109,6 +110,37 @@ impl Table {
         );
         let obstacle = texts(connection, &obstacles).await?.pop();
         obstacle.map_or(Ok(()), |[reason]| Err(Error::cannot_follow(reason)))
+    }
+
+    /// Refuses a server whose binlog omits changes of the table, as far as the user may see that.
+    async fn check_logged(&self, connection: &mut Conn) -> Result<(), Error> {
+        for [_, _, only, ignored] in permitted(log_status(connection).await)? {
+            let lists = |databases: &str| databases.split(',').any(|it| it == self.database);
+            let is_logged = if only.is_empty() { !lists(&ignored) } else { lists(&only) };
+            if !is_logged {
+                return Err(Error::cannot_follow("binlog_do_db or binlog_ignore_db excludes it"));
+            }
+        }
+        let unlogged = "SHOW GLOBAL VARIABLES WHERE Value = 'OFF' \
+            AND Variable_name IN ('log_slave_updates', 'log_replica_updates')";
+        let Some([setting]) = texts(connection, unlogged).await?.pop() else { return Ok(()) };
+        let running = "SHOW GLOBAL STATUS WHERE Variable_name = 'Slave_running' AND Value = 'ON'";
+        let mut sources = permitted(texts::<1>(connection, "SHOW REPLICA STATUS").await)?;
+        sources.extend(texts(connection, running).await?);
+        match sources.is_empty() {
+            true => Ok(()),
+            false => {
+                Err(Error::cannot_follow(format!("the server is a replica with {setting} = OFF")))
+            }
+        }
+    }
+}
+
+/// Returns no rows for a statement that the server has refused.
+fn permitted<T>(rows: Result<Vec<T>, Error>) -> Result<Vec<T>, Error> {
+    match rows {
+        Err(Error::Server { .. }) => Ok(Vec::new()),
+        rows => rows,
     }
 }
 

@@ -54,14 +54,18 @@ impl Relation {
 
     pub(super) async fn followed(&self, connection: &mut Connection) -> Result<Followed, Error> {
         self.check_replicable(connection).await?;
+        // `ALTER COLUMN .. USING` and renaming an enum's label change values, and replicate no row.
         let attributes = format!(
-            "SELECT attname, attnum, atttypid, atttypmod, attgenerated FROM pg_attribute \
+            "SELECT attname, attnum, atttypid, atttypmod, attgenerated, concat(a.xmin, ' ', \
+               (SELECT sum(hashtext(concat(e.oid, enumlabel))) FROM pg_enum e, pg_type t \
+                WHERE t.oid = atttypid AND enumtypid IN (t.oid, typelem, typbasetype))) \
+             FROM pg_attribute a \
              WHERE attrelid = {} AND 0 < attnum AND NOT attisdropped ORDER BY attnum",
             self.oid
         );
         let (mut names, mut numbers, mut types, mut losses) = (vec![], vec![], vec![], vec![]);
         for row in connection.query(&attributes).await?.rows {
-            let [name, number, oid, modifier, generated] = fields(row);
+            let [name, number, oid, modifier, generated, revision] = fields(row);
             if !generated.is_empty() {
                 losses.push(format!(
                     "column {name:?} is left out: it is generated, and so not replicated"
@@ -69,13 +73,13 @@ impl Relation {
                 continue;
             }
             names.push(identifier(&name));
-            numbers.push(number);
+            numbers.push((number, revision));
             types.push((oid.parse().unwrap_or(0), modifier.parse().unwrap_or(-1)));
         }
         let query = format!("SELECT {} FROM {}", names.join(", "), self.name);
         let mut columns = describe(connection, &query).await?.columns;
-        for (column, number) in columns.iter_mut().zip(numbers) {
-            column.definition = format!("{number} {}", column.source_type);
+        for (column, (number, revision)) in columns.iter_mut().zip(numbers) {
+            column.definition = format!("{number} {}\n{revision}", column.source_type);
         }
         let description = Description { columns, key: self.key(connection).await?, losses };
         description.check_keyed()?;

@@ -5,7 +5,7 @@
 use std::time::Duration;
 
 use alluvium_import::{ChangeStream, Changes, Event, Layout, Source};
-use alluvium_types::{Append, Progress, Step, Tombstone};
+use alluvium_types::{Append, DataType, Progress, Step, Tombstone};
 use arrow::record_batch::RecordBatch;
 
 use super::{BACKOFF, Failure, Follower, Status};
@@ -173,12 +173,15 @@ impl Follower {
         let quoted = |text: &str, quote: &str| {
             format!("{quote}{}{quote}", text.replace(quote, &quote.repeat(2)))
         };
-        let names: Vec<String> =
-            layout.key_names().into_iter().map(|name| quoted(name, "\"")).collect();
+        let equal = |(name, value): (&str, &String)| {
+            // Text compares with every other type of key.
+            let is_boolean =
+                table.schema.field(name).is_some_and(|it| it.data_type == DataType::Boolean);
+            let cast = if is_boolean { "::boolean" } else { "" };
+            format!("{} = {}{cast}", quoted(name, "\""), quoted(value, "'"))
+        };
         let condition = |key: &&Vec<String>| {
-            let equal =
-                |(name, value): (&String, &String)| format!("{name} = {}", quoted(value, "'"));
-            names.iter().zip(*key).map(equal).collect::<Vec<_>>().join(" AND ")
+            layout.key_names().into_iter().zip(*key).map(equal).collect::<Vec<_>>().join(" AND ")
         };
         let (name, mut found) = (quoted(table.record.name.as_str(), "\""), Vec::new());
         for keys in keys.chunks(KEYS_PER_QUERY) {
