@@ -175,6 +175,34 @@ async fn text_keys_are_grouped_as_views_over_files_of_two_schemas_and_the_log() 
 }
 
 #[tokio::test]
+async fn text_is_filtered_as_views_over_files_of_two_schemas_and_the_log() {
+    let (mut lake, t) = small().await;
+    let check = async |lake: &Lake| {
+        for (condition, expected) in [
+            ("v = 'a'", &["a|Utf8"][..]),
+            ("'a' <> v", &["d|Utf8"]),
+            ("v IN ('a', 'b', 'd', 'x', 'y')", &["a|Utf8", "d|Utf8"]),
+            ("v NOT IN ('a', 'b', 'x', 'y')", &["d|Utf8"]),
+            ("v = 'd' OR upper(v) = 'A'", &["a|Utf8", "d|Utf8"]),
+            ("v = 'd' OR v IS NULL", &["d|Utf8", "|Utf8"]),
+            ("v = 'longer than an inline view'", &[]),
+        ] {
+            let sql = format!("SELECT v, arrow_typeof(v) FROM t WHERE {condition}");
+            let mut found = lake.sql(&sql).await;
+            found.sort();
+            assert_eq!(found, expected, "{sql}");
+        }
+    };
+    check(&lake).await;
+    let plan = lake.sql("EXPLAIN ANALYZE SELECT v FROM t WHERE v = 'a'").await.join("\n");
+    assert!(plan.contains("CAST(v@0 AS Utf8)"), "{plan}");
+    assert!(plan.contains("pruning_predicate=v_null_count"), "{plan}");
+    lake.evolve(t, SchemaChange::Add(field("w", alluvium_types::DataType::Utf8, true)));
+    lake.make_planned().await;
+    check(&lake).await;
+}
+
+#[tokio::test]
 async fn explain_analyze_shows_files_and_hidden_rows() {
     let (mut lake, t) = small().await;
     lake.seal(t).await.expect("a file");

@@ -117,6 +117,7 @@ pub(crate) fn parse_change(sql: &str) -> Result<SqlStatement, Error> {
 
 /// Makes a token one that is the same when the parsed statement is printed and parsed again: the printer takes two quotes in
 /// a text for one that is escaped.
+#[expect(clippy::wildcard_enum_match_arm, reason = "any other token is printed")]
 pub(crate) fn keep_printable(token: &mut TokenWithSpan) -> Result<(), Error> {
     let refused = |what: &str| Err(Error::NotSupported { what: what.to_owned() });
     if let Token::Word(word) = &token.token {
@@ -125,10 +126,18 @@ pub(crate) fn keep_printable(token: &mut TokenWithSpan) -> Result<(), Error> {
             false => Ok(()),
         };
     }
-    if token.token.to_string().contains(as_of::MARKER) {
+    // Most tokens of a long INSERT are of these kinds, and printing them would double its cost.
+    let has_marker = match &token.token {
+        Token::Number(..) | Token::Comma | Token::LParen | Token::RParen => false,
+        Token::SingleQuotedString(text) => text.contains(as_of::MARKER),
+        other => other.to_string().contains(as_of::MARKER),
+    };
+    if has_marker {
         return refused("the character U+0001 in DML or DDL");
     }
-    if let Token::SingleQuotedString(text) | Token::NationalStringLiteral(text) = &mut token.token {
+    if let Token::SingleQuotedString(text) | Token::NationalStringLiteral(text) = &mut token.token
+        && text.contains('\'')
+    {
         *text = text.replace('\'', "''");
     }
     Ok(())

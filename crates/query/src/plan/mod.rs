@@ -32,6 +32,7 @@ use session::SharedSession;
 mod cacheability;
 mod point_lookup;
 pub(crate) mod session;
+pub(crate) mod text_filters;
 mod text_keys;
 
 /// Plans the statements of an engine.
@@ -101,6 +102,7 @@ impl Planner {
             state.config_mut().options_mut().optimizer.enable_round_robin_repartition = false;
         }
         let plan = text_keys::read_as_views(plan.data).map_err(recovered)?;
+        let plan = text_filters::read_as_views(plan).map_err(recovered)?;
         let attempts = Execution { state, plan, memory_bytes, stop: stop.clone() };
         let batches = attempts.start().await.map(restore_column_names).map_err(recovered)?;
         Ok(match lookup {

@@ -1,7 +1,7 @@
 //! Reads the text keys of a `GROUP BY` as string views.
 //!
 //! A view of a dictionary page copies no text, and short ones are hashed and compared inline. The
-//! rule runs last and changes only columns that nothing else reads, so no function or operator sees
+//! rule runs after the optimizer and changes only columns that nothing else reads, so no function or operator sees
 //! the type. The aggregate's result has the table's types again.
 
 use std::sync::Arc;
@@ -50,7 +50,10 @@ fn with_views(aggregate: &Aggregate) -> PlanResult<Option<LogicalPlan>> {
 #[expect(clippy::wildcard_enum_match_arm, reason = "other nodes may read any column")]
 fn reading_views(plan: &LogicalPlan, mut names: Vec<&str>) -> PlanResult<Option<LogicalPlan>> {
     let input = match plan {
-        LogicalPlan::TableScan(scan) => return scan_with_views(scan, names),
+        LogicalPlan::TableScan(scan) => {
+            remove_used(&mut names, &scan.filters);
+            return scan_with_views(scan, &names);
+        }
         LogicalPlan::SubqueryAlias(alias) => &alias.input,
         LogicalPlan::Filter(filter) => {
             remove_used(&mut names, [&filter.predicate]);
@@ -70,10 +73,9 @@ fn reading_views(plan: &LogicalPlan, mut names: Vec<&str>) -> PlanResult<Option<
     input.map(|input| plan.with_new_exprs(plan.expressions(), vec![input])).transpose()
 }
 
-fn scan_with_views(scan: &TableScan, mut names: Vec<&str>) -> PlanResult<Option<LogicalPlan>> {
-    remove_used(&mut names, &scan.filters);
+pub(super) fn scan_with_views(scan: &TableScan, names: &[&str]) -> PlanResult<Option<LogicalPlan>> {
     let Ok(table) = source_as_provider(&scan.source) else { return Ok(None) };
-    let table = table.downcast_ref::<DatasetTable>().and_then(|table| table.with_views(&names));
+    let table = table.downcast_ref::<DatasetTable>().and_then(|table| table.with_views(names));
     let Some(source) = table.map(|table| provider_as_source(Arc::new(table))) else {
         return Ok(None);
     };
@@ -87,7 +89,7 @@ fn name_of(expr: &Expr) -> Option<&str> {
     expr.try_as_col().map(Column::name)
 }
 
-fn remove_used<'a>(names: &mut Vec<&str>, exprs: impl IntoIterator<Item = &'a Expr>) {
+pub(super) fn remove_used<'a>(names: &mut Vec<&str>, exprs: impl IntoIterator<Item = &'a Expr>) {
     for column in exprs.into_iter().flat_map(Expr::column_refs) {
         names.retain(|name| *name != column.name);
     }

@@ -29,6 +29,7 @@ use alluvium_state_machine::record::IndexRecord;
 use alluvium_types::Incarnation;
 
 use crate::error::Error;
+use crate::plan::text_filters::comparing_views;
 use crate::scope::QueryScope;
 use crate::snapshot::uncommitted::{ChangedRows, NotHidden};
 use crate::snapshot::{Contents, DatasetAt, with_schema};
@@ -57,6 +58,8 @@ pub(crate) struct DatasetTable {
     schema: SchemaRef,
     /// Its number in the query's statistics.
     reference: usize,
+    /// The predicate of a scan, for the files that it reads with string views.
+    view_predicate: Option<Arc<dyn PhysicalExpr>>,
 }
 
 impl DatasetTable {
@@ -64,7 +67,15 @@ impl DatasetTable {
         let reference = scope.stats.note_dataset(dataset.key(), dataset.name());
         scope.stats.note_name(dataset.name(), dataset.at, scope.at);
         let (schema, dataset) = (Arc::clone(&dataset.arrow), Arc::new(dataset));
-        Self { dataset, scope, search: None, key_rows: None, schema, reference }
+        Self {
+            dataset,
+            scope,
+            search: None,
+            key_rows: None,
+            schema,
+            reference,
+            view_predicate: None,
+        }
     }
 
     pub(crate) fn dataset(&self) -> &DatasetAt {
@@ -85,8 +96,8 @@ impl DatasetTable {
         self.scope.allows_indexes().then(|| Self { search: Some(Arc::new(search)), ..self.clone() })
     }
 
-    /// Returns the table with the text columns among `names` as string views, if there is one. No
-    /// filter of its scan may read them.
+    /// Returns the table with the text columns among `names` as string views, if there is one. The
+    /// filters of its scan may read them only in ways that [`comparing_views`] rewrites.
     pub(crate) fn with_views(&self, names: &[&str]) -> Option<Self> {
         let as_view = |field: &FieldRef| match *field.data_type() == DataType::Utf8
             && names.contains(&field.name().as_str())
@@ -97,6 +108,22 @@ impl DatasetTable {
         let fields: Fields = self.schema.fields().iter().map(as_view).collect();
         let schema = Arc::new(Schema::new_with_metadata(fields, self.schema.metadata().clone()));
         (schema != self.schema).then(|| Self { schema, ..self.clone() })
+    }
+
+    fn view_predicate(
+        &self,
+        state: &dyn Session,
+        filters: &[Expr],
+    ) -> PlanResult<Option<Arc<dyn PhysicalExpr>>> {
+        let filter = conjunction(filters.iter().cloned());
+        let Some(filter) = filter.filter(|_| self.schema != self.dataset.arrow) else {
+            return Ok(None);
+        };
+        let is_view = |name: &str| {
+            self.schema.field_with_name(name).is_ok_and(|it| *it.data_type() == DataType::Utf8View)
+        };
+        let schema = DFSchema::try_from(alluvium_rows::with_index(&self.schema))?;
+        state.create_physical_expr(comparing_views(filter, is_view)?, &schema).map(Some)
     }
 
     /// Casts the columns of one part of a scan that it has not read as views itself.
@@ -147,7 +174,7 @@ impl DatasetTable {
             predicate,
             partitions,
             is_pinned,
-            views,
+            views: views.map(|schema| (schema, self.view_predicate.as_ref())),
         };
         let total = files.len();
         let mut parts = match &self.search {
@@ -269,8 +296,9 @@ impl TableProvider for DatasetTable {
             }
             (by_key, _) => by_key,
         };
-        let parts =
-            by_lookup.as_ref().unwrap_or(self).parts(state, &projection, predicate.as_ref())?;
+        let view_predicate = self.view_predicate(state, filters)?;
+        let table = Self { view_predicate, ..by_lookup.unwrap_or_else(|| self.clone()) };
+        let parts = table.parts(state, &projection, predicate.as_ref())?;
         let parts = parts.into_iter().map(|part| self.as_views(part, &projection));
         let mut parts = parts.collect::<PlanResult<Vec<_>>>()?;
         match (parts.pop(), parts.is_empty()) {

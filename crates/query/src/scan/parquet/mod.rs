@@ -42,8 +42,9 @@ pub(crate) struct FileScan<'a> {
     pub(crate) partitions: usize,
     /// Whether the files are to be read from memory.
     pub(crate) is_pinned: bool,
-    /// The table's schema with string views. Files of older schema versions are read without.
-    pub(crate) views: Option<&'a SchemaRef>,
+    /// The table's schema and the predicate with string views. Files of older schema versions are
+    /// read without.
+    pub(crate) views: Option<(&'a SchemaRef, Option<&'a Arc<dyn PhysicalExpr>>)>,
 }
 
 /// The files of one schema version.
@@ -167,8 +168,10 @@ impl FileScan<'_> {
         let store = store.expect("a version is here because it has a file");
         let (dataset, scope) = (self.dataset, self.scope);
         let views = self.views.filter(|_| number == dataset.record.schema_version);
-        let schema =
-            views.map_or_else(|| Arc::clone(&dataset.arrow_with_index), alluvium_rows::with_index);
+        let (schema, predicate) = match views {
+            Some((schema, predicate)) => (alluvium_rows::with_index(schema), predicate),
+            None => (Arc::clone(&dataset.arrow_with_index), self.predicate),
+        };
         let schema = TableSchema::from_file_schema(schema);
         let footers =
             footers::FooterReaders::new(Arc::clone(&store.store), Arc::clone(&scope.footers));
@@ -178,7 +181,7 @@ impl FileScan<'_> {
             // Our files have none, and looking for them costs a question for a key another reader.
             .with_bloom_filter_on_read(false)
             .with_metadata_size_hint(footers::FOOTER_HINT_BYTES);
-        if let Some(predicate) = self.predicate {
+        if let Some(predicate) = predicate {
             parquet = parquet.with_predicate(Arc::clone(predicate));
         }
         let source = source::LakeSource::new(Arc::new(parquet), scope, (dataset.at, hides));
