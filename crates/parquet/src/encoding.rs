@@ -16,7 +16,7 @@ use parquet::schema::types::ColumnPath;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::error::{Error, Result};
-use crate::limits::DICTIONARY_SHARE;
+use crate::limits::{DICTIONARY_SHARE, TRIAL_BYTES};
 use crate::recipe::Recipe;
 use crate::vector;
 
@@ -48,10 +48,13 @@ pub(crate) fn choose(
         if candidates.is_empty() || has_few_values(&columns) {
             continue;
         }
-        let narrow = first_rows
+        let mut narrow = first_rows
             .iter()
             .map(|batch| batch.project(&[at]).map_err(Error::Join))
             .collect::<Result<Vec<_>>>()?;
+        if 4 <= recipe.writer_version {
+            narrow = leading(&narrow, TRIAL_BYTES);
+        }
         let path = ColumnPath::new(vec![field.name().clone()]);
         let best = smallest(recipe, &path, &narrow, candidates)?;
         choices.push((path, best));
@@ -92,6 +95,34 @@ fn candidates(data_type: &DataType, writer_version: u16) -> &'static [Choice] {
         | DataType::FixedSizeBinary(_)
         | DataType::Decimal128(_, _) => &[PLAIN, Choice::Dictionary],
         _ => &[],
+    }
+}
+
+/// Returns the first rows of a single column, up to the value with which they reach `bytes`.
+fn leading(rows: &[RecordBatch], bytes: usize) -> Vec<RecordBatch> {
+    let mut taken = 0;
+    let start = |batch: &RecordBatch| {
+        let column = batch.column(0);
+        let is_wanted = |row: &usize| {
+            let before = taken;
+            taken += if column.is_null(*row) { 0 } else { value_bytes(column, *row) };
+            before < bytes
+        };
+        let count = (0..batch.num_rows()).take_while(is_wanted).count();
+        (0 < count).then(|| batch.slice(0, count))
+    };
+    rows.iter().filter_map(start).collect()
+}
+
+#[expect(clippy::wildcard_enum_match_arm, reason = "fixed-width values share one layout")]
+fn value_bytes(column: &ArrayRef, row: usize) -> usize {
+    match column.data_type() {
+        DataType::Utf8 => column.as_string::<i32>().value(row).len(),
+        DataType::LargeUtf8 => column.as_string::<i64>().value(row).len(),
+        DataType::Binary => column.as_binary::<i32>().value(row).len(),
+        DataType::LargeBinary => column.as_binary::<i64>().value(row).len(),
+        DataType::FixedSizeBinary(_) => column.as_fixed_size_binary().value(row).len(),
+        other => other.primitive_width().expect("candidates are binary or primitive"),
     }
 }
 
@@ -161,6 +192,29 @@ fn add_values(column: &ArrayRef, few: usize, seen: &mut HashSet<u64>) -> bool {
             let values = &data.buffers()[0].as_slice()[data.offset() * width..];
             let mut rows = values.chunks_exact(width).take(column.len()).enumerate();
             rows.all(|(row, value)| column.is_null(row) || add(value))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use arrow::array::StringArray;
+    use arrow::buffer::NullBuffer;
+
+    use super::*;
+
+    #[test]
+    fn a_trial_depends_neither_on_batches_nor_on_the_bytes_under_a_null() {
+        let (offsets, bytes, _) =
+            StringArray::from(vec!["ab", "hidden", "cd", "ef", "g"]).into_parts();
+        let nulls = NullBuffer::from(vec![true, false, true, true, true]);
+        let column: ArrayRef = Arc::new(StringArray::new(offsets, bytes, Some(nulls)));
+        let all = RecordBatch::try_from_iter([("text", column)]).expect("a batch");
+        for cut in 0..=5 {
+            let batches = [all.slice(0, cut), all.slice(cut, 5 - cut)];
+            let rows =
+                |bytes| leading(&batches, bytes).iter().map(RecordBatch::num_rows).sum::<usize>();
+            assert_eq!([1, 4, 5, 99].map(rows), [1, 3, 4, 5], "cut at {cut}");
         }
     }
 }

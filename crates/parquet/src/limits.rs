@@ -19,6 +19,8 @@ pub const VECTOR_GROUP_BYTES: usize = 64 * 1024 * 1024;
 pub const DICTIONARY_BYTES: usize = 1024 * 1024;
 /// A column with more than one new value in so many rows is tried without a dictionary.
 pub const DICTIONARY_SHARE: usize = 10;
+/// Bytes of a column's first values on which encodings are tried, from writer version 4 on.
+pub(crate) const TRIAL_BYTES: usize = 2 * 1024 * 1024;
 /// Fewest rows of a row group.
 pub const ROW_GROUP_ROWS_MIN: u32 = 1024;
 /// Most rows of a row group.

@@ -44,8 +44,8 @@ pub enum Codec {
 /// The first writer version, which every build supports.
 pub const WRITER_VERSION: u16 = 1;
 /// The latest writer version. Version 2 does not use `BYTE_STREAM_SPLIT`, which Spark 4.0 rejects.
-/// Version 3 also copies row groups in a compaction.
-pub const WRITER_VERSION_MAX: u16 = 3;
+/// Version 3 also copies row groups in a compaction. Version 4 tries encodings on a sample.
+pub const WRITER_VERSION_MAX: u16 = 4;
 
 impl Recipe {
     /// The default codec and row group size, with the first writer version.

@@ -365,6 +365,7 @@ fn version_of_recipe(recipe: &Recipe) -> u16 {
     match recipe.writer_version {
         2 => 8,
         3 => 10,
+        4 => 11,
         _ => 1,
     }
 }

@@ -33,8 +33,8 @@ pub enum Codec {
 const ROW_GROUP_ROWS_MIN: u32 = 1_024;
 /// The most rows that a row group may be given.
 const ROW_GROUP_ROWS_MAX: u32 = 16 * 1024 * 1024;
-/// The newest version of the writer's choices. It needs entry format 8.
-const WRITER_VERSION_MAX: u16 = 3;
+/// The newest version of the writer's choices.
+const WRITER_VERSION_MAX: u16 = 4;
 
 impl Recipe {
     /// As a writer version in the options of a new dataset: the newest that every member has. The
@@ -47,6 +47,7 @@ impl Recipe {
         match format {
             ..8 => 1,
             8 | 9 => 2,
+            10 => 3,
             _ => WRITER_VERSION_MAX,
         }
     }
@@ -100,8 +101,8 @@ mod tests {
         assert_eq!(fault(|recipe| recipe.codec = Codec::Zstd { level: 0 }), level);
         assert_eq!(fault(|recipe| recipe.codec = Codec::Zstd { level: 23 }), level);
         let version = Some("the writer has no such version");
-        assert_eq!(fault(|recipe| recipe.writer_version = 3), None);
-        assert_eq!(fault(|recipe| recipe.writer_version = 4), version);
+        assert_eq!(fault(|recipe| recipe.writer_version = 4), None);
+        assert_eq!(fault(|recipe| recipe.writer_version = 5), version);
         assert_eq!(fault(|recipe| recipe.writer_version = Recipe::NEWEST_WRITER), version);
     }
 }

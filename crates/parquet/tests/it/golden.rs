@@ -47,6 +47,14 @@ const HASHES: [[&str; 6]; WRITER_VERSION_MAX as usize] = [
         "2dc31b968a797e36d8e9e412c7122938",
         "b5adbe66f3f7e0b80d713ada29f887df",
     ],
+    [
+        "14c346b139eb38102f6b0f7da09245bc",
+        "63e4b5bd98ddca5f563b8ca871239361",
+        "e3ffd0f2a6f4554d57daeb2ddf3320d7",
+        "ff9d8501f8be35bbed3492a903cbbd2d",
+        "e5dfac2e8e760dc6631562926c3016cd",
+        "18fb7f8d580c6e7742c38cd8f8e381e0",
+    ],
 ];
 /// A file of writer version 3 with copied row groups.
 const COPIED_HASH: &str = "a5543336ea3e18dd1b08dada00271946";
@@ -129,6 +137,27 @@ fn golden_hashes_cover_every_encoding_of_writer_version_2() {
 #[test]
 fn golden_hashes_cover_every_encoding_of_writer_version_3() {
     check(3, &[]);
+}
+
+#[test]
+fn golden_hashes_cover_every_encoding_of_writer_version_4() {
+    check(4, &[]);
+}
+
+#[test]
+fn writer_version_4_chooses_an_encoding_by_the_first_2_mib() {
+    // Random numbers favor the plain encoding, and the ascending ones after them the delta encoding.
+    let random = |row: i64| xxhash_rust::xxh3::xxh3_64(&row.to_le_bytes()).cast_signed();
+    let values = (0..600_000).map(|row| if row < 262_144 { random(row) } else { row });
+    let rows = batch(vec![(
+        "number".to_owned(),
+        Arc::new(Int64Array::from_iter_values(values)) as ArrayRef,
+    )]);
+    let chosen = |writer_version| {
+        let recipe = Recipe { writer_version, codec: Codec::Uncompressed, row_group_rows: 600_000 };
+        encodings(&write(&rows, &recipe))
+    };
+    assert_eq!([3, 4].map(chosen), [["INT64 DELTA_BINARY_PACKED"], ["INT64 PLAIN"]]);
 }
 
 #[test]

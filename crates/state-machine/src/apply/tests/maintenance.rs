@@ -27,6 +27,7 @@ fn the_first_entry_of_a_newer_format_raises_the_cluster_format_and_snapshots_car
         (with_writer("b", 2), 8, 2),
         (raise(9), 9, 3),
         (with_writer("b", 3), 10, 4),
+        (with_writer("b", 4), 11, 5),
     ] {
         let mut machine = Machine::new();
         machine.register("a");
