@@ -32,7 +32,7 @@ use session::SharedSession;
 mod cacheability;
 mod point_lookup;
 pub(crate) mod session;
-pub(crate) mod text_filters;
+mod text_filters;
 mod text_keys;
 
 /// Plans the statements of an engine.

@@ -29,7 +29,6 @@ use alluvium_state_machine::record::IndexRecord;
 use alluvium_types::Incarnation;
 
 use crate::error::Error;
-use crate::plan::text_filters::comparing_views;
 use crate::scope::QueryScope;
 use crate::snapshot::uncommitted::{ChangedRows, NotHidden};
 use crate::snapshot::{Contents, DatasetAt, with_schema};
@@ -37,6 +36,7 @@ use by_key::KeyRows;
 use index::IndexSearch;
 use log_rows::{DeltaScan, empty_scan};
 use parquet::FileScan;
+use views::comparing_views;
 
 mod by_key;
 pub(crate) mod index;
@@ -44,6 +44,7 @@ mod log_rows;
 mod lookup;
 mod parquet;
 pub(crate) mod search_exec;
+pub(crate) mod views;
 
 /// A dataset at an index.
 #[derive(Debug, Clone)]
