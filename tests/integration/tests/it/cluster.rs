@@ -204,7 +204,12 @@ pub(crate) fn data_files(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
                 dirs.push(path);
             } else if path.extension().is_some_and(|extension| extension == "parquet") {
                 let name = path.strip_prefix(dir).expect("below it").to_path_buf();
-                found.insert(name, std::fs::read(&path).expect("reads"));
+                match std::fs::read(&path) {
+                    Ok(bytes) => drop(found.insert(name, bytes)),
+                    // Garbage collection deleted it after the listing.
+                    Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
+                    Err(error) => panic!("cannot read {}: {error}", path.display()),
+                }
             }
         }
     }

@@ -8,9 +8,7 @@ use alluvium_proto::v1::data_type::Kind;
 use alluvium_server::failures::kind_of;
 use alluvium_types::ErrorKind;
 use arrow::array::{ArrayRef, RecordBatch, StringArray, new_null_array};
-use arrow::datatypes::{
-    DataType, Field, Fields, IntervalUnit, Schema, TimeUnit, UnionFields, UnionMode,
-};
+use arrow::datatypes::{DataType, Field, Fields, IntervalUnit, Schema, UnionFields, UnionMode};
 use tonic::Code;
 
 use crate::server::{arrow_stream, messages, with_server};
@@ -42,7 +40,6 @@ fn dictionary(value: DataType) -> DataType {
 /// Each type that is refused, the path of what is wrong within column `bad`, and the type there.
 fn table() -> Vec<(DataType, &'static str, DataType)> {
     use DataType as T;
-    let duration = || T::Duration(TimeUnit::Second);
     let interval = || T::Interval(IntervalUnit::MonthDayNano);
     let plain = [
         T::Null,
@@ -51,7 +48,6 @@ fn table() -> Vec<(DataType, &'static str, DataType)> {
         T::Decimal128(10, -2),
         T::FixedSizeBinary(0),
         T::FixedSizeBinary(70_000),
-        duration(),
         interval(),
         T::Interval(IntervalUnit::YearMonth),
         T::Interval(IntervalUnit::DayTime),
@@ -71,11 +67,11 @@ fn table() -> Vec<(DataType, &'static str, DataType)> {
     let structure = |data_type: DataType| T::Struct(vec![field("x", data_type)].into());
     table.extend([
         (dictionary(T::Decimal256(40, 0)), "bad", T::Decimal256(40, 0)),
-        (dictionary(list(duration())), "bad.item", duration()),
+        (dictionary(list(interval())), "bad.item", interval()),
         (list(interval()), "bad.item", interval()),
         (T::LargeList(shared("element", map())), "bad.item", map()),
         (structure(union()), "bad.x", union()),
-        (list(structure(duration())), "bad.item.x", duration()),
+        (list(structure(interval())), "bad.item.x", interval()),
         (structure(list(dictionary(T::Null))), "bad.x.item", T::Null),
     ]);
     table
