@@ -26,8 +26,7 @@ const READS_AT_ONCE: usize = 3;
 #[derive(Debug, Default)]
 pub(crate) struct Shared {
     rotation: Rotation,
-    /// Sessions with the last number that was used.
-    sessions: RefCell<BTreeMap<u64, u64>>,
+    sessions: IdleSessions,
     /// How many misuses of a number were refused, and which were not.
     pub(crate) refused: Cell<u64>,
     pub(crate) accepted: RefCell<Vec<Misuse>>,
@@ -59,9 +58,12 @@ pub(crate) async fn step(client: &mut Client<'_>, shared: &Shared) {
     shared.rotation.count(part, ending);
 }
 
+/// Sessions that are not in use, each with its last sequence number.
+pub(super) type IdleSessions = RefCell<BTreeMap<u64, u64>>;
+
 /// Takes a session out of those that are idle, or opens one.
-async fn session(client: &mut Client<'_>, shared: &Shared) -> Option<(u64, u64)> {
-    let idle = shared.sessions.borrow_mut().pop_first();
+pub(super) async fn session(client: &mut Client<'_>, idle: &IdleSessions) -> Option<(u64, u64)> {
+    let idle = idle.borrow_mut().pop_first();
     if idle.is_some() && !client.prng.one_in(20) {
         return idle;
     }
@@ -73,7 +75,9 @@ async fn session(client: &mut Client<'_>, shared: &Shared) -> Option<(u64, u64)>
 }
 
 async fn increment(client: &mut Client<'_>, shared: &Shared, name: &str) -> Ending {
-    let Some((session, last)) = session(client, shared).await else { return Ending::Fail };
+    let Some((session, last)) = session(client, &shared.sessions).await else {
+        return Ending::Fail;
+    };
     let sequence = last + 1;
     let tries = 1 + client.prng.below(3);
     let (mut best, mut is_acked) = (Ending::Info, false);

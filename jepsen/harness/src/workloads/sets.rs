@@ -8,8 +8,9 @@ use std::collections::BTreeMap;
 
 use alluvium_checker::{Call, Reply};
 
+use super::sessions::{IdleSessions, session};
 use super::{Rotation, book, ensure, number};
-use crate::client::Reading;
+use crate::client::{Reading, Write};
 use crate::limits::SET_ELEMENTS_MAX;
 use crate::outcome::Fault;
 use crate::recorder::Ending;
@@ -24,6 +25,7 @@ pub(crate) struct Shared {
     /// For each set, elements that may be there and that nobody deletes yet.
     candidates: RefCell<BTreeMap<u64, Vec<u64>>>,
     next: RefCell<u64>,
+    sessions: IdleSessions,
 }
 
 pub(crate) async fn step(client: &mut Client<'_>, shared: &Shared) {
@@ -63,14 +65,48 @@ async fn add(client: &mut Client<'_>, shared: &Shared, set: u64, name: &str) -> 
         client.call(name, call, Some(write.tag.clone()), work).await.0
     } else {
         // Only the writes of one actor are combined, so the log cannot name this operation.
-        let write = crate::client::Write { tag: "pipelined".to_owned(), ..write };
-        let work = async { done(lake.append_pipelined(&write, (&COLUMNS, &rows), upsert).await) };
-        client.call(name, call, None, work).await.0
+        let write = Write { tag: "pipelined".to_owned(), ..write };
+        add_pipelined(client, shared, call, (write, &rows, upsert)).await
     };
     if ending != Ending::Fail {
         shared.candidates.borrow_mut().entry(set).or_default().push(element);
     }
     ending
+}
+
+/// Half of these adds have a sequence number, and are sent twice.
+async fn add_pipelined(
+    client: &mut Client<'_>,
+    shared: &Shared,
+    call: Call,
+    (write, rows, upsert): (Write<'_>, &[Vec<i64>], bool),
+) -> Ending {
+    let idle = if client.prng.one_in(2) { session(client, &shared.sessions).await } else { None };
+    let write = Write { session: idle.map(|(id, last)| (id, last + 1)), ..write };
+    let other = client.lakes().len();
+    let other = pick(&mut client.prng, other);
+    let (lake, other) = (client.lake(), client.lakes()[other].clone());
+    let work = async {
+        let first = lake.append_pipelined(&write, (&COLUMNS, rows), upsert).await;
+        if write.session.is_none() {
+            return done(first);
+        }
+        done(one_outcome(first, other.append_pipelined(&write, (&COLUMNS, rows), upsert).await))
+    };
+    let ending = client.call(write.name, call, None, work).await.0;
+    shared.sessions.borrow_mut().extend(write.session.filter(|_| ending == Ending::Ok));
+    ending
+}
+
+/// Returns the outcome of a write that was sent twice with one sequence number.
+fn one_outcome(first: Result<u64, Fault>, retry: Result<u64, Fault>) -> Result<u64, Fault> {
+    match (first, retry) {
+        (Ok(first), Ok(retry)) if first != retry => {
+            Err(Fault::wrong(format!("a write at index {first} was repeated at index {retry}")))
+        }
+        (Ok(index), _) | (_, Ok(index)) => Ok(index),
+        (Err(first), Err(retry)) => Err(if first.is_ambiguous() { first } else { retry }),
+    }
 }
 
 async fn delete(client: &mut Client<'_>, shared: &Shared, set: u64, name: &str) -> Ending {
