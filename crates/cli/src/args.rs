@@ -15,6 +15,7 @@ macro_rules! examples {
     };
 }
 
+mod backup;
 mod bucket;
 mod cluster;
 mod dataset;
@@ -28,6 +29,7 @@ mod search;
 mod serve;
 mod user;
 
+pub(crate) use backup::{Backup, Location};
 pub(crate) use bucket::{Bucket, NewBucket};
 pub(crate) use cluster::{Certs, Cluster, Dev, Founded, Peer};
 pub(crate) use dataset::{AsOf, Condition, Dataset, DropDataset, Evolve, Lance, Register, Switch};
@@ -119,6 +121,9 @@ pub(crate) enum Command {
         "alluvium bucket add lake s3://my-bucket/lake --region eu-central-1",
     ))]
     Bucket(Bucket),
+    /// Create, list, verify and restore backups
+    #[command(subcommand, after_help = examples!("alluvium backup create /mnt/backups"))]
+    Backup(Backup),
     /// Create, list, alter and drop tables (datasets)
     #[command(subcommand, after_help = examples!(
         "alluvium dataset register flights --schema-from flights.csv --key id",
@@ -249,7 +254,7 @@ pub(crate) enum Command {
     Log(Log),
     /// Check the log, snapshots, metadata and data files for corruption
     ///
-    /// With --data-dir the check is offline and read-only, so it works on a backup or a read-only
+    /// With --data-dir the check is offline and read-only, so it works on a copy or a read-only
     /// mount; a directory that is in use is rejected. It rebuilds the metadata from the oldest
     /// intact snapshot and the whole log, including unapplied entries, and compares digests along
     /// the way. This needs space for a copy of the metadata in TMPDIR. If the log cannot be opened,
@@ -260,7 +265,7 @@ pub(crate) enum Command {
     /// Prints index, digest_kept, digest_recomputed, entries, files, rows, damage (each corrupt
     /// file or log record), notices (offline only: what the next start would fix, such as a torn
     /// tail) and lance_tables (the number checked). Exits with code 1 if it finds corruption.
-    #[command(verbatim_doc_comment, after_help = examples!("alluvium verify --data-dir backup"))]
+    #[command(verbatim_doc_comment, after_help = examples!("alluvium verify --data-dir lake"))]
     Verify,
     /// Show a node's health, Raft state and background jobs
     ///

@@ -35,6 +35,7 @@ fn default_level(command: &Command) -> &'static str {
         | Command::Dataset(_)
         | Command::Load(_)
         | Command::Import(_)
+        | Command::Backup(_)
         | Command::Connector(_)
         | Command::Append(_)
         | Command::Upsert(_)

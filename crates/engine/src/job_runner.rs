@@ -41,10 +41,11 @@ pub(crate) enum Job {
     Index,
     Autotune,
     Import,
+    Backup,
 }
 
 impl Job {
-    const ALL: [Self; 16] = [
+    const ALL: [Self; 17] = [
         Self::Seal,
         Self::Compact,
         Self::Expire,
@@ -61,6 +62,7 @@ impl Job {
         Self::Index,
         Self::Autotune,
         Self::Import,
+        Self::Backup,
     ];
 
     pub(crate) fn name(self) -> &'static str {
@@ -81,6 +83,7 @@ impl Job {
             Self::Index => "index",
             Self::Autotune => "autotune",
             Self::Import => "import",
+            Self::Backup => "backup",
         }
     }
 
@@ -98,6 +101,7 @@ impl Job {
                 | Self::Digests
                 | Self::Autotune
                 | Self::Import
+                | Self::Backup
         )
     }
 
@@ -115,6 +119,7 @@ impl Job {
                 | Self::Index
                 | Self::Autotune
                 | Self::Import
+                | Self::Backup
         )
     }
 }

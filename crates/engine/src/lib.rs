@@ -62,6 +62,9 @@ pub mod search;
 pub mod import;
 
 #[cfg(not(simulation))]
+pub mod backup;
+
+#[cfg(not(simulation))]
 mod sql;
 
 #[cfg(not(simulation))]
@@ -109,7 +112,7 @@ pub use api::{
     RegisterOptions, Registered, SealReport, SqlOptions, Status, VerifyReport, Written,
 };
 pub use config::{Config, DeltaLake, PeerConfig, Reinstall};
-pub use error::{Error, PlaceFault, SearchFault, StatementFault};
+pub use error::{BackupFault, Error, PlaceFault, SearchFault, StatementFault};
 pub use privileges::Identity;
 #[cfg(simulation)]
 pub use replica::simulation::{Fullness, Held, Setup, SimulatedReplica};

@@ -30,6 +30,7 @@ use crate::{deadline, traced};
 
 mod accept;
 mod access;
+mod backups;
 mod bodies;
 mod call;
 mod catalog;

@@ -114,6 +114,7 @@ lake! {
     import(v1::ImportRequest) -> v1::ImportResponse;
     resume_connector(v1::DatasetRequest) -> v1::WriteResponse;
     drop_connector(v1::DatasetRequest) -> v1::DropConnectorResponse;
+    create_backup(v1::CreateBackupRequest) -> v1::CreateBackupResponse;
     load(Streaming<v1::LoadRequest>) -> v1::LoadResponse;
     append(Streaming<v1::AppendRequest>) -> v1::WriteResponse;
     tombstone(Streaming<v1::TombstoneRequest>) -> v1::WriteResponse;

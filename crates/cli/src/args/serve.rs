@@ -54,6 +54,13 @@ pub(crate) struct Serve {
     pub(crate) delta_lake: DeltaLake,
     #[command(flatten)]
     pub(crate) log: LogSize,
+    /// Back up the cluster to this directory or `s3://BUCKET[/PREFIX]` while this node leads.
+    /// S3 is configured by the AWS environment variables
+    #[arg(long, value_name = "LOCATION", help_heading = STORAGE, verbatim_doc_comment)]
+    pub(crate) backup_to: Option<String>,
+    /// Interval between scheduled backups [default: 1h]
+    #[arg(long, value_name = "TIME", requires = "backup_to", help_heading = STORAGE)]
+    pub(crate) backup_every: Option<String>,
 
     #[command(flatten)]
     pub(crate) peer: Peer,

@@ -1,5 +1,6 @@
 //! The implementation of each command.
 
+mod backup;
 mod bucket;
 mod bundle;
 mod certs;
@@ -43,6 +44,7 @@ pub(crate) async fn run(command: Command, settings: &Settings) -> Result<(), Fai
     match command {
         Command::Load(arguments) => Box::pin(load::run(&arguments, settings)).await,
         Command::Import(arguments) => Box::pin(import::run(&arguments, settings)).await,
+        Command::Backup(command) => Box::pin(backup::run(command, settings)).await,
         Command::Serve(arguments) => Box::pin(serve::run(&arguments, settings)).await,
         Command::Dev(arguments) => dev::run(&arguments, settings).await,
         Command::Certs(arguments) => certs::run(&arguments, settings.output),
@@ -133,6 +135,7 @@ async fn run_open(command: Command, backend: &Backend, settings: &Settings) -> R
         Command::Serve(_)
         | Command::Load(_)
         | Command::Import(_)
+        | Command::Backup(_)
         | Command::Dev(_)
         | Command::Certs(_)
         | Command::Cluster(_)

@@ -74,7 +74,7 @@ fn log_record(record: &v1::LogRecord, format: Format) -> Record {
 }
 
 /// Returns milliseconds since 1970 as RFC 3339 has them, or as they are when no calendar has that day.
-fn utc(milliseconds: u64) -> String {
+pub(super) fn utc(milliseconds: u64) -> String {
     let time = i64::try_from(milliseconds).ok().and_then(timestamp_ms_to_datetime);
     time.map_or_else(
         || milliseconds.to_string(),

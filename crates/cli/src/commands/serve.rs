@@ -27,6 +27,7 @@ pub(super) async fn run(arguments: &Serve, settings: &Settings) -> Result<(), Fa
         Failure::usage("no data directory specified").with_hint("use --data-dir DIR")
     })?;
     let config = config_of(arguments, directory, settings)?;
+    let backups = super::backup::schedule_of(arguments)?;
     let mut collector = Collector::of(settings)?;
     let encryption = encryption_of(arguments)?;
     let scheme = if encryption.is_some() { "https" } else { "http" };
@@ -55,6 +56,9 @@ pub(super) async fn run(arguments: &Serve, settings: &Settings) -> Result<(), Fa
         }
         if let Some(url) = client_url(scheme, listen, node.peer_address()) {
             node.serves_clients_at(url);
+        }
+        if let Some((place, every)) = backups.clone() {
+            node.schedule_backups(place, every)?;
         }
         if is_first {
             announce((scheme, listen), postgres, &node)?;

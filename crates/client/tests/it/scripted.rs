@@ -338,6 +338,13 @@ impl Lake for Scripted {
         not_scripted()
     }
 
+    async fn create_backup(
+        &self,
+        _: Request<v1::CreateBackupRequest>,
+    ) -> Answers<v1::CreateBackupResponse> {
+        not_scripted()
+    }
+
     async fn set_lance(&self, _: Request<v1::SetLanceRequest>) -> Answers<v1::WriteResponse> {
         not_scripted()
     }

@@ -33,6 +33,7 @@ impl Error {
             Self::DatasetNotFound { .. } | Self::BucketNotFound { .. } => ErrorKind::NotFound,
             Self::IndexOutOfRange { .. } => ErrorKind::OutOfRange,
             Self::View(error) => error.kind(),
+            Self::Backup(fault) => fault.kind,
             Self::NotReached { .. } => ErrorKind::DeadlineExceeded,
             Self::TooLarge { .. } => ErrorKind::ResourceExhausted,
             Self::JobFailed { kind, .. }
@@ -68,7 +69,7 @@ impl Error {
             #[cfg(not(simulation))]
             Self::Peer(error) => super::kinds::peer_kind(error),
             Self::NotInQuarantine | Self::NotPausable { .. } => ErrorKind::InvalidArgument,
-            Self::BadSecret | Self::NotForObjects => ErrorKind::InvalidArgument,
+            Self::BadSecret | Self::NotForObjects | Self::NoPeerPort => ErrorKind::InvalidArgument,
             Self::FormatTooOld { .. }
             | Self::ForeignDirectory { .. }
             | Self::NewerDirectory { .. }
@@ -77,8 +78,7 @@ impl Error {
             | Self::NoAddress { .. }
             | Self::OtherCertificate { .. }
             | Self::Member { .. }
-            | Self::NotFounded { .. }
-            | Self::NoPeerPort => ErrorKind::InvalidArgument,
+            | Self::NotFounded { .. } => ErrorKind::InvalidArgument,
             Self::Diverged { .. }
             | Self::NotHad { is_nowhere: true, .. }
             | Self::DamagedIdentity { .. }

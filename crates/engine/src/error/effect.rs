@@ -16,6 +16,7 @@ impl Error {
             Self::Place(_)
                 | Self::Search(_)
                 | Self::Import { .. }
+                | Self::Backup(_)
                 | Self::Backlog { .. }
                 | Self::Contended { .. }
                 | Self::Overtaken { .. }

@@ -1,4 +1,4 @@
-//! Reasons for refusing a bucket location or a SQL statement.
+//! Reasons for refusing a bucket location, a backup or a SQL statement.
 
 use std::path::PathBuf;
 
@@ -37,6 +37,15 @@ impl PlaceFault {
             Self::Unusable(source) => storage_kind(source),
         }
     }
+}
+
+/// Why a backup could not be created, read or restored.
+#[derive(Debug, thiserror::Error)]
+#[error("{message}")]
+pub struct BackupFault {
+    pub(crate) kind: ErrorKind,
+    pub(crate) message: String,
+    pub(crate) hint: Option<&'static str>,
 }
 
 /// Why a statement cannot be executed. Nothing changed.

@@ -58,6 +58,7 @@ impl Error {
                 "upgrade every member to this release, or remove members that are permanently down"
             }
             Self::Import { hint, .. } => (*hint)?,
+            Self::Backup(fault) => fault.hint?,
             Self::PartLost { .. } => "the write had no effect; retry it with a new sequence number",
             Self::Backlog { .. } => "no rows are lost; check the job errors in `alluvium status`",
             _ => return None,

@@ -15,7 +15,7 @@ mod kinds;
 mod search;
 mod text;
 
-pub use faults::{PlaceFault, StatementFault};
+pub use faults::{BackupFault, PlaceFault, StatementFault};
 pub(crate) use kinds::raft_kind;
 pub use search::SearchFault;
 pub(crate) use text::error_chain;
@@ -293,7 +293,7 @@ pub enum Error {
     },
     /// No job of that name can be paused.
     #[error(
-        "job {job:?} cannot be paused; valid jobs are seal, compact, expire, scrub, delta, lance, index, autotune, import and rescue"
+        "job {job:?} cannot be paused; valid jobs are seal, compact, expire, scrub, delta, lance, index, autotune, import, backup and rescue"
     )]
     NotPausable {
         /// The name.
@@ -377,6 +377,9 @@ pub enum Error {
     /// A search or an embedding failed.
     #[error(transparent)]
     Search(#[from] SearchFault),
+    /// A backup, or its verification or restore, failed.
+    #[error(transparent)]
+    Backup(#[from] BackupFault),
     /// A source database could not be read, or does not fit the table. Nothing was written.
     #[error("{message}")]
     Import {

@@ -357,7 +357,8 @@ impl Materializer {
     }
 }
 
-async fn make(
+/// Writes the file of a plan.
+pub(crate) async fn make(
     context: &FileContext,
     record: &FileRecord,
     is_stopping: &(dyn Fn() -> bool + Send + Sync),

@@ -21,6 +21,7 @@ use crate::runtime::tasks::Tasks;
 use crate::tables::appender::combiner::Combiner;
 use crate::tables::key_locks::KeyLocks;
 
+mod backup;
 mod buckets;
 mod cluster;
 mod import;

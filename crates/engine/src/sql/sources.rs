@@ -9,7 +9,6 @@ use alluvium_query::{
 };
 use alluvium_raft::RaftNode;
 use alluvium_state_machine::record::DatasetRecord;
-use alluvium_stdx::durable;
 use alluvium_storage::{Bucket, Copies, Journal, Rescue};
 use alluvium_types::{DatasetKey, LogIndex, Term};
 
@@ -35,7 +34,7 @@ pub(crate) fn open_query(
 ) -> Result<QueryEngine, Error> {
     let Context { config, dir, store, raft, .. } = replica.cx.as_ref();
     let (buckets, board) = (&replica.inventory.buckets, &replica.runner.board);
-    durable::create_dir_all(&dir.spill()).map_err(|source| unusable(&dir.spill(), source))?;
+    dir.reset_spill()?;
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
     let query_config = QueryConfig {
         memory_bytes: config.query_memory_bytes,

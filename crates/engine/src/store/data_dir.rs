@@ -18,8 +18,8 @@ use crate::runtime::machine::Machine;
 const MAGIC: [u8; 8] = *b"ALVNODE\0";
 const FORMAT_VERSION: u16 = 1;
 const IDENTITY_BYTES: usize = 44;
-const IDENTITY_FILE: &str = "node.alluvium";
-const LOCK_FILE: &str = "lock";
+pub(crate) const IDENTITY_FILE: &str = "node.alluvium";
+pub(crate) const LOCK_FILE: &str = "lock";
 const SUSPECT_FILE: &str = "meta.suspect";
 /// Says why the node is in quarantine.
 const QUARANTINE_FILE: &str = "quarantine";
@@ -27,6 +27,8 @@ const QUARANTINE_FILE: &str = "quarantine";
 const REINSTALL_FILE: &str = "reinstall";
 /// Begins the name of a directory for what is set aside.
 const EVIDENCE: &str = "quarantined.";
+/// The prefix of the temporary directory of a backup.
+pub(crate) const BACKUP_SCRATCH: &str = "alluvium-backup-";
 /// Made by the file system itself.
 const LOST_AND_FOUND: &str = "lost+found";
 /// Damaged metadata stores that are kept; a store that is damaged more often has another fault.
@@ -280,6 +282,23 @@ impl DataDir {
 
     pub(crate) fn spill(&self) -> PathBuf {
         self.root.join("spill")
+    }
+
+    /// Creates the directory of temporary files, and removes those of an interrupted backup.
+    pub(crate) fn reset_spill(&self) -> Result<(), Error> {
+        let spill = self.spill();
+        durable::create_dir_all(&spill).map_err(|source| unusable(&spill, source))?;
+        for entry in std::fs::read_dir(&spill).map_err(|source| unusable(&spill, source))? {
+            let path = entry.map_err(|source| unusable(&spill, source))?.path();
+            if path
+                .file_name()
+                .is_some_and(|name| name.to_string_lossy().starts_with(BACKUP_SCRATCH))
+                && let Err(error) = std::fs::remove_dir_all(&path)
+            {
+                tracing::warn!(path = %path.display(), %error, "could not remove temporary files");
+            }
+        }
+        Ok(())
     }
 }
 

@@ -1487,6 +1487,40 @@ pub struct ActiveProfile {
     #[prost(string, optional, tag = "6")]
     pub ollama_error: ::core::option::Option<::prost::alloc::string::String>,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CreateBackupRequest {
+    /// An S3 bucket, or a directory on the node's machine.
+    #[prost(message, optional, tag = "1")]
+    pub place: ::core::option::Option<BucketPlace>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CreateBackupResponse {
+    /// The last log entry in the backup.
+    #[prost(uint64, tag = "1")]
+    pub index: u64,
+    /// The backup has every write that was acknowledged before this time.
+    #[prost(uint64, tag = "2")]
+    pub time_ms: u64,
+    /// Every index from this one to `index` can be restored.
+    #[prost(uint64, tag = "3")]
+    pub restorable_from: u64,
+    /// The state digest at `index`.
+    #[prost(string, tag = "4")]
+    pub digest: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "5")]
+    pub tables: u64,
+    #[prost(uint64, tag = "6")]
+    pub files: u64,
+    /// The size of its snapshot and data files, including those that other backups share.
+    #[prost(uint64, tag = "7")]
+    pub bytes: u64,
+    /// The bytes that the location did not have yet.
+    #[prost(uint64, tag = "8")]
+    pub copied_bytes: u64,
+    /// What the backup lacks.
+    #[prost(string, repeated, tag = "9")]
+    pub notices: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum Scalar {
@@ -2895,6 +2929,32 @@ pub mod lake_client {
                 .insert(GrpcMethod::new("alluvium.v1.Lake", "DropConnector"));
             self.inner.unary(req, path, codec).await
         }
+        /// Backs up the cluster from this node, copying only what the location lacks. It is safe to retry,
+        /// and a retry continues the work.
+        pub async fn create_backup(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CreateBackupRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CreateBackupResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/CreateBackup",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "CreateBackup"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -3230,6 +3290,15 @@ pub mod lake_server {
             request: tonic::Request<super::DatasetRequest>,
         ) -> std::result::Result<
             tonic::Response<super::DropConnectorResponse>,
+            tonic::Status,
+        >;
+        /// Backs up the cluster from this node, copying only what the location lacks. It is safe to retry,
+        /// and a retry continues the work.
+        async fn create_backup(
+            &self,
+            request: tonic::Request<super::CreateBackupRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::CreateBackupResponse>,
             tonic::Status,
         >;
     }
@@ -5430,6 +5499,48 @@ pub mod lake_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DropConnectorSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/alluvium.v1.Lake/CreateBackup" => {
+                    struct CreateBackupSvc<T: Lake>(pub Arc<T>);
+                    impl<T: Lake> tonic::server::UnaryService<super::CreateBackupRequest>
+                    for CreateBackupSvc<T> {
+                        type Response = super::CreateBackupResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CreateBackupRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Lake>::create_backup(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CreateBackupSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -7,11 +7,12 @@ use utoipa::openapi::schema::Schema;
 
 use super::call::Call;
 use super::{
-    HandlerFuture, access, catalog, cluster, dataset_types, monitoring, monitoring_types, objects,
-    query, query_types, storage, user_types,
+    HandlerFuture, access, catalog, cluster, dataset_types, monitoring, monitoring_types, query,
+    query_types, storage, user_types,
 };
 use crate::formats::Format;
 
+mod buckets;
 mod imports;
 mod method;
 mod parameters;
@@ -20,9 +21,8 @@ mod vectors;
 use method::Method;
 pub(super) use parameters::ALWAYS;
 use parameters::{
-    ACTOR, AFTER, AS_OF, BUCKET, DATE_ORDER, DECIMAL, ENCODING, ERRORS, FROM, IF_MATCH,
-    IF_NONE_MATCH, KEEP_EMPTY_ROWS, LIMIT, LOST, MINUTES, NULL, OBJECT_MATCH, OBJECT_NONE_MATCH,
-    OBJECTS, SEPARATOR, SESSION, SINCE, SKIP_ROWS, UPSERT,
+    ACTOR, AS_OF, DATE_ORDER, DECIMAL, ENCODING, FROM, IF_MATCH, IF_NONE_MATCH, KEEP_EMPTY_ROWS,
+    LIMIT, NULL, SEPARATOR, SESSION, SKIP_ROWS, UPSERT,
 };
 
 /// One operation.
@@ -131,7 +131,9 @@ const RESULT: &[Content] = &[
 
 /// Returns every operation.
 pub(super) fn all() -> impl Iterator<Item = &'static Operation> {
-    OPERATIONS.iter().chain(vectors::OPERATIONS).chain(imports::OPERATIONS)
+    [OPERATIONS, vectors::OPERATIONS, imports::OPERATIONS, buckets::OPERATIONS]
+        .into_iter()
+        .flatten()
 }
 
 static OPERATIONS: &[Operation] = &[
@@ -292,125 +294,6 @@ static OPERATIONS: &[Operation] = &[
         gives: &[(200, &[json::<user_types::Changed>()])],
         call: |call| access::change(call).boxed(),
         ..COMMAND
-    },
-    Operation {
-        path: "/storage/buckets",
-        name: "listBuckets",
-        summary: "Lists the buckets, sorted by name, and checks that this node can reach each.",
-        gives: &[(200, &[json::<storage::Buckets>()])],
-        call: |call| storage::list(call).boxed(),
-        ..READ
-    },
-    Operation {
-        path: "/storage/buckets",
-        name: "putBucket",
-        summary: "Adds a shared bucket after checking that it is reachable.",
-        takes: &[json::<storage::PutBucket>()],
-        gives: &[(201, &[json::<storage::BucketsChanged>()])],
-        call: |call| storage::put(call).boxed(),
-        ..COMMAND
-    },
-    Operation {
-        method: Method::Delete,
-        path: "/storage/buckets/{name}",
-        name: "dropBucket",
-        summary: "Removes an empty bucket.",
-        parameters: &[LOST],
-        gives: &[(200, &[json::<storage::BucketRemoved>()])],
-        call: |call| storage::end(call).boxed(),
-        ..COMMAND
-    },
-    Operation {
-        path: "/storage/buckets/{name}/objects",
-        name: "listObjects",
-        summary: "Lists the user objects in a bucket, sorted by name.",
-        parameters: &[AFTER, OBJECTS],
-        gives: &[(200, &[json::<objects::Objects>()])],
-        call: |call| objects::list(call).boxed(),
-        ..READ
-    },
-    Operation {
-        path: "/storage/buckets/{name}/objects/{*key}",
-        name: "getObject",
-        summary: "Downloads an object, from the rescue bucket if its own is unavailable.",
-        gives: &[(200, &[plain(objects::BYTES)])],
-        call: |call| objects::get(call).boxed(),
-        ..READ
-    },
-    Operation {
-        method: Method::Put,
-        path: "/storage/buckets/{name}/objects/{*key}",
-        name: "putObject",
-        summary: "Uploads or replaces an object. Never falls back to another bucket.",
-        headers: &[ACTOR, SESSION, OBJECT_MATCH, OBJECT_NONE_MATCH],
-        takes: &[plain(objects::BYTES)],
-        is_body_optional: true,
-        is_endless: true,
-        gives: &[(201, &[json::<storage::BucketsChanged>()])],
-        call: |call| objects::put(call).boxed(),
-        ..COMMAND
-    },
-    Operation {
-        method: Method::Delete,
-        path: "/storage/buckets/{name}/objects/{*key}",
-        name: "dropObject",
-        summary: "Deletes an object.",
-        headers: &[ACTOR, SESSION, OBJECT_MATCH, OBJECT_NONE_MATCH],
-        gives: &[(200, &[json::<storage::BucketsChanged>()])],
-        call: |call| objects::end(call).boxed(),
-        ..COMMAND
-    },
-    Operation {
-        path: "/storage/rescue",
-        name: "copies",
-        summary: "Reports the progress of mirroring to the rescue bucket.",
-        gives: &[(200, &[json::<storage::Rescue>()])],
-        call: |call| storage::copies(call).boxed(),
-        ..READ
-    },
-    Operation {
-        method: Method::Put,
-        path: "/storage/rescue",
-        name: "setRescue",
-        summary: "Sets the rescue bucket, which mirrors all other buckets.",
-        takes: &[json::<storage::SetRescue>()],
-        gives: &[(200, &[json::<storage::BucketsChanged>()])],
-        call: |call| storage::set_rescue(call).boxed(),
-        ..COMMAND
-    },
-    Operation {
-        path: "/storage/errors",
-        name: "bucketErrors",
-        summary: "Lists this node's failed bucket requests, newest first.",
-        parameters: &[BUCKET, SINCE, ERRORS],
-        gives: &[(200, &[json::<storage::BucketErrors>()])],
-        call: |call| storage::errors(call).boxed(),
-        ..READ
-    },
-    Operation {
-        path: "/storage/errors/flush",
-        name: "flushBucketErrors",
-        summary: "Flushes buffered bucket errors to a file, as the node does every minute.",
-        gives: &[(200, &[json::<storage::BucketErrorsWritten>()])],
-        call: |call| storage::flush_errors(call).boxed(),
-        ..READ_BY_POST
-    },
-    Operation {
-        path: "/storage/errors/compact",
-        name: "compactBucketErrors",
-        summary: "Merges the bucket error files into one.",
-        gives: &[(200, &[json::<storage::BucketErrorsWritten>()])],
-        call: |call| storage::compact_errors(call).boxed(),
-        ..READ_BY_POST
-    },
-    Operation {
-        path: "/storage/bucket-health",
-        name: "bucketHealth",
-        summary: "Reports statistics of this node's recent bucket requests.",
-        parameters: &[MINUTES],
-        gives: &[(200, &[json::<storage::BucketsHealth>()])],
-        call: |call| storage::health(call).boxed(),
-        ..READ
     },
     Operation {
         path: "/log",

@@ -34,6 +34,7 @@ mod recover;
 mod state;
 
 pub use recover::{Recovered, recover_directory};
+pub(crate) use recover::{bootstrap, claim_bucket};
 
 /// Verifies the data directory of a stopped node like [`Node::verify`](crate::Node::verify), and
 /// also its snapshots. The directory is not written, so it may be that of a killed process or on a
@@ -294,8 +295,8 @@ impl Verifier {
 }
 
 /// The rows of the log, if it can be read.
-struct Rows {
-    log: Option<OfflineLog>,
+pub(crate) struct Rows {
+    pub(crate) log: Option<OfflineLog>,
 }
 
 impl LogSource for Rows {

@@ -13,7 +13,7 @@ use alluvium_wal::{Wal, WalService};
 
 use super::*;
 use crate::store::bucket_registry::is_added;
-use crate::store::data_dir::{Claim, NewIdentity};
+use crate::store::data_dir::{Claim, NewIdentity, unusable};
 
 /// What a recovery kept, and what may be lost.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -77,8 +77,20 @@ pub async fn recover_directory(config: &Config, to: Option<&Path>) -> Result<Rec
     }
     let new = claim.open(Some(node_id), identity, config.machine.as_ref())?;
     recovered.files = copy_files(&old, &new, &whole).await?;
-    let snapshots = new.snapshots();
-    let state = Arc::<RocksStore>::clone(&view);
+    bootstrap(config, &new, view, log).await?;
+    recovered.cluster_id = format!("{:032x}", new.identity().cluster_id);
+    blocking(move || look.end()).await;
+    Ok(recovered)
+}
+
+/// Writes the snapshot and the log of a new directory, whose node is the only member of `state`.
+pub(crate) async fn bootstrap(
+    config: &Config,
+    new: &DataDir,
+    state: Arc<RocksStore>,
+    log: OfflineLog,
+) -> Result<(), Error> {
+    let (snapshots, node_id) = (new.snapshots(), new.identity().node_id);
     let made = move || Ok::<_, Error>(refound(state.as_ref(), &log, node_id, &snapshots));
     let Refounded { operations, .. } = blocking(made).await?.map_err(fault_error)?;
     // Last: a directory with an empty log and a snapshot is refused, so a recovery that is cut off starts nothing.
@@ -86,13 +98,19 @@ pub async fn recover_directory(config: &Config, to: Option<&Path>) -> Result<Rec
         .machine
         .log_storage(&new.wal())
         .map_err(|source| Error::DirectoryUnusable { path: new.wal(), source })?;
-    let (wal, _recovery) = Wal::open(storage, log_options(new.identity(), segment_bytes))?;
+    let (wal, _recovery) = Wal::open(storage, log_options(new.identity(), config.segment_bytes))?;
     let (handle, service) = WalService::start(wal)?;
     handle.append_durable(operations).await?;
-    blocking(move || service.shutdown()).await?;
-    recovered.cluster_id = format!("{:032x}", new.identity().cluster_id);
-    blocking(move || look.end()).await;
-    Ok(recovered)
+    Ok(blocking(move || service.shutdown()).await?)
+}
+
+/// Creates the local bucket of a new directory.
+pub(crate) async fn claim_bucket(new: &DataDir) -> Result<Bucket, Error> {
+    let root = new.local_bucket();
+    alluvium_stdx::durable::create_dir_all(&root).map_err(|source| unusable(&root, source))?;
+    let bucket = RealMachine::default().bucket(DEFAULT_BUCKET, &root)?;
+    bucket.check_identity(&identity_of(new, DEFAULT_BUCKET), Opening::Claim).await?;
+    Ok(bucket)
 }
 
 impl Verifier {
@@ -189,11 +207,8 @@ fn bucket_at(root: &Path) -> Result<Bucket, Error> {
 
 /// Copies files into the new node's bucket. One that changed since it was read ends it.
 async fn copy_files(old: &Bucket, new: &DataDir, whole: &[IntactFile]) -> Result<u64, Error> {
-    let root = new.local_bucket();
-    let failed = |source| Error::DirectoryUnusable { path: root.clone(), source };
-    alluvium_stdx::durable::create_dir_all(&root).map_err(failed)?;
-    let bucket = RealMachine::default().bucket(DEFAULT_BUCKET, &root)?;
-    bucket.check_identity(&identity_of(new, DEFAULT_BUCKET), Opening::Claim).await?;
+    let failed = |source| unusable(&new.local_bucket(), source);
+    let bucket = claim_bucket(new).await?;
     for IntactFile { key, digest } in whole {
         let bytes = old.get(key).await?.filter(|bytes| FileDigest::of(bytes) == *digest);
         let changed = || std::io::Error::other(format!("{key} changed during recovery"));

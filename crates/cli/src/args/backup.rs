@@ -1,0 +1,68 @@
+//! The arguments of `alluvium backup`.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum Backup {
+    /// Back up a cluster while it runs
+    ///
+    /// Copies only what the location lacks, so repeating an interrupted backup continues it. The
+    /// node does the copying: with --connect, a directory or key file is on the server's machine.
+    ///
+    /// Prints the fields of `backup list`, copied_bytes, location and notices.
+    #[command(verbatim_doc_comment, after_help = examples!(
+        "alluvium backup create /mnt/backups --connect http://127.0.0.1:7171",
+        "alluvium backup create s3://my-bucket/backups --region eu-central-1",
+    ))]
+    Create(Location),
+    /// List the backups at a location; needs no server
+    ///
+    /// Prints index, time, restorable_from (the lowest index that this backup's log can restore),
+    /// tables, files, bytes and digest.
+    #[command(verbatim_doc_comment, after_help = examples!("alluvium backup list /mnt/backups"))]
+    List(Location),
+    /// Read all backups at a location and check them for corruption; needs no server
+    ///
+    /// Prints backups, files and problems. Exits with code 1 if there is a problem.
+    #[command(verbatim_doc_comment, after_help = examples!("alluvium backup verify /mnt/backups"))]
+    Verify(Location),
+    /// Restore a backup into a new --data-dir, as the first node of a new cluster
+    ///
+    /// Either the whole backup is restored or nothing. All tables end up in the bucket `local`,
+    /// other buckets are removed, and connectors are paused.
+    ///
+    /// Prints cluster_id, index, digest, tables, files and notices.
+    #[command(verbatim_doc_comment, after_help = examples!(
+        "alluvium backup restore /mnt/backups --data-dir restored",
+        "alluvium backup restore /mnt/backups --data-dir restored --to 2026-03-01T14:04:00Z",
+    ))]
+    Restore {
+        #[command(flatten)]
+        location: Location,
+        /// A log index, or a timestamp, in UTC unless it has an offset [default: the newest backup]
+        #[arg(long, value_name = "INDEX|TIME")]
+        to: Option<String>,
+    },
+}
+
+/// Where backups are stored.
+#[derive(Debug, Default, Args)]
+pub(crate) struct Location {
+    /// A directory, or `s3://BUCKET[/PREFIX]`
+    #[arg(value_name = "LOCATION")]
+    pub(crate) url: String,
+    /// Endpoint of an S3-compatible store other than Amazon S3
+    #[arg(long, value_name = "URL")]
+    pub(crate) endpoint: Option<String>,
+    /// S3 region
+    #[arg(long)]
+    pub(crate) region: Option<String>,
+    /// Allow an unencrypted (http) endpoint
+    #[arg(long, requires = "endpoint")]
+    pub(crate) allow_http: bool,
+    /// Credentials file, readable only by its owner [default: the AWS environment variables]
+    #[arg(long, value_name = "FILE")]
+    pub(crate) key_file: Option<PathBuf>,
+}

@@ -1,0 +1,141 @@
+//! `alluvium backup`. Only `create` needs a node.
+
+use std::path::Path;
+use std::time::Duration;
+
+use alluvium_engine::backup::{self, RestorePoint};
+use alluvium_proto::v1;
+use alluvium_proto::v1::lake_client::LakeClient;
+use alluvium_server::Calls;
+use alluvium_server::convert::{place_from, place_to};
+use alluvium_server::limits::DEADLINE_MAX;
+use alluvium_types::{BucketPlace, ErrorKind, LogIndex};
+use arrow::compute::kernels::cast_utils::string_to_timestamp_nanos;
+use serde_json::json;
+
+use super::close;
+use super::observe::utc;
+use crate::args::{Backup, Location, Serve};
+use crate::backend::{Backend, Missing, node_config};
+use crate::config::{Place, Settings, parse_duration};
+use crate::failure::Failure;
+use crate::output::{Record, print_record, print_records};
+
+const FIELDS: [&str; 7] =
+    ["index", "time", "restorable_from", "tables", "files", "bytes", "digest"];
+
+pub(super) async fn run(command: Backup, settings: &Settings) -> Result<(), Failure> {
+    let done = match command {
+        Backup::Create(location) => Box::pin(create(place_of(location)?, settings)).await,
+        Backup::List(location) => Box::pin(list(&place_of(location)?, settings)).await,
+        Backup::Verify(location) => verify(&place_of(location)?, settings).await,
+        Backup::Restore { location, to } => {
+            let to = to.as_deref().map_or(Ok(RestorePoint::Newest), restore_point)?;
+            restore(&place_of(location)?, to, settings).await
+        }
+    };
+    // None of them changes the cluster.
+    done.map_err(Failure::of_read)
+}
+
+/// Returns the location and the interval of a server's backups.
+pub(super) fn schedule_of(serve: &Serve) -> Result<Option<(BucketPlace, Duration)>, Failure> {
+    let Some(url) = serve.backup_to.clone() else { return Ok(None) };
+    let every = parse_duration(serve.backup_every.as_deref().unwrap_or("1h"))?;
+    let place = place_of(Location { url, ..Location::default() })?;
+    Ok(Some((place, every)))
+}
+
+fn place_of(location: Location) -> Result<BucketPlace, Failure> {
+    let Location { mut url, endpoint, region, allow_http, key_file } = location;
+    if !url.contains("://") {
+        url = backup::directory_url(Path::new(&url))?;
+    }
+    let key_file = key_file.map(std::path::absolute).transpose();
+    let key_file = key_file.map_err(|error| Failure::io("find the key file", &error))?;
+    let key_file = key_file.map(|path| path.display().to_string());
+    let place = place_from(v1::BucketPlace { url, endpoint, region, allow_http, key_file });
+    backup::check_place(&place)?;
+    Ok(place)
+}
+
+fn restore_point(text: &str) -> Result<RestorePoint, Failure> {
+    if let Ok(index) = text.parse() {
+        return Ok(RestorePoint::Index(LogIndex(index)));
+    }
+    let nanos = string_to_timestamp_nanos(text).ok().and_then(|it| u64::try_from(it).ok());
+    nanos.map(|nanos| RestorePoint::Time(nanos / 1_000_000)).ok_or_else(|| {
+        Failure::usage(format!("invalid restore point {text:?}"))
+            .with_hint("use a log index, or a timestamp such as 2026-03-01T14:04:00Z")
+    })
+}
+
+async fn create(place: BucketPlace, settings: &Settings) -> Result<(), Failure> {
+    let is_remote = matches!(settings.place, Place::Server(_));
+    let statement_timeout = settings.statement_timeout.or(is_remote.then_some(DEADLINE_MAX));
+    let settings = &Settings { statement_timeout, ..settings.clone() };
+    let backend = Backend::open(settings, Missing::Refuse).await?;
+    let (location, request) =
+        (json!(place.url), v1::CreateBackupRequest { place: Some(place_to(place)) });
+    let created = backend.read(request, Calls::create_backup, LakeClient::create_backup).await;
+    let printed = created.and_then(|it| {
+        let mut record = record(
+            [it.index, it.restorable_from, it.tables, it.files, it.bytes],
+            it.time_ms,
+            &it.digest,
+        );
+        record.push(("copied_bytes", json!(it.copied_bytes)));
+        record.extend([("location", location), ("notices", json!(it.notices))]);
+        print_record(settings.output, &record)
+    });
+    close(backend, printed).await
+}
+
+fn record([index, from, tables, files, bytes]: [u64; 5], time_ms: u64, digest: &str) -> Record {
+    let [index, from, tables, files, bytes] =
+        [index, from, tables, files, bytes].map(|it| json!(it));
+    let values = [index, json!(utc(time_ms)), from, tables, files, bytes, json!(digest)];
+    FIELDS.into_iter().zip(values).collect()
+}
+
+async fn list(place: &BucketPlace, settings: &Settings) -> Result<(), Failure> {
+    let records = backup::list(place).await?.into_iter().map(|it| {
+        let numbers = [it.index.0, it.restorable_from.0, it.tables, it.files, it.bytes];
+        record(numbers, it.time_ms, &it.digest)
+    });
+    print_records(settings.output, &FIELDS, &records.collect::<Vec<_>>())
+}
+
+async fn verify(place: &BucketPlace, settings: &Settings) -> Result<(), Failure> {
+    let verified = backup::verify(place).await?;
+    let record = vec![
+        ("backups", json!(verified.backups)),
+        ("files", json!(verified.files)),
+        ("problems", json!(verified.problems)),
+    ];
+    print_record(settings.output, &record)?;
+    let Some(first) = verified.problems.into_iter().next() else { return Ok(()) };
+    Err(Failure::of_kind(ErrorKind::Corrupt, first, None).with_hint(
+        "delete each corrupt object and create a backup; then delete the manifests that still fail",
+    ))
+}
+
+async fn restore(
+    place: &BucketPlace,
+    to: RestorePoint,
+    settings: &Settings,
+) -> Result<(), Failure> {
+    let directory = settings.data_dir.as_deref().ok_or_else(|| {
+        Failure::usage("no data directory specified").with_hint("use --data-dir NEW_DIRECTORY")
+    })?;
+    let restored = backup::restore(&node_config(directory, settings)?, place, to).await?;
+    let record = vec![
+        ("cluster_id", json!(restored.cluster_id)),
+        ("index", json!(restored.index.0)),
+        ("digest", json!(restored.digest)),
+        ("tables", json!(restored.tables)),
+        ("files", json!(restored.files)),
+        ("notices", json!(restored.notices)),
+    ];
+    print_record(settings.output, &record)
+}

@@ -1,0 +1,99 @@
+//! Separates a restored state from what the old cluster may still use: its buckets and its source
+//! databases.
+//!
+//! Each change is an ordinary command, applied after the restored index.
+
+use alluvium_metastore::RocksStore;
+use alluvium_state_machine::record::AppliedEntry;
+use alluvium_state_machine::{BatchEntry, EntryContent, MetaStore as _, apply_batch, catalog};
+use alluvium_types::{
+    BlobChange, BucketChange, Command, ConnectorChange, DatasetKey, Envelope, Keep, KeepChange,
+    LogIndex, Outcome, Progress, Step, Swept, Transaction,
+};
+use bytes::Bytes;
+
+use crate::api::DEFAULT_BUCKET;
+use crate::error::Error;
+use crate::store::bucket_registry::is_added;
+
+/// Returns a notice for each change. The local bucket must have every data file.
+pub(super) fn detach(store: &RocksStore) -> Result<Vec<String>, Error> {
+    let mut notices = Vec::new();
+    move_tables(store, &mut notices)?;
+    remove_buckets(store, &mut notices)?;
+    pause_connectors(store, &mut notices)?;
+    Ok(notices)
+}
+
+fn move_tables(store: &RocksStore, notices: &mut Vec<String>) -> Result<(), Error> {
+    let keep = |dataset: DatasetKey, change| apply(store, Command::Keep(Keep { dataset, change }));
+    for (dataset, _) in catalog::leaving(store)? {
+        keep(dataset, KeepChange::Left)?;
+    }
+    for table in catalog::list(store, LogIndex::MAX)? {
+        if is_added(&table.bucket) {
+            let files = catalog::files_hash(store, table.dataset)?;
+            keep(table.dataset, KeepChange::Move { bucket: DEFAULT_BUCKET.to_owned(), files })?;
+            keep(table.dataset, KeepChange::Left)?;
+            notices.push(format!("table {} was moved to bucket {DEFAULT_BUCKET}", table.name));
+        }
+    }
+    // Only the old cluster may delete these.
+    for (dataset, file, record) in catalog::sweepable(store)? {
+        if is_added(&record.bucket) {
+            apply(store, Command::Swept(Swept { dataset, files: vec![file] }))?;
+        }
+    }
+    Ok(())
+}
+
+fn remove_buckets(store: &RocksStore, notices: &mut Vec<String>) -> Result<(), Error> {
+    if catalog::rescue(store)?.is_some() {
+        apply(store, Command::Bucket(BucketChange::Rescue { name: None }))?;
+    }
+    for (bucket, _) in catalog::buckets(store)?.into_iter().filter(|(_, it)| it.place.is_some()) {
+        let objects = catalog::blobs(store, bucket.as_str(), "", usize::MAX)?;
+        notices.push(match objects.len() {
+            0 => format!("bucket {bucket} was removed"),
+            count => format!("bucket {bucket} was removed; user objects not restored: {count}"),
+        });
+        for (name, _) in objects {
+            apply(store, Command::Blob(BlobChange { bucket: bucket.clone(), name, blob: None }))?;
+        }
+        apply(store, Command::Bucket(BucketChange::Drop { name: bucket }))?;
+    }
+    Ok(())
+}
+
+/// Their replication slots belong to the old cluster, and have moved on.
+fn pause_connectors(store: &RocksStore, notices: &mut Vec<String>) -> Result<(), Error> {
+    for table in catalog::list(store, LogIndex::MAX)? {
+        let connector = catalog::connector(store, table.dataset)?;
+        let Some(connector) = connector.filter(|it| it.pause.is_none()) else { continue };
+        let reason = "the cluster was restored from a backup".to_owned();
+        let pause = ConnectorChange::Progress(connector.changed_at, Progress::Paused { reason });
+        let steps = vec![Step::Connector(table.dataset, pause)];
+        apply(store, Command::Transaction(Transaction { steps }))?;
+        notices.push(format!("the connector of table {} was paused", table.name));
+    }
+    Ok(())
+}
+
+fn apply(store: &RocksStore, command: Command) -> Result<(), Error> {
+    let last = store.raft().applied.expect("a backup has an index");
+    let id = AppliedEntry { index: LogIndex(last.index.0 + 1), ..last };
+    // Without a session, the payload hash is not used. The log time stays as it is.
+    let actor = "restore".to_owned();
+    let envelope =
+        Envelope { session: None, actor, proposed_at_ms: 0, expected_index: None, command };
+    let body = Bytes::new();
+    let content = EntryContent::Command { envelope: &envelope, body: &body, payload_hash: 0 };
+    let applied = apply_batch(store, &[BatchEntry { id, content }])?;
+    for response in applied.responses.into_iter().flatten() {
+        if let Outcome::Rejected(rejection) = response.outcome {
+            return Err(Error::Rejected(rejection));
+        }
+    }
+    store.commit(applied.commit)?;
+    Ok(())
+}

@@ -1,0 +1,69 @@
+//! The `backup` job: on the leader, creates a backup whenever the newest one is old enough.
+//!
+//! The location has the time of that backup, so a restart or a new leader keeps the schedule.
+
+use std::time::Duration;
+
+use alluvium_types::BucketPlace;
+
+use super::create::BackupWriter;
+use super::repository::Repository;
+use crate::config::Config;
+use crate::error::Error;
+use crate::job_runner::{Job, JobRunner, Periodic};
+
+/// The pause before the first run, after a failure, and on a node that does not lead.
+const POLL_EVERY: Duration = Duration::from_secs(10);
+
+#[derive(Debug)]
+pub(crate) struct BackupJob {
+    runner: JobRunner,
+    place: BucketPlace,
+    every: Duration,
+    /// A directory is created only once: if it is missing later, its disk may be unmounted.
+    is_initialized: bool,
+    /// The time until the next backup, if the last run found it out.
+    due_in: Option<Duration>,
+}
+
+impl BackupJob {
+    pub(crate) fn new(runner: JobRunner, place: BucketPlace, every: Duration) -> Self {
+        Self { runner, place, every, is_initialized: false, due_in: None }
+    }
+
+    async fn run_once(&mut self, writer: &BackupWriter) -> Result<(), Error> {
+        let (clock, url) = (&writer.cx.clock, &self.place.url);
+        if !self.is_initialized {
+            Repository::initialize(&writer.cx.config, &self.place).await?;
+            self.is_initialized = true;
+        }
+        let repository = Repository::open_to_write(&writer.cx.config, &self.place)?;
+        let newest_ms = writer.newest(&repository).await?.map(|it| it.time_ms);
+        let begun_ms = clock.wall_ms();
+        let age = newest_ms.map(|it| Duration::from_millis(begun_ms.saturating_sub(it)));
+        if let Some(age) = age.filter(|age| *age < self.every) {
+            self.due_in = Some(self.every.saturating_sub(age));
+            return Ok(());
+        }
+        let created = writer.write(&repository).await?;
+        let progress = format!("index {} is backed up to {url}", created.backup.index);
+        let progress = [progress].into_iter().chain(created.notices).collect::<Vec<_>>();
+        self.runner.note_progress(Job::Backup, progress.join("; "));
+        let took = Duration::from_millis(clock.wall_ms().saturating_sub(begun_ms));
+        self.due_in = Some(self.every.saturating_sub(took));
+        Ok(())
+    }
+}
+
+impl Periodic for BackupJob {
+    const JOB: Job = Job::Backup;
+    type Component = BackupWriter;
+
+    fn pause(&mut self, _config: &Config) -> Duration {
+        self.due_in.take().unwrap_or(POLL_EVERY.min(self.every))
+    }
+
+    async fn run(&mut self, writer: &BackupWriter) -> Result<(), Error> {
+        writer.cx.unless_stopping(Box::pin(self.run_once(writer))).await
+    }
+}

@@ -1,0 +1,144 @@
+//! The stored form of a backup: its manifest, and the chunks of its log.
+//!
+//! See docs/internals/formats/backup.md.
+
+use alluvium_types::LogIndex;
+use alluvium_wal::Record;
+use bytes::{Buf as _, Bytes};
+use object_store::path::Path;
+use serde::{Deserialize, Serialize};
+
+use super::Backup;
+
+pub(super) const FORMAT_VERSION: u32 = 1;
+pub(super) const MANIFESTS: &str = "manifests";
+const CONTENT: &str = "content";
+
+/// The object that completes a backup. The data files are listed by the snapshot itself.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Manifest {
+    pub(super) format: u32,
+    pub(super) cluster_id: String,
+    pub(super) index: u64,
+    pub(super) time_ms: u64,
+    /// The log time of the last entry; at most `time_ms`.
+    pub(super) clock_ms: u64,
+    pub(super) digest: String,
+    pub(super) tables: u64,
+    pub(super) files: u64,
+    pub(super) bytes: u64,
+    /// The chunks of the snapshot file, in order.
+    pub(super) snapshot: Vec<Object>,
+    pub(super) log: Option<Log>,
+}
+
+/// The log entries from an earlier backup to this one.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Log {
+    /// The index of the earlier backup.
+    pub(super) after: u64,
+    pub(super) chunks: Vec<Object>,
+}
+
+/// An object, which is named by its hash.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) struct Object {
+    pub(super) blake3: String,
+    pub(super) bytes: u64,
+}
+
+/// The name of a manifest. Backups of an idle cluster differ only in their time.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct ManifestName {
+    pub(super) index: LogIndex,
+    pub(super) time_ms: u64,
+    pub(super) blake3: String,
+}
+
+impl Manifest {
+    pub(super) fn summary(&self) -> Backup {
+        Backup {
+            index: LogIndex(self.index),
+            time_ms: self.time_ms,
+            restorable_from: LogIndex(self.log.as_ref().map_or(self.index, |log| log.after)),
+            digest: self.digest.clone(),
+            tables: self.tables,
+            files: self.files,
+            bytes: self.bytes,
+        }
+    }
+}
+
+impl Object {
+    pub(super) fn of(bytes: &[u8]) -> Self {
+        Self { blake3: blake3::hash(bytes).to_string(), bytes: bytes.len() as u64 }
+    }
+
+    pub(super) fn key(&self) -> Path {
+        Path::from(format!("{CONTENT}/{}", self.blake3))
+    }
+}
+
+impl ManifestName {
+    pub(super) fn key(&self) -> Path {
+        let Self { index, time_ms, blake3 } = self;
+        Path::from(format!("{MANIFESTS}/{:020}-{time_ms}-{blake3}.json", index.0))
+    }
+
+    /// Returns `None` for any other object, such as one that a file manager has left.
+    pub(super) fn parse(key: &Path) -> Option<Self> {
+        let (index, rest) = key.filename()?.strip_suffix(".json")?.split_once('-')?;
+        let (time_ms, hash) = rest.split_once('-')?;
+        let blake3 = blake3::Hash::from_hex(hash).ok()?.to_string();
+        let name =
+            Self { index: LogIndex(index.parse().ok()?), time_ms: time_ms.parse().ok()?, blake3 };
+        (name.key() == *key).then_some(name)
+    }
+}
+
+pub(super) fn encode_records(records: &[Record]) -> Bytes {
+    let mut chunk = Vec::new();
+    for Record { index, tag, payload } in records {
+        chunk.extend_from_slice(&index.to_le_bytes());
+        chunk.extend_from_slice(&tag.to_le_bytes());
+        chunk.extend_from_slice(&(payload.len() as u64).to_le_bytes());
+        chunk.extend_from_slice(payload);
+    }
+    chunk.into()
+}
+
+pub(super) fn decode_records(mut chunk: Bytes) -> Option<Vec<Record>> {
+    let mut records = Vec::new();
+    while !chunk.is_empty() {
+        let (index, tag) = (chunk.try_get_u64_le().ok()?, chunk.try_get_u128_le().ok()?);
+        let length = usize::try_from(chunk.try_get_u64_le().ok()?).ok()?;
+        let payload = (length <= chunk.len()).then(|| chunk.split_to(length))?;
+        records.push(Record { index, tag, payload });
+    }
+    Some(records)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_log_chunk_has_fixed_bytes_and_a_truncated_one_is_refused() {
+        let records = vec![Record { index: 7, tag: 1 << 64, payload: Bytes::from_static(b"ab") }];
+        let chunk = encode_records(&records);
+        let words = [7_u64, 0, 1, 2].map(u64::to_le_bytes).concat();
+        assert_eq!(chunk, [words.as_slice(), b"ab"].concat());
+        assert_eq!(decode_records(chunk.clone()), Some(records));
+        assert!((1..chunk.len()).all(|end| decode_records(chunk.slice(..end)).is_none()));
+    }
+
+    #[test]
+    fn only_the_exact_name_is_a_manifest() {
+        let name = ManifestName { index: LogIndex(12), time_ms: 5, blake3: Object::of(b"").blake3 };
+        assert_eq!(ManifestName::parse(&name.key()), Some(name.clone()));
+        for other in [format!("manifests/12-5-{}.json", name.blake3), "manifests/notes.json".into()]
+        {
+            assert_eq!(ManifestName::parse(&Path::from(other)), None);
+        }
+    }
+}

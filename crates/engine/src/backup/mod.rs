@@ -1,0 +1,171 @@
+//! Online backups to a directory or an S3 bucket, and restores from them (ADR 0056).
+//!
+//! A backup is a snapshot, the data files that it refers to, and the log entries since the previous
+//! backup. [`Node::back_up`](crate::Node::back_up) creates one. The functions here need no node.
+
+use std::path::Path;
+
+use alluvium_types::{BucketPlace, ErrorKind, LogIndex};
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
+
+use crate::config::Config;
+use crate::error::{BackupFault, Error};
+use crate::runtime::machine::RealMachine;
+use repository::Repository;
+
+pub(crate) mod create;
+mod detach;
+mod files;
+pub(crate) mod job;
+mod manifest;
+mod repository;
+mod restore;
+mod staging;
+mod state;
+mod verify;
+
+/// A complete backup.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Backup {
+    /// The last log entry in it.
+    pub index: LogIndex,
+    /// It has every write that was acknowledged before this time, in milliseconds since 1970.
+    pub time_ms: u64,
+    /// Every index from this one to `index` can be restored.
+    pub restorable_from: LogIndex,
+    /// The state digest at `index`.
+    pub digest: String,
+    /// The number of tables.
+    pub tables: u64,
+    /// The number of data files.
+    pub files: u64,
+    /// The size of its snapshot and data files, including those that other backups share.
+    pub bytes: u64,
+}
+
+/// The result of creating a backup.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Created {
+    /// The backup.
+    pub backup: Backup,
+    /// The bytes that the location did not have yet.
+    pub copied_bytes: u64,
+    /// What the backup lacks.
+    pub notices: Vec<String>,
+}
+
+/// The state to restore.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum RestorePoint {
+    /// That of the newest backup.
+    Newest,
+    /// That after this log entry.
+    Index(LogIndex),
+    /// That at this time, in milliseconds since 1970.
+    Time(u64),
+}
+
+/// The result of a restore.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Restored {
+    /// The ID of the new cluster.
+    pub cluster_id: String,
+    /// The last restored log entry.
+    pub index: LogIndex,
+    /// The state digest at `index`.
+    pub digest: String,
+    /// The number of tables.
+    pub tables: u64,
+    /// The number of data files.
+    pub files: u64,
+    /// What was changed after `index` to separate the new cluster from the old one.
+    pub notices: Vec<String>,
+}
+
+/// The result of verifying a location.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Verified {
+    /// The number of backups.
+    pub backups: u64,
+    /// The number of distinct data files in them.
+    pub files: u64,
+    /// Each object that is missing or corrupt.
+    pub problems: Vec<String>,
+}
+
+/// Returns the `file:` URL of a directory, which may be relative.
+///
+/// # Errors
+/// If the path is empty.
+pub fn directory_url(path: &Path) -> Result<String, Error> {
+    let url = std::path::absolute(path).ok().and_then(|it| reqwest::Url::from_file_path(it).ok());
+    let invalid = || fault(ErrorKind::InvalidArgument, format!("invalid directory {path:?}"));
+    Ok(url.ok_or_else(invalid)?.into())
+}
+
+/// Returns the backups at a location, oldest first. One with a corrupt manifest is logged and skipped.
+///
+/// # Errors
+/// If the location cannot be read.
+pub async fn list(place: &BucketPlace) -> Result<Vec<Backup>, Error> {
+    let repository = Repository::open(&RealMachine::default(), place)?;
+    let (names, mut backups) = (repository.names().await?, Vec::new());
+    for name in &names {
+        let Some(manifest) = repository.intact_manifest(name).await? else { continue };
+        let mut backup = manifest.summary();
+        if !names.iter().any(|base| base.index == backup.restorable_from) {
+            backup.restorable_from = backup.index;
+        }
+        backups.push(backup);
+    }
+    Ok(backups)
+}
+
+/// Reads every backup at a location, and checks its hashes and its digest. It needs space for two
+/// snapshots and the log of one backup in the system's temporary directory.
+///
+/// # Errors
+/// If the location cannot be read or has no backup. Corruption is listed in the result.
+#[must_use]
+pub fn verify(place: &BucketPlace) -> BoxFuture<'_, Result<Verified, Error>> {
+    async move { verify::run(&Repository::open(&RealMachine::default(), place)?).await }.boxed()
+}
+
+/// Creates a single-node cluster with a new ID in [`Config::data_dir`], which must be new or empty.
+///
+/// # Errors
+/// If no backup covers `to`, or an object is missing or corrupt. No data directory is left then.
+#[must_use]
+pub fn restore<'a>(
+    config: &'a Config,
+    place: &'a BucketPlace,
+    to: RestorePoint,
+) -> BoxFuture<'a, Result<Restored, Error>> {
+    restore::run(config, place, to).boxed()
+}
+
+/// Checks the form of a location, without contacting it.
+///
+/// # Errors
+/// If it is neither a directory nor an S3 bucket.
+pub fn check_place(place: &BucketPlace) -> Result<(), Error> {
+    if !place.url.starts_with("s3://") && !place.url.starts_with("file:") {
+        let message = "a backup location must be s3://BUCKET[/PREFIX] or file:///DIRECTORY";
+        return Err(fault(ErrorKind::InvalidArgument, message.to_owned()));
+    }
+    Ok(place.validate()?)
+}
+
+fn fault(kind: ErrorKind, message: String) -> Error {
+    BackupFault { kind, message, hint: None }.into()
+}
+
+fn fault_with_hint(kind: ErrorKind, message: String, hint: &'static str) -> Error {
+    BackupFault { kind, message, hint: Some(hint) }.into()
+}
