@@ -31,13 +31,14 @@ These take many minutes and run only when named; with `all` they write the whole
   search       vector search, fetch by id and index builds against pylance
   pgbench      SELECT, UPDATE and INSERT of one row against PostgreSQL
   ingest       loading CSV against DuckDB; importing and following PostgreSQL and MariaDB
+  backup       backup and restore against a file copy
 
   --quick        smoke test: small sizes, one round
   --millis N     length of one timed run
   --rounds N     number of rounds; the median is reported
   --dir PATH     data directory (default: next to the target directory)
   --write        write docs/internals/benchmarks.md with the benchmarks that ran;
-                 `search`, `pgbench` and `ingest` replace only their own section
+                 `search`, `pgbench`, `ingest` and `backup` replace only their own section
 ";
 
 /// What the process is for.

@@ -3,6 +3,7 @@
 //! Nothing is measured here. Invariant: the first contender of each case is Alluvium.
 
 mod append;
+mod backup;
 mod compact;
 mod connections;
 mod ingest;
@@ -25,8 +26,12 @@ use crate::contest::Harness;
 use crate::report::Section;
 
 /// The name and title of each benchmark that has a part of the page to itself.
-pub(crate) const OWN_PARTS: [(&str, &str); 3] =
-    [("search", search::TITLE), ("pgbench", pgbench::TITLE), ("ingest", ingest::TITLE)];
+pub(crate) const OWN_PARTS: [(&str, &str); 4] = [
+    ("search", search::TITLE),
+    ("pgbench", pgbench::TITLE),
+    ("ingest", ingest::TITLE),
+    ("backup", backup::TITLE),
+];
 
 /// What an acknowledgement means when it comes after a sync.
 pub(crate) const SYNCED: &str = "yes";
@@ -61,6 +66,7 @@ pub(crate) enum Benchmark {
     Search,
     Pgbench,
     Ingest,
+    Backup,
 }
 
 impl Benchmark {
@@ -100,11 +106,12 @@ impl Benchmark {
             Self::Search => "search",
             Self::Pgbench => "pgbench",
             Self::Ingest => "ingest",
+            Self::Backup => "backup",
         }
     }
 
     pub(crate) fn named(name: &str) -> Option<Self> {
-        let long = [Self::TpchOne, Self::Search, Self::Pgbench, Self::Ingest];
+        let long = [Self::TpchOne, Self::Search, Self::Pgbench, Self::Ingest, Self::Backup];
         Self::ALL.into_iter().chain(long).find(|benchmark| benchmark.name() == name)
     }
 
@@ -127,6 +134,7 @@ impl Benchmark {
             Self::Search => search::run(harness),
             Self::Pgbench => pgbench::run(harness),
             Self::Ingest => ingest::run(harness),
+            Self::Backup => backup::run(harness),
         }
     }
 }
