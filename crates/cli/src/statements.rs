@@ -70,7 +70,8 @@ impl Statement<'_> {
 }
 
 /// How messages begin that name a line and a column of the statement.
-const PLACED: [&str; 2] = ["syntax error at line ", "AS OF requires a log index (line "];
+const PLACED: [&str; 2] =
+    ["syntax error at line ", "AS OF requires a log index, TIMESTAMP 'literal' or TAG name (line "];
 const COLUMN: &str = ", column ";
 
 /// Reads a number that is not zero, which would be no place.
@@ -246,8 +247,11 @@ mod tests {
         assert_eq!(place(1, same), "syntax error at line 3, column 10: no");
         assert_eq!(place(2, same), "syntax error at line 3, column 22: no");
         assert_eq!(
-            place(2, "AS OF requires a log index (line 2, column 1)"),
-            "AS OF requires a log index (line 4, column 1)"
+            place(
+                2,
+                "AS OF requires a log index, TIMESTAMP 'literal' or TAG name (line 2, column 1)"
+            ),
+            "AS OF requires a log index, TIMESTAMP 'literal' or TAG name (line 4, column 1)"
         );
         for other in ["line 1, column 1", "syntax error at line 0, column 0: ?"] {
             assert_eq!(place(2, other), other);

@@ -50,6 +50,29 @@ impl Identity {
         needs(self.rights.on_dataset(dataset, Role::Writer), Role::Writer, "the table")
     }
 
+    fn check_maintenance(&self, command: &Maintenance) -> Result<(), Error> {
+        match command {
+            Maintenance::SealUpload { dataset, .. } | Maintenance::AbortUpload { dataset, .. } => {
+                self.check_writer(*dataset)
+            }
+            // A retention gives up history, as an expire does.
+            Maintenance::SetPolicy { .. } => self.check_role(Role::Writer),
+            Maintenance::AlterIndex {
+                change: IndexChange::Measured(_) | IndexChange::Trial(_),
+                ..
+            } => self.check_role(Role::Admin),
+            Maintenance::CreateIndex { .. } | Maintenance::AlterIndex { .. } => {
+                self.check_role(Role::Writer)
+            }
+            Maintenance::RaiseFormat { .. }
+            | Maintenance::Profile(_)
+            | Maintenance::CreateTag { .. }
+            | Maintenance::DropTag { .. }
+            | Maintenance::EnforceRetention { .. }
+            | Maintenance::PauseJob { .. } => self.check_role(Role::Admin),
+        }
+    }
+
     /// Refuses a command that the one whom this handle acts for may not have done.
     pub(crate) fn check_permitted(&self, command: &Command) -> Result<(), Error> {
         match command {
@@ -81,23 +104,7 @@ impl Identity {
             | Command::Bucket(_) => self.check_role(Role::Admin),
             Command::Keyed(keyed) => self.check_permitted(&keyed.write.command()),
             Command::Blob(_) => self.check_role(Role::Writer),
-            Command::Maintenance(command) => match command {
-                Maintenance::SealUpload { dataset, .. }
-                | Maintenance::AbortUpload { dataset, .. } => self.check_writer(*dataset),
-                // A retention gives up history, as an expire does.
-                Maintenance::SetPolicy { .. } => self.check_role(Role::Writer),
-                Maintenance::AlterIndex {
-                    change: IndexChange::Measured(_) | IndexChange::Trial(_),
-                    ..
-                } => self.check_role(Role::Admin),
-                Maintenance::CreateIndex { .. } | Maintenance::AlterIndex { .. } => {
-                    self.check_role(Role::Writer)
-                }
-                Maintenance::RaiseFormat { .. }
-                | Maintenance::Profile(_)
-                | Maintenance::EnforceRetention { .. }
-                | Maintenance::PauseJob { .. } => self.check_role(Role::Admin),
-            },
+            Command::Maintenance(command) => self.check_maintenance(command),
             Command::Keep(keep) => match keep.change {
                 KeepChange::Pin { .. } => self.check_writer(keep.dataset),
                 KeepChange::Move { .. } | KeepChange::Left => self.check_role(Role::Admin),

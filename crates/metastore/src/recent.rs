@@ -36,12 +36,14 @@ pub(crate) fn is_kept(table: Table) -> bool {
         | Table::Policy
         | Table::Lance
         | Table::RecentWrite
+        | Table::ChangeTime
         | Table::Index => true,
         Table::Trial
         | Table::Profile
         | Table::Lineage
         | Table::Personal
         | Table::Connector
+        | Table::Tag
         | Table::SessionResult
         | Table::SessionByActivity
         | Table::Upload

@@ -121,8 +121,10 @@ pub enum Error {
         /// The cause. The message includes it, so the raw name keeps it out of the error chain.
         r#source: Arc<DataFusionError>,
     },
-    /// AS OF something other than an index.
-    #[error("AS OF requires a log index (line {line}, column {column})")]
+    /// AS OF something other than an index, a timestamp or a tag.
+    #[error(
+        "AS OF requires a log index, TIMESTAMP 'literal' or TAG name (line {line}, column {column})"
+    )]
     AsOfNotAnIndex {
         /// The line, from one.
         line: u64,
@@ -136,6 +138,20 @@ pub enum Error {
         asked: LogIndex,
         /// The query's own.
         at: LogIndex,
+    },
+    /// AS OF a time before the recorded history of a table.
+    #[error("cannot read table {table:?} at that time: {reason}")]
+    BeforeHistory {
+        /// The table or view.
+        table: String,
+        /// Where its history begins.
+        reason: String,
+    },
+    /// AS OF a tag that does not exist.
+    #[error("tag {name:?} does not exist")]
+    TagNotFound {
+        /// The tag.
+        name: String,
     },
     /// Below the retention floor.
     #[error("cannot read table {dataset:?} at index {asked}: its retention floor is index {floor}")]

@@ -117,6 +117,7 @@ pub use sources::{BucketSource, JobReport, Sources, SystemSource};
 pub use statement::delete_keys::ResolvedKeys;
 pub use statement::describe::Described;
 pub use statement::grants::{AccessStatement, Password};
+pub use statement::history::{HistoryStatement, Restore};
 pub use statement::index::IndexStatement;
 pub use statement::key_statements::KeyUpdate;
 pub use statement::literal_insert::LiteralInsert;

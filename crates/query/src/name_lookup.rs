@@ -8,11 +8,11 @@ use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::catalog::TableProvider;
 
 use alluvium_state_machine::{View, catalog as metadata_catalog};
-use alluvium_types::{DatasetName, Field, Footing, LogIndex, Role};
+use alluvium_types::{DatasetKey, DatasetName, Field, Footing, LogIndex, Role};
 
 use crate::cache::results::Versions;
-use crate::error::{Error, nearest};
-use crate::parse::{Names, Relation, VersionedName, is_main};
+use crate::error::{Error, nearest, unsupported};
+use crate::parse::{Names, Relation, Version, VersionedName, is_main};
 use crate::scan::DatasetTable;
 use crate::scope::QueryScope;
 use crate::snapshot::DatasetAt;
@@ -32,8 +32,9 @@ fn resolve_name(relation: &Relation, scope: &QueryScope, names: &mut Names) -> R
     if !relation.schema().is_none_or(is_main) {
         return Ok(());
     }
-    let VersionedName { name, version } = relation.name();
-    let at = scope.read_index(version)?;
+    let versioned = relation.name();
+    let at = read_index(&versioned, relation.is_quoted(), scope)?;
+    let VersionedName { name, version } = versioned;
     let Some(found) = TableOrView::named(&name, relation.is_quoted(), at, scope)? else {
         return Err(table_not_found(&name, at, scope)?);
     };
@@ -47,9 +48,51 @@ fn resolve_name(relation: &Relation, scope: &QueryScope, names: &mut Names) -> R
             view.arrow.fields().iter().for_each(|field| names.add(field.name()));
         }
     }
+    // Resolved once: a tag may be created again while the statement is planned.
+    let version = version.map(|_| Version::Index(at));
     let spelled = VersionedName { name: found.name().to_owned(), version };
     names.add_table(relation.location(), spelled.join());
     Ok(())
+}
+
+/// Returns the index at which a table or view is read.
+pub(crate) fn read_index(
+    VersionedName { name, version }: &VersionedName,
+    is_quoted: bool,
+    scope: &QueryScope,
+) -> Result<LogIndex, Error> {
+    let current = || TableOrView::named(name, is_quoted, scope.at, scope);
+    let at = match version {
+        None | Some(Version::Index(_)) => return scope.read_index(version.as_ref()),
+        Some(Version::Tag(_)) => scope.read_index(version.as_ref())?,
+        Some(Version::Time(time_ms)) => match current()? {
+            Some(found) => index_at_time(&found, *time_ms, scope)?,
+            None => return Err(table_not_found(name, scope.at, scope)?),
+        },
+    };
+    // A read at the transaction's own index includes its changes.
+    if at == scope.at && current()?.is_some_and(|it| scope.pending.of(it.dataset()).is_some()) {
+        return Err(unsupported(format!(
+            "reading table {name:?} AS OF its newest state in a transaction that has changed it"
+        )));
+    }
+    Ok(at)
+}
+
+fn index_at_time(table: &TableOrView, time_ms: i64, scope: &QueryScope) -> Result<LogIndex, Error> {
+    let (view, dataset) = (scope.sources.view.as_ref(), table.dataset());
+    let time_ms = u64::try_from(time_ms).unwrap_or(0);
+    if let Some(index) = metadata_catalog::index_at_time(view, dataset, time_ms)? {
+        return Ok(index.min(scope.at));
+    }
+    let reason = match metadata_catalog::change_times(view, dataset, 0, 1)?.pop() {
+        Some((oldest_ms, _)) => {
+            let oldest = Version::Time(i64::try_from(oldest_ms).unwrap_or(i64::MAX));
+            format!("its history begins at {oldest}")
+        }
+        None => "none of its changes has a recorded time; use a log index".to_owned(),
+    };
+    Err(Error::BeforeHistory { table: table.name().to_owned(), reason })
 }
 
 pub(crate) fn table_not_found(
@@ -136,6 +179,11 @@ impl TableOrView {
             Self::Dataset(dataset) => dataset.name(),
             Self::View(view) => view.name.as_str(),
         }
+    }
+
+    /// Returns the table, or the one that the view is over.
+    fn dataset(&self) -> DatasetKey {
+        self.footing().dataset
     }
 
     /// Adds it to the state that a question is about.

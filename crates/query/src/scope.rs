@@ -7,15 +7,17 @@ use std::sync::Arc;
 
 use datafusion::catalog::SchemaProvider;
 
+use alluvium_state_machine::catalog;
 use alluvium_types::{LogIndex, Rights, Role, UserName};
 
 use crate::cache::footers::Footers;
 use crate::cache::log_rows::DeltaRows;
 use crate::cache::pinned_files::Pins;
 use crate::cache::results::{Dependencies, ResultCache};
-use crate::error::Error;
+use crate::error::{Error, unsupported};
 use crate::exec::registry::RunningQueries;
 use crate::key_lookup::{KeyCaches, Lookup};
+use crate::parse::Version;
 use crate::snapshot::DatasetAt;
 use crate::snapshot::uncommitted::Pending;
 use crate::sources::Sources;
@@ -62,12 +64,20 @@ pub(crate) struct QueryScope {
 }
 
 impl QueryScope {
-    /// Returns the index that a table is read at: that of its `AS OF`, or the query's.
-    pub(crate) fn read_index(&self, version: Option<LogIndex>) -> Result<LogIndex, Error> {
-        match version {
-            Some(asked) if self.at < asked => Err(Error::AsOfAhead { asked, at: self.at }),
-            Some(_) | None => Ok(version.unwrap_or(self.at)),
-        }
+    /// Returns the index that an `AS OF` names for all tables, or else the query's.
+    pub(crate) fn read_index(&self, version: Option<&Version>) -> Result<LogIndex, Error> {
+        let asked = match version {
+            None => self.at,
+            Some(Version::Index(index)) => *index,
+            Some(Version::Tag(name)) => {
+                let tag = catalog::tag(self.sources.view.as_ref(), name)?;
+                tag.ok_or_else(|| Error::TagNotFound { name: name.clone() })?.index
+            }
+            Some(Version::Time(_)) => {
+                return Err(unsupported("AS OF a timestamp on anything but a table or view"));
+            }
+        };
+        if self.at < asked { Err(Error::AsOfAhead { asked, at: self.at }) } else { Ok(asked) }
     }
 
     /// Returns a setting of the session, by its name in lowercase.

@@ -15,6 +15,7 @@ mod draft;
 mod drop_dataset;
 mod evolve;
 mod expire;
+mod history;
 mod indexes;
 mod keep;
 mod keyed;

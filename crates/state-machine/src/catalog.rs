@@ -21,6 +21,7 @@ use crate::{Key, Table};
 
 mod conflicts;
 mod current;
+mod history;
 mod lineage;
 mod maintenance;
 mod search;
@@ -28,6 +29,7 @@ mod storage;
 
 pub use conflicts::{KeyCheck, check_keys};
 pub use current::{current_files, deltas, deltas_beside, first_delta, tombstone_sizes};
+pub use history::{change_times, holding_tag, index_at_time, tag, tags};
 pub use lineage::{connector, connectors, lineage, personal_columns, redacting_view};
 pub use maintenance::{format, is_paused, lance, lance_tables, load, policies, policy, uploads};
 pub use search::{active_profile, all_indexes, index_named, indexes, profiles, trials};

@@ -122,6 +122,8 @@ pub fn record(bytes: &[u8]) -> bool {
         Table::Lineage => is_record::<crate::record::LineageRecord>(table, value),
         Table::Personal => is_record::<crate::record::PersonalColumns>(table, value),
         Table::Connector => is_record::<crate::record::ConnectorRecord>(table, value),
+        Table::ChangeTime => is_record::<LogIndex>(table, value),
+        Table::Tag => is_record::<crate::record::TagRecord>(table, value),
         Table::Lance => is_record::<LanceRecord>(table, value),
     }
 }

@@ -23,6 +23,17 @@ pub struct RecentWrite {
     pub written: Vec<(KeySet, LogIndex)>,
 }
 
+/// A name for a log index.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct TagRecord {
+    /// The index.
+    pub index: LogIndex,
+    /// Log time of its creation.
+    pub created_at_ms: u64,
+    /// Who created it.
+    pub actor: String,
+}
+
 /// A client session.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct SessionRecord {

@@ -99,7 +99,9 @@ impl References {
                 | Table::RecentWrite
                 | Table::Lineage
                 | Table::Personal
-                | Table::Connector,
+                | Table::Connector
+                | Table::ChangeTime
+                | Table::Tag,
                 _,
             ) => {}
         }

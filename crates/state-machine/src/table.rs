@@ -85,11 +85,15 @@ pub enum Table {
     Personal = 35,
     /// [`crate::record::ConnectorRecord`] by dataset. Latest only.
     Connector = 36,
+    /// The index of a dataset's first change in a millisecond, by dataset and log time. Latest only.
+    ChangeTime = 37,
+    /// [`crate::record::TagRecord`] by name. Latest only.
+    Tag = 38,
 }
 
 impl Table {
     /// All tables, in the order of their bytes.
-    pub const ALL: [Self; 36] = [
+    pub const ALL: [Self; 38] = [
         Self::Clock,
         Self::Session,
         Self::SessionResult,
@@ -126,6 +130,8 @@ impl Table {
         Self::Lineage,
         Self::Personal,
         Self::Connector,
+        Self::ChangeTime,
+        Self::Tag,
     ];
 
     /// Returns the byte that stands for the table in stored keys.
@@ -180,7 +186,9 @@ impl Table {
             | Self::RecentWrite
             | Self::Lineage
             | Self::Personal
-            | Self::Connector => false,
+            | Self::Connector
+            | Self::ChangeTime
+            | Self::Tag => false,
         }
     }
 }
@@ -250,6 +258,18 @@ impl Key {
     #[must_use]
     pub fn profile(name: &str) -> Self {
         Self(name.as_bytes().to_vec())
+    }
+
+    /// A key of [`Table::Tag`].
+    #[must_use]
+    pub fn tag(name: &str) -> Self {
+        Self(name.as_bytes().to_vec())
+    }
+
+    /// A key of [`Table::ChangeTime`].
+    #[must_use]
+    pub fn change_time(key: DatasetKey, time_ms: u64) -> Self {
+        Self::dataset(key).then(&time_ms.to_be_bytes())
     }
 
     /// A key of [`Table::RecentWrite`].
@@ -365,7 +385,7 @@ mod tests {
             assert_eq!(Table::from_byte(table.byte()), Some(table));
         }
         assert_eq!(Table::from_byte(0), None);
-        assert_eq!(Table::from_byte(37), None);
+        assert_eq!(Table::from_byte(39), None);
     }
 
     #[test]

@@ -37,6 +37,8 @@ pub const BASE_FORMAT: u16 = 7;
 pub const KEYED_FORMAT: u16 = 10;
 /// The first format with truncation, lineage, connectors and durations.
 pub const LINEAGE_FORMAT: u16 = 11;
+/// The first format with tags. From it on, the times of each table's changes are recorded.
+pub const HISTORY_FORMAT: u16 = 11;
 /// Bodies start at multiples of this many bytes.
 pub const ALIGNMENT: usize = 64;
 const MAGIC: [u8; 4] = *b"ALVE";
@@ -296,6 +298,9 @@ pub(crate) fn version_of(command: &Command) -> u16 {
             | Maintenance::AlterIndex { .. }
             | Maintenance::Profile(_),
         ) => 9,
+        Command::Maintenance(Maintenance::CreateTag { .. } | Maintenance::DropTag { .. }) => {
+            HISTORY_FORMAT
+        }
         Command::Evolve(evolve) => evolve.changes.iter().map(version_of_change).fold(1, u16::max),
         // A program that knows no transactions would refuse the part, and go on with another state.
         Command::Stage(stage) if stage.dataset.incarnation == Incarnation::UNMADE => 3,

@@ -67,6 +67,8 @@ pub const TRIALS_MAX: usize = 256;
 pub const PROFILES_MAX: usize = 256;
 /// Connectors of a cluster.
 pub const CONNECTORS_MAX: usize = 256;
+/// Tags of a cluster.
+pub const TAGS_MAX: usize = 1_024;
 /// The newest loads and imports of a table whose lineage is kept.
 pub const LINEAGE_MAX: usize = 1_024;
 /// Key columns of a dataset.

@@ -1,7 +1,7 @@
-//! Maintenance commands: the cluster format, large uploads, table settings, paused jobs, indexes
-//! and profiles.
+//! Maintenance commands: the cluster format, large uploads, table settings, paused jobs, indexes,
+//! profiles and tags.
 //!
-//! They need entry format 8, and the Lance setting, indexes and profiles need 9. The order of
+//! They need entry format 8, the Lance setting, indexes and profiles 9, and tags 11. The order of
 //! variants and fields is part of the format.
 
 use bincode::{Decode, Encode};
@@ -72,6 +72,18 @@ pub enum Maintenance {
     },
     /// Changes the search profiles.
     Profile(ProfileChange),
+    /// Names a log index, and keeps the history of all tables from there on.
+    CreateTag {
+        /// The tag.
+        name: String,
+        /// The index; `None` for that of this entry.
+        index: Option<LogIndex>,
+    },
+    /// Drops a tag.
+    DropTag {
+        /// The tag.
+        name: String,
+    },
 }
 
 impl Maintenance {
@@ -79,7 +91,11 @@ impl Maintenance {
     #[must_use]
     pub fn dataset(&self) -> Option<DatasetKey> {
         match self {
-            Self::RaiseFormat { .. } | Self::PauseJob { .. } | Self::Profile(_) => None,
+            Self::RaiseFormat { .. }
+            | Self::PauseJob { .. }
+            | Self::Profile(_)
+            | Self::CreateTag { .. }
+            | Self::DropTag { .. } => None,
             Self::SealUpload { dataset, .. }
             | Self::AbortUpload { dataset, .. }
             | Self::SetPolicy { dataset, .. }
@@ -131,4 +147,11 @@ impl TablePolicy {
             PolicySetting::Lance(_) => {}
         }
     }
+}
+
+/// Returns whether a tag may have this name: 1 to 63 ASCII letters, digits, `_`, `-` and `.`.
+#[must_use]
+pub fn is_tag_name(name: &str) -> bool {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"_-.".contains(&byte);
+    (1..=crate::limits::WORD_BYTES_MAX).contains(&name.len()) && name.bytes().all(is_allowed)
 }

@@ -63,7 +63,9 @@ fn restore_point(text: &str) -> Result<RestorePoint, Failure> {
     if let Ok(index) = text.parse() {
         return Ok(RestorePoint::Index(LogIndex(index)));
     }
-    let nanos = string_to_timestamp_nanos(text).ok().and_then(|it| u64::try_from(it).ok());
+    let parse = |text: &str| u64::try_from(string_to_timestamp_nanos(text).ok()?).ok();
+    // The seconds may be omitted.
+    let nanos = parse(text).or_else(|| parse(&format!("{text}:00")));
     nanos.map(|nanos| RestorePoint::Time(nanos / 1_000_000)).ok_or_else(|| {
         Failure::usage(format!("invalid restore point {text:?}"))
             .with_hint("use a log index, or a timestamp such as 2026-03-01T14:04:00Z")

@@ -101,7 +101,7 @@ fn any_point_between_two_backups_is_restored_even_if_its_files_are_gone() {
         assert_eq!(restored.cities(), *rows, "at {to}");
     }
     let (before, after) = ((first - 1).to_string(), (index_of(&second) + 1).to_string());
-    for to in [&before, &after, "2001-01-01T00:00:00Z", "2200-01-01"] {
+    for to in [&before, &after, "2001-01-01T00:00:00Z", "2200-01-01 10:30"] {
         let (restored, ran) = restore(&at, &["--to", to]);
         assert_eq!(ran.error(1)["kind"], "OUT_OF_RANGE", "{to}");
         assert!(!Path::new(&restored.dir()).exists());

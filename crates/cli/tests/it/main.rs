@@ -16,6 +16,7 @@ mod failures;
 mod faults;
 mod formats;
 mod health;
+mod history;
 mod imports;
 mod indexes;
 mod installed;

@@ -124,6 +124,7 @@ fn the_guides_that_need_a_server_run() {
     let pages = [
         "docs/guides/sql.md",
         "docs/guides/views.md",
+        "docs/guides/time-travel.md",
         "docs/guides/export.md",
         "docs/guides/delta-lake.md",
         "docs/guides/search.md",

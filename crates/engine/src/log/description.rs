@@ -218,6 +218,8 @@ fn maintenance(command: &Maintenance) -> String {
         Maintenance::EnforceRetention { .. } => "enforce retention".to_owned(),
         Maintenance::PauseJob { job, is_paused: true } => format!("pause job {job}"),
         Maintenance::PauseJob { job, is_paused: false } => format!("resume job {job}"),
+        Maintenance::CreateTag { name, .. } => format!("create tag {name}"),
+        Maintenance::DropTag { name } => format!("drop tag {name}"),
         Maintenance::CreateIndex { index, .. } => index_creation(index),
         Maintenance::AlterIndex { name, change, .. } => index_change(name, change),
         Maintenance::Profile(change) => match change {

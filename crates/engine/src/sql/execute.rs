@@ -109,6 +109,7 @@ impl SqlExecutor {
                 Ok(Executed::of("UPDATE", &changed))
             }
             Change::Index(statement) => self.execute_index(caller, statement, at).await,
+            Change::History(statement) => self.execute_history(caller, statement, at).await,
             Change::Access(statement) => self.execute_access(caller, statement, at).await,
             change @ Change::PutView { .. } => {
                 let put = Box::pin(self.create_view(caller, text, change)).await?;

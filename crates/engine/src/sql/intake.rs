@@ -69,6 +69,7 @@ pub(crate) fn new_rows(change: Change) -> NewRows {
         | Change::Update { .. }
         | Change::Access(_)
         | Change::Index(_)
+        | Change::History(_)
         | Change::PutView { .. }
         | Change::DropView { .. }
         | Change::RotateKey { .. }

@@ -2,6 +2,7 @@
 
 pub(crate) mod cache_eviction;
 pub(crate) mod execute;
+mod history;
 mod indexes;
 pub(crate) mod intake;
 mod key_update;

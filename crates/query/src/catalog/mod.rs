@@ -9,10 +9,9 @@ use datafusion::catalog::{CatalogProvider, CatalogProviderList, SchemaProvider, 
 use datafusion::error::DataFusionError;
 
 use alluvium_state_machine::catalog;
-use alluvium_types::LogIndex;
 
 use crate::error::Error;
-use crate::name_lookup::TableOrView;
+use crate::name_lookup::{TableOrView, read_index};
 use crate::parse::{CATALOG, MAIN, MAIN_ALIAS, SYSTEM, split_version};
 use crate::scope::QueryScope;
 use crate::system;
@@ -107,7 +106,7 @@ impl SchemaProvider for MainSchema {
 
     async fn table(&self, word: &str) -> Result<Option<Arc<dyn TableProvider>>, DataFusionError> {
         let name = split_version(word);
-        let at = self.scope.read_index(name.version)?;
+        let at = read_index(&name, true, &self.scope)?;
         let scope = Arc::clone(&self.scope);
         let found = TableOrView::by_name(&name.name, at, &scope)?;
         if let Some(found) = &found {
@@ -118,8 +117,8 @@ impl SchemaProvider for MainSchema {
 
     fn table_exist(&self, word: &str) -> bool {
         let name = split_version(word);
-        let at: LogIndex = name.version.unwrap_or(self.scope.at);
-        matches!(TableOrView::by_name(&name.name, at, &self.scope), Ok(Some(_)))
+        let at = read_index(&name, true, &self.scope);
+        matches!(at.and_then(|at| TableOrView::by_name(&name.name, at, &self.scope)), Ok(Some(_)))
     }
 }
 
@@ -136,7 +135,7 @@ impl SchemaProvider for SystemSchema {
 
     async fn table(&self, word: &str) -> Result<Option<Arc<dyn TableProvider>>, DataFusionError> {
         let name = split_version(word);
-        let at = self.scope.read_index(name.version)?;
+        let at = self.scope.read_index(name.version.as_ref())?;
         // They show names, statistics and keys of every dataset.
         self.scope.require_read_all(&format!("reading system.{}", name.name))?;
         Ok(system::table(&name.name, at, &self.scope))

@@ -73,7 +73,7 @@ async fn as_of_shows_each_index_as_it_was() {
     assert_eq!(lake.sql(joined).await, ["2"]);
     assert_eq!(lake.sql("SELECT t.id FROM t AS OF 2 WHERE t.id = 2").await, ["2"]);
     assert!(matches!(lake.error("SELECT * FROM t AS OF 7").await, Error::AsOfAhead { .. }));
-    let error = lake.error("SELECT * FROM t AS OF '2020-01-01'").await;
+    let error = lake.error("SELECT * FROM t AS OF 'yesterday'").await;
     assert!(matches!(error, Error::AsOfNotAnIndex { .. }), "{error:?}");
 }
 

@@ -26,11 +26,13 @@ impl Error {
             Self::Evaluation { source } => Some(state_of(source)),
             Self::TooComplex { .. } => Some("54001"),
             Self::Cancelled => Some("57014"),
+            Self::TagNotFound { .. } => Some("42704"),
             Self::TableNotFound { .. }
             | Self::NotPermitted { .. }
             | Self::RoleRequired { .. }
             | Self::AsOfNotAnIndex { .. }
             | Self::AsOfAhead { .. }
+            | Self::BeforeHistory { .. }
             | Self::BelowFloor { .. }
             | Self::DataFile { .. }
             | Self::Storage { .. }
@@ -79,7 +81,10 @@ impl Error {
             | Self::Predicate { .. } => ErrorKind::InvalidArgument,
             Self::TableNotFound { .. } | Self::ColumnNotFound { .. } => ErrorKind::NotFound,
             Self::NotPermitted { .. } | Self::RoleRequired { .. } => ErrorKind::PermissionDenied,
-            Self::AsOfAhead { .. } | Self::BelowFloor { .. } => ErrorKind::OutOfRange,
+            Self::AsOfAhead { .. } | Self::BelowFloor { .. } | Self::BeforeHistory { .. } => {
+                ErrorKind::OutOfRange
+            }
+            Self::TagNotFound { .. } => ErrorKind::NotFound,
             Self::DataFile { .. } | Self::DeltaGone { .. } => ErrorKind::Corrupt,
             Self::SchemaMissing { .. } => ErrorKind::Corrupt,
             Self::Storage { .. } | Self::BucketUnknown { .. } => ErrorKind::Unavailable,

@@ -1,32 +1,104 @@
-//! `name AS OF 123`. The index travels inside the name, behind a character that no name may have.
+//! `name AS OF version`. The version travels inside the name, behind a character that no name may
+//! have.
 //!
 //! sqlparser has no such clause, but passes the marked name through unchanged.
 
+use std::fmt;
+
+use datafusion::arrow::compute::kernels::cast_utils::string_to_datetime;
 use datafusion::sql::sqlparser::keywords::Keyword;
-use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
+use datafusion::sql::sqlparser::tokenizer::{Location, Token, TokenWithSpan};
 
-use alluvium_types::LogIndex;
+use alluvium_types::{LogIndex, is_tag_name};
 
-use super::{keyword, parse_index};
+use super::cursor::Cursor;
+use super::{keyword, normalized, parse_index};
 use crate::error::Error;
 
 /// Separates a name from its version. Dataset names have no control characters.
 pub(super) const MARKER: char = '\u{1}';
 
-/// A table's name and the index it is read at, if the statement says one.
+/// A point in the history of a table.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Version {
+    Index(LogIndex),
+    /// Milliseconds since 1970.
+    Time(i64),
+    Tag(String),
+}
+
+/// A table's name and the point at which it is read, if the statement specifies one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct VersionedName {
     /// The name.
     pub(crate) name: String,
-    /// The index.
-    pub(crate) version: Option<LogIndex>,
+    /// The point.
+    pub(crate) version: Option<Version>,
+}
+
+impl Version {
+    /// Parses the tokens after `AS OF`, and returns how many of them it took.
+    pub(crate) fn read(tokens: &[TokenWithSpan]) -> Option<(Self, usize)> {
+        let words = Cursor::new(tokens);
+        let is_time = words.is(0, "TIMESTAMP") || words.is(0, "TIMESTAMPTZ");
+        let tag = |name: String| is_tag_name(&name).then_some((Self::Tag(name), 2));
+        match (&tokens.first()?.token, tokens.get(1).map(|it| &it.token)) {
+            (Token::Number(digits, false), _) => Some((Self::Index(parse_index(digits)?), 1)),
+            (Token::SingleQuotedString(text), _) => Some((Self::of_time(text)?, 1)),
+            (_, Some(Token::SingleQuotedString(text))) if is_time => {
+                Some((Self::of_time(text)?, 2))
+            }
+            (_, Some(Token::SingleQuotedString(name))) if words.is(0, "TAG") => tag(name.clone()),
+            (_, Some(Token::Word(word))) if words.is(0, "TAG") => {
+                tag(normalized(&word.clone().into_ident(tokens[1].span)))
+            }
+            _ => None,
+        }
+    }
+
+    /// A time without an offset is in UTC, and may omit the seconds.
+    fn of_time(text: &str) -> Option<Self> {
+        let parse = |text: &str| string_to_datetime(&chrono::Utc, text).ok();
+        let time = parse(text).or_else(|| parse(&format!("{text}:00")))?;
+        Some(Self::Time(time.timestamp_millis()))
+    }
+
+    fn encode(&self) -> String {
+        match self {
+            Self::Index(index) => index.to_string(),
+            Self::Time(time_ms) => format!("@{time_ms}"),
+            Self::Tag(name) => format!("#{name}"),
+        }
+    }
+
+    fn decode(text: &str) -> Option<Self> {
+        match text.split_at_checked(1)? {
+            ("@", time_ms) => time_ms.parse().ok().map(Self::Time),
+            ("#", name) => Some(Self::Tag(name.to_owned())),
+            _ => parse_index(text).map(Self::Index),
+        }
+    }
+}
+
+/// As SQL.
+impl fmt::Display for Version {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Index(index) => write!(f, "{index}"),
+            Self::Time(time_ms) => {
+                let time = chrono::DateTime::from_timestamp_millis(*time_ms).unwrap_or_default();
+                write!(f, "TIMESTAMP '{}'", time.format("%Y-%m-%dT%H:%M:%S%.3fZ"))
+            }
+            Self::Tag(name) => write!(f, "TAG '{name}'"),
+        }
+    }
 }
 
 impl VersionedName {
     /// Returns the one word that carries both.
     pub(crate) fn join(&self) -> String {
-        match self.version {
-            Some(version) => format!("{}{MARKER}{version}", self.name),
+        match &self.version {
+            Some(version) => format!("{}{MARKER}{}", self.name, version.encode()),
             None => self.name.clone(),
         }
     }
@@ -37,11 +109,13 @@ pub(crate) fn unmark_versions(text: &str) -> String {
     let mut parts = text.split(MARKER);
     let mut spelled = parts.next().unwrap_or_default().to_owned();
     for part in parts {
-        let end = part.find(|c: char| !c.is_ascii_digit()).unwrap_or(part.len());
-        let (index, rest) = part.split_at(end);
+        let is_of_version = |c: char| c.is_ascii_alphanumeric() || "@#_-.".contains(c);
+        let (version, rest) = part.split_at(part.find(|c| !is_of_version(c)).unwrap_or(part.len()));
+        let version =
+            Version::decode(version).map_or_else(|| version.to_owned(), |it| it.to_string());
         // A quoted name ends behind its version.
         let (quote, rest) = rest.strip_prefix('"').map_or(("", rest), |rest| ("\"", rest));
-        spelled.push_str(&format!("{quote} AS OF {index}{rest}"));
+        spelled.push_str(&format!("{quote} AS OF {version}{rest}"));
     }
     spelled
 }
@@ -49,42 +123,47 @@ pub(crate) fn unmark_versions(text: &str) -> String {
 /// Takes a word apart that [`VersionedName::join`] made, or a plain one.
 pub(crate) fn split_version(word: &str) -> VersionedName {
     let marked = word.rsplit_once(MARKER);
-    match marked.and_then(|(name, version)| Some((name, parse_index(version)?))) {
+    match marked.and_then(|(name, version)| Some((name, Version::decode(version)?))) {
         Some((name, version)) => VersionedName { name: name.to_owned(), version: Some(version) },
         None => VersionedName { name: word.to_owned(), version: None },
     }
 }
 
-/// Moves every `AS OF index` into the name before it. Spaces and comments go, places stay.
-pub(crate) fn mark(tokens: Vec<TokenWithSpan>) -> Result<Vec<TokenWithSpan>, Error> {
+/// Moves every `AS OF` clause into the name before it. Spaces and comments go, places stay.
+pub(crate) fn mark(mut tokens: Vec<TokenWithSpan>) -> Result<Vec<TokenWithSpan>, Error> {
+    tokens.retain(|token| !matches!(token.token, Token::Whitespace(_)));
     let mut marked: Vec<TokenWithSpan> = Vec::with_capacity(tokens.len());
-    let solid = |token: &TokenWithSpan| !matches!(token.token, Token::Whitespace(_));
-    let mut rest = tokens.into_iter().filter(solid).peekable();
+    let mut rest = tokens.into_iter();
     while let Some(token) = rest.next() {
         refuse_marker(&token)?;
-        let of = rest.peek().is_some_and(|next| keyword(next) == Some(Keyword::OF));
-        if keyword(&token) != Some(Keyword::AS) || !of || !follows_name(&marked) {
+        let after = rest.as_slice();
+        let is_clause = keyword(&token) == Some(Keyword::AS)
+            && after.first().is_some_and(|next| keyword(next) == Some(Keyword::OF))
+            && follows_name(&marked)
+            && begins_version(&after[1..]);
+        if !is_clause {
             marked.push(token);
             continue;
         }
-        let of = rest.next().expect("it was just seen");
-        let version = match rest.peek().map(|next| &next.token) {
-            Some(Token::Number(digits, false)) => parse_index(digits),
-            // An alias that happens to be called `of` is followed by none of these.
-            Some(Token::Number(..) | Token::SingleQuotedString(_) | Token::Placeholder(_)) => None,
-            _ => {
-                marked.extend([token, of]);
-                continue;
-            }
-        };
-        let place = token.span.start;
-        let version =
-            version.ok_or(Error::AsOfNotAnIndex { line: place.line, column: place.column })?;
-        rest.next();
+        let Location { line, column } = token.span.start;
+        let (version, length) =
+            Version::read(&after[1..]).ok_or(Error::AsOfNotAnIndex { line, column })?;
+        rest.nth(length);
         drop_long_form(&mut marked);
         append_version(&mut marked, version);
     }
     Ok(marked)
+}
+
+/// An alias that happens to be called `of` is followed by none of these.
+fn begins_version(tokens: &[TokenWithSpan]) -> bool {
+    let words = Cursor::new(tokens);
+    let is_value = matches!(
+        words.next(),
+        Some(Token::Number(..) | Token::SingleQuotedString(_) | Token::Placeholder(_))
+    );
+    let is_word = |word: &&str| words.is(0, word);
+    is_value || ["TIMESTAMP", "TIMESTAMPTZ", "TAG", "NOW", "CURRENT_TIMESTAMP"].iter().any(is_word)
 }
 
 fn refuse_marker(token: &TokenWithSpan) -> Result<(), Error> {
@@ -102,7 +181,7 @@ fn follows_name(before: &[TokenWithSpan]) -> bool {
     matches!(before.last().map(|token| &token.token), Some(Token::Word(_)))
 }
 
-/// `FOR SYSTEM_VERSION AS OF` and `VERSION AS OF` mean the same as `AS OF`.
+/// `FOR SYSTEM_VERSION`, `FOR SYSTEM_TIME`, `VERSION` and `TIMESTAMP` before `AS OF` change nothing.
 fn drop_long_form(marked: &mut Vec<TokenWithSpan>) {
     let word = |from_end: usize| {
         let token = marked.len().checked_sub(from_end).and_then(|at| marked.get(at))?;
@@ -115,7 +194,8 @@ fn drop_long_form(marked: &mut Vec<TokenWithSpan>) {
     };
     // After FROM or JOIN it is a table that happens to be called `version`.
     let names_before = word(2).is_some() && !is(2, "FROM") && !is(2, "JOIN");
-    let extra = match (is(1, "SYSTEM_VERSION") && is(2, "FOR"), is(1, "VERSION") && names_before) {
+    let is_long = (is(1, "SYSTEM_VERSION") || is(1, "SYSTEM_TIME")) && is(2, "FOR");
+    let extra = match (is_long, (is(1, "VERSION") || is(1, "TIMESTAMP")) && names_before) {
         (true, _) => 2,
         (false, true) => 1,
         (false, false) => 0,
@@ -123,7 +203,7 @@ fn drop_long_form(marked: &mut Vec<TokenWithSpan>) {
     marked.truncate(marked.len() - extra);
 }
 
-fn append_version(marked: &mut [TokenWithSpan], version: LogIndex) {
+fn append_version(marked: &mut [TokenWithSpan], version: Version) {
     if let Some(TokenWithSpan { token: Token::Word(word), .. }) = marked.last_mut() {
         let name = std::mem::take(&mut word.value);
         word.value = VersionedName { name, version: Some(version) }.join();

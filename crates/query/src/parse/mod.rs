@@ -35,7 +35,7 @@ mod syntax_error;
 pub(crate) mod unsupported;
 pub(crate) mod walk;
 
-pub(crate) use as_of::{VersionedName, split_version, unmark_versions};
+pub(crate) use as_of::{Version, VersionedName, split_version, unmark_versions};
 pub(crate) use identifiers::{Names, normalized, quoted, quoted_if_needed};
 pub(crate) use limits::check_bytes;
 pub(crate) use passwords::{may_contain_password, without_found};
@@ -191,7 +191,7 @@ pub fn is_change(sql: &str) -> bool {
                 | Keyword::GRANT
                 | Keyword::REVOKE
         )
-    )
+    ) || is_restore(&tokens)
 }
 
 pub(crate) fn first_keyword(tokens: &[TokenWithSpan]) -> Option<Keyword> {
@@ -457,6 +457,11 @@ pub(crate) fn offsets(text: &str, places: impl Iterator<Item = Location>) -> Vec
     }
     found.extend(places.map(|_| text.len()));
     found
+}
+
+fn is_restore(tokens: &[TokenWithSpan]) -> bool {
+    let first = tokens.iter().position(|token| !matches!(token.token, Token::Whitespace(_)));
+    first.is_some_and(|first| Cursor::new(tokens).is(first, "RESTORE"))
 }
 
 /// Says whether a statement begins as these do.

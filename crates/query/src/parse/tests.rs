@@ -6,7 +6,7 @@ fn relations_of(sql: &str) -> Vec<(String, Option<u64>)> {
     let parsed = Parsed::new(sql).unwrap_or_else(|error| panic!("{sql}: {error:?}"));
     let name = |relation: &Relation| {
         let VersionedName { name, version } = relation.name();
-        (name, version.map(|version| version.0))
+        (name, version.map(|version| version.to_string().parse().expect("an index")))
     };
     parsed.relations.iter().map(name).collect()
 }

@@ -19,6 +19,7 @@ use crate::snapshot::DatasetAt;
 use create_table::ParsedCreateWith;
 use create_view::ParsedView;
 use grants::{AccessStatement, ParsedAccess};
+use history::{HistoryStatement, ParsedHistory};
 use index::{IndexStatement, ParsedIndex};
 use maintenance::ParsedMaintenance;
 use pin::ParsedPin;
@@ -32,6 +33,7 @@ mod dml;
 mod drop;
 mod extension;
 pub(crate) mod grants;
+pub(crate) mod history;
 pub(crate) mod index;
 pub(crate) mod key_statements;
 pub(crate) mod literal_insert;
@@ -135,6 +137,8 @@ pub enum Change {
     CreateWith(NewTable, Vec<PolicySetting>),
     /// `CREATE INDEX`, `ALTER INDEX` and `DROP INDEX`.
     Index(IndexStatement),
+    /// `CREATE TAG`, `DROP TAG` and `RESTORE TABLE`.
+    History(HistoryStatement),
 }
 
 /// A dataset to be registered.
@@ -174,6 +178,7 @@ pub(crate) enum ParsedChange {
     Access(ParsedAccess),
     Pin(ParsedPin),
     Index(ParsedIndex),
+    History(ParsedHistory),
     Maintenance(ParsedMaintenance),
     CreateWith(ParsedCreateWith),
     CreateExtension,
@@ -204,6 +209,9 @@ impl ParsedChange {
         if let Some(index) = ParsedIndex::read(sql)? {
             return Ok(Some(Self::Index(index)));
         }
+        if let Some(history) = ParsedHistory::read(sql)? {
+            return Ok(Some(Self::History(history)));
+        }
         if extension::is_create_extension(sql)? {
             return Ok(Some(Self::CreateExtension));
         }
@@ -228,6 +236,9 @@ impl Planner {
             ParsedChange::Access(access) => return self.access_change(access, scope),
             ParsedChange::Index(index) => {
                 return self.index_change(index, scope).map(Change::Index);
+            }
+            ParsedChange::History(history) => {
+                return self.history_change(history, scope).map(Change::History);
             }
             ParsedChange::Pin(pin) => return self.pin_change(pin, scope),
             ParsedChange::Maintenance(text) => return self.maintenance_change(text, scope),

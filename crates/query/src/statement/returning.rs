@@ -27,6 +27,7 @@ impl Change {
             Self::Create(_)
             | Self::CreateWith(..)
             | Self::Index(_)
+            | Self::History(_)
             | Self::CreateExtension
             | Self::Drop { .. }
             | Self::Alter { .. }

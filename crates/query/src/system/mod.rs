@@ -32,6 +32,7 @@ mod mirror;
 mod pins;
 mod queries;
 mod tables;
+mod tags;
 mod views;
 
 pub use bucket_requests::{failure_rows, failures_in};
@@ -50,7 +51,7 @@ enum Rows {
 }
 
 /// A table's position gives its OID, so a new one goes last.
-const TABLES: [Definition; 18] = [
+const TABLES: [Definition; 19] = [
     ("log", log::schema, Rows::Log),
     ("datasets", tables::datasets_schema, Rows::At(tables::datasets)),
     ("files", tables::files_schema, Rows::At(tables::files)),
@@ -69,6 +70,7 @@ const TABLES: [Definition; 18] = [
     ("lineage", lineage::lineage_schema, Rows::At(lineage::lineage)),
     ("personal_data", lineage::personal_schema, Rows::At(lineage::personal)),
     ("connectors", lineage::connectors_schema, Rows::At(lineage::connectors)),
+    ("tags", tags::schema, Rows::Now(tags::rows)),
 ];
 
 pub(crate) fn names() -> impl Iterator<Item = &'static str> {

@@ -88,6 +88,7 @@ pub(super) fn add_delta(
     draft.put(Table::Delta, Key::delta(dataset, draft.index), &delta)?;
     let mut counters = catalog::counters(draft.view(), dataset)?;
     counters.changed_at = draft.index;
+    super::history::record_change(draft, dataset)?;
     counters.rows_added = counters.rows_added.saturating_add(rows);
     counters.keys_hidden = counters.keys_hidden.saturating_add(keys_hidden);
     counters.unsealed_rows += rows;

@@ -39,6 +39,7 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Evolve) -> Result<Outcome, 
     record.next_field = next_field;
     let mut counters = catalog::counters(draft.view(), command.dataset)?;
     counters.changed_at = draft.index;
+    super::history::record_change(draft, command.dataset)?;
     draft.put(Table::Schema, Key::schema(command.dataset, schema_version), &schema)?;
     draft.put(Table::Dataset, Key::dataset(command.dataset), &record)?;
     draft.put_small(Table::Counters, Key::dataset(command.dataset), &counters);

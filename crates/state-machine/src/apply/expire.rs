@@ -26,6 +26,14 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Expire) -> Result<Outcome, 
     if floor < low || high < floor {
         return Err(Rejection::IndexOutOfRange { index: floor, low, high }.into());
     }
+    if let Some((tag, index)) = catalog::holding_tag(draft.view(), &record)?
+        && index < floor
+    {
+        let table = &record.name;
+        return Err(draft.illegal(&format!(
+            "tag \"{tag}\" needs table \"{table}\" at index {index}; drop the tag, or expire only up to that index"
+        )));
+    }
     if !record.dropped {
         let mut counters = catalog::counters(draft.view(), key)?;
         counters.changed_at = draft.index;
@@ -42,14 +50,15 @@ pub(super) fn move_floor(
     floor: LogIndex,
 ) -> Result<(u64, bool), Stop> {
     let key = Key::dataset(record.dataset);
-    let pruned = prune(draft, &key, floor)?;
+    let (pruned, has_versions) = prune(draft, &key, floor)?;
+    let has_times = super::history::prune_times(draft, &record, floor)?;
     if !record.dropped {
         release_replaced(draft, &record, floor)?;
     }
     if floor > record.floor {
         draft.put(Table::Dataset, key, &DatasetRecord { floor, ..record })?;
     }
-    Ok(pruned)
+    Ok((pruned, has_versions || has_times))
 }
 
 /// Prunes the dataset's versioned tables. Returns how many versions, and whether some are left.

@@ -112,6 +112,7 @@ pub(super) fn commit(
     if 0 < rows {
         let mut counters = catalog::counters(draft.view(), dataset)?;
         counters.changed_at = draft.index;
+        super::history::record_change(draft, dataset)?;
         counters.rows_added = counters.rows_added.saturating_add(rows);
         draft.put_small(Table::Counters, Key::dataset(dataset), &counters);
     }

@@ -8,7 +8,7 @@ use crate::record::{DatasetRecord, LanceRecord, PolicyRecord};
 use crate::{Key, Table, catalog};
 
 use super::draft::{Draft, Stop};
-use super::{expire, indexes, load, profiles};
+use super::{expire, history, indexes, load, profiles};
 
 /// Marks of one table. Only a retention that is raised again and again reaches the limit.
 const MARKS_MAX: usize = 64;
@@ -29,6 +29,8 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Maintenance) -> Result<Outc
             indexes::alter(draft, *dataset, name, change)
         }
         Maintenance::Profile(change) => profiles::apply(draft, change),
+        Maintenance::CreateTag { name, index } => history::create_tag(draft, name, *index),
+        Maintenance::DropTag { name } => history::drop_tag(draft, name),
     }
 }
 
@@ -106,7 +108,8 @@ fn enforce_retention(draft: &mut Draft<'_>, dataset: DatasetKey) -> Result<Outco
     }
     let mut outcome = Outcome::Maintained;
     if let Some(due) = record.due_floor(draft.now_ms) {
-        let floor = due.max(table.floor);
+        let held = catalog::holding_tag(draft.view(), &table)?.map_or(due, |(_, index)| index);
+        let floor = due.min(held).max(table.floor);
         let (versions_pruned, more) = expire::move_floor(draft, table, floor)?;
         // A mark stays due until all below it is pruned.
         record.marks.retain(|(_, index)| due < *index || (more && due == *index));

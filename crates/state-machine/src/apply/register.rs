@@ -74,6 +74,7 @@ fn create(draft: &mut Draft<'_>, command: &Register, fingerprint: u128) -> Resul
         dropped: false,
     };
     let counters = DatasetCounters { changed_at: draft.index, ..DatasetCounters::default() };
+    super::history::record_change(draft, dataset)?;
     draft.put(Table::Name, Key::name(&command.name), &NameRecord { dataset, live: true })?;
     draft.put(Table::Dataset, Key::dataset(dataset), &record)?;
     draft.put(Table::Schema, Key::schema(dataset, schema_version), &schema)?;

@@ -7,6 +7,7 @@ mod buckets;
 mod catalog_commands;
 mod connectors;
 mod files;
+mod history;
 mod indexes;
 mod keep;
 mod keyed;

@@ -30,6 +30,7 @@ pub(super) fn apply(
     put_blocks(draft, &record, blocks);
     let mut counters = catalog::counters(draft.view(), command.dataset)?;
     counters.changed_at = draft.index;
+    super::history::record_change(draft, command.dataset)?;
     counters.keys_hidden = counters.keys_hidden.saturating_add(keys);
     draft.put_small(Table::Counters, Key::dataset(command.dataset), &counters);
     Ok(Outcome::Tombstoned { keys })

@@ -34,6 +34,7 @@ pub(super) fn apply(draft: &mut Draft<'_>, dataset: DatasetKey) -> Result<(), St
     attest::remove_tombstones(draft, dataset)?;
     let mut counters = catalog::counters(draft.view(), dataset)?;
     counters.changed_at = draft.index;
+    super::history::record_change(draft, dataset)?;
     draft.put_small(Table::Counters, Key::dataset(dataset), &counters);
     Ok(())
 }

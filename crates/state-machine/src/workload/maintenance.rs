@@ -1,5 +1,6 @@
 //! Random maintenance commands.
 
+use alluvium_types::codec::HISTORY_FORMAT;
 use alluvium_types::{Command, DatasetKey, LogIndex, Maintenance, PolicySetting, UploadId};
 
 use super::Workload;
@@ -8,6 +9,13 @@ impl Workload {
     /// Returns a command about the newest upload, the policy of a dataset, or the cluster.
     pub(super) fn maintenance(&mut self, dataset: DatasetKey) -> Command {
         let upload = UploadId(self.upload.0);
+        if HISTORY_FORMAT <= self.format && self.prng.one_in(4) {
+            let name = "v1".to_owned();
+            return Command::Maintenance(match self.prng.one_in(3) {
+                true => Maintenance::CreateTag { name, index: None },
+                false => Maintenance::DropTag { name },
+            });
+        }
         Command::Maintenance(match self.prng.below(12) {
             0 => Maintenance::RaiseFormat { format: self.format },
             1 => Maintenance::PauseJob { job: "seal".to_owned(), is_paused: self.prng.one_in(2) },

@@ -113,6 +113,36 @@ async fn every_call_and_route_takes_whom_the_table_names_and_nobody_else() {
     .await;
 }
 
+/// An example of each statement in the table of privileges.
+const STATEMENTS: [(&str, &str); 26] = [
+    ("SELECT", "SELECT key FROM t"),
+    ("SELECT of a system table", "SELECT * FROM system.files"),
+    ("EXPLAIN", "EXPLAIN SELECT key FROM t"),
+    ("INSERT", "INSERT INTO t VALUES ('x', 1)"),
+    ("UPDATE", "UPDATE t SET value = value + 1 WHERE key = 'a'"),
+    ("DELETE", "DELETE FROM t WHERE key = 'x'"),
+    ("CREATE TABLE", "CREATE TABLE IF NOT EXISTS fresh (a int)"),
+    ("DROP TABLE", "DROP TABLE made"),
+    ("ALTER TABLE", "ALTER TABLE made ADD COLUMN IF NOT EXISTS b int"),
+    ("PIN TABLE", "PIN TABLE t"),
+    ("UNPIN TABLE", "UNPIN TABLE t"),
+    ("CREATE VIEW", "CREATE OR REPLACE VIEW v AS SELECT key FROM t"),
+    ("ALTER VIEW", "ALTER VIEW v ROTATE KEY"),
+    ("DROP VIEW", "DROP VIEW v"),
+    ("CREATE INDEX", "CREATE INDEX IF NOT EXISTS by_b ON indexed (b)"),
+    ("ALTER INDEX", "ALTER INDEX by_e SET (ef_search = 50)"),
+    ("DROP INDEX", "DROP INDEX by_e"),
+    ("RESTORE TABLE", "RESTORE TABLE t TO TIMESTAMP '2200-01-01'"),
+    ("CREATE TAG", "CREATE TAG v1"),
+    ("DROP TAG", "DROP TAG IF EXISTS v1"),
+    ("ALTER SYSTEM", "ALTER SYSTEM RESUME JOB compact"),
+    ("CREATE USER", "CREATE USER made PASSWORD 'is-long-enough'"),
+    ("ALTER USER", "ALTER USER guest PASSWORD 'is-long-enough'"),
+    ("DROP USER", "DROP USER IF EXISTS nobody"),
+    ("GRANT", "GRANT SELECT ON t TO reader"),
+    ("REVOKE", "REVOKE writer FROM guest"),
+];
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_statement_is_done_for_whom_the_table_names_and_nobody_else() {
     let lake = lake().await;
@@ -129,31 +159,7 @@ async fn every_statement_is_done_for_whom_the_table_names_and_nobody_else() {
         ("writer", Some(Role::Writer), Some(Role::Writer)),
         ("admin", Some(Role::Admin), Some(Role::Admin)),
     ];
-    let statements = [
-        ("SELECT", "SELECT key FROM t"),
-        ("SELECT of a system table", "SELECT * FROM system.files"),
-        ("EXPLAIN", "EXPLAIN SELECT key FROM t"),
-        ("INSERT", "INSERT INTO t VALUES ('x', 1)"),
-        ("UPDATE", "UPDATE t SET value = value + 1 WHERE key = 'a'"),
-        ("DELETE", "DELETE FROM t WHERE key = 'x'"),
-        ("CREATE TABLE", "CREATE TABLE IF NOT EXISTS fresh (a int)"),
-        ("DROP TABLE", "DROP TABLE made"),
-        ("ALTER TABLE", "ALTER TABLE made ADD COLUMN IF NOT EXISTS b int"),
-        ("PIN TABLE", "PIN TABLE t"),
-        ("UNPIN TABLE", "UNPIN TABLE t"),
-        ("CREATE VIEW", "CREATE OR REPLACE VIEW v AS SELECT key FROM t"),
-        ("ALTER VIEW", "ALTER VIEW v ROTATE KEY"),
-        ("DROP VIEW", "DROP VIEW v"),
-        ("CREATE INDEX", "CREATE INDEX IF NOT EXISTS by_b ON indexed (b)"),
-        ("ALTER INDEX", "ALTER INDEX by_e SET (ef_search = 50)"),
-        ("DROP INDEX", "DROP INDEX by_e"),
-        ("ALTER SYSTEM", "ALTER SYSTEM RESUME JOB compact"),
-        ("CREATE USER", "CREATE USER made PASSWORD 'is-long-enough'"),
-        ("ALTER USER", "ALTER USER guest PASSWORD 'is-long-enough'"),
-        ("DROP USER", "DROP USER IF EXISTS nobody"),
-        ("GRANT", "GRANT SELECT ON t TO reader"),
-        ("REVOKE", "REVOKE writer FROM guest"),
-    ];
+    let statements = STATEMENTS;
     let listed = TABLE.iter().filter(|line| !line.call.contains('/')).count();
     assert_eq!(listed, statements.len(), "each kind of statement is tried here");
     let indexed = "CREATE TABLE indexed (b int, e vector(2))";

@@ -164,6 +164,10 @@ impl Transaction {
             Change::Update { name, rows, shared_keys, returning } => {
                 ("UPDATE", self.update(&name, (&rows, &shared_keys), returning.as_deref()).await?)
             }
+            Change::History(_) => {
+                let what = "changing tags or restoring a table inside a transaction".to_owned();
+                return Err(alluvium_query::Error::NotSupported { what }.into());
+            }
             Change::Alter { .. }
             | Change::Index(IndexStatement::Alter { .. })
             | Change::PutView { .. }

@@ -93,6 +93,11 @@ impl Loader {
         Self { origin: Origin { kind: OriginKind::Import, position, ..self.origin }, ..self }
     }
 
+    /// Returns the table, with the schema that the rows must have.
+    pub(crate) async fn target(&mut self) -> Result<&Target, Error> {
+        self.appender.target().await
+    }
+
     /// Adds rows.
     ///
     /// # Errors

@@ -1,0 +1,66 @@
+//! Executes `CREATE TAG`, `DROP TAG` and `RESTORE TABLE`.
+
+use alluvium_query::{HistoryStatement, Restore};
+use alluvium_state_machine::catalog;
+use alluvium_types::{Command, LogIndex, Maintenance, Outcome, Role};
+use futures::StreamExt as _;
+
+use crate::api::{Caller, SqlOptions, Written};
+use crate::error::Error;
+use crate::sql::execute::Executed;
+use crate::sql::intake::placed;
+use crate::sql::query::SqlExecutor;
+use crate::tables::appender::loader::LoadMode;
+
+impl SqlExecutor {
+    pub(super) async fn execute_history(
+        &self,
+        caller: &Caller,
+        statement: HistoryStatement,
+        at: LogIndex,
+    ) -> Result<Executed, Error> {
+        let (statement, command) = match statement {
+            HistoryStatement::CreateTag { name, index } => {
+                ("CREATE TAG", Some(Maintenance::CreateTag { name, index }))
+            }
+            HistoryStatement::DropTag { name } => {
+                ("DROP TAG", name.map(|name| Maintenance::DropTag { name }))
+            }
+            HistoryStatement::Restore(restore) => {
+                let restored = Box::pin(self.restore_table(caller, &restore)).await?;
+                return Ok(Executed::of("RESTORE TABLE", &restored));
+            }
+        };
+        self.proposer.who.check_role(Role::Admin)?;
+        let Some(command) = command else {
+            return Ok(Executed::of(statement, &Written { index: at, count: 0 }));
+        };
+        let index = self.proposer.propose(caller, Command::Maintenance(command), &[]).await?.index;
+        Ok(Executed::of(statement, &Written { index, count: 1 }))
+    }
+
+    /// Loads the earlier rows in place of the present ones, as one entry.
+    async fn restore_table(&self, caller: &Caller, restore: &Restore) -> Result<Written, Error> {
+        let Restore { name, schema, at, columns, rows } = restore;
+        let is_commit = |outcome: &Outcome| matches!(outcome, Outcome::Committed { .. });
+        if let Some(first) = self.proposer.first_response(caller, is_commit).await? {
+            let loads = catalog::lineage(self.cx.view(), schema.0)?;
+            let count = loads.iter().find(|it| it.index == first.index).map_or(0, |it| it.rows);
+            return Ok(Written { index: first.index, count });
+        }
+        let source = format!("{name} AS OF {at}");
+        let mut loader = self.tables.loader(caller.clone(), name, LoadMode::Replace, &source);
+        let target = loader.target().await?;
+        if (target.record.dataset, target.record.schema_version) != *schema {
+            // The names in `columns` may be those of other columns now.
+            return Err(Error::Contended { tries: 1 });
+        }
+        let arrow = alluvium_rows::to_arrow(&target.schema);
+        let mut output = self.sql(rows, SqlOptions::default()).await?;
+        while let Some(batch) = output.next().await {
+            Box::pin(loader.push(placed(&batch?, columns, &arrow)?)).await?;
+        }
+        let loaded = Box::pin(loader.finish()).await?;
+        Ok(Written { index: loaded.index, count: loaded.rows })
+    }
+}

@@ -1,0 +1,155 @@
+//! `CREATE TAG`, `DROP TAG` and `RESTORE TABLE`.
+
+use datafusion::sql::sqlparser::ast::{Ident, ObjectName};
+
+use alluvium_state_machine::catalog;
+use alluvium_types::{DatasetKey, LogIndex, SchemaVersion};
+
+use crate::error::{Error, invalid, unsupported};
+use crate::name_lookup::{TableOrView, read_index};
+use crate::parse::cursor::{Cursor, words};
+use crate::parse::{Version, VersionedName, normalized, quoted};
+use crate::plan::Planner;
+use crate::scope::QueryScope;
+
+/// A statement about the history of tables.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum HistoryStatement {
+    /// `CREATE TAG`.
+    CreateTag {
+        /// The tag.
+        name: String,
+        /// Its index; `None` for the newest.
+        index: Option<LogIndex>,
+    },
+    /// `DROP TAG`.
+    DropTag {
+        /// The tag; `None` if there is none, and the statement allows for that.
+        name: Option<String>,
+    },
+    /// `RESTORE TABLE`.
+    Restore(Restore),
+}
+
+/// The earlier rows of a table, which replace its present ones.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Restore {
+    /// The table.
+    pub name: String,
+    /// The table and schema that `columns` belong to.
+    pub schema: (DatasetKey, SchemaVersion),
+    /// The index of the earlier rows.
+    pub at: LogIndex,
+    /// The present names of the columns of `rows`. Other columns are NULL.
+    pub columns: Vec<String>,
+    /// The query that returns the rows.
+    pub rows: String,
+}
+
+/// Such a statement before its names are resolved.
+#[derive(Debug)]
+pub(crate) enum ParsedHistory {
+    CreateTag { name: String, at: Option<Version> },
+    DropTag { name: String, if_exists: bool },
+    Restore { name: Vec<Ident>, to: Version },
+}
+
+impl ParsedHistory {
+    /// Parses a statement if it is one of these.
+    pub(crate) fn read(sql: &str) -> Result<Option<Self>, Error> {
+        let tokens = words(sql)?;
+        let mut words = Cursor::new(&tokens);
+        let is_tag = words.is(1, "TAG");
+        let parsed = if is_tag && words.take("CREATE") {
+            words.expect("TAG")?;
+            let name = normalized(&words.ident()?);
+            let at = take_as_of(&mut words)?.then(|| version(&mut words)).transpose()?;
+            Self::CreateTag { name, at }
+        } else if is_tag && words.take("DROP") {
+            words.expect("TAG")?;
+            let if_exists = words.is(words.at + 1, "EXISTS") && words.take("IF");
+            words.at += usize::from(if_exists);
+            Self::DropTag { name: normalized(&words.ident()?), if_exists }
+        } else if words.take("RESTORE") {
+            words.expect("TABLE")?;
+            let name = words.name()?;
+            words.expect("TO")?;
+            // Delta Lake's spellings.
+            if words.is(words.at + 1, "AS") && !words.take("VERSION") {
+                words.take("TIMESTAMP");
+            }
+            take_as_of(&mut words)?;
+            Self::Restore { name, to: version(&mut words)? }
+        } else {
+            return Ok(None);
+        };
+        words.end().map(|()| Some(parsed))
+    }
+}
+
+fn take_as_of(words: &mut Cursor<'_>) -> Result<bool, Error> {
+    if words.take("AS") { words.expect("OF").map(|()| true) } else { Ok(false) }
+}
+
+fn version(words: &mut Cursor<'_>) -> Result<Version, Error> {
+    let expected = || words.expected("a log index, TIMESTAMP '2026-03-01 14:04:00' or TAG name");
+    let (version, length) = Version::read(&words.tokens[words.at..]).ok_or_else(expected)?;
+    words.at += length;
+    Ok(version)
+}
+
+impl Planner {
+    pub(crate) fn history_change(
+        &self,
+        parsed: ParsedHistory,
+        scope: &QueryScope,
+    ) -> Result<HistoryStatement, Error> {
+        Ok(match parsed {
+            ParsedHistory::CreateTag { at: Some(Version::Time(_)), .. } => {
+                return Err(unsupported("a tag AS OF a timestamp; use a log index"));
+            }
+            ParsedHistory::CreateTag { name, at } => {
+                let index = at.map(|at| scope.read_index(Some(&at))).transpose()?;
+                HistoryStatement::CreateTag { name, index }
+            }
+            ParsedHistory::DropTag { name, if_exists } => {
+                let is_absent = catalog::tag(scope.sources.view.as_ref(), &name)?.is_none();
+                HistoryStatement::DropTag { name: (!(if_exists && is_absent)).then_some(name) }
+            }
+            ParsedHistory::Restore { name, to } => {
+                HistoryStatement::Restore(self.restore(name, to, scope)?)
+            }
+        })
+    }
+
+    /// Columns are matched by their id, so a renamed one gets its values back.
+    fn restore(&self, name: Vec<Ident>, to: Version, scope: &QueryScope) -> Result<Restore, Error> {
+        let table = self.dataset(&ObjectName::from(name), scope)?;
+        let name = table.name().to_owned();
+        if catalog::connector(scope.sources.view.as_ref(), table.key())?.is_some() {
+            let what = format!(
+                "restoring table {name:?}, which follows a database; drop its connector first"
+            );
+            return Err(unsupported(what));
+        }
+        let at = read_index(&VersionedName { name: name.clone(), version: Some(to) }, true, scope)?;
+        let earlier = match TableOrView::by_name(&name, at, scope)? {
+            Some(TableOrView::Dataset(earlier)) if earlier.key() == table.key() => earlier,
+            Some(_) | None => {
+                return Err(invalid(format!("table {name:?} did not exist at index {at}")));
+            }
+        };
+        let (mut columns, mut selected) = (Vec::new(), Vec::new());
+        for field in &table.schema.fields {
+            if let Some(old) = earlier.schema.fields.iter().find(|old| old.id == field.id) {
+                columns.push(field.name.clone());
+                selected.push(quoted(&old.name));
+            }
+        }
+        if columns.is_empty() {
+            return Err(invalid(format!("table {name:?} had none of its columns at index {at}")));
+        }
+        let rows = format!("SELECT {} FROM {} AS OF {at}", selected.join(", "), quoted(&name));
+        Ok(Restore { name, schema: (table.key(), table.record.schema_version), at, columns, rows })
+    }
+}
