@@ -16,6 +16,7 @@ macro_rules! examples {
 }
 
 mod backup;
+mod branch;
 mod bucket;
 mod cluster;
 mod dataset;
@@ -30,6 +31,7 @@ mod serve;
 mod user;
 
 pub(crate) use backup::{Backup, Location};
+pub(crate) use branch::Branch;
 pub(crate) use bucket::{Bucket, NewBucket};
 pub(crate) use cluster::{Certs, Cluster, Dev, Founded, Peer};
 pub(crate) use dataset::{AsOf, Condition, Dataset, DropDataset, Evolve, Lance, Register, Switch};
@@ -124,6 +126,9 @@ pub(crate) enum Command {
     /// Create, list, verify and restore backups
     #[command(subcommand, after_help = examples!("alluvium backup create /mnt/backups"))]
     Backup(Backup),
+    /// Create, compare, merge and delete branches of all tables
+    #[command(subcommand, after_help = examples!("alluvium branch create dev"))]
+    Branch(Branch),
     /// Create, list, alter and drop tables (datasets)
     #[command(subcommand, after_help = examples!(
         "alluvium dataset register flights --schema-from flights.csv --key id",
@@ -249,7 +254,7 @@ pub(crate) enum Command {
         "alluvium export --sql 'SELECT * FROM flights WHERE delay > 60' late.csv --overwrite",
     ))]
     Export(Export),
-    /// Show log entries
+    /// Show log entries, or follow the changes of a table
     #[command(subcommand, after_help = examples!("alluvium log tail -n 5"))]
     Log(Log),
     /// Check the log, snapshots, metadata and data files for corruption
@@ -329,6 +334,24 @@ pub(crate) enum Log {
     Show {
         /// Log index of the entry
         index: u64,
+    },
+    /// Print the changes of a table or view as JSON lines, in log order
+    ///
+    /// To resume, pass the _cursor of the last line to --from. With a data directory, which nothing
+    /// else can write to, it ends at the latest change.
+    #[command(verbatim_doc_comment, after_help = examples!(
+        "alluvium log follow flights",
+        "alluvium log follow flights --from 0 --no-wait",
+    ))]
+    Follow {
+        /// Table or view name
+        table: String,
+        /// Cursor or log index to continue after [default: now]
+        #[arg(long, value_name = "CURSOR")]
+        from: Option<alluvium_engine::FeedCursor>,
+        /// Exit at the latest change instead of waiting for more
+        #[arg(long)]
+        no_wait: bool,
     },
 }
 

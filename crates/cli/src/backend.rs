@@ -142,6 +142,25 @@ pub(crate) fn connect(url: &str, settings: &Settings) -> Result<Connection, Fail
 
 impl Backend {
     pub(crate) async fn open(settings: &Settings, missing: Missing) -> Result<Self, Failure> {
+        let backend = Self::open_main(settings, missing).await?;
+        let Some(branch) = &settings.branch else { return Ok(backend) };
+        let connection = match backend {
+            Self::Embedded(node) => match node.on_branch(branch).await {
+                Ok(node) => return Ok(Self::Embedded(node)),
+                Err(error) => {
+                    return Self::Embedded(node).close().await.and(Err(read_failure(error)));
+                }
+            },
+            Self::Remote(connection) => connection.on_branch(branch),
+        };
+        let invalid = || Failure::usage(format!("invalid branch name {branch:?}"));
+        let backend = Self::Remote(Box::new(connection.ok_or_else(invalid)?));
+        // A server without branches would ignore the name, and write to main.
+        Box::pin(backend.sql("SELECT name FROM system.branches", ReadPoint::default())).await?;
+        Ok(backend)
+    }
+
+    async fn open_main(settings: &Settings, missing: Missing) -> Result<Self, Failure> {
         match &settings.place {
             Place::Directory(directory) => {
                 if missing == Missing::Refuse {

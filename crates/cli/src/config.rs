@@ -18,7 +18,7 @@ use crate::args::{Global, LogFormat};
 use crate::failure::Failure;
 use crate::output::Format;
 
-const KEYS: [&str; 19] = [
+const KEYS: [&str; 20] = [
     "data_dir",
     "listen",
     "connect",
@@ -36,6 +36,7 @@ const KEYS: [&str; 19] = [
     "log_format",
     OTLP_ENDPOINT,
     "actor",
+    "branch",
     "token",
     "ca",
 ];
@@ -74,6 +75,7 @@ struct Written {
     log_format: Option<LogFormat>,
     otlp_endpoint: Option<String>,
     actor: Option<String>,
+    branch: Option<String>,
     token: Option<String>,
     ca: Option<PathBuf>,
 }
@@ -150,6 +152,7 @@ pub(crate) struct Settings {
     /// Where a server sends traces, if it does.
     pub(crate) otlp_endpoint: Option<String>,
     pub(crate) actor: String,
+    pub(crate) branch: Option<String>,
     /// Who calls a server, with their secret. There is no flag for it: everybody reads the arguments of a process.
     pub(crate) token: Option<Token>,
     /// The certificate of the authority that servers are known by.
@@ -252,6 +255,7 @@ fn settle(flags: &Global, written: Written) -> Result<Settings, Failure> {
             .or(written.actor)
             .or_else(user_name)
             .unwrap_or_else(|| "alluvium".to_owned()),
+        branch: flags.branch.clone().or(written.branch),
         token: written.token.map(|token| Token(token.trim().to_owned())),
         ca: written.ca,
     })

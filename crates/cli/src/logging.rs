@@ -36,6 +36,7 @@ fn default_level(command: &Command) -> &'static str {
         | Command::Load(_)
         | Command::Import(_)
         | Command::Backup(_)
+        | Command::Branch(_)
         | Command::Connector(_)
         | Command::Append(_)
         | Command::Upsert(_)

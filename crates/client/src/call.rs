@@ -62,6 +62,8 @@ pub(crate) struct Call {
 /// One try of a call.
 #[derive(Debug, Clone)]
 pub(crate) struct Attempt {
+    /// The branch, unless it is the main one.
+    pub(crate) branch: Option<tonic::metadata::AsciiMetadataValue>,
     pub(crate) lake: LakeClient<Channel>,
     pub(crate) pipeline: Arc<Pipeline>,
     pub(crate) url: String,
@@ -136,12 +138,12 @@ pub(crate) fn bearer(token: Option<&str>) -> Result<Option<Bearer>, Error> {
 impl Attempt {
     /// Puts the time that is left on a request.
     pub(crate) fn request<T>(&self, message: T) -> Request<T> {
-        request_with(message, self.end, self.bearer.as_ref())
+        self.on_branch(request_with(message, self.end, self.bearer.as_ref()))
     }
 
     /// As [`Attempt::request`], for an answer that may stream until the whole call is over.
     pub(crate) fn streaming_request<T>(&self, message: T) -> Request<T> {
-        request_with(message, self.call_end, self.bearer.as_ref())
+        self.on_branch(request_with(message, self.call_end, self.bearer.as_ref()))
     }
 
     /// Waits for the answer, a little longer than the server may take.
@@ -150,6 +152,13 @@ impl Attempt {
         answer: impl Future<Output = Result<Response<T>, Status>>,
     ) -> Result<T, AttemptError> {
         Ok(until(self.end, answer).await?.into_inner())
+    }
+
+    fn on_branch<T>(&self, mut request: Request<T>) -> Request<T> {
+        if let Some(branch) = &self.branch {
+            request.metadata_mut().insert("alluvium-branch", branch.clone());
+        }
+        request
     }
 }
 
@@ -226,7 +235,15 @@ impl Shared {
         let end = own.map_or(call.end, |own| own.min(call.end));
         let (lake, url) = (selected.lake.clone(), selected.url.clone());
         let pipeline = Arc::clone(&selected.pipeline);
-        Attempt { lake, pipeline, url, end, call_end: call.end, bearer: self.bearer.clone() }
+        Attempt {
+            branch: None,
+            lake,
+            pipeline,
+            url,
+            end,
+            call_end: call.end,
+            bearer: self.bearer.clone(),
+        }
     }
 
     /// Reads a fault, and remembers what it says about the nodes.

@@ -34,6 +34,7 @@ pub struct Connection {
     url: String,
     bearer: Option<Bearer>,
     limit: Duration,
+    branch: Option<tonic::metadata::AsciiMetadataValue>,
 }
 
 impl Connection {
@@ -49,7 +50,21 @@ impl Connection {
         let channel = endpoint.connect_lazy();
         let lake = LakeClient::new(channel.clone()).max_decoding_message_size(ANSWER_BYTES_MAX);
         let admin = AdminClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX);
-        Ok(Self { lake, admin, url: url.to_owned(), bearer, limit: options.limit.min(FOREVER) })
+        Ok(Self {
+            lake,
+            admin,
+            url: url.to_owned(),
+            bearer,
+            limit: options.limit.min(FOREVER),
+            branch: None,
+        })
+    }
+
+    /// Returns a connection whose calls work on a branch; `None` if no header can have that name.
+    /// A server of a version without branches ignores it.
+    #[must_use]
+    pub fn on_branch(self, name: &str) -> Option<Self> {
+        Some(Self { branch: Some(name.parse().ok()?), ..self })
     }
 
     /// Returns the URL of the node.
@@ -159,8 +174,16 @@ impl Connection {
     }
 
     fn attempt(&self) -> Attempt {
-        let Self { lake, url, bearer, limit, .. } = self.clone();
+        let Self { lake, url, bearer, limit, branch, .. } = self.clone();
         let end = Instant::now() + limit;
-        Attempt { lake, pipeline: std::sync::Arc::default(), url, end, call_end: end, bearer }
+        Attempt {
+            branch,
+            lake,
+            pipeline: std::sync::Arc::default(),
+            url,
+            end,
+            call_end: end,
+            bearer,
+        }
     }
 }

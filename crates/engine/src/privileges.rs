@@ -85,6 +85,8 @@ impl Identity {
             | Command::Evolve(_)
             | Command::Expire(_)
             | Command::Drop(_)
+            // The role includes reading every table, so a clone reveals nothing.
+            | Command::Catalog(_)
             | Command::PutView(_)
             | Command::PutViewOver(_)
             | Command::DropView(_) => self.check_role(Role::Writer),
@@ -107,7 +109,7 @@ impl Identity {
             Command::Maintenance(command) => self.check_maintenance(command),
             Command::Keep(keep) => match keep.change {
                 KeepChange::Pin { .. } => self.check_writer(keep.dataset),
-                KeepChange::Move { .. } | KeepChange::Left => self.check_role(Role::Admin),
+                KeepChange::Move { .. } | KeepChange::Left | KeepChange::Detach => self.check_role(Role::Admin),
             },
             Command::Transaction(transaction) => {
                 transaction.steps.iter().try_for_each(|step| match step {
@@ -115,6 +117,9 @@ impl Identity {
                     Step::Create(_)
                     | Step::CreateWith(_)
                     | Step::CreateIndex(..)
+                    | Step::Catalog(_)
+                    | Step::Evolve(_)
+                    | Step::Fill(_)
                     | Step::Drop(_) => self.check_role(Role::Writer),
                     Step::Tombstone(tombstone) => self.check_writer(tombstone.dataset),
                     Step::Append(append) => self.check_writer(append.dataset),

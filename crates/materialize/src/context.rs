@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use alluvium_state_machine::View;
-use alluvium_state_machine::record::DatasetRecord;
+use alluvium_state_machine::record::{DatasetRecord, FileRecord};
 use alluvium_storage::{Bucket, DataFileName};
 use alluvium_types::{Codec, DatasetKey, Entry, FileDigest, FileId, LogIndex, Recipe};
 use object_store::path::Path;
@@ -43,8 +43,8 @@ impl FileContext {
     }
 
     /// Returns the key of one of the dataset's files.
-    pub(crate) fn object(&self, file: FileId, generation: u32) -> Path {
-        object_key(self.key(), file, generation)
+    pub(crate) fn object(&self, file: &FileRecord) -> Path {
+        file_key(self.key(), file)
     }
 }
 
@@ -54,7 +54,13 @@ impl fmt::Debug for FileContext {
     }
 }
 
-/// Returns the key under which a bucket holds a data file.
+/// Returns the key of a dataset's data file, which is that of another dataset if it is shared.
+#[must_use]
+pub fn file_key(dataset: DatasetKey, file: &FileRecord) -> Path {
+    object_key(file.owner(dataset), file.file, file.generation)
+}
+
+/// Returns the key of a data file that `dataset` wrote.
 #[must_use]
 pub fn object_key(dataset: DatasetKey, file: FileId, generation: u32) -> Path {
     let (incarnation, file) = (dataset.incarnation.0, file.0);

@@ -38,7 +38,7 @@ mod verify;
 mod tests;
 
 pub use compact::compact;
-pub use context::{FileContext, LogSource, object_key, parquet_recipe, storage_digest};
+pub use context::{FileContext, LogSource, file_key, object_key, parquet_recipe, storage_digest};
 pub use delta_lake::{
     DeletedRows, DeltaLakeFinding, DeltaLakeFormat, DeltaLakeTable, DeltaLakeWriter,
     delete_delta_lake, delta_lake_versions, verify_delta_lake, write_delta_lake,

@@ -79,7 +79,7 @@ impl<'a> Output<'a> {
         assert!(rows == written, "INV-F1: {rows} rows written of {written}");
         check_size(plan, &bytes)?;
         let digest = alluvium_storage::FileDigest::of(&bytes);
-        let key = context.object(plan.file, plan.generation);
+        let key = context.object(plan);
         let unverified = is_awake("attest-before-upload").then(|| bytes.clone());
         let put = context.bucket.put_new(&key, bytes).await;
         let stored = match unverified {
@@ -156,7 +156,7 @@ async fn read_checked(
 ) -> Result<Bytes, Error> {
     let bytes = read_whole(context, plan, digest.clone()).await?;
     if alluvium_storage::FileDigest::of(&bytes) != *digest {
-        let key = context.object(plan.file, plan.generation).to_string();
+        let key = context.object(plan).to_string();
         let bucket = context.bucket.name().to_owned();
         return Err(alluvium_storage::Error::FileHash { bucket, key }.into());
     }
@@ -195,7 +195,7 @@ pub(crate) async fn read_whole(
     plan: &FileRecord,
     digest: alluvium_storage::FileDigest,
 ) -> Result<Bytes, Error> {
-    let key = context.object(plan.file, plan.generation);
+    let key = context.object(plan);
     let len_bytes = digest.len_bytes;
     check_length(context, &key, len_bytes).await?;
     let file = VerifiedFile::new(context.bucket.clone(), key, Arc::new(digest))?;

@@ -75,7 +75,7 @@ where
     F: Future<Output = ()> + Send,
 {
     let digest = Arc::new(storage_digest(&attested.digest));
-    let key = context.object(record.file, record.generation);
+    let key = context.object(record);
     let file = VerifiedFile::new(context.bucket.clone(), key.clone(), Arc::clone(&digest))?;
     check_length(context, &key, digest.len_bytes).await?;
     let mut hasher = BlockHasher::default();

@@ -35,7 +35,9 @@ pub async fn seal(context: &FileContext, plan: &FileRecord) -> Result<AttestOutc
             });
             (at, at, deltas.map(|delta| (at, delta)).collect())
         }
-        FileContent::Compaction { .. } => return Err(Error::Plan { file: plan.file }),
+        FileContent::Compaction { .. } | FileContent::Shared { .. } => {
+            return Err(Error::Plan { file: plan.file });
+        }
     };
     let schema = catalog::schema(view, dataset, plan.schema_version, at)?;
     let mut output = Output::new(context, plan, &schema)?;

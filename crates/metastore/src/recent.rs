@@ -37,6 +37,8 @@ pub(crate) fn is_kept(table: Table) -> bool {
         | Table::Lance
         | Table::RecentWrite
         | Table::ChangeTime
+        | Table::Clone
+        | Table::BranchName
         | Table::Index => true,
         Table::Trial
         | Table::Profile
@@ -44,6 +46,10 @@ pub(crate) fn is_kept(table: Table) -> bool {
         | Table::Personal
         | Table::Connector
         | Table::Tag
+        | Table::Trash
+        | Table::Family
+        | Table::Branch
+        | Table::BranchOf
         | Table::SessionResult
         | Table::SessionByActivity
         | Table::Upload

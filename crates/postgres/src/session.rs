@@ -28,7 +28,7 @@ use crate::cancel::{CancelKey, Sessions};
 use crate::codec::Codec;
 use crate::extended::{Portal, Prepared};
 use crate::failure::{Failure, Stop, state};
-use crate::settings::{REPORTED, Settings, settings_in};
+use crate::settings::{BRANCH, REPORTED, Settings, settings_in};
 
 /// Bytes that are collected before they are sent.
 const SEND_BYTES: usize = 64 * 1024;
@@ -248,8 +248,14 @@ impl Session {
         }
         // What its user says there is kept to, or refused.
         let options = startup.parameters.get("options").map_or("", String::as_str);
-        for (name, value) in settings_in(options)? {
-            self.set(&name, Some(&value), false)?;
+        let mut settings = settings_in(options)?;
+        let branch = startup.parameters.iter().find(|(name, _)| name.eq_ignore_ascii_case(BRANCH));
+        settings.extend(branch.map(|(_, value)| (BRANCH.to_owned(), value.clone())));
+        for (name, value) in settings {
+            match name.eq_ignore_ascii_case(BRANCH) {
+                true => self.node = self.node.on_branch(&value).await.map_err(Failure::from)?,
+                false => self.set(&name, Some(&value), false)?,
+            }
         }
         for name in REPORTED {
             let (_, value) = self.shown(name)?;

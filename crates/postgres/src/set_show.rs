@@ -9,7 +9,7 @@ use pgwire::error::PgWireError;
 
 use crate::failure::{Failure, Stop, state};
 use crate::session::{Block, Session};
-use crate::settings::names;
+use crate::settings::{BRANCH, names};
 use crate::statement::{Outcome, done};
 
 /// What has settings in a question.
@@ -26,6 +26,13 @@ impl Session {
         let said = value.map(str::to_lowercase);
         let mut modes = self.modes.clone();
         match (name, said.as_deref()) {
+            (BRANCH, _) if value.is_none_or(|value| value == self.node.branch()) => {}
+            // A pool resets the settings of a connection, which must not move it to main.
+            (BRANCH, _) => {
+                let message = "the branch of a session cannot be changed";
+                let hint = "connect with options='-c alluvium.branch=NAME'";
+                return Err(Failure::new(state::BAD_VALUE, message).with_hint(hint));
+            }
             ("default_transaction_isolation", None) => modes.is_serializable = None,
             ("default_transaction_isolation", Some("serializable")) => {
                 modes.is_serializable = Some(true);
@@ -107,6 +114,7 @@ impl Session {
             }
             "transaction_read_only" if self.is_read_only() => "on",
             "default_transaction_read_only" if self.modes.is_read_only == Some(true) => "on",
+            BRANCH => self.node.branch(),
             "session_authorization" => &self.caller.actor,
             name => self.settings.get(name)?,
         };

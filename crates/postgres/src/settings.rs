@@ -32,8 +32,12 @@ enum Accepts {
     Nothing,
 }
 
+/// The setting that names the branch of a session.
+pub(crate) const BRANCH: &str = "alluvium.branch";
+
 /// Settings: their names, what they begin with, and what they take.
-const KNOWN: [(&str, &str, Accepts); 34] = [
+const KNOWN: [(&str, &str, Accepts); 35] = [
+    (BRANCH, "main", Accepts::Nothing),
     ("application_name", "", Accepts::Any),
     ("bytea_output", "hex", Accepts::One(&["hex"])),
     ("client_encoding", "UTF8", Accepts::One(&["utf8", "utf-8", "unicode"])),

@@ -34,8 +34,8 @@ use crate::plan::session::SharedSession;
 use crate::request::{CancelToken, QueryRequest};
 use crate::scope::QueryScope;
 use crate::search::description::{self, IndexInfo, SearchTarget};
-use crate::snapshot::DatasetAt;
 use crate::snapshot::uncommitted::Pending;
+use crate::snapshot::{DatasetAt, SharedView};
 use crate::sources::Sources;
 use crate::statement::describe::Described;
 use crate::statement::key_statements::KeySelect;
@@ -46,6 +46,7 @@ use crate::tombstones::Resolver;
 
 pub(crate) mod activity;
 mod by_key;
+mod history;
 mod predicate;
 
 /// Bytes of Parquet footers that are kept decoded.
@@ -86,8 +87,11 @@ pub struct QueryConfig {
     pub answers_bytes: usize,
 }
 
-/// Answers queries. Made once; queries share its caches.
+/// Answers queries. Made once; queries, and clones of it, share its caches.
+#[derive(Clone)]
 pub struct QueryEngine {
+    /// The metadata, with the table names of the branch that it reads.
+    view: SharedView,
     config: QueryConfig,
     planner: Arc<Planner>,
     lane: Lane,
@@ -108,11 +112,12 @@ pub struct QueryEngine {
 }
 
 /// Where a statement runs, and the memory that those have who run there.
+#[derive(Clone)]
 struct Lane {
     spawner: Arc<dyn Spawner>,
     memory: Arc<AdmissionQueue>,
     /// Places for statements that are planned and not run: each takes a thread.
-    plans: AdmissionQueue,
+    plans: Arc<AdmissionQueue>,
     /// The most that one has.
     memory_bytes: usize,
     /// The longest that one may take.
@@ -123,7 +128,7 @@ impl Lane {
     /// Returns a lane for so many at once that have `memory_bytes` each, and for so many that wait.
     fn new(spawner: Arc<dyn Spawner>, memory_bytes: usize, [queries, waiting]: [usize; 2]) -> Self {
         let memory = Arc::new(AdmissionQueue::new(memory_bytes, queries, waiting));
-        let plans = AdmissionQueue::new(1, queries, waiting);
+        let plans = Arc::new(AdmissionQueue::new(1, queries, waiting));
         Self { spawner, memory, plans, memory_bytes, time_max: Duration::MAX }
     }
 
@@ -173,6 +178,7 @@ impl QueryEngine {
         let planner = Arc::new(Planner { sources, session });
         let queries = Arc::new(RunningQueries::new(Arc::clone(&planner.sources.clock)));
         Ok(Self {
+            view: Arc::clone(&planner.sources.view),
             config,
             planner,
             lane,
@@ -441,7 +447,7 @@ impl QueryEngine {
             user,
             settings: None,
             queries: Arc::clone(&self.queries),
-            sources: self.planner.sources.clone(),
+            sources: Sources { view: Arc::clone(&self.view), ..self.planner.sources.clone() },
             pg_catalog: Arc::clone(&self.planner.session.compatibility.constant),
             stores: Arc::new(QueryStores::new(Arc::clone(&self.planner.sources.buckets))),
             resolver: Arc::clone(&self.resolver),

@@ -33,6 +33,9 @@ mod system;
 // Nearest neighbors, full-text and hybrid search.
 mod search;
 
+// The change feed of a table or view.
+mod changes;
+
 // Names to tables and views, with the privilege check for reads.
 mod name_lookup;
 
@@ -98,6 +101,7 @@ mod error;
 #[cfg(test)]
 mod test_support;
 
+pub use changes::{CHANGE_COLUMN, CHANGE_INDEX_COLUMN};
 pub use control::{
     Control, Copy, CopyFormat, CopyRows, Modes, Setting, Spoken, is_transactional, settings_within,
     statements,
@@ -114,6 +118,7 @@ pub use rewrite::array_literals::list_of;
 pub use search::description::{IndexInfo, SearchTarget};
 pub use snapshot::uncommitted::{ChangedRows, Pending};
 pub use sources::{BucketSource, JobReport, Sources, SystemSource};
+pub use statement::clones::{CatalogStatement, NewClone};
 pub use statement::delete_keys::ResolvedKeys;
 pub use statement::describe::Described;
 pub use statement::grants::{AccessStatement, Password};

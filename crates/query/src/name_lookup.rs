@@ -182,7 +182,7 @@ impl TableOrView {
     }
 
     /// Returns the table, or the one that the view is over.
-    fn dataset(&self) -> DatasetKey {
+    pub(crate) fn dataset(&self) -> DatasetKey {
         self.footing().dataset
     }
 

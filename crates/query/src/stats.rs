@@ -16,6 +16,8 @@ pub struct QueryStats {
     is_repeated: AtomicBool,
     /// For errors that know a dataset by its key alone; written by planning, read when something fails.
     datasets: Mutex<Vec<(DatasetKey, String)>>,
+    /// The datasets that wrote the files of the tables above, each with the name of such a table.
+    owners: Mutex<Vec<(DatasetKey, String)>>,
     /// Written by planning, and read when it has ended.
     scans: Mutex<Vec<ScanKeys>>,
     /// Written by planning, and read once when the answer begins.
@@ -123,6 +125,12 @@ impl QueryStats {
         datasets.len() - 1
     }
 
+    /// Notes whose files a table has. A clone has those of its source.
+    pub(crate) fn note_owners(&self, keys: impl IntoIterator<Item = DatasetKey>, name: &str) {
+        let mut owners = self.owners.lock().unwrap_or_else(PoisonError::into_inner);
+        owners.extend(keys.into_iter().map(|key| (key, name.to_owned())));
+    }
+
     /// Notes a scan through a reference, and the keys to which it is limited.
     pub(crate) fn note_scan(&self, reference: usize, keys: Option<Vec<Vec<u8>>>) {
         self.scans.lock().unwrap_or_else(PoisonError::into_inner).push((reference, keys));
@@ -171,7 +179,8 @@ impl QueryStats {
         let id = id.to_string();
         let datasets = self.datasets.lock().unwrap_or_else(PoisonError::into_inner);
         let is_it = |key: &DatasetKey| key.incarnation.0 == incarnation && key.id.to_string() == id;
-        let found = datasets.iter().find(|(key, _)| is_it(key));
+        let owners = self.owners.lock().unwrap_or_else(PoisonError::into_inner);
+        let found = datasets.iter().chain(owners.iter()).find(|(key, _)| is_it(key));
         found.map_or(id, |(_, name)| name.clone())
     }
 }

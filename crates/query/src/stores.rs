@@ -13,7 +13,7 @@ use object_store::ObjectStore;
 use object_store::path::Path;
 use url::Url;
 
-use alluvium_materialize::{object_key, storage_digest};
+use alluvium_materialize::{file_key, storage_digest};
 use alluvium_state_machine::record::FileRecord;
 use alluvium_storage::{Registry, VerifiedStore};
 use alluvium_types::{Attested, DatasetKey, bucket_of};
@@ -62,7 +62,7 @@ impl QueryStores {
         attested: &Attested,
     ) -> Result<OpenFile, Error> {
         let (url, open) = self.open(bucket)?;
-        let path = object_key(dataset, file.file, file.generation);
+        let path = file_key(dataset, file);
         if open.registry.get(&path).is_none() {
             let digest = Arc::new(storage_digest(&attested.digest));
             let register = open.registry.register(path.clone(), digest);

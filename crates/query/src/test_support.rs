@@ -320,7 +320,9 @@ impl Lake {
             log: Arc::clone(&self.log) as Arc<dyn LogSource>,
         };
         let outcome = match plan.content {
-            FileContent::Seal { .. } | FileContent::Load { .. } => seal(&context, &plan).await,
+            FileContent::Seal { .. } | FileContent::Load { .. } | FileContent::Shared { .. } => {
+                seal(&context, &plan).await
+            }
             FileContent::Compaction { .. } => compact(&context, &plan, &|| false).await,
         };
         let outcome = outcome.expect("the file is made");

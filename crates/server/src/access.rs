@@ -108,6 +108,9 @@ pub const TABLE: &[Line] = &[
     line("/alluvium.v1.Lake/ResumeConnector", ADMIN),
     line("/alluvium.v1.Lake/DropConnector", ADMIN),
     line("/alluvium.v1.Lake/CreateBackup", ADMIN),
+    line("/alluvium.v1.Lake/DropAndPurge", GLOBAL_WRITER),
+    line("/alluvium.v1.Lake/DiffBranch", GLOBAL_READER),
+    line("/alluvium.v1.Lake/FollowChanges", READER),
     line("/alluvium.v1.Lake/PutProfile", ADMIN),
     line("/alluvium.v1.Lake/DropProfile", ADMIN),
     line("/alluvium.v1.Lake/ListProfiles", GLOBAL_READER),
@@ -158,6 +161,8 @@ pub const TABLE: &[Line] = &[
     line("POST /ingest/connectors/{name}/resume", ADMIN),
     line("DELETE /ingest/connectors/{name}", ADMIN),
     line("POST /backups", ADMIN),
+    line("GET /branches/{name}/diff", GLOBAL_READER),
+    line("GET /catalog/datasets/by-name/{name}/changes", READER),
     line("GET /vectors/profile", GLOBAL_READER),
     line("PUT /vectors/profile/{id}", ADMIN),
     line("DELETE /vectors/profile/{id}", ADMIN),
@@ -213,6 +218,13 @@ pub const TABLE: &[Line] = &[
     line("ALTER INDEX", GLOBAL_WRITER),
     line("DROP INDEX", GLOBAL_WRITER),
     line("RESTORE TABLE", WRITER),
+    line("CREATE TABLE .. CLONE", GLOBAL_WRITER),
+    line("ALTER TABLE .. MATERIALIZE", GLOBAL_WRITER),
+    line("UNDROP TABLE", GLOBAL_WRITER),
+    line("PURGE TABLE", GLOBAL_WRITER),
+    line("CREATE BRANCH", GLOBAL_WRITER),
+    line("MERGE BRANCH", GLOBAL_WRITER),
+    line("DROP BRANCH", GLOBAL_WRITER),
     line("CREATE TAG", ADMIN),
     line("DROP TAG", ADMIN),
     line("ALTER SYSTEM", ADMIN),
@@ -228,6 +240,9 @@ pub const TABLE: &[Line] = &[
 pub fn needs_of(call: &str) -> Option<Needs> {
     TABLE.iter().find(|line| line.call == call).map(|line| line.needs)
 }
+
+/// The header, or gRPC metadata, that names the branch of a request.
+pub(crate) const BRANCH: &str = "alluvium-branch";
 
 /// Lets calls in.
 #[derive(Debug, Clone)]
@@ -248,8 +263,19 @@ impl Gate {
         &self.node
     }
 
-    /// Returns the node as the one who calls may use it.
+    /// Returns the node with the privileges of the client, on the branch that it names.
     pub(crate) async fn admit(&self, needs: Needs, headers: &HeaderMap) -> Result<Node, Status> {
+        let node = self.authorize(needs, headers).await?;
+        let mut branches = headers.get_all(BRANCH).iter().filter(|_| needs != Needs::Nothing);
+        let Some(branch) = branches.next() else { return Ok(node) };
+        let Some(branch) = branch.to_str().ok().filter(|_| branches.next().is_none()) else {
+            let message = format!("malformed or repeated {BRANCH} header");
+            return Err(status(ErrorKind::InvalidArgument, message, None));
+        };
+        Box::pin(node.on_branch(branch)).await.map_err(|error| engine_status(&node, &error))
+    }
+
+    async fn authorize(&self, needs: Needs, headers: &HeaderMap) -> Result<Node, Status> {
         if needs == Needs::Nothing {
             return Ok(self.node.acting_for(Identity::nobody()));
         }

@@ -25,6 +25,7 @@ use self::operations::Operation;
 use self::problem::Problem;
 use crate::access::{Gate, Needs, needs_of};
 use crate::calls::Calls;
+use crate::change_feed::Feeds;
 use crate::origin::{OriginPolicy, is_from_browser};
 use crate::{deadline, traced};
 
@@ -39,6 +40,7 @@ mod console;
 mod dataset_types;
 mod file_options;
 pub(crate) mod fuzz;
+mod history;
 mod imports;
 mod middleware;
 mod monitoring;
@@ -65,13 +67,14 @@ type HandlerFuture = BoxFuture<'static, HandlerResult>;
 #[derive(Debug, Clone)]
 struct AppState {
     gate: Gate,
+    feeds: Feeds,
     budget: BodyBudget,
     origins: Arc<OriginPolicy>,
 }
 
 /// Returns everything that the port answers beside gRPC.
-pub(crate) fn routes(gate: Gate, origins: Arc<OriginPolicy>) -> Router {
-    let state = AppState { gate, budget: BodyBudget::new(), origins };
+pub(crate) fn routes(feeds: Feeds, origins: Arc<OriginPolicy>) -> Router {
+    let state = AppState { gate: feeds.gate.clone(), feeds, budget: BodyBudget::new(), origins };
     let mut router = console::routes();
     for operation in operations::all() {
         let name: Arc<str> = operation.call_name().into();
@@ -115,7 +118,8 @@ async fn serve(
             true => state.budget.begin(&parts.headers, body).await?,
             false => state.budget.receive(&parts.headers, body).await?,
         };
-        (operation.call)(Call { calls, parts, named, key, body, limit }).await
+        (operation.call)(Call { calls, feeds: state.feeds.clone(), parts, named, key, body, limit })
+            .await
     };
     let answered: HandlerResult = deadline::until(limit, call).await;
     let answered = match is_unnumbered {

@@ -14,6 +14,7 @@ pub mod access;
 mod admin;
 mod answer;
 mod calls;
+mod change_feed;
 pub mod convert;
 mod deadline;
 mod error;

@@ -5,15 +5,17 @@ use std::time::Duration;
 use alluvium_proto::v1;
 use alluvium_proto::v1::lake_server::Lake;
 use futures::future::{BoxFuture, Shared};
+use futures::stream::{BoxStream, StreamExt as _};
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::access::{self, Gate};
 use crate::answer::{self, Messages};
 use crate::calls::Calls;
+use crate::change_feed::{self, Feeds};
 use crate::deadline::{self, within};
 use crate::pipeline;
 
-/// The service. Only `AppendPipelined` uses its state: authentication attaches the node to each
+/// The service. Only the endless streams use its state: authentication attaches the node to each
 /// request.
 #[derive(Debug, Clone)]
 pub(crate) struct Service {
@@ -43,6 +45,19 @@ macro_rules! lake {
                 request: Request<Streaming<v1::PipelinedAppend>>,
             ) -> Result<Response<pipeline::Results>, Status> {
                 Ok(Response::new(pipeline::start(self.gate.clone(), self.shutdown.clone(), request)))
+            }
+
+            type FollowChangesStream = BoxStream<'static, Result<v1::ChangeBatch, Status>>;
+
+            async fn follow_changes(
+                &self,
+                request: Request<v1::FollowChangesRequest>,
+            ) -> Result<Response<Self::FollowChangesStream>, Status> {
+                let (limit, (metadata, _, request)) =
+                    (deadline::of(request.metadata()), request.into_parts());
+                let feeds = Feeds { gate: self.gate.clone(), shutdown: self.shutdown.clone() };
+                let changes = within(limit, feeds.follow(metadata.into_headers(), request)).await?;
+                Ok(changes.map(|changes| changes.map(change_feed::message).boxed()))
             }
 
             $(type $stream = Messages;
@@ -115,6 +130,8 @@ lake! {
     resume_connector(v1::DatasetRequest) -> v1::WriteResponse;
     drop_connector(v1::DatasetRequest) -> v1::DropConnectorResponse;
     create_backup(v1::CreateBackupRequest) -> v1::CreateBackupResponse;
+    drop_and_purge(v1::DatasetRequest) -> v1::WriteResponse;
+    diff_branch(v1::DiffBranchRequest) -> v1::DiffBranchResponse;
     load(Streaming<v1::LoadRequest>) -> v1::LoadResponse;
     append(Streaming<v1::AppendRequest>) -> v1::WriteResponse;
     tombstone(Streaming<v1::TombstoneRequest>) -> v1::WriteResponse;

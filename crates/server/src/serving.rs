@@ -185,7 +185,8 @@ impl Server {
         let flight = FlightServiceServer::new(FlightSql::new(&node));
         let flight = flight.max_decoding_message_size(REQUEST_BYTES_MAX);
         let gate = Gate::new(node.clone(), !self.options.auth);
-        let http = http::routes(gate.clone(), Arc::clone(&origins));
+        let feeds = crate::change_feed::Feeds { gate: gate.clone(), shutdown: shutdown.clone() };
+        let http = http::routes(feeds, Arc::clone(&origins));
         let lake = LakeServer::new(Service { gate: gate.clone(), shutdown: shutdown.clone() });
         let lake = lake.max_decoding_message_size(REQUEST_BYTES_MAX);
         let admin = AdminServer::new(AdminService {

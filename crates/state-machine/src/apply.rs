@@ -8,7 +8,10 @@ mod access;
 mod append;
 mod attest;
 mod blobs;
+mod branches;
 mod buckets;
+mod catalog_change;
+mod clone;
 mod compact;
 mod connector;
 mod draft;
@@ -30,6 +33,7 @@ mod stage;
 mod swept;
 mod tombstone;
 mod transaction;
+mod trash;
 mod truncate;
 mod upload;
 mod upsert;
@@ -37,9 +41,9 @@ mod views;
 
 use alluvium_stdx::plant;
 use alluvium_types::{
-    AttestIn, Command, CommandKind, DatasetKey, DropView, Envelope, Error, KeyedWrite, LogIndex,
-    OpenSessionOf, Outcome, PutView, PutViewOver, RegisterWith, Rejection, Response, RowWrite,
-    Tombstone, TombstoneSource, codec, limits,
+    AttestIn, CatalogChange, Command, CommandKind, DatasetKey, DropView, Envelope, Error,
+    KeyedWrite, LogIndex, OpenSessionOf, Outcome, PutView, PutViewOver, RegisterWith, Rejection,
+    Response, RowWrite, Tombstone, TombstoneSource, codec, limits,
 };
 use bytes::Bytes;
 
@@ -93,6 +97,11 @@ pub fn payload_hash(command: &Command, body: &[u8]) -> u128 {
         let mut asked = with.clone();
         asked.register.options.recipe.writer_version = 1;
         return hash_of(&Command::RegisterWith(asked), body);
+    }
+    if let Command::Catalog(CatalogChange::RegisterOn { branch, table }) = command {
+        let (branch, mut table) = (branch.clone(), table.clone());
+        table.register.options.recipe.writer_version = 1;
+        return hash_of(&Command::Catalog(CatalogChange::RegisterOn { branch, table }), body);
     }
     hash_of(command, body)
 }
@@ -208,8 +217,8 @@ fn dispatch(draft: &mut Draft<'_>, entry: &EntryRef<'_>) -> Result<Outcome, Stop
         Command::OpenSessionOf(OpenSessionOf { user, ttl_ms }) => {
             session::open(draft, *ttl_ms, Some(user))
         }
-        Command::Register(command) => register::apply(draft, command),
-        Command::RegisterWith(command) => register::apply_with(draft, command),
+        Command::Register(command) => register::apply(draft, command, None),
+        Command::RegisterWith(command) => register::apply_with(draft, command, None),
         Command::Evolve(command) => evolve::apply(draft, command),
         Command::Stage(command) => stage::apply(draft, command, entry),
         Command::Append(command) => append::apply(draft, command, entry.body),
@@ -236,6 +245,7 @@ fn dispatch(draft: &mut Draft<'_>, entry: &EntryRef<'_>) -> Result<Outcome, Stop
         Command::Blob(change) => blobs::apply(draft, change),
         Command::Maintenance(command) => maintenance::apply(draft, command),
         Command::Keyed(command) => keyed::apply(draft, command, entry),
+        Command::Catalog(change) => catalog_change::apply(draft, change),
     }
 }
 
@@ -252,11 +262,9 @@ fn check_expected(draft: &Draft<'_>, entry: &EntryRef<'_>) -> Result<(), Stop> {
         | Command::Keyed(KeyedWrite { write: RowWrite::Transaction(_), .. }) => return Ok(()),
         Command::Register(command)
         | Command::RegisterWith(RegisterWith { register: command, .. }) => {
-            match catalog::find(draft.view(), &command.name, LogIndex::MAX)? {
-                Some(record) => catalog::counters(draft.view(), record.dataset)?.changed_at,
-                None => LogIndex(0),
-            }
+            draft.changed_at(None, &command.name)?
         }
+        Command::Catalog(change) => catalog_change::changed_at(draft, change)?,
         Command::PutView(PutView { name, .. })
         | Command::PutViewOver(PutViewOver { put: PutView { name, .. }, .. })
         | Command::DropView(DropView { name }) => {

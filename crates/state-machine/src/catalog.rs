@@ -4,7 +4,7 @@
 //! It must not change anything or cache. Invariant: an answer depends on the view and the index
 //! alone. `at` is the index to read as of; pass [`LogIndex::MAX`] for the latest.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
 
 use alluvium_types::{
@@ -13,25 +13,36 @@ use alluvium_types::{
 };
 
 use crate::record::{
-    BucketRecord, DatasetCounters, DatasetRecord, DeltaRecord, FileContent, FileRecord, NameRecord,
+    BucketRecord, DatasetCounters, DatasetRecord, DeltaRecord, FileContent, FileRecord,
     SweepRecord, UploadRecord, UserRecord, ViewRecord,
 };
 use crate::view::{ScanRange, View, ViewError, decode_record, record_at};
 use crate::{Key, Table};
 
+mod changes;
+mod clones;
 mod conflicts;
 mod current;
 mod history;
 mod lineage;
 mod maintenance;
+mod names;
 mod search;
 mod storage;
 
+pub use changes::{TableChange, changes, page_end};
+pub use clones::{
+    branch, branch_of, branches, clone_of, has_shared_files, is_purged, shares_files, trash,
+    trashed,
+};
+pub(crate) use clones::{relatives, uses_object};
 pub use conflicts::{KeyCheck, check_keys};
 pub use current::{current_files, deltas, deltas_beside, first_delta, tombstone_sizes};
 pub use history::{change_times, holding_tag, index_at_time, tag, tags};
 pub use lineage::{connector, connectors, lineage, personal_columns, redacting_view};
 pub use maintenance::{format, is_paused, lance, lance_tables, load, policies, policy, uploads};
+pub(crate) use names::name_key;
+pub use names::{all_names, find, key_of, list, live, names, stored};
 pub use search::{active_profile, all_indexes, index_named, indexes, profiles, trials};
 pub use storage::{blob, blobs, files_hash, homes, is_pinned, kept, leaving, rescue};
 
@@ -41,40 +52,6 @@ pub use storage::{blob, blobs, files_hash, homes, is_pinned, kept, leaving, resc
 /// A local fault.
 pub fn clock(view: &dyn View) -> Result<u64, ViewError> {
     Ok(record_at(view, Table::Clock, &Key::empty(), LogIndex::MAX)?.unwrap_or(0))
-}
-
-/// Returns the dataset that has a name, if it was live at `at`.
-///
-/// # Errors
-/// A local fault; [`ViewError::BelowFloor`] when its record at `at` is pruned.
-pub fn find(
-    view: &dyn View,
-    name: &DatasetName,
-    at: LogIndex,
-) -> Result<Option<DatasetRecord>, ViewError> {
-    match record_at::<NameRecord>(view, Table::Name, &Key::name(name), at)? {
-        Some(record) if record.live => match named(view, record.dataset, at)? {
-            Named::Kept(record) => Ok(Some(record)),
-            Named::Pruned { floor } => {
-                let dataset = name.to_string();
-                Err(ViewError::BelowFloor { dataset, asked: at, floor })
-            }
-        },
-        Some(_) | None => Ok(None),
-    }
-}
-
-/// Returns what a name stood for, also where the rest of that is pruned.
-///
-/// # Errors
-/// A local fault.
-pub fn key_of(
-    view: &dyn View,
-    name: &DatasetName,
-    at: LogIndex,
-) -> Result<Option<DatasetKey>, ViewError> {
-    let record = record_at::<NameRecord>(view, Table::Name, &Key::name(name), at)?;
-    Ok(record.filter(|record| record.live).map(|record| record.dataset))
 }
 
 /// Returns a dataset, live or dropped. Its bucket is the one where its files are now, whatever the index: a file that is moved
@@ -93,41 +70,6 @@ pub fn dataset(
         record.bucket = bucket;
     }
     Ok(Some(record))
-}
-
-/// Returns the datasets that were live at `at`, by name; those whose record there is pruned are
-/// left out: one dataset's retention does not close the whole catalog.
-///
-/// # Errors
-/// A local fault.
-pub fn list(view: &dyn View, at: LogIndex) -> Result<Vec<DatasetRecord>, ViewError> {
-    let mut datasets = Vec::new();
-    for (_, key) in names(view, at)? {
-        match named(view, key, at)? {
-            Named::Kept(record) => datasets.push(record),
-            Named::Pruned { .. } => {}
-        }
-    }
-    Ok(datasets)
-}
-
-/// Returns the names that were live at `at`, with what they stood for, in order. Names are never
-/// pruned.
-///
-/// # Errors
-/// A local fault.
-pub fn names(view: &dyn View, at: LogIndex) -> Result<Vec<(String, DatasetKey)>, ViewError> {
-    let table = Table::Name;
-    let mut names = Vec::new();
-    for (key, value) in view.scan_prefix(table, &Key::empty(), at)? {
-        let record: NameRecord = decode_record(table, &value)?;
-        if record.live {
-            let name =
-                String::from_utf8(key.0).map_err(|_not_text| ViewError::Dangling { table })?;
-            names.push((name, record.dataset));
-        }
-    }
-    Ok(names)
 }
 
 /// Returns a view as it is defined now.
@@ -208,27 +150,6 @@ fn by_name<N: FromStr, R: bincode::Decode<()>>(
     Ok(found)
 }
 
-/// The record that a name refers to.
-enum Named {
-    Kept(DatasetRecord),
-    /// Expire took it: the dataset cannot be read below its floor.
-    Pruned {
-        floor: LogIndex,
-    },
-}
-
-/// Finds the record of a name at an index. Names outlive the records of their datasets, so that
-/// only the latest record can tell what was pruned from damage.
-fn named(view: &dyn View, key: DatasetKey, at: LogIndex) -> Result<Named, ViewError> {
-    if let Some(record) = dataset(view, key, at)? {
-        return Ok(Named::Kept(record));
-    }
-    match dataset(view, key, LogIndex::MAX)? {
-        Some(latest) if at < latest.floor => Ok(Named::Pruned { floor: latest.floor }),
-        Some(_) | None => Err(ViewError::Dangling { table: Table::Name }),
-    }
-}
-
 /// Returns a schema of a dataset.
 ///
 /// # Errors
@@ -278,7 +199,9 @@ pub fn sealed_in(
 ) -> Result<Option<FileRecord>, ViewError> {
     let covers = |record: &FileRecord| match &record.content {
         FileContent::Seal { first, last } => *first <= delta && delta <= *last,
-        FileContent::Compaction { .. } | FileContent::Load { .. } => false,
+        FileContent::Compaction { .. } | FileContent::Load { .. } | FileContent::Shared { .. } => {
+            false
+        }
     };
     // A seal is planned at or after its last delta.
     let found = current::files_from(view, key, (delta.0, usize::MAX), at)?.into_iter().find(covers);
@@ -427,9 +350,18 @@ pub fn retained_from(view: &dyn View, at: LogIndex) -> Result<Option<LogIndex>, 
     // Uploads first: what one entry moves from there to the deltas between the two scans is then seen twice,
     // never not at all.
     open_uploads(view)?.iter().for_each(|upload| need(upload.first_index));
-    for (_, dataset) in names(view, at)? {
-        for (_, delta) in deltas(view, dataset, at)? {
-            delta.entries.iter().for_each(|entry| need(entry.index));
+    // Until there is no new table: a clone may take over deltas that its source then seals.
+    let mut seen = BTreeSet::new();
+    loop {
+        let mut tables = names::stored_keys(view, at)?;
+        tables.retain(|dataset| seen.insert(*dataset));
+        if tables.is_empty() {
+            break;
+        }
+        for dataset in tables {
+            for (_, delta) in deltas(view, dataset, at)? {
+                delta.entries.iter().for_each(|entry| need(entry.index));
+            }
         }
     }
     Ok(lowest.filter(|lowest| *lowest < LogIndex::MAX))

@@ -123,6 +123,12 @@ pub fn record(bytes: &[u8]) -> bool {
         Table::Personal => is_record::<crate::record::PersonalColumns>(table, value),
         Table::Connector => is_record::<crate::record::ConnectorRecord>(table, value),
         Table::ChangeTime => is_record::<LogIndex>(table, value),
+        Table::Trash => is_record::<crate::record::TrashRecord>(table, value),
+        Table::Clone => is_record::<crate::record::CloneRecord>(table, value),
+        Table::Family => value.is_empty(),
+        Table::Branch => is_record::<crate::record::BranchRecord>(table, value),
+        Table::BranchName => is_record::<NameRecord>(table, value),
+        Table::BranchOf => is_record::<String>(table, value),
         Table::Tag => is_record::<crate::record::TagRecord>(table, value),
         Table::Lance => is_record::<LanceRecord>(table, value),
     }

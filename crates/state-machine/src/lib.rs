@@ -22,6 +22,7 @@ mod digest;
 mod error;
 pub mod fuzz;
 mod memory;
+mod on_branch;
 mod overlay;
 mod planted;
 pub mod record;
@@ -37,6 +38,7 @@ pub use batch::{BatchApplier, BatchEntry, BatchResult, EntryContent, apply_batch
 pub use digest::StateDigest;
 pub use error::{SnapshotError, StoreError};
 pub use memory::MemoryStore;
+pub use on_branch::OnBranch;
 pub use overlay::Overlay;
 #[doc(hidden)]
 pub use planted::is_lost_on_install;

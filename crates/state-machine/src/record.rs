@@ -8,9 +8,11 @@ use alluvium_types::{
     TablePolicy, UploadId, ViewDefinition,
 };
 
+mod clones;
 mod lineage;
 mod search;
 
+pub use clones::{BranchRecord, CloneRecord, TrashRecord};
 pub use lineage::{ConnectorRecord, LineageRecord, PersonalColumns};
 pub use search::{IndexRecord, ProfileRecord, TrialRecord};
 
@@ -341,6 +343,11 @@ pub enum FileContent {
         /// The entries of the parts, in order.
         entries: Vec<DeltaEntry>,
     },
+    /// A file that a clone has from its source. It cannot be rebuilt from the clone's own records.
+    Shared {
+        /// The dataset that wrote it, under whose key its object is.
+        owner: DatasetKey,
+    },
 }
 
 /// Where a file stands.
@@ -407,6 +414,18 @@ impl UserRecord {
 }
 
 impl FileRecord {
+    /// Returns the dataset under whose key the object is, for a file of `dataset`.
+    #[must_use]
+    pub fn owner(&self, dataset: DatasetKey) -> DatasetKey {
+        if let FileContent::Shared { owner } = self.content { owner } else { dataset }
+    }
+
+    /// Returns whether another dataset wrote it.
+    #[must_use]
+    pub fn is_shared(&self) -> bool {
+        matches!(self.content, FileContent::Shared { .. })
+    }
+
     /// Returns what was attested, unless the file is only planned.
     #[must_use]
     pub fn attested(&self) -> Option<&Attested> {

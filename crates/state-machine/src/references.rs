@@ -101,7 +101,13 @@ impl References {
                 | Table::Personal
                 | Table::Connector
                 | Table::ChangeTime
-                | Table::Tag,
+                | Table::Tag
+                | Table::Trash
+                | Table::Clone
+                | Table::Family
+                | Table::Branch
+                | Table::BranchName
+                | Table::BranchOf,
                 _,
             ) => {}
         }

@@ -15,8 +15,8 @@ use crate::record::{AppliedEntry, RaftRecord};
 use crate::store::VersionKey;
 use crate::{Key, SnapshotError, StateDigest, StoreError, Table};
 
-/// The newest snapshot format that this binary reads. It is written from cluster format 11 on.
-pub const SNAPSHOT_VERSION: u16 = 5;
+/// The newest snapshot format that this binary reads. It is written from cluster format 12 on.
+pub const SNAPSHOT_VERSION: u16 = 6;
 const MAGIC: [u8; 4] = *b"ALVS";
 const HEADER_BYTES: usize = 32;
 const ROW_BYTES: usize = 18;
@@ -80,6 +80,7 @@ impl<'a> SnapshotWriter<'a> {
             8 => 2,
             9 => 3,
             10 => 4,
+            11 => 5,
             _ => SNAPSHOT_VERSION,
         };
         let mut header = [0; HEADER_BYTES];

@@ -89,11 +89,23 @@ pub enum Table {
     ChangeTime = 37,
     /// [`crate::record::TagRecord`] by name. Latest only.
     Tag = 38,
+    /// [`crate::record::TrashRecord`] by dropped dataset, until it is purged. Latest only.
+    Trash = 39,
+    /// [`crate::record::CloneRecord`] by dataset. Latest only.
+    Clone = 40,
+    /// The clones that descend from a dataset, by that dataset and clone. Latest only; empty values.
+    Family = 41,
+    /// [`crate::record::BranchRecord`] by name. Latest only.
+    Branch = 42,
+    /// [`crate::record::NameRecord`] by branch and dataset name. Versioned.
+    BranchName = 43,
+    /// The name of a dataset's branch, by dataset; absent on the main branch. Latest only.
+    BranchOf = 44,
 }
 
 impl Table {
     /// All tables, in the order of their bytes.
-    pub const ALL: [Self; 38] = [
+    pub const ALL: [Self; 44] = [
         Self::Clock,
         Self::Session,
         Self::SessionResult,
@@ -132,6 +144,12 @@ impl Table {
         Self::Connector,
         Self::ChangeTime,
         Self::Tag,
+        Self::Trash,
+        Self::Clone,
+        Self::Family,
+        Self::Branch,
+        Self::BranchName,
+        Self::BranchOf,
     ];
 
     /// Returns the byte that stands for the table in stored keys.
@@ -156,7 +174,8 @@ impl Table {
             | Self::Schema
             | Self::Delta
             | Self::File
-            | Self::Tombstone => true,
+            | Self::Tombstone
+            | Self::BranchName => true,
             Self::Clock
             | Self::Session
             | Self::SessionResult
@@ -188,7 +207,12 @@ impl Table {
             | Self::Personal
             | Self::Connector
             | Self::ChangeTime
-            | Self::Tag => false,
+            | Self::Tag
+            | Self::Trash
+            | Self::Clone
+            | Self::Family
+            | Self::Branch
+            | Self::BranchOf => false,
         }
     }
 }
@@ -264,6 +288,37 @@ impl Key {
     #[must_use]
     pub fn tag(name: &str) -> Self {
         Self(name.as_bytes().to_vec())
+    }
+
+    /// A key of [`Table::Branch`].
+    #[must_use]
+    pub fn branch(name: &str) -> Self {
+        Self(name.as_bytes().to_vec())
+    }
+
+    /// A key of [`Table::BranchName`], and with an empty name the prefix of the branch.
+    #[must_use]
+    pub fn branch_name(branch: &str, name: &str) -> Self {
+        // No branch's name has a zero byte.
+        Self::branch(branch).then(&[0]).then(name.as_bytes())
+    }
+
+    /// A key of [`Table::Family`].
+    #[must_use]
+    pub fn family(root: DatasetKey, clone: DatasetKey) -> Self {
+        Self::dataset(root).then(&Self::dataset(clone).0)
+    }
+
+    /// Returns what follows the dataset at the start of a key.
+    #[must_use]
+    pub fn after_dataset(&self) -> Self {
+        Self(self.0.get(DATASET_KEY_BYTES..).unwrap_or_default().to_vec())
+    }
+
+    /// Returns the same key of another dataset.
+    #[must_use]
+    pub fn with_dataset(&self, key: DatasetKey) -> Self {
+        Self::dataset(key).then(&self.after_dataset().0)
     }
 
     /// A key of [`Table::ChangeTime`].
@@ -385,7 +440,7 @@ mod tests {
             assert_eq!(Table::from_byte(table.byte()), Some(table));
         }
         assert_eq!(Table::from_byte(0), None);
-        assert_eq!(Table::from_byte(39), None);
+        assert_eq!(Table::from_byte(45), None);
     }
 
     #[test]

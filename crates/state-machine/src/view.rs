@@ -117,6 +117,11 @@ pub trait View {
         Ok(FileHint::default())
     }
 
+    /// Returns the branch in which table names are resolved; `None` for the main branch.
+    fn branch(&self) -> Option<&str> {
+        None
+    }
+
     /// Returns the latest value of a key.
     ///
     /// # Errors

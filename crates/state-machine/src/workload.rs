@@ -21,6 +21,7 @@ use crate::catalog;
 use crate::record::{DatasetRecord, FileContent, FileRecord};
 use crate::view::{View, ViewError};
 
+mod clones;
 mod keyed;
 mod lance;
 mod lineage;
@@ -135,6 +136,9 @@ impl Workload {
         }
         if alluvium_types::codec::LINEAGE_FORMAT <= self.format && self.prng.one_in(16) {
             return Ok((self.lineage(view, dataset)?, Bytes::new()));
+        }
+        if alluvium_types::codec::CLONE_FORMAT <= self.format && self.prng.one_in(14) {
+            return Ok((self.catalog_change(view, dataset)?, Bytes::new()));
         }
         if LANCE <= self.format && self.prng.one_in(12) {
             return Ok((self.lance(dataset), Bytes::new()));
@@ -394,7 +398,7 @@ impl Workload {
             return Ok(Command::Seal(Seal { dataset }));
         };
         let rows_hidden = match file.content {
-            FileContent::Seal { .. } | FileContent::Load { .. } => 0,
+            FileContent::Seal { .. } | FileContent::Load { .. } | FileContent::Shared { .. } => 0,
             FileContent::Compaction { .. } => self.prng.below(file.rows_planned + 1),
         };
         let outcome = match (&file.content, self.prng.below(8)) {
@@ -464,7 +468,9 @@ pub fn written(
 ) -> Result<Attested, ViewError> {
     let (first_index, last_index) = match &file.content {
         FileContent::Seal { first, last } => (*first, *last),
-        FileContent::Load { .. } => (LogIndex(file.file.0), LogIndex(file.file.0)),
+        FileContent::Load { .. } | FileContent::Shared { .. } => {
+            (LogIndex(file.file.0), LogIndex(file.file.0))
+        }
         FileContent::Compaction { inputs, .. } => {
             let (mut first, mut last) = (LogIndex::MAX, LogIndex(0));
             for input in inputs {

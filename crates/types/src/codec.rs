@@ -30,7 +30,7 @@ use crate::{
 
 /// The newest format this program reads. An entry has the oldest format that knows what is in it, so that a program which
 /// does not know it says that, and not that the entry is damaged.
-pub const FORMAT_VERSION: u16 = 11;
+pub const FORMAT_VERSION: u16 = 12;
 /// The format of a cluster whose state records none, and of a member that reports none.
 pub const BASE_FORMAT: u16 = 7;
 /// The first format with [`Command::Keyed`].
@@ -39,6 +39,8 @@ pub const KEYED_FORMAT: u16 = 10;
 pub const LINEAGE_FORMAT: u16 = 11;
 /// The first format with tags. From it on, the times of each table's changes are recorded.
 pub const HISTORY_FORMAT: u16 = 11;
+/// The first format with clones, branches and drops that can be undone.
+pub const CLONE_FORMAT: u16 = 12;
 /// Bodies start at multiples of this many bytes.
 pub const ALIGNMENT: usize = 64;
 const MAGIC: [u8; 4] = *b"ALVE";
@@ -272,6 +274,7 @@ pub(crate) fn version_of(command: &Command) -> u16 {
         Step::Create(register) => version_of_register(register),
         Step::CreateWith(with) => version_of_register(&with.register).max(9),
         Step::CreateIndex(..) => 9,
+        Step::Catalog(_) | Step::Evolve(_) | Step::Fill(_) => CLONE_FORMAT,
         Step::Truncate(_) | Step::Upsert(_) | Step::Lineage(..) | Step::Connector(..) => {
             LINEAGE_FORMAT
         }
@@ -327,6 +330,9 @@ pub(crate) fn version_of(command: &Command) -> u16 {
         | Command::Bucket(BucketChange::Rescue { .. }) => 7,
         Command::Bucket(BucketChange::Put { .. } | BucketChange::Drop { .. }) => 6,
         Command::Checkpoint(_) => 2,
+        Command::Catalog(_) | Command::Keep(Keep { change: KeepChange::Detach, .. }) => {
+            CLONE_FORMAT
+        }
         Command::Keyed(keyed) => version_of(&keyed.write.command()).max(KEYED_FORMAT),
         Command::Transaction(transaction) => {
             transaction.steps.iter().map(of_step).fold(3, u16::max)

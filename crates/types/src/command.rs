@@ -101,6 +101,8 @@ pub enum Command {
     RegisterWith(RegisterWith),
     /// Changes rows, and conflicts only with writes to the same keys.
     Keyed(KeyedWrite),
+    /// Clones, drops or restores tables, or changes branches.
+    Catalog(crate::CatalogChange),
 }
 
 impl Command {
@@ -131,6 +133,7 @@ impl Command {
             Self::Blob(_) => CommandKind::Blob,
             Self::Maintenance(_) => CommandKind::Maintenance,
             Self::Keyed(keyed) => keyed.write.command().kind(),
+            Self::Catalog(change) => change.kind(),
         }
     }
 
@@ -166,6 +169,7 @@ impl Command {
             Self::Keep(command) => Some(command.dataset),
             Self::Maintenance(command) => command.dataset(),
             Self::Keyed(keyed) => keyed.write.command().dataset(),
+            Self::Catalog(change) => change.dataset(),
         }
     }
 
@@ -472,6 +476,13 @@ pub enum Step {
     Lineage(DatasetKey, crate::Origin),
     /// Changes a connector; of a dataset of an earlier step under [`crate::Incarnation::UNMADE`].
     Connector(DatasetKey, crate::ConnectorChange),
+    /// As [`Command::Catalog`]. The name of a new table must be free.
+    Catalog(crate::CatalogChange),
+    /// Changes a dataset's columns.
+    Evolve(Evolve),
+    /// Adds rows with a schema that an earlier step gives the dataset. They were staged as those of
+    /// a new dataset are: under [`crate::Incarnation::UNMADE`] and schema version 1.
+    Fill(Append),
 }
 
 #[cfg(test)]

@@ -34,6 +34,9 @@ pub enum KeepChange {
         /// Whether it does.
         is_pinned: bool,
     },
+    /// Records that a restore has put its files into the bucket `local`. Unlike a move, it applies
+    /// to tables that share files, because a restore detaches them all.
+    Detach,
 }
 
 /// Changes what users keep in a bucket under a name.

@@ -12,6 +12,7 @@
 
 mod access;
 mod bucket;
+mod catalog;
 pub mod codec;
 mod command;
 mod connector;
@@ -38,6 +39,7 @@ mod view;
 
 pub use access::{AccessChange, Grant, Object, Rights, Role, Secret};
 pub use bucket::{BucketChange, BucketPlace, Credentials};
+pub use catalog::{CatalogChange, CatalogFault, MAIN_BRANCH};
 pub use codec::{Entry, EntryKind};
 pub use command::{
     Append, Attest, AttestIn, AttestOutcome, Attested, Checkpoint, ColumnStats, Command,

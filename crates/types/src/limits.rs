@@ -114,6 +114,8 @@ pub const COMPACT_INPUTS_MAX: usize = 1_024;
 pub const COMPACT_ROWS_MAX: u64 = 64 * 1024 * 1024;
 /// Metadata versions that one expire entry may prune.
 pub const EXPIRE_VERSIONS_MAX: usize = 65_536;
+/// Branches of a cluster, besides the main one.
+pub const BRANCHES_MAX: usize = 256;
 /// Files that one swept entry may name.
 pub const SWEPT_FILES_MAX: usize = 4_096;
 /// Bytes of one data-file block that is hashed on its own.

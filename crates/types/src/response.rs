@@ -420,6 +420,9 @@ pub enum Rejection {
         /// Why.
         reason: crate::ConnectorFault,
     },
+    /// A change of clones, branches or dropped tables.
+    #[error("{0}")]
+    Catalog(crate::CatalogFault),
 }
 
 fn users_of(datasets: &[DatasetName]) -> String {
@@ -463,6 +466,7 @@ impl Rejection {
             Self::Index { reason, .. } => reason.kind(),
             Self::Profile { reason, .. } => reason.kind(),
             Self::Connector { reason, .. } => reason.kind(),
+            Self::Catalog(fault) => fault.kind(),
             Self::SequenceConflict { .. }
             | Self::Illegal { .. }
             | Self::Keyless

@@ -51,7 +51,9 @@ pub(crate) enum Dataset {
     /// Prints index and lance.
     #[command(verbatim_doc_comment, after_help = examples!("alluvium dataset lance flights on"))]
     Lance(Lance),
-    /// Drop a table and delete its rows, data files and history
+    /// Drop a table
+    ///
+    /// Its data is kept for 24 hours by default, in which `UNDROP TABLE` brings it back.
     ///
     /// Prompts for the table's name, and does nothing if the table changes in the meantime. Without
     /// a terminal, --yes is required.
@@ -158,6 +160,9 @@ pub(crate) struct DropDataset {
     /// Do not prompt for confirmation
     #[arg(long)]
     pub(crate) yes: bool,
+    /// Delete its rows, data files and history at once
+    #[arg(long)]
+    pub(crate) purge: bool,
     /// Show what would be deleted, without deleting it
     #[arg(long)]
     pub(crate) dry_run: bool,

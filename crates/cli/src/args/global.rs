@@ -16,6 +16,9 @@ pub(crate) struct Global {
     /// Connect to a running server, such as `http://127.0.0.1:7171`
     #[arg(long, global = true, value_name = "URL")]
     pub(crate) connect: Option<String>,
+    /// Read and write the tables of this branch [default: main]
+    #[arg(long, global = true, value_name = "NAME")]
+    pub(crate) branch: Option<String>,
     /// Output format: table, json, jsonl or csv [default: table]
     #[arg(short, long, global = true, value_enum, hide_possible_values = true)]
     pub(crate) output: Option<Format>,

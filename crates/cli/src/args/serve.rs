@@ -61,6 +61,10 @@ pub(crate) struct Serve {
     /// Interval between scheduled backups [default: 1h]
     #[arg(long, value_name = "TIME", requires = "backup_to", help_heading = STORAGE)]
     pub(crate) backup_every: Option<String>,
+    /// How long a table that is dropped through this node can be undropped; 0 deletes its data
+    /// at once [default: 24h]
+    #[arg(long, value_name = "TIME", help_heading = STORAGE, verbatim_doc_comment)]
+    pub(crate) drop_grace: Option<String>,
 
     #[command(flatten)]
     pub(crate) peer: Peer,

@@ -273,23 +273,27 @@ async fn drop_dataset(
         return print_dataset(settings.output, &found);
     }
     if !arguments.yes {
-        confirm(&found)?;
+        confirm(&found, arguments.purge)?;
     }
     // The name may have been dropped and made anew since it was shown: then nothing happens.
     let condition = Condition { expected_index: Some(found.changed_at) };
     let request = dataset_request(&caller(settings, condition), &arguments.name);
-    let response = backend.write(request, Calls::drop, LakeClient::drop).await?;
+    let response = match arguments.purge {
+        true => backend.write(request, Calls::drop_and_purge, LakeClient::drop_and_purge).await?,
+        false => backend.write(request, Calls::drop, LakeClient::drop).await?,
+    };
     print_record(settings.output, &vec![("index", json!(response.index))])
 }
 
-fn confirm(dataset: &v1::Dataset) -> Result<(), Failure> {
+fn confirm(dataset: &v1::Dataset, is_purge: bool) -> Result<(), Failure> {
     if !io::stdin().is_terminal() {
-        return Err(Failure::usage("dropping a table deletes its rows, files and history")
+        return Err(Failure::usage("dropping a table needs confirmation")
             .with_hint("use --yes to confirm, or --dry-run to see what would be deleted"));
     }
     let rows = counted(dataset.file_rows + dataset.delta_rows, "row");
     let files = counted(dataset.files, "file");
-    let effect = format!("This deletes {rows} in {files} and all history.");
+    let when = if is_purge { "at once" } else { "when the grace period for UNDROP ends" };
+    let effect = format!("This deletes {rows} in {files} and all history, {when}.");
     match typed(&effect, "the table name", &dataset.name)? {
         true => Ok(()),
         false => Err(Failure::usage("the table name does not match; nothing was dropped")),

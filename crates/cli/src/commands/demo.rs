@@ -246,6 +246,7 @@ mod tests {
 
     fn settings(directory: &Path) -> Settings {
         Settings {
+            branch: None,
             place: Place::Directory(directory.to_path_buf()),
             data_dir: Some(directory.to_path_buf()),
             listen: None,

@@ -258,7 +258,11 @@ impl Load<'_> {
     async fn drop_if_unchanged(&self, table: &v1::Dataset) {
         let condition = Condition { expected_index: Some(table.changed_at) };
         let request = dataset_request(&caller(self.settings, condition), &table.name);
-        note(&match self.backend.write(request, Calls::drop, LakeClient::drop).await {
+        note(&match self
+            .backend
+            .write(request, Calls::drop_and_purge, LakeClient::drop_and_purge)
+            .await
+        {
             Ok(_) => format!("dropped table {} again, because the load failed", table.name),
             Err(failure) => format!("table {} remains: {failure}", table.name),
         });

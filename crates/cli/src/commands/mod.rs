@@ -1,6 +1,7 @@
 //! The implementation of each command.
 
 mod backup;
+mod branch;
 mod bucket;
 mod bundle;
 mod certs;
@@ -10,6 +11,7 @@ mod demo;
 mod dev;
 mod embedding;
 mod export;
+mod follow;
 mod import;
 mod load;
 mod maintain;
@@ -88,6 +90,7 @@ pub(crate) async fn run(command: Command, settings: &Settings) -> Result<(), Fai
         | Command::Log(_)
         | Command::User(_)
         | Command::Bucket(_)
+        | Command::Branch(_)
         | Command::Debug(_)
         | Command::Status(_) => open_and_run(command, settings).await,
     }
@@ -130,6 +133,7 @@ async fn run_open(command: Command, backend: &Backend, settings: &Settings) -> R
         Command::Log(log) => observe::log(&log, backend, settings.output).await,
         Command::Status(arguments) => status::run(&arguments, backend, settings.output).await,
         Command::Debug(command) => Box::pin(bundle::run(&command, backend, settings.output)).await,
+        Command::Branch(command) => Box::pin(branch::run(command, backend, settings)).await,
         Command::User(user) => user::run(user, backend, settings).await,
         Command::Bucket(command) => Box::pin(bucket::run(command, backend, settings)).await,
         Command::Serve(_)

@@ -28,6 +28,7 @@ pub(super) async fn run(arguments: &Serve, settings: &Settings) -> Result<(), Fa
     })?;
     let config = config_of(arguments, directory, settings)?;
     let backups = super::backup::schedule_of(arguments)?;
+    let drop_grace = drop_grace_of(arguments)?;
     let mut collector = Collector::of(settings)?;
     let encryption = encryption_of(arguments)?;
     let scheme = if encryption.is_some() { "https" } else { "http" };
@@ -57,6 +58,7 @@ pub(super) async fn run(arguments: &Serve, settings: &Settings) -> Result<(), Fa
         if let Some(url) = client_url(scheme, listen, node.peer_address()) {
             node.serves_clients_at(url);
         }
+        drop_grace.into_iter().for_each(|grace| node.set_drop_grace(grace));
         if let Some((place, every)) = backups.clone() {
             node.schedule_backups(place, every)?;
         }
@@ -84,6 +86,11 @@ const LOCK_RETRY: Duration = Duration::from_millis(200);
 const OPENING_GRACE: Duration = Duration::from_secs(10);
 /// How long calls may go on, and how long closing may take, when the node has failed.
 const FAULT_GRACE: Duration = Duration::from_millis(500);
+
+fn drop_grace_of(arguments: &Serve) -> Result<Option<Duration>, Failure> {
+    let parse = |text| if text == "0" { Ok(Duration::ZERO) } else { parse_duration(text) };
+    arguments.drop_grace.as_deref().map(parse).transpose()
+}
 
 /// Reads what connections are encrypted with, if they are to be.
 fn encryption_of(arguments: &Serve) -> Result<Option<Encryption>, Failure> {

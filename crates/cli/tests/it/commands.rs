@@ -174,7 +174,7 @@ fn a_dataset_is_dropped_only_when_that_is_said_and_a_new_one_is_empty() {
     let (lake, _) = Lake::served().with_cities();
     let drop = ["dataset", "drop", "cities"];
     let error = lake.error(2, &drop);
-    assert_eq!(error["message"], json!("dropping a table deletes its rows, files and history"));
+    assert_eq!(error["message"], json!("dropping a table needs confirmation"));
     assert_eq!(
         error["hint"],
         json!("use --yes to confirm, or --dry-run to see what would be deleted")

@@ -1,4 +1,4 @@
-//! `AS OF` a timestamp or a tag, and `RESTORE TABLE`.
+//! Time travel, clones, branches, dropped tables and the change feed, through the binary.
 
 use serde_json::{Value, json};
 
@@ -105,4 +105,78 @@ fn every_member_resolves_a_timestamp_and_a_tag_alike() {
             assert_eq!(rows, json!([{"n": 1}, {"n": 1}]), "{from} on {server}");
         }
     }
+}
+
+/// Returns the JSON lines of `log follow`, up to the latest change.
+fn followed(dev: &Dev, server: usize, args: &[&str]) -> Vec<Value> {
+    let printed = dev.run_on(server, &[&["log", "follow", "--no-wait"], args].concat()).ok();
+    printed.lines().map(crate::support::parse).collect()
+}
+
+#[test]
+fn three_nodes_branch_merge_undrop_and_serve_one_feed() {
+    let dev = Dev::start_with(|_| {});
+    let run = |server, args: &[&str]| dev.run_on(server, args).json();
+    let ids = |server, branch, table: &str| {
+        let rows = run(
+            server,
+            &["--branch", branch, "sql", &format!("SELECT id FROM {table} ORDER BY id")],
+        );
+        Vec::from_iter(
+            rows["rows"].as_array().expect("rows").iter().filter_map(|it| it["id"].as_u64()),
+        )
+    };
+    run(0, &["sql", "CREATE TABLE t (id BIGINT PRIMARY KEY)"]);
+    run(1, &["sql", "INSERT INTO t VALUES (1), (2)"]);
+    run(2, &["seal", "t"]);
+    run(0, &["sql", "INSERT INTO t VALUES (3)"]);
+    run(1, &["sql", "CREATE TABLE c CLONE t"]);
+    run(2, &["branch", "create", "dev"]);
+    run(0, &["--branch", "dev", "sql", "DELETE FROM t WHERE id = 1"]);
+    run(1, &["--branch", "dev", "sql", "INSERT INTO t VALUES (4)"]);
+    assert_eq!((ids(2, "dev", "t"), ids(2, "main", "t")), (vec![2, 3, 4], vec![1, 2, 3]));
+    let diff = json!([{"table": "t", "change": "changed", "inserted": 1, "updated": 0, "deleted": 1, "conflicts": 0}]);
+    assert_eq!(run(0, &["branch", "diff", "dev"]), diff);
+    run(1, &["branch", "merge", "dev"]);
+    assert_eq!(run(2, &["branch", "list"])["rows"], json!([]));
+    assert_eq!(
+        dev.run_on(2, &["--branch", "dev", "sql", "SELECT 1"]).error(1)["kind"],
+        "NOT_FOUND"
+    );
+
+    run(0, &["dataset", "drop", "t", "--yes"]);
+    run(1, &["sql", "UNDROP TABLE t"]);
+    let all = followed(&dev, 0, &["t", "--from", "0"]);
+    let changes = Vec::from_iter(all.iter().map(|it| format!("{} {}", it["_change"], it["id"])));
+    let expected = r#""create" null,"insert" 1,"insert" 2,"insert" 3,"delete" 1,"insert" 4"#;
+    assert_eq!(changes.join(","), expected);
+    for (server, nth) in [(1, 1), (2, 4)] {
+        let cursor = all[nth]["_cursor"].as_str().expect("text");
+        assert_eq!(followed(&dev, server, &["t", "--from", cursor]), all[nth + 1..]);
+    }
+
+    run(2, &["dataset", "drop", "t", "--yes", "--purge"]);
+    for server in 0..3 {
+        assert_eq!(
+            (ids(server, "main", "c"), &run(server, &["verify"])["damage"]),
+            (vec![1, 2, 3], &json!([]))
+        );
+    }
+}
+
+#[test]
+fn a_backup_has_clones_branches_and_dropped_tables() {
+    let (lake, _) = Lake::embedded().with_cities();
+    lake.json(&["seal", "cities"]);
+    for text in ["CREATE TABLE copy CLONE cities", "CREATE BRANCH dev", "DROP TABLE cities"] {
+        sql(&lake, text);
+    }
+    let backups = lake.root().join("backups").display().to_string();
+    assert_eq!(lake.json(&["backup", "create", &backups])["files"], 1);
+    let restored = Lake::embedded();
+    restored.json(&["backup", "restore", &backups]);
+    sql(&restored, "UNDROP TABLE cities");
+    assert_eq!(restored.rows("SELECT * FROM cities ORDER BY id"), cities());
+    let on_branch = restored.json(&["--branch", "dev", "sql", "SELECT * FROM copy ORDER BY id"]);
+    assert_eq!(on_branch["rows"], cities());
 }

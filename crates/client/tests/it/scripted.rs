@@ -345,6 +345,26 @@ impl Lake for Scripted {
         not_scripted()
     }
 
+    async fn drop_and_purge(&self, _: Request<v1::DatasetRequest>) -> Answers<v1::WriteResponse> {
+        not_scripted()
+    }
+
+    async fn diff_branch(
+        &self,
+        _: Request<v1::DiffBranchRequest>,
+    ) -> Answers<v1::DiffBranchResponse> {
+        not_scripted()
+    }
+
+    type FollowChangesStream = stream::Empty<Result<v1::ChangeBatch, Status>>;
+
+    async fn follow_changes(
+        &self,
+        _: Request<v1::FollowChangesRequest>,
+    ) -> Answers<Self::FollowChangesStream> {
+        not_scripted()
+    }
+
     async fn set_lance(&self, _: Request<v1::SetLanceRequest>) -> Answers<v1::WriteResponse> {
         not_scripted()
     }

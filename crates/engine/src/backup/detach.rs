@@ -6,6 +6,7 @@
 use alluvium_metastore::RocksStore;
 use alluvium_state_machine::record::AppliedEntry;
 use alluvium_state_machine::{BatchEntry, EntryContent, MetaStore as _, apply_batch, catalog};
+use alluvium_types::codec::CLONE_FORMAT;
 use alluvium_types::{
     BlobChange, BucketChange, Command, ConnectorChange, DatasetKey, Envelope, Keep, KeepChange,
     LogIndex, Outcome, Progress, Step, Swept, Transaction,
@@ -30,11 +31,15 @@ fn move_tables(store: &RocksStore, notices: &mut Vec<String>) -> Result<(), Erro
     for (dataset, _) in catalog::leaving(store)? {
         keep(dataset, KeepChange::Left)?;
     }
-    for table in catalog::list(store, LogIndex::MAX)? {
+    for table in catalog::stored(store)? {
         if is_added(&table.bucket) {
-            let files = catalog::files_hash(store, table.dataset)?;
-            keep(table.dataset, KeepChange::Move { bucket: DEFAULT_BUCKET.to_owned(), files })?;
-            keep(table.dataset, KeepChange::Left)?;
+            if CLONE_FORMAT <= catalog::format(store)? {
+                keep(table.dataset, KeepChange::Detach)?;
+            } else {
+                let files = catalog::files_hash(store, table.dataset)?;
+                keep(table.dataset, KeepChange::Move { bucket: DEFAULT_BUCKET.to_owned(), files })?;
+                keep(table.dataset, KeepChange::Left)?;
+            }
             notices.push(format!("table {} was moved to bucket {DEFAULT_BUCKET}", table.name));
         }
     }

@@ -1,6 +1,6 @@
 //! The data files of a state, and copying them within a memory bound.
 
-use alluvium_materialize::object_key;
+use alluvium_materialize::file_key;
 use alluvium_state_machine::{View, catalog};
 use alluvium_types::{DatasetKey, FileDigest, LogIndex};
 use futures::StreamExt as _;
@@ -41,17 +41,20 @@ impl DataFile {
 
 pub(super) fn data_files(view: &dyn View) -> Result<Vec<DataFile>, Error> {
     let mut files = Vec::new();
-    for table in catalog::list(view, LogIndex::MAX)? {
+    for table in catalog::stored(view)? {
         for record in catalog::files(view, table.dataset, LogIndex::MAX)? {
             files.extend(record.attested().map(|attested| DataFile {
                 dataset: table.dataset,
                 table: table.name.to_string(),
                 bucket: table.bucket.clone(),
-                key: object_key(table.dataset, record.file, record.generation),
+                key: file_key(table.dataset, &record),
                 digest: attested.digest.clone(),
             }));
         }
     }
+    // Clones share files.
+    let mut seen = std::collections::BTreeSet::new();
+    files.retain(|file| seen.insert(file.key.clone()));
     Ok(files)
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use alluvium_materialize::{FileContext, object_key};
+use alluvium_materialize::{FileContext, file_key};
 use alluvium_state_machine::record::FileState;
 use alluvium_state_machine::{MetaStore as _, catalog};
 use alluvium_storage::Bucket;
@@ -181,7 +181,7 @@ impl Files<'_> {
             dataset,
             table: table.name.to_string(),
             bucket: table.bucket.clone(),
-            key: object_key(dataset, plan.file, plan.generation),
+            key: file_key(dataset, &plan),
             digest: attested.digest.clone(),
         };
         self.written.insert(file.key.clone());

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use alluvium_materialize::object_key;
+use alluvium_materialize::file_key;
 use alluvium_state_machine::catalog;
 use alluvium_storage::place::directory;
 use alluvium_storage::{Bucket, Copies, DurableLocal};
@@ -126,13 +126,13 @@ impl BucketAdmin {
     /// marker of another cluster, that identifies the bucket from before `cluster recover`, which
     /// the datasets must be moved out of. Checks the newest file of each dataset.
     async fn has_attested_file(&self, bucket: &Bucket) -> Result<bool, Error> {
-        for record in catalog::list(self.cx.view(), LogIndex::MAX)? {
+        for record in catalog::stored(self.cx.view())? {
             if bucket_of(&record.bucket) != bucket.name() {
                 continue;
             }
             let files = catalog::files(self.cx.view(), record.dataset, LogIndex::MAX)?;
             let Some(file) = files.iter().rfind(|file| file.attested().is_some()) else { continue };
-            let key = object_key(record.dataset, file.file, file.generation);
+            let key = file_key(record.dataset, file);
             if within(bucket.clone(), &record.bucket)?.head(&key).await?.is_some() {
                 return Ok(true);
             }
@@ -165,6 +165,7 @@ impl BucketAdmin {
         }
         let not_found = |_| Error::Rejected(Rejection::BucketNotFound { name: name.to_owned() });
         let name: BucketName = name.parse().map_err(not_found)?;
+        Box::pin(self.clear_dropped(caller, &name)).await?;
         self.change_buckets(caller, BucketChange::Drop { name }).await
     }
 
@@ -213,7 +214,7 @@ impl BucketAdmin {
             }
         }
         found.sort_by(|one, other| one.name.cmp(&other.name));
-        for dataset in catalog::list(self.cx.view(), LogIndex::MAX)? {
+        for dataset in catalog::live(self.cx.view(), LogIndex::MAX)? {
             let its = found.iter_mut().find(|bucket| bucket.name == bucket_of(&dataset.bucket));
             its.into_iter().for_each(|bucket| bucket.datasets += 1);
         }

@@ -39,6 +39,7 @@ impl BucketAdmin {
         let name: BucketName = name.parse()?;
         self.check_without_datasets(&name)?;
         let caller = Caller::named(caller.actor.clone());
+        self.purge_dropped(&caller.actor, &name).await?;
         let (mut count, mut tries) = (0, 0);
         loop {
             count += self.give_up_remains(&caller, &name).await?;
@@ -56,7 +57,7 @@ impl BucketAdmin {
         if catalog::rescue(self.cx.view())?.as_ref() == Some(name) {
             return Err(Error::Rejected(Rejection::BucketProtected { name: name.clone() }));
         }
-        let all = catalog::list(self.cx.view(), LogIndex::MAX)?.into_iter();
+        let all = catalog::live(self.cx.view(), LogIndex::MAX)?.into_iter();
         let in_it = all.filter(|dataset| bucket_of(&dataset.bucket) == name.as_str());
         let datasets: Vec<DatasetName> =
             in_it.map(|dataset| dataset.name).take(NAMED_MAX).collect();

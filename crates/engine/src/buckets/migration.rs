@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use alluvium_materialize::{object_key, storage_digest};
+use alluvium_materialize::{file_key, storage_digest};
 use alluvium_state_machine::catalog;
 use alluvium_storage::{Bucket, VerifiedFile};
 use alluvium_types::{
@@ -52,6 +52,9 @@ impl Migrator {
         let dataset = record.dataset;
         if catalog::kept(self.cx.view(), dataset)?.leaves.is_some() {
             return Err(Error::Rejected(Rejection::NotMovable { reason: MoveFault::Leaving }));
+        }
+        if catalog::shares_files(self.cx.view(), dataset)? {
+            return Err(Error::Rejected(Rejection::NotMovable { reason: MoveFault::Shared }));
         }
         let (caller, moves) = (Caller { session: None, ..caller.clone() }, &self.moves);
         let mut tries = 0;
@@ -120,7 +123,7 @@ impl Migrator {
             if copied.contains_key(&record.file) {
                 continue;
             }
-            let key = object_key(dataset, record.file, record.generation);
+            let key = file_key(dataset, &record);
             let digest = storage_digest(&attested.digest);
             let one = async {
                 let put = VerifiedFile::new(target.clone(), key.clone(), digest.clone().into())?;

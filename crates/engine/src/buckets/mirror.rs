@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use alluvium_materialize::{object_key, storage_digest};
+use alluvium_materialize::{file_key, storage_digest};
 use alluvium_state_machine::catalog;
 use alluvium_storage::{Copies, Rescue};
 use alluvium_types::{Blob, DatasetKey, FileId, LogIndex, bucket_of};
@@ -225,7 +225,7 @@ impl Mirror {
     /// Returns everything that is in other buckets than the one of the copies.
     fn wanted(&self, rescue: &str) -> Result<BTreeMap<Path, RequiredCopy>, Error> {
         let (view, mut all) = (self.cx.view(), BTreeMap::new());
-        for dataset in catalog::list(view, LogIndex::MAX)? {
+        for dataset in catalog::stored(view)? {
             if bucket_of(&dataset.bucket) == rescue {
                 continue;
             }
@@ -235,7 +235,7 @@ impl Mirror {
                 let len_bytes = attested.digest.len_bytes;
                 let content = Content::File(key, record.file);
                 let one = RequiredCopy { bucket: Arc::clone(&bucket), len_bytes, content };
-                all.insert(object_key(key, record.file, record.generation), one);
+                all.insert(file_key(key, &record), one);
             }
         }
         for (name, bucket) in places(view)? {

@@ -5,6 +5,8 @@ pub(crate) mod admin;
 pub(crate) mod blob_chunks;
 pub(crate) mod blobs;
 #[cfg(not(simulation))]
+mod dropped_tables;
+#[cfg(not(simulation))]
 pub(crate) mod force_remove;
 pub(crate) mod migration;
 pub(crate) mod mirror;

@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use alluvium_materialize::object_key;
+use alluvium_materialize::file_key;
 use alluvium_raft::MembershipFault;
 use alluvium_state_machine::catalog;
 use alluvium_types::{DatasetName, FileId, LogIndex};
@@ -71,7 +71,7 @@ impl Membership {
 
     fn kept_files(&self) -> Result<Vec<LocalFile>, Error> {
         let mut kept = Vec::new();
-        for dataset in catalog::list(self.cx.view(), LogIndex::MAX)? {
+        for dataset in catalog::stored(self.cx.view())? {
             if is_shared(self.cx.view(), &dataset.bucket) {
                 continue;
             }
@@ -81,7 +81,7 @@ impl Membership {
                     dataset: dataset.name.clone(),
                     file: file.file,
                     bucket: dataset.bucket.clone(),
-                    key: object_key(dataset.dataset, file.file, file.generation),
+                    key: file_key(dataset.dataset, file),
                 }
             }));
         }

@@ -84,12 +84,25 @@ pub enum StatementFault {
         /// Why.
         reason: String,
     },
+    /// A branch has changes that conflict with those of the main branch.
+    #[error(
+        "cannot merge branch {branch:?} (conflicts: {count}; `alluvium branch diff` lists them): {}",
+        .named.join("; ")
+    )]
+    MergeConflicts {
+        /// The branch.
+        branch: String,
+        /// The number of conflicts.
+        count: u64,
+        /// The first few.
+        named: Vec<String>,
+    },
 }
 
 impl StatementFault {
     pub(crate) fn kind(&self) -> ErrorKind {
         match self {
-            Self::TableExists { .. } => ErrorKind::Conflict,
+            Self::TableExists { .. } | Self::MergeConflicts { .. } => ErrorKind::Conflict,
             Self::ColumnCount { .. } | Self::NotAValue { .. } => ErrorKind::InvalidArgument,
             Self::SharedKey | Self::HoldsMore { .. } => ErrorKind::Precondition,
         }

@@ -196,6 +196,18 @@ impl DeltaExporter {
         logs.repairs.remove(&key);
     }
 
+    /// Returns the tables that get a Delta log. A log can list only the files in its own directory,
+    /// so a clone gets one when it is materialized.
+    pub(super) fn exported_tables(&self) -> Result<Vec<DatasetRecord>, Error> {
+        let mut tables = Vec::new();
+        for table in catalog::list(self.cx.view(), LogIndex::MAX)? {
+            if !catalog::has_shared_files(self.cx.view(), table.dataset)? {
+                tables.push(table);
+            }
+        }
+        Ok(tables)
+    }
+
     /// Writes tables until the node shuts down.
     pub(crate) async fn run(&self) {
         // What a member applies before it has caught up may be long past.
@@ -205,7 +217,7 @@ impl DeltaExporter {
             let began = self.cx.clock.monotonic_ns();
             let mut wrote_ns = 0;
             let work = async {
-                let datasets = catalog::list(self.cx.view(), LogIndex::MAX);
+                let datasets = self.exported_tables();
                 wrote_ns =
                     writer.export_all(self, &datasets.map_err(|error| error_chain(&error))?).await;
                 writer.report(self)

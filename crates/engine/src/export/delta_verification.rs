@@ -17,7 +17,7 @@ impl DeltaExporter {
     /// problem, and has the Delta job repair the affected tables.
     pub(crate) async fn verify_delta_lake(&self) -> Result<Vec<String>, Error> {
         let mut findings = Vec::new();
-        for dataset in catalog::list(self.cx.view(), LogIndex::MAX)? {
+        for dataset in self.exported_tables()? {
             if !self.holds.is_exported(&dataset.bucket) {
                 continue;
             }

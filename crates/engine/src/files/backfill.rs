@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use alluvium_materialize::{FileContext, object_key, storage_digest};
+use alluvium_materialize::{FileContext, file_key, storage_digest};
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::{FileContent, FileRecord};
 use alluvium_storage::BucketKind;
@@ -65,14 +65,18 @@ impl Round {
         let bytes = self.begun.values().sum::<u64>().saturating_add(wanted.bytes());
         let has_room = self.begun.len() < AT_ONCE && bytes <= AT_ONCE_BYTES;
         let needs = |(dataset, file): &FileKey| match &wanted.record.content {
-            FileContent::Seal { .. } | FileContent::Load { .. } => false,
+            FileContent::Seal { .. } | FileContent::Load { .. } | FileContent::Shared { .. } => {
+                false
+            }
             FileContent::Compaction { inputs, .. } => {
                 *dataset == wanted.dataset && inputs.contains(file)
             }
         };
         // A bucket that does not answer is asked once a round: others wait behind it.
         let is_known = wanted.shared.as_ref().is_none_or(|bucket| !self.asked.contains(bucket));
-        self.begun.is_empty() || (has_room && is_known && !self.begun.keys().any(needs))
+        // Files of one id may be one object, which a clone shares.
+        let must_wait = |begun: &FileKey| needs(begun) || begun.1 == wanted.record.file;
+        self.begun.is_empty() || (has_room && is_known && !self.begun.keys().any(must_wait))
     }
 
     /// Takes the next file, if it may be begun now.
@@ -166,7 +170,7 @@ impl Materializer {
     async fn missing_now(&self) -> Result<Round, Error> {
         let planned: BTreeSet<FileKey> = catalog::planned(self.cx.view())?.into_iter().collect();
         let (mut known, mut shared) = (BTreeSet::new(), BTreeMap::new());
-        for dataset in catalog::list(self.cx.view(), LogIndex::MAX)? {
+        for dataset in catalog::stored(self.cx.view())? {
             let key = dataset.dataset;
             let files = catalog::files(self.cx.view(), key, LogIndex::MAX)?;
             known.extend(files.iter().map(|record| (key, record.file)));
@@ -211,7 +215,7 @@ impl Materializer {
         let key = (dataset, record.file);
         let context = self.inventory.file_context(dataset)?;
         let ready = || self.inventory.local.note_ready(key, context.bucket.name());
-        let object = object_key(dataset, record.file, record.generation);
+        let object = file_key(dataset, record);
         let is_shared = context.bucket.kind() == BucketKind::Shared;
         // The file may have been lost since it was made, or in a replacement that failed halfway.
         if let Some(made) = self.inventory.local.made(key, context.bucket.name())
@@ -262,7 +266,7 @@ impl Materializer {
         let (dataset, file) = (context.dataset.dataset, plan.file);
         let table = self.cx.name_of(dataset);
         tracing::error!(%dataset, table, %file, "data file is corrupt, moving it aside and rebuilding it");
-        let object = object_key(dataset, file, plan.generation);
+        let object = file_key(dataset, plan);
         if let Ok(Some(bytes)) = context.bucket.get(&object).await {
             self.store_candidate(&context.bucket, &object, bytes).await?;
         }
@@ -280,7 +284,7 @@ impl Materializer {
         is_damaged: bool,
     ) -> Result<(), Error> {
         let (dataset, file) = (context.dataset.dataset, record.file);
-        let object = object_key(dataset, file, record.generation);
+        let object = file_key(dataset, record);
         if is_damaged {
             let table = self.cx.name_of(dataset);
             tracing::error!(%dataset, table, %file, "data file is corrupt, moving it aside and rebuilding it");
@@ -325,7 +329,7 @@ impl Materializer {
         // A retry does not write the file again, and no query reads it meanwhile.
         self.inventory.local.suspect(file);
         self.inventory.local.note_made((dataset, file), bucket.name(), made);
-        let object = object_key(dataset, file, record.generation);
+        let object = file_key(dataset, record);
         let (name, key) = (bucket.name().to_owned(), object.to_string());
         let cause = alluvium_storage::Error::FileHash { bucket: name, key };
         let bytes = self.fetch_attested(context, record, cause.into()).await?;
@@ -342,7 +346,7 @@ impl Materializer {
     ) -> Result<Bytes, Error> {
         let (dataset, file, bucket) = (context.dataset.dataset, record.file, context.bucket.name());
         let attested = record.attested().expect("only attested files are fetched");
-        let object = object_key(dataset, file, record.generation);
+        let object = file_key(dataset, record);
         let digest = storage_digest(&attested.digest);
         let is_nowhere = match self.inventory.read_from_peers(bucket, &object, &digest).await {
             PeerFile::Found(bytes) => return Ok(bytes),
@@ -364,7 +368,8 @@ pub(crate) async fn make(
     is_stopping: &(dyn Fn() -> bool + Send + Sync),
 ) -> Result<AttestOutcome, alluvium_materialize::Error> {
     match &record.content {
-        FileContent::Seal { .. } | FileContent::Load { .. } => {
+        // A shared file has no plan: this fails, and the caller fetches it.
+        FileContent::Seal { .. } | FileContent::Load { .. } | FileContent::Shared { .. } => {
             alluvium_materialize::seal(context, record).await
         }
         FileContent::Compaction { .. } => {

@@ -7,7 +7,7 @@
 
 use std::sync::atomic::Ordering;
 
-use alluvium_materialize::{object_key, storage_digest};
+use alluvium_materialize::{file_key, storage_digest};
 use alluvium_raft::LeaderHint;
 use alluvium_state_machine::catalog;
 use alluvium_storage::{Bucket, DataFileName, FileDigest};
@@ -127,7 +127,7 @@ impl Materializer {
         let Some((dataset, file)) = file_of(key) else { return Ok(true) };
         if let Some(record) = catalog::file(self.cx.view(), dataset, file, LogIndex::MAX)? {
             let Some(attested) = record.attested() else { return Ok(false) };
-            let object = object_key(dataset, file, record.generation);
+            let object = file_key(dataset, &record);
             let fingerprint = Fingerprint::of(&attested.digest.blocks);
             if *key == fingerprint.key(&object)
                 && self.inventory.home_of(dataset)? == bucket.name()

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use alluvium_materialize::{object_key, storage_digest};
+use alluvium_materialize::{file_key, storage_digest};
 use alluvium_state_machine::catalog;
 use alluvium_storage::{Bucket, BucketKind, FileDigest, Rescue, VerifiedFile};
 use alluvium_types::{DatasetKey, ErrorKind, FileId, LogIndex};
@@ -109,7 +109,7 @@ impl FileInventory {
             Err(error) if error.kind() != ErrorKind::Corrupt => return Err(error.into()),
             Err(_damaged) => {}
         }
-        let key = object_key(dataset, file, record.generation);
+        let key = file_key(dataset, record);
         let digest = storage_digest(&attested.digest);
         let place = (context.bucket.name(), &key);
         // A place without its marker lacks every file, and is not ours.

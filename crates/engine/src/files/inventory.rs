@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
-use alluvium_materialize::{FileContext, object_key};
+use alluvium_materialize::{FileContext, file_key};
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::{FileContent, FileRecord, FileState};
 use alluvium_storage::BucketKind;
@@ -123,7 +123,7 @@ impl FileInventory {
             // Different bytes can have the same length. The job task replaces them.
             return Ok(None);
         }
-        let object = object_key(dataset, record.file, record.generation);
+        let object = file_key(dataset, record);
         let found = bucket.head(&object).await?.map(|found| found.size);
         if found == Some(attested.digest.len_bytes) {
             self.local.note_ready((dataset, record.file), bucket.name());
@@ -141,7 +141,7 @@ impl FileInventory {
         let firsts = missing.filter_map(|(_, record)| match record.content {
             FileContent::Seal { first, .. } => Some(first),
             FileContent::Load { entries, .. } => entries.first().map(|entry| entry.index),
-            FileContent::Compaction { .. } => None,
+            FileContent::Compaction { .. } | FileContent::Shared { .. } => None,
         });
         Ok(firsts.min())
     }

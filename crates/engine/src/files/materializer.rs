@@ -78,7 +78,7 @@ impl Materializer {
                 Some(FileContent::Seal { .. }) => due.seals.push((dataset, file)),
                 Some(FileContent::Load { .. }) => due.loads.push((dataset, file)),
                 // A plan that cannot be read fails when its file is written, and is reported there.
-                Some(FileContent::Compaction { .. }) | None => {
+                Some(FileContent::Compaction { .. } | FileContent::Shared { .. }) | None => {
                     due.compactions.push((dataset, file))
                 }
             }

@@ -55,9 +55,9 @@ impl FileInventory {
     pub(crate) fn missing(&self, at: LogIndex) -> Result<Vec<(DatasetKey, FileRecord)>, Error> {
         let mut missing = Vec::new();
         for (dataset, file) in self.missing_keys()? {
-            // Where it was dropped, or is not readable any more, its files may be gone for good.
+            // No query waits for what it cannot read. Backfill also fetches for dropped tables.
             let newest = catalog::dataset(self.cx.view(), dataset, LogIndex::MAX)?;
-            if newest.is_none_or(|newest| newest.dropped || at < newest.floor) {
+            if newest.is_none_or(|it| at < it.floor || (it.dropped && at < LogIndex::MAX)) {
                 continue;
             }
             let record = catalog::file(self.cx.view(), dataset, file, at)?;
@@ -68,13 +68,13 @@ impl FileInventory {
         Ok(missing)
     }
 
-    /// Returns the attested files of live datasets that are not here, as of what is applied.
+    /// Returns the attested files of stored datasets that are not here, as of what is applied.
     fn missing_keys(&self) -> Result<Vec<FileKey>, Error> {
         let mut lacking = self.missing.lock().unwrap_or_else(PoisonError::into_inner);
         let mut changed = self.cx.store.changed_files();
         changed.add(Changed::These(self.local.forgotten()));
         let all = || {
-            let all = catalog::list(self.cx.view(), LogIndex::MAX)?;
+            let all = catalog::stored(self.cx.view())?;
             Ok::<_, Error>(all.into_iter().map(|dataset| dataset.dataset).collect())
         };
         lacking.refresh(changed, all, |dataset| self.missing_of(dataset))?;
@@ -85,7 +85,8 @@ impl FileInventory {
     /// Returns the attested files of a dataset that are not here.
     fn missing_of(&self, dataset: DatasetKey) -> Result<Vec<FileId>, Error> {
         let record = catalog::dataset(self.cx.view(), dataset, LogIndex::MAX)?;
-        let Some(record) = record.filter(|record| !record.dropped) else { return Ok(Vec::new()) };
+        // A purged dataset has no files.
+        let Some(record) = record else { return Ok(Vec::new()) };
         self.local.settle(dataset, &record.bucket, is_shared(self.cx.view(), &record.bucket));
         let files = catalog::files(self.cx.view(), dataset, LogIndex::MAX)?.into_iter();
         let attested = files.filter(|file| file.attested().is_some()).map(|file| file.file);

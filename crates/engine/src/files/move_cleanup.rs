@@ -115,7 +115,7 @@ impl GarbageCollector {
 
     async fn tidy_own(&self) -> Result<(), Error> {
         let (moves, own) = (&self.moves, self.inventory.buckets.get(DEFAULT_BUCKET)?);
-        for record in catalog::list(self.cx.view(), LogIndex::MAX)? {
+        for record in catalog::stored(self.cx.view())? {
             let dataset = record.dataset;
             if !is_added(&record.bucket) || !moves.begin_emptying(dataset, self.cx.clock.wall_ms())
             {

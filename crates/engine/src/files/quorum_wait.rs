@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use alluvium_materialize::object_key;
+use alluvium_materialize::file_key;
 use alluvium_raft::LeaderHint;
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::{FileContent, FileRecord};
@@ -125,7 +125,7 @@ impl Materializer {
             return Ok(made);
         }
         let bucket = self.inventory.file_context(dataset)?.bucket;
-        let object = object_key(dataset, plan.file, plan.generation);
+        let object = file_key(dataset, plan);
         if bucket.head(&object).await?.is_none() {
             return Ok(None);
         }
@@ -175,7 +175,7 @@ impl Materializer {
         outcome: &mut AttestOutcome,
     ) -> Result<bool, Error> {
         let AttestOutcome::Written(made) = outcome else { return Ok(true) };
-        let object = object_key(dataset, plan.file, plan.generation);
+        let object = file_key(dataset, plan);
         let home = self.inventory.home_of(dataset)?;
         let bucket = self.inventory.buckets.get(&home)?;
         let (place, leader) = ((&bucket, &object), self.cx.node_id());

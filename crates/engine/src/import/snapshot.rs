@@ -58,7 +58,7 @@ impl Importer {
         let loaded = Box::pin(loaded).await;
         if created_at.is_some() && loaded.as_ref().is_err_and(Error::had_no_effect) {
             let creator = Caller { expected_index: created_at, ..anonymous };
-            if let Err(error) = tables.drop_dataset(&creator, &import.table).await {
+            if let Err(error) = tables.drop_dataset(&creator, &import.table, true).await {
                 let error = error_chain(&error);
                 tracing::warn!(table = import.table, error, "the table of a failed import remains");
             }

@@ -175,7 +175,7 @@ impl Integrity {
         if self.findings.lock().keys().any(|known| known.file() == Some(file)) {
             return Ok(());
         }
-        for table in catalog::list(self.cx.view(), LogIndex::MAX)? {
+        for table in catalog::live(self.cx.view(), LogIndex::MAX)? {
             let record = catalog::file(self.cx.view(), table.dataset, file, LogIndex::MAX)?;
             let Some(record) = record.filter(|record| record.attested().is_some()) else {
                 continue;

@@ -136,7 +136,7 @@ async fn file_damage<F>(
 where
     F: Future<Output = ()> + Send,
 {
-    for record in catalog::list(integrity.cx.view(), LogIndex::MAX)? {
+    for record in catalog::live(integrity.cx.view(), LogIndex::MAX)? {
         if is_shared(integrity.cx.view(), &record.bucket) && !integrity.cx.leads() {
             // One reads it for all.
             continue;

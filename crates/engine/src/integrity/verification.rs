@@ -35,7 +35,7 @@ impl Integrity {
         // in time are reported as missing.
         let files = self.inventory.await_files(report.index, true);
         tokio::time::timeout(FILES_WAIT_MAX, files).await.unwrap_or(Ok(()))?;
-        for record in catalog::list(self.cx.view(), report.index)? {
+        for record in catalog::live(self.cx.view(), report.index)? {
             let context = match self.inventory.file_context(record.dataset) {
                 // Dropped since.
                 Err(Error::Rejected(Rejection::DatasetNotFound { .. })) => continue,

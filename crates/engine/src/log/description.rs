@@ -2,9 +2,9 @@
 
 use alluvium_raft::Frame;
 use alluvium_types::{
-    AccessChange, AttestIn, AttestOutcome, BlobChange, BucketChange, Checkpoint, Command,
-    ConnectorChange, DatasetKey, DropView, Entry, EntryKind, Envelope, IndexChange, KeepChange,
-    LogIndex, Maintenance, NewIndex, Object, OpenSession, OpenSessionOf, PolicySetting,
+    AccessChange, AttestIn, AttestOutcome, BlobChange, BucketChange, CatalogChange, Checkpoint,
+    Command, ConnectorChange, DatasetKey, DropView, Entry, EntryKind, Envelope, IndexChange,
+    KeepChange, LogIndex, Maintenance, NewIndex, Object, OpenSession, OpenSessionOf, PolicySetting,
     ProfileChange, Progress, PutView, PutViewOver, RegisterWith, Role, RowSource, Step,
     TombstoneSource,
 };
@@ -86,7 +86,11 @@ pub(crate) fn table_names(command: &Command, name_of: TableNames<'_>) -> Vec<Str
             Some(register.name.to_string())
         }
         Step::Tombstone(tombstone) => known(tombstone.dataset),
-        Step::Append(append) => known(append.dataset),
+        Step::Append(append) | Step::Fill(append) => known(append.dataset),
+        Step::Evolve(evolve) => known(evolve.dataset),
+        Step::Catalog(change) => {
+            change.new_table().map(ToString::to_string).or_else(|| known(change.dataset()?))
+        }
         Step::Drop(drop) => known(drop.dataset),
         Step::Upsert(upsert) => known(upsert.dataset),
         Step::CreateIndex(dataset, _)
@@ -98,6 +102,9 @@ pub(crate) fn table_names(command: &Command, name_of: TableNames<'_>) -> Vec<Str
         command
     {
         return vec![register.name.to_string()];
+    }
+    if let Command::Catalog(change) = command {
+        return of_step(&Step::Catalog(change.clone())).into_iter().collect();
     }
     if let Command::Keyed(keyed) = command {
         return table_names(&keyed.write.command(), name_of);
@@ -166,6 +173,7 @@ fn detail(command: &Command, name_of: TableNames<'_>) -> String {
             format!("set rescue bucket {name}")
         }
         Command::Bucket(BucketChange::Rescue { name: None }) => "unset rescue bucket".to_owned(),
+        Command::Catalog(change) => catalog_change(change, name_of),
         Command::Keep(keep) => placement(&keep.change),
         Command::Maintenance(command) => maintenance(command),
         Command::Blob(BlobChange { bucket, name, blob }) => match blob {
@@ -254,6 +262,7 @@ fn placement(change: &KeepChange) -> String {
     match change {
         KeepChange::Move { bucket, .. } => format!("move to bucket {bucket}"),
         KeepChange::Left => "files deleted from the previous bucket".to_owned(),
+        KeepChange::Detach => "restored to bucket local".to_owned(),
         KeepChange::Pin { is_pinned: true } => "pinned".to_owned(),
         KeepChange::Pin { is_pinned: false } => "unpinned".to_owned(),
     }
@@ -293,7 +302,11 @@ fn steps(steps: &[Step], name_of: TableNames<'_>) -> String {
             format!("register {} with ({})", register.name, listed(settings))
         }
         Step::Tombstone(tombstone) => format!("tombstone of {}", name_of(tombstone.dataset)),
-        Step::Append(append) => format!("append to {}", name_of(append.dataset)),
+        Step::Append(append) | Step::Fill(append) => {
+            format!("append to {}", name_of(append.dataset))
+        }
+        Step::Evolve(evolve) => format!("alter {}", name_of(evolve.dataset)),
+        Step::Catalog(change) => catalog_change(change, name_of),
         Step::CreateIndex(_, index) => index_creation(index),
         Step::Drop(drop) => format!("drop {}", name_of(drop.dataset)),
         Step::Truncate(dataset) => format!("truncate {}", name_of(*dataset)),
@@ -302,6 +315,28 @@ fn steps(steps: &[Step], name_of: TableNames<'_>) -> String {
         Step::Connector(_, change) => connector(change),
     };
     steps.iter().map(step).collect::<Vec<_>>().join(", ")
+}
+
+fn catalog_change(change: &CatalogChange, name_of: TableNames<'_>) -> String {
+    match change {
+        CatalogChange::Trash { dataset, grace_ms } => {
+            format!("drop {}, keep it for {} s", name_of(*dataset), grace_ms / 1_000)
+        }
+        CatalogChange::Undrop { dataset } => format!("undrop {}", name_of(*dataset)),
+        CatalogChange::Purge { dataset, .. } => format!("purge {}", name_of(*dataset)),
+        CatalogChange::Clone { source, at, name, branch } => {
+            let at = at.map(|at| format!(" as of {at}")).unwrap_or_default();
+            let on =
+                branch.as_ref().map(|branch| format!(" on branch {branch}")).unwrap_or_default();
+            format!("clone {}{at} to {name}{on}", name_of(*source))
+        }
+        CatalogChange::Materialize { dataset } => format!("materialize {}", name_of(*dataset)),
+        CatalogChange::CreateBranch { name } => format!("create branch {name}"),
+        CatalogChange::DropBranch { name, .. } => format!("drop branch {name}"),
+        CatalogChange::RegisterOn { branch, table } => {
+            format!("register {} on branch {branch}", table.register.name)
+        }
+    }
 }
 
 fn connector(change: &ConnectorChange) -> String {

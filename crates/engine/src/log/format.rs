@@ -10,7 +10,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use alluvium_state_machine::catalog;
-use alluvium_types::codec::{BASE_FORMAT, FORMAT_VERSION, KEYED_FORMAT, LINEAGE_FORMAT};
+use alluvium_types::codec::{
+    BASE_FORMAT, CLONE_FORMAT, FORMAT_VERSION, KEYED_FORMAT, LINEAGE_FORMAT,
+};
 use alluvium_types::{Command, Maintenance, Recipe};
 use futures::future::join_all;
 
@@ -63,6 +65,11 @@ impl Proposer {
     pub(crate) async fn can_record_lineage(&self) -> Result<bool, Error> {
         Box::pin(self.refresh_format()).await?;
         Ok(LINEAGE_FORMAT <= self.usable_format()?)
+    }
+
+    pub(crate) async fn can_undrop(&self) -> Result<bool, Error> {
+        Box::pin(self.refresh_format()).await?;
+        Ok(CLONE_FORMAT <= self.usable_format()?)
     }
 
     /// Returns whether writes may name their keys. An ordinary write must not end a single node's

@@ -67,7 +67,7 @@ pub(crate) fn rows_in_gaps(state: &dyn MetaStore, gaps: &[Gap]) -> Result<Vec<St
         gaps.get(before).is_some_and(|(first, _)| *first <= index)
     };
     let mut lines = Vec::new();
-    for dataset in catalog::list(state, LogIndex::MAX)? {
+    for dataset in catalog::stored(state)? {
         for (index, delta) in catalog::deltas(state, dataset.dataset, LogIndex::MAX)? {
             let gone = delta.entries.iter().filter(|entry| is_gone(entry.index));
             let rows: u64 = gone.map(|entry| u64::from(entry.rows)).sum();

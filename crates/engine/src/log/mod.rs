@@ -2,6 +2,7 @@
 //! reading.
 
 pub(crate) mod backpressure;
+mod branch;
 pub(crate) mod description;
 pub(crate) mod format;
 pub(crate) mod lost_entries;

@@ -8,6 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
+use alluvium_metastore::RocksStore;
+use alluvium_state_machine::OnBranch;
 use alluvium_types::{
     Command, CommandKind, Entry, Envelope, ErrorKind, Outcome, Response, SessionRef,
 };
@@ -36,6 +38,8 @@ pub(crate) trait ProposalObserver: Debug + Send + Sync {
 pub(crate) struct Proposer {
     /// Whose privileges apply.
     pub(crate) who: Arc<Identity>,
+    /// `None` on the main branch.
+    pub(super) branch: Option<Arc<OnBranch<Arc<RocksStore>>>>,
     /// Set in the handles of callers, so that an open transaction or appender keeps the node running.
     _keep_open: Option<Arc<KeepOpen>>,
     pub(super) shared: Arc<Shared>,
@@ -59,7 +63,7 @@ impl Proposer {
         let backpressure = Arc::new(Backpressure::new(&cx.config, &cx.lifecycle));
         let (formats, confirmed) = (Arc::default(), AtomicU64::new(0));
         let shared = Arc::new(Shared { backpressure, formats, confirmed, observer });
-        Self { who: Arc::default(), _keep_open: None, shared, cx }
+        Self { who: Arc::default(), branch: None, _keep_open: None, shared, cx }
     }
 
     /// Returns a handle that stops the node when its last clone is dropped.
@@ -78,7 +82,7 @@ impl Proposer {
 
     /// Returns the node's own handle.
     pub(crate) fn as_system(&self) -> Self {
-        self.detached().acting_for(Identity::default())
+        Self { branch: None, ..self.detached().acting_for(Identity::default()) }
     }
 
     pub(crate) fn backpressure(&self) -> &Arc<Backpressure> {
@@ -115,6 +119,7 @@ impl Proposer {
         command: Command,
         body: &[u8],
     ) -> Result<Option<Response>, Error> {
+        let command = self.for_branch(command)?;
         self.check_format(&command).await?;
         let (kind, begun_ns) = (command.kind(), self.cx.clock.monotonic_ns());
         let span = alluvium_trace::proposal(kind.name());

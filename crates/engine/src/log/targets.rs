@@ -70,16 +70,16 @@ impl Proposer {
         name: &DatasetName,
         at: LogIndex,
     ) -> Result<Option<DatasetRecord>, Error> {
-        match catalog::key_of(self.cx.view(), name, at)? {
+        match catalog::key_of(self.names(), name, at)? {
             Some(key) if self.who.rights.on_dataset(key, Role::Reader) => {
-                Ok(catalog::find(self.cx.view(), name, at)?)
+                Ok(catalog::find(self.names(), name, at)?)
             }
             Some(_) | None => Ok(None),
         }
     }
 
     fn is_readable_at(&self, name: &DatasetName, at: LogIndex) -> Result<bool, Error> {
-        match catalog::find(self.cx.view(), name, at) {
+        match catalog::find(self.names(), name, at) {
             Ok(Some(record)) => Ok(record.floor <= at),
             Ok(None) | Err(ViewError::BelowFloor { .. }) => Ok(false),
             Err(error) => Err(error.into()),
@@ -93,7 +93,7 @@ impl Proposer {
             return Err(alluvium_query::Error::NotPermitted { what }.into());
         }
         let folded = name.to_lowercase();
-        let similar = catalog::list(self.cx.view(), at)?
+        let similar = catalog::list(self.names(), at)?
             .into_iter()
             .map(|record| record.name.as_str().to_owned())
             .find(|other| other.to_lowercase() == folded);

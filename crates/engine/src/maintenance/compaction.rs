@@ -57,7 +57,7 @@ impl Periodic for CompactJob {
             return Ok(());
         }
         let (at, now_ns) = (scheduler.cx.applied(), scheduler.cx.clock.monotonic_ns());
-        let mut names = catalog::names(scheduler.cx.view(), at)?;
+        let mut names = catalog::all_names(scheduler.cx.view(), at)?;
         let mut known = std::mem::take(&mut self.tables);
         self.tables =
             names.iter().map(|(_, key)| (*key, known.remove(key).unwrap_or_default())).collect();
@@ -91,6 +91,15 @@ impl Table {
         (at, now_ns): (LogIndex, u64),
     ) -> Result<Option<Vec<Candidate>>, Error> {
         let view = scheduler.cx.view();
+        if catalog::clone_of(view, dataset)?.is_some_and(|clone| clone.is_materializing) {
+            let group = shared_group(&catalog::current_files(view, dataset, at)?);
+            if !group.is_empty() {
+                // Only a failure delays it.
+                self.rests(scheduler, dataset, now_ns)?;
+                scheduler.proposer.backpressure().check_room_for(tiers::bytes_of(&group))?;
+                return Ok(Some(group));
+            }
+        }
         if !catalog::policy(view, dataset)?.policy.auto_compact
             || self.rests(scheduler, dataset, now_ns)?
         {
@@ -202,6 +211,17 @@ impl Scheduler {
     }
 }
 
+/// Returns the next files of a clone to replace with one of its own.
+fn shared_group(files: &[FileRecord]) -> Vec<Candidate> {
+    let candidate = |file: &FileRecord| {
+        let attested =
+            file.attested().filter(|_| file.is_shared() && file.reserved_by.is_none())?;
+        let (rows, bytes) = (attested.rows, attested.digest.len_bytes);
+        Some(Candidate { file: file.file, rows, bytes, keys_above: 0 })
+    };
+    tiers::first_group(files.iter().filter_map(candidate))
+}
+
 fn usage(view: &dyn View, dataset: DatasetKey) -> Result<Usage, Error> {
     let mut usage = Usage::default();
     for file in catalog::files(view, dataset, LogIndex::MAX)? {
@@ -211,7 +231,7 @@ fn usage(view: &dyn View, dataset: DatasetKey) -> Result<Usage, Error> {
             FileState::Planned | FileState::Staged(_) => continue,
         };
         *total += attested.digest.len_bytes;
-        if file.generation == 0 {
+        if file.generation == 0 || file.is_shared() {
             usage.original_bytes += attested.digest.len_bytes;
         }
     }
@@ -228,5 +248,5 @@ pub(crate) fn large_history(view: &dyn View) -> Vec<(String, u64, u64)> {
         let is_large = LARGE_HISTORY_BYTES.max(live_bytes) <= replaced_bytes;
         is_large.then_some((name, replaced_bytes, live_bytes))
     };
-    catalog::names(view, LogIndex::MAX).into_iter().flatten().filter_map(large).collect()
+    catalog::all_names(view, LogIndex::MAX).into_iter().flatten().filter_map(large).collect()
 }

@@ -142,7 +142,7 @@ impl LogTruncator {
         let bounds = self.cx.raft.log_bounds()?;
         let first = bounds.first.map_or(0, |first| first.0);
         let middle = LogIndex(first.midpoint(bounds.committed.0));
-        for record in catalog::list(self.cx.view(), LogIndex::MAX)? {
+        for record in catalog::live(self.cx.view(), LogIndex::MAX)? {
             let counters = catalog::counters(self.cx.view(), record.dataset)?;
             let is_old = counters.unsealed_deltas > 0 && (all || counters.unsealed_first <= middle);
             if is_old && self.proposer.first_lost(record.dataset)?.is_none() {
@@ -196,7 +196,7 @@ impl LogTruncator {
         }
         let uploads = catalog::open_uploads(self.cx.view())?.into_iter();
         let mut firsts: Vec<LogIndex> = uploads.map(|upload| upload.first_index).collect();
-        for record in catalog::list(self.cx.view(), LogIndex::MAX)? {
+        for record in catalog::stored(self.cx.view())? {
             if self.proposer.first_lost(record.dataset)?.is_none() {
                 firsts.extend(self.proposer.unsealed_entries(record.dataset)?.into_iter().min());
             }

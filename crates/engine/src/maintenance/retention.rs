@@ -1,9 +1,9 @@
-//! The `expire` job: enforces the retention of each table.
+//! The `expire` job: enforces the retention of each table, and purges dropped tables.
 
 use std::time::Duration;
 
 use alluvium_state_machine::catalog;
-use alluvium_types::{Command, Maintenance, Outcome};
+use alluvium_types::{CatalogChange, Command, DatasetKey, Expire, LogIndex, Maintenance, Outcome};
 
 use crate::config::Config;
 use crate::error::Error;
@@ -27,6 +27,11 @@ impl Periodic for ExpireJob {
 
     async fn run(&mut self, scheduler: &Scheduler) -> Result<(), Error> {
         let now_ms = scheduler.cx.clock.wall_ms();
+        let mut trash = catalog::trash(scheduler.cx.view())?;
+        trash.retain(|(_, record)| record.purge_at_ms <= now_ms);
+        for (dataset, record) in trash.into_iter().take(ENTRIES_PER_RUN) {
+            purge(scheduler, dataset, record.dropped_at).await?;
+        }
         let mut due = catalog::policies(scheduler.cx.view())?;
         due.retain(|(_, record)| record.needs_mark(now_ms) || record.due_floor(now_ms).is_some());
         // The longest overdue first, so that no table starves.
@@ -43,4 +48,24 @@ impl Periodic for ExpireJob {
         }
         Ok(())
     }
+}
+
+async fn purge(
+    scheduler: &Scheduler,
+    dataset: DatasetKey,
+    dropped_at: LogIndex,
+) -> Result<(), Error> {
+    let purge = Command::Catalog(CatalogChange::Purge { dataset, dropped_at });
+    if scheduler.propose_job(purge).await?.is_none() {
+        return Ok(());
+    }
+    let Some(table) = catalog::dataset(scheduler.cx.view(), dataset, LogIndex::MAX)? else {
+        return Ok(());
+    };
+    scheduler.runner.note_progress(Job::Expire, format!("purged dropped table {}", table.name));
+    let expire = Command::Expire(Expire { dataset, floor: table.floor });
+    while let Some(Outcome::Expired { more: true, .. }) =
+        scheduler.propose_job(expire.clone()).await?
+    {}
+    Ok(())
 }

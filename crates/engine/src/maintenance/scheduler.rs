@@ -27,6 +27,7 @@ impl Scheduler {
             Ok(response) => Ok(response.map(|response| response.outcome)),
             Err(Error::Rejected(
                 Rejection::DatasetNotFound { .. }
+                | Rejection::Catalog(_)
                 | Rejection::File { .. }
                 | Rejection::Upload { .. }
                 | Rejection::SchemaVersion { .. },

@@ -52,7 +52,7 @@ impl SealJob {
         let (mut seen, mut due) = (BTreeMap::new(), Vec::new());
         // While a file of a table cannot be written, another seal would only lengthen the queue.
         let failures = scheduler.inventory.jobs.failures();
-        for (name, dataset) in catalog::names(view, LogIndex::MAX)? {
+        for (name, dataset) in catalog::all_names(view, LogIndex::MAX)? {
             let counters = catalog::counters(view, dataset)?;
             if counters.unsealed_deltas == 0 {
                 continue;

@@ -30,6 +30,16 @@ pub(super) struct Candidate {
     pub(super) keys_above: u64,
 }
 
+/// Returns as many of the first files as one compaction takes.
+pub(super) fn first_group(files: impl Iterator<Item = Candidate>) -> Vec<Candidate> {
+    let (mut rows, mut bytes) = (0, 0);
+    let fits = |(nth, file): &(usize, Candidate)| {
+        (rows, bytes) = (rows + file.rows, bytes + file.bytes);
+        *nth == 0 || (rows <= COMPACT_ROWS_MAX && bytes <= GROUP_BYTES_MAX)
+    };
+    files.enumerate().take(COMPACT_INPUTS_MAX).take_while(fits).map(|(_, file)| file).collect()
+}
+
 /// What the files of a table take.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Usage {

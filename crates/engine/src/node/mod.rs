@@ -3,7 +3,7 @@
 //! Components that act for a client are built for each call, around the proposer of this handle.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use alluvium_query::QueryEngine;
 
@@ -24,6 +24,7 @@ use crate::tables::key_locks::KeyLocks;
 mod backup;
 mod buckets;
 mod cluster;
+mod history;
 mod import;
 pub(crate) mod inspection;
 pub(crate) mod lance;
@@ -93,6 +94,8 @@ struct Parts {
     authenticator: Arc<Authenticator>,
     /// Whether the first administrator has been requested, and may not exist yet.
     awaits_admin: AtomicBool,
+    /// How long a dropped table is kept.
+    drop_grace_ms: AtomicU64,
     integrity: Arc<Integrity>,
     indexer: Arc<Indexer>,
     replica: Replica,

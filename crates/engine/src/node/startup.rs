@@ -249,6 +249,7 @@ impl Parts {
             combiner: Arc::default(),
             key_locks: Arc::default(),
             awaits_admin: AtomicBool::new(false),
+            drop_grace_ms: crate::tables::drops::DROP_GRACE_MS.into(),
             integrity,
             indexer,
             replica,

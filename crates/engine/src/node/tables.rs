@@ -17,10 +17,14 @@ use crate::tables::views::ViewInfo;
 impl Node {
     pub(super) fn tables(&self) -> Tables {
         let (proposer, inventory, cx) = self.handles();
-        let (query, tasks) = (Arc::clone(&self.parts.query), self.parts.tasks.clone());
+        let query = match proposer.names().branch() {
+            Some(branch) => Arc::new(self.parts.query.on_branch(Some(branch))),
+            None => Arc::clone(&self.parts.query),
+        };
         Tables {
             query,
-            tasks,
+            tasks: self.parts.tasks.clone(),
+            drop_grace_ms: self.parts.drop_grace_ms.load(std::sync::atomic::Ordering::Relaxed),
             combiner: Arc::clone(&self.parts.combiner),
             key_locks: Arc::clone(&self.parts.key_locks),
             collector: Arc::clone(&self.replica().collector),
@@ -74,12 +78,13 @@ impl Node {
         self.tables().evolve(caller, name, changes).await
     }
 
-    /// Drops a table with its rows, files and history. The name can be reused.
+    /// Drops a table. The name can be reused at once, and `UNDROP TABLE` works until the
+    /// [grace period](Self::set_drop_grace) ends.
     ///
     /// # Errors
     /// If the table does not exist.
     pub async fn drop_dataset(&self, caller: &Caller, name: &str) -> Result<Written, Error> {
-        self.tables().drop_dataset(caller, name).await
+        self.tables().drop_dataset(caller, name, false).await
     }
 
     /// Advances the retention floor to `floor` (or to the current index) and waits until the files

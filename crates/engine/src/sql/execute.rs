@@ -87,7 +87,7 @@ impl SqlExecutor {
             Change::Create(table) => self.create_table(caller, table, Vec::new()).await,
             Change::CreateWith(table, settings) => self.create_table(caller, table, settings).await,
             Change::Drop { name: Some(name) } => {
-                let dropped = self.tables.drop_dataset(caller, &name).await?;
+                let dropped = self.tables.drop_dataset(caller, &name, false).await?;
                 Ok(Executed::of("DROP TABLE", &dropped))
             }
             Change::Drop { name: None } => unchanged("DROP TABLE"),
@@ -110,6 +110,9 @@ impl SqlExecutor {
             }
             Change::Index(statement) => self.execute_index(caller, statement, at).await,
             Change::History(statement) => self.execute_history(caller, statement, at).await,
+            Change::Catalog(statement) => {
+                Box::pin(self.execute_catalog(caller, statement, at)).await
+            }
             Change::Access(statement) => self.execute_access(caller, statement, at).await,
             change @ Change::PutView { .. } => {
                 let put = Box::pin(self.create_view(caller, text, change)).await?;

@@ -3,7 +3,7 @@
 use alluvium_query::IndexStatement;
 use alluvium_state_machine::catalog;
 use alluvium_types::{
-    Command, IndexChange, IndexFault, LogIndex, Maintenance, Outcome, Rejection, Role,
+    Command, DatasetKey, IndexChange, IndexFault, LogIndex, Maintenance, Outcome, Rejection, Role,
 };
 
 use crate::api::Caller;
@@ -36,7 +36,7 @@ impl SqlExecutor {
                 Maintenance::CreateIndex { dataset, index }
             }
             IndexStatement::Alter { name, change, if_exists } => {
-                match catalog::index_named(self.cx.view(), &name)? {
+                match self.table_of_index(&name)? {
                     Some(dataset) => Maintenance::AlterIndex { dataset, name, change },
                     None if if_exists => return done(at, 0),
                     None => {
@@ -47,5 +47,12 @@ impl SqlExecutor {
             }
         };
         done(self.proposer.propose(caller, Command::Maintenance(command), &[]).await?.index, 1)
+    }
+
+    /// Returns the table that has an index, if it is on this branch.
+    fn table_of_index(&self, name: &str) -> Result<Option<DatasetKey>, Error> {
+        let view = self.proposer.names();
+        let Some(dataset) = catalog::index_named(view, name)? else { return Ok(None) };
+        Ok((catalog::branch_of(view, dataset)?.as_deref() == view.branch()).then_some(dataset))
     }
 }

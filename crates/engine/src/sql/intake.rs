@@ -70,6 +70,7 @@ pub(crate) fn new_rows(change: Change) -> NewRows {
         | Change::Access(_)
         | Change::Index(_)
         | Change::History(_)
+        | Change::Catalog(_)
         | Change::PutView { .. }
         | Change::DropView { .. }
         | Change::RotateKey { .. }

@@ -20,7 +20,7 @@ impl SqlExecutor {
         insert: &LiteralInsert,
     ) -> Result<Option<Written>, Error> {
         let Ok(name) = insert.table().parse() else { return Ok(None) };
-        if catalog::key_of(self.cx.view(), &name, LogIndex::MAX)?.is_none() {
+        if catalog::key_of(self.proposer.names(), &name, LogIndex::MAX)?.is_none() {
             return Ok(None);
         }
         let mut appender = self.tables.appender(caller.clone(), insert.table(), insert.is_upsert());

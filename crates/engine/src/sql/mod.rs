@@ -1,6 +1,8 @@
 //! SQL: queries, statements that change data, and transactions.
 
 pub(crate) mod cache_eviction;
+pub(crate) mod change_feed;
+mod clones;
 pub(crate) mod execute;
 mod history;
 mod indexes;

@@ -251,7 +251,7 @@ impl BucketRegistry {
 
     /// Looks for the markers of shared buckets that hold files and were not reached before.
     pub(crate) async fn find_buckets(&self) -> Result<(), Error> {
-        for dataset in catalog::list(self.store.as_ref(), LogIndex::MAX)? {
+        for dataset in catalog::stored(self.store.as_ref())? {
             let name = &dataset.bucket;
             let is_unseen = is_shared(self.store.as_ref(), name) && !self.is_marked(name);
             if is_unseen && opening_of(self.store.as_ref(), name)? == Opening::Existing {
@@ -263,7 +263,7 @@ impl BucketRegistry {
 
     /// Says whether this node has seen the marker of every shared bucket that the state has files in.
     pub(crate) fn has_all_buckets(&self) -> Result<bool, Error> {
-        for dataset in catalog::list(self.store.as_ref(), LogIndex::MAX)? {
+        for dataset in catalog::stored(self.store.as_ref())? {
             let name = &dataset.bucket;
             let is_seen = !is_shared(self.store.as_ref(), name) || self.is_marked(name);
             if !is_seen && opening_of(self.store.as_ref(), name)? == Opening::Existing {
@@ -283,7 +283,7 @@ impl BucketRegistry {
 /// Returns the files in shared buckets that the state attests.
 pub(crate) fn attested_in_shared(view: &dyn View) -> Result<BTreeSet<(DatasetKey, FileId)>, Error> {
     let mut found = BTreeSet::new();
-    for dataset in catalog::list(view, LogIndex::MAX)? {
+    for dataset in catalog::stored(view)? {
         if !is_shared(view, &dataset.bucket) {
             continue;
         }
@@ -350,7 +350,7 @@ pub(crate) fn opening_of(view: &dyn View, name: &str) -> Result<Opening, Error> 
     if !catalog::blobs(view, name, "", 1)?.is_empty() {
         return Ok(Opening::Existing);
     }
-    for dataset in catalog::list(view, LogIndex::MAX)? {
+    for dataset in catalog::stored(view)? {
         if bucket_of(&dataset.bucket) != name {
             continue;
         }

@@ -16,7 +16,7 @@ impl Tables {
         let newest = self.proposer.linearizable().await?;
         let at = self.readable(as_of, newest)?;
         let mut found = Vec::new();
-        for record in catalog::list(self.cx.view(), at)? {
+        for record in catalog::list(self.proposer.names(), at)? {
             if !self.proposer.who.rights.on_dataset(record.dataset, Role::Reader) {
                 continue;
             }
@@ -59,7 +59,7 @@ impl Tables {
                 return Ok(described);
             }
             at = self.cx.applied();
-            let Some(newer) = catalog::find(self.cx.view(), &record.name, at)? else {
+            let Some(newer) = catalog::find(self.proposer.names(), &record.name, at)? else {
                 return Err(self.proposer.not_found(record.name.as_str(), at)?);
             };
             record = newer;

@@ -1,11 +1,11 @@
-//! Creating, altering, expiring and dropping tables.
+//! Creating, altering and expiring tables.
 
 use std::sync::Arc;
 
 use alluvium_query::QueryEngine;
 use alluvium_types::{
-    Command, DatasetKey, DatasetName, Drop, Evolve, Expire, Keep, KeepChange, LogIndex,
-    Maintenance, Outcome, PolicySetting, Register, RegisterWith, SchemaChange,
+    Command, DatasetKey, DatasetName, Evolve, Expire, Keep, KeepChange, LogIndex, Maintenance,
+    Outcome, PolicySetting, Register, RegisterWith, SchemaChange,
 };
 use arrow::datatypes::SchemaRef;
 
@@ -27,6 +27,8 @@ pub(crate) struct Tables {
     pub(crate) tasks: Tasks,
     pub(crate) combiner: Arc<Combiner>,
     pub(crate) key_locks: Arc<KeyLocks>,
+    /// How long a dropped table is kept.
+    pub(crate) drop_grace_ms: u64,
     pub(crate) collector: Arc<GarbageCollector>,
     pub(crate) proposer: Proposer,
     pub(crate) inventory: Arc<FileInventory>,
@@ -89,21 +91,6 @@ impl Tables {
         let command = Command::Evolve(Evolve { dataset, changes });
         let index = self.proposer.propose(caller, command, &[]).await?.index;
         Ok(Written { index, count })
-    }
-
-    pub(crate) async fn drop_dataset(&self, caller: &Caller, name: &str) -> Result<Written, Error> {
-        let is_drop = |outcome: &Outcome| matches!(outcome, Outcome::Dropped);
-        if let Some(first) = self.proposer.first_response(caller, is_drop).await? {
-            return Ok(Written { index: first.index, count: 1 });
-        }
-        let dataset = self.proposer.target(name).await?.record.dataset;
-        let index =
-            self.proposer.propose(caller, Command::Drop(Drop { dataset }), &[]).await?.index;
-        self.inventory.jobs.wake();
-        // Its keys and history leave the metadata too; nobody can read them any more.
-        let pruned = self.prune(&Caller::named(caller.actor.clone()), dataset, index).await;
-        pruned.map_err(Error::after_an_entry)?;
-        Ok(Written { index, count: 1 })
     }
 
     pub(crate) async fn expire(

@@ -95,7 +95,7 @@ impl Tables {
         let mut names: BTreeMap<String, Option<ViewInfo>> = BTreeMap::new();
         names.extend(self.local_views()?.into_iter().map(|it| (it.name.to_string(), Some(it))));
         if !filter.views_only {
-            let tables = catalog::names(self.cx.view(), index)?.into_iter();
+            let tables = catalog::names(self.proposer.names(), index)?.into_iter();
             let rights = &self.proposer.who.rights;
             let readable = tables.filter(|(_, table)| rights.on_dataset(*table, Role::Reader));
             names.extend(readable.map(|(name, _)| (name, None)));
@@ -111,7 +111,7 @@ impl Tables {
     }
 
     fn table_at(&self, name: String, at: LogIndex) -> Result<Relation, Error> {
-        let record = match catalog::find(self.cx.view(), &name.parse()?, at) {
+        let record = match catalog::find(self.proposer.names(), &name.parse()?, at) {
             Ok(Some(record)) => record,
             Ok(None) | Err(ViewError::BelowFloor { .. }) => return Ok(Relation::Expired(name)),
             Err(error) => return Err(error.into()),
@@ -147,7 +147,7 @@ impl Tables {
             Some(_) => self.describe(&record, at)?,
             None => self.describe_newest(record, at)?,
         };
-        let current = catalog::find(self.cx.view(), &parsed, newest)?;
+        let current = catalog::find(self.proposer.names(), &parsed, newest)?;
         let current = current.filter(|record| record.dataset == table.dataset);
         let indexes = current.map(|record| self.query.indexes(record, newest)).transpose()?;
         Ok(TableDetails {

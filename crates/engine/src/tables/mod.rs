@@ -6,6 +6,7 @@ pub(crate) mod compaction;
 pub(crate) mod conflicts;
 pub(crate) mod ddl;
 pub(crate) mod delete;
+pub(crate) mod drops;
 pub(crate) mod key_locks;
 pub(crate) mod keys;
 pub(crate) mod listing;

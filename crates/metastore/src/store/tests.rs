@@ -354,16 +354,16 @@ fn a_newer_format_is_refused_by_name() {
     let dir = tempfile::tempdir().expect("temporary directory");
     drop(open(dir.path()));
     let db = rocksdb::DB::open_default(dir.path().join("db-1")).expect("opens");
-    db.put(crate::layout::META_FORMAT, 6_u32.to_le_bytes()).expect("writes");
+    db.put(crate::layout::META_FORMAT, 7_u32.to_le_bytes()).expect("writes");
     drop(db);
     let error = RocksStore::open(dir.path(), options()).expect_err("newer");
-    let expect = "the metadata store has format 6, but this version supports only up to 5";
+    let expect = "the metadata store has format 7, but this version supports only up to 6";
     assert_eq!(error.to_string(), expect);
 }
 
 #[test]
 fn a_store_has_the_oldest_format_that_holds_its_cluster_format() {
-    for (cluster_format, expect) in [(7, 1_u32), (8, 2), (9, 3), (10, 4), (11, 5)] {
+    for (cluster_format, expect) in [(7, 1_u32), (8, 2), (9, 3), (10, 4), (11, 5), (12, 6)] {
         let dir = tempfile::tempdir().expect("temporary directory");
         let store = open(dir.path());
         let (mut envelope, body) = log(0, 1).remove(0);

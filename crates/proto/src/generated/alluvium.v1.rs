@@ -1521,6 +1521,69 @@ pub struct CreateBackupResponse {
     #[prost(string, repeated, tag = "9")]
     pub notices: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DiffBranchRequest {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DiffBranchResponse {
+    /// The index at which the branches were compared.
+    #[prost(uint64, tag = "1")]
+    pub index: u64,
+    /// The tables that the branch has changed, by name.
+    #[prost(message, repeated, tag = "2")]
+    pub tables: ::prost::alloc::vec::Vec<TableDiff>,
+    /// The first 1,000 conflicts.
+    #[prost(message, repeated, tag = "3")]
+    pub conflicts: ::prost::alloc::vec::Vec<MergeConflict>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TableDiff {
+    #[prost(string, tag = "1")]
+    pub table: ::prost::alloc::string::String,
+    /// created, dropped, replaced, altered, truncated or changed.
+    #[prost(string, tag = "2")]
+    pub change: ::prost::alloc::string::String,
+    /// Keys that a merge inserts into an existing table; rows, if it has no key.
+    #[prost(uint64, tag = "3")]
+    pub inserted: u64,
+    #[prost(uint64, tag = "4")]
+    pub updated: u64,
+    #[prost(uint64, tag = "5")]
+    pub deleted: u64,
+    #[prost(uint64, tag = "6")]
+    pub conflicts: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MergeConflict {
+    #[prost(string, tag = "1")]
+    pub table: ::prost::alloc::string::String,
+    /// The values of the key; empty for a conflict of the whole table.
+    #[prost(string, repeated, tag = "2")]
+    pub key: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(string, tag = "3")]
+    pub reason: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FollowChangesRequest {
+    /// A table or view.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The cursor to continue after, or a log index. If absent, the feed starts now.
+    #[prost(string, optional, tag = "2")]
+    pub cursor: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ChangeBatch {
+    /// The position after these changes. It also advances while the table is idle.
+    #[prost(string, tag = "1")]
+    pub cursor: ::prost::alloc::string::String,
+    /// A complete Arrow IPC stream with the columns \_cursor, \_index and \_change and those of the table;
+    /// empty if nothing has changed.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub arrow_stream: ::prost::bytes::Bytes,
+}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum Scalar {
@@ -2955,6 +3018,80 @@ pub mod lake_client {
                 .insert(GrpcMethod::new("alluvium.v1.Lake", "CreateBackup"));
             self.inner.unary(req, path, codec).await
         }
+        /// Drops a table and deletes its data at once, so that UNDROP TABLE cannot bring it back.
+        pub async fn drop_and_purge(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DatasetRequest>,
+        ) -> std::result::Result<tonic::Response<super::WriteResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/DropAndPurge",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "DropAndPurge"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Reports what MERGE BRANCH would do, and its conflicts. To work on a branch, send its name in the
+        /// metadata `alluvium-branch` of any call.
+        pub async fn diff_branch(
+            &mut self,
+            request: impl tonic::IntoRequest<super::DiffBranchRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DiffBranchResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/DiffBranch",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "DiffBranch"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Streams the changes of a table or view in log order, with a message at least every second. It
+        /// ends only with an error, or when the server stops. Resume it on any node with the last cursor.
+        pub async fn follow_changes(
+            &mut self,
+            request: impl tonic::IntoRequest<super::FollowChangesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::ChangeBatch>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/FollowChanges",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "FollowChanges"));
+            self.inner.server_streaming(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -3299,6 +3436,35 @@ pub mod lake_server {
             request: tonic::Request<super::CreateBackupRequest>,
         ) -> std::result::Result<
             tonic::Response<super::CreateBackupResponse>,
+            tonic::Status,
+        >;
+        /// Drops a table and deletes its data at once, so that UNDROP TABLE cannot bring it back.
+        async fn drop_and_purge(
+            &self,
+            request: tonic::Request<super::DatasetRequest>,
+        ) -> std::result::Result<tonic::Response<super::WriteResponse>, tonic::Status>;
+        /// Reports what MERGE BRANCH would do, and its conflicts. To work on a branch, send its name in the
+        /// metadata `alluvium-branch` of any call.
+        async fn diff_branch(
+            &self,
+            request: tonic::Request<super::DiffBranchRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::DiffBranchResponse>,
+            tonic::Status,
+        >;
+        /// Server streaming response type for the FollowChanges method.
+        type FollowChangesStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::ChangeBatch, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Streams the changes of a table or view in log order, with a message at least every second. It
+        /// ends only with an error, or when the server stops. Resume it on any node with the last cursor.
+        async fn follow_changes(
+            &self,
+            request: tonic::Request<super::FollowChangesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<Self::FollowChangesStream>,
             tonic::Status,
         >;
     }
@@ -5552,6 +5718,135 @@ pub mod lake_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/alluvium.v1.Lake/DropAndPurge" => {
+                    struct DropAndPurgeSvc<T: Lake>(pub Arc<T>);
+                    impl<T: Lake> tonic::server::UnaryService<super::DatasetRequest>
+                    for DropAndPurgeSvc<T> {
+                        type Response = super::WriteResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DatasetRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Lake>::drop_and_purge(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DropAndPurgeSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/alluvium.v1.Lake/DiffBranch" => {
+                    struct DiffBranchSvc<T: Lake>(pub Arc<T>);
+                    impl<T: Lake> tonic::server::UnaryService<super::DiffBranchRequest>
+                    for DiffBranchSvc<T> {
+                        type Response = super::DiffBranchResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::DiffBranchRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Lake>::diff_branch(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DiffBranchSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/alluvium.v1.Lake/FollowChanges" => {
+                    struct FollowChangesSvc<T: Lake>(pub Arc<T>);
+                    impl<
+                        T: Lake,
+                    > tonic::server::ServerStreamingService<super::FollowChangesRequest>
+                    for FollowChangesSvc<T> {
+                        type Response = super::ChangeBatch;
+                        type ResponseStream = T::FollowChangesStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::FollowChangesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Lake>::follow_changes(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = FollowChangesSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

@@ -124,6 +124,7 @@ pub fn is_transactional(sql: &str) -> bool {
     let Ok(tokens) = crate::parse::cursor::words(sql) else { return true };
     let words = Cursor::new(&tokens);
     let is_table = words.is(1, "TABLE") && (words.is(0, "CREATE") || words.is(0, "DROP"));
+    let is_table = is_table && Cursor { tokens: &tokens, at: 2 }.take_clone_target().is_none();
     let is_other = words.is(0, "CREATE") && (words.is(1, "EXTENSION") || words.is(1, "INDEX"));
     is_table || is_other || ["INSERT", "UPDATE", "DELETE"].iter().any(|word| words.is(0, word))
 }

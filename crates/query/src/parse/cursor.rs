@@ -85,6 +85,15 @@ impl<'a> Cursor<'a> {
         Ok(parts)
     }
 
+    /// Reads `[IF NOT EXISTS] name CLONE` after `CREATE TABLE`. Returns the name, and whether it has
+    /// the condition.
+    pub(crate) fn take_clone_target(&mut self) -> Option<(Vec<Ident>, bool)> {
+        let if_absent =
+            self.is(self.at + 1, "NOT") && ["IF", "NOT", "EXISTS"].iter().all(|it| self.take(it));
+        let name = self.name().ok()?;
+        self.take("CLONE").then_some((name, if_absent))
+    }
+
     /// Reads what is between parentheses, behind the first of them.
     pub(crate) fn list<T>(
         &mut self,

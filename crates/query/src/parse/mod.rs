@@ -191,7 +191,7 @@ pub fn is_change(sql: &str) -> bool {
                 | Keyword::GRANT
                 | Keyword::REVOKE
         )
-    ) || is_restore(&tokens)
+    ) || is_of_history(&tokens)
 }
 
 pub(crate) fn first_keyword(tokens: &[TokenWithSpan]) -> Option<Keyword> {
@@ -459,9 +459,12 @@ pub(crate) fn offsets(text: &str, places: impl Iterator<Item = Location>) -> Vec
     found
 }
 
-fn is_restore(tokens: &[TokenWithSpan]) -> bool {
-    let first = tokens.iter().position(|token| !matches!(token.token, Token::Whitespace(_)));
-    first.is_some_and(|first| Cursor::new(tokens).is(first, "RESTORE"))
+fn is_of_history(tokens: &[TokenWithSpan]) -> bool {
+    let solid = tokens.iter().filter(|token| !matches!(token.token, Token::Whitespace(_)));
+    let first: Vec<TokenWithSpan> = solid.take(2).cloned().collect();
+    let words = Cursor::new(&first);
+    ["RESTORE", "UNDROP", "PURGE"].iter().any(|verb| words.is(0, verb))
+        || (words.is(0, "MERGE") && words.is(1, "BRANCH"))
 }
 
 /// Says whether a statement begins as these do.

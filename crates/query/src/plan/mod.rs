@@ -60,6 +60,7 @@ impl Planner {
             state.register_udf(Arc::new(function)).map_err(Error::setup)?;
         }
         search::functions::install(&mut state, scope);
+        crate::changes::install(&mut state, scope);
         Ok(state)
     }
 
@@ -84,7 +85,10 @@ impl Planner {
         let recovered = |error| from_datafusion(error, &scope.stats, memory_bytes);
         let plan = state.statement_to_plan(statement).await.map_err(recovered)?;
         check_plan(&plan)?;
-        if is_point_lookup(&plan).map_err(recovered)? {
+        // One partition keeps changes in log order.
+        if is_point_lookup(&plan).map_err(recovered)?
+            || crate::changes::is_read_by(&plan).map_err(recovered)?
+        {
             state.config_mut().options_mut().execution.target_partitions = 1;
         }
         let lookup = lookup.filter(|lookup| {

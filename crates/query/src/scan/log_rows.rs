@@ -15,9 +15,6 @@ use datafusion::common::Statistics;
 use datafusion::common::stats::Precision;
 use datafusion::error::{DataFusionError, Result as PlanResult};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
-use datafusion::parquet::arrow::async_reader::{
-    ParquetObjectReader, ParquetRecordBatchStream, ParquetRecordBatchStreamBuilder,
-};
 use datafusion::physical_expr::EquivalenceProperties;
 use datafusion::physical_plan::execution_plan::{Boundedness, EmissionType};
 use datafusion::physical_plan::metrics::{
@@ -35,9 +32,10 @@ use alluvium_materialize::{Error as JobError, LogError, read_delta};
 use alluvium_rows::vector::batch_rows;
 use alluvium_rows::{INDEX_COLUMN, KeyEncoder, adapt};
 use alluvium_state_machine::catalog;
-use alluvium_state_machine::record::{DeltaRecord, FileContent, FileRecord};
+use alluvium_state_machine::record::{DeltaRecord, FileContent};
 use alluvium_types::{LogIndex, Schema};
 
+use super::whole_file;
 use crate::error::Error;
 use crate::memory::batch_split::{BATCH_ROWS, cut};
 use crate::scope::QueryScope;
@@ -74,6 +72,16 @@ impl DeltaScan<'_> {
         let scan = DeltaScanExec::new(dataset, scope, self.projection, parts)?;
         Ok(Some(Arc::new(DeltaScanExec { tombstones, keep, ..scan })))
     }
+}
+
+/// Returns a scan with one partition that has all rows of the deltas in order, deleted ones too.
+pub(crate) fn written_rows(
+    dataset: &Arc<DatasetAt>,
+    scope: &Arc<QueryScope>,
+    deltas: Vec<(LogIndex, DeltaRecord)>,
+) -> PlanResult<Arc<dyn ExecutionPlan>> {
+    let columns = (0..dataset.arrow.fields().len()).collect();
+    Ok(Arc::new(DeltaScanExec::new(dataset, scope, columns, vec![Arc::from(deltas)])?))
 }
 
 /// Returns a scan without rows, for a dataset of which nothing is left to read.
@@ -396,7 +404,7 @@ impl DeltaReader {
         index: LogIndex,
         source: impl std::error::Error + Send + Sync + 'static,
     ) -> Error {
-        Error::Delta { dataset: self.dataset.name().to_owned(), index, source: Arc::new(source) }
+        whole_file::failed(&self.dataset, index, source)
     }
 
     /// Reads deltas whose entries left the log from the seal that covers the first of them: all that it
@@ -416,14 +424,17 @@ impl DeltaReader {
         })?;
         let last = match file.content {
             FileContent::Seal { last, .. } => last,
-            FileContent::Compaction { .. } | FileContent::Load { .. } => {
+            FileContent::Compaction { .. }
+            | FileContent::Load { .. }
+            | FileContent::Shared { .. } => {
                 unreachable!("sealed_in returns seals")
             }
         };
         let covered = deltas.iter().take_while(|(index, _)| *index <= last);
         let missing: Rows = covered.map(|(index, delta)| (index.0, delta.rows)).collect();
         let read = missing.len();
-        let rows = self.open(&file, index).await?;
+        let rows = whole_file::open(dataset, &self.scope, (&file, index)).await?;
+        self.files.add(1);
         let reader = Arc::clone(self);
         let batches = stream::try_unfold((rows, missing), move |(mut rows, mut missing)| {
             let (reader, own) = (Arc::clone(&reader), own.clone());
@@ -454,25 +465,6 @@ impl DeltaReader {
             Some((index, _)) => Err(self.gone(LogIndex(*index))),
             None => Ok(()),
         }
-    }
-
-    async fn open(
-        &self,
-        file: &FileRecord,
-        index: LogIndex,
-    ) -> Result<ParquetRecordBatchStream<ParquetObjectReader>, Error> {
-        let (dataset, scope) = (&self.dataset, &self.scope);
-        let attested = file.attested().expect("sealed_in returns attested files");
-        let bucket = &dataset.record.bucket;
-        let open = scope.stores.admit(bucket, dataset.key(), file, attested)?;
-        let reader = ParquetObjectReader::new(open.store, open.path).with_file_size(open.len_bytes);
-        let builder = ParquetRecordBatchStreamBuilder::new(reader).await;
-        let stream = builder.and_then(|builder| {
-            let rows = batch_rows(builder.schema(), batch_rows(&dataset.arrow, BATCH_ROWS));
-            builder.with_batch_size(rows).build()
-        });
-        self.files.add(1);
-        stream.map_err(|source| self.failed(index, source))
     }
 }
 

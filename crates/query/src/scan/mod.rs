@@ -45,6 +45,9 @@ mod lookup;
 mod parquet;
 pub(crate) mod search_exec;
 pub(crate) mod views;
+pub(crate) mod whole_file;
+
+pub(crate) use log_rows::written_rows;
 
 /// A dataset at an index.
 #[derive(Debug, Clone)]
@@ -162,6 +165,12 @@ impl DatasetTable {
         }
         let (dataset, scope) = (&self.dataset, &self.scope);
         let Contents { mut files, deltas } = dataset.contents(&scope.sources.view)?;
+        if scope.pending.hides_files() {
+            files.clear();
+        }
+        // For the error of a read, which knows a file only by its key.
+        let owners = BTreeSet::from_iter(files.iter().map(|file| file.owner(dataset.key())));
+        scope.stats.note_owners(owners, dataset.name());
         let partitions = state.config().target_partitions();
         let is_pinned = scope.pins.wants(scope.sources.view.as_ref(), dataset.key())?;
         let projected = &projection;

@@ -30,6 +30,7 @@ pub struct Pending {
     made: BTreeMap<String, DatasetAt>,
     dropped: BTreeSet<DatasetKey>,
     changed: BTreeMap<DatasetKey, ChangedRows>,
+    hides_files: bool,
 }
 
 /// What a transaction does to the rows of one dataset.
@@ -46,6 +47,16 @@ pub struct ChangedRows {
 }
 
 impl Pending {
+    /// Returns changes under which a scan sees only unsealed rows.
+    #[must_use]
+    pub fn without_files() -> Self {
+        Self { hides_files: true, ..Self::default() }
+    }
+
+    pub(crate) fn hides_files(&self) -> bool {
+        self.hides_files
+    }
+
     /// Adds a dataset; it has no identity of its own yet.
     pub fn make(&mut self, register: &Register, at: LogIndex) -> DatasetKey {
         let dataset =
@@ -123,7 +134,7 @@ impl Pending {
     pub fn showing(&self, dataset: DatasetKey, rows: Vec<RecordBatch>) -> Self {
         let only = ChangedRows { rows, is_all: true, ..ChangedRows::default() };
         let (made, dropped) = (self.made.clone(), self.dropped.clone());
-        Self { made, dropped, changed: BTreeMap::from([(dataset, only)]) }
+        Self { made, dropped, changed: BTreeMap::from([(dataset, only)]), hides_files: false }
     }
 
     /// Returns what was changed, by dataset.
@@ -133,7 +144,10 @@ impl Pending {
 
     /// Says whether nothing was changed.
     pub(crate) fn is_empty(&self) -> bool {
-        self.made.is_empty() && self.dropped.is_empty() && self.changed.is_empty()
+        self.made.is_empty()
+            && self.dropped.is_empty()
+            && self.changed.is_empty()
+            && !self.hides_files
     }
 
     pub(crate) fn of(&self, dataset: DatasetKey) -> Option<&ChangedRows> {

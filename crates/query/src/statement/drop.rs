@@ -5,6 +5,7 @@ use std::sync::Arc;
 use datafusion::sql::sqlparser::ast::ObjectName;
 
 use super::Change;
+use super::clones::CatalogStatement;
 use crate::error::{Error, invalid, unsupported};
 use crate::name_lookup::TableOrView;
 use crate::parse::{Relation, is_main};
@@ -16,7 +17,7 @@ impl Planner {
     pub(super) fn drop_table(
         &self,
         names: &[ObjectName],
-        if_exists: bool,
+        (if_exists, purge): (bool, bool),
         scope: &QueryScope,
     ) -> Result<Change, Error> {
         let [name] = names else {
@@ -33,6 +34,9 @@ impl Planner {
             )));
         }
         match self.dataset(name, scope) {
+            Ok(dataset) if purge => {
+                Ok(Change::Catalog(CatalogStatement::DropAndPurge(dataset.name().to_owned())))
+            }
             Ok(dataset) => Ok(Change::Drop { name: Some(dataset.name().to_owned()) }),
             Err(Error::TableNotFound { .. }) if if_exists => Ok(Change::Drop { name: None }),
             Err(error) => Err(error),

@@ -87,11 +87,11 @@ impl ParsedHistory {
     }
 }
 
-fn take_as_of(words: &mut Cursor<'_>) -> Result<bool, Error> {
+pub(super) fn take_as_of(words: &mut Cursor<'_>) -> Result<bool, Error> {
     if words.take("AS") { words.expect("OF").map(|()| true) } else { Ok(false) }
 }
 
-fn version(words: &mut Cursor<'_>) -> Result<Version, Error> {
+pub(super) fn version(words: &mut Cursor<'_>) -> Result<Version, Error> {
     let expected = || words.expected("a log index, TIMESTAMP '2026-03-01 14:04:00' or TAG name");
     let (version, length) = Version::read(&words.tokens[words.at..]).ok_or_else(expected)?;
     words.at += length;

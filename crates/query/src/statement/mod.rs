@@ -16,6 +16,7 @@ use crate::parse::{MAIN, Relation, is_main, parse_change};
 use crate::plan::Planner;
 use crate::scope::QueryScope;
 use crate::snapshot::DatasetAt;
+use clones::{CatalogStatement, ParsedCatalog};
 use create_table::ParsedCreateWith;
 use create_view::ParsedView;
 use grants::{AccessStatement, ParsedAccess};
@@ -25,6 +26,7 @@ use maintenance::ParsedMaintenance;
 use pin::ParsedPin;
 
 mod alter_table;
+pub(crate) mod clones;
 mod create_table;
 pub(crate) mod create_view;
 pub(crate) mod delete_keys;
@@ -139,6 +141,8 @@ pub enum Change {
     Index(IndexStatement),
     /// `CREATE TAG`, `DROP TAG` and `RESTORE TABLE`.
     History(HistoryStatement),
+    /// A statement about clones, branches or dropped tables.
+    Catalog(CatalogStatement),
 }
 
 /// A dataset to be registered.
@@ -179,6 +183,7 @@ pub(crate) enum ParsedChange {
     Pin(ParsedPin),
     Index(ParsedIndex),
     History(ParsedHistory),
+    Catalog(ParsedCatalog),
     Maintenance(ParsedMaintenance),
     CreateWith(ParsedCreateWith),
     CreateExtension,
@@ -202,6 +207,9 @@ impl ParsedChange {
         }
         if let Some(text) = ParsedMaintenance::read(sql)? {
             return Ok(Some(Self::Maintenance(text)));
+        }
+        if let Some(parsed) = ParsedCatalog::read(sql)? {
+            return Ok(Some(Self::Catalog(parsed)));
         }
         if let Some(create) = ParsedCreateWith::read(sql)? {
             return Ok(Some(Self::CreateWith(create)));
@@ -240,6 +248,9 @@ impl Planner {
             ParsedChange::History(history) => {
                 return self.history_change(history, scope).map(Change::History);
             }
+            ParsedChange::Catalog(parsed) => {
+                return self.catalog_change(parsed, scope).map(Change::Catalog);
+            }
             ParsedChange::Pin(pin) => return self.pin_change(pin, scope),
             ParsedChange::Maintenance(text) => return self.maintenance_change(text, scope),
         };
@@ -258,9 +269,9 @@ impl Planner {
             SqlStatement::AlterTable(alter) => {
                 Box::pin(self.alter(alter, scope, memory_bytes)).await
             }
-            SqlStatement::Drop { object_type: ObjectType::Table, if_exists, names, .. } => {
-                self.drop_table(&names, if_exists, scope)
-            }
+            SqlStatement::Drop {
+                object_type: ObjectType::Table, if_exists, names, purge, ..
+            } => self.drop_table(&names, (if_exists, purge), scope),
             SqlStatement::Drop { object_type: ObjectType::View, if_exists, names, .. } => {
                 self.drop_view(&names, if_exists, scope)
             }

@@ -28,6 +28,7 @@ impl Change {
             | Self::CreateWith(..)
             | Self::Index(_)
             | Self::History(_)
+            | Self::Catalog(_)
             | Self::CreateExtension
             | Self::Drop { .. }
             | Self::Alter { .. }

@@ -199,6 +199,11 @@ fn dataset_of(scope: &QueryScope, envelope: &Envelope) -> Result<Option<String>,
     {
         return Ok(Some(register.name.to_string()));
     }
+    if let Command::Catalog(change) = &envelope.command
+        && let Some(name) = change.new_table()
+    {
+        return Ok(Some(name.to_string()));
+    }
     let Some(key) = envelope.command.dataset() else { return Ok(None) };
     let record = catalog::dataset(scope.sources.view.as_ref(), key, LogIndex::MAX)?;
     Ok(Some(record.map_or_else(|| key.to_string(), |record| record.name.to_string())))

@@ -24,6 +24,7 @@ use crate::scope::QueryScope;
 
 mod bucket_requests;
 mod buckets;
+mod clones;
 mod indexes;
 mod lineage;
 mod log;
@@ -51,7 +52,7 @@ enum Rows {
 }
 
 /// A table's position gives its OID, so a new one goes last.
-const TABLES: [Definition; 19] = [
+const TABLES: [Definition; 22] = [
     ("log", log::schema, Rows::Log),
     ("datasets", tables::datasets_schema, Rows::At(tables::datasets)),
     ("files", tables::files_schema, Rows::At(tables::files)),
@@ -71,6 +72,9 @@ const TABLES: [Definition; 19] = [
     ("personal_data", lineage::personal_schema, Rows::At(lineage::personal)),
     ("connectors", lineage::connectors_schema, Rows::At(lineage::connectors)),
     ("tags", tags::schema, Rows::Now(tags::rows)),
+    ("clones", clones::clones_schema, Rows::Now(clones::clones)),
+    ("branches", clones::branches_schema, Rows::Now(clones::branches)),
+    ("dropped_tables", clones::dropped_schema, Rows::Now(clones::dropped)),
 ];
 
 pub(crate) fn names() -> impl Iterator<Item = &'static str> {

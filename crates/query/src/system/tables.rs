@@ -145,7 +145,7 @@ pub(super) fn files(scope: &QueryScope, at: LogIndex) -> Result<RecordBatch, Err
         Arc::new(all.iter().map(|(_, file)| f(file)).collect::<UInt32Array>())
     };
     let key = |dataset: &DatasetRecord, file: &FileRecord| {
-        let key = alluvium_materialize::object_key(dataset.dataset, file.file, file.generation);
+        let key = alluvium_materialize::file_key(dataset.dataset, file);
         key_in_bucket(&dataset.bucket, &key).to_string()
     };
     let columns: Vec<ArrayRef> = vec![
@@ -171,6 +171,7 @@ fn kind(file: &FileRecord) -> &'static str {
         FileContent::Seal { .. } => "seal",
         FileContent::Compaction { .. } => "compaction",
         FileContent::Load { .. } => "load",
+        FileContent::Shared { .. } => "shared",
     }
 }
 

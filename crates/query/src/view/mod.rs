@@ -139,6 +139,44 @@ impl ViewAt {
     }
 }
 
+impl ViewAt {
+    /// Returns the table at the bottom.
+    pub(crate) fn dataset(&self) -> &DatasetAt {
+        match &self.base {
+            Base::View(view) => view.dataset(),
+            Base::Dataset(dataset) => dataset,
+        }
+    }
+
+    /// Applies the view to other rows with the columns of [`Self::dataset`]. The columns `extra` are
+    /// passed through, and so are the rows for which the SQL condition `always` over them holds.
+    pub(crate) fn over(
+        self,
+        rows: Arc<dyn TableProvider>,
+        (extra, always): (&[&str], &str),
+    ) -> PlanResult<Arc<dyn TableProvider>> {
+        let Self { name, mut record, base, .. } = self;
+        let base = match base {
+            Base::View(view) => view.over(rows, (extra, always))?,
+            Base::Dataset(_) => rows,
+        };
+        let names = || extra.iter().map(|name| (*name).to_owned());
+        let columns = &mut record.definition.columns;
+        let plain = names().map(|name| ViewColumn { source: name.clone(), name, redaction: None });
+        *columns = plain.chain(std::mem::take(columns)).collect();
+        let (below, mut fields) = (base.schema(), Vec::new());
+        for column in &*columns {
+            fields.push(shown(column, below.field_with_name(&column.source)?));
+        }
+        if let Some(filter) = &mut record.definition.filter {
+            filter.predicate = format!("{always} OR ({}\n)", filter.predicate);
+            filter.columns.extend(names());
+        }
+        let arrow = Arc::new(ArrowSchema::new(fields));
+        Ok(Arc::new(ViewTable { name, record, base, searching: None, arrow }))
+    }
+}
+
 impl Base {
     fn columns(&self) -> &SchemaRef {
         match self {

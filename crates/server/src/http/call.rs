@@ -19,6 +19,7 @@ use super::accept;
 use super::bodies::Received;
 use super::problem::Problem;
 use crate::calls::Calls;
+use crate::change_feed::Feeds;
 use crate::failures::{chain, status};
 
 /// Who calls, for the log.
@@ -36,6 +37,7 @@ pub(crate) const REQUEST_ID: &str = "x-request-id";
 #[derive(Debug)]
 pub(crate) struct Call {
     pub(crate) calls: Calls,
+    pub(crate) feeds: Feeds,
     pub(crate) parts: Parts,
     /// The dataset or bucket that the path names.
     pub(crate) named: String,
@@ -123,7 +125,7 @@ fn misuse(message: String) -> Status {
 }
 
 /// Returns the only value of a header.
-fn one<'a>(headers: &'a HeaderMap, name: &str) -> Result<Option<&'a str>, Status> {
+pub(super) fn one<'a>(headers: &'a HeaderMap, name: &str) -> Result<Option<&'a str>, Status> {
     let mut values = headers.get_all(name).iter();
     let value = values.next();
     if values.next().is_some() {

@@ -240,6 +240,15 @@ pub(super) async fn expire(call: Call) -> HandlerResult {
 }
 
 pub(super) async fn drop_dataset(call: Call) -> HandlerResult {
-    let written = call.calls.drop(of_dataset(&call)?).await?;
+    #[derive(serde::Deserialize)]
+    #[serde(deny_unknown_fields)]
+    struct How {
+        #[serde(default)]
+        purge: bool,
+    }
+    let written = match call.parameters::<How>()?.purge {
+        true => call.calls.drop_and_purge(of_dataset(&call)?).await?,
+        false => call.calls.drop(of_dataset(&call)?).await?,
+    };
     Ok(answer(StatusCode::OK, written.index, &Dropped { index: written.index }))
 }

@@ -13,6 +13,7 @@ use super::{
 use crate::formats::Format;
 
 mod buckets;
+mod history;
 mod imports;
 mod method;
 mod parameters;
@@ -131,7 +132,7 @@ const RESULT: &[Content] = &[
 
 /// Returns every operation.
 pub(super) fn all() -> impl Iterator<Item = &'static Operation> {
-    [OPERATIONS, vectors::OPERATIONS, imports::OPERATIONS, buckets::OPERATIONS]
+    [OPERATIONS, vectors::OPERATIONS, imports::OPERATIONS, buckets::OPERATIONS, history::OPERATIONS]
         .into_iter()
         .flatten()
 }
@@ -171,7 +172,12 @@ static OPERATIONS: &[Operation] = &[
         method: Method::Delete,
         path: "/catalog/datasets/by-name/{name}",
         name: "dropDataset",
-        summary: "Drops a table with its rows, files and history.",
+        summary: "Drops a table. UNDROP TABLE brings it back within the grace period.",
+        parameters: &[Parameter {
+            name: "purge",
+            kind: "boolean",
+            about: "Delete its data at once. Default: false.",
+        }],
         gives: &[(200, &[json::<dataset_types::Dropped>()])],
         call: |call| catalog::drop_dataset(call).boxed(),
         ..COMMAND

@@ -97,6 +97,33 @@ fn check_grant(draft: &Draft<'_>, object: &Object, role: Role) -> Result<(), Sto
     }
 }
 
+/// Returns the users with a role on an object, each with its salt.
+pub(super) fn holders(
+    draft: &Draft<'_>,
+    object: &Object,
+) -> Result<Vec<(UserName, [u8; 16], Role)>, Stop> {
+    let role_of = |(name, user): (UserName, UserRecord)| {
+        Some((name, user.salt, user.grants.iter().find(|grant| grant.object == *object)?.role))
+    };
+    Ok(catalog::users(draft.view())?.into_iter().filter_map(role_of).collect())
+}
+
+/// Gives their roles back to those [`holders`] that still exist and are below their limit.
+pub(super) fn restore(
+    draft: &mut Draft<'_>,
+    object: &Object,
+    holders: &[(UserName, [u8; 16], Role)],
+) -> Result<(), Stop> {
+    for (name, salt, role) in holders {
+        let is_same = |user: &UserRecord| user.salt == *salt && user.grants.len() < GRANTS_MAX;
+        let Some(mut user) = catalog::user(draft.view(), name)?.filter(is_same) else { continue };
+        user.grants.push(Grant { object: object.clone(), role: *role });
+        user.grants.sort_by(|one, other| one.object.cmp(&other.object));
+        draft.put(Table::User, Key::user(name), &user)?;
+    }
+    Ok(())
+}
+
 /// Takes the roles on something that ends: what has its name later is another thing.
 pub(super) fn forget(draft: &mut Draft<'_>, object: &Object) -> Result<(), Stop> {
     let users: Vec<(UserName, UserRecord)> = catalog::users(draft.view())?;

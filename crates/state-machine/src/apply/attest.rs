@@ -20,7 +20,7 @@ pub(super) fn apply(
     command: &Attest,
     bucket: Option<&str>,
 ) -> Result<Outcome, Stop> {
-    let record = draft.live_dataset(command.dataset)?;
+    let record = draft.stored_dataset(command.dataset)?;
     let (dataset, file) = (command.dataset, command.file);
     let found = catalog::file(draft.view(), dataset, file, LogIndex::MAX)?;
     let planned = found.ok_or(Rejection::File { file, reason: FileFault::NotFound })?;
@@ -61,6 +61,7 @@ pub(super) fn apply(
         (FileContent::Compaction { inputs, .. }, AttestOutcome::Abandoned { .. }) => {
             abandon(draft, &record, &planned, inputs)?;
         }
+        (FileContent::Shared { .. }, _) => unreachable!("a shared file is attested"),
     }
     draft.delete(Table::Planned, Key::file(dataset, file));
     Ok(Outcome::Attested { file })
@@ -157,7 +158,23 @@ fn replace(
     Ok((first, last))
 }
 
-pub(super) fn abandon(
+/// Abandons every planned compaction of a dataset.
+pub(super) fn abandon_compactions(
+    draft: &mut Draft<'_>,
+    record: &DatasetRecord,
+) -> Result<(), Stop> {
+    for file in catalog::current_files(draft.view(), record.dataset, LogIndex::MAX)? {
+        if let (FileState::Planned, FileContent::Compaction { inputs, .. }) =
+            (&file.state, &file.content)
+        {
+            abandon(draft, record, &file, inputs)?;
+            draft.delete(Table::Planned, Key::file(record.dataset, file.file));
+        }
+    }
+    Ok(())
+}
+
+fn abandon(
     draft: &mut Draft<'_>,
     record: &DatasetRecord,
     planned: &FileRecord,
@@ -175,7 +192,30 @@ pub(super) fn abandon(
     Ok(())
 }
 
-/// Records that a file's object, if there is one, may be deleted.
+/// Deletes the records of files, and has those objects deleted that no other table uses.
+pub(super) fn release_files(
+    draft: &mut Draft<'_>,
+    record: &DatasetRecord,
+    files: &[FileRecord],
+) -> Result<(), Stop> {
+    if files.is_empty() {
+        return Ok(());
+    }
+    let (dataset, relatives) = (record.dataset, catalog::relatives(draft.view(), record.dataset)?);
+    'files: for file in files {
+        draft.delete(Table::File, Key::file(dataset, file.file));
+        for other in &relatives {
+            if catalog::uses_object(draft.view(), *other, (file.owner(dataset), file.file))? {
+                continue 'files;
+            }
+        }
+        schedule_sweep(draft, record, file)?;
+    }
+    draft.effect(Effect::Sweep { dataset });
+    Ok(())
+}
+
+/// Records that a file's object, if there is one, may be deleted. No other table may use it.
 pub(super) fn schedule_sweep(
     draft: &mut Draft<'_>,
     record: &DatasetRecord,
@@ -183,7 +223,7 @@ pub(super) fn schedule_sweep(
 ) -> Result<(), Stop> {
     let bucket = record.bucket.clone();
     let sweep = SweepRecord { generation: file.generation, bucket, since: draft.index };
-    draft.put(Table::Sweep, Key::file(record.dataset, file.file), &sweep)
+    draft.put(Table::Sweep, Key::file(file.owner(record.dataset), file.file), &sweep)
 }
 
 fn reserved(

@@ -5,7 +5,7 @@
 
 use alluvium_types::limits::BUCKETS_MAX;
 use alluvium_types::{
-    BucketChange, BucketName, BucketPlace, DatasetName, LogIndex, Outcome, Rejection, bucket_of,
+    BucketChange, BucketName, BucketPlace, DatasetName, Outcome, Rejection, bucket_of,
 };
 
 use crate::record::BucketRecord;
@@ -114,7 +114,7 @@ fn check_unused(draft: &Draft<'_>, name: &BucketName) -> Result<(), Stop> {
         return Err(Rejection::BucketHasBlobs { name: name.clone(), blob }.into());
     }
     let is_it = |home: &str| bucket_of(home) == name.as_str();
-    let all = catalog::list(draft.view(), LogIndex::MAX)?.into_iter();
+    let all = catalog::stored(draft.view())?.into_iter();
     let in_it = all.filter(|dataset| is_it(&dataset.bucket)).map(|dataset| dataset.name);
     let datasets: Vec<DatasetName> = in_it.take(NAMED_MAX).collect();
     let mut left = catalog::sweepable(draft.view())?.into_iter();

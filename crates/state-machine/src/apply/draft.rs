@@ -3,12 +3,14 @@
 //! It must not decide anything. Invariant: mutations leave in the order of their keys, one write a
 //! key.
 
-use alluvium_types::{CommandKind, DatasetKey, LogIndex, Rejection, Response, codec};
+use alluvium_types::{
+    CommandKind, DatasetKey, DatasetName, Incarnation, LogIndex, Rejection, Response, codec,
+};
 
 use crate::overlay::{Changes, Overlay};
-use crate::record::DatasetRecord;
+use crate::record::{DatasetRecord, NameRecord};
 use crate::view::{Applied, Effect, Mutation, Operation, View, ViewError, record_at};
-use crate::{Key, Table, catalog};
+use crate::{Key, OnBranch, Table, catalog};
 
 use super::EntryRef;
 
@@ -138,6 +140,58 @@ impl<'a> Draft<'a> {
             Some(record) if !record.dropped => Ok(record),
             Some(_) | None => Err(Rejection::DatasetNotFound { dataset: key }.into()),
         }
+    }
+
+    /// Returns a dataset that is not purged. Its files are maintained even if it is dropped.
+    pub(super) fn stored_dataset(&self, key: DatasetKey) -> Result<DatasetRecord, Stop> {
+        match catalog::dataset(&self.overlay, key, LogIndex::MAX)? {
+            Some(record) if !catalog::is_purged(&self.overlay, &record)? => Ok(record),
+            Some(_) | None => Err(Rejection::DatasetNotFound { dataset: key }.into()),
+        }
+    }
+
+    /// Returns the key of a dataset that an earlier step of this entry may have created.
+    pub(super) fn resolved(&self, mut dataset: DatasetKey) -> DatasetKey {
+        if dataset.incarnation == Incarnation::UNMADE {
+            dataset.incarnation = Incarnation(self.index.0);
+        }
+        dataset
+    }
+
+    /// Returns the live dataset that has a name on a branch.
+    pub(super) fn find(
+        &self,
+        branch: Option<&str>,
+        name: &DatasetName,
+    ) -> Result<Option<DatasetRecord>, ViewError> {
+        catalog::find(&OnBranch::new(&self.overlay, branch), name, LogIndex::MAX)
+    }
+
+    /// Returns the last change of the dataset that has a name; zero if there is none.
+    pub(super) fn changed_at(
+        &self,
+        branch: Option<&str>,
+        name: &DatasetName,
+    ) -> Result<LogIndex, ViewError> {
+        let Some(record) = self.find(branch, name)? else { return Ok(LogIndex(0)) };
+        Ok(catalog::counters(&self.overlay, record.dataset)?.changed_at)
+    }
+
+    /// Writes a dataset's record, and that of its name on a branch.
+    pub(super) fn put_dataset(
+        &mut self,
+        branch: Option<&str>,
+        record: &DatasetRecord,
+    ) -> Result<(), Stop> {
+        let (dataset, live) = (record.dataset, !record.dropped);
+        let (table, key) = catalog::name_key(branch, &record.name);
+        self.put(table, key, &NameRecord { dataset, live })?;
+        match branch {
+            Some(branch) if live => self.put(Table::BranchOf, Key::dataset(dataset), &branch)?,
+            Some(_) => self.delete(Table::BranchOf, Key::dataset(dataset)),
+            None => {}
+        }
+        self.put(Table::Dataset, Key::dataset(dataset), record)
     }
 
     /// Rejects the command. `reason` is stored in the session, so it must never change; to reword

@@ -1,20 +1,26 @@
 //! Drop: a dataset ends; its name may live again with another incarnation.
 //!
 //! Invariant: nothing of it is live afterwards, and every object it may have is scheduled for
-//! deletion.
+//! deletion, unless a clone uses it.
 
-use alluvium_types::{ConnectorFault, Drop, LogIndex, Object, Outcome, Rejection};
+use alluvium_types::{ConnectorFault, DatasetKey, Drop, LogIndex, Object, Outcome, Rejection};
 
-use crate::record::{DatasetRecord, NameRecord};
-use crate::view::Effect;
+use crate::record::DatasetRecord;
 use crate::{Key, Table, catalog};
 
-use super::attest::schedule_sweep;
+use super::attest::release_files;
 use super::draft::{Draft, Stop};
 use super::{access, indexes, upload, views};
 
 pub(super) fn apply(draft: &mut Draft<'_>, command: &Drop) -> Result<Outcome, Stop> {
-    let dataset = command.dataset;
+    let record = droppable(draft, command.dataset)?;
+    release(draft, &record)?;
+    end(draft, &record)?;
+    Ok(Outcome::Dropped)
+}
+
+/// Returns a live dataset that nothing depends on.
+pub(super) fn droppable(draft: &Draft<'_>, dataset: DatasetKey) -> Result<DatasetRecord, Stop> {
     let record = draft.live_dataset(dataset)?;
     views::check_unneeded(draft, &record.name)?;
     if catalog::connector(draft.view(), dataset)?.is_some() {
@@ -22,37 +28,47 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Drop) -> Result<Outcome, St
         let (table, reason) = (record.name, ConnectorFault::Exists);
         return Err(Rejection::Connector { table, reason }.into());
     }
-    let prefix = Key::dataset(dataset);
-    let files = catalog::files(draft.view(), dataset, LogIndex::MAX)?;
-    for file in &files {
-        // A planned file's object may be there already: its attestation is what comes too late.
-        schedule_sweep(draft, &record, file)?;
-        draft.delete(Table::File, Key::file(dataset, file.file));
-    }
-    if !files.is_empty() {
-        draft.effect(Effect::Sweep { dataset });
-    }
-    for table in [Table::Planned, Table::Delta, Table::Tombstone, Table::Schema, Table::Lineage] {
-        for key in catalog::keys(draft.view(), table, &prefix)? {
-            draft.delete(table, key);
-        }
-    }
+    Ok(record)
+}
+
+/// Takes a dataset out of the catalog, with its uploads, settings and privileges.
+pub(super) fn end(draft: &mut Draft<'_>, record: &DatasetRecord) -> Result<(), Stop> {
+    let (dataset, prefix) = (record.dataset, Key::dataset(record.dataset));
     for (id, upload) in catalog::uploads(draft.view())? {
         if upload.dataset == dataset {
             upload::remove(draft, id)?;
         }
     }
     draft.delete(Table::Counters, prefix.clone());
-    for table in [Table::Policy, Table::Lance, Table::Personal] {
+    for table in [Table::Policy, Table::Lance] {
         if draft.view().get(table, &prefix)?.is_some() {
             draft.delete(table, prefix.clone());
         }
     }
     indexes::retain(draft, dataset, |_| false)?;
     access::forget(draft, &Object::Dataset(dataset))?;
-    let name = Key::name(&record.name);
-    draft.put(Table::Name, name, &NameRecord { dataset, live: false })?;
-    let floor = draft.index;
-    draft.put(Table::Dataset, prefix, &DatasetRecord { dropped: true, floor, ..record })?;
-    Ok(Outcome::Dropped)
+    let branch = catalog::branch_of(draft.view(), dataset)?;
+    let dropped = DatasetRecord { dropped: true, floor: draft.index, ..record.clone() };
+    draft.put_dataset(branch.as_deref(), &dropped)
+}
+
+/// Deletes the records of a dataset's rows.
+pub(super) fn release(draft: &mut Draft<'_>, record: &DatasetRecord) -> Result<(), Stop> {
+    let (dataset, prefix) = (record.dataset, Key::dataset(record.dataset));
+    // A planned file's object may be there already: its attestation is what comes too late.
+    let files = catalog::files(draft.view(), dataset, LogIndex::MAX)?;
+    release_files(draft, record, &files)?;
+    for table in [Table::Planned, Table::Delta, Table::Tombstone, Table::Schema, Table::Lineage] {
+        for key in catalog::keys(draft.view(), table, &prefix)? {
+            draft.delete(table, key);
+        }
+    }
+    if draft.view().get(Table::Personal, &prefix)?.is_some() {
+        draft.delete(Table::Personal, prefix.clone());
+    }
+    if let Some(clone) = catalog::clone_of(draft.view(), dataset)? {
+        draft.delete(Table::Family, Key::family(clone.root, dataset));
+        draft.delete(Table::Clone, prefix);
+    }
+    Ok(())
 }

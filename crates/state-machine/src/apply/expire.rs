@@ -4,13 +4,13 @@
 //! It also works on a dropped dataset, whose past it prunes. Invariant: no entry prunes more than
 //! `EXPIRE_VERSIONS_MAX` versions, one key's excess aside.
 
-use alluvium_types::{Expire, LogIndex, Outcome, Rejection, limits};
+use alluvium_types::{DatasetKey, Expire, LogIndex, Outcome, Rejection, limits};
 
 use crate::record::{DatasetRecord, FileRecord, FileState};
-use crate::view::{Effect, ScanRange, ViewError};
+use crate::view::{ScanRange, ViewError};
 use crate::{Key, Table, catalog};
 
-use super::attest::schedule_sweep;
+use super::attest::release_files;
 use super::draft::{Draft, Stop};
 
 /// The versioned tables whose keys begin with a dataset.
@@ -22,6 +22,9 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Expire) -> Result<Outcome, 
     let key = command.dataset;
     let found = catalog::dataset(draft.view(), key, LogIndex::MAX)?;
     let record = found.ok_or(Rejection::DatasetNotFound { dataset: key })?;
+    if catalog::trashed(draft.view(), key)?.is_some() {
+        return Err(Rejection::DatasetNotFound { dataset: key }.into());
+    }
     let (floor, low, high) = (command.floor, record.floor, LogIndex(draft.index.0 - 1));
     if floor < low || high < floor {
         return Err(Rejection::IndexOutOfRange { index: floor, low, high }.into());
@@ -34,6 +37,14 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Expire) -> Result<Outcome, 
             "tag \"{tag}\" needs table \"{table}\" at index {index}; drop the tag, or expire only up to that index"
         )));
     }
+    if let Some((branch, index)) = merge_base(draft, key)?
+        && index < floor
+    {
+        let table = &record.name;
+        return Err(draft.illegal(&format!(
+            "branch \"{branch}\" needs the history of its table \"{table}\" for a merge"
+        )));
+    }
     if !record.dropped {
         let mut counters = catalog::counters(draft.view(), key)?;
         counters.changed_at = draft.index;
@@ -41,6 +52,16 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Expire) -> Result<Outcome, 
     }
     let (versions_pruned, more) = move_floor(draft, record, floor)?;
     Ok(Outcome::Expired { floor, versions_pruned, more })
+}
+
+/// Returns the branch of a table that was cloned with it, and the index that its floor stays at.
+pub(super) fn merge_base(
+    draft: &Draft<'_>,
+    dataset: DatasetKey,
+) -> Result<Option<(String, LogIndex)>, ViewError> {
+    let Some(name) = catalog::branch_of(draft.view(), dataset)? else { return Ok(None) };
+    let base = catalog::branch(draft.view(), &name)?.map(|branch| branch.index);
+    Ok(base.filter(|base| base.0 == dataset.incarnation.0).map(|base| (name, base)))
 }
 
 /// Moves the floor. Returns how many versions were pruned, and whether some are left.
@@ -92,18 +113,9 @@ fn release_replaced(
     record: &DatasetRecord,
     floor: LogIndex,
 ) -> Result<(), Stop> {
-    let mut released = false;
-    for file in catalog::files(draft.view(), record.dataset, LogIndex::MAX)? {
-        if is_replaced(&file, floor) {
-            schedule_sweep(draft, record, &file)?;
-            draft.delete(Table::File, Key::file(record.dataset, file.file));
-            released = true;
-        }
-    }
-    if released {
-        draft.effect(Effect::Sweep { dataset: record.dataset });
-    }
-    Ok(())
+    let mut files = catalog::files(draft.view(), record.dataset, LogIndex::MAX)?;
+    files.retain(|file| is_replaced(file, floor));
+    release_files(draft, record, &files)
 }
 
 fn is_replaced(file: &FileRecord, floor: LogIndex) -> bool {

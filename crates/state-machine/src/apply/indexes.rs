@@ -207,6 +207,22 @@ pub(super) fn retain(
     Ok(())
 }
 
+/// Gives an undropped table its indexes back, without their trials. A name that has been taken
+/// since gets this entry's index as a suffix.
+pub(super) fn restore(
+    draft: &mut Draft<'_>,
+    dataset: DatasetKey,
+    mut indexes: Vec<IndexRecord>,
+) -> Result<(), Stop> {
+    for index in &mut indexes {
+        if catalog::index_named(draft.view(), &index.name)?.is_some() {
+            index.name = format!("{}_{}", index.name, draft.index);
+        }
+        (index.created_at, index.trials) = (draft.index, 0);
+    }
+    if indexes.is_empty() { Ok(()) } else { store(draft, dataset, &indexes).map(drop) }
+}
+
 /// Refuses to turn Lance off while it stores an index.
 pub(super) fn check_none_stored(draft: &Draft<'_>, table: &DatasetRecord) -> Result<(), Stop> {
     let (indexes, schema) =

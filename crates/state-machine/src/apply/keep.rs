@@ -33,6 +33,10 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Keep) -> Result<Outcome, St
             }
             KeepRecord { leaves: None, ..kept }
         }
+        KeepChange::Detach => {
+            draft.stored_dataset(dataset)?;
+            KeepRecord { bucket: Some("local".to_owned()), leaves: None, ..kept }
+        }
         KeepChange::Pin { is_pinned } => {
             draft.live_dataset(dataset)?;
             KeepRecord { is_pinned: *is_pinned, ..kept }
@@ -61,6 +65,9 @@ fn moved(
     }
     if kept.past.iter().any(|past| past == bucket) {
         return refused(MoveFault::Returning);
+    }
+    if catalog::shares_files(draft.view(), dataset)? {
+        return refused(MoveFault::Shared);
     }
     if catalog::files_hash(draft.view(), dataset)? != files {
         return refused(MoveFault::Changed);

@@ -109,7 +109,8 @@ fn enforce_retention(draft: &mut Draft<'_>, dataset: DatasetKey) -> Result<Outco
     let mut outcome = Outcome::Maintained;
     if let Some(due) = record.due_floor(draft.now_ms) {
         let held = catalog::holding_tag(draft.view(), &table)?.map_or(due, |(_, index)| index);
-        let floor = due.min(held).max(table.floor);
+        let base = expire::merge_base(draft, dataset)?.map_or(due, |(_, index)| index);
+        let floor = due.min(held).min(base).max(table.floor);
         let (versions_pruned, more) = expire::move_floor(draft, table, floor)?;
         // A mark stays due until all below it is pruned.
         record.marks.retain(|(_, index)| due < *index || (more && due == *index));

@@ -7,8 +7,8 @@ use alluvium_types::{
 };
 
 use crate::planted::in_order;
-use crate::record::{DatasetCounters, DatasetRecord, NameRecord};
-use crate::{Key, Table, catalog};
+use crate::record::{DatasetCounters, DatasetRecord};
+use crate::{Key, Table};
 
 use super::draft::{Draft, Stop};
 use super::{buckets, maintenance, views};
@@ -16,9 +16,13 @@ use super::{buckets, maintenance, views};
 /// Bytes of a bucket's name.
 const BUCKET_BYTES_MAX: usize = 256;
 
-pub(super) fn apply(draft: &mut Draft<'_>, command: &Register) -> Result<Outcome, Stop> {
+pub(super) fn apply(
+    draft: &mut Draft<'_>,
+    command: &Register,
+    branch: Option<&str>,
+) -> Result<Outcome, Stop> {
     check(draft, command)?;
-    let found = catalog::find(draft.view(), &command.name, LogIndex::MAX)?;
+    let found = draft.find(branch, &command.name)?;
     // The default writer version changes with an upgrade; a repeated register must still match.
     let stored = found.as_ref().map_or(&command.options, |found| &found.options);
     let fingerprint = fingerprint(command, stored.recipe.writer_version);
@@ -35,12 +39,16 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Register) -> Result<Outcome
         };
     }
     views::check_free(draft, &command.name)?;
-    create(draft, command, fingerprint)
+    create(draft, command, fingerprint, branch)
 }
 
-pub(super) fn apply_with(draft: &mut Draft<'_>, command: &RegisterWith) -> Result<Outcome, Stop> {
+pub(super) fn apply_with(
+    draft: &mut Draft<'_>,
+    command: &RegisterWith,
+    branch: Option<&str>,
+) -> Result<Outcome, Stop> {
     let RegisterWith { register, settings } = command;
-    let outcome = apply(draft, register)?;
+    let outcome = apply(draft, register, branch)?;
     let Outcome::Registered { dataset, existing, .. } = outcome else {
         unreachable!("a register that is not rejected registers")
     };
@@ -52,7 +60,12 @@ pub(super) fn apply_with(draft: &mut Draft<'_>, command: &RegisterWith) -> Resul
     Ok(outcome)
 }
 
-fn create(draft: &mut Draft<'_>, command: &Register, fingerprint: u128) -> Result<Outcome, Stop> {
+fn create(
+    draft: &mut Draft<'_>,
+    command: &Register,
+    fingerprint: u128,
+    branch: Option<&str>,
+) -> Result<Outcome, Stop> {
     buckets::check_there(draft, &command.bucket)?;
     let incarnation = Incarnation(draft.index.0);
     let dataset = DatasetKey { id: DatasetId::of(&command.name), incarnation };
@@ -75,8 +88,7 @@ fn create(draft: &mut Draft<'_>, command: &Register, fingerprint: u128) -> Resul
     };
     let counters = DatasetCounters { changed_at: draft.index, ..DatasetCounters::default() };
     super::history::record_change(draft, dataset)?;
-    draft.put(Table::Name, Key::name(&command.name), &NameRecord { dataset, live: true })?;
-    draft.put(Table::Dataset, Key::dataset(dataset), &record)?;
+    draft.put_dataset(branch, &record)?;
     draft.put(Table::Schema, Key::schema(dataset, schema_version), &schema)?;
     draft.put_small(Table::Counters, Key::dataset(dataset), &counters);
     Ok(Outcome::Registered { dataset, schema_version, existing: false })

@@ -6,16 +6,18 @@
 use std::collections::BTreeSet;
 
 use alluvium_types::{
-    Append, DatasetKey, Incarnation, LogIndex, Outcome, Register, Rejection, Step, Transaction,
-    limits,
+    Append, CatalogChange, DatasetKey, Evolve, Incarnation, LogIndex, Outcome, Register, Rejection,
+    RowSource, SchemaVersion, Step, Transaction, limits,
 };
 use bytes::Bytes;
 
 use crate::catalog;
 
 use super::draft::{Draft, Stop};
+use super::upload::{self, UploadKind};
 use super::{
-    append, connector, drop_dataset, indexes, lineage, register, tombstone, truncate, upsert,
+    append, catalog_change, connector, drop_dataset, evolve, indexes, lineage, register, tombstone,
+    truncate, upsert,
 };
 
 /// The rows and keys of a transaction are in uploads.
@@ -27,25 +29,33 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Transaction) -> Result<Outc
         match step {
             Step::Unchanged { dataset, changed_at } => unchanged(draft, *dataset, *changed_at),
             Step::Create(command) => {
-                check_absent(draft, command)?;
-                register::apply(draft, command).map(drop)
+                check_absent(draft, command, None)?;
+                register::apply(draft, command, None).map(drop)
             }
             Step::CreateWith(command) => {
-                check_absent(draft, &command.register)?;
-                register::apply_with(draft, command).map(drop)
+                check_absent(draft, &command.register, None)?;
+                register::apply_with(draft, command, None).map(drop)
             }
             Step::Tombstone(command) => tombstone::apply(draft, command, &NO_BODY).map(drop),
             Step::Append(command) => add(draft, command),
             Step::CreateIndex(dataset, index) => {
-                indexes::create(draft, resolved(draft, *dataset), index).map(drop)
+                indexes::create(draft, draft.resolved(*dataset), index).map(drop)
             }
             Step::Drop(command) => drop_dataset::apply(draft, command).map(drop),
             Step::Truncate(dataset) => truncate::apply(draft, *dataset),
             Step::Upsert(command) => upsert::apply(draft, command, &NO_BODY).map(drop),
             Step::Lineage(dataset, origin) => lineage::apply(draft, *dataset, origin),
             Step::Connector(dataset, change) => {
-                connector::apply(draft, resolved(draft, *dataset), change)
+                connector::apply(draft, draft.resolved(*dataset), change)
             }
+            Step::Catalog(change) => {
+                if let CatalogChange::RegisterOn { branch, table } = change {
+                    check_absent(draft, &table.register, Some(branch))?;
+                }
+                catalog_change::apply(draft, change).map(drop)
+            }
+            Step::Evolve(command) => evolve::apply(draft, command).map(drop),
+            Step::Fill(command) => fill(draft, command),
         }?;
     }
     let steps = u32::try_from(command.steps.len()).expect("steps are few");
@@ -58,13 +68,17 @@ fn check(draft: &Draft<'_>, steps: &[Step]) -> Result<(), Stop> {
     }
     let (mut filled, mut hidden) = (BTreeSet::new(), BTreeSet::new());
     let is_first = steps.iter().all(|step| match step {
-        Step::Append(append) => filled.insert(append.dataset),
+        Step::Append(append) | Step::Fill(append) => filled.insert(append.dataset),
+        // Each of these plans the seal of the rows that the dataset has so far.
+        Step::Evolve(Evolve { dataset, .. })
+        | Step::Catalog(CatalogChange::Trash { dataset, .. }) => !filled.contains(dataset),
         Step::Tombstone(tombstone) => hidden.insert(tombstone.dataset),
         Step::Upsert(upsert) => filled.insert(upsert.dataset) && hidden.insert(upsert.dataset),
         Step::Truncate(dataset) => !filled.contains(dataset) && !hidden.contains(dataset),
         Step::Unchanged { .. }
         | Step::Lineage(..)
         | Step::Connector(..)
+        | Step::Catalog(_)
         | Step::Create(_)
         | Step::CreateWith(_)
         | Step::CreateIndex(..)
@@ -85,23 +99,25 @@ fn unchanged(draft: &Draft<'_>, dataset: DatasetKey, expected: LogIndex) -> Resu
     }
 }
 
-fn check_absent(draft: &Draft<'_>, command: &Register) -> Result<(), Stop> {
-    if let Some(found) = catalog::find(draft.view(), &command.name, LogIndex::MAX)? {
-        let actual = catalog::counters(draft.view(), found.dataset)?.changed_at;
-        return Err(Rejection::ExpectedIndex { expected: LogIndex(0), actual }.into());
+fn check_absent(draft: &Draft<'_>, command: &Register, branch: Option<&str>) -> Result<(), Stop> {
+    match draft.changed_at(branch, &command.name)? {
+        LogIndex(0) => Ok(()),
+        actual => Err(Rejection::ExpectedIndex { expected: LogIndex(0), actual }.into()),
     }
-    Ok(())
 }
 
-fn resolved(draft: &Draft<'_>, mut dataset: DatasetKey) -> DatasetKey {
-    if dataset.incarnation == Incarnation::UNMADE {
-        // Only a step of this entry can have made it.
-        dataset.incarnation = Incarnation(draft.index.0);
-    }
-    dataset
+fn fill(draft: &mut Draft<'_>, command: &Append) -> Result<(), Stop> {
+    let record = draft.live_dataset(draft.resolved(command.dataset))?;
+    append::check_version(&record, command.schema_version)?;
+    let RowSource::Staged { upload, parts, .. } = command.source else {
+        return Err(draft.illegal("the rows of a transaction must be staged"));
+    };
+    let staged = DatasetKey { incarnation: Incarnation::UNMADE, ..command.dataset };
+    let taken = upload::take(draft, upload, parts, staged, UploadKind::Rows(SchemaVersion(1)))?;
+    append::add_delta(draft, &record, taken.entries, 0).map(drop)
 }
 
 fn add(draft: &mut Draft<'_>, command: &Append) -> Result<(), Stop> {
-    let record = draft.live_dataset(resolved(draft, command.dataset))?;
+    let record = draft.live_dataset(draft.resolved(command.dataset))?;
     append::add(draft, &record, command, &NO_BODY).map(drop)
 }

@@ -14,12 +14,7 @@ pub(super) fn apply(draft: &mut Draft<'_>, dataset: DatasetKey) -> Result<(), St
     let record = draft.live_dataset(dataset)?;
     seal::plan(draft, &record)?;
     let files = catalog::current_files(draft.view(), dataset, LogIndex::MAX)?;
-    for file in files.iter().filter(|file| file.state == FileState::Planned) {
-        if let FileContent::Compaction { inputs, .. } = &file.content {
-            attest::abandon(draft, &record, file, inputs)?;
-            draft.delete(Table::Planned, Key::file(dataset, file.file));
-        }
-    }
+    attest::abandon_compactions(draft, &record)?;
     for file in files {
         let is_seal = matches!(file.content, FileContent::Seal { .. });
         let state = match file.state {

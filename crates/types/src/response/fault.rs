@@ -43,6 +43,11 @@ pub enum MoveFault {
         "it was moved out of that bucket before; use another bucket, or the same location with another prefix"
     )]
     Returning,
+    /// Another table needs its files where they are.
+    #[error(
+        "it shares data files with a clone or with its source; materialize the clone, then expire its history"
+    )]
+    Shared,
 }
 
 /// Why Lance cannot store a column.

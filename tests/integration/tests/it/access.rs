@@ -114,7 +114,7 @@ async fn every_call_and_route_takes_whom_the_table_names_and_nobody_else() {
 }
 
 /// An example of each statement in the table of privileges.
-const STATEMENTS: [(&str, &str); 26] = [
+const STATEMENTS: [(&str, &str); 33] = [
     ("SELECT", "SELECT key FROM t"),
     ("SELECT of a system table", "SELECT * FROM system.files"),
     ("EXPLAIN", "EXPLAIN SELECT key FROM t"),
@@ -133,6 +133,13 @@ const STATEMENTS: [(&str, &str); 26] = [
     ("ALTER INDEX", "ALTER INDEX by_e SET (ef_search = 50)"),
     ("DROP INDEX", "DROP INDEX by_e"),
     ("RESTORE TABLE", "RESTORE TABLE t TO TIMESTAMP '2200-01-01'"),
+    ("CREATE TABLE .. CLONE", "CREATE TABLE IF NOT EXISTS copied CLONE t"),
+    ("ALTER TABLE .. MATERIALIZE", "ALTER TABLE copied MATERIALIZE"),
+    ("UNDROP TABLE", "UNDROP TABLE gone"),
+    ("PURGE TABLE", "PURGE TABLE gone"),
+    ("CREATE BRANCH", "CREATE BRANCH fresh"),
+    ("MERGE BRANCH", "MERGE BRANCH dev"),
+    ("DROP BRANCH", "DROP BRANCH dev"),
     ("CREATE TAG", "CREATE TAG v1"),
     ("DROP TAG", "DROP TAG IF EXISTS v1"),
     ("ALTER SYSTEM", "ALTER SYSTEM RESUME JOB compact"),
@@ -142,6 +149,17 @@ const STATEMENTS: [(&str, &str); 26] = [
     ("GRANT", "GRANT SELECT ON t TO reader"),
     ("REVOKE", "REVOKE writer FROM guest"),
 ];
+
+fn setup_of(call: &str) -> &'static [&'static str] {
+    match call {
+        "UNDROP TABLE" | "PURGE TABLE" => {
+            &["CREATE TABLE IF NOT EXISTS gone (a int)", "DROP TABLE gone"]
+        }
+        "CREATE BRANCH" => &["DROP BRANCH IF EXISTS fresh"],
+        "MERGE BRANCH" | "DROP BRANCH" => &["DROP BRANCH IF EXISTS dev", "CREATE BRANCH dev"],
+        _ => &[],
+    }
+}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_statement_is_done_for_whom_the_table_names_and_nobody_else() {
@@ -172,7 +190,10 @@ async fn every_statement_is_done_for_whom_the_table_names_and_nobody_else() {
                 "CREATE OR REPLACE VIEW v AS SELECT key FROM t",
                 "DROP USER IF EXISTS made",
                 "CREATE INDEX IF NOT EXISTS by_e ON indexed USING hnsw (e)",
-            ] {
+            ]
+            .iter()
+            .chain(setup_of(call))
+            {
                 node.execute(&caller(), setup).await.expect("the owner may");
             }
             let acting = acting(node, user).await;

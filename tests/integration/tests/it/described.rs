@@ -168,6 +168,7 @@ fn the_limits_page_has_the_values_of_the_public_constants() {
         ("Indexes of a table", types::INDEXES_MAX.into()),
         ("Search profiles", types::PROFILES_MAX as u128),
         ("Texts in one Embed request", server::EMBED_TEXTS_MAX as u128),
+        ("Branches", types::BRANCHES_MAX as u128),
         ("Views", types::VIEWS_MAX as u128),
         ("Depth of views over views", types::VIEWS_DEPTH_MAX as u128),
         ("Characters that a mask shows", types::MASK_CHARS_MAX as u128),

@@ -12,6 +12,7 @@ mod directory;
 mod evolve;
 mod flight;
 mod hanging;
+mod history;
 mod http;
 mod http_client;
 mod http_page;

@@ -63,6 +63,25 @@ impl Served {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_session_stays_on_the_branch_that_it_connected_to() {
+    let served = Served::start().await;
+    served.psql("CREATE TABLE t (n INT); CREATE BRANCH dev;").await;
+    let on = async |branch: &str, text: &str| {
+        let url = format!(
+            "postgresql://ada@127.0.0.1:PORT/alluvium?options=-c%20alluvium.branch%3D{branch}"
+        );
+        let script = format!("psql '{url}' --no-psqlrc -Atq 2>&1 <<'END'\n{text}\nEND\ntrue");
+        served.client("bash", &["-c", &script]).await
+    };
+    let script = "RESET ALL; BEGIN; CREATE TABLE u (n INT); INSERT INTO u VALUES (7); COMMIT;
+                  CREATE TABLE c CLONE u; SHOW alluvium.branch; SELECT * FROM c;";
+    assert_eq!(on("dev", script).await.trim(), "dev\n7");
+    assert!(on("dev", "SET alluvium.branch = 'main';").await.contains("cannot be changed"));
+    assert!(on("main", "SELECT * FROM u;").await.contains("does not exist"));
+    assert!(on("nope", "SELECT 1;").await.contains("branch \"nope\" does not exist"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn psql_proves_who_its_user_is_and_does_what_that_one_may() {
     let lake = Lake::keyed().await;
     lake.append(&[("a", 1)]).await;

@@ -40,7 +40,7 @@ mod verify;
 
 pub use alluvium_parquet::verify;
 pub use compact::compact;
-pub use context::{FileContext, LogSource, object_key, parquet_recipe, storage_digest};
+pub use context::{FileContext, LogSource, file_key, object_key, parquet_recipe, storage_digest};
 pub use deltas::read_delta;
 pub use error::{Error, LogError, Sums};
 pub use scrub::{ScrubReport, check_file, scrub};

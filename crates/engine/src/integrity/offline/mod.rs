@@ -188,7 +188,7 @@ impl Verifier {
         }
         let Some(bucket) = self.bucket().await? else { return Ok(()) };
         let log: Arc<dyn LogSource> = Arc::new(Rows { log: self.log.clone() });
-        for record in catalog::list(view.as_ref(), self.report.index)? {
+        for record in catalog::live(view.as_ref(), self.report.index)? {
             let name = bucket_of(&record.bucket);
             let bucket = match shared.get(name) {
                 _ if record.bucket == DEFAULT_BUCKET => bucket.clone(),

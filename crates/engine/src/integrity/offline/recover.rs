@@ -6,7 +6,7 @@
 
 use std::path::Path;
 
-use alluvium_materialize::object_key;
+use alluvium_materialize::file_key;
 use alluvium_raft::{EntryFault, Error as Raft, Refounded, refound};
 use alluvium_storage::FileDigest;
 use alluvium_wal::{Wal, WalService};
@@ -136,7 +136,7 @@ impl Verifier {
         log: &OfflineLog,
         recovered: &mut Recovered,
     ) -> Result<(), Error> {
-        for dataset in catalog::list(view, LogIndex::MAX)? {
+        for dataset in catalog::stored(view)? {
             for (index, delta) in catalog::deltas(view, dataset.dataset, LogIndex::MAX)? {
                 let unread = delta.entries.iter().find_map(|entry| log.entry(entry.index).err());
                 if let Some(error) = unread {
@@ -167,10 +167,10 @@ impl Verifier {
         }
         let bucket = bucket_at(&root)?;
         let mut whole = Vec::new();
-        for dataset in catalog::list(view, LogIndex::MAX)? {
+        for dataset in catalog::stored(view)? {
             for file in catalog::files(view, dataset.dataset, LogIndex::MAX)? {
                 let Some(attested) = file.attested() else { continue };
-                let key = object_key(dataset.dataset, file.file, file.generation);
+                let key = file_key(dataset.dataset, &file);
                 let digest = alluvium_materialize::storage_digest(&attested.digest);
                 let why = match bucket.get(&key).await {
                     _ if is_added(&dataset.bucket) => {

@@ -8,16 +8,17 @@ use alluvium_rows::{KeyEncoder, split};
 use alluvium_state_machine::catalog;
 use alluvium_types::limits::{TRANSACTION_STEPS_MAX, WRITTEN_KEYS_MAX};
 use alluvium_types::{
-    Append, DatasetKey, Incarnation, KeyBlock, KeySet, LogIndex, RegisterWith, RowSource, RowWrite,
-    Schema, SchemaVersion, Step, Tombstone, TombstoneSource, Transaction as Steps, Upsert,
+    Append, DatasetKey, Drop, Incarnation, KeyBlock, KeySet, LogIndex, RegisterWith, RowSource,
+    RowWrite, Schema, SchemaVersion, Step, Tombstone, TombstoneSource, Transaction as Steps,
+    Upsert,
 };
 use arrow::record_batch::RecordBatch;
 use bytes::Bytes;
 
-use super::{Transaction, end_of, is_changed};
+use super::{Transaction, is_changed};
 use crate::api::Caller;
 use crate::error::Error;
-use crate::tables::conflicts::written_keys;
+use crate::tables::conflicts::{Unchanged, written_keys};
 use crate::tables::keys;
 use crate::tables::upload::Upload;
 
@@ -54,25 +55,25 @@ impl Transaction {
         }
         let mut uploads = Vec::new();
         let steps = self.steps(changes, &mut uploads).await?;
+        self.propose_steps((steps, uploads), (unchanged, written)).await
+    }
+
+    /// Proposes the entry of several steps, whose rows and keys are in the uploads.
+    pub(super) async fn propose_steps(
+        &self,
+        (steps, mut uploads): (Vec<Step>, Vec<Upload>),
+        (unchanged, written): (Unchanged, Vec<KeySet>),
+    ) -> Result<LogIndex, Error> {
         let (value, limit) = (steps.len() as u64, TRANSACTION_STEPS_MAX as u64);
         if limit < value {
             return Err(Error::TooLarge { what: "transaction (in steps)", value, limit });
         }
+        let tables = &self.executor.tables;
         let command =
             tables.command_of(RowWrite::Transaction(Steps { steps }), unchanged, written)?;
         let proposal = self.executor.proposer.propose(&self.caller, command, &[]);
         let index = Upload::commit(&mut uploads, proposal).await?.index;
-        if !self.ended.is_empty() {
-            self.executor.inventory.jobs.wake();
-        }
-        for dataset in &self.ended {
-            let pruned = self
-                .executor
-                .tables
-                .prune(&Caller::named(&self.caller.actor), *dataset, index)
-                .await;
-            pruned.map_err(Error::after_an_entry)?;
-        }
+        tables.prune_purged(&self.caller, &Vec::from_iter(self.ended.keys().copied())).await?;
         Ok(index)
     }
 
@@ -131,15 +132,20 @@ impl Transaction {
         Ok(Some((caller, command, piece.body)))
     }
 
-    async fn steps(
+    pub(super) async fn steps(
         &self,
         changes: Vec<(DatasetKey, ChangedRows)>,
         uploads: &mut Vec<Upload>,
     ) -> Result<Vec<Step>, Error> {
+        let mut drops = Vec::new();
+        for (&dataset, &purges) in &self.ended {
+            let trash = if purges { None } else { self.executor.tables.trash_of(dataset).await? };
+            drops.push(trash.map_or(Step::Drop(Drop { dataset }), Step::Catalog));
+        }
         let unchanged = self.unchanged.iter();
         let unchanged = unchanged
             .map(|(dataset, at)| Step::Unchanged { dataset: *dataset, changed_at: *at })
-            .chain(self.ended.iter().copied().map(end_of))
+            .chain(drops)
             .chain(self.made.values().cloned().map(creation_of))
             .chain(
                 self.indexes.iter().map(|(table, index)| Step::CreateIndex(*table, index.clone())),
@@ -169,7 +175,7 @@ impl Transaction {
     }
 
     /// Returns the caller of parts that take no effect themselves.
-    fn staging_caller(&self) -> Caller {
+    pub(super) fn staging_caller(&self) -> Caller {
         Caller::named(&self.caller.actor)
     }
 

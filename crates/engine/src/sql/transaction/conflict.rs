@@ -54,7 +54,7 @@ impl Transaction {
     }
 
     /// The same for a whole table.
-    fn depend_on(&mut self, dataset: DatasetKey) -> Result<(), Error> {
+    pub(super) fn depend_on(&mut self, dataset: DatasetKey) -> Result<(), Error> {
         if self.is_covered(dataset) {
             return Ok(());
         }
@@ -109,12 +109,12 @@ impl Transaction {
     /// Returns the first table, in the order of the commit's steps, whose condition `expected` no
     /// longer holds. Zero is the condition of a table to be created.
     fn changed_table(&self, expected: LogIndex) -> Option<String> {
-        let (cx, view) = (&self.executor.cx, self.executor.cx.view());
+        let (cx, view) = (&self.executor.cx, self.executor.proposer.names());
         if expected == LogIndex(0) {
             let mut names = self.made.values().map(|made| &made.register.name);
             let taken = names.find(|name| {
                 let found = catalog::find(view, name, LogIndex::MAX);
-                matches!(found, Ok(Some(table)) if !self.ended.contains(&table.dataset))
+                matches!(found, Ok(Some(table)) if !self.ended.contains_key(&table.dataset))
             });
             return taken.map(ToString::to_string);
         }

@@ -7,11 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use alluvium_query::{ChangedRows, IndexStatement, NewRows, NewTable, Pending};
+use alluvium_query::{CatalogStatement, ChangedRows, IndexStatement, NewRows, NewTable, Pending};
 use alluvium_rows::{KeyEncoder, slice_bytes};
 use alluvium_types::{
-    DatasetKey, Drop as DropDataset, Incarnation, KeySet, LogIndex, NewIndex, PolicySetting,
-    RegisterWith, Rejection, Step,
+    DatasetKey, Incarnation, KeySet, LogIndex, NewIndex, PolicySetting, RegisterWith, Rejection,
 };
 use arrow::datatypes::SchemaRef;
 use arrow::record_batch::RecordBatch;
@@ -65,7 +64,8 @@ pub struct Transaction {
     serializable_table: Option<DatasetKey>,
     /// Datasets that are to be made, by name.
     made: BTreeMap<String, RegisterWith>,
-    ended: Vec<DatasetKey>,
+    /// Tables to drop, each with whether it is purged at once.
+    ended: BTreeMap<DatasetKey, bool>,
     /// Indexes to create, each with its table.
     indexes: Vec<(DatasetKey, NewIndex)>,
     bytes: u64,
@@ -77,7 +77,7 @@ pub struct Transaction {
 pub struct Savepoint {
     pending: Arc<Pending>,
     made: BTreeMap<String, RegisterWith>,
-    ended: Vec<DatasetKey>,
+    ended: BTreeMap<DatasetKey, bool>,
     indexes: Vec<(DatasetKey, NewIndex)>,
     bytes: u64,
 }
@@ -149,7 +149,10 @@ impl Transaction {
             Change::CreateWith(table, settings) => {
                 ("CREATE TABLE", (self.create(table, settings)?, None))
             }
-            Change::Drop { name: Some(name) } => ("DROP TABLE", (self.end(&name)?, None)),
+            Change::Drop { name: Some(name) } => ("DROP TABLE", (self.end(&name, false)?, None)),
+            Change::Catalog(CatalogStatement::DropAndPurge(name)) => {
+                ("DROP TABLE", (self.end(&name, true)?, None))
+            }
             Change::Drop { name: None } => ("DROP TABLE", (0, None)),
             Change::CreateExtension => ("CREATE EXTENSION", (0, None)),
             Change::Index(IndexStatement::Create { table, index }) => {
@@ -164,8 +167,10 @@ impl Transaction {
             Change::Update { name, rows, shared_keys, returning } => {
                 ("UPDATE", self.update(&name, (&rows, &shared_keys), returning.as_deref()).await?)
             }
-            Change::History(_) => {
-                let what = "changing tags or restoring a table inside a transaction".to_owned();
+            Change::History(_) | Change::Catalog(_) => {
+                let what =
+                    "changing tags, clones or branches, or restoring a table inside a transaction"
+                        .to_owned();
                 return Err(alluvium_query::Error::NotSupported { what }.into());
             }
             Change::Alter { .. }
@@ -248,7 +253,7 @@ impl Transaction {
             return Ok(Target { record: record.clone(), schema: schema.clone() });
         }
         let target = self.executor.proposer.target_at(name, None, self.at)?;
-        match self.ended.contains(&target.record.dataset) {
+        match self.ended.contains_key(&target.record.dataset) {
             true => Err(self.executor.proposer.not_found(name, self.at)?),
             false => Ok(target),
         }
@@ -274,13 +279,13 @@ impl Transaction {
         Ok(1)
     }
 
-    fn end(&mut self, name: &str) -> Result<u64, Error> {
+    fn end(&mut self, name: &str, purges: bool) -> Result<u64, Error> {
         let dataset = self.target(name)?.record.dataset;
         Arc::make_mut(&mut self.pending).end(name, dataset);
         self.indexes.retain(|(table, _)| *table != dataset);
         match dataset.incarnation == Incarnation::UNMADE {
             true => drop(self.made.remove(name)),
-            false => self.ended.push(dataset),
+            false => drop(self.ended.insert(dataset, purges)),
         }
         Ok(1)
     }
@@ -411,6 +416,7 @@ impl Transaction {
 
 mod commit;
 mod conflict;
+pub(crate) mod merge;
 pub(crate) mod returning;
 
 impl SqlExecutor {
@@ -433,7 +439,7 @@ impl SqlExecutor {
             unchanged_keys: BTreeMap::new(),
             serializable_table: None,
             made: BTreeMap::new(),
-            ended: Vec::new(),
+            ended: BTreeMap::new(),
             indexes: Vec::new(),
             bytes: 0,
             names_conflicts: false,
@@ -450,11 +456,6 @@ fn check_bytes(value: u64) -> Result<u64, Error> {
         true => Ok(value),
         false => Err(Error::TooLarge { what: "transaction (in bytes)", value, limit: BYTES_MAX }),
     }
-}
-
-/// Returns a step that ends a dataset.
-fn end_of(dataset: DatasetKey) -> Step {
-    Step::Drop(DropDataset { dataset })
 }
 
 /// Says whether a transaction changed a dataset's rows.

@@ -12,7 +12,7 @@ use futures::FutureExt as _;
 use object_store::path::Path;
 use tokio::sync::{Semaphore, oneshot};
 
-use alluvium_materialize::object_key;
+use alluvium_materialize::file_key;
 use alluvium_state_machine::record::FileRecord;
 use alluvium_state_machine::{View, catalog};
 use alluvium_stdx::Spawner;
@@ -197,7 +197,7 @@ impl Pins {
 fn live_files(view: &dyn View, dataset: DatasetKey) -> Result<BTreeMap<Path, u64>, Error> {
     let files = catalog::current_files(view, dataset, LogIndex::MAX)?;
     let live = files.iter().filter(|file| file.is_live()).filter_map(|file| {
-        let key = object_key(dataset, file.file, file.generation);
+        let key = file_key(dataset, file);
         file.attested().map(|attested| (key, attested.digest.len_bytes))
     });
     Ok(live.collect())

@@ -3,6 +3,7 @@
 use object_store::memory::InMemory;
 use object_store::{GetOptions, GetRange, ObjectStore, ObjectStoreExt};
 
+use alluvium_materialize::object_key;
 use alluvium_state_machine::MemoryStore;
 use alluvium_stdx::spawn::SeededSpawner;
 use alluvium_storage::{Bucket, BucketKind, FileDigest, Registry};

@@ -130,7 +130,12 @@ pub(super) const MODEL: Parameter = Parameter {
 };
 
 /// Headers of every call.
-pub(in super::super) const ALWAYS: [Parameter; 2] = [
+pub(in super::super) const ALWAYS: [Parameter; 3] = [
+    Parameter {
+        name: crate::access::BRANCH,
+        kind: "string",
+        about: "The branch whose tables are read and written. Default: main.",
+    },
     Parameter {
         name: call::TIMEOUT_MS,
         kind: "count",

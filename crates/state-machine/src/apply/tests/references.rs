@@ -84,7 +84,7 @@ fn an_upload_that_expired_or_whose_dataset_was_dropped_refers_to_nothing() {
 /// What a state refers to, by the reads that everyone else uses.
 fn by_catalog(store: &MemoryStore) -> BTreeSet<LogIndex> {
     let mut expect = BTreeSet::new();
-    for record in catalog::list(store, LogIndex::MAX).expect("reads") {
+    for record in catalog::stored(store).expect("reads") {
         for (_, delta) in catalog::deltas(store, record.dataset, LogIndex::MAX).expect("reads") {
             expect.extend(delta.entries.iter().map(|entry| entry.index));
         }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use alluvium_simulated_engine::SimulatedReplica;
 use alluvium_simulated_materialize::{
-    FileContext, TombstoneIndex, object_key, read_delta, storage_digest,
+    FileContext, TombstoneIndex, file_key, read_delta, storage_digest,
 };
 use alluvium_simulated_rows::{Projection, open, rows_in};
 use alluvium_state_machine::catalog;
@@ -113,7 +113,7 @@ async fn rows_of(
 
 async fn read_file(context: &FileContext, record: &FileRecord) -> Result<Vec<Placed>, Fault> {
     let attested = record.attested().expect("readers use attested files");
-    let key = object_key(context.dataset.dataset, record.file, record.generation);
+    let key = file_key(context.dataset.dataset, record);
     match verified(context, &key, storage_digest(&attested.digest)).await {
         Ok(rows) => Ok(rows),
         Err(why) => {

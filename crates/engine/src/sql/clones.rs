@@ -1,0 +1,179 @@
+//! Executes the statements for clones, branches and dropped tables.
+
+use std::sync::Arc;
+
+use alluvium_query::{CatalogStatement, NewClone, Pending};
+use alluvium_rows::{slice_bytes, split};
+use alluvium_state_machine::{OnBranch, catalog};
+use alluvium_types::{
+    Append, CatalogChange, Command, DatasetId, DatasetKey, DatasetName, Incarnation, LogIndex,
+    Outcome, Rejection, Role, RowSource, SchemaVersion, StageContent, Step, Transaction,
+};
+use arrow::array::RecordBatch;
+use arrow::compute::concat_batches;
+use futures::StreamExt as _;
+
+use crate::api::{Caller, SqlOptions, Written};
+use crate::error::{Error, StatementFault};
+use crate::sql::execute::Executed;
+use crate::sql::query::SqlExecutor;
+use crate::tables::upload::Upload;
+
+/// Bytes of rows that are staged together. A scan returns a batch for each small write.
+const STAGED_BYTES: u64 = 8 * 1024 * 1024;
+
+impl SqlExecutor {
+    /// Returns an executor for the same client on a branch; `None` is the main one.
+    pub(crate) fn on_branch(&self, branch: Option<&str>) -> Self {
+        let mut executor = self.clone();
+        executor.proposer = self.proposer.on_branch(branch);
+        executor.tables.proposer = executor.proposer.clone();
+        executor.tables.query = Arc::new(self.tables.query.on_branch(branch));
+        executor
+    }
+
+    pub(super) async fn execute_catalog(
+        &self,
+        caller: &Caller,
+        statement: CatalogStatement,
+        at: LogIndex,
+    ) -> Result<Executed, Error> {
+        self.proposer.who.check_role(Role::Writer)?;
+        let (tables, nothing) = (&self.tables, Written { index: at, count: 0 });
+        let (tag, written) = match statement {
+            CatalogStatement::Clone(new) => {
+                ("CREATE TABLE", Box::pin(self.clone_table(caller, &new)).await?)
+            }
+            CatalogStatement::Materialize(name) => {
+                let dataset = self.proposer.target(&name).await?.record.dataset;
+                (
+                    "ALTER TABLE",
+                    self.propose_change(caller, CatalogChange::Materialize { dataset }).await?,
+                )
+            }
+            CatalogStatement::DropAndPurge(name) => {
+                ("DROP TABLE", tables.drop_dataset(caller, &name, true).await?)
+            }
+            CatalogStatement::Undrop(name) => ("UNDROP TABLE", tables.undrop(caller, &name).await?),
+            CatalogStatement::Purge(name) => ("PURGE TABLE", tables.purge(caller, &name).await?),
+            CatalogStatement::CreateBranch(name) => {
+                if self.proposer.names().branch().is_some() {
+                    let what = "creating a branch from a branch other than main".to_owned();
+                    return Err(alluvium_query::Error::NotSupported { what }.into());
+                }
+                (
+                    "CREATE BRANCH",
+                    self.propose_change(caller, CatalogChange::CreateBranch { name }).await?,
+                )
+            }
+            CatalogStatement::MergeBranch(name) => {
+                ("MERGE BRANCH", Box::pin(self.on_branch(None).merge_branch(caller, &name)).await?)
+            }
+            CatalogStatement::DropBranch(Some(name)) => {
+                let tables = self.tables_of_branch(&name)?;
+                let change = CatalogChange::DropBranch { name, unchanged_since: None };
+                let written = self.propose_change(caller, change).await?;
+                self.tables.prune_purged(caller, &tables).await?;
+                ("DROP BRANCH", written)
+            }
+            CatalogStatement::DropBranch(None) => ("DROP BRANCH", nothing),
+        };
+        Ok(Executed::of(tag, &written))
+    }
+
+    pub(super) fn tables_of_branch(&self, branch: &str) -> Result<Vec<DatasetKey>, Error> {
+        let names = catalog::names(&OnBranch::new(self.cx.view(), Some(branch)), LogIndex::MAX)?;
+        Ok(names.into_iter().map(|(_, dataset)| dataset).collect())
+    }
+
+    async fn propose_change(
+        &self,
+        caller: &Caller,
+        change: CatalogChange,
+    ) -> Result<Written, Error> {
+        let index = self.proposer.propose(caller, Command::Catalog(change), &[]).await?.index;
+        Ok(Written { index, count: 1 })
+    }
+
+    async fn clone_table(&self, caller: &Caller, new: &NewClone) -> Result<Written, Error> {
+        let is_clone = |outcome: &Outcome| {
+            matches!(outcome, Outcome::Registered { .. } | Outcome::Committed { .. })
+        };
+        if let Some(first) = self.proposer.first_response(caller, is_clone).await? {
+            return Ok(Written { index: first.index, count: 1 });
+        }
+        match self.propose_clone(caller, new).await {
+            Ok(index) => Ok(Written { index, count: 1 }),
+            Err(Error::Rejected(Rejection::NameTaken { is_view: false, .. })) => {
+                match new.if_absent {
+                    true => Ok(Written { index: self.cx.applied(), count: 0 }),
+                    false => Err(StatementFault::TableExists { name: new.name.clone() }.into()),
+                }
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// A clone of an earlier index gets a copy of the rows that were unsealed there: the file that
+    /// has them by now has later rows, too.
+    async fn propose_clone(&self, caller: &Caller, new: &NewClone) -> Result<LogIndex, Error> {
+        let (name, (source, source_name)): (DatasetName, _) = (new.name.parse()?, &new.source);
+        let dataset = DatasetKey { id: DatasetId::of(&name), incarnation: Incarnation::UNMADE };
+        let branch = self.proposer.names().branch().map(str::to_owned);
+        let change = CatalogChange::Clone { source: *source, at: new.at, name, branch };
+        let Some(at) = new.at else { return Ok(self.propose_change(caller, change).await?.index) };
+        let (text, unsealed) = (
+            format!("SELECT * FROM \"{source_name}\" AS OF {at}"),
+            Arc::new(Pending::without_files()),
+        );
+        let mut rows =
+            self.sql_at(&text, self.cx.applied(), SqlOptions::default(), &unsealed).await?;
+        let table = self.proposer.target_at(source_name, Some(at), at)?;
+        let mut upload = Upload::new(&self.tables, &Caller::named(&caller.actor));
+        let (mut waiting, mut bytes) = (Vec::new(), 0);
+        while let Some(batch) = rows.next().await {
+            let batch = alluvium_rows::conform(&batch?, &table.schema)?;
+            bytes += slice_bytes(&batch);
+            waiting.push(batch);
+            if STAGED_BYTES <= bytes {
+                stage_for_fill(&mut upload, dataset, &std::mem::take(&mut waiting)).await?;
+                bytes = 0;
+            }
+        }
+        stage_for_fill(&mut upload, dataset, &waiting).await?;
+        let Some(fill) = fill_of(&upload, dataset, table.record.schema_version) else {
+            return Ok(self.propose_change(caller, change).await?.index);
+        };
+        let command =
+            Command::Transaction(Transaction { steps: vec![Step::Catalog(change), fill] });
+        let proposal = self.proposer.propose(caller, command, &[]);
+        Ok(Upload::commit([&mut upload], proposal).await?.index)
+    }
+}
+
+/// Stages rows for a [`Step::Fill`] of `dataset`.
+pub(super) async fn stage_for_fill(
+    upload: &mut Upload,
+    dataset: DatasetKey,
+    batches: &[RecordBatch],
+) -> Result<(), Error> {
+    let Some(first) = batches.iter().find(|batch| 0 < batch.num_rows()) else { return Ok(()) };
+    let rows = concat_batches(&first.schema(), batches).map_err(alluvium_rows::Error::from)?;
+    let staged = DatasetKey { incarnation: Incarnation::UNMADE, ..dataset };
+    for piece in split(&rows, None)? {
+        let content = StageContent::Rows { schema_version: SchemaVersion(1), rows: piece.rows };
+        upload.stage(staged, content, &piece.body).await?;
+    }
+    Ok(())
+}
+
+/// Returns the step that adds what was staged, unless that is nothing.
+pub(super) fn fill_of(
+    upload: &Upload,
+    dataset: DatasetKey,
+    schema_version: SchemaVersion,
+) -> Option<Step> {
+    let (upload, parts, content_hash) = upload.identity();
+    let source = RowSource::Staged { upload, parts, content_hash };
+    (0 < parts).then_some(Step::Fill(Append { dataset, schema_version, source }))
+}

@@ -1,0 +1,271 @@
+//! The table function `changes(table, after [, upto])`: what happened to a table or view in a range
+//! of the log (ADR 0059).
+//!
+//! Invariant: the rows of one entry, and their order, do not depend on the range, on the node, or on
+//! whether they are read from the log or from files.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use datafusion::arrow::datatypes::{DataType, Field, Schema, SchemaRef};
+use datafusion::catalog::{Session, TableFunctionArgs, TableFunctionImpl, TableProvider};
+use datafusion::common::tree_node::TreeNodeRecursion;
+use datafusion::common::{plan_datafusion_err, plan_err};
+use datafusion::datasource::TableType;
+use datafusion::error::Result as PlanResult;
+use datafusion::execution::context::SessionState;
+use datafusion::logical_expr::{Expr, LogicalPlan};
+
+use alluvium_state_machine::catalog::{self, TableChange};
+use alluvium_state_machine::{Table, ViewError};
+use alluvium_types::{Incarnation, LogIndex};
+
+use crate::error::{Error, unsupported};
+use crate::key_lookup::KEYS_MAX;
+use crate::name_lookup::{TableOrView, table_not_found};
+use crate::parse::{Version, table_name};
+use crate::scan::search_exec::{Plan, SearchExec};
+use crate::scan::{DatasetTable, written_rows};
+use crate::scope::QueryScope;
+use crate::snapshot::{DatasetAt, RetentionGuard};
+use reader::{Before, ChangeScan};
+
+mod deleted;
+mod reader;
+
+/// The column of the change feed with the log index of a change.
+pub const CHANGE_INDEX_COLUMN: &str = "_index";
+/// The column with its kind: `insert`, `delete`, `truncate`, `schema` or `create`.
+pub const CHANGE_COLUMN: &str = "_change";
+
+const FUNCTION: &str = "changes";
+const USAGE: &str = "changes(table, after_index [, up_to_index])";
+/// The changes that are not about one row. A view's filter does not apply to them.
+const IS_OF_TABLE: &str = "_change <> 'insert' AND _change <> 'delete'";
+/// With more deleted keys than this, their rows are found by a scan.
+const LOOKUPS_MAX: usize = 4_096;
+
+/// Adds the function to the session of one query.
+pub(crate) fn install(state: &mut SessionState, scope: &Arc<QueryScope>) {
+    state.register_udtf(FUNCTION, Arc::new(ChangesFunction(Arc::clone(scope))));
+}
+
+/// Returns whether a plan calls the function.
+pub(crate) fn is_read_by(plan: &LogicalPlan) -> PlanResult<bool> {
+    let is_call = |name: &str| name.strip_prefix(FUNCTION).is_some_and(|it| it.starts_with('('));
+    let walk = plan.apply_with_subqueries(|node| {
+        Ok(match matches!(node, LogicalPlan::TableScan(scan) if is_call(scan.table_name.table())) {
+            true => TreeNodeRecursion::Stop,
+            false => TreeNodeRecursion::Continue,
+        })
+    })?;
+    Ok(walk == TreeNodeRecursion::Stop)
+}
+
+#[derive(Debug)]
+struct ChangesFunction(Arc<QueryScope>);
+
+impl TableFunctionImpl for ChangesFunction {
+    fn call_with_args(
+        &self,
+        arguments: TableFunctionArgs<'_, '_>,
+    ) -> PlanResult<Arc<dyn TableProvider>> {
+        let (scope, arguments) = (&self.0, arguments.exprs());
+        if !(2..=3).contains(&arguments.len()) {
+            return plan_err!("wrong number of arguments: expected {USAGE}");
+        }
+        let Some(name) = arguments[0].as_literal().and_then(|it| it.try_as_str().flatten()) else {
+            return plan_err!("argument 1 of {USAGE} must be a name in single quotes");
+        };
+        // They are not constants while a prepared statement is described.
+        let after = self.index(&arguments[1])?;
+        let upto = arguments.get(2).map_or(Ok(Some(scope.at)), |upto| self.index(upto))?;
+        if after.zip(upto).is_some_and(|(after, upto)| upto < after) {
+            return plan_err!("the range of {USAGE} ends before it begins");
+        }
+        let found = self.table(name, after, upto.unwrap_or(scope.at))?;
+        let dataset = match &found {
+            TableOrView::Dataset(dataset) => dataset.clone(),
+            TableOrView::View(view) => view.dataset().clone(),
+        };
+        let extra = [CHANGE_INDEX_COLUMN, CHANGE_COLUMN];
+        let is_taken = |name: &&&str| {
+            dataset.arrow.index_of(name).is_ok() || found.arrow().index_of(name).is_ok()
+        };
+        if let Some(name) = extra.iter().find(is_taken) {
+            return plan_err!("cannot read the changes of a table that has a column {name}");
+        }
+        scope.stats.note_dataset(dataset.key(), dataset.name());
+        scope.stats.note_name(found.name(), dataset.at, scope.at);
+        let table = Arc::new(ChangesTable {
+            schema: schema_of(&dataset),
+            name: found.name().to_owned(),
+            dataset: Arc::new(dataset),
+            after: upto.and(after),
+            scope: Arc::clone(scope),
+        });
+        match found {
+            TableOrView::Dataset(_) => Ok(table),
+            TableOrView::View(view) => view.over(table, (&extra, IS_OF_TABLE)),
+        }
+    }
+}
+
+impl ChangesFunction {
+    fn index(&self, argument: &Expr) -> PlanResult<Option<LogIndex>> {
+        let Some(value) = argument.as_literal().filter(|it| !it.is_null()) else { return Ok(None) };
+        let index = value.to_string().parse().map_err(|_not_a_number| {
+            plan_datafusion_err!("{value} is not a log index; expected {USAGE}")
+        })?;
+        Ok(Some(self.0.read_index(Some(&Version::Index(LogIndex(index))))?))
+    }
+
+    /// Returns the table or view as it was at the end of the range.
+    fn table(
+        &self,
+        text: &str,
+        after: Option<LogIndex>,
+        upto: LogIndex,
+    ) -> Result<TableOrView, Error> {
+        let (relation, scope) = (table_name(text)?, &self.0);
+        let name = relation.name();
+        if name.version.is_some() {
+            return Err(unsupported(format!("AS OF in the first argument of {USAGE}")));
+        }
+        let find = |at| match TableOrView::named(&name.name, relation.is_quoted(), at, scope)? {
+            Some(found) => Ok(found),
+            None => Err(table_not_found(&name.name, at, scope)?),
+        };
+        let current = find(scope.at)?;
+        let (view, dataset) = (&scope.sources.view, current.dataset());
+        if dataset.incarnation == Incarnation::UNMADE {
+            return Err(unsupported("reading the changes of a table that is not committed"));
+        }
+        if let Some(at) = after {
+            RetentionGuard { view, dataset, name: current.name(), at }.guard(|_| Ok(()))?;
+        }
+        if upto == scope.at { Ok(current) } else { find(upto) }
+    }
+}
+
+fn schema_of(dataset: &DatasetAt) -> SchemaRef {
+    let mut fields = vec![
+        Field::new(CHANGE_INDEX_COLUMN, DataType::UInt64, false),
+        Field::new(CHANGE_COLUMN, DataType::Utf8, false),
+    ];
+    fields.extend(dataset.arrow.fields().iter().map(|it| Field::clone(it).with_nullable(true)));
+    Arc::new(Schema::new(fields))
+}
+
+/// The changes of a table, without a view's filter and redactions.
+#[derive(Debug)]
+struct ChangesTable {
+    /// The table at the end of the range.
+    dataset: Arc<DatasetAt>,
+    /// The name that the query has for it, which may be a view's.
+    name: String,
+    after: Option<LogIndex>,
+    schema: SchemaRef,
+    scope: Arc<QueryScope>,
+}
+
+impl ChangesTable {
+    /// Returns the changes, and the table before them if it existed.
+    fn read(&self, after: LogIndex) -> Result<(Changes, Option<DatasetAt>), Error> {
+        let (view, dataset) = (&self.scope.sources.view, self.dataset.key());
+        RetentionGuard { view, dataset, name: &self.name, at: after }.guard(|metadata| {
+            let changes = catalog::changes(metadata, dataset, (after, self.dataset.at))?;
+            if after.0 < dataset.incarnation.0 {
+                return Ok((changes, None));
+            }
+            let record = catalog::dataset(metadata, dataset, after)?;
+            let record = record.ok_or(ViewError::Dangling { table: Table::Dataset })?;
+            Ok((changes, Some(DatasetAt::of(view, record, after)?)))
+        })
+    }
+
+    /// Finds the rows with these keys that the table had before the range, or plans a scan for them.
+    async fn before(
+        &self,
+        state: &dyn Session,
+        table: DatasetAt,
+        keys: &[Vec<u8>],
+    ) -> PlanResult<(Before, Option<Plan>)> {
+        let (columns, schema) =
+            (Vec::from_iter(0..table.schema.fields.len()), table.schema.clone());
+        let lookup = self.scope.key_lookup(&table, &columns).filter(|_| keys.len() <= LOOKUPS_MAX);
+        let mut rows = lookup.as_ref().map(|_| Vec::new());
+        for keys in keys.chunks(KEYS_MAX / 2) {
+            let (Some(lookup), Some(found)) = (&lookup, &mut rows) else { break };
+            match lookup.rows(keys).await {
+                Ok(more) => found.extend(more),
+                Err(_miss) => rows = None,
+            }
+        }
+        if let Some(rows) = rows {
+            return Ok((Before { schema, rows }, None));
+        }
+        let table = DatasetTable::new(table.clone(), Arc::clone(&self.scope));
+        Ok((Before { schema, rows: Vec::new() }, Some(table.scan(state, None, &[], None).await?)))
+    }
+}
+
+type Changes = Vec<(LogIndex, TableChange)>;
+
+#[async_trait]
+impl TableProvider for ChangesTable {
+    fn schema(&self) -> SchemaRef {
+        Arc::clone(&self.schema)
+    }
+
+    fn table_type(&self) -> TableType {
+        TableType::Temporary
+    }
+
+    async fn scan(
+        &self,
+        state: &dyn Session,
+        projection: Option<&Vec<usize>>,
+        _filters: &[Expr],
+        _limit: Option<usize>,
+    ) -> PlanResult<Plan> {
+        let Some(after) = self.after else {
+            return plan_err!(
+                "the indexes of {USAGE} must be constants or parameters, and not NULL"
+            );
+        };
+        let (changes, table) = self.read(after)?;
+        let (mut deleted_at, mut deltas) = (BTreeMap::new(), Vec::new());
+        for (index, change) in &changes {
+            if let TableChange::Delete(keys) = change {
+                deleted_at.extend(keys.iter().map(|key| (key.to_vec(), *index)));
+            } else if let TableChange::Delta(delta) = change {
+                deltas.push((*index, delta.clone()));
+            }
+        }
+        let (mut before, mut input) = (None, None);
+        if let Some(table) = table.filter(|_| !deleted_at.is_empty()) {
+            // One more than are looked up is enough to tell.
+            let mut keys: Vec<Vec<u8>> = deleted_at.keys().take(LOOKUPS_MAX + 1).cloned().collect();
+            keys.sort();
+            let (rows, scan) = self.before(state, table, &keys).await?;
+            (before, input) = (Some(rows), scan);
+        }
+        let projection =
+            projection.cloned().unwrap_or_else(|| (0..self.schema.fields().len()).collect());
+        let output = Arc::new(self.schema.project(&projection)?);
+        let scan = ChangeScan {
+            deltas: written_rows(&self.dataset, &self.scope, deltas)?,
+            dataset: Arc::clone(&self.dataset),
+            scope: Arc::clone(&self.scope),
+            schema: Arc::clone(&self.schema),
+            projection,
+            after,
+            changes,
+            deleted_at: Arc::new(deleted_at),
+            before,
+        };
+        Ok(SearchExec::plan(scan, output, input.into_iter().collect()))
+    }
+}

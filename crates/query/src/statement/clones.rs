@@ -1,0 +1,179 @@
+//! The statements for clones, branches and dropped tables.
+
+use datafusion::sql::sqlparser::ast::{Ident, ObjectName};
+
+use alluvium_state_machine::catalog;
+use alluvium_types::{DatasetKey, LogIndex};
+
+use super::history::{take_as_of, version};
+use crate::error::{Error, invalid};
+use crate::name_lookup::{TableOrView, read_index};
+use crate::parse::cursor::{Cursor, words};
+use crate::parse::{Relation, Version, VersionedName, check_main, normalized};
+use crate::plan::Planner;
+use crate::scope::QueryScope;
+
+/// A statement about clones, branches or dropped tables.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum CatalogStatement {
+    /// `CREATE TABLE .. CLONE`.
+    Clone(NewClone),
+    /// `ALTER TABLE .. MATERIALIZE`, with the table.
+    Materialize(String),
+    /// `DROP TABLE .. PURGE`, with the table.
+    DropAndPurge(String),
+    /// `UNDROP TABLE`, with the table.
+    Undrop(String),
+    /// `PURGE TABLE`, with the table.
+    Purge(String),
+    /// `CREATE BRANCH`, with the branch.
+    CreateBranch(String),
+    /// `MERGE BRANCH`, with the branch.
+    MergeBranch(String),
+    /// `DROP BRANCH`, with the branch; `None` if there is none, and the statement allows for that.
+    DropBranch(Option<String>),
+}
+
+/// A clone to be created.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct NewClone {
+    /// Its name.
+    pub name: String,
+    /// Do nothing if a table has that name.
+    pub if_absent: bool,
+    /// The table to clone, and its name.
+    pub source: (DatasetKey, String),
+    /// The index to read that at; `None` for the newest.
+    pub at: Option<LogIndex>,
+}
+
+/// Such a statement before its names are resolved.
+#[derive(Debug)]
+pub(crate) enum ParsedCatalog {
+    Clone { name: Vec<Ident>, if_absent: bool, source: Vec<Ident>, at: Option<Version> },
+    Materialize(Vec<Ident>),
+    Undrop(Vec<Ident>),
+    Purge(Vec<Ident>),
+    DropBranch { name: String, if_exists: bool },
+    Resolved(CatalogStatement),
+}
+
+impl ParsedCatalog {
+    /// Parses a statement if it is one of these.
+    pub(crate) fn read(sql: &str) -> Result<Option<Self>, Error> {
+        let tokens = words(sql)?;
+        let mut words = Cursor::new(&tokens);
+        let (is_branch, is_table) = (words.is(1, "BRANCH"), words.is(1, "TABLE"));
+        let verbs = ["CREATE", "MERGE", "DROP", "ALTER", "UNDROP", "PURGE"];
+        let Some(verb) = verbs.into_iter().find(|verb| words.take(verb)) else { return Ok(None) };
+        if matches!(verb, "UNDROP" | "PURGE") {
+            words.expect("TABLE")?;
+        }
+        words.at = 2;
+        let branch = |words: &mut Cursor<'_>| words.ident().map(|name| normalized(&name));
+        let parsed = match verb {
+            "CREATE" if is_branch => {
+                Self::Resolved(CatalogStatement::CreateBranch(branch(&mut words)?))
+            }
+            "MERGE" if is_branch => {
+                Self::Resolved(CatalogStatement::MergeBranch(branch(&mut words)?))
+            }
+            "DROP" if is_branch => {
+                let if_exists = words.is(3, "EXISTS") && words.take("IF") && words.take("EXISTS");
+                Self::DropBranch { name: branch(&mut words)?, if_exists }
+            }
+            "UNDROP" => Self::Undrop(words.name()?),
+            "PURGE" => Self::Purge(words.name()?),
+            "ALTER" if is_table => match words.name() {
+                Ok(name) if words.take("MATERIALIZE") => Self::Materialize(name),
+                Ok(_) | Err(_) => return Ok(None),
+            },
+            "CREATE" if is_table => match words.take_clone_target() {
+                Some((name, if_absent)) => {
+                    let source = words.name()?;
+                    let at = take_as_of(&mut words)?.then(|| version(&mut words)).transpose()?;
+                    Self::Clone { name, if_absent, source, at }
+                }
+                None => return Ok(None),
+            },
+            _ => return Ok(None),
+        };
+        words.end().map(|()| Some(parsed))
+    }
+}
+
+impl Planner {
+    pub(crate) fn catalog_change(
+        &self,
+        parsed: ParsedCatalog,
+        scope: &QueryScope,
+    ) -> Result<CatalogStatement, Error> {
+        Ok(match parsed {
+            ParsedCatalog::Clone { name, if_absent, source, at } => {
+                let name = normalized(&table_ident(name)?);
+                let (source, at) = clone_source(&table_ident(source)?, at, scope)?;
+                CatalogStatement::Clone(NewClone { name, if_absent, source, at })
+            }
+            ParsedCatalog::Materialize(name) => CatalogStatement::Materialize(
+                self.dataset(&ObjectName::from(name), scope)?.name().to_owned(),
+            ),
+            ParsedCatalog::Undrop(name) => CatalogStatement::Undrop(dropped_name(name, scope)?),
+            ParsedCatalog::Purge(name) => CatalogStatement::Purge(dropped_name(name, scope)?),
+            ParsedCatalog::DropBranch { name, if_exists } => {
+                let is_absent = catalog::branch(scope.sources.view.as_ref(), &name)?.is_none();
+                CatalogStatement::DropBranch((!(if_exists && is_absent)).then_some(name))
+            }
+            ParsedCatalog::Resolved(statement) => statement,
+        })
+    }
+}
+
+/// Returns a table's name without its schema, which must be the main one.
+fn table_ident(parts: Vec<Ident>) -> Result<Ident, Error> {
+    let mut relation = Relation { parts };
+    check_main(&relation)?;
+    Ok(relation.parts.pop().expect("a name has a part"))
+}
+
+fn clone_source(
+    name: &Ident,
+    version: Option<Version>,
+    scope: &QueryScope,
+) -> Result<((DatasetKey, String), Option<LogIndex>), Error> {
+    let found = TableOrView::named(&name.value, name.quote_style.is_some(), scope.at, scope)?;
+    let (key, name) = match found {
+        Some(TableOrView::Dataset(table)) => (table.key(), table.name().to_owned()),
+        Some(TableOrView::View(view)) => {
+            return Err(invalid(format!(
+                "{:?} is a view; only a table can be cloned",
+                view.name.as_str()
+            )));
+        }
+        None => return Err(crate::name_lookup::table_not_found(&name.value, scope.at, scope)?),
+    };
+    if version.is_none() {
+        return Ok(((key, name), None));
+    }
+    let at = read_index(&VersionedName { name: name.clone(), version }, true, scope)?;
+    match TableOrView::by_name(&name, at, scope)? {
+        Some(earlier) if earlier.dataset() == key => Ok(((key, name), Some(at))),
+        Some(_) | None => Err(invalid(format!("table {name:?} did not exist at index {at}"))),
+    }
+}
+
+/// Spells a name as a dropped table does: an exact match wins, as for other tables.
+fn dropped_name(parts: Vec<Ident>, scope: &QueryScope) -> Result<String, Error> {
+    let (ident, view) = (table_ident(parts)?, scope.sources.view.as_ref());
+    let mut alike = None;
+    for (dataset, _) in catalog::trash(view)? {
+        let Some(table) = catalog::dataset(view, dataset, LogIndex::MAX)? else { continue };
+        let name = table.name.as_str();
+        if name == ident.value {
+            return Ok(ident.value);
+        }
+        if ident.quote_style.is_none() && name.to_lowercase() == ident.value.to_lowercase() {
+            alike = Some(name.to_owned());
+        }
+    }
+    Ok(alike.unwrap_or(ident.value))
+}

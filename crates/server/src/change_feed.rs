@@ -1,0 +1,103 @@
+//! The change feed of a table, for gRPC and for server-sent events.
+//!
+//! It reads only when the client takes the next message, so a stalled client stalls nothing else.
+
+use alluvium_engine::{ChangeFeed, Changes, FeedCursor, Node};
+use alluvium_proto::v1;
+use alluvium_types::{ErrorKind, Role};
+use arrow::array::RecordBatch;
+use axum::http::HeaderMap;
+use bytes::Bytes;
+use futures::future::{BoxFuture, Shared};
+use futures::stream::{self, BoxStream, StreamExt as _};
+use tonic::Status;
+
+use crate::access::{Gate, Needs};
+use crate::failures::{engine_status, status};
+use crate::formats::{Format, Writer};
+
+/// Starts feeds.
+#[derive(Debug, Clone)]
+pub(crate) struct Feeds {
+    pub(crate) gate: Gate,
+    pub(crate) shutdown: Shared<BoxFuture<'static, ()>>,
+}
+
+/// The feed of one client.
+struct Follower {
+    gate: Gate,
+    /// The request's headers, with its credentials.
+    headers: HeaderMap,
+    node: Node,
+    table: String,
+    /// The cursor of the last message.
+    cursor: Option<FeedCursor>,
+    feed: ChangeFeed,
+}
+
+const NEEDS: Needs = Needs::On(Role::Reader);
+
+impl Feeds {
+    /// Returns the feed once it has its first message, so that a bad request fails as a whole.
+    pub(crate) async fn follow(
+        &self,
+        headers: HeaderMap,
+        request: v1::FollowChangesRequest,
+    ) -> Result<BoxStream<'static, Result<Changes, Status>>, Status> {
+        let v1::FollowChangesRequest { name: table, cursor } = request;
+        let cursor = cursor.as_deref().map(parse_cursor).transpose()?;
+        let (node, feed) =
+            (self.gate.admit(NEEDS, &headers).await?, ChangeFeed::new(&table, cursor));
+        let mut follower = Follower { gate: self.gate.clone(), headers, node, table, cursor, feed };
+        let first = follower.next().await?;
+        let rest = stream::try_unfold(follower, async |mut follower| {
+            Ok(Some((follower.next().await?, follower)))
+        });
+        // An open stream would hold up a graceful shutdown.
+        Ok(stream::iter([Ok(first)]).chain(rest).take_until(self.shutdown.clone()).boxed())
+    }
+}
+
+impl Follower {
+    /// Authenticates again after each read, so that no change after a revocation is sent.
+    async fn next(&mut self) -> Result<Changes, Status> {
+        loop {
+            let changes = self.node.next_changes(&mut self.feed).await;
+            let changes = changes.map_err(|error| engine_status(&self.node, &error))?;
+            let node = self.gate.admit(NEEDS, &self.headers).await?;
+            if node.who() == self.node.who() {
+                self.cursor = Some(changes.cursor);
+                return Ok(changes);
+            }
+            (self.node, self.feed) = (node, ChangeFeed::new(&self.table, self.cursor));
+        }
+    }
+}
+
+fn parse_cursor(text: &str) -> Result<FeedCursor, Status> {
+    text.parse().map_err(|_not_a_number| {
+        let hint = "use a log index, or the _cursor of the last change that was consumed";
+        status(
+            ErrorKind::InvalidArgument,
+            format!("invalid cursor {text:?}"),
+            Some(hint.to_owned()),
+        )
+    })
+}
+
+/// Returns rows as one complete document.
+pub(crate) fn encode(rows: &RecordBatch, format: Format) -> Result<Bytes, Status> {
+    let mut writer = Writer::begin(format, &rows.schema(), 0)?;
+    writer.write(rows)?;
+    writer.end()
+}
+
+/// Returns changes as a gRPC message.
+pub(crate) fn message(changes: Result<Changes, Status>) -> Result<v1::ChangeBatch, Status> {
+    let Changes { cursor, rows, .. } = changes?;
+    let arrow_stream = rows.map(|rows| encode(&rows, Format::ArrowStream)).transpose()?;
+    Ok(v1::ChangeBatch {
+        cursor: cursor.to_string(),
+        arrow_stream: arrow_stream.unwrap_or_default(),
+    })
+}

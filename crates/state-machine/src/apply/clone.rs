@@ -1,0 +1,142 @@
+//! Clone: a new dataset gets copies of another one's records, and shares its data files.
+//!
+//! Rows and tombstones keep their indexes, which are all below the clone's own. From then on the two
+//! datasets have nothing in common but objects, which `attest::release_files` keeps
+//! until the last record of each is gone.
+
+use alluvium_types::{
+    CatalogFault, DatasetId, DatasetKey, DatasetName, Incarnation, LogIndex, Outcome, Rejection,
+};
+
+use super::draft::{Draft, Stop};
+use super::{history, views};
+use crate::record::{
+    CloneRecord, DatasetCounters, DatasetRecord, FileContent, FileRecord, KeepRecord, PolicyRecord,
+};
+use crate::view::ViewError;
+use crate::{Key, Table, catalog};
+
+pub(super) fn create(
+    draft: &mut Draft<'_>,
+    (source, at): (DatasetKey, Option<LogIndex>),
+    name: &DatasetName,
+    branch: Option<&str>,
+) -> Result<Outcome, Stop> {
+    let newest = draft.live_dataset(source)?;
+    let dataset = DatasetKey { id: DatasetId::of(name), incarnation: Incarnation(draft.index.0) };
+    check_free(draft, branch, name)?;
+    if catalog::dataset(draft.view(), dataset, LogIndex::MAX)?.is_some() {
+        return Err(draft.illegal("an entry can create only one table of a name"));
+    }
+    let (low, high) =
+        (newest.floor.max(LogIndex(source.incarnation.0)), LogIndex(draft.index.0 - 1));
+    if let Some(index) = at.filter(|at| *at < low || high < *at) {
+        return Err(Rejection::IndexOutOfRange { index, low, high }.into());
+    }
+    // Never the changes of this entry: the clone's own rows have its index.
+    let read_at = at.unwrap_or(high);
+    let Some(then) = catalog::dataset(draft.view(), source, read_at)?.filter(|it| !it.dropped)
+    else {
+        return Err(Rejection::DatasetNotFound { dataset: source }.into());
+    };
+    copy_settings(draft, &newest, dataset)?;
+    for (key, schema) in draft.view().scan_prefix(Table::Schema, &Key::dataset(source), read_at)? {
+        draft.put_bytes(Table::Schema, key.with_dataset(dataset), schema);
+    }
+    let counters = copy_rows(draft, (source, read_at), dataset, at.is_none())?;
+    draft.put_small(Table::Counters, Key::dataset(dataset), &counters);
+    let (name, registered_at_ms, floor) = (name.clone(), draft.now_ms, draft.index);
+    let record = DatasetRecord { dataset, name, registered_at_ms, floor, ..then };
+    draft.put_dataset(branch, &record)?;
+    history::record_change(draft, dataset)?;
+    let root = catalog::clone_of(draft.view(), source)?.map_or(source, |parent| parent.root);
+    let origin = CloneRecord { source, at: read_at, root, is_materializing: false };
+    draft.put_small(Table::Clone, Key::dataset(dataset), &origin);
+    draft.put_bytes(Table::Family, Key::family(root, dataset), Vec::new());
+    Ok(Outcome::Registered { dataset, schema_version: record.schema_version, existing: false })
+}
+
+/// Refuses a name that a table or view has.
+pub(super) fn check_free(
+    draft: &Draft<'_>,
+    branch: Option<&str>,
+    name: &DatasetName,
+) -> Result<(), Stop> {
+    match draft.find(branch, name)? {
+        Some(_) => Err(Rejection::NameTaken { name: name.clone(), is_view: false }.into()),
+        None => views::check_free(draft, name),
+    }
+}
+
+fn copy_settings(
+    draft: &mut Draft<'_>,
+    source: &DatasetRecord,
+    clone: DatasetKey,
+) -> Result<(), Stop> {
+    let (from, to) = (Key::dataset(source.dataset), Key::dataset(clone));
+    let kept = catalog::kept(draft.view(), source.dataset)?;
+    if kept.leaves.is_some() {
+        // A member may have its only copy of a file in the old bucket.
+        return Err(Rejection::Catalog(CatalogFault::Moving(source.name.to_string())).into());
+    }
+    if kept.bucket.is_some() {
+        let kept = KeepRecord { bucket: kept.bucket, ..KeepRecord::default() };
+        draft.put(Table::Keep, to.clone(), &kept)?;
+    }
+    if let Some(record) = draft.record::<PolicyRecord>(Table::Policy, &from)? {
+        draft.put(Table::Policy, to.clone(), &PolicyRecord { marks: Vec::new(), ..record })?;
+    }
+    if let Some(columns) = draft.view().get(Table::Personal, &from)? {
+        draft.put_bytes(Table::Personal, to, columns);
+    }
+    Ok(())
+}
+
+/// Copies the records of live files and tombstones, and optionally those of unsealed rows.
+fn copy_rows(
+    draft: &mut Draft<'_>,
+    (source, at): (DatasetKey, LogIndex),
+    clone: DatasetKey,
+    with_deltas: bool,
+) -> Result<DatasetCounters, Stop> {
+    let mut counters = DatasetCounters { changed_at: draft.index, ..DatasetCounters::default() };
+    let files = catalog::current_files(draft.view(), source, at)?;
+    if with_deltas {
+        for (index, delta) in catalog::deltas_beside(draft.view(), source, &files, at)? {
+            counters.unsealed_rows += delta.rows;
+            counters.unsealed_bytes += delta.bytes;
+            counters.unsealed_deltas += 1;
+            counters.unsealed_last = index;
+            if counters.unsealed_first == LogIndex(0) {
+                counters.unsealed_first = index;
+            }
+            draft.put(Table::Delta, Key::delta(clone, index), &delta)?;
+        }
+    }
+    counters.rows_added = counters.unsealed_rows;
+    for file in files.into_iter().filter(FileRecord::is_live) {
+        let rows = file.attested().ok_or(ViewError::Dangling { table: Table::File })?.rows;
+        counters.rows_added = counters.rows_added.saturating_add(rows);
+        let content = FileContent::Shared { owner: file.owner(source) };
+        let shared = FileRecord { content, reserved_by: None, ..file };
+        draft.put(Table::File, Key::file(clone, shared.file), &shared)?;
+    }
+    let mut previous = (LogIndex(0), 0);
+    for (index, block) in catalog::tombstones(draft.view(), source, at)? {
+        let part = if previous.0 == index { previous.1 + 1 } else { 0 };
+        previous = (index, part);
+        let key = Key::tombstone(clone, index, part);
+        draft.put_bytes(Table::Tombstone, key, block.as_bytes().to_vec());
+    }
+    Ok(counters)
+}
+
+pub(super) fn materialize(draft: &mut Draft<'_>, dataset: DatasetKey) -> Result<Outcome, Stop> {
+    let table = draft.live_dataset(draft.resolved(dataset))?;
+    let Some(record) = catalog::clone_of(draft.view(), table.dataset)? else {
+        return Err(Rejection::Catalog(CatalogFault::NotAClone(table.name.to_string())).into());
+    };
+    let record = CloneRecord { is_materializing: true, ..record };
+    draft.put_small(Table::Clone, Key::dataset(table.dataset), &record);
+    Ok(Outcome::Maintained)
+}

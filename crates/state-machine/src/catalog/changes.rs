@@ -1,0 +1,181 @@
+//! What changed a table in a range of the log, read from the metadata's versions (ADR 0059).
+//!
+//! Nothing is stored for it. The results are complete if the retention floor, read afterwards, is
+//! not above the start of the range.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use alluvium_types::{DatasetKey, KeyBlock, LogIndex, SchemaVersion};
+
+use super::current::files_from;
+use super::{current_files, dataset, file, number};
+use crate::record::{DeltaRecord, FileContent, FileRecord, FileState};
+use crate::view::{ScanRange, View, ViewError, decode_record, record_at};
+use crate::{Key, Table};
+
+/// The writes, and the deleted keys, after which a page ends.
+const PAGE_WRITES: usize = 4_096;
+const PAGE_KEYS: u64 = 64 * 1024;
+/// Records that are read at a time. A key block can be large.
+const STEP: usize = 64;
+
+/// One effect of an entry on a table. Those of one entry apply in the order of the variants.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum TableChange {
+    /// The table was created.
+    Create,
+    /// Its columns changed.
+    Schema,
+    /// It lost all rows.
+    Truncate,
+    /// The earlier rows with these keys were deleted, if there were any.
+    Delete(KeyBlock),
+    /// The rows of a load's file were added.
+    File(FileRecord),
+    /// Rows were added through the log.
+    Delta(DeltaRecord),
+}
+
+/// Returns the changes above `after` and up to `upto`, in log order.
+///
+/// # Errors
+/// A local fault.
+pub fn changes(
+    view: &dyn View,
+    key: DatasetKey,
+    (after, upto): (LogIndex, LogIndex),
+) -> Result<Vec<(LogIndex, TableChange)>, ViewError> {
+    let mut all = schema_changes(view, key, (after, upto))?;
+    let (truncations, loads) = file_changes(view, key, (after, upto))?;
+    all.extend(truncations.into_iter().map(|index| (index, TableChange::Truncate)));
+    for (index, stored) in ever_stored(view, Table::Tombstone, key, (after, upto), usize::MAX)? {
+        all.push((index, TableChange::Delete(key_block(view, &stored, index)?)));
+    }
+    all.extend(loads.into_iter().map(|file| (file.folded_to, TableChange::File(file))));
+    for (index, stored) in ever_stored(view, Table::Delta, key, (after, upto), usize::MAX)? {
+        let delta = record_at(view, Table::Delta, &stored, index)?;
+        let delta = delta.ok_or(ViewError::Dangling { table: Table::Delta })?;
+        all.push((index, TableChange::Delta(delta)));
+    }
+    // Stable, so each entry keeps the order in which they were added.
+    all.sort_by_key(|(index, _)| *index);
+    Ok(all)
+}
+
+/// Returns the end of a range that begins above `after`, has one schema, and is small unless a
+/// single entry is large.
+///
+/// # Errors
+/// A local fault.
+pub fn page_end(
+    view: &dyn View,
+    key: DatasetKey,
+    (after, mut upto): (LogIndex, LogIndex),
+) -> Result<LogIndex, ViewError> {
+    let first = after.next().max(LogIndex(key.incarnation.0));
+    if let Some((index, _)) = schema_changes(view, key, (first, upto))?.first() {
+        upto = LogIndex(index.0 - 1);
+    }
+    let deltas = ever_stored(view, Table::Delta, key, (after, upto), PAGE_WRITES)?;
+    upto = deltas.get(PAGE_WRITES - 1).map_or(upto, |(index, _)| *index);
+    let (tombstones, mut keys) =
+        (ever_stored(view, Table::Tombstone, key, (after, upto), PAGE_WRITES)?, 0);
+    for (nth, (index, stored)) in (1..).zip(&tombstones) {
+        keys += u64::from(key_block(view, stored, *index)?.len());
+        if PAGE_KEYS <= keys || nth == PAGE_WRITES {
+            return Ok(*index);
+        }
+    }
+    Ok(upto)
+}
+
+fn key_block(view: &dyn View, stored: &Key, at: LogIndex) -> Result<KeyBlock, ViewError> {
+    let table = Table::Tombstone;
+    let value = view.get_at(table, stored, at)?.ok_or(ViewError::Dangling { table })?;
+    KeyBlock::parse(value.into()).map_err(|source| ViewError::Decode { table, source })
+}
+
+fn schema_changes(
+    view: &dyn View,
+    key: DatasetKey,
+    (after, upto): (LogIndex, LogIndex),
+) -> Result<Vec<(LogIndex, TableChange)>, ViewError> {
+    let version_at = |at| Ok::<_, ViewError>(dataset(view, key, at)?.map(|it| it.schema_version.0));
+    let mut found = Vec::new();
+    for version in version_at(after)?.unwrap_or(0) + 1..=version_at(upto)?.unwrap_or(0) {
+        let written = view.versions(Table::Schema, &Key::schema(key, SchemaVersion(version)))?;
+        let change = if version == 1 { TableChange::Create } else { TableChange::Schema };
+        found.extend(written.first().map(|first| (first.index, change)));
+    }
+    Ok(found)
+}
+
+/// Returns the indexes of truncations, and the files of committed loads.
+fn file_changes(
+    view: &dyn View,
+    key: DatasetKey,
+    (after, upto): (LogIndex, LogIndex),
+) -> Result<(BTreeSet<LogIndex>, Vec<FileRecord>), ViewError> {
+    let mut files = Vec::new();
+    for before in current_files(view, key, after)? {
+        files.extend(file(view, key, before.file, upto)?);
+    }
+    files.extend(files_from(view, key, (after.0 + 1, usize::MAX), upto)?);
+    let is_within = |index: LogIndex| after < index && index <= upto;
+    let mut reservations: BTreeSet<_> = files.iter().filter_map(|it| it.reserved_by).collect();
+    let is_recent = |file: &&FileRecord| file.reserved_by.is_some_and(|by| after.0 < by.0);
+    for file in files.iter().filter(is_recent) {
+        // A second truncation takes over a seal that is still planned.
+        for version in view.versions(Table::File, &Key::file(key, file.file))? {
+            let Some(value) = version.value else { continue };
+            reservations.extend(decode_record::<FileRecord>(Table::File, &value)?.reserved_by);
+        }
+    }
+    let mut truncations = BTreeSet::new();
+    for by in reservations {
+        let index = LogIndex(by.0);
+        let is_compaction =
+            |plan: FileRecord| matches!(plan.content, FileContent::Compaction { .. });
+        if is_within(index) && !file(view, key, by, index)?.is_some_and(is_compaction) {
+            truncations.insert(index);
+        }
+    }
+    files.retain(|file| {
+        matches!(file.content, FileContent::Load { .. })
+            && matches!(file.state, FileState::Live(_) | FileState::Replaced { .. })
+            && is_within(file.folded_to)
+    });
+    Ok((truncations, files))
+}
+
+/// Returns the first `limit` keys of deltas or tombstones in a range, deleted since or not.
+fn ever_stored(
+    view: &dyn View,
+    table: Table,
+    key: DatasetKey,
+    (after, upto): (LogIndex, LogIndex),
+    limit: usize,
+) -> Result<Vec<(LogIndex, Key)>, ViewError> {
+    let (prefix, mut found) = (Key::dataset(key), BTreeMap::new());
+    // The deleted ones second: one that is deleted in between is then seen twice, and never missed.
+    for is_deleted in [false, true] {
+        let (mut next, mut count) = (Some(Key::delta(key, after.next())), 0);
+        while let Some(from) = next.take().filter(|_| count < limit) {
+            let range = ScanRange { table, prefix: &prefix, from: Some(&from), limit: STEP };
+            let page: Vec<Key> = match is_deleted {
+                true => view.prunable(&range, LogIndex::MAX)?.into_iter().map(|it| it.0).collect(),
+                false => view.scan_at(&range, LogIndex::MAX)?.into_iter().map(|it| it.0).collect(),
+            };
+            (next, count) = (page.get(STEP - 1).map(Key::successor), count + page.len());
+            for stored in page {
+                let index = LogIndex(number(table, &stored)?);
+                if upto < index {
+                    next = None;
+                    break;
+                }
+                found.insert(stored, index);
+            }
+        }
+    }
+    Ok(found.into_iter().take(limit).map(|(stored, index)| (index, stored)).collect())
+}

@@ -1,0 +1,56 @@
+//! The records of clones, branches and dropped tables.
+
+use bincode::{Decode, Encode};
+
+use alluvium_types::{DatasetKey, LogIndex, Role, UserName};
+
+use super::{DatasetCounters, IndexRecord, PolicyRecord};
+
+/// Where a clone comes from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub struct CloneRecord {
+    /// The table that was cloned. It may have been purged since.
+    pub source: DatasetKey,
+    /// The index at which that table was read.
+    pub at: LogIndex,
+    /// Its first ancestor that is not a clone. Only tables with the same root share files.
+    pub root: DatasetKey,
+    /// Whether its shared files are to be replaced.
+    pub is_materializing: bool,
+}
+
+/// A branch.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct BranchRecord {
+    /// The index of its creation, which is the base of its merge.
+    pub index: LogIndex,
+    /// Log time of its creation.
+    pub created_at_ms: u64,
+    /// Who created it.
+    pub actor: String,
+}
+
+/// A dropped table whose data is kept, with what an undrop gives back to it.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct TrashRecord {
+    /// The index of the drop.
+    pub dropped_at: LogIndex,
+    /// Log time of the drop.
+    pub dropped_at_ms: u64,
+    /// Log time from which the leader purges it.
+    pub purge_at_ms: u64,
+    /// Who dropped it.
+    pub actor: String,
+    /// Its retention floor before the drop.
+    pub floor: LogIndex,
+    /// Its counters.
+    pub counters: DatasetCounters,
+    /// Its policy.
+    pub policy: Option<PolicyRecord>,
+    /// Whether Lance was on.
+    pub has_lance: bool,
+    /// Its indexes.
+    pub indexes: Vec<IndexRecord>,
+    /// The privileges on it. The salt tells a user from a later one of the same name.
+    pub grants: Vec<(UserName, [u8; 16], Role)>,
+}
