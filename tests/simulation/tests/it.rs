@@ -61,3 +61,14 @@ fn writes_that_conflict_by_key_lose_no_update() {
     }
     assert!(20 < keyed, "only {keyed} keyed writes were accepted");
 }
+
+#[test]
+fn clones_keep_their_rows_and_the_files_that_they_share() {
+    let mut clones = 0;
+    for seed in [534, 1494] {
+        let outcome = run(Plan::from_seed(seed), false);
+        assert_eq!(outcome.violation, None, "cargo xtask sim --seed {seed}");
+        clones += outcome.counts["lake: clones"];
+    }
+    assert!(5 < clones, "only {clones} clones were created");
+}

@@ -29,6 +29,7 @@ use crate::invariants::{Files, Life, Violation, hold};
 use crate::objects::Objects;
 use crate::plan::Mischief;
 
+mod clones;
 mod errands;
 mod keyed;
 mod reading;
@@ -54,6 +55,7 @@ pub(super) struct Lake {
     written: u64,
     /// Whether those writes conflict by key.
     is_keyed: bool,
+    has_clones: bool,
     spoiled: Option<Spoiled>,
     /// Who reads now, as of which index, by numbers.
     reads: BTreeMap<u64, (Process, LogIndex)>,
@@ -126,6 +128,7 @@ impl Lake {
                 judge: Files::default(),
                 written: 0,
                 is_keyed: seed % 40 == 7,
+                has_clones: matches!(seed % 80, 46 | 54),
                 spoiled: None,
                 reads: BTreeMap::new(),
                 read: 0,
@@ -293,12 +296,19 @@ impl Cluster {
         let slow_one_in = if lake.prng.one_in(2) { 0 } else { 40 };
         lake.common.set_faults(rates, slow_one_in);
         lake.common.break_uploads(self.plan.is_worn);
+        let has_clones = lake.has_clones;
         for errand in [Errand::Write, Errand::Tend, Errand::Read, Errand::Spoil] {
             self.errand_within(500_000, errand);
         }
-        // The earlier program knows no moves.
-        if self.plan.is_restless && !self.plan.mischief.contains(&Mischief::Upgrade) {
+        // The earlier program knows no moves and no clones.
+        if self.plan.mischief.contains(&Mischief::Upgrade) {
+            return;
+        }
+        if self.plan.is_restless {
             self.errand_within(1_000_000, Errand::Move);
+        }
+        if has_clones {
+            self.errand_within(200_000, Errand::Catalog);
         }
     }
 
@@ -363,6 +373,8 @@ impl Cluster {
         ];
         self.trace.counts.extend(counted);
         self.trace.counts.extend(lake.is_keyed.then_some(("lake: keyed", lake.judge.model.keyed)));
+        let clones = ("lake: clones", lake.judge.model.clones);
+        self.trace.counts.extend(lake.has_clones.then_some(clones));
         let injected = [
             ("bucket: call without effect", faults.without_effect),
             ("bucket: lost reply", faults.lost_replies),
@@ -386,7 +398,7 @@ impl Cluster {
             machine.disk.set_faults(Faults::default());
             let node = lake.node(process).expect("it was there a moment ago").clone();
             let store = Arc::clone(&machine.store);
-            for dataset in catalog::list(store.as_ref(), LogIndex::MAX)
+            for dataset in catalog::live(store.as_ref(), LogIndex::MAX)
                 .expect("a store in memory has no faults")
             {
                 let at = store.raft().applied.expect("there are datasets").index;

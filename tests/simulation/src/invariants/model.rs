@@ -6,13 +6,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use alluvium_simulated_rows::Row;
-use alluvium_state_machine::record::{AppliedEntry, FileContent, FileRecord};
+use alluvium_state_machine::record::{AppliedEntry, FileContent, FileRecord, FileState};
 use alluvium_state_machine::{
     BatchEntry, EntryContent, MemoryStore, MetaStore as _, apply_batch, catalog, payload_hash,
 };
 use alluvium_types::{
-    Command, DatasetKey, Drop, Entry, EntryKind, Envelope, FileId, Keep, KeepChange, KeyBlock,
-    KeySet, LogIndex, NodeId, Outcome, RowSource, Stage, UploadId,
+    CatalogChange, Command, DatasetId, DatasetKey, DatasetName, Drop, Entry, EntryKind, Envelope,
+    FileId, Incarnation, Keep, KeepChange, KeyBlock, KeySet, LogIndex, NodeId, Outcome, RowSource,
+    Stage, UploadId,
 };
 use bytes::Bytes;
 
@@ -22,10 +23,12 @@ use super::Life;
 pub(crate) type Placed = (u64, Row);
 
 /// The rows that a dataset ever had, and what hides them.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 struct History {
     rows: Vec<(u64, Bytes)>,
     tombstones: Vec<(u64, Vec<u8>)>,
+    /// The indexes whose rows a clone got in files. They can be within the range of its first seal.
+    shared: BTreeSet<u64>,
     /// Where it was dropped.
     ended: Option<u64>,
 }
@@ -43,6 +46,8 @@ pub(crate) struct Model {
     pub(crate) taken: [u64; 3],
     /// Keyed writes that were accepted.
     pub(crate) keyed: u64,
+    /// Tables that were created as clones.
+    pub(crate) clones: u64,
 }
 
 /// A command that was taken, with the state before it.
@@ -146,8 +151,32 @@ impl Model {
                 let history = self.datasets.entry(tombstone.dataset).or_default();
                 history.tombstones.extend(keys.iter().map(|key| (index, key.to_vec())));
             }
+            Command::Catalog(CatalogChange::Clone { source, name, .. }) => {
+                self.copy(*source, name, index);
+            }
+            Command::Catalog(CatalogChange::CreateBranch { .. }) => {
+                let tables = catalog::list(&self.store, LogIndex::MAX);
+                for table in tables.expect("a store in memory has no faults") {
+                    self.copy(table.dataset, &table.name, index);
+                }
+            }
             _ => {}
         }
+    }
+
+    /// Gives a clone the rows of its source, and those of its files.
+    fn copy(&mut self, source: DatasetKey, name: &DatasetName, index: u64) {
+        let clone = DatasetKey { id: DatasetId::of(name), incarnation: Incarnation(index) };
+        let mut history = self.datasets.get(&source).cloned().unwrap_or_default();
+        let files = self.files.range((source, FileId(0))..=(source, FileId(u64::MAX)));
+        let is_written =
+            |file| self.file(source, file).is_none_or(|it| it.state != FileState::Planned);
+        let files = files.filter(|((_, file), _)| is_written(*file));
+        let files: Vec<_> = files.map(|((_, file), rows)| ((clone, *file), rows.clone())).collect();
+        history.shared.extend(files.iter().flat_map(|(_, rows)| rows).map(|(index, _)| *index));
+        self.datasets.insert(clone, history);
+        self.files.extend(files);
+        self.clones += 1;
     }
 
     /// Keeps which rows a file must have that an entry has just planned.
@@ -158,15 +187,20 @@ impl Model {
             Command::Upsert(upsert) => upsert.dataset,
             Command::Seal(seal) => seal.dataset,
             Command::Compact(compact) => compact.dataset,
+            Command::Catalog(CatalogChange::Trash { dataset, .. }) => *dataset,
             _ => return,
         };
         let file = FileId(index);
         let Some(record) = self.file(dataset, file) else { return };
         let rows = match &record.content {
             FileContent::Seal { first, last } => {
-                let all = self.datasets.get(&dataset).into_iter().flat_map(|of| of.rows.iter());
+                let all =
+                    self.datasets.get(&dataset).into_iter().flat_map(|of| {
+                        of.rows.iter().filter(|(index, _)| !of.shared.contains(index))
+                    });
                 all.filter(|(index, _)| (first.0..=last.0).contains(index)).cloned().collect()
             }
+            FileContent::Shared { .. } => unreachable!("no entry plans a shared file"),
             FileContent::Load { .. } => unreachable!("no client of the simulator seals an upload"),
             FileContent::Compaction { inputs, cutoff } => {
                 let inputs = inputs.iter().filter_map(|input| self.files.get(&(dataset, *input)));

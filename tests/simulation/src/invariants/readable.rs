@@ -19,7 +19,7 @@ pub(super) fn check(
 ) -> Result<(), Violation> {
     let snapshot = raft.status().snapshot.map_or(0, |last| last.0);
     let is_by_itself = purged + MARGIN <= snapshot;
-    for dataset in catalog::list(store, LogIndex::MAX).expect("a store in memory has no faults") {
+    for dataset in catalog::stored(store).expect("a store in memory has no faults") {
         let deltas = catalog::deltas(store, dataset.dataset, LogIndex::MAX);
         let deltas = deltas.expect("a store in memory has no faults").into_iter();
         for entry in deltas.flat_map(|(_, DeltaRecord { entries, .. })| entries) {

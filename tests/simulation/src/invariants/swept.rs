@@ -41,16 +41,19 @@ pub(super) fn check_reads(
     })
 }
 
-/// Says whether a state has a file, of a dataset that is in this home.
+/// Returns whether a table in this location, or a clone of it, has a record of the file.
 pub(super) fn refers(
     store: &MemoryStore,
     (dataset, file): (DatasetKey, FileId),
     home: &str,
 ) -> bool {
-    let found = catalog::file(store, dataset, file, LogIndex::MAX);
-    let record = catalog::dataset(store, dataset, LogIndex::MAX);
-    found.expect("a store in memory has no faults").is_some()
-        && record.expect("a store in memory has no faults").is_none_or(|it| it.bucket == home)
+    let others = catalog::stored(store).expect("a store in memory has no faults");
+    others.into_iter().map(|other| other.dataset).chain([dataset]).any(|user| {
+        let found = catalog::file(store, user, file, LogIndex::MAX);
+        let record = catalog::dataset(store, user, LogIndex::MAX);
+        found.expect("a store in memory has no faults").is_some_and(|it| it.owner(user) == dataset)
+            && record.expect("a store in memory has no faults").is_none_or(|it| it.bucket == home)
+    })
 }
 
 fn file_of(key: &Path) -> Option<(DatasetKey, FileId)> {

@@ -18,12 +18,13 @@ use alluvium_types::{
 };
 
 use super::super::{Cluster, Note, Phase};
+use super::clones::keyed_tables;
 use super::reading::{Answer, read};
 use super::{Lake, Told};
 use crate::invariants::Violation;
 
 /// The name of the dataset that has keys.
-const NAME: &str = "lake";
+pub(super) const NAME: &str = "lake";
 /// Who writes to it, as rows say.
 const WRITER: u64 = 1_000;
 /// Keys that there are.
@@ -44,6 +45,8 @@ pub(in crate::cluster) enum Errand {
     Spoil,
     /// A dataset goes to the other bucket.
     Move,
+    /// A table is cloned, dropped or brought back.
+    Catalog,
 }
 
 impl Cluster {
@@ -51,15 +54,17 @@ impl Cluster {
         let is_calm = self.phase == Phase::Calm;
         match errand {
             Errand::Read => self.read_somewhere(),
-            Errand::Write | Errand::Tend | Errand::Spoil | Errand::Move if is_calm => return,
+            _ if is_calm => return,
             Errand::Write => self.write_row(),
             Errand::Tend => self.tend(),
             Errand::Spoil => self.spoil(),
             Errand::Move => self.move_somewhere(),
+            Errand::Catalog => self.change_catalog(),
         }
         let most_us = match errand {
             Errand::Write => 60_000,
             Errand::Tend => 400_000,
+            Errand::Catalog => 200_000,
             Errand::Read => 600_000,
             Errand::Spoil | Errand::Move => 2_000_000,
         };
@@ -67,7 +72,7 @@ impl Cluster {
     }
 
     /// Proposes a command where somebody leads, as far as is known.
-    fn have_done(&mut self, command: Command, body: Vec<u8>) {
+    pub(super) fn have_done(&mut self, command: Command, body: Vec<u8>) {
         let Some((process, node)) = self.leading_node() else { return };
         self.world.spawn(process, async move {
             // What fails is as good as never asked.
@@ -81,7 +86,7 @@ impl Cluster {
     }
 
     /// Returns the state of the leader, as far as one is known.
-    fn leading_store(&self) -> Option<Arc<MemoryStore>> {
+    pub(super) fn leading_store(&self) -> Option<Arc<MemoryStore>> {
         let (process, _) = self.leader()?;
         let machine = self.machines.get(&super::machine_of(process))?;
         Some(Arc::clone(&machine.store))
@@ -94,6 +99,9 @@ impl Cluster {
             let command = register(&mut lake.prng);
             return self.have_done(command, Vec::new());
         };
+        let tables = if lake.has_clones { keyed_tables(&store) } else { Vec::new() };
+        let is_only = tables.len() < 2;
+        let dataset = if is_only { &dataset } else { lake.prng.pick(&tables).unwrap_or(&dataset) };
         let dataset = dataset.dataset;
         lake.written += 1;
         let (command, body) = match lake.prng.one_in(6) {
@@ -108,7 +116,7 @@ impl Cluster {
         let Some(store) = self.leading_store() else { return };
         let now = self.world.now();
         let Some(lake) = &mut self.lake else { return };
-        let all = catalog::list(store.as_ref(), LogIndex::MAX);
+        let all = catalog::live(store.as_ref(), LogIndex::MAX);
         let all = all.expect("a store in memory has no faults");
         let Some(record) = lake.prng.pick(&all).cloned() else { return };
         let dataset = record.dataset;
@@ -174,7 +182,7 @@ impl Cluster {
             return;
         }
         let Some(at) = machine.store.raft().applied.map(|applied| applied.index) else { return };
-        let all = catalog::list(machine.store.as_ref(), at);
+        let all = catalog::live(machine.store.as_ref(), at);
         for record in all.expect("a store in memory has no faults") {
             let (node, notes) = (node.clone(), std::rc::Rc::clone(&self.notes));
             lake.read += 1;

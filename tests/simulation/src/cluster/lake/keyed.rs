@@ -22,7 +22,7 @@ impl Cluster {
         let lake = self.lake.as_mut().filter(|lake| lake.is_keyed && !is_upgraded);
         let (Some(lake), Command::Upsert(upsert)) = (lake, &command) else { return command };
         if catalog::format(store).expect("a store in memory has no faults") < KEYED_FORMAT {
-            self.raise_format();
+            self.raise_format(KEYED_FORMAT);
             return command;
         }
         let row = Row::parse(body).expect("the body starts with its row");
@@ -38,14 +38,14 @@ impl Cluster {
     }
 
     /// Simulated members report no format, so the harness raises it.
-    fn raise_format(&mut self) {
+    pub(super) fn raise_format(&mut self, format: u16) {
         let Some((process, node)) = self.leader() else { return };
         let envelope = Envelope {
             session: None,
             actor: "operator".to_owned(),
             proposed_at_ms: self.wall_ms(machine_of(process)),
             expected_index: None,
-            command: Command::Maintenance(Maintenance::RaiseFormat { format: KEYED_FORMAT }),
+            command: Command::Maintenance(Maintenance::RaiseFormat { format }),
         };
         let entry = Entry::command(&envelope, &[]).expect("a small command");
         self.world.spawn(process, async move { drop(node.propose(entry).await) });
