@@ -17,7 +17,7 @@ use tonic::{Request, Response, Status};
 
 use crate::limits;
 use crate::outcome::Fault;
-use crate::rows::{Decoding, Row, encode};
+use crate::rows::{Decoding, Row, decode_changes, encode};
 
 /// A node as clients reach it.
 #[derive(Debug, Clone)]
@@ -254,6 +254,24 @@ impl Lake {
             }
             let index = index.ok_or_else(|| Fault::unusable("the answer names no index"))?;
             Ok(Answer { index, rows: decoding.finish()? })
+        };
+        self.bounded(call).await
+    }
+
+    /// Returns the first message of a change feed: its cursor, and each change with its row.
+    pub(crate) async fn next_changes(
+        &self,
+        name: &str,
+        cursor: &str,
+    ) -> Result<(String, Vec<(String, Row)>), Fault> {
+        let message =
+            v1::FollowChangesRequest { name: name.to_owned(), cursor: Some(cursor.to_owned()) };
+        let mut client = self.client.clone();
+        let call = async move {
+            let mut messages = client.follow_changes(self.request(message)).await?.into_inner();
+            let batch = messages.message().await?.ok_or_else(Fault::silence)?;
+            let changes = decode_changes(&batch.arrow_stream);
+            Ok((batch.cursor, changes.map_err(|error| Fault::unusable(error.to_string()))?))
         };
         self.bounded(call).await
     }

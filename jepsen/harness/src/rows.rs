@@ -9,7 +9,7 @@ use arrow::buffer::Buffer;
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Field, Int64Type, Schema};
 use arrow::error::ArrowError;
-use arrow::ipc::reader::StreamDecoder;
+use arrow::ipc::reader::{StreamDecoder, StreamReader};
 use arrow::ipc::writer::StreamWriter;
 use bytes::Bytes;
 
@@ -64,6 +64,20 @@ impl Decoding {
         self.decoder.finish().map_err(|error| Fault::unusable(error.to_string()))?;
         Ok(self.rows)
     }
+}
+
+/// Decodes a message of the change feed, whose columns begin with `_cursor`, `_index`, `_change`.
+pub(crate) fn decode_changes(stream: &[u8]) -> Result<Vec<(String, Row)>, ArrowError> {
+    let mut changes = Vec::new();
+    if stream.is_empty() {
+        return Ok(changes);
+    }
+    for batch in StreamReader::try_new(stream, None)? {
+        let batch = batch?;
+        let kinds = batch.column(2).as_string::<i32>().iter().flatten().map(str::to_owned);
+        changes.extend(kinds.zip(rows_of(&batch)?.into_iter().map(|mut row| row.split_off(3))));
+    }
+    Ok(changes)
 }
 
 fn rows_of(batch: &RecordBatch) -> Result<Vec<Row>, ArrowError> {

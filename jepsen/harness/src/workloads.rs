@@ -20,7 +20,7 @@ pub(crate) mod sessions;
 pub(crate) mod sets;
 pub(crate) mod table;
 
-/// Which one. W9 (watch) is not offered by the product, and W10 is W1 and W2 while members change.
+/// Which one. W9 (clones and the change feed) is part of W3, and W10 is W1 and W2 while members change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Workload {
@@ -94,7 +94,7 @@ impl Workload {
             match (name, one) {
                 ("all", _) => found.extend(Self::ALL),
                 ("w10", _) => found.extend([Self::W1, Self::W2]),
-                ("w9", _) => return Err("w9: the product offers no watch yet".to_owned()),
+                ("w9", _) => found.push(Self::W3),
                 (_, Some(one)) => found.push(*one),
                 (_, None) => return Err(format!("no workload is called `{name}`")),
             }
@@ -264,7 +264,7 @@ mod tests {
         assert_eq!(Workload::parse_list("all"), Ok(Workload::ALL.to_vec()));
         assert_eq!(Workload::parse_list("w5, w3,w5"), Ok(vec![Workload::W3, Workload::W5]));
         assert_eq!(Workload::parse_list("w10"), Ok(vec![Workload::W1, Workload::W2]));
-        assert!(Workload::parse_list("w9").is_err_and(|why| why.contains("no watch")));
+        assert_eq!(Workload::parse_list("w9"), Ok(vec![Workload::W3]));
         assert_eq!(Workload::parse_list("w11"), Err("no workload is called `w11`".to_owned()));
     }
 

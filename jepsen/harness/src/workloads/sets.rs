@@ -10,11 +10,13 @@ use alluvium_checker::{Call, Reply};
 
 use super::sessions::{IdleSessions, session};
 use super::{Rotation, book, ensure, number};
-use crate::client::{Reading, Write};
+use crate::client::{Lake, Reading, Write};
 use crate::limits::SET_ELEMENTS_MAX;
 use crate::outcome::Fault;
 use crate::recorder::Ending;
 use crate::stage::{Client, done, pick};
+
+mod history;
 
 pub(crate) const PREFIX: &str = "w3";
 const COLUMNS: [&str; 2] = ["element", "payload"];
@@ -26,6 +28,7 @@ pub(crate) struct Shared {
     candidates: RefCell<BTreeMap<u64, Vec<u64>>>,
     next: RefCell<u64>,
     sessions: IdleSessions,
+    replicas: history::Replicas,
 }
 
 pub(crate) async fn step(client: &mut Client<'_>, shared: &Shared) {
@@ -45,6 +48,8 @@ pub(crate) async fn step(client: &mut Client<'_>, shared: &Shared) {
             let any = shared.rotation.some(client).unwrap_or(set);
             scan(client, &book(PREFIX, any)).await
         }
+        8 if client.prng.one_in(4) => history::scan_clone(client, &name).await,
+        8 => history::scan_feed(client, &shared.replicas, &name).await,
         _ => scan(client, &name).await,
     };
     shared.rotation.count(set, ending);
@@ -129,14 +134,19 @@ async fn delete(client: &mut Client<'_>, shared: &Shared, set: u64, name: &str) 
 /// Scans the set of a book.
 pub(crate) async fn scan(client: &mut Client<'_>, book: &str) -> Ending {
     let (lake, set) = (client.lake(), number(book));
-    let sql = format!("SELECT element, payload FROM \"{book}\"");
     let work = async {
-        let answer = lake.query(&sql, Reading::default()).await?;
-        let elements = answer.rows.iter().map(|row| element(row)).collect::<Option<Vec<u64>>>();
-        let elements = elements.ok_or_else(|| Fault::wrong("a row is not one that was added"))?;
-        Ok((Reply::Elements { elements }, answer.index))
+        let (elements, index) = elements(&lake, book).await?;
+        Ok((Reply::Elements { elements }, index))
     };
     client.call(book, Call::Scan { set }, None, work).await.0
+}
+
+/// Returns the elements in a table, and the index that they were read at.
+async fn elements(lake: &Lake, table: &str) -> Result<(Vec<u64>, u64), Fault> {
+    let sql = format!("SELECT element, payload FROM \"{table}\"");
+    let answer = lake.query(&sql, Reading::default()).await?;
+    let elements = answer.rows.iter().map(|row| element(row)).collect::<Option<Vec<u64>>>();
+    Ok((elements.ok_or_else(|| Fault::wrong("a row is not one that was added"))?, answer.index))
 }
 
 fn element(row: &[Option<i64>]) -> Option<u64> {
