@@ -32,13 +32,14 @@ These take many minutes and run only when named; with `all` they write the whole
   pgbench      SELECT, UPDATE and INSERT of one row against PostgreSQL
   ingest       loading CSV against DuckDB; importing and following PostgreSQL and MariaDB
   backup       backup and restore against a file copy
+  history      cloning, queries on a clone and AS OF, the lag of the change feed
 
   --quick        smoke test: small sizes, one round
   --millis N     length of one timed run
   --rounds N     number of rounds; the median is reported
   --dir PATH     data directory (default: next to the target directory)
   --write        write docs/internals/benchmarks.md with the benchmarks that ran;
-                 `search`, `pgbench`, `ingest` and `backup` replace only their own section
+                 `search` and those below it replace only their own section
 ";
 
 /// What the process is for.

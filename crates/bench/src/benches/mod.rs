@@ -6,6 +6,7 @@ mod append;
 mod backup;
 mod compact;
 mod connections;
+mod history;
 mod ingest;
 mod pgbench;
 mod planning;
@@ -26,11 +27,12 @@ use crate::contest::Harness;
 use crate::report::Section;
 
 /// The name and title of each benchmark that has a part of the page to itself.
-pub(crate) const OWN_PARTS: [(&str, &str); 4] = [
+pub(crate) const OWN_PARTS: [(&str, &str); 5] = [
     ("search", search::TITLE),
     ("pgbench", pgbench::TITLE),
     ("ingest", ingest::TITLE),
     ("backup", backup::TITLE),
+    ("history", history::TITLE),
 ];
 
 /// What an acknowledgement means when it comes after a sync.
@@ -67,6 +69,7 @@ pub(crate) enum Benchmark {
     Pgbench,
     Ingest,
     Backup,
+    History,
 }
 
 impl Benchmark {
@@ -107,11 +110,13 @@ impl Benchmark {
             Self::Pgbench => "pgbench",
             Self::Ingest => "ingest",
             Self::Backup => "backup",
+            Self::History => "history",
         }
     }
 
     pub(crate) fn named(name: &str) -> Option<Self> {
-        let long = [Self::TpchOne, Self::Search, Self::Pgbench, Self::Ingest, Self::Backup];
+        let long =
+            [Self::TpchOne, Self::Search, Self::Pgbench, Self::Ingest, Self::Backup, Self::History];
         Self::ALL.into_iter().chain(long).find(|benchmark| benchmark.name() == name)
     }
 
@@ -135,6 +140,7 @@ impl Benchmark {
             Self::Pgbench => pgbench::run(harness),
             Self::Ingest => ingest::run(harness),
             Self::Backup => backup::run(harness),
+            Self::History => history::run(harness),
         }
     }
 }

@@ -8,6 +8,7 @@ mod log_bare;
 mod node;
 mod node_append;
 mod node_compact;
+mod node_history;
 mod node_idle;
 mod node_planning;
 mod node_rescue;
@@ -59,6 +60,11 @@ fn measure(params: &Params) -> Result<Sample> {
         "execute" => node_scan::execute(params),
         "planning-fill" => node_planning::fill(params),
         "planning-ask" => node_planning::ask(params),
+        "clone-fill" => node_history::fill(params),
+        "clone-alluvium" => node_history::clone(params),
+        "clone-links" => node_history::link(params),
+        "feed-lag" => node_history::follow(params, true),
+        "feed-writes" => node_history::follow(params, false),
         "rescue-fill" => node_rescue::fill(params),
         "rescue-scan" => node_rescue::scan(params),
         "connections-served" => node_idle::serve(params),
