@@ -53,6 +53,36 @@ test("a table is inspected at any index, maintained and dropped", async ({ clust
   await expect(ui.panel("Tables and views")).toContainText("There are no tables");
 });
 
+test("a table is cloned and undropped, and a branch is compared and merged", async ({ cluster, ui, page }) => {
+  await cluster.start(1);
+  await cluster.write("CREATE TABLE stock (item text PRIMARY KEY, n int)");
+  await cluster.write("INSERT INTO stock VALUES ('tea', 5), ('cake', 2)");
+  await ui.open(1, "tables?name=stock");
+  await ui.ask(page, "Clone", { "Name of the clone": "trial" });
+  await ui.expectDone("Cloned stock.");
+  await expect(page.getByRole("heading", { name: "/ trial" })).toBeVisible();
+  await ui.ask(page, "Drop", { "Type trial": "trial" });
+  await ui.expectDone("Dropped trial.");
+  await ui.ask(ui.row("Dropped tables", "trial"), "Undrop");
+  await expect(ui.row("Clones", "trial")).toContainText("stock");
+
+  await ui.ask(page, "Create branch", { Name: "dev" });
+  await ui.expectDone("Created branch dev.");
+  await cluster.run(1, "sql", "UPDATE stock SET n = 7", "--branch", "dev");
+  await cluster.write("UPDATE stock SET n = 0 WHERE item = 'tea'");
+  await ui.row("Branches", "dev").getByRole("button", { name: "Diff" }).click();
+  await expect(ui.row("Diff of dev", "updated on both")).toContainText("tea");
+  await ui.inspect("branches");
+  await cluster.write("UPDATE stock SET n = 7 WHERE item = 'tea'");
+  await ui.ask(ui.row("Branches", "dev"), "Merge");
+  await ui.expectDone("Merged branch dev.");
+
+  await ui.open(1, "tables?name=stock");
+  await page.getByRole("link", { name: "Changed rows" }).click();
+  await page.getByRole("button", { name: "Run" }).click();
+  await expect(page.getByRole("row").filter({ hasText: "cake" }).last()).toContainText(/insert\s*cake\s*7/);
+});
+
 test("the log is followed, filtered and paged", async ({ cluster, ui, page }) => {
   await cluster.start(3);
   await cluster.run(1, "sql", "CREATE TABLE a (id int PRIMARY KEY); CREATE TABLE b (id int)");

@@ -59,11 +59,12 @@ export function expire(name: string): Action {
 export function drop(name: string): Action {
   return {
     title: `Drop ${name}`,
-    explanation: "Deletes the table with all its rows, files and history. This cannot be undone.",
+    explanation: "Removes the table. Unless it is purged, it can be brought back during its grace period.",
     verb: "Drop",
+    fields: [{ name: "purge", label: "Purge its rows, files and history now", kind: "checkbox" }],
     typedName: name,
-    async run() {
-      await lake.drop({ caller, name });
+    async run(values) {
+      await (values("purge") === "on" ? lake.dropAndPurge : lake.drop)({ caller, name });
       location.hash = href("tables");
       return `Dropped ${name}.`;
     },

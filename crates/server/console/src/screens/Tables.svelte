@@ -1,6 +1,9 @@
 <!-- The list of tables, or the table that the link names. -->
 <script lang="ts">
+  import { Role } from "../generated/alluvium/v1/lake_pb";
+  import { live } from "../lib/live.svelte";
   import { route } from "../lib/route.svelte";
+  import Copies from "./tables/Copies.svelte";
   import TableDetail from "./tables/TableDetail.svelte";
   import TableList from "./tables/TableList.svelte";
 
@@ -9,6 +12,7 @@
 
 {#if name === undefined}
   <TableList />
+  {#if live.can(Role.READER) && route.number("at") === undefined}<Copies />{/if}
 {:else}
   {#key name}<TableDetail {name} />{/key}
 {/if}

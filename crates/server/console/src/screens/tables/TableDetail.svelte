@@ -10,6 +10,7 @@
   import { actions } from "../../lib/actions.svelte";
   import { admin, identifier, runSql } from "../../lib/api";
   import { count } from "../../lib/format";
+  import { clone } from "../../lib/history_actions";
   import { live } from "../../lib/live.svelte";
   import { Resource } from "../../lib/resource.svelte";
   import { href, route } from "../../lib/route.svelte";
@@ -33,6 +34,7 @@
   const index = $derived(details.value?.index);
   const kind = $derived(details.value?.summary?.kind);
   const table = $derived(kind?.case === "table" ? kind.value : undefined);
+  const changes = $derived(`SELECT * FROM changes('${identifier(name)}', ${table?.floor}) LIMIT ${PREVIEW_ROWS}`);
   const preview = new Resource(async (signal) =>
     index === undefined ? undefined : runSql(select, { asOf: index, local: true }, signal),
   );
@@ -42,6 +44,7 @@
   <h2 class="title"><a href={href("tables", { at: asOf })}>All tables</a> / {name}</h2>
   <div class="controls">
     <button onclick={() => details.reload()}>Refresh</button>
+    {#if table && live.can(Role.WRITER)}<Ask text="Clone" action={clone(name, asOf)} />{/if}
     <!-- They act on the current table, which may be another one than that of the past. -->
     {#if table && asOf === undefined}
       {#if details.value?.writable}
@@ -85,5 +88,8 @@
 {/if}
 
 {#if kind?.case !== "view" && !(details.loading && kind === undefined) && live.can(Role.READER)}
-  <Panel title="History"><LogList filter={history} size={HISTORY_PAGE} /></Panel>
+  <Panel title="History">
+    {#snippet controls()}{#if table}<a href={href("sql", { q: changes, at: asOf })}>Changed rows</a>{/if}{/snippet}
+    <LogList filter={history} size={HISTORY_PAGE} />
+  </Panel>
 {/if}

@@ -5,6 +5,7 @@
   import Loaded from "../../components/Loaded.svelte";
   import Pager from "../../components/Pager.svelte";
   import Panel from "../../components/Panel.svelte";
+  import { actions } from "../../lib/actions.svelte";
   import { admin } from "../../lib/api";
   import { bytes, count } from "../../lib/format";
   import { Resource } from "../../lib/resource.svelte";
@@ -18,7 +19,10 @@
   const offset = $derived(route.number("offset") ?? 0n);
   const asOf = $derived(route.number("at"));
   const page = new Resource(
-    (signal) => admin.listTables({ filter, offset, asOf, limit: PAGE }, { signal }),
+    (signal) => {
+      void actions.done;
+      return admin.listTables({ filter, offset, asOf, limit: PAGE }, { signal });
+    },
     REFRESH_MS,
   );
   const empty = $derived(

@@ -1,0 +1,86 @@
+// Clones, branches and dropped tables.
+
+import type { Action } from "./actions.svelte";
+import { identifier, runSql } from "./api";
+import { href } from "./route.svelte";
+
+/** An action that is one statement without fields. */
+function statement(sql: string, done: string, dialog: Omit<Action, "run">): Action {
+  return {
+    ...dialog,
+    async run() {
+      await runSql(sql);
+      return done;
+    },
+  };
+}
+
+export function clone(source: string, asOf?: bigint): Action {
+  const at = asOf === undefined ? "" : ` AS OF ${asOf}`;
+  return {
+    title: asOf === undefined ? `Clone ${source}` : `Clone ${source} as of index ${asOf}`,
+    explanation: "Creates a table that shares this table's data files. Neither sees the other's later writes.",
+    verb: "Clone",
+    fields: [{ name: "name", label: "Name of the clone" }],
+    async run(values) {
+      await runSql(`CREATE TABLE ${identifier(values("name"))} CLONE ${identifier(source)}${at}`);
+      location.hash = href("tables", { name: values("name") });
+      return `Cloned ${source}.`;
+    },
+  };
+}
+
+export function materialize(name: string): Action {
+  return statement(`ALTER TABLE ${identifier(name)} MATERIALIZE`, `Materializing ${name}.`, {
+    title: `Materialize ${name}`,
+    explanation: "The compaction job replaces the clone's shared files with files of its own.",
+    verb: "Materialize",
+  });
+}
+
+export function createBranch(): Action {
+  return {
+    title: "Create a branch",
+    explanation: "Clones every table. Clients choose the branch when they connect; the console shows main.",
+    verb: "Create",
+    fields: [{ name: "name", label: "Name" }],
+    async run(values) {
+      await runSql(`CREATE BRANCH ${identifier(values("name"))}`);
+      return `Created branch ${values("name")}.`;
+    },
+  };
+}
+
+export function mergeBranch(name: string): Action {
+  return statement(`MERGE BRANCH ${identifier(name)}`, `Merged branch ${name}.`, {
+    title: `Merge branch ${name}`,
+    explanation: "Applies its changes to main and deletes the branch. With any conflict, nothing changes.",
+    verb: "Merge",
+  });
+}
+
+export function deleteBranch(name: string): Action {
+  return statement(`DROP BRANCH ${identifier(name)}`, `Deleted branch ${name}.`, {
+    title: `Delete branch ${name}`,
+    explanation: "Deletes the branch with all its changes. This cannot be undone.",
+    verb: "Delete",
+    typedName: name,
+  });
+}
+
+export function undrop(name: string): Action {
+  return statement(`UNDROP TABLE ${identifier(name)}`, `Brought back ${name}.`, {
+    title: `Undrop ${name}`,
+    explanation: "Brings back the last dropped table of this name, with its history, grants and indexes.",
+    verb: "Undrop",
+  });
+}
+
+export function purge(name: string): Action {
+  return statement(`PURGE TABLE ${identifier(name)}`, `Purged ${name}.`, {
+    title: `Purge ${name}`,
+    explanation: "Deletes the rows, files and history of the dropped tables of this name. This cannot be undone.",
+    verb: "Purge",
+    typedName: name,
+  });
+}
