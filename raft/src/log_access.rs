@@ -14,7 +14,7 @@ use openraft::type_config::alias::SnapshotOf;
 
 use alluvium_state_machine::record::AppliedEntry;
 use alluvium_types::{Entry, EntryKind, LogIndex, Term};
-use alluvium_wal::{Error as Wal, Reader, Record};
+use alluvium_wal::{Error as Wal, FreshStart, Reader, Record};
 
 use crate::encoding::{log_id_of, log_id_of_applied};
 use crate::error::{EntryFault, Error, Fault};
@@ -88,6 +88,23 @@ impl RaftNode {
             last: state.last.map(|last| LogIndex(last.index)),
             committed: self.look(committed),
         })
+    }
+
+    /// Continues the log in a new file; see [`alluvium_wal::WalHandle::start_fresh`].
+    ///
+    /// # Errors
+    /// If the disk has no space for it, or the log has failed.
+    pub async fn start_fresh_log(&self) -> Result<FreshStart, Error> {
+        self.wal.start_fresh().await.map_err(|source| Error::ReadLog { source })
+    }
+
+    /// Returns the snapshot files before an index, which may be deleted. Corrupt and partly received
+    /// ones are included, and the current one is not.
+    ///
+    /// # Errors
+    /// If the directory cannot be listed.
+    pub fn snapshots_before(&self, index: LogIndex) -> Result<Vec<std::path::PathBuf>, Error> {
+        self.snapshots.before(index).map_err(|fault| self.poison(fault))
     }
 
     /// Takes a snapshot of what is applied now, and waits for it. Returns the last entry in it.

@@ -370,6 +370,15 @@ impl Snapshots {
         }
     }
 
+    /// Returns the snapshots before an index, corrupt and partial ones too, but not the current one.
+    pub(crate) fn before(&self, before: LogIndex) -> Result<Vec<PathBuf>, Fault> {
+        let current = self.current().and_then(|current| current.meta.applied);
+        let first = format!("{:020}", before.0.min(current.map_or(0, |it| it.index.0)));
+        // Each name begins with the index of its last entry.
+        let names = list(&self.dir)?.into_iter().filter(|name| *name < first);
+        Ok(names.map(|name| self.dir.join(name)).collect())
+    }
+
     fn prune(&self) -> Result<(), Fault> {
         let mut names = list(&self.dir)?;
         names.retain(|name| name.ends_with(SUFFIX));

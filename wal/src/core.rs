@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::error::Error;
+use crate::error::{Error, IoOperation};
 use crate::ids::{Lsn, StreamId};
 use crate::limits;
 use crate::number::gap;
@@ -200,7 +200,7 @@ impl Wal {
             Ok(written) => written,
             Err(fault) => return Err(self.poison(fault)),
         };
-        {
+        let discarded = {
             let mut shared = self.gate.lock();
             shared.alive_to_write()?;
             let cache_bytes = shared.cache_bytes;
@@ -213,9 +213,23 @@ impl Wal {
             if let Some((seq, segment)) = written.began {
                 shared.segments.insert(seq, segment);
             }
-        }
+            std::mem::take(&mut shared.space.discarded)
+        };
+        self.delete_spares(&discarded)?;
         self.retire()?;
         Ok(Durable { lsn: self.writer.durable.lsn })
+    }
+
+    fn delete_spares(&self, names: &[String]) -> Result<(), Error> {
+        if names.is_empty() {
+            return Ok(());
+        }
+        let storage = &self.writer.storage;
+        let deleted = names.iter().try_for_each(|name| storage.remove(name));
+        let operation = IoOperation::RetireSegment;
+        deleted
+            .and_then(|()| storage.sync_dir())
+            .map_err(|source| self.poison(Fault { operation, source }))
     }
 
     fn retire(&mut self) -> Result<(), Error> {
@@ -225,7 +239,8 @@ impl Wal {
         let (wanted, number) = {
             let mut shared = self.gate.lock();
             let ready = crate::number::u64_of(shared.space.ready.len());
-            let wanted = gap(limits::SPARES_MAX.max(ready), ready);
+            let recycles = shared.space.fresh_starts == 0;
+            let wanted = if recycles { gap(limits::SPARES_MAX.max(ready), ready) } else { 0 };
             (wanted, shared.space.take_numbers(wanted))
         };
         let retired = match self.writer.retire(wanted, number) {
@@ -236,7 +251,10 @@ impl Wal {
         for seq in retired.gone {
             shared.segments.remove(&seq);
         }
-        shared.space.ready.extend(retired.spares);
+        match shared.space.fresh_starts {
+            0 => shared.space.ready.extend(retired.spares),
+            _ => shared.space.discarded.extend(retired.spares),
+        }
         shared.space.full = None;
         drop(shared);
         self.gate.room.notify_waiters();

@@ -16,7 +16,7 @@ use crate::limits;
 use crate::number::{sum, u64_of};
 use crate::operation::{Durable, Operation, Record, StreamState};
 use crate::reader::Reader;
-use crate::shared::{Callback, Gate, NotStaged, Prepared, Waiting};
+use crate::shared::{Callback, Gate, NotStaged, Prepared, Shared, Unit, Waiting};
 
 /// A handle on a running log.
 #[derive(Debug, Clone)]
@@ -53,14 +53,22 @@ impl WalHandle {
         callback: Callback,
     ) -> Result<(), Error> {
         let prepared = Prepared::new(operations)?;
-        let mut callback = callback;
+        self.enqueue(prepared.bytes(), |shared| shared.stage(&prepared), callback).await
+    }
+
+    async fn enqueue(
+        &self,
+        bytes: u64,
+        stage: impl Fn(&mut Shared) -> Result<Unit, NotStaged>,
+        mut callback: Callback,
+    ) -> Result<(), Error> {
         let mut asked = false;
         loop {
             let room = self.gate.room.notified();
             let mut room = std::pin::pin!(room);
             // Listening before looking, so that room made in between is not missed.
             room.as_mut().enable();
-            match self.attempt(&prepared, callback, asked)? {
+            match self.attempt(bytes, &stage, callback, asked)? {
                 Attempt::Queued => return Ok(()),
                 Attempt::QueueFull(back) => callback = back,
                 Attempt::NoSpare(back) => {
@@ -78,7 +86,7 @@ impl WalHandle {
     /// [`Error::Busy`] when there is no room now; else as [`WalHandle::append`].
     pub fn try_append(&self, operations: Vec<Operation>, callback: Callback) -> Result<(), Error> {
         let prepared = Prepared::new(operations)?;
-        match self.attempt(&prepared, callback, false)? {
+        match self.attempt(prepared.bytes(), |shared| shared.stage(&prepared), callback, false)? {
             Attempt::Queued => Ok(()),
             Attempt::QueueFull(_) | Attempt::NoSpare(_) => Err(Error::Busy),
         }
@@ -89,6 +97,15 @@ impl WalHandle {
     /// # Errors
     /// As [`WalHandle::append`]; after [`Error::Poisoned`] it is unknown whether they are durable.
     pub async fn append_durable(&self, operations: Vec<Operation>) -> Result<Durable, Error> {
+        let prepared = Prepared::new(operations)?;
+        self.stage_durable(prepared.bytes(), |shared| shared.stage(&prepared)).await
+    }
+
+    pub(crate) async fn stage_durable(
+        &self,
+        bytes: u64,
+        stage: impl Fn(&mut Shared) -> Result<Unit, NotStaged>,
+    ) -> Result<Durable, Error> {
         let (sender, receiver) = oneshot::channel();
         let callback = Box::new(move |result| {
             if let Err(unheard) = sender.send(result) {
@@ -96,7 +113,7 @@ impl WalHandle {
                 drop(unheard);
             }
         });
-        self.append(operations, callback).await?;
+        self.enqueue(bytes, stage, callback).await?;
         match receiver.await {
             Ok(result) => result,
             Err(oneshot::Canceled) => Err(self.failure().unwrap_or(Error::Closed)),
@@ -161,22 +178,27 @@ impl WalHandle {
         &self.reader
     }
 
+    pub(crate) fn gate(&self) -> &Arc<Gate> {
+        &self.gate
+    }
+
     fn attempt(
         &self,
-        prepared: &Prepared,
+        bytes: u64,
+        stage: impl Fn(&mut Shared) -> Result<Unit, NotStaged>,
         callback: Callback,
         asked: bool,
     ) -> Result<Attempt, Error> {
         let mut shared = self.gate.lock();
         shared.alive()?;
-        let bytes = sum(shared.queue_bytes, prepared.bytes());
+        let bytes = sum(shared.queue_bytes, bytes);
         let over = limits::QUEUE_BYTES_MAX < bytes
             || limits::QUEUE_APPENDS_MAX <= u64_of(shared.queue.len());
         // One append larger than the queue still passes, alone.
         if over && !shared.queue.is_empty() {
             return Ok(Attempt::QueueFull(callback));
         }
-        let unit = match shared.stage(prepared) {
+        let unit = match stage(&mut shared) {
             Ok(unit) => unit,
             Err(NotStaged::Refused(error)) => return Err(error),
             Err(NotStaged::NoSpare) => {

@@ -37,6 +37,7 @@ mod batch;
 mod core;
 mod error;
 mod fields;
+mod fresh_start;
 pub mod fuzz;
 mod handle;
 mod ids;
@@ -63,6 +64,7 @@ mod writer;
 
 pub use crate::core::Wal;
 pub use crate::error::{Error, IoOperation, Reason};
+pub use crate::fresh_start::FreshStart;
 pub use crate::handle::WalHandle;
 pub use crate::ids::{Lsn, Owner, Position, SegmentSeq, StreamId};
 pub use crate::operation::{Durable, Operation, Options, Record, StreamState};

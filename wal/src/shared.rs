@@ -95,6 +95,10 @@ pub(crate) struct Space {
     pub(crate) next_spare: u64,
     /// What the last attempt to prepare one said, if it failed for want of room.
     pub(crate) full: Option<Arc<std::io::Error>>,
+    /// While it is above zero, purged segments are deleted and never become spares.
+    pub(crate) fresh_starts: u64,
+    /// Spares that may hold purged records, which the writer deletes.
+    pub(crate) discarded: Vec<String>,
 }
 
 impl Space {

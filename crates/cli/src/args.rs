@@ -20,6 +20,7 @@ mod branch;
 mod bucket;
 mod cluster;
 mod dataset;
+mod erase;
 mod export;
 mod global;
 mod import;
@@ -35,6 +36,7 @@ pub(crate) use branch::Branch;
 pub(crate) use bucket::{Bucket, NewBucket};
 pub(crate) use cluster::{Certs, Cluster, Dev, Founded, Peer};
 pub(crate) use dataset::{AsOf, Condition, Dataset, DropDataset, Evolve, Lance, Register, Switch};
+pub(crate) use erase::{Erase, Erasure};
 pub(crate) use export::{Export, ExportFormat};
 pub(crate) use global::{Global, LogFormat};
 pub(crate) use import::{Connector, Import};
@@ -195,6 +197,15 @@ pub(crate) enum Command {
         "alluvium tombstone flights --where 'id < 1000' --dry-run",
     ))]
     Tombstone(Tombstone),
+    /// Erase rows by key from all history and all files of every member, and print a receipt
+    ///
+    /// It cannot be undone. It also covers the table's clones, its source, its branches and the
+    /// dropped tables of its name, but no backup.
+    #[command(verbatim_doc_comment, after_help = examples!(
+        "alluvium erase people --key 42 -o json",
+        "alluvium erase people --keys-from requests.csv --no-wait",
+    ))]
+    Erase(Erase),
     /// Write a table's unsealed rows from the log to Parquet data files
     ///
     /// Prints index, files and rows.

@@ -37,6 +37,7 @@ fn default_level(command: &Command) -> &'static str {
         | Command::Import(_)
         | Command::Backup(_)
         | Command::Branch(_)
+        | Command::Erase(_)
         | Command::Connector(_)
         | Command::Append(_)
         | Command::Upsert(_)

@@ -42,10 +42,11 @@ pub(crate) enum Job {
     Autotune,
     Import,
     Backup,
+    Erase,
 }
 
 impl Job {
-    const ALL: [Self; 17] = [
+    const ALL: [Self; 18] = [
         Self::Seal,
         Self::Compact,
         Self::Expire,
@@ -63,6 +64,7 @@ impl Job {
         Self::Autotune,
         Self::Import,
         Self::Backup,
+        Self::Erase,
     ];
 
     pub(crate) fn name(self) -> &'static str {
@@ -84,6 +86,7 @@ impl Job {
             Self::Autotune => "autotune",
             Self::Import => "import",
             Self::Backup => "backup",
+            Self::Erase => "erase",
         }
     }
 

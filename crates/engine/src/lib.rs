@@ -62,6 +62,9 @@ pub mod search;
 pub mod import;
 
 #[cfg(not(simulation))]
+pub mod erasure;
+
+#[cfg(not(simulation))]
 pub mod backup;
 
 #[cfg(not(simulation))]

@@ -103,6 +103,7 @@ impl Identity {
             | Command::Swept(_)
             | Command::Checkpoint(_)
             | Command::Access(_)
+            | Command::Erasure(_)
             | Command::Bucket(_) => self.check_role(Role::Admin),
             Command::Keyed(keyed) => self.check_permitted(&keyed.write.command()),
             Command::Blob(_) => self.check_role(Role::Writer),
@@ -113,7 +114,7 @@ impl Identity {
             },
             Command::Transaction(transaction) => {
                 transaction.steps.iter().try_for_each(|step| match step {
-                    Step::Unchanged { .. } => Ok(()),
+                    Step::Unchanged { .. } | Step::NotErased { .. } => Ok(()),
                     Step::Create(_)
                     | Step::CreateWith(_)
                     | Step::CreateIndex(..)

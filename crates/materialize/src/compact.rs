@@ -50,6 +50,36 @@ pub async fn compact(
     }
 }
 
+/// Writes the planned version of a file without erased rows, as [`compact`] does.
+///
+/// # Errors
+/// As [`compact`].
+pub async fn erase(
+    context: &FileContext,
+    plan: &FileRecord,
+    is_stopping: &(dyn Fn() -> bool + Sync),
+) -> Result<AttestOutcome, Error> {
+    let (view, unplanned) = (context.view.as_ref(), || Error::Plan { file: plan.file });
+    let FileContent::Erasure { erasure, input, rows, .. } = &plan.content else {
+        return Err(unplanned());
+    };
+    let keys = catalog::erasure_keys(view, *erasure)?.ok_or_else(unplanned)?;
+    let cutoff = rows.last().ok_or_else(unplanned)?.0.next();
+    let record = catalog::file(view, context.key(), *input, LogIndex::MAX)?;
+    let Some((record, attested)) = record.as_ref().and_then(|it| Some((it, it.attested()?))) else {
+        return Err(Error::Input { file: plan.file, input: *input });
+    };
+    let schema = catalog::schema(view, context.key(), plan.schema_version, LogIndex::MAX)?;
+    let index = TombstoneIndex::from_blocks(&[(cutoff, keys)]);
+    let filter = TombstoneFilter { keys: KeyEncoder::new(&schema)?, index };
+    let mut rewrite =
+        Rewrite::new(plan, cutoff, Some(filter), Output::new(context, plan, &schema)?);
+    // Its rows may have indexes below the tombstones that it has folded.
+    let record = FileRecord { folded_to: LogIndex(0), ..record.clone() };
+    rewrite.input(context, (&record, attested), (&schema, &schema), is_stopping).await?;
+    rewrite.finish(context).await
+}
+
 /// Returns the error of the input that does not hold the rows which the log attests, if that is why the rows
 /// do not add up.
 async fn blame(context: &FileContext, inputs: &[(FileRecord, Attested)], error: Error) -> Error {

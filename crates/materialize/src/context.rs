@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use alluvium_state_machine::View;
-use alluvium_state_machine::record::{DatasetRecord, FileRecord};
+use alluvium_state_machine::record::{DatasetRecord, FileContent, FileRecord};
 use alluvium_storage::{Bucket, DataFileName};
 use alluvium_types::{Codec, DatasetKey, Entry, FileDigest, FileId, LogIndex, Recipe};
 use object_store::path::Path;
@@ -57,6 +57,9 @@ impl fmt::Debug for FileContext {
 /// Returns the key of a dataset's data file, which is that of another dataset if it is shared.
 #[must_use]
 pub fn file_key(dataset: DatasetKey, file: &FileRecord) -> Path {
+    if let FileContent::Erasure { owner, input, .. } = file.content {
+        return object_key(owner, input, file.generation);
+    }
     object_key(file.owner(dataset), file.file, file.generation)
 }
 

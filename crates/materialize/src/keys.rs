@@ -1,12 +1,22 @@
-//! The bounds of keys in rows that are still in the log.
-//!
-//! It must not leave out a key that is there. Invariant: they are as those of a file with the same rows.
+//! Where keys are: their bounds in unsealed rows and in files, and their rows in a file.
 
+use std::collections::BTreeMap;
+
+use alluvium_parquet::Projection;
 use alluvium_parquet::stats::StatsCollector;
-use alluvium_types::{ColumnStats, Schema};
-use arrow::array::RecordBatch;
+use alluvium_rows::{INDEX_COLUMN, KeyEncoder};
+use alluvium_state_machine::catalog;
+use alluvium_state_machine::record::FileRecord;
+use alluvium_types::{
+    Attested, ColumnStats, FieldId, KeyValue, LogIndex, Schema, StatValue, encode_key,
+};
+use arrow::array::{AsArray as _, RecordBatch};
+use arrow::datatypes::UInt64Type;
 
-use crate::publish::column_stats;
+use crate::context::{FileContext, yield_now};
+use crate::error::Error;
+use crate::projection::attested;
+use crate::publish::{column_stats, parquet, read_attested};
 
 /// Returns the bounds of the keys in a delta's rows, which have `schema`: whoever keeps the rows need not look through them for
 /// a key that is none of theirs.
@@ -22,4 +32,79 @@ pub fn key_stats(rows: &[RecordBatch], schema: &Schema) -> Vec<ColumnStats> {
     let mut stats = StatsCollector::new(&keys(first).schema());
     rows.iter().for_each(|batch| stats.observe(&keys(batch)));
     column_stats(schema, &stats.finish())
+}
+
+/// Encoded bounds of the first key column. Encodings sort as their values do.
+#[derive(Debug, Clone)]
+pub struct KeyBounds {
+    /// The lowest value.
+    pub min: Vec<u8>,
+    /// The highest value.
+    pub max: Vec<u8>,
+}
+
+impl KeyBounds {
+    /// Returns the bounds of a file whose first key column is `field`, if it has statistics.
+    #[must_use]
+    pub fn of(attested: &Attested, field: FieldId) -> Option<Self> {
+        let stats = attested.stats.iter().find(|stats| stats.field == field)?;
+        Some(Self { min: encoded(stats.min.as_ref()?)?, max: encoded(stats.max.as_ref()?)? })
+    }
+
+    /// Returns whether an encoded key is above them.
+    #[must_use]
+    pub fn is_below(&self, key: &[u8]) -> bool {
+        *self.max < *key && !key.starts_with(&self.max)
+    }
+
+    /// Returns whether an encoded key is within them.
+    #[must_use]
+    pub fn may_have(&self, key: &[u8]) -> bool {
+        *self.min <= *key && !self.is_below(key)
+    }
+}
+
+fn encoded(bound: &StatValue) -> Option<Vec<u8>> {
+    let value = match bound {
+        StatValue::Bool(value) => KeyValue::Bool(*value),
+        StatValue::Int(value) => KeyValue::Int(*value),
+        StatValue::UInt(value) => KeyValue::UInt(*value),
+        StatValue::Utf8(text) => KeyValue::Utf8(text),
+        StatValue::Binary(bytes) => KeyValue::Bytes(bytes),
+        StatValue::Decimal(value) => KeyValue::Decimal(*value),
+        StatValue::Float(_) => return None,
+    };
+    let mut key = Vec::new();
+    encode_key([value], &mut key);
+    Some(key)
+}
+
+/// Reads an attested file, and counts the rows whose encoded keys match, by their index.
+///
+/// # Errors
+/// If the file is missing or corrupt.
+pub async fn count_keys(
+    context: &FileContext,
+    record: &FileRecord,
+    matches: &(dyn Fn(&[u8]) -> bool + Sync),
+) -> Result<BTreeMap<LogIndex, u64>, Error> {
+    let (view, key) = (context.view.as_ref(), context.key());
+    let schema = catalog::schema(view, key, record.schema_version, LogIndex::MAX)?;
+    let (encoder, mut counts) = (KeyEncoder::new(&schema)?, BTreeMap::new());
+    let wanted = schema.key_columns.iter().cloned().chain([INDEX_COLUMN.to_owned()]).collect();
+    let bytes = read_attested(context, record, attested(record)).await?;
+    let batches = alluvium_parquet::open(bytes, &Projection::Columns(wanted));
+    for batch in batches.map_err(|source| parquet(record, source))? {
+        let batch = batch.map_err(|source| parquet(record, source))?;
+        let indexes = batch.column_by_name(INDEX_COLUMN).expect("it was projected");
+        let indexes = indexes.as_primitive::<UInt64Type>();
+        encoder.encode_rows(&batch, |row, key| {
+            if matches(key) {
+                *counts.entry(LogIndex(indexes.value(row))).or_default() += 1;
+            }
+            Ok(())
+        })?;
+        yield_now().await;
+    }
+    Ok(counts)
 }

@@ -37,7 +37,7 @@ mod verify;
 #[cfg(test)]
 mod tests;
 
-pub use compact::compact;
+pub use compact::{compact, erase};
 pub use context::{FileContext, LogSource, file_key, object_key, parquet_recipe, storage_digest};
 pub use delta_lake::{
     DeletedRows, DeltaLakeFinding, DeltaLakeFormat, DeltaLakeTable, DeltaLakeWriter,
@@ -45,7 +45,7 @@ pub use delta_lake::{
 };
 pub use deltas::read_delta;
 pub use error::{Error, LogError, Sums};
-pub use keys::key_stats;
+pub use keys::{KeyBounds, count_keys, key_stats};
 pub use projection::HiddenRows;
 pub use scrub::{ScrubReport, check_file, scrub};
 pub use seal::seal;

@@ -35,7 +35,9 @@ pub async fn seal(context: &FileContext, plan: &FileRecord) -> Result<AttestOutc
             });
             (at, at, deltas.map(|delta| (at, delta)).collect())
         }
-        FileContent::Compaction { .. } | FileContent::Shared { .. } => {
+        FileContent::Compaction { .. }
+        | FileContent::Shared { .. }
+        | FileContent::Erasure { .. } => {
             return Err(Error::Plan { file: plan.file });
         }
     };

@@ -46,6 +46,11 @@ pub(crate) fn is_kept(table: Table) -> bool {
         | Table::Personal
         | Table::Connector
         | Table::Tag
+        | Table::Erasure
+        | Table::ErasurePart
+        | Table::ErasureQueue
+        | Table::Rewritten
+        | Table::BackupLocation
         | Table::Trash
         | Table::Family
         | Table::Branch

@@ -14,17 +14,19 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
 use alluvium_state_machine::record::{AppliedEntry, RaftRecord};
 use alluvium_state_machine::{
-    CommitBatch, FileHint, Key, MetaStore, ScanRange, SnapshotError, SnapshotMeta, SnapshotReader,
-    SnapshotWriter, StateDigest, StoreError, Table, Version, VersionKey, VersionWrite, View,
-    ViewError, catalog, is_lost_on_install, resolve,
+    CommitBatch, MetaStore, SnapshotError, SnapshotMeta, SnapshotReader, SnapshotWriter,
+    StateDigest, StoreError, Table, VersionKey, VersionWrite, ViewError, catalog,
+    is_lost_on_install, resolve,
 };
 use alluvium_stdx::durable;
-use alluvium_types::{DatasetKey, LogIndex};
+use alluvium_types::LogIndex;
 
 use crate::changes::{Changed, Changes, changed_by};
 use crate::generation;
 use crate::generation::{Generation, Mode, State};
 use crate::pointer::{self, Pointer};
+
+mod reads;
 
 /// Bytes of rows of an import that are written at once.
 const IMPORT_BATCH_BYTES: usize = 4 * 1024 * 1024;
@@ -201,6 +203,20 @@ impl RocksStore {
         digests(self.generation()?.as_ref())
     }
 
+    /// Removes all overwritten and deleted values from the disk. Returns false if it must be called
+    /// again, because a scrub or an export still reads them.
+    ///
+    /// # Errors
+    /// A local fault, or a disk without space.
+    pub fn discard_old_values(&self) -> Result<bool, StoreError> {
+        self.check_writable()?;
+        let pointing = self.pointing.lock().unwrap_or_else(PoisonError::into_inner);
+        let current = self.current()?;
+        pointer::remove_others(&self.root, Some(current.number))?;
+        drop(pointing);
+        self.poison_on_error(current.generation.compact())
+    }
+
     /// Imports, and tells of each step: the crash tests copy the directory there.
     pub(crate) fn import_in_steps(
         &self,
@@ -373,45 +389,6 @@ fn digests(generation: &Generation) -> Result<(LogIndex, StateDigest, StateDiges
         Ok(())
     })?;
     Ok((LogIndex(index_of(raft.applied)), stored, digest))
-}
-
-impl View for RocksStore {
-    fn get_at(&self, table: Table, key: &Key, at: LogIndex) -> Result<Option<Vec<u8>>, ViewError> {
-        self.view(table)?.get_at(table, key, at)
-    }
-
-    fn scan_at(
-        &self,
-        range: &ScanRange<'_>,
-        at: LogIndex,
-    ) -> Result<Vec<(Key, Vec<u8>)>, ViewError> {
-        self.view(range.table)?.scan_at(range, at)
-    }
-
-    fn probe(&self, range: &ScanRange<'_>, at: LogIndex) -> Result<Option<(Key, bool)>, ViewError> {
-        self.view(range.table)?.probe(range, at)
-    }
-
-    fn file_hint(&self, dataset: DatasetKey, at: LogIndex) -> Result<FileHint, ViewError> {
-        let generation = self.view(Table::File)?;
-        generation.file_hints.get(generation.as_ref(), (dataset, at), || {
-            // A batch is visible before the applied index says so: wait for its commit to end.
-            let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
-            LogIndex(index_of(generation.state().raft.applied))
-        })
-    }
-
-    fn versions(&self, table: Table, key: &Key) -> Result<Vec<Version>, ViewError> {
-        self.view(table)?.versions(table, key)
-    }
-
-    fn prunable(
-        &self,
-        range: &ScanRange<'_>,
-        floor: LogIndex,
-    ) -> Result<Vec<(Key, u64)>, ViewError> {
-        self.view(range.table)?.prunable(range, floor)
-    }
 }
 
 impl MetaStore for RocksStore {

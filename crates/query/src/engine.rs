@@ -301,6 +301,19 @@ impl QueryEngine {
         self.results.release(view)
     }
 
+    /// Empties every cache that may hold erased rows or keys.
+    ///
+    /// # Errors
+    /// If the metadata cannot be read.
+    pub fn clear_caches(&self) -> Result<(), Error> {
+        self.delta_rows.clear();
+        self.footers.clear();
+        self.key_caches.clear();
+        self.resolver.clear();
+        self.results.clear();
+        self.pins.release(self.planner.sources.view.as_ref())
+    }
+
     /// Returns how many queries have not ended.
     #[must_use]
     pub fn running(&self) -> usize {

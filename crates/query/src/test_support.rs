@@ -320,9 +320,10 @@ impl Lake {
             log: Arc::clone(&self.log) as Arc<dyn LogSource>,
         };
         let outcome = match plan.content {
-            FileContent::Seal { .. } | FileContent::Load { .. } | FileContent::Shared { .. } => {
-                seal(&context, &plan).await
-            }
+            FileContent::Seal { .. }
+            | FileContent::Load { .. }
+            | FileContent::Shared { .. }
+            | FileContent::Erasure { .. } => seal(&context, &plan).await,
             FileContent::Compaction { .. } => compact(&context, &plan, &|| false).await,
         };
         let outcome = outcome.expect("the file is made");

@@ -38,6 +38,7 @@ mod catalog;
 mod cluster;
 mod console;
 mod dataset_types;
+mod erasure;
 mod file_options;
 pub(crate) mod fuzz;
 mod history;

@@ -132,6 +132,9 @@ lake! {
     create_backup(v1::CreateBackupRequest) -> v1::CreateBackupResponse;
     drop_and_purge(v1::DatasetRequest) -> v1::WriteResponse;
     diff_branch(v1::DiffBranchRequest) -> v1::DiffBranchResponse;
+    erase(v1::EraseRequest) -> v1::Erasure;
+    get_erasure(v1::ErasureRequest) -> v1::Erasure;
+    verify_erasure(v1::ErasureRequest) -> v1::Erasure;
     load(Streaming<v1::LoadRequest>) -> v1::LoadResponse;
     append(Streaming<v1::AppendRequest>) -> v1::WriteResponse;
     tombstone(Streaming<v1::TombstoneRequest>) -> v1::WriteResponse;

@@ -16,6 +16,7 @@ mod compact;
 mod connector;
 mod draft;
 mod drop_dataset;
+mod erasure;
 mod evolve;
 mod expire;
 mod history;
@@ -41,9 +42,9 @@ mod views;
 
 use alluvium_stdx::plant;
 use alluvium_types::{
-    AttestIn, CatalogChange, Command, CommandKind, DatasetKey, DropView, Envelope, Error,
-    KeyedWrite, LogIndex, OpenSessionOf, Outcome, PutView, PutViewOver, RegisterWith, Rejection,
-    Response, RowWrite, Tombstone, TombstoneSource, codec, limits,
+    AttestIn, CatalogChange, Command, CommandKind, DatasetKey, DropView, Envelope, ErasureChange,
+    Error, KeyedWrite, LogIndex, OpenSessionOf, Outcome, PutView, PutViewOver, RegisterWith,
+    Rejection, Response, RowWrite, Tombstone, TombstoneSource, codec, limits,
 };
 use bytes::Bytes;
 
@@ -102,6 +103,9 @@ pub fn payload_hash(command: &Command, body: &[u8]) -> u128 {
         let (branch, mut table) = (branch.clone(), table.clone());
         table.register.options.recipe.writer_version = 1;
         return hash_of(&Command::Catalog(CatalogChange::RegisterOn { branch, table }), body);
+    }
+    if let Command::Erasure(ErasureChange::Begin { dataset, .. }) = *command {
+        return hash_of(&Command::Erasure(ErasureChange::Begin { dataset, salt: [0; 32] }), body);
     }
     hash_of(command, body)
 }
@@ -246,6 +250,7 @@ fn dispatch(draft: &mut Draft<'_>, entry: &EntryRef<'_>) -> Result<Outcome, Stop
         Command::Maintenance(command) => maintenance::apply(draft, command),
         Command::Keyed(command) => keyed::apply(draft, command, entry),
         Command::Catalog(change) => catalog_change::apply(draft, change),
+        Command::Erasure(change) => erasure::apply(draft, change, entry.body),
     }
 }
 
@@ -286,7 +291,9 @@ fn check_expected(draft: &Draft<'_>, entry: &EntryRef<'_>) -> Result<(), Stop> {
             found.map_or(LogIndex(0), |found| found.changed_at)
         }
         Command::Maintenance(command) if command.dataset().is_none() => return Ok(()),
+        Command::Erasure(change) if change.dataset().is_none() => return Ok(()),
         Command::Evolve(_)
+        | Command::Erasure(_)
         | Command::Maintenance(_)
         | Command::Keep(_)
         | Command::Stage(_)

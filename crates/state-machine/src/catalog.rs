@@ -23,6 +23,7 @@ mod changes;
 mod clones;
 mod conflicts;
 mod current;
+mod erasure;
 mod history;
 mod lineage;
 mod maintenance;
@@ -30,7 +31,7 @@ mod names;
 mod search;
 mod storage;
 
-pub use changes::{TableChange, changes, page_end};
+pub use changes::{TableChange, changes, page_end, tombstone_page};
 pub use clones::{
     branch, branch_of, branches, clone_of, has_shared_files, is_purged, shares_files, trash,
     trashed,
@@ -38,6 +39,11 @@ pub use clones::{
 pub(crate) use clones::{relatives, uses_object};
 pub use conflicts::{KeyCheck, check_keys};
 pub use current::{current_files, deltas, deltas_beside, first_delta, tombstone_sizes};
+pub(crate) use erasure::root_of;
+pub use erasure::{
+    awaits_erasure, backup_locations, erased_files, erasure, erasure_hashes, erasure_keys,
+    erasure_queue, erasures, families, rewritten_at, unpruned,
+};
 pub use history::{change_times, holding_tag, index_at_time, tag, tags};
 pub use lineage::{connector, connectors, lineage, personal_columns, redacting_view};
 pub use maintenance::{format, is_paused, lance, lance_tables, load, policies, policy, uploads};
@@ -197,12 +203,7 @@ pub fn sealed_in(
     delta: LogIndex,
     at: LogIndex,
 ) -> Result<Option<FileRecord>, ViewError> {
-    let covers = |record: &FileRecord| match &record.content {
-        FileContent::Seal { first, last } => *first <= delta && delta <= *last,
-        FileContent::Compaction { .. } | FileContent::Load { .. } | FileContent::Shared { .. } => {
-            false
-        }
-    };
+    let covers = |record: &FileRecord| matches!(record.content, FileContent::Seal { first, last } if first <= delta && delta <= last);
     // A seal is planned at or after its last delta.
     let found = current::files_from(view, key, (delta.0, usize::MAX), at)?.into_iter().find(covers);
     Ok(found.filter(|record| record.attested().is_some()))

@@ -129,6 +129,9 @@ pub fn record(bytes: &[u8]) -> bool {
         Table::Branch => is_record::<crate::record::BranchRecord>(table, value),
         Table::BranchName => is_record::<NameRecord>(table, value),
         Table::BranchOf => is_record::<String>(table, value),
+        Table::Erasure => is_record::<crate::record::ErasureRecord>(table, value),
+        Table::Rewritten | Table::BackupLocation => is_record::<u64>(table, value),
+        Table::ErasurePart | Table::ErasureQueue => true,
         Table::Tag => is_record::<crate::record::TagRecord>(table, value),
         Table::Lance => is_record::<LanceRecord>(table, value),
     }

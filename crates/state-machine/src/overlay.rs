@@ -29,6 +29,8 @@ pub(crate) struct Change {
     versions: Vec<Version>,
     /// The highest floor it was pruned to.
     floor: Option<LogIndex>,
+    /// Whether `versions` replaces those of the base.
+    is_whole: bool,
 }
 
 impl<'a> Overlay<'a> {
@@ -46,6 +48,9 @@ impl<'a> Overlay<'a> {
             Operation::Put(value) => change.write(table, index, Some(value)),
             Operation::Delete => change.write(table, index, None),
             Operation::Prune { floor } => change.floor = change.floor.max(Some(floor)),
+            Operation::Rewrite(versions) => {
+                *change = Change { versions, floor: None, is_whole: true };
+            }
         }
     }
 
@@ -58,6 +63,10 @@ impl<'a> Overlay<'a> {
     pub(crate) fn absorb(&mut self, changes: Changes) {
         for ((table, key), change) in changes {
             let mine = self.changes.entry((table, key)).or_default();
+            if change.is_whole {
+                *mine = change;
+                continue;
+            }
             mine.floor = mine.floor.max(change.floor);
             for version in change.versions {
                 mine.write(table, version.index, version.value);
@@ -94,18 +103,19 @@ impl Change {
 
     /// Returns the value as of an index, or nothing if the base decides.
     fn value_at(&self, at: LogIndex) -> Option<Option<&Vec<u8>>> {
-        let seen = self.versions.iter().rfind(|version| version.index <= at)?;
-        Some(seen.value.as_ref())
+        let seen = self.versions.iter().rfind(|version| version.index <= at);
+        seen.map(|seen| seen.value.as_ref()).or(self.is_whole.then_some(None))
     }
 
     /// Returns the mutations of one entry's change.
-    pub(crate) fn into_operations(self) -> impl Iterator<Item = Operation> {
+    pub(crate) fn into_operations(mut self) -> impl Iterator<Item = Operation> {
+        let rewrite = self.is_whole.then(|| Operation::Rewrite(std::mem::take(&mut self.versions)));
         assert!(self.versions.len() <= 1, "one entry writes one version of a key");
         let writes = self.versions.into_iter().map(|version| match version.value {
             Some(value) => Operation::Put(value),
             None => Operation::Delete,
         });
-        writes.chain(self.floor.map(|floor| Operation::Prune { floor }))
+        rewrite.into_iter().chain(writes).chain(self.floor.map(|floor| Operation::Prune { floor }))
     }
 }
 
@@ -157,7 +167,8 @@ impl View for Overlay<'_> {
                 None => self.base.versions(table, key)?,
             });
         }
-        let mut versions = self.base.versions(table, key)?;
+        let mut versions =
+            if change.is_whole { Vec::new() } else { self.base.versions(table, key)? };
         versions.extend(change.versions.iter().cloned());
         if let Some(floor) = change.floor {
             versions.drain(..unreachable_versions(&marks(&versions), floor));

@@ -9,10 +9,12 @@ use alluvium_types::{
 };
 
 mod clones;
+mod erasure;
 mod lineage;
 mod search;
 
 pub use clones::{BranchRecord, CloneRecord, TrashRecord};
+pub use erasure::{ErasedFile, ErasureCompletion, ErasurePart, ErasureRecord, ErasureStage};
 pub use lineage::{ConnectorRecord, LineageRecord, PersonalColumns};
 pub use search::{IndexRecord, ProfileRecord, TrialRecord};
 
@@ -280,7 +282,8 @@ pub struct DeltaRecord {
     pub rows: u64,
     /// Arrow bytes.
     pub bytes: u64,
-    /// The entries that hold the rows, in order; each with its rows and Arrow bytes.
+    /// The entries that hold the rows, in order; each with its rows and Arrow bytes. Empty after an
+    /// erasure of some of the rows: the others are read from the seal.
     pub entries: Vec<DeltaEntry>,
 }
 
@@ -300,7 +303,8 @@ pub struct DeltaEntry {
 pub struct FileRecord {
     /// Its id: the index of the entry that planned it.
     pub file: FileId,
-    /// Zero for a seal or load; one more than the highest input for a compaction.
+    /// Zero for a seal or load; one more than the highest input for a compaction. An erasure adds
+    /// one and sets the highest bit, which gives the rewritten object a name of its own.
     pub generation: u32,
     /// The schema of its rows.
     pub schema_version: SchemaVersion,
@@ -347,6 +351,18 @@ pub enum FileContent {
     Shared {
         /// The dataset that wrote it, under whose key its object is.
         owner: DatasetKey,
+    },
+    /// The next version of another file, without erased rows. It is only ever planned: its
+    /// attestation changes that file's records.
+    Erasure {
+        /// The erasure, which has the keys.
+        erasure: LogIndex,
+        /// The other file.
+        input: FileId,
+        /// The dataset under whose key its objects are.
+        owner: DatasetKey,
+        /// The rows to remove, by ascending index.
+        rows: Vec<(LogIndex, u64)>,
     },
 }
 
@@ -414,6 +430,31 @@ impl UserRecord {
 }
 
 impl FileRecord {
+    const REWRITTEN: u32 = 1 << 31;
+
+    /// Returns whether an erasure has changed its rows, so that it cannot be built from its plan.
+    #[must_use]
+    pub fn is_rewritten(&self) -> bool {
+        self.generation & Self::REWRITTEN != 0
+    }
+
+    /// Returns how often its rows have been rewritten, by compactions and erasures.
+    #[must_use]
+    pub fn rewrites(&self) -> u32 {
+        self.generation & !Self::REWRITTEN
+    }
+
+    /// Returns its generation after an erasure.
+    pub(crate) fn next_generation(&self) -> u32 {
+        self.generation.wrapping_add(1) | Self::REWRITTEN
+    }
+
+    /// Returns whether it may have rows that the tombstone of an erasure hides.
+    #[must_use]
+    pub fn predates(&self, erasure: LogIndex) -> bool {
+        self.folded_to < erasure
+    }
+
     /// Returns the dataset under whose key the object is, for a file of `dataset`.
     #[must_use]
     pub fn owner(&self, dataset: DatasetKey) -> DatasetKey {

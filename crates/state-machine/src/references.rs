@@ -57,13 +57,7 @@ impl References {
                     self.open_uploads.insert(key);
                 }
             }
-            (Table::UploadPart, Some(value)) => {
-                if key.upload_of().is_some_and(|upload| self.open_uploads.contains(&upload)) {
-                    let part: UploadPartRecord = decode_record(table, &value)?;
-                    self.found
-                        .extend(Some(part.index).filter(|it| *it != UploadPartRecord::IN_FILE));
-                }
-            }
+            (Table::UploadPart, Some(value)) => return self.part(&key, &value),
             (
                 Table::Clock
                 | Table::Session
@@ -102,6 +96,11 @@ impl References {
                 | Table::Connector
                 | Table::ChangeTime
                 | Table::Tag
+                | Table::Erasure
+                | Table::ErasurePart
+                | Table::ErasureQueue
+                | Table::Rewritten
+                | Table::BackupLocation
                 | Table::Trash
                 | Table::Clone
                 | Table::Family
@@ -110,6 +109,14 @@ impl References {
                 | Table::BranchOf,
                 _,
             ) => {}
+        }
+        Ok(())
+    }
+
+    fn part(&mut self, key: &Key, value: &[u8]) -> Result<(), ViewError> {
+        if key.upload_of().is_some_and(|upload| self.open_uploads.contains(&upload)) {
+            let part: UploadPartRecord = decode_record(Table::UploadPart, value)?;
+            self.found.extend(Some(part.index).filter(|it| *it != UploadPartRecord::IN_FILE));
         }
         Ok(())
     }

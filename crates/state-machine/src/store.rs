@@ -186,7 +186,15 @@ impl Resolver<'_> {
                 self.writes.insert(VersionKey { table, key, version }, VersionWrite::Remove);
             }
             (Operation::Prune { floor }, true) => self.prune(table, &key, floor)?,
-            (Operation::Prune { .. }, false) => panic!("table {table:?} has no versions to prune"),
+            (Operation::Rewrite(versions), true) => {
+                self.remove(table, &key, self.versions(table, &key)?);
+                for Version { index, value } in versions {
+                    self.store(table, key.clone(), index, value);
+                }
+            }
+            (Operation::Prune { .. } | Operation::Rewrite(_), false) => {
+                panic!("table {table:?} has no versions to change")
+            }
         }
         Ok(())
     }
@@ -217,12 +225,16 @@ impl Resolver<'_> {
     fn prune(&mut self, table: Table, key: &Key, floor: LogIndex) -> Result<(), ViewError> {
         let mut versions = self.versions(table, key)?;
         versions.truncate(unreachable_versions(&marks(&versions), floor));
+        self.remove(table, key, versions);
+        Ok(())
+    }
+
+    fn remove(&mut self, table: Table, key: &Key, versions: Vec<Version>) {
         for Version { index: version, value } in versions {
             self.digest.remove(table, key, version, value.as_deref());
             let stored = VersionKey { table, key: key.clone(), version };
             self.writes.insert(stored, VersionWrite::Remove);
         }
-        Ok(())
     }
 
     fn versions(&self, table: Table, key: &Key) -> Result<Vec<Version>, ViewError> {

@@ -101,11 +101,21 @@ pub enum Table {
     BranchName = 43,
     /// The name of a dataset's branch, by dataset; absent on the main branch. Latest only.
     BranchOf = 44,
+    /// [`crate::record::ErasureRecord`] by the index of its request. Latest only.
+    Erasure = 45,
+    /// The lists of an erasure, by that index and [`crate::record::ErasurePart`]. Latest only.
+    ErasurePart = 46,
+    /// The erasures that have work left. Latest only; empty values.
+    ErasureQueue = 47,
+    /// The index at which an erasure last rewrote a file, by dataset. Latest only.
+    Rewritten = 48,
+    /// The index at which a backup location was first used, by its URL. Latest only.
+    BackupLocation = 49,
 }
 
 impl Table {
     /// All tables, in the order of their bytes.
-    pub const ALL: [Self; 44] = [
+    pub const ALL: [Self; 49] = [
         Self::Clock,
         Self::Session,
         Self::SessionResult,
@@ -150,6 +160,11 @@ impl Table {
         Self::Branch,
         Self::BranchName,
         Self::BranchOf,
+        Self::Erasure,
+        Self::ErasurePart,
+        Self::ErasureQueue,
+        Self::Rewritten,
+        Self::BackupLocation,
     ];
 
     /// Returns the byte that stands for the table in stored keys.
@@ -212,7 +227,12 @@ impl Table {
             | Self::Clone
             | Self::Family
             | Self::Branch
-            | Self::BranchOf => false,
+            | Self::BranchOf
+            | Self::Erasure
+            | Self::ErasurePart
+            | Self::ErasureQueue
+            | Self::Rewritten
+            | Self::BackupLocation => false,
         }
     }
 }
@@ -301,6 +321,25 @@ impl Key {
     pub fn branch_name(branch: &str, name: &str) -> Self {
         // No branch's name has a zero byte.
         Self::branch(branch).then(&[0]).then(name.as_bytes())
+    }
+
+    /// A key of [`Table::Erasure`] and of [`Table::ErasureQueue`].
+    #[must_use]
+    pub fn erasure(id: LogIndex) -> Self {
+        Self(id.0.to_be_bytes().to_vec())
+    }
+
+    /// A key of [`Table::ErasurePart`], or the prefix of its keys for files.
+    #[must_use]
+    pub fn erasure_part(id: LogIndex, part: crate::record::ErasurePart) -> Self {
+        Self::erasure(id).then(&[part as u8])
+    }
+
+    /// The key of an object that an erasure has planned to replace.
+    #[must_use]
+    pub fn erased_file(id: LogIndex, (owner, file): (DatasetKey, FileId), generation: u32) -> Self {
+        let files = Self::erasure_part(id, crate::record::ErasurePart::Files);
+        files.then(&Self::file(owner, file).0).then(&generation.to_be_bytes())
     }
 
     /// A key of [`Table::Family`].
@@ -440,7 +479,7 @@ mod tests {
             assert_eq!(Table::from_byte(table.byte()), Some(table));
         }
         assert_eq!(Table::from_byte(0), None);
-        assert_eq!(Table::from_byte(45), None);
+        assert_eq!(Table::from_byte(50), None);
     }
 
     #[test]

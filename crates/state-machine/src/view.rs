@@ -235,6 +235,9 @@ pub enum Operation {
         /// The lowest index that may still be read.
         floor: LogIndex,
     },
+    /// These become all its versions, ascending. Only an erasure changes the past, and only in
+    /// versioned tables.
+    Rewrite(Vec<Version>),
 }
 
 /// What the engine should do beside apply. Effects are hints: each can be found again from the

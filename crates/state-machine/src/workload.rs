@@ -5,28 +5,32 @@
 
 use alluvium_stdx::Prng;
 use alluvium_types::{
-    AccessChange, Append, Attest, AttestIn, AttestOutcome, Attested, Blob, BlobChange,
-    BucketChange, BucketName, BucketPlace, Checkpoint, Command, Compact, Credentials, DataType,
-    DatasetKey, DatasetName, DatasetOptions, Drop, DropView, Envelope, Evolve, Expire, Field,
-    FieldId, FileDigest, FileId, Keep, KeepChange, KeyBlockBuilder, KeyValue, LogIndex, Object,
-    OpenSession, OpenSessionOf, Outcome, PutView, Redaction, Register, Response, Role, RowFilter,
-    RowSource, Schema, SchemaChange, Seal, Secret, SecretName, SessionRef, Stage, StageContent,
-    Step, Swept, Tombstone, TombstoneSource, Transaction, UploadId, Upsert, UserName, ViewColumn,
+    AccessChange, Append, Attest, AttestIn, AttestOutcome, Blob, BlobChange, BucketChange,
+    BucketName, BucketPlace, Checkpoint, Command, Compact, Credentials, DataType, DatasetKey,
+    DatasetName, DatasetOptions, Drop, DropView, Envelope, Evolve, Expire, Field, FieldId, FileId,
+    Keep, KeepChange, KeyBlockBuilder, KeyValue, LogIndex, Object, OpenSession, OpenSessionOf,
+    Outcome, PutView, Redaction, Register, Response, Role, RowFilter, RowSource, Schema,
+    SchemaChange, Seal, Secret, SecretName, SessionRef, Stage, StageContent, Step, Swept,
+    Tombstone, TombstoneSource, Transaction, UploadId, Upsert, UserName, ViewColumn,
     ViewDefinition, codec::ALIGNMENT, codec::FORMAT_VERSION, encode_key,
 };
 use alluvium_types::{SchemaVersion, Sequence, SessionId};
 use bytes::Bytes;
 
 use crate::catalog;
-use crate::record::{DatasetRecord, FileContent, FileRecord};
+use crate::record::{DatasetRecord, FileContent};
 use crate::view::{View, ViewError};
 
+mod attested;
 mod clones;
+mod erasure;
 mod keyed;
 mod lance;
 mod lineage;
 mod maintenance;
 mod search;
+
+pub use attested::written;
 
 /// Names that datasets get: few, so that they meet.
 const NAMES: [&str; 4] = ["alder", "birch", "cedar", "data.x"];
@@ -139,6 +143,9 @@ impl Workload {
         }
         if alluvium_types::codec::CLONE_FORMAT <= self.format && self.prng.one_in(14) {
             return Ok((self.catalog_change(view, dataset)?, Bytes::new()));
+        }
+        if alluvium_types::codec::CLONE_FORMAT <= self.format && self.prng.one_in(9) {
+            return self.erasure(view, dataset, index);
         }
         if LANCE <= self.format && self.prng.one_in(12) {
             return Ok((self.lance(dataset), Bytes::new()));
@@ -400,9 +407,13 @@ impl Workload {
         let rows_hidden = match file.content {
             FileContent::Seal { .. } | FileContent::Load { .. } | FileContent::Shared { .. } => 0,
             FileContent::Compaction { .. } => self.prng.below(file.rows_planned + 1),
+            FileContent::Erasure { .. } => 1,
         };
         let outcome = match (&file.content, self.prng.below(8)) {
             (_, 0) => AttestOutcome::Abandoned { reason: "test".to_owned() },
+            (FileContent::Erasure { .. }, _) if file.rows_planned == 1 => {
+                AttestOutcome::Empty { rows_hidden }
+            }
             (FileContent::Compaction { .. }, 1) => {
                 AttestOutcome::Empty { rows_hidden: file.rows_planned }
             }
@@ -454,44 +465,4 @@ fn swept(view: &dyn View, dataset: DatasetKey) -> Result<Command, ViewError> {
         None => (dataset, Vec::new()),
     };
     Ok(Command::Swept(Swept { dataset, files }))
-}
-
-/// Returns what a writer that hid `rows_hidden` rows of its inputs would attest.
-///
-/// # Errors
-/// The view's.
-pub fn written(
-    view: &dyn View,
-    dataset: DatasetKey,
-    file: &FileRecord,
-    rows_hidden: u64,
-) -> Result<Attested, ViewError> {
-    let (first_index, last_index) = match &file.content {
-        FileContent::Seal { first, last } => (*first, *last),
-        FileContent::Load { .. } | FileContent::Shared { .. } => {
-            (LogIndex(file.file.0), LogIndex(file.file.0))
-        }
-        FileContent::Compaction { inputs, .. } => {
-            let (mut first, mut last) = (LogIndex::MAX, LogIndex(0));
-            for input in inputs {
-                let input = catalog::file(view, dataset, *input, LogIndex::MAX)?;
-                if let Some(attested) = input.as_ref().and_then(FileRecord::attested) {
-                    first = first.min(attested.first_index);
-                    last = last.max(attested.last_index);
-                }
-            }
-            (first, last)
-        }
-    };
-    let blake3 = *blake3::hash(&file.file.0.to_le_bytes()).as_bytes();
-    let digest = FileDigest { len_bytes: 8, blake3, block_bytes: 8, blocks: vec![7] };
-    Ok(Attested {
-        digest,
-        rows: file.rows_planned.saturating_sub(rows_hidden),
-        rows_hidden,
-        row_hash_sum: 0,
-        first_index,
-        last_index,
-        stats: Vec::new(),
-    })
 }

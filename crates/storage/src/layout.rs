@@ -149,6 +149,12 @@ pub fn damaged_key(key: &Path) -> Result<Path> {
     Ok(std::iter::once(PathPart::from(DAMAGED_DIR)).chain(parts).collect())
 }
 
+/// Returns the directory of the [`damaged_key`]s of a dataset.
+#[must_use]
+pub fn damaged_directory(dataset: Uuid, incarnation: u64) -> Path {
+    Path::from(format!("{DAMAGED_DIR}/{}/{incarnation}", dataset.as_hyphenated()))
+}
+
 /// Returns the key of the object that says whose bucket this is.
 #[must_use]
 pub fn marker_key() -> Path {

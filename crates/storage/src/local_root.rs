@@ -18,7 +18,7 @@ use object_store::path::Path;
 use crate::error::{Error, Result};
 use crate::layout::{check_key, lance};
 
-const TEMPORARY_DIR: &str = ".tmp";
+pub(crate) const TEMPORARY_DIR: &str = ".tmp";
 /// How long a temporary file of a shared directory may be somebody's who still writes it.
 const LEFT_AFTER: Duration = Duration::from_secs(24 * 60 * 60);
 /// Names tried before a temporary file is given up; a second try is already a surprise.

@@ -16,6 +16,12 @@ use crate::s3::open_with_keys;
 /// What the address of a directory begins with.
 const DIRECTORY: &str = "file:";
 
+/// Returns the directory of the unfinished objects of a bucket, if that is a directory itself.
+#[must_use]
+pub fn temporary_directory(url: &str) -> Option<PathBuf> {
+    Some(directory(url).ok()??.join(crate::local_root::TEMPORARY_DIR))
+}
+
 /// Makes the store of `s3://BUCKET[/PREFIX]`, as [`crate::s3::open_with_keys`] does, or of `file:///DIRECTORY`, which must have been begun
 /// ([`DurableLocal::begin_shared`]), and be the same one wherever it is opened.
 ///

@@ -113,7 +113,7 @@ impl CatalogChange {
 /// The name of the tables that belong to no other branch.
 pub const MAIN_BRANCH: &str = "main";
 
-/// Why a [`CatalogChange`] was rejected. Each variant has the name of the branch or table.
+/// Why a [`CatalogChange`] or an erasure was rejected. Each variant has the name of the object.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, thiserror::Error)]
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the messages describe the variants")]
@@ -130,6 +130,12 @@ pub enum CatalogFault {
     NotAClone(String),
     #[error("table {0:?} is being moved to another bucket; retry when the move has finished")]
     Moving(String),
+    #[error("rows are being erased from the history of table {0:?}; retry when that is done")]
+    Erasing(String),
+    #[error("erasure {0} does not exist; see system.erasures")]
+    ErasureNotFound(String),
+    #[error("erasure {0} is not at the stage that this needs; see system.erasures")]
+    ErasureStage(String),
 }
 
 impl CatalogFault {
@@ -138,8 +144,12 @@ impl CatalogFault {
     pub fn kind(&self) -> ErrorKind {
         match self {
             Self::BranchExists(_) => ErrorKind::Conflict,
-            Self::BranchNotFound(_) | Self::NotDropped(_) => ErrorKind::NotFound,
-            Self::BranchChanged(_) | Self::Moving(_) => ErrorKind::Precondition,
+            Self::BranchNotFound(_) | Self::NotDropped(_) | Self::ErasureNotFound(_) => {
+                ErrorKind::NotFound
+            }
+            Self::BranchChanged(_) | Self::Moving(_) | Self::Erasing(_) | Self::ErasureStage(_) => {
+                ErrorKind::Precondition
+            }
             Self::NotAClone(_) => ErrorKind::InvalidArgument,
         }
     }

@@ -274,7 +274,7 @@ pub(crate) fn version_of(command: &Command) -> u16 {
         Step::Create(register) => version_of_register(register),
         Step::CreateWith(with) => version_of_register(&with.register).max(9),
         Step::CreateIndex(..) => 9,
-        Step::Catalog(_) | Step::Evolve(_) | Step::Fill(_) => CLONE_FORMAT,
+        Step::Catalog(_) | Step::Evolve(_) | Step::Fill(_) | Step::NotErased { .. } => CLONE_FORMAT,
         Step::Truncate(_) | Step::Upsert(_) | Step::Lineage(..) | Step::Connector(..) => {
             LINEAGE_FORMAT
         }
@@ -330,9 +330,9 @@ pub(crate) fn version_of(command: &Command) -> u16 {
         | Command::Bucket(BucketChange::Rescue { .. }) => 7,
         Command::Bucket(BucketChange::Put { .. } | BucketChange::Drop { .. }) => 6,
         Command::Checkpoint(_) => 2,
-        Command::Catalog(_) | Command::Keep(Keep { change: KeepChange::Detach, .. }) => {
-            CLONE_FORMAT
-        }
+        Command::Catalog(_)
+        | Command::Erasure(_)
+        | Command::Keep(Keep { change: KeepChange::Detach, .. }) => CLONE_FORMAT,
         Command::Keyed(keyed) => version_of(&keyed.write.command()).max(KEYED_FORMAT),
         Command::Transaction(transaction) => {
             transaction.steps.iter().map(of_step).fold(3, u16::max)

@@ -103,6 +103,8 @@ pub enum Command {
     Keyed(KeyedWrite),
     /// Clones, drops or restores tables, or changes branches.
     Catalog(crate::CatalogChange),
+    /// Erases rows from all history.
+    Erasure(crate::ErasureChange),
 }
 
 impl Command {
@@ -131,7 +133,8 @@ impl Command {
             Self::Bucket(_) => CommandKind::Bucket,
             Self::Keep(_) => CommandKind::Keep,
             Self::Blob(_) => CommandKind::Blob,
-            Self::Maintenance(_) => CommandKind::Maintenance,
+            Self::Erasure(crate::ErasureChange::Begin { .. }) => CommandKind::Tombstone,
+            Self::Maintenance(_) | Self::Erasure(_) => CommandKind::Maintenance,
             Self::Keyed(keyed) => keyed.write.command().kind(),
             Self::Catalog(change) => change.kind(),
         }
@@ -170,6 +173,7 @@ impl Command {
             Self::Maintenance(command) => command.dataset(),
             Self::Keyed(keyed) => keyed.write.command().dataset(),
             Self::Catalog(change) => change.dataset(),
+            Self::Erasure(change) => change.dataset(),
         }
     }
 
@@ -483,6 +487,13 @@ pub enum Step {
     /// Adds rows with a schema that an earlier step gives the dataset. They were staged as those of
     /// a new dataset are: under [`crate::Incarnation::UNMADE`] and schema version 1.
     Fill(Append),
+    /// Holds if no erasure of the dataset has begun above an index. For copies of its past.
+    NotErased {
+        /// The dataset.
+        dataset: DatasetKey,
+        /// The index.
+        since: LogIndex,
+    },
 }
 
 #[cfg(test)]

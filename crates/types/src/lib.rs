@@ -16,6 +16,7 @@ mod catalog;
 pub mod codec;
 mod command;
 mod connector;
+mod erasure;
 mod error;
 pub mod fuzz;
 mod ids;
@@ -51,6 +52,7 @@ pub use command::{
 pub use connector::{
     Connector, ConnectorChange, ConnectorFault, PasswordRef, Progress, SourceShape,
 };
+pub use erasure::ErasureChange;
 pub use error::Error;
 pub use ids::{
     DatasetId, DatasetKey, FieldId, FileId, Incarnation, LogIndex, NodeId, SchemaVersion, Sequence,

@@ -67,6 +67,10 @@ pub const TRIALS_MAX: usize = 256;
 pub const PROFILES_MAX: usize = 256;
 /// Connectors of a cluster.
 pub const CONNECTORS_MAX: usize = 256;
+/// Keys of one erasure.
+pub const ERASURE_KEYS_MAX: u32 = 4_096;
+/// Log indexes whose rows one rewrite of a seal removes.
+pub const REWRITE_INDEXES_MAX: usize = 4_096;
 /// Tags of a cluster.
 pub const TAGS_MAX: usize = 1_024;
 /// The newest loads and imports of a table whose lineage is kept.

@@ -63,12 +63,13 @@ fn writes_that_conflict_by_key_lose_no_update() {
 }
 
 #[test]
-fn clones_keep_their_rows_and_the_files_that_they_share() {
-    let mut clones = 0;
+fn clones_and_erasures_keep_the_other_rows_and_the_files_that_they_share() {
+    let (mut clones, mut rewritten) = (0, 0);
     for seed in [534, 1494] {
         let outcome = run(Plan::from_seed(seed), false);
         assert_eq!(outcome.violation, None, "cargo xtask sim --seed {seed}");
         clones += outcome.counts["lake: clones"];
+        rewritten += outcome.counts["lake: rewritten files"];
     }
-    assert!(5 < clones, "only {clones} clones were created");
+    assert!(5 < clones && 0 < rewritten, "only {clones} clones and {rewritten} rewritten files");
 }

@@ -10,6 +10,7 @@ mod dataset;
 mod demo;
 mod dev;
 mod embedding;
+mod erase;
 mod export;
 mod follow;
 mod import;
@@ -91,6 +92,7 @@ pub(crate) async fn run(command: Command, settings: &Settings) -> Result<(), Fai
         | Command::User(_)
         | Command::Bucket(_)
         | Command::Branch(_)
+        | Command::Erase(_)
         | Command::Debug(_)
         | Command::Status(_) => open_and_run(command, settings).await,
     }
@@ -134,6 +136,7 @@ async fn run_open(command: Command, backend: &Backend, settings: &Settings) -> R
         Command::Status(arguments) => status::run(&arguments, backend, settings.output).await,
         Command::Debug(command) => Box::pin(bundle::run(&command, backend, settings.output)).await,
         Command::Branch(command) => Box::pin(branch::run(command, backend, settings)).await,
+        Command::Erase(arguments) => Box::pin(erase::run(arguments, backend, settings)).await,
         Command::User(user) => user::run(user, backend, settings).await,
         Command::Bucket(command) => Box::pin(bucket::run(command, backend, settings)).await,
         Command::Serve(_)

@@ -1,5 +1,6 @@
 //! `alluvium append`, `upsert` and `tombstone`. Each opens a session so that it can retry safely.
 
+use std::path::Path;
 use std::time::Duration;
 
 use alluvium_engine::{Caller, TombstoneKeys};
@@ -167,7 +168,11 @@ pub(super) fn schema_of(dataset: &v1::Dataset) -> Result<Schema, Failure> {
 }
 
 /// Gives a caller a new session, so that its one command takes effect once however often it is sent.
-async fn in_session(caller: Caller, backend: &Backend, ttl: Duration) -> Result<Caller, Failure> {
+pub(super) async fn in_session(
+    caller: Caller,
+    backend: &Backend,
+    ttl: Duration,
+) -> Result<Caller, Failure> {
     let ttl_ms = Some(u64::try_from(ttl.as_millis()).unwrap_or(u64::MAX));
     let request = v1::OpenSessionRequest { actor: caller.actor.clone(), ttl_ms };
     // A session that was opened twice holds nothing: opening may be repeated freely.
@@ -202,7 +207,7 @@ fn session_ttl(input: &Input, settings: &Settings) -> Duration {
 }
 
 /// Returns how long the session of a command is remembered whose length the time limit bounds.
-fn command_ttl(settings: &Settings) -> Duration {
+pub(super) fn command_ttl(settings: &Settings) -> Duration {
     let limit = settings.statement_timeout.unwrap_or_default();
     let most = Duration::from_millis(limits::SESSION_TTL_MS_MAX);
     SESSION_TTL.saturating_add(limit).min(most)
@@ -237,12 +242,24 @@ fn keys_of(arguments: &Tombstone, dataset: &v1::Dataset) -> Result<TombstoneKeys
     if let Some(predicate) = &arguments.predicate {
         return Ok(TombstoneKeys::Predicate(predicate.clone()));
     }
-    if let Some(path) = &arguments.keys_from {
-        return Ok(TombstoneKeys::Batches(keys_in(&Source::at(path), &key_schema(dataset)?)?));
+    match &arguments.keys_from {
+        Some(path) => keys_in_file(path, dataset).map(TombstoneKeys::Batches),
+        None => typed_keys(&arguments.key, dataset).map(TombstoneKeys::Texts),
     }
-    let columns = dataset.key_columns.len();
-    let keys = arguments.key.iter().map(|text| typed_key(text, columns));
-    Ok(TombstoneKeys::Texts(keys.collect::<Result<_, _>>()?))
+}
+
+pub(super) fn keys_in_file(
+    path: &Path,
+    dataset: &v1::Dataset,
+) -> Result<Vec<RecordBatch>, Failure> {
+    keys_in(&Source::at(path), &key_schema(dataset)?)
+}
+
+pub(super) fn typed_keys(
+    texts: &[String],
+    dataset: &v1::Dataset,
+) -> Result<Vec<Vec<String>>, Failure> {
+    texts.iter().map(|text| typed_key(text, dataset.key_columns.len())).collect()
 }
 
 fn key_schema(dataset: &v1::Dataset) -> Result<Schema, Failure> {

@@ -88,7 +88,7 @@ fn any_point_between_two_backups_is_restored_even_if_its_files_are_gone() {
         points.push((index_of(&lake.json(command)), lake.cities()));
     }
     let now = lake.rows("SELECT now() AS now")[0]["now"].clone();
-    lake.json(&["sql", "DROP TABLE cities"]);
+    lake.json(&["sql", "DROP TABLE cities PURGE"]);
     let second = lake.json(&["backup", "create", &at]);
     assert_eq!((&second["restorable_from"], &second["files"]), (&json!(first), &json!(0)));
     assert_eq!(lake.json(&["backup", "verify", &at])["problems"], json!([]));

@@ -23,7 +23,18 @@ impl Dev {
 
     /// Starts one whose command line and environment are changed so.
     pub(crate) fn start_with(tune: impl FnOnce(&mut Command)) -> Self {
-        let root = tempfile::tempdir().expect("temporary directory");
+        Self::start_in(tempfile::tempdir().expect("temporary directory"), tune)
+    }
+
+    /// Kills all servers at once, and starts them again.
+    pub(crate) fn crash(self) -> Self {
+        let pids = [0, 1, 2].map(|server| self.pid(server));
+        let killed = Command::new("kill").arg("-KILL").args(pids).status().expect("kill runs");
+        assert!(killed.success());
+        Self::start_in(self.end().1, |_| {})
+    }
+
+    fn start_in(root: tempfile::TempDir, tune: impl FnOnce(&mut Command)) -> Self {
         let mut command = program(root.path());
         command.args(["dev", "--data-dir"]).arg(root.path().join("lake"));
         tune(&mut command);

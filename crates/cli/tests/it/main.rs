@@ -11,6 +11,7 @@ mod deadlines;
 mod differential;
 mod embedded;
 mod embeddings;
+mod erasure;
 mod export;
 mod failures;
 mod faults;

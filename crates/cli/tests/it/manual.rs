@@ -127,6 +127,7 @@ fn the_guides_that_need_a_server_run() {
         "docs/guides/time-travel.md",
         "docs/guides/clones-and-branches.md",
         "docs/guides/change-feed.md",
+        "docs/guides/erasure.md",
         "docs/guides/export.md",
         "docs/guides/delta-lake.md",
         "docs/guides/search.md",

@@ -356,6 +356,18 @@ impl Lake for Scripted {
         not_scripted()
     }
 
+    async fn erase(&self, _: Request<v1::EraseRequest>) -> Answers<v1::Erasure> {
+        not_scripted()
+    }
+
+    async fn get_erasure(&self, _: Request<v1::ErasureRequest>) -> Answers<v1::Erasure> {
+        not_scripted()
+    }
+
+    async fn verify_erasure(&self, _: Request<v1::ErasureRequest>) -> Answers<v1::Erasure> {
+        not_scripted()
+    }
+
     type FollowChangesStream = stream::Empty<Result<v1::ChangeBatch, Status>>;
 
     async fn follow_changes(

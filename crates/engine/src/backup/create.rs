@@ -12,7 +12,8 @@ use std::sync::Arc;
 use alluvium_materialize::storage_digest;
 use alluvium_state_machine::{Key, MetaStore as _, Table, View, catalog};
 use alluvium_storage::BucketKind;
-use alluvium_types::{BucketPlace, ErrorKind, LogIndex, Role};
+use alluvium_types::codec::CLONE_FORMAT;
+use alluvium_types::{BucketPlace, Command, ErasureChange, ErrorKind, LogIndex, Role};
 use alluvium_wal::{Reader, StreamId};
 use bytes::Bytes;
 use futures::FutureExt as _;
@@ -22,6 +23,7 @@ use super::manifest::{FORMAT_VERSION, Log, Manifest, Object, encode_records};
 use super::repository::Repository;
 use super::state::{Scratch, scratch_error};
 use super::{Created, fault, fault_with_hint};
+use crate::api::Caller;
 use crate::context::Context;
 use crate::error::{Error, error_chain};
 use crate::files::copies::{PeerFile, read_file};
@@ -53,7 +55,7 @@ impl BackupWriter {
         self.proposer.who.check_role(Role::Admin)?;
         Repository::initialize(&self.cx.config, place).await?;
         let repository = Repository::open_to_write(&self.cx.config, place)?;
-        self.cx.unless_stopping(Box::pin(self.write(&repository))).await
+        self.cx.unless_stopping(Box::pin(self.write(&repository, place))).await
     }
 
     /// Returns the newest intact backup, which must be of this cluster.
@@ -73,8 +75,25 @@ impl BackupWriter {
         format!("{:032x}", self.cx.cluster_id())
     }
 
-    pub(super) async fn write(&self, repository: &Repository) -> Result<Created, Error> {
+    /// Records a new location, for the receipts of erasures. It never raises the cluster format,
+    /// because a backup is the way back from an upgrade.
+    async fn note_location(&self, place: &BucketPlace) -> Result<(), Error> {
+        let (view, location) = (self.cx.store.as_ref(), place.url.clone());
+        let is_known = catalog::backup_locations(view)?.iter().any(|(url, _)| *url == location);
+        if is_known || catalog::format(view)? < CLONE_FORMAT {
+            return Ok(());
+        }
+        let command = Command::Erasure(ErasureChange::NoteBackups { location });
+        self.proposer.propose(&Caller::system(), command, &[]).await.map(drop)
+    }
+
+    pub(super) async fn write(
+        &self,
+        repository: &Repository,
+        place: &BucketPlace,
+    ) -> Result<Created, Error> {
         let previous = self.newest(repository).await?;
+        self.note_location(place).await?;
         let time_ms = self.cx.clock.wall_ms();
         let at_least = self.proposer.linearizable().await?;
         // Taken before the snapshot, so that garbage collection keeps all of its files.

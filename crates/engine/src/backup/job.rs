@@ -45,7 +45,7 @@ impl BackupJob {
             self.due_in = Some(self.every.saturating_sub(age));
             return Ok(());
         }
-        let created = writer.write(&repository).await?;
+        let created = writer.write(&repository, &self.place).await?;
         let progress = format!("index {} is backed up to {url}", created.backup.index);
         let progress = [progress].into_iter().chain(created.notices).collect::<Vec<_>>();
         self.runner.note_progress(Job::Backup, progress.join("; "));

@@ -120,10 +120,13 @@ impl Migrator {
         let home = self.inventory.file_context(dataset)?.bucket;
         for record in catalog::files(self.cx.view(), dataset, LogIndex::MAX)? {
             let Some(attested) = record.attested() else { continue };
-            if copied.contains_key(&record.file) {
-                continue;
-            }
             let key = file_key(dataset, &record);
+            match copied.get(&record.file) {
+                Some(copy) if *copy == key => continue,
+                // An erasure has replaced it since.
+                Some(copy) => self.cx.unless_stopping(target.delete(copy)).await?,
+                None => {}
+            }
             let digest = storage_digest(&attested.digest);
             let one = async {
                 let put = VerifiedFile::new(target.clone(), key.clone(), digest.clone().into())?;
@@ -135,8 +138,8 @@ impl Migrator {
             if let Err(error) = self.cx.unless_stopping(Box::pin(one)).await {
                 // One that went since it was listed is no loss.
                 match catalog::file(self.cx.view(), dataset, record.file, LogIndex::MAX)? {
-                    Some(_) => return Err(error),
-                    None => continue,
+                    Some(now) if now.generation == record.generation => return Err(error),
+                    Some(_) | None => continue,
                 }
             }
             let now_ms = self.cx.clock.wall_ms();

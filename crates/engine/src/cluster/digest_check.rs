@@ -9,6 +9,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use alluvium_raft::{AppliedState, Divergence};
+use alluvium_state_machine::catalog;
+use alluvium_state_machine::record::ErasureStage;
 use alluvium_types::{Checkpoint, Command, LogIndex};
 use tokio::sync::Notify;
 
@@ -97,6 +99,15 @@ impl DigestChecker {
         self.digests.undecided().filter(|_| self.cx.leads())
     }
 
+    /// An erasure deletes from a shared bucket only after a comparison.
+    fn is_awaited_by_erasure(&self, compared_at: LogIndex) -> bool {
+        // The `erase` job reports unreadable metadata.
+        let queue = catalog::erasure_queue(self.cx.view()).unwrap_or_default();
+        queue.first().is_some_and(|(_, it)| {
+            it.stage == ErasureStage::Deleting && compared_at <= it.stage_since
+        })
+    }
+
     /// Has the replicas compared while this node leads.
     pub(crate) async fn compare_replicas(&self) {
         let (mut waited, mut compared_at) = (Duration::ZERO, self.cx.applied());
@@ -114,7 +125,9 @@ impl DigestChecker {
                 );
             }
             let entries = self.cx.applied().0.saturating_sub(compared_at.0);
-            let is_due = self.cx.config.compare_every <= waited || ENTRIES_MAX <= entries;
+            let is_due = self.cx.config.compare_every <= waited
+                || ENTRIES_MAX <= entries
+                || self.is_awaited_by_erasure(compared_at);
             if !is_due {
                 continue;
             }

@@ -97,6 +97,14 @@ pub enum StatementFault {
         /// The first few.
         named: Vec<String>,
     },
+    /// A cursor of the change feed counts rows of a write, and some may have been erased since.
+    #[error(
+        "the cursor is within a write that an erasure may have changed; resume from cursor {index}, which repeats that write"
+    )]
+    CursorErased {
+        /// The index before that write.
+        index: alluvium_types::LogIndex,
+    },
 }
 
 impl StatementFault {
@@ -104,6 +112,7 @@ impl StatementFault {
         match self {
             Self::TableExists { .. } | Self::MergeConflicts { .. } => ErrorKind::Conflict,
             Self::ColumnCount { .. } | Self::NotAValue { .. } => ErrorKind::InvalidArgument,
+            Self::CursorErased { .. } => ErrorKind::OutOfRange,
             Self::SharedKey | Self::HoldsMore { .. } => ErrorKind::Precondition,
         }
     }

@@ -11,7 +11,7 @@ use alluvium_materialize::{DeletedRows, DeltaLakeFormat, delete_delta_lake};
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::DatasetRecord;
 use alluvium_storage::layout::outside::{listed_manifest, manifest_key, manifests};
-use alluvium_types::{DatasetKey, LogIndex};
+use alluvium_types::{DatasetKey, FileId, LogIndex};
 
 use crate::api::DEFAULT_BUCKET;
 use crate::config::DeltaLake;
@@ -187,6 +187,20 @@ pub(crate) struct Logs {
 impl DeltaExporter {
     pub(super) fn logs(&self) -> MutexGuard<'_, Logs> {
         self.logs.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Has a table written again. The result tells when that is done or has timed out, so that its
+    /// readers need no object that an erasure has replaced.
+    pub(crate) fn refresh<'a>(
+        &'a self,
+        table: &'a DatasetRecord,
+    ) -> impl Fn() -> bool + Send + Sync {
+        if self.holds.is_exported(&table.bucket) {
+            self.holds.forget(table.dataset);
+            self.logs().repairs.entry(table.dataset).or_insert(Repair::LastCheckpoint);
+        }
+        // No version lists this file, so the first one ends the hold.
+        || self.holds.is_unlisted(table.dataset, FileId(0), &table.bucket)
     }
 
     /// Forgets the versions of a table whose log this node no longer writes.

@@ -9,7 +9,7 @@ use std::time::Duration;
 use alluvium_materialize::{DeltaLakeFormat, DeltaLakeTable, DeltaLakeWriter, delta_lake_versions};
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::{DatasetRecord, FileContent, FileRecord, FileState};
-use alluvium_types::{Command, Compact, FileId, SchemaVersion};
+use alluvium_types::{Command, Compact, FileId, LogIndex, SchemaVersion};
 
 use crate::config::DeltaLake;
 use crate::error::Error;
@@ -28,6 +28,8 @@ struct Contents {
     files: BTreeSet<FileId>,
     /// Keys ever hidden, when the rows were last all in files: a deletion alone makes no file.
     keys_hidden: u64,
+    /// An erasure gives a file another name.
+    rewritten_at: LogIndex,
 }
 
 /// The job's state for one table.
@@ -85,7 +87,8 @@ impl DeltaExporter {
         let is_sealed = counters.unsealed_deltas == 0;
         let keys_hidden = if is_sealed { counters.keys_hidden } else { shown_keys };
         let (schema_version, files_live) = (dataset.schema_version, live.collect());
-        let shows = Contents { schema_version, files: files_live, keys_hidden };
+        let rewritten_at = catalog::rewritten_at(self.cx.view(), key)?.min(applied);
+        let shows = Contents { schema_version, files: files_live, keys_hidden, rewritten_at };
         let is_own = self.cx.is_clustered() && !is_shared(self.cx.view(), &dataset.bucket);
         let is_here = |file: &FileId| !is_own || self.inventory.local.is_ready((key, *file));
         if table.shows.as_ref() == Some(&shows) || !shows.files.iter().all(is_here) {

@@ -65,9 +65,10 @@ impl Round {
         let bytes = self.begun.values().sum::<u64>().saturating_add(wanted.bytes());
         let has_room = self.begun.len() < AT_ONCE && bytes <= AT_ONCE_BYTES;
         let needs = |(dataset, file): &FileKey| match &wanted.record.content {
-            FileContent::Seal { .. } | FileContent::Load { .. } | FileContent::Shared { .. } => {
-                false
-            }
+            FileContent::Seal { .. }
+            | FileContent::Load { .. }
+            | FileContent::Shared { .. }
+            | FileContent::Erasure { .. } => false,
             FileContent::Compaction { inputs, .. } => {
                 *dataset == wanted.dataset && inputs.contains(file)
             }
@@ -214,7 +215,8 @@ impl Materializer {
     async fn make_ready(&self, dataset: DatasetKey, record: &FileRecord) -> Result<(), Error> {
         let key = (dataset, record.file);
         let context = self.inventory.file_context(dataset)?;
-        let ready = || self.inventory.local.note_ready(key, context.bucket.name());
+        let ready =
+            || self.inventory.local.note_ready(key, record.generation, context.bucket.name());
         let object = file_key(dataset, record);
         let is_shared = context.bucket.kind() == BucketKind::Shared;
         // The file may have been lost since it was made, or in a replacement that failed halfway.
@@ -368,6 +370,11 @@ pub(crate) async fn make(
     is_stopping: &(dyn Fn() -> bool + Send + Sync),
 ) -> Result<AttestOutcome, alluvium_materialize::Error> {
     match &record.content {
+        FileContent::Erasure { .. } => {
+            alluvium_materialize::erase(context, record, is_stopping).await
+        }
+        // Its plan has the erased rows.
+        _ if record.is_rewritten() => Err(alluvium_materialize::Error::Plan { file: record.file }),
         // A shared file has no plan: this fails, and the caller fetches it.
         FileContent::Seal { .. } | FileContent::Load { .. } | FileContent::Shared { .. } => {
             alluvium_materialize::seal(context, record).await

@@ -138,7 +138,7 @@ impl Materializer {
                 {
                     self.replace_file(bucket, (file, &object), bytes).await?;
                 }
-                self.inventory.local.note_ready((dataset, file), bucket.name());
+                self.inventory.local.note_ready((dataset, file), record.generation, bucket.name());
             }
         }
         bucket.delete(key).await?;

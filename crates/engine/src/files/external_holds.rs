@@ -55,7 +55,7 @@ impl ExternalHolds {
     }
 
     /// Returns whether a file may be deleted. If not, requests a Delta version without it.
-    pub(super) fn is_unlisted(&self, key: DatasetKey, file: FileId, bucket: &str) -> bool {
+    pub(crate) fn is_unlisted(&self, key: DatasetKey, file: FileId, bucket: &str) -> bool {
         if !self.is_exported(bucket) {
             return true;
         }

@@ -126,7 +126,7 @@ impl FileInventory {
         let object = file_key(dataset, record);
         let found = bucket.head(&object).await?.map(|found| found.size);
         if found == Some(attested.digest.len_bytes) {
-            self.local.note_ready((dataset, record.file), bucket.name());
+            self.local.note_ready((dataset, record.file), record.generation, bucket.name());
             return Ok(None);
         }
         Ok(found)
@@ -141,7 +141,9 @@ impl FileInventory {
         let firsts = missing.filter_map(|(_, record)| match record.content {
             FileContent::Seal { first, .. } => Some(first),
             FileContent::Load { entries, .. } => entries.first().map(|entry| entry.index),
-            FileContent::Compaction { .. } | FileContent::Shared { .. } => None,
+            FileContent::Compaction { .. }
+            | FileContent::Shared { .. }
+            | FileContent::Erasure { .. } => None,
         });
         Ok(firsts.min())
     }

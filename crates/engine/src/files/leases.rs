@@ -20,6 +20,9 @@ pub(crate) struct Leases {
 #[derive(Debug, Default)]
 struct Readers {
     readers: BTreeMap<LogIndex, u64>,
+    /// The same readers, by the number of barriers before their start.
+    by_epoch: BTreeMap<u64, u64>,
+    epoch: u64,
     /// Whether something was left alone for a reader: most that end keep nothing, and a round of jobs is not free.
     is_awaited: bool,
 }
@@ -35,6 +38,7 @@ impl Readers {
 pub(crate) struct Lease {
     leases: Leases,
     index: LogIndex,
+    epoch: u64,
 }
 
 impl Leases {
@@ -44,8 +48,19 @@ impl Leases {
 
     /// Takes a lease.
     pub(crate) fn take(&self, index: LogIndex) -> Lease {
-        *self.held().readers.entry(index).or_insert(0) += 1;
-        Lease { leases: self.clone(), index }
+        let mut held = self.held();
+        let epoch = held.epoch;
+        *held.readers.entry(index).or_insert(0) += 1;
+        *held.by_epoch.entry(epoch).or_insert(0) += 1;
+        Lease { leases: self.clone(), index, epoch }
+    }
+
+    /// Returns a test of whether all present readers have ended, at whatever index they read.
+    pub(crate) fn barrier(&self) -> impl Fn() -> bool + Send + Sync {
+        let mut held = self.held();
+        held.epoch += 1;
+        let epoch = held.epoch;
+        move || self.held().by_epoch.range(..epoch).next().is_none()
     }
 
     /// Returns the lowest index that a reader holds.
@@ -69,6 +84,8 @@ impl Leases {
 impl Drop for Lease {
     fn drop(&mut self) {
         let mut held = self.leases.held();
+        held.by_epoch.entry(self.epoch).and_modify(|count| *count -= 1);
+        held.by_epoch.retain(|_, count| 0 < *count);
         let Some(count) = held.readers.get_mut(&self.index) else {
             unreachable!("a lease is released once");
         };

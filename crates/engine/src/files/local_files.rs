@@ -30,6 +30,8 @@ struct State {
     unavailable: BTreeMap<FileKey, Option<u64>>,
     /// The bucket in which each table's files were last looked up.
     homes: BTreeMap<DatasetKey, String>,
+    /// The generation in which each file that an erasure rewrote was last looked up.
+    generations: BTreeMap<FileKey, u32>,
     /// Tables with files that were ready and no longer are.
     forgotten: BTreeSet<DatasetKey>,
 }
@@ -80,14 +82,26 @@ impl LocalFiles {
         }
     }
 
+    /// Records the generation of a file that an erasure rewrote. A new one is looked up again.
+    pub(super) fn settle_generation(&self, key: FileKey, generation: u32) {
+        let mut state = self.state();
+        if state.generations.insert(key, generation) != Some(generation) {
+            state.ready.remove(&key);
+            state.made.remove(&key);
+        }
+    }
+
     pub(crate) fn is_ready(&self, key: FileKey) -> bool {
         self.state().ready.contains(&key)
     }
 
-    /// Marks a file as ready, unless its table has left the bucket in which it was found.
-    pub(super) fn note_ready(&self, key: FileKey, bucket: &str) {
+    /// Marks a file as ready, unless its table has left the bucket in which it was found, or an
+    /// erasure has replaced that generation.
+    pub(super) fn note_ready(&self, key: FileKey, generation: u32, bucket: &str) {
         let mut state = self.state();
-        if state.homes.get(&key.0).is_some_and(|home| home != bucket) {
+        if state.homes.get(&key.0).is_some_and(|home| home != bucket)
+            || state.generations.get(&key).is_some_and(|newest| generation < *newest)
+        {
             return;
         }
         state.suspects.remove(&key.1);
@@ -135,6 +149,7 @@ impl LocalFiles {
         let files: BTreeSet<FileId> = known.iter().map(|(_, file)| *file).collect();
         let mut state = self.state();
         state.suspects.retain(|file| files.contains(file));
+        state.generations.retain(|key, _| known.contains(key));
         state.unavailable.retain(|key, _| known.contains(key));
         state.made.retain(|key, _| known.contains(key) || planned.contains(key));
         state.forget(|key| !known.contains(key));
@@ -153,14 +168,14 @@ mod tests {
         let dataset = DatasetKey { id: DatasetId([1; 16]), incarnation: Incarnation(1) };
         let (replica, key) = (LocalFiles::default(), (dataset, FileId(7)));
         replica.settle(dataset, "lake", true);
-        replica.note_ready(key, "lake");
+        replica.note_ready(key, 0, "lake");
         assert!(replica.is_ready(key));
         replica.settle(dataset, DEFAULT_BUCKET, false);
         assert!(!replica.is_ready(key));
         // Whoever looked for it began before the move.
-        replica.note_ready(key, "lake");
+        replica.note_ready(key, 0, "lake");
         assert!(!replica.is_ready(key));
-        replica.note_ready(key, DEFAULT_BUCKET);
+        replica.note_ready(key, 0, DEFAULT_BUCKET);
         assert!(replica.is_ready(key));
     }
 }

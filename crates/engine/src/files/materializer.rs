@@ -78,9 +78,12 @@ impl Materializer {
                 Some(FileContent::Seal { .. }) => due.seals.push((dataset, file)),
                 Some(FileContent::Load { .. }) => due.loads.push((dataset, file)),
                 // A plan that cannot be read fails when its file is written, and is reported there.
-                Some(FileContent::Compaction { .. } | FileContent::Shared { .. }) | None => {
-                    due.compactions.push((dataset, file))
-                }
+                Some(
+                    FileContent::Compaction { .. }
+                    | FileContent::Shared { .. }
+                    | FileContent::Erasure { .. },
+                )
+                | None => due.compactions.push((dataset, file)),
             }
         }
         Ok(due)
@@ -210,7 +213,7 @@ impl Materializer {
         match (made, &plan.content) {
             (Ok(outcome), _) => Ok(outcome),
             // Only the one who decides gives it up: another node may be able to make it.
-            (Err(error), FileContent::Compaction { .. })
+            (Err(error), FileContent::Compaction { .. } | FileContent::Erasure { .. })
                 if damaged.is_none()
                     && !error.is_transient()
                     && (self.cx.is_single_node() || self.cx.leads()) =>
@@ -231,7 +234,11 @@ impl Materializer {
         plan: &FileRecord,
         error: &alluvium_materialize::Error,
     ) -> Option<FileId> {
-        let FileContent::Compaction { inputs, .. } = &plan.content else { return None };
+        let inputs = match &plan.content {
+            FileContent::Compaction { inputs, .. } => inputs.as_slice(),
+            FileContent::Erasure { input, .. } => std::slice::from_ref(input),
+            FileContent::Seal { .. } | FileContent::Load { .. } | FileContent::Shared { .. } => &[],
+        };
         if self.cx.is_single_node() || context.bucket.kind() == BucketKind::Shared {
             return None;
         }

@@ -87,9 +87,14 @@ impl FileInventory {
         let record = catalog::dataset(self.cx.view(), dataset, LogIndex::MAX)?;
         // A purged dataset has no files.
         let Some(record) = record else { return Ok(Vec::new()) };
-        self.local.settle(dataset, &record.bucket, is_shared(self.cx.view(), &record.bucket));
-        let files = catalog::files(self.cx.view(), dataset, LogIndex::MAX)?.into_iter();
-        let attested = files.filter(|file| file.attested().is_some()).map(|file| file.file);
+        let is_shared = is_shared(self.cx.view(), &record.bucket);
+        self.local.settle(dataset, &record.bucket, is_shared);
+        let mut files = catalog::files(self.cx.view(), dataset, LogIndex::MAX)?;
+        files.retain(|file| file.attested().is_some());
+        for file in files.iter().filter(|file| file.is_rewritten() && !is_shared) {
+            self.local.settle_generation((dataset, file.file), file.generation);
+        }
+        let attested = files.iter().map(|file| file.file);
         Ok(attested.filter(|file| !self.local.is_ready((dataset, *file))).collect())
     }
 }

@@ -159,7 +159,8 @@ where
                 catalog::file(integrity.cx.view(), record.dataset, report.file, LogIndex::MAX)?;
             let is_moved =
                 integrity.inventory.home_of(record.dataset).is_ok_and(|home| home != record.bucket);
-            let live = now.filter(|file| file.is_live() && !is_moved);
+            let is_erased = at < catalog::rewritten_at(integrity.cx.view(), record.dataset)?;
+            let live = now.filter(|file| file.is_live() && !is_moved && !is_erased);
             if let Some(rows) = live.and_then(|file| file.attested().map(describe_rows)) {
                 let (name, file) = (&record.name, report.file);
                 if fault.kind() != ErrorKind::Corrupt {

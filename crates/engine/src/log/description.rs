@@ -3,10 +3,10 @@
 use alluvium_raft::Frame;
 use alluvium_types::{
     AccessChange, AttestIn, AttestOutcome, BlobChange, BucketChange, CatalogChange, Checkpoint,
-    Command, ConnectorChange, DatasetKey, DropView, Entry, EntryKind, Envelope, IndexChange,
-    KeepChange, LogIndex, Maintenance, NewIndex, Object, OpenSession, OpenSessionOf, PolicySetting,
-    ProfileChange, Progress, PutView, PutViewOver, RegisterWith, Role, RowSource, Step,
-    TombstoneSource,
+    Command, ConnectorChange, DatasetKey, DropView, Entry, EntryKind, Envelope, ErasureChange,
+    IndexChange, KeepChange, LogIndex, Maintenance, NewIndex, Object, OpenSession, OpenSessionOf,
+    PolicySetting, ProfileChange, Progress, PutView, PutViewOver, RegisterWith, Role, RowSource,
+    Step, TombstoneSource,
 };
 use bytes::Bytes;
 
@@ -86,6 +86,7 @@ pub(crate) fn table_names(command: &Command, name_of: TableNames<'_>) -> Vec<Str
             Some(register.name.to_string())
         }
         Step::Tombstone(tombstone) => known(tombstone.dataset),
+        Step::NotErased { dataset, .. } => known(*dataset),
         Step::Append(append) | Step::Fill(append) => known(append.dataset),
         Step::Evolve(evolve) => known(evolve.dataset),
         Step::Catalog(change) => {
@@ -174,6 +175,7 @@ fn detail(command: &Command, name_of: TableNames<'_>) -> String {
         }
         Command::Bucket(BucketChange::Rescue { name: None }) => "unset rescue bucket".to_owned(),
         Command::Catalog(change) => catalog_change(change, name_of),
+        Command::Erasure(change) => erasure_change(change),
         Command::Keep(keep) => placement(&keep.change),
         Command::Maintenance(command) => maintenance(command),
         Command::Blob(BlobChange { bucket, name, blob }) => match blob {
@@ -302,6 +304,9 @@ fn steps(steps: &[Step], name_of: TableNames<'_>) -> String {
             format!("register {} with ({})", register.name, listed(settings))
         }
         Step::Tombstone(tombstone) => format!("tombstone of {}", name_of(tombstone.dataset)),
+        Step::NotErased { dataset, since } => {
+            format!("no erasure in {} since {since}", name_of(*dataset))
+        }
         Step::Append(append) | Step::Fill(append) => {
             format!("append to {}", name_of(append.dataset))
         }
@@ -315,6 +320,21 @@ fn steps(steps: &[Step], name_of: TableNames<'_>) -> String {
         Step::Connector(_, change) => connector(change),
     };
     steps.iter().map(step).collect::<Vec<_>>().join(", ")
+}
+
+fn erasure_change(change: &ErasureChange) -> String {
+    match change {
+        ErasureChange::Begin { .. } => "erase keys".to_owned(),
+        ErasureChange::Rewrite { erasure, file, .. } => {
+            format!("erasure {erasure}: rewrite file {file}")
+        }
+        ErasureChange::Confirm { erasure, node, .. } => {
+            format!("erasure {erasure}: node {node} confirms")
+        }
+        ErasureChange::Advance { erasure, .. } => format!("erasure {erasure}: next step"),
+        ErasureChange::Check { erasure } => format!("erasure {erasure}: check"),
+        ErasureChange::NoteBackups { location } => format!("backups go to {location}"),
+    }
 }
 
 fn catalog_change(change: &CatalogChange, name_of: TableNames<'_>) -> String {

@@ -69,6 +69,10 @@ impl Proposer {
 
     pub(crate) async fn can_undrop(&self) -> Result<bool, Error> {
         Box::pin(self.refresh_format()).await?;
+        self.can_erase()
+    }
+
+    pub(crate) fn can_erase(&self) -> Result<bool, Error> {
         Ok(CLONE_FORMAT <= self.usable_format()?)
     }
 

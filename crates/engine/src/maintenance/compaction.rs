@@ -231,7 +231,7 @@ fn usage(view: &dyn View, dataset: DatasetKey) -> Result<Usage, Error> {
             FileState::Planned | FileState::Staged(_) => continue,
         };
         *total += attested.digest.len_bytes;
-        if file.generation == 0 || file.is_shared() {
+        if !matches!(file.content, FileContent::Compaction { .. }) {
             usage.original_bytes += attested.digest.len_bytes;
         }
     }

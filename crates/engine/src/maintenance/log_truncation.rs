@@ -188,6 +188,34 @@ impl LogTruncator {
         Ok(())
     }
 
+    /// Tries to purge the log up to an applied entry, whatever its size, for an erasure. Returns
+    /// what it must wait for first.
+    pub(crate) async fn purge_through(
+        &self,
+        upto: LogIndex,
+    ) -> Result<Option<&'static str>, Error> {
+        for record in catalog::live(self.cx.view(), LogIndex::MAX)? {
+            let counters = catalog::counters(self.cx.view(), record.dataset)?;
+            let is_old = 0 < counters.unsealed_deltas && counters.unsealed_first <= upto;
+            if is_old && self.proposer.first_lost(record.dataset)?.is_none() {
+                let command = Command::Seal(Seal { dataset: record.dataset });
+                self.proposer.propose(&Caller::system(), command, &[]).await?;
+            }
+        }
+        let mut needed = self.retained_from()?.into_iter().chain(self.inventory.unmade_from()?);
+        if needed.any(|first| first <= upto) {
+            self.advance_clock().await?;
+            return Ok(Some("earlier rows to be sealed, and earlier loads to end"));
+        }
+        let last = self.cx.raft.log_bounds()?.last.unwrap_or(upto);
+        if self.slowest_follower(last).is_some_and(|it| it < upto) || !self.may_shorten(false) {
+            return Ok(Some("the followers to catch up"));
+        }
+        self.cx.raft.trigger_snapshot().await?;
+        let purged = self.cx.raft.purge_with_margin(upto, 0).await?;
+        Ok((purged < Some(upto)).then_some("the log to be purged"))
+    }
+
     /// Returns the first entry that the log must keep for rows. Those of a dataset that has lost some will never be sealed: snapshots
     /// carry them, so that the others can be written on.
     fn retained_from(&self) -> Result<Option<LogIndex>, Error> {

@@ -24,6 +24,7 @@ use crate::tables::key_locks::KeyLocks;
 mod backup;
 mod buckets;
 mod cluster;
+mod erasure;
 mod history;
 mod import;
 pub(crate) mod inspection;

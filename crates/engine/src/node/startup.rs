@@ -23,6 +23,7 @@ use crate::buckets::request_log::RequestLog;
 use crate::cluster::peer_port::{Port, identify, peer_identity};
 use crate::config::{Config, DeltaLake};
 use crate::context::Context;
+use crate::erasure::job::EraseJob;
 use crate::error::{Error, error_chain};
 use crate::export::delta_lake::DeltaExporter;
 use crate::export::lance::directory::LanceDirectory;
@@ -155,6 +156,7 @@ impl Node {
         tasks.extend([
             replica.periodic(Arc::clone(&self.parts.query), EvictionJob),
             replica.periodic(Arc::new(own.importer()), ImportJob::new(replica.runner.clone())),
+            replica.periodic(Arc::new(own.eraser()), EraseJob::default()).on_thread(),
             replica.until_stopped("peer-health", async move { health.poll_members().await }),
             Task::new("corruption-watch", async move { watcher.watch_corruption().await }),
             Task::new("bucket-errors", async move { request_log.run(&lifecycle).await }),

@@ -18,7 +18,7 @@ use arrow::datatypes::{DataType, Field, Schema, UInt64Type};
 use futures::StreamExt as _;
 
 use crate::api::SqlOptions;
-use crate::error::Error;
+use crate::error::{Error, StatementFault};
 use crate::sql::query::SqlExecutor;
 use crate::sql::stream::QueryStream;
 
@@ -34,20 +34,31 @@ const READ_AHEAD_BYTES: u64 = 4 * 1024 * 1024;
 const BATCH_BYTES: u64 = 1024 * 1024;
 
 /// A position in the change feed of a table. It is valid on every node. Its text is `index`, or
-/// `index:skip` within an entry.
+/// `index:skip` within an entry, followed by `@rewritten_at` unless that is zero.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FeedCursor {
     /// All changes up to this index have been consumed.
     pub index: LogIndex,
     /// So have this many changes of the next entry.
-    pub skip: u64,
+    skip: u64,
+    /// The last erasure in the table before these were counted. A later one changes the count.
+    rewritten_at: LogIndex,
+}
+
+impl FeedCursor {
+    /// Returns the position after a log entry.
+    #[must_use]
+    pub fn after(index: LogIndex) -> Self {
+        Self { index, ..Self::default() }
+    }
 }
 
 impl fmt::Display for FeedCursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.skip {
-            0 => write!(f, "{}", self.index),
-            skip => write!(f, "{}:{skip}", self.index),
+        match (self.skip, self.rewritten_at.0) {
+            (0, _) => write!(f, "{}", self.index),
+            (skip, 0) => write!(f, "{}:{skip}", self.index),
+            (skip, rewritten_at) => write!(f, "{}:{skip}@{rewritten_at}", self.index),
         }
     }
 }
@@ -57,7 +68,9 @@ impl FromStr for FeedCursor {
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         let (index, skip) = text.split_once(':').unwrap_or((text, "0"));
-        Ok(Self { index: LogIndex(index.parse()?), skip: skip.parse()? })
+        let (skip, rewritten_at) = skip.split_once('@').unwrap_or((skip, "0"));
+        let (index, rewritten_at) = (LogIndex(index.parse()?), LogIndex(rewritten_at.parse()?));
+        Ok(Self { index, skip: skip.parse()?, rewritten_at })
     }
 }
 
@@ -95,6 +108,7 @@ struct Page {
     /// The cursor at which it was opened.
     start: FeedCursor,
     end: LogIndex,
+    rewritten_at: LogIndex,
     /// Rows at its start that the consumer has had.
     skip: u64,
     ready: VecDeque<RecordBatch>,
@@ -145,9 +159,11 @@ impl Page {
         for (row, &index) in indexes.iter().enumerate() {
             let before = LogIndex(index - 1);
             *cursor = match indexes.get(row + 1).copied().or(after_last) {
-                Some(next) if index < next => FeedCursor { index: LogIndex(index), skip: 0 },
-                _ if cursor.index == before => FeedCursor { skip: cursor.skip + 1, ..*cursor },
-                _ => FeedCursor { index: before, skip: 1 },
+                Some(next) if index < next => FeedCursor::after(LogIndex(index)),
+                _ => {
+                    let skip = if cursor.index == before { cursor.skip + 1 } else { 1 };
+                    FeedCursor { index: before, skip, rewritten_at: self.rewritten_at }
+                }
             };
             cursors.push(cursor.to_string());
         }
@@ -165,7 +181,7 @@ impl SqlExecutor {
         if is_first {
             feed.table.parse::<DatasetName>()?;
             let newest = self.proposer.linearizable().await?;
-            let index = feed.cursor.get_or_insert(FeedCursor { index: newest, skip: 0 }).index;
+            let index = feed.cursor.get_or_insert(FeedCursor::after(newest)).index;
             if newest < index {
                 return Err(Error::IndexOutOfRange { index, low: LogIndex(0), high: newest });
             }
@@ -189,7 +205,7 @@ impl SqlExecutor {
                 }
                 let rows = page.take(cursor)?;
                 match page.ready.is_empty() && page.rest.is_none() {
-                    true => *cursor = FeedCursor { index: page.end, skip: 0 },
+                    true => *cursor = FeedCursor::after(page.end),
                     false => feed.page = Some(page),
                 }
                 if rows.is_some() {
@@ -226,14 +242,26 @@ impl SqlExecutor {
         // Zero if it was dropped just now, which the query reports.
         let changed_at = catalog::counters(self.cx.view(), dataset)?.changed_at;
         if LogIndex(0) < changed_at && changed_at <= cursor.index {
-            *cursor = FeedCursor { index: at, skip: 0 };
+            *cursor = FeedCursor::after(at);
             return Ok(None);
         }
         // If an expiry makes this fail, the query names the floor.
         let end = catalog::page_end(self.cx.view(), dataset, (cursor.index, at)).unwrap_or(at);
         let text = format!("SELECT * FROM changes('\"{table}\"', {}, {end})", cursor.index);
         let options = SqlOptions { local: true, ..SqlOptions::default() };
+        let rewritten_at = catalog::rewritten_at(self.cx.view(), dataset)?;
         let rest = Some(self.sql_at(&text, at, options, &Arc::default()).await?);
-        Ok(Some(Page { start: *cursor, end, skip: cursor.skip, ready: VecDeque::new(), rest }))
+        if 0 < cursor.skip && cursor.rewritten_at != catalog::rewritten_at(self.cx.view(), dataset)?
+        {
+            return Err(StatementFault::CursorErased { index: cursor.index }.into());
+        }
+        Ok(Some(Page {
+            start: *cursor,
+            end,
+            rewritten_at,
+            skip: cursor.skip,
+            ready: VecDeque::new(),
+            rest,
+        }))
     }
 }

@@ -122,6 +122,7 @@ impl SqlExecutor {
         let branch = self.proposer.names().branch().map(str::to_owned);
         let change = CatalogChange::Clone { source: *source, at: new.at, name, branch };
         let Some(at) = new.at else { return Ok(self.propose_change(caller, change).await?.index) };
+        let guard = self.guard_against_erasure((*source, source_name), at)?;
         let (text, unsealed) = (
             format!("SELECT * FROM \"{source_name}\" AS OF {at}"),
             Arc::new(Pending::without_files()),
@@ -144,8 +145,8 @@ impl SqlExecutor {
         let Some(fill) = fill_of(&upload, dataset, table.record.schema_version) else {
             return Ok(self.propose_change(caller, change).await?.index);
         };
-        let command =
-            Command::Transaction(Transaction { steps: vec![Step::Catalog(change), fill] });
+        let steps = guard.into_iter().chain([Step::Catalog(change), fill]).collect();
+        let command = Command::Transaction(Transaction { steps });
         let proposal = self.proposer.propose(caller, command, &[]);
         Ok(Upload::commit([&mut upload], proposal).await?.index)
     }

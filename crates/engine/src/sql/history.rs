@@ -2,7 +2,9 @@
 
 use alluvium_query::{HistoryStatement, Restore};
 use alluvium_state_machine::catalog;
-use alluvium_types::{Command, LogIndex, Maintenance, Outcome, Role};
+use alluvium_types::{
+    CatalogFault, Command, DatasetKey, LogIndex, Maintenance, Outcome, Rejection, Role, Step,
+};
 use futures::StreamExt as _;
 
 use crate::api::{Caller, SqlOptions, Written};
@@ -48,6 +50,7 @@ impl SqlExecutor {
             let count = loads.iter().find(|it| it.index == first.index).map_or(0, |it| it.rows);
             return Ok(Written { index: first.index, count });
         }
+        let guard = self.guard_against_erasure((schema.0, name), *at)?;
         let source = format!("{name} AS OF {at}");
         let mut loader = self.tables.loader(caller.clone(), name, LoadMode::Replace, &source);
         let target = loader.target().await?;
@@ -60,7 +63,24 @@ impl SqlExecutor {
         while let Some(batch) = output.next().await {
             Box::pin(loader.push(placed(&batch?, columns, &arrow)?)).await?;
         }
-        let loaded = Box::pin(loader.finish()).await?;
+        let loaded = Box::pin(loader.commit(caller, guard)).await?;
         Ok(Written { index: loaded.index, count: loaded.rows })
+    }
+
+    /// Refuses to copy rows of the past that are about to be erased. Returns the step that does the
+    /// same for an erasure that begins while they are read.
+    pub(super) fn guard_against_erasure(
+        &self,
+        (dataset, name): (DatasetKey, &str),
+        at: LogIndex,
+    ) -> Result<Option<Step>, Error> {
+        let since = self.cx.applied();
+        if catalog::awaits_erasure(self.cx.view(), dataset, at)? {
+            return Err(Error::Rejected(Rejection::Catalog(CatalogFault::Erasing(
+                name.to_owned(),
+            ))));
+        }
+        let can_erase = self.proposer.can_erase()?;
+        Ok(can_erase.then_some(Step::NotErased { dataset, since }))
     }
 }

@@ -153,6 +153,20 @@ impl DataDir {
         (0..SET_ASIDE_MAX).map(name).find(|path| !path.exists())
     }
 
+    /// Returns the corrupt or diverged logs and states that were kept for a diagnosis.
+    pub(crate) fn set_aside(&self) -> Result<Vec<PathBuf>, Error> {
+        let (failed, mut found) = (|source| unusable(&self.root, source), Vec::new());
+        for entry in std::fs::read_dir(&self.root).map_err(failed)? {
+            let entry = entry.map_err(failed)?;
+            let has_prefix =
+                |prefix: &&str| entry.file_name().to_string_lossy().starts_with(prefix);
+            if ["meta.damaged.", "damaged-log.", EVIDENCE].iter().any(has_prefix) {
+                found.push(entry.path());
+            }
+        }
+        Ok(found)
+    }
+
     /// Says whether the metadata store was found damaged while it was in use.
     pub(crate) fn is_suspect(&self) -> bool {
         self.root.join(SUSPECT_FILE).exists()

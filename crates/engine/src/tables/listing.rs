@@ -165,7 +165,7 @@ impl Tables {
             let attested = record.attested().filter(|_| record.is_live())?;
             Some(FileSummary {
                 file: record.file,
-                generation: record.generation,
+                generation: record.rewrites(),
                 rows: attested.rows,
                 bytes: attested.digest.len_bytes,
                 indexes: (attested.first_index, attested.last_index),

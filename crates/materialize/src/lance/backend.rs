@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
+use alluvium_state_machine::record::FileRecord;
 use alluvium_storage::Bucket;
 use alluvium_storage::layout::lance::LanceTableName;
 use alluvium_types::{ErrorKind, FileId, LogIndex, SchemaVersion};
@@ -182,6 +183,15 @@ pub struct TableVersion {
     /// Its twins, without those that are known to be missing or corrupt: these can be committed
     /// again. `hidden` is empty where the deletion file is unreadable.
     pub files: BTreeMap<FileId, TableFile>,
+}
+
+impl TableVersion {
+    /// Returns the twin of a data file, unless an erasure has removed rows from the file since.
+    #[must_use]
+    pub fn twin_of(&self, record: &FileRecord) -> Option<&TableFile> {
+        let rows = record.attested()?.rows;
+        self.files.get(&record.file).filter(|file| file.twin.rows == rows)
+    }
 }
 
 /// What a bucket has of a table.

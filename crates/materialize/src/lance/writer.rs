@@ -249,6 +249,16 @@ impl LanceWriter {
         Ok(())
     }
 
+    /// Deletes every object that the newest version does not need, however young. Returns whether
+    /// none had to stay for a reader.
+    ///
+    /// # Errors
+    /// The bucket failed; the same call again is safe.
+    pub async fn purge(table: &dyn LanceTable) -> Result<bool, Error> {
+        let retention = Retention { now_ms: u64::MAX, grace_ms: 0, uncommitted: BTreeSet::new() };
+        Ok(table.collect_garbage(&retention).await?.deferred == 0)
+    }
+
     /// Deletes the whole table, so that the next write starts again.
     ///
     /// # Errors
@@ -260,7 +270,7 @@ impl LanceWriter {
 }
 
 fn committed<'a>(state: &'a TableState, record: &FileRecord) -> Option<&'a TableFile> {
-    state.version.as_ref()?.files.get(&record.file)
+    state.version.as_ref()?.twin_of(record)
 }
 
 /// Returns whether the newest version is intact and has the schema and the files of `content`.

@@ -25,6 +25,8 @@ pub struct HiddenRows {
 
 #[derive(Debug)]
 struct DeletedPositions {
+    /// An erasure moves the rows of a file.
+    generation: u32,
     upto: LogIndex,
     positions: RoaringBitmap,
 }
@@ -48,8 +50,11 @@ impl HiddenRows {
         index: LogIndex,
         positions: &RoaringBitmap,
     ) {
-        let adopted =
-            || DeletedPositions { upto: index.max(after(record)), positions: positions.clone() };
+        let adopted = || DeletedPositions {
+            generation: record.generation,
+            upto: index.max(after(record)),
+            positions: positions.clone(),
+        };
         self.by_file.entry(record.file).or_insert_with(adopted);
     }
 
@@ -61,11 +66,16 @@ impl HiddenRows {
         at: LogIndex,
     ) -> Result<(), Error> {
         let mut known = std::mem::take(&mut self.by_file);
-        let new =
-            |record| DeletedPositions { upto: after(record), positions: RoaringBitmap::new() };
+        let new = |record: &FileRecord| DeletedPositions {
+            generation: record.generation,
+            upto: after(record),
+            positions: RoaringBitmap::new(),
+        };
         // A call with a higher index may have found rows that are still visible at this one.
         let mut take = |record: &FileRecord| {
-            known.remove(&record.file).filter(|known| known.upto <= at.max(after(record)))
+            known.remove(&record.file).filter(|known| {
+                known.generation == record.generation && known.upto <= at.max(after(record))
+            })
         };
         self.by_file = files
             .iter()

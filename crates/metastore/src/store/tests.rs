@@ -5,10 +5,13 @@ use std::time::Duration;
 use std::{fs, io};
 
 use alluvium_state_machine::workload::Workload;
-use alluvium_state_machine::{BatchEntry, EntryContent, MemoryStore, apply_batch, payload_hash};
+use alluvium_state_machine::{
+    BatchEntry, EntryContent, FileHint, Key, MemoryStore, ScanRange, Version, View, apply_batch,
+    payload_hash,
+};
 use alluvium_stdx::spawn::side_by_side;
 use alluvium_stdx::{Prng, spawn};
-use alluvium_types::{Envelope, ErrorKind, NodeId, Response};
+use alluvium_types::{DatasetKey, Envelope, ErrorKind, NodeId, Response};
 use bytes::Bytes;
 use tempfile::TempDir;
 

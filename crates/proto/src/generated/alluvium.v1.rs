@@ -1584,6 +1584,82 @@ pub struct ChangeBatch {
     #[prost(bytes = "bytes", tag = "2")]
     pub arrow_stream: ::prost::bytes::Bytes,
 }
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct EraseRequest {
+    #[prost(message, optional, tag = "1")]
+    pub caller: ::core::option::Option<Caller>,
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// At most 4,096 keys, as strings or as an Arrow IPC stream with exactly the key columns.
+    #[prost(message, repeated, tag = "3")]
+    pub keys: ::prost::alloc::vec::Vec<TextKey>,
+    #[prost(bytes = "bytes", tag = "4")]
+    pub arrow_stream: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ErasureRequest {
+    /// Used only by VerifyErasure.
+    #[prost(message, optional, tag = "1")]
+    pub caller: ::core::option::Option<Caller>,
+    #[prost(uint64, tag = "2")]
+    pub id: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct Erasure {
+    /// The log index of its request.
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    #[prost(string, tag = "2")]
+    pub table: ::prost::alloc::string::String,
+    /// Who requested it.
+    #[prost(string, tag = "3")]
+    pub actor: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "4")]
+    pub requested_at_ms: u64,
+    /// The number of keys, and their keyed BLAKE3 hash in hexadecimal.
+    #[prost(uint64, tag = "5")]
+    pub keys: u64,
+    #[prost(string, tag = "6")]
+    pub keys_hash: ::prost::alloc::string::String,
+    /// rewriting, deleting, redacting, purging, complete or checking.
+    #[prost(string, tag = "7")]
+    pub state: ::prost::alloc::string::String,
+    /// The members that have not done their part of that state.
+    #[prost(uint64, repeated, tag = "8")]
+    pub waiting_for: ::prost::alloc::vec::Vec<u64>,
+    /// What else it waits for, as far as the responding node knows.
+    #[prost(string, optional, tag = "9")]
+    pub progress: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(uint64, optional, tag = "10")]
+    pub completed_at_ms: ::core::option::Option<u64>,
+    /// The objects that had its rows.
+    #[prost(message, repeated, tag = "11")]
+    pub files: ::prost::alloc::vec::Vec<ReplacedFile>,
+    /// The members that have confirmed that they no longer have the rows.
+    #[prost(uint64, repeated, tag = "12")]
+    pub members: ::prost::alloc::vec::Vec<u64>,
+    /// The locations whose backups from before the index `backups_before` may still have the rows.
+    #[prost(string, repeated, tag = "13")]
+    pub backups: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(uint64, optional, tag = "14")]
+    pub backups_before: ::core::option::Option<u64>,
+    /// The members that have done the last check, and what they have found.
+    #[prost(uint64, repeated, tag = "15")]
+    pub checked_by: ::prost::alloc::vec::Vec<u64>,
+    #[prost(string, repeated, tag = "16")]
+    pub problems: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReplacedFile {
+    /// Its key in the table's bucket.
+    #[prost(string, tag = "1")]
+    pub object: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub blake3: ::prost::alloc::string::String,
+    /// The erased rows in it.
+    #[prost(uint64, tag = "3")]
+    pub rows: u64,
+}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum Scalar {
@@ -3092,6 +3168,70 @@ pub mod lake_client {
                 .insert(GrpcMethod::new("alluvium.v1.Lake", "FollowChanges"));
             self.inner.server_streaming(req, path, codec).await
         }
+        /// Deletes the rows of some keys, and begins to erase them from all history and all files. It
+        /// cannot be undone. Poll GetErasure until the state is `complete`.
+        pub async fn erase(
+            &mut self,
+            request: impl tonic::IntoRequest<super::EraseRequest>,
+        ) -> std::result::Result<tonic::Response<super::Erasure>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/alluvium.v1.Lake/Erase");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "Erase"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Reports the progress or the receipt of an erasure.
+        pub async fn get_erasure(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ErasureRequest>,
+        ) -> std::result::Result<tonic::Response<super::Erasure>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/GetErasure",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "GetErasure"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Has every member check a completed erasure. Poll GetErasure until it is `complete` again.
+        pub async fn verify_erasure(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ErasureRequest>,
+        ) -> std::result::Result<tonic::Response<super::Erasure>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/VerifyErasure",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "VerifyErasure"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -3467,6 +3607,22 @@ pub mod lake_server {
             tonic::Response<Self::FollowChangesStream>,
             tonic::Status,
         >;
+        /// Deletes the rows of some keys, and begins to erase them from all history and all files. It
+        /// cannot be undone. Poll GetErasure until the state is `complete`.
+        async fn erase(
+            &self,
+            request: tonic::Request<super::EraseRequest>,
+        ) -> std::result::Result<tonic::Response<super::Erasure>, tonic::Status>;
+        /// Reports the progress or the receipt of an erasure.
+        async fn get_erasure(
+            &self,
+            request: tonic::Request<super::ErasureRequest>,
+        ) -> std::result::Result<tonic::Response<super::Erasure>, tonic::Status>;
+        /// Has every member check a completed erasure. Poll GetErasure until it is `complete` again.
+        async fn verify_erasure(
+            &self,
+            request: tonic::Request<super::ErasureRequest>,
+        ) -> std::result::Result<tonic::Response<super::Erasure>, tonic::Status>;
     }
     /// The client API of Alluvium. A dataset is a table. Every write is an entry in a replicated log,
     /// and responses report the log index that was read or written.
@@ -5847,6 +6003,132 @@ pub mod lake_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/alluvium.v1.Lake/Erase" => {
+                    struct EraseSvc<T: Lake>(pub Arc<T>);
+                    impl<T: Lake> tonic::server::UnaryService<super::EraseRequest>
+                    for EraseSvc<T> {
+                        type Response = super::Erasure;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::EraseRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Lake>::erase(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = EraseSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/alluvium.v1.Lake/GetErasure" => {
+                    struct GetErasureSvc<T: Lake>(pub Arc<T>);
+                    impl<T: Lake> tonic::server::UnaryService<super::ErasureRequest>
+                    for GetErasureSvc<T> {
+                        type Response = super::Erasure;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ErasureRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Lake>::get_erasure(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = GetErasureSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/alluvium.v1.Lake/VerifyErasure" => {
+                    struct VerifyErasureSvc<T: Lake>(pub Arc<T>);
+                    impl<T: Lake> tonic::server::UnaryService<super::ErasureRequest>
+                    for VerifyErasureSvc<T> {
+                        type Response = super::Erasure;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ErasureRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Lake>::verify_erasure(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = VerifyErasureSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)

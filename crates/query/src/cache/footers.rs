@@ -36,6 +36,10 @@ impl Footers {
         Self { cache: Mutex::new(Cache::new(limit_bytes)) }
     }
 
+    pub(crate) fn clear(&self) {
+        self.cache.lock().unwrap_or_else(PoisonError::into_inner).clear();
+    }
+
     pub(crate) fn evict_unused(&self) {
         self.cache.lock().unwrap_or_else(PoisonError::into_inner).evict_unused(FILE_PASSES);
     }

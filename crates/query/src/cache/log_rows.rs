@@ -90,6 +90,10 @@ impl DeltaRows {
         deltas.into_iter().zip(keep).filter_map(|(delta, keep)| keep.then_some(delta)).collect()
     }
 
+    pub(crate) fn clear(&self) {
+        self.lock().clear();
+    }
+
     pub(crate) fn evict_unused(&self) {
         self.lock().evict_unused(UNSEALED_PASSES);
     }

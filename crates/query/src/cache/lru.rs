@@ -85,6 +85,12 @@ impl<K: Ord + Clone, V> Cache<K, V> {
         }
     }
 
+    pub(crate) fn clear(&mut self) {
+        while let Some((_, key)) = self.uses.pop_first() {
+            self.remove(&key);
+        }
+    }
+
     /// Returns all values with their keys; none counts as used.
     pub(crate) fn all(&self) -> Vec<(K, Arc<V>)> {
         self.entries.iter().map(|(key, slot)| (key.clone(), Arc::clone(&slot.value))).collect()

@@ -173,6 +173,10 @@ impl ResultCache {
         self.kept.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    pub(crate) fn clear(&self) {
+        self.kept().clear();
+    }
+
     /// Returns how many bytes are in memory.
     pub(crate) fn held_bytes(&self) -> usize {
         self.kept().used_bytes()

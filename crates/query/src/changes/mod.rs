@@ -36,7 +36,7 @@ mod reader;
 
 /// The column of the change feed with the log index of a change.
 pub const CHANGE_INDEX_COLUMN: &str = "_index";
-/// The column with its kind: `insert`, `delete`, `truncate`, `schema` or `create`.
+/// The column with its kind: `insert`, `delete`, `truncate`, `erase`, `schema` or `create`.
 pub const CHANGE_COLUMN: &str = "_change";
 
 const FUNCTION: &str = "changes";

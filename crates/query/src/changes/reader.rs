@@ -198,6 +198,7 @@ impl Reader {
             self.rest = match change {
                 TableChange::Create => return marker("create"),
                 TableChange::Schema => return marker("schema"),
+                TableChange::Erase => return marker("erase"),
                 TableChange::Truncate => {
                     self.doomed.clear();
                     return marker("truncate");

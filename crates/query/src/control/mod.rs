@@ -230,7 +230,9 @@ fn of_statement(text: &str, statement: Statement) -> Result<Control, Error> {
             }
         },
         Statement::ShowVariable { variable } => {
-            Ok(Control::Show { name: joined(&variable, " ").to_lowercase() })
+            // The parser drops the dot in the names of our own settings.
+            let name = joined(&variable, " ").to_lowercase().replace("alluvium ", "alluvium.");
+            Ok(Control::Show { name })
         }
         Statement::Deallocate { name, .. } => {
             let is_all = name.quote_style.is_none() && name.value.eq_ignore_ascii_case("all");

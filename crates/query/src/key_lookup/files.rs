@@ -43,7 +43,7 @@ impl Lookup<'_> {
         (key, deleted_at): (&[u8], LogIndex),
         found: &mut Found,
     ) -> Result<(), Miss> {
-        let id = (self.dataset.key(), file.record.file);
+        let id = (self.dataset.key(), file.record.file, file.record.generation);
         let cached = lock(&self.caches.layouts).get(&id);
         let layout = match cached {
             Some(layout) => layout,
@@ -93,7 +93,7 @@ impl Lookup<'_> {
             return Err(Miss::NeedsScan);
         }
         let layout = Arc::new(Layout::new(footer, schema)?);
-        let id = (self.dataset.key(), file.record.file);
+        let id = (self.dataset.key(), file.record.file, file.record.generation);
         lock(&self.caches.layouts).put(id, Arc::clone(&layout), layout.bytes());
         Ok(layout)
     }

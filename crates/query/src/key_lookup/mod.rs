@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use arrow::array::{ArrayRef, RecordBatch};
 
-use alluvium_materialize::read_delta;
+use alluvium_materialize::{KeyBounds as Bounds, read_delta};
 use alluvium_rows::{KeyEncoder, adapt, slice_bytes};
 use alluvium_state_machine::record::DeltaRecord;
 use alluvium_state_machine::{Key, Table, record_at};
@@ -63,7 +63,8 @@ impl<E: std::error::Error> From<E> for Miss {
     }
 }
 
-type FileKey = (DatasetKey, FileId);
+/// With the generation, which an erasure changes.
+type FileKey = (DatasetKey, FileId, u32);
 /// The rows of a delta, and their schema.
 type DecodedDelta = (Schema, Vec<RecordBatch>);
 
@@ -90,6 +91,15 @@ impl KeyCaches {
             indexes: Mutex::new(Cache::new(INDEX_CACHE_BYTES)),
             columns: Mutex::new(Cache::new(COLUMN_CACHE_BYTES)),
         }
+    }
+
+    pub(crate) fn clear(&self) {
+        lock(&self.parts).clear();
+        lock(&self.histories).clear();
+        lock(&self.deltas).clear();
+        lock(&self.layouts).clear();
+        lock(&self.indexes).clear();
+        lock(&self.columns).clear();
     }
 
     pub(crate) fn evict_unused(&self) {
@@ -175,6 +185,9 @@ impl Lookup<'_> {
         let delta: Option<DeltaRecord> =
             dataset.guard(view, |view| Ok(record_at(view, Table::Delta, &key, dataset.at)?))?;
         let Some(delta) = delta else { return Ok(()) };
+        if delta.entries.is_empty() {
+            return Err(Miss::NeedsScan);
+        }
         let cached = lock(&self.caches.deltas).get(&(dataset.key(), index));
         let decoded = match cached {
             Some(decoded) => decoded,
@@ -228,21 +241,4 @@ pub(crate) fn encode_column(field: &Field, values: ArrayRef) -> Result<Vec<Vec<u
         Ok(())
     })?;
     Ok(encoded)
-}
-
-/// Encoded bounds of the first key column. Encodings sort as their values do.
-#[derive(Debug, Clone)]
-struct Bounds {
-    min: Vec<u8>,
-    max: Vec<u8>,
-}
-
-impl Bounds {
-    fn is_below(&self, key: &[u8]) -> bool {
-        *self.max < *key && !key.starts_with(&self.max)
-    }
-
-    fn may_have(&self, key: &[u8]) -> bool {
-        *self.min <= *key && !self.is_below(key)
-    }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::FileRecord;
-use alluvium_types::{Attested, FieldId, KeyValue, LogIndex, StatValue, encode_key};
+use alluvium_types::{FieldId, LogIndex};
 
 use super::{Bounds, ENTRY_BYTES, Lookup, Miss, lock};
 
@@ -34,7 +34,7 @@ impl LiveFile {
         let attested = record.attested().filter(|_| record.is_live())?;
         let visible_after = record.folded_to.max(attested.first_index);
         let hidden_after = record.folded_to.max(attested.last_index);
-        let bounds = bounds_of(attested, first_key);
+        let bounds = Bounds::of(attested, first_key);
         Some(Self { record, visible_after, hidden_after, bounds })
     }
 
@@ -47,26 +47,6 @@ impl LiveFile {
         let attested = self.record.attested();
         ENTRY_BYTES + attested.map_or(0, |it| 128 * it.stats.len() + 32 * it.digest.blocks.len())
     }
-}
-
-fn bounds_of(attested: &Attested, field: FieldId) -> Option<Bounds> {
-    let stats = attested.stats.iter().find(|stats| stats.field == field)?;
-    Some(Bounds { min: encoded(stats.min.as_ref()?)?, max: encoded(stats.max.as_ref()?)? })
-}
-
-fn encoded(bound: &StatValue) -> Option<Vec<u8>> {
-    let value = match bound {
-        StatValue::Bool(value) => KeyValue::Bool(*value),
-        StatValue::Int(value) => KeyValue::Int(*value),
-        StatValue::UInt(value) => KeyValue::UInt(*value),
-        StatValue::Utf8(text) => KeyValue::Utf8(text),
-        StatValue::Binary(bytes) => KeyValue::Bytes(bytes),
-        StatValue::Decimal(value) => KeyValue::Decimal(*value),
-        StatValue::Float(_) => return None,
-    };
-    let mut key = Vec::new();
-    encode_key([value], &mut key);
-    Some(key)
 }
 
 impl Lookup<'_> {

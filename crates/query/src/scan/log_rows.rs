@@ -291,6 +291,10 @@ impl DeltaReader {
     async fn read(self: &Arc<Self>, deltas: &[(LogIndex, DeltaRecord)]) -> Result<Read, Error> {
         let (index, delta) = deltas.first().expect("only what is there is read");
         let (index, view) = (*index, &self.scope.sources.view);
+        if delta.entries.is_empty() {
+            // The log may still have rows that were erased from it.
+            return self.read_sealed(deltas).await;
+        }
         let own = self.dataset.schema_version(view, delta.schema_version)?;
         let batches = match self.read_log(index, delta, &own) {
             Ok(batches) => batches,
@@ -422,13 +426,8 @@ impl DeltaReader {
             let own = catalog::schema(view, dataset.key(), file.schema_version, LogIndex::MAX)?;
             Ok((file, own))
         })?;
-        let last = match file.content {
-            FileContent::Seal { last, .. } => last,
-            FileContent::Compaction { .. }
-            | FileContent::Load { .. }
-            | FileContent::Shared { .. } => {
-                unreachable!("sealed_in returns seals")
-            }
+        let FileContent::Seal { last, .. } = file.content else {
+            unreachable!("sealed_in returns seals")
         };
         let covered = deltas.iter().take_while(|(index, _)| *index <= last);
         let missing: Rows = covered.map(|(index, delta)| (index.0, delta.rows)).collect();

@@ -15,20 +15,21 @@ use super::tables::{batch, schema};
 use crate::error::Error;
 use crate::scope::QueryScope;
 
-fn timestamp() -> DataType {
+pub(super) fn timestamp() -> DataType {
     DataType::Timestamp(TimeUnit::Millisecond, Some("UTC".into()))
 }
 
-fn texts<T: AsRef<str>>(values: impl Iterator<Item = T>) -> ArrayRef {
+pub(super) fn texts<T: AsRef<str>>(values: impl Iterator<Item = T>) -> ArrayRef {
     Arc::new(StringArray::from_iter_values(values))
 }
 
-fn numbers(values: impl Iterator<Item = u64>) -> ArrayRef {
+pub(super) fn numbers(values: impl Iterator<Item = u64>) -> ArrayRef {
     Arc::new(UInt64Array::from_iter_values(values))
 }
 
-fn times(values: impl Iterator<Item = u64>) -> ArrayRef {
-    let times: TimestampMillisecondArray = values.map(|ms| i64::try_from(ms).ok()).collect();
+pub(super) fn times(values: impl Iterator<Item: Into<Option<u64>>>) -> ArrayRef {
+    let times: TimestampMillisecondArray =
+        values.map(|ms| i64::try_from(ms.into()?).ok()).collect();
     Arc::new(times.with_timezone("UTC"))
 }
 

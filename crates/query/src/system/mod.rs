@@ -25,6 +25,7 @@ use crate::scope::QueryScope;
 mod bucket_requests;
 mod buckets;
 mod clones;
+mod erasures;
 mod indexes;
 mod lineage;
 mod log;
@@ -52,7 +53,7 @@ enum Rows {
 }
 
 /// A table's position gives its OID, so a new one goes last.
-const TABLES: [Definition; 22] = [
+const TABLES: [Definition; 23] = [
     ("log", log::schema, Rows::Log),
     ("datasets", tables::datasets_schema, Rows::At(tables::datasets)),
     ("files", tables::files_schema, Rows::At(tables::files)),
@@ -75,6 +76,7 @@ const TABLES: [Definition; 22] = [
     ("clones", clones::clones_schema, Rows::Now(clones::clones)),
     ("branches", clones::branches_schema, Rows::Now(clones::branches)),
     ("dropped_tables", clones::dropped_schema, Rows::Now(clones::dropped)),
+    ("erasures", erasures::schema, Rows::Now(erasures::rows)),
 ];
 
 pub(crate) fn names() -> impl Iterator<Item = &'static str> {

@@ -151,7 +151,7 @@ pub(super) fn files(scope: &QueryScope, at: LogIndex) -> Result<RecordBatch, Err
     let columns: Vec<ArrayRef> = vec![
         text(&|dataset, _| dataset.name.to_string()),
         number(&|file| Some(file.file.0)),
-        small(&|file| file.generation),
+        small(&FileRecord::rewrites),
         text(&|_, file| kind(file).to_owned()),
         text(&|_, file| state(file).to_owned()),
         small(&|file| file.schema_version.0),
@@ -172,6 +172,7 @@ fn kind(file: &FileRecord) -> &'static str {
         FileContent::Compaction { .. } => "compaction",
         FileContent::Load { .. } => "load",
         FileContent::Shared { .. } => "shared",
+        FileContent::Erasure { .. } => "erasure",
     }
 }
 

@@ -32,11 +32,14 @@ const KNOWN_ENTRY_BYTES: usize = 128;
 /// An index of tombstones serves only queries at one log index, so it is soon of no use.
 const INDEX_PASSES: usize = 5;
 
+/// A file and its generation, which an erasure changes.
+type FileVersion = (FileId, u32);
+
 /// A file whose hidden rows are wanted.
 #[derive(Debug)]
 pub(crate) struct FileTarget {
     /// The file.
-    pub(crate) file: FileId,
+    pub(crate) file: FileVersion,
     /// Tombstones up to here hide no row that is in it.
     pub(crate) after: LogIndex,
     /// The schema its rows have.
@@ -91,7 +94,7 @@ impl ScanTombstones {
 /// Resolves tombstones for all queries of an engine.
 pub(crate) struct Resolver {
     view: SharedView,
-    files: Mutex<Cache<(DatasetKey, FileId), Resolved>>,
+    files: Mutex<Cache<(DatasetKey, FileVersion), Resolved>>,
     deltas: Mutex<Cache<(DatasetKey, LogIndex), Resolved>>,
     indexes: Mutex<Cache<(DatasetKey, LogIndex, LogIndex), TombstoneIndex>>,
     /// A tombstone of each dataset, a late one: asking the metadata whether there is one reads its keys.
@@ -109,6 +112,11 @@ impl Resolver {
             indexes: Mutex::new(Cache::new(half)),
             known: Mutex::new(Cache::new(half.min(KNOWN_BYTES))),
         }
+    }
+
+    /// Forgets all keys. Positions reveal nothing.
+    pub(crate) fn clear(&self) {
+        lock(&self.indexes).clear();
     }
 
     pub(crate) fn evict_unused(&self) {
@@ -152,11 +160,11 @@ impl Resolver {
     pub(crate) fn of_files(
         &self,
         dataset: &DatasetAt,
-        files: impl Iterator<Item = (FileId, LogIndex)> + Clone,
+        files: impl Iterator<Item = (FileVersion, LogIndex)> + Clone,
     ) -> Result<Arc<ScanTombstones>, Error> {
         let first = files.clone().map(|(_, after)| after).min().unwrap_or(LogIndex(0));
         let known = lock(&self.files);
-        let upto = |(file, after): (FileId, LogIndex)| {
+        let upto = |(file, after): (_, LogIndex)| {
             let resolved = known.peek(&(dataset.key(), file));
             resolved.map_or(after, |resolved| resolved.upto.max(after))
         };

@@ -146,7 +146,9 @@ fn parameters(operation: &Operation) -> Vec<Value> {
     let name = Parameter { name: "name", kind: "string", about };
     let key = Parameter { name: "key", kind: "key", about: "The object key; may contain slashes." };
     let id = Parameter { name: "id", kind: "string", about: "The profile name." };
-    let in_path = [("{name}", &name), ("{id}", &id), ("{*key}", &key)].into_iter();
+    let erasure = Parameter { name: "erasure", kind: "integer", about: "The ID of the erasure." };
+    let in_path =
+        [("{name}", &name), ("{id}", &id), ("{erasure}", &erasure), ("{*key}", &key)].into_iter();
     let in_path = in_path.filter(|(part, _)| operation.path.contains(part));
     let in_path = in_path.map(|(_, parameter)| one("path", parameter));
     let in_query = operation.parameters.iter().map(|parameter| one("query", parameter));

@@ -61,6 +61,9 @@ pub(super) fn apply(
         (FileContent::Compaction { inputs, .. }, AttestOutcome::Abandoned { .. }) => {
             abandon(draft, &record, &planned, inputs)?;
         }
+        (FileContent::Erasure { .. }, outcome) => {
+            super::erasure::rewrite::attested(draft, &record, &planned, outcome)?;
+        }
         (FileContent::Shared { .. }, _) => unreachable!("a shared file is attested"),
     }
     draft.delete(Table::Planned, Key::file(dataset, file));

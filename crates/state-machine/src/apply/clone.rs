@@ -39,6 +39,7 @@ pub(super) fn create(
     else {
         return Err(Rejection::DatasetNotFound { dataset: source }.into());
     };
+    super::erasure::admit_clone(draft, &newest, read_at)?;
     copy_settings(draft, &newest, dataset)?;
     for (key, schema) in draft.view().scan_prefix(Table::Schema, &Key::dataset(source), read_at)? {
         draft.put_bytes(Table::Schema, key.with_dataset(dataset), schema);
@@ -49,7 +50,7 @@ pub(super) fn create(
     let record = DatasetRecord { dataset, name, registered_at_ms, floor, ..then };
     draft.put_dataset(branch, &record)?;
     history::record_change(draft, dataset)?;
-    let root = catalog::clone_of(draft.view(), source)?.map_or(source, |parent| parent.root);
+    let root = catalog::root_of(draft.view(), source)?;
     let origin = CloneRecord { source, at: read_at, root, is_materializing: false };
     draft.put_small(Table::Clone, Key::dataset(dataset), &origin);
     draft.put_bytes(Table::Family, Key::family(root, dataset), Vec::new());

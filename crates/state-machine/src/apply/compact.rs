@@ -24,7 +24,7 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Compact) -> Result<Outcome,
         return Err(Rejection::IndexOutOfRange { index: command.cutoff, low, high }.into());
     }
     let file = FileId(draft.index.0);
-    let generation = inputs.iter().map(|file| file.generation).max().unwrap_or_default();
+    let generation = inputs.iter().map(FileRecord::rewrites).max().unwrap_or_default();
     let output = FileRecord {
         file,
         generation: generation.saturating_add(1),

@@ -9,7 +9,9 @@ use alluvium_types::{
 
 use crate::overlay::{Changes, Overlay};
 use crate::record::{DatasetRecord, NameRecord};
-use crate::view::{Applied, Effect, Mutation, Operation, View, ViewError, record_at};
+use crate::view::{
+    Applied, Effect, Mutation, Operation, Version, View, ViewError, decode_record, record_at,
+};
 use crate::{Key, OnBranch, Table, catalog};
 
 use super::EntryRef;
@@ -128,6 +130,47 @@ impl<'a> Draft<'a> {
     pub(super) fn prune(&mut self, table: Table, key: Key, floor: LogIndex) {
         assert!(floor < self.index, "a floor is below the entry that moves it");
         self.change(table, key, Operation::Prune { floor });
+    }
+
+    /// Replaces all versions of a key, which only an erasure may do.
+    pub(super) fn set_versions(&mut self, table: Table, key: Key, versions: Vec<Version>) {
+        self.change(table, key, Operation::Rewrite(versions));
+    }
+
+    /// Changes every stored value of a key, in the past too. With `None`, the key never existed.
+    pub(super) fn rewrite(
+        &mut self,
+        table: Table,
+        key: Key,
+        mut change: impl FnMut(&[u8]) -> Result<Option<Vec<u8>>, Stop>,
+    ) -> Result<(), Stop> {
+        let before = self.overlay.versions(table, &key)?;
+        let mut after = before.clone();
+        for value in after.iter_mut().filter_map(|version| version.value.as_mut()) {
+            let Some(changed) = change(value)? else {
+                self.set_versions(table, key, Vec::new());
+                return Ok(());
+            };
+            *value = changed;
+        }
+        if before != after {
+            self.set_versions(table, key, after);
+        }
+        Ok(())
+    }
+
+    /// As [`Draft::rewrite`], for records.
+    pub(super) fn rewrite_record<T: bincode::Encode + bincode::Decode<()>>(
+        &mut self,
+        table: Table,
+        key: Key,
+        change: impl Fn(T) -> Option<T>,
+    ) -> Result<(), Stop> {
+        let command = self.command;
+        self.rewrite(table, key, |value| {
+            let encoded = change(decode_record(table, value)?).as_ref().map(codec::encode);
+            Ok(encoded.transpose().map_err(|error| Rejection::illegal(command, &error))?)
+        })
     }
 
     pub(super) fn effect(&mut self, effect: Effect) {

@@ -34,11 +34,7 @@ pub(super) fn droppable(draft: &Draft<'_>, dataset: DatasetKey) -> Result<Datase
 /// Takes a dataset out of the catalog, with its uploads, settings and privileges.
 pub(super) fn end(draft: &mut Draft<'_>, record: &DatasetRecord) -> Result<(), Stop> {
     let (dataset, prefix) = (record.dataset, Key::dataset(record.dataset));
-    for (id, upload) in catalog::uploads(draft.view())? {
-        if upload.dataset == dataset {
-            upload::remove(draft, id)?;
-        }
-    }
+    upload::remove_all(draft, dataset)?;
     draft.delete(Table::Counters, prefix.clone());
     for table in [Table::Policy, Table::Lance] {
         if draft.view().get(table, &prefix)?.is_some() {
@@ -63,8 +59,10 @@ pub(super) fn release(draft: &mut Draft<'_>, record: &DatasetRecord) -> Result<(
             draft.delete(table, key);
         }
     }
-    if draft.view().get(Table::Personal, &prefix)?.is_some() {
-        draft.delete(Table::Personal, prefix.clone());
+    for table in [Table::Personal, Table::Rewritten] {
+        if draft.view().get(table, &prefix)?.is_some() {
+            draft.delete(table, prefix.clone());
+        }
     }
     if let Some(clone) = catalog::clone_of(draft.view(), dataset)? {
         draft.delete(Table::Family, Key::family(clone.root, dataset));

@@ -56,6 +56,9 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Transaction) -> Result<Outc
             }
             Step::Evolve(command) => evolve::apply(draft, command).map(drop),
             Step::Fill(command) => fill(draft, command),
+            Step::NotErased { dataset, since } => {
+                super::erasure::check_none_since(draft, *dataset, *since)
+            }
         }?;
     }
     let steps = u32::try_from(command.steps.len()).expect("steps are few");
@@ -76,6 +79,7 @@ fn check(draft: &Draft<'_>, steps: &[Step]) -> Result<(), Stop> {
         Step::Upsert(upsert) => filled.insert(upsert.dataset) && hidden.insert(upsert.dataset),
         Step::Truncate(dataset) => !filled.contains(dataset) && !hidden.contains(dataset),
         Step::Unchanged { .. }
+        | Step::NotErased { .. }
         | Step::Lineage(..)
         | Step::Connector(..)
         | Step::Catalog(_)

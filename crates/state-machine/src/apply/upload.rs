@@ -100,6 +100,12 @@ pub(super) fn remove(draft: &mut Draft<'_>, id: UploadId) -> Result<(), Stop> {
     Ok(())
 }
 
+/// Removes all uploads of a dataset.
+pub(super) fn remove_all(draft: &mut Draft<'_>, dataset: DatasetKey) -> Result<(), Stop> {
+    let uploads = catalog::uploads(draft.view())?.into_iter();
+    uploads.filter(|(_, it)| it.dataset == dataset).try_for_each(|(id, _)| remove(draft, id))
+}
+
 /// Forgets expired uploads and returns how many remain.
 pub(super) fn expire(draft: &mut Draft<'_>) -> Result<usize, Stop> {
     let uploads = catalog::uploads(draft.view())?;

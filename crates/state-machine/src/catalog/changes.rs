@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use alluvium_types::{DatasetKey, KeyBlock, LogIndex, SchemaVersion};
 
 use super::current::files_from;
-use super::{current_files, dataset, file, number};
+use super::{current_files, dataset, erasures, file, number, root_of};
 use crate::record::{DeltaRecord, FileContent, FileRecord, FileState};
 use crate::view::{ScanRange, View, ViewError, decode_record, record_at};
 use crate::{Key, Table};
@@ -30,6 +30,8 @@ pub enum TableChange {
     Truncate,
     /// The earlier rows with these keys were deleted, if there were any.
     Delete(KeyBlock),
+    /// The rows of some keys were erased, from the earlier changes too.
+    Erase,
     /// The rows of a load's file were added.
     File(FileRecord),
     /// Rows were added through the log.
@@ -50,6 +52,11 @@ pub fn changes(
     all.extend(truncations.into_iter().map(|index| (index, TableChange::Truncate)));
     for (index, stored) in ever_stored(view, Table::Tombstone, key, (after, upto), usize::MAX)? {
         all.push((index, TableChange::Delete(key_block(view, &stored, index)?)));
+    }
+    for (index, erasure) in erasures(view, after.max(LogIndex(key.incarnation.0)))? {
+        if index <= upto && erasure.roots.contains(&root_of(view, key)?) {
+            all.push((index, TableChange::Erase));
+        }
     }
     all.extend(loads.into_iter().map(|file| (file.folded_to, TableChange::File(file))));
     for (index, stored) in ever_stored(view, Table::Delta, key, (after, upto), usize::MAX)? {
@@ -87,6 +94,33 @@ pub fn page_end(
         }
     }
     Ok(upto)
+}
+
+/// Returns the first tombstones in a range, also those that only the past needs. An entry's are
+/// never split between two pages.
+///
+/// # Errors
+/// A local fault.
+pub fn tombstone_page(
+    view: &dyn View,
+    key: DatasetKey,
+    range: (LogIndex, LogIndex),
+) -> Result<Vec<(LogIndex, Key, KeyBlock)>, ViewError> {
+    let mut stored = ever_stored(view, Table::Tombstone, key, range, PAGE_WRITES)?;
+    if let Some(&(last, _)) = stored.get(PAGE_WRITES - 1) {
+        stored.retain(|(index, _)| *index < last);
+    }
+    let (mut page, mut keys) = (Vec::<(LogIndex, Key, KeyBlock)>::new(), 0);
+    for (index, stored) in stored {
+        if PAGE_KEYS <= keys && page.last().is_some_and(|(last, ..)| *last < index) {
+            break;
+        }
+        // A clone has stored the tombstones of its source at its own creation.
+        let block = key_block(view, &stored, index.max(LogIndex(key.incarnation.0)))?;
+        keys += u64::from(block.len());
+        page.push((index, stored, block));
+    }
+    Ok(page)
 }
 
 fn key_block(view: &dyn View, stored: &Key, at: LogIndex) -> Result<KeyBlock, ViewError> {

@@ -46,7 +46,7 @@ pub(crate) fn relatives(
     dataset: DatasetKey,
 ) -> Result<Vec<DatasetKey>, ViewError> {
     let table = Table::Family;
-    let root = clone_of(view, dataset)?.map_or(dataset, |clone| clone.root);
+    let root = super::root_of(view, dataset)?;
     let mut all = vec![root];
     for (key, _) in view.scan_prefix(table, &Key::dataset(root), LogIndex::MAX)? {
         all.push(key.after_dataset().dataset_of().ok_or(ViewError::Dangling { table })?);

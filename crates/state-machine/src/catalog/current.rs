@@ -103,9 +103,10 @@ fn first_unsealed(view: &dyn View, key: DatasetKey, at: LogIndex) -> Result<LogI
 fn first_sealed_by(record: &FileRecord) -> Option<LogIndex> {
     match record.content {
         FileContent::Seal { first, .. } => Some(first),
-        FileContent::Compaction { .. } | FileContent::Load { .. } | FileContent::Shared { .. } => {
-            None
-        }
+        FileContent::Compaction { .. }
+        | FileContent::Load { .. }
+        | FileContent::Shared { .. }
+        | FileContent::Erasure { .. } => None,
     }
 }
 

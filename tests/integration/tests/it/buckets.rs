@@ -72,7 +72,7 @@ async fn a_store_without_bulk_delete_holds_a_dataset_under_a_prefix_with_spaces_
     assert!(key.starts_with("my données/data/"), "{key}");
     let lake = lake.restart().await;
     assert_eq!(lake.number("SELECT sum(n) FROM t").await.expect("query"), 45);
-    lake.node.drop_dataset(&caller(), "t").await.expect("drop");
+    lake.node.drop_and_purge(&caller(), "t").await.expect("drop");
     until("the files are deleted", || async { place.server.data_files().await.is_empty() }).await;
 }
 

@@ -454,7 +454,7 @@ async fn museum_m40_a_numbered_write_by_http_takes_effect_once_whatever_changed_
         assert_eq!(evolve().await.document(), evolved);
 
         // Nothing can be compared with a dataset that is gone, and it did take effect.
-        http.send("DELETE", T, &[], b"").await.document();
+        http.send("DELETE", &format!("{T}?purge=true"), &[], b"").await.document();
         for (again, index) in
             [(append().await, &first["index"]), (evolve().await, &evolved["index"])]
         {

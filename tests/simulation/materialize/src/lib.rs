@@ -39,7 +39,7 @@ mod tombstones;
 mod verify;
 
 pub use alluvium_parquet::verify;
-pub use compact::compact;
+pub use compact::{compact, erase};
 pub use context::{FileContext, LogSource, file_key, object_key, parquet_recipe, storage_digest};
 pub use deltas::read_delta;
 pub use error::{Error, LogError, Sums};

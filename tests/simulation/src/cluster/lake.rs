@@ -30,6 +30,7 @@ use crate::objects::Objects;
 use crate::plan::Mischief;
 
 mod clones;
+mod erasure;
 mod errands;
 mod keyed;
 mod reading;
@@ -373,8 +374,9 @@ impl Cluster {
         ];
         self.trace.counts.extend(counted);
         self.trace.counts.extend(lake.is_keyed.then_some(("lake: keyed", lake.judge.model.keyed)));
-        let clones = ("lake: clones", lake.judge.model.clones);
-        self.trace.counts.extend(lake.has_clones.then_some(clones));
+        let model = &lake.judge.model;
+        let history = [("lake: clones", model.clones), ("lake: rewritten files", model.rewritten)];
+        self.trace.counts.extend(history.into_iter().filter(|_| lake.has_clones));
         let injected = [
             ("bucket: call without effect", faults.without_effect),
             ("bucket: lost reply", faults.lost_replies),

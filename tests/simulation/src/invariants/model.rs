@@ -12,12 +12,14 @@ use alluvium_state_machine::{
 };
 use alluvium_types::{
     CatalogChange, Command, DatasetId, DatasetKey, DatasetName, Drop, Entry, EntryKind, Envelope,
-    FileId, Incarnation, Keep, KeepChange, KeyBlock, KeySet, LogIndex, NodeId, Outcome, RowSource,
-    Stage, UploadId,
+    ErasureChange, FileId, Incarnation, Keep, KeepChange, KeyBlock, KeySet, LogIndex, NodeId,
+    Outcome, RowSource, Stage, UploadId,
 };
 use bytes::Bytes;
 
 use super::Life;
+
+mod erasure;
 
 /// A row with its index.
 pub(crate) type Placed = (u64, Row);
@@ -48,6 +50,10 @@ pub(crate) struct Model {
     pub(crate) keyed: u64,
     /// Tables that were created as clones.
     pub(crate) clones: u64,
+    /// Files that an erasure has replaced.
+    pub(crate) rewritten: u64,
+    /// The keys of each erasure.
+    erasures: BTreeMap<LogIndex, KeyBlock>,
 }
 
 /// A command that was taken, with the state before it.
@@ -93,6 +99,8 @@ impl Model {
         if let Some(((envelope, _), _)) = &taken {
             look(&Taken { model: self, envelope })?;
         }
+        let rewrite =
+            taken.as_ref().and_then(|((envelope, _), _)| self.rewrite_of(&envelope.command));
         self.store.commit(result.commit).expect("a store in memory has no faults");
         if let Some(((envelope, body), _)) = taken {
             let mut command = envelope.command;
@@ -102,6 +110,7 @@ impl Model {
             }
             self.take(index, &command, &body);
             self.plan(index, &command);
+            rewrite.iter().for_each(|(dataset, plan)| self.replace(*dataset, plan));
         }
         Ok(())
     }
@@ -151,6 +160,7 @@ impl Model {
                 let history = self.datasets.entry(tombstone.dataset).or_default();
                 history.tombstones.extend(keys.iter().map(|key| (index, key.to_vec())));
             }
+            Command::Erasure(ErasureChange::Begin { .. }) => self.begin_erasure(index, body),
             Command::Catalog(CatalogChange::Clone { source, name, .. }) => {
                 self.copy(*source, name, index);
             }
@@ -187,7 +197,8 @@ impl Model {
             Command::Upsert(upsert) => upsert.dataset,
             Command::Seal(seal) => seal.dataset,
             Command::Compact(compact) => compact.dataset,
-            Command::Catalog(CatalogChange::Trash { dataset, .. }) => *dataset,
+            Command::Catalog(CatalogChange::Trash { dataset, .. })
+            | Command::Erasure(ErasureChange::Rewrite { dataset, .. }) => *dataset,
             _ => return,
         };
         let file = FileId(index);
@@ -199,6 +210,10 @@ impl Model {
                         of.rows.iter().filter(|(index, _)| !of.shared.contains(index))
                     });
                 all.filter(|(index, _)| (first.0..=last.0).contains(index)).cloned().collect()
+            }
+            FileContent::Erasure { erasure, input, .. } => {
+                let rows = self.rows_of(dataset, *input).unwrap_or_default().iter();
+                rows.filter(|row| !self.is_erased_by(*erasure, row)).cloned().collect()
             }
             FileContent::Shared { .. } => unreachable!("no entry plans a shared file"),
             FileContent::Load { .. } => unreachable!("no client of the simulator seals an upload"),
@@ -247,8 +262,8 @@ impl Model {
     }
 
     /// Says whether a file is to be in a home.
-    pub(crate) fn refers(&self, file: (DatasetKey, FileId), home: &str) -> bool {
-        super::swept::refers(&self.store, file, home)
+    pub(crate) fn refers(&self, key: &object_store::path::Path, home: &str) -> bool {
+        super::swept::refers(&self.store, key, home)
     }
 
     /// Returns the rows that a planned file must have.

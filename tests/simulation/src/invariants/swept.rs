@@ -1,6 +1,7 @@
 //! INV-R32, the sweep: an object goes when the state of no node that reads it refers to it any more, and nobody reads as of an index
 //! at which it did.
 
+use alluvium_simulated_materialize::file_key;
 use alluvium_state_machine::{MemoryStore, catalog};
 use alluvium_storage::DataFileName;
 use alluvium_types::{DatasetId, DatasetKey, FileId, Incarnation, LogIndex};
@@ -15,9 +16,8 @@ pub(super) fn check<'a>(
     (home, key): (&str, &Path),
     readers: impl IntoIterator<Item = (u64, &'a MemoryStore)>,
 ) -> Result<(), Violation> {
-    let Some((dataset, file)) = file_of(key) else { return Ok(()) };
     for (reader, store) in readers {
-        hold("INV-R32", !refers(store, (dataset, file), home), || {
+        hold("INV-R32", !refers(store, key, home), || {
             format!(
                 "node {node} deleted {key} in {home}, to which the state of node {reader} refers"
             )
@@ -41,18 +41,13 @@ pub(super) fn check_reads(
     })
 }
 
-/// Returns whether a table in this location, or a clone of it, has a record of the file.
-pub(super) fn refers(
-    store: &MemoryStore,
-    (dataset, file): (DatasetKey, FileId),
-    home: &str,
-) -> bool {
-    let others = catalog::stored(store).expect("a store in memory has no faults");
-    others.into_iter().map(|other| other.dataset).chain([dataset]).any(|user| {
-        let found = catalog::file(store, user, file, LogIndex::MAX);
-        let record = catalog::dataset(store, user, LogIndex::MAX);
-        found.expect("a store in memory has no faults").is_some_and(|it| it.owner(user) == dataset)
-            && record.expect("a store in memory has no faults").is_none_or(|it| it.bucket == home)
+/// Returns whether a table in this location has a record of the object, which may be shared.
+pub(super) fn refers(store: &MemoryStore, key: &Path, home: &str) -> bool {
+    let tables = catalog::stored(store).expect("a store in memory has no faults");
+    tables.iter().filter(|table| table.bucket == home).any(|table| {
+        let files = catalog::files(store, table.dataset, LogIndex::MAX);
+        let files = files.expect("a store in memory has no faults");
+        files.iter().any(|file| file_key(table.dataset, file) == *key)
     })
 }
 

@@ -113,7 +113,7 @@ impl LanceDirectory {
     }
 
     /// Returns the one handle to a table in its current bucket.
-    pub(super) fn handle(&self, dataset: &DatasetRecord) -> Result<Arc<dyn Handle>, Error> {
+    pub(crate) fn handle(&self, dataset: &DatasetRecord) -> Result<Arc<dyn Handle>, Error> {
         let Some(backend) = &self.backend else {
             let reason = "this node was opened without a Lance backend".to_owned();
             return Err(Error::LanceBehind { table: dataset.name.to_string(), reason });

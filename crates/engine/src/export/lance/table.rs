@@ -40,6 +40,7 @@ struct Inputs {
     /// The first unsealed write or, if there is none, the last write.
     horizon: LogIndex,
     has_unsealed: bool,
+    rewritten_at: LogIndex,
 }
 
 /// Where a table stands after a poll.
@@ -143,7 +144,16 @@ impl LanceExporter {
         let files = catalog::current_files(self.cx.view(), dataset.dataset, applied)?;
         let files = files.iter().filter(|file| file.is_live()).map(|file| file.file).collect();
         let (schema_version, floor) = (dataset.schema_version, dataset.floor);
-        Ok(Some(Inputs { since, schema_version, floor, files, horizon, has_unsealed }))
+        let rewritten_at = catalog::rewritten_at(self.cx.view(), dataset.dataset)?.min(applied);
+        Ok(Some(Inputs {
+            since,
+            schema_version,
+            floor,
+            files,
+            horizon,
+            has_unsealed,
+            rewritten_at,
+        }))
     }
 
     /// Learns the index of a table that another node writes: soon after a change, then less often.

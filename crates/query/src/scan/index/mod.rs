@@ -139,7 +139,9 @@ fn take_indexed(
     let version = version.filter(|it| it.version().schema_version == dataset.record.schema_version);
     let Some(version) = version else { return Ok(Vec::new()) };
     let segments = version.segments();
-    let segment_of = |record: &FileRecord| Segment::find(&segments, index, record.file);
+    let segment_of = |record: &FileRecord| {
+        version.version().twin_of(record).and_then(|_| Segment::find(&segments, index, record.file))
+    };
     let records: Vec<FileRecord> =
         files.extract_if(.., |record| segment_of(record).is_some()).collect();
     let total = records.len();

@@ -94,7 +94,8 @@ impl FileScan<'_> {
         &self,
         records: &[FileRecord],
     ) -> Result<Option<Arc<ScanTombstones>>, Error> {
-        let files = records.iter().map(|record| (record.file, visible_after(record)));
+        let files =
+            records.iter().map(|record| ((record.file, record.generation), visible_after(record)));
         let Some(lowest) = files.clone().map(|(_, after)| after).min() else { return Ok(None) };
         let may_hide = self.scope.resolver.may_hide(self.dataset, lowest)?;
         may_hide.then(|| self.scope.resolver.of_files(self.dataset, files)).transpose()
@@ -139,7 +140,7 @@ impl FileScan<'_> {
         let (dataset, scope, after) = (self.dataset, self.scope, visible_after(record));
         match hidden_by {
             Some(tombstones) if scope.resolver.may_hide(dataset, after)? => Ok(Some(FileTarget {
-                file: record.file,
+                file: (record.file, record.generation),
                 after,
                 schema: dataset.schema_version(&scope.sources.view, record.schema_version)?,
                 tombstones: Arc::clone(tombstones),

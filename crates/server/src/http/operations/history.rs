@@ -1,9 +1,9 @@
-//! The operations of the change feed and of branches.
+//! The operations of the change feed, branches and erasure.
 
 use futures::FutureExt as _;
 
-use super::{Operation, Parameter, READ, json, plain};
-use crate::http::history;
+use super::{COMMAND, Operation, Parameter, READ, json, plain};
+use crate::http::{dataset_types, erasure, history};
 
 pub(super) static OPERATIONS: &[Operation] = &[
     Operation {
@@ -31,5 +31,32 @@ pub(super) static OPERATIONS: &[Operation] = &[
         gives: &[(200, &[json::<history::BranchDiff>()])],
         call: |call| history::diff_branch(call).boxed(),
         ..READ
+    },
+    Operation {
+        path: "/catalog/datasets/by-name/{name}/erase",
+        name: "erase",
+        summary: "Deletes the rows of some keys, and begins to erase them from all history and files.",
+        takes: &[json::<erasure::Erase>()],
+        gives: &[(202, &[json::<erasure::Erasure>()])],
+        call: |call| erasure::erase(call).boxed(),
+        ..COMMAND
+    },
+    Operation {
+        path: "/erasures/{erasure}",
+        name: "getErasure",
+        summary: "Reports the progress or the receipt of an erasure.",
+        gives: &[(200, &[json::<erasure::Erasure>()])],
+        call: |call| erasure::get(call).boxed(),
+        ..READ
+    },
+    Operation {
+        path: "/erasures/{erasure}/verify",
+        name: "verifyErasure",
+        summary: "Has every member check a completed erasure.",
+        takes: &[json::<dataset_types::Nothing>()],
+        is_body_optional: true,
+        gives: &[(202, &[json::<erasure::Erasure>()])],
+        call: |call| erasure::verify(call).boxed(),
+        ..COMMAND
     },
 ];

@@ -65,7 +65,7 @@ async fn every_cursor_resumes_with_the_next_change_also_after_compaction() {
     assert_eq!(rows(&lake.node, &text).await, ["delete,1", "insert,4"]);
 
     lake.node.expire(&caller(), "t", Some(LogIndex(first + 1))).await.expect("expires");
-    let mut feed = ChangeFeed::new("t", Some(FeedCursor { index: LogIndex(first), skip: 0 }));
+    let mut feed = ChangeFeed::new("t", Some(FeedCursor::after(LogIndex(first))));
     let error = lake.node.next_changes(&mut feed).await.expect_err("below the floor");
     let names_floor =
         error.to_string().ends_with(&format!("its retention floor is index {}", first + 1));
@@ -84,7 +84,7 @@ async fn the_feed_of_a_view_has_only_what_the_view_shows() {
     run(node, "UPDATE t SET value = 12 - value WHERE key < 'c'; DELETE FROM t WHERE key = 'c'")
         .await;
     run(node, "ALTER TABLE t ADD COLUMN secret TEXT").await;
-    let changes = drain(&ada, "positive", FeedCursor { index: LogIndex(after), skip: 0 }).await;
+    let changes = drain(&ada, "positive", FeedCursor::after(LogIndex(after))).await;
     assert_eq!(
         without_cursors(&changes),
         ["insert,1,", "insert,2,", "delete,1,", "insert,3,", "schema,,"]

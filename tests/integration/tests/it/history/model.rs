@@ -1,4 +1,4 @@
-//! Random operations on clones and branches, with seals, compactions, expiry and restarts. Every
+//! Random operations on clones and branches, with seals, compactions, expiry, erasures and restarts. Every
 //! table must equal its model, and so must a replica that is built from its change feed.
 //!
 //! It covers museum exhibit M29: a deleted row that returns in a clone, a copy that overwrites a
@@ -10,6 +10,7 @@ use alluvium_engine::{FeedCursor, Node};
 use alluvium_stdx::Prng;
 use alluvium_types::{ErrorKind, LogIndex};
 
+use super::erasure::erased;
 use super::feed::drain;
 use super::{data_files, refusal, rows, run, table, until};
 use crate::support::{Lake, caller};
@@ -26,6 +27,8 @@ type Tables = BTreeMap<&'static str, Table>;
 struct Table {
     /// The index of its creation.
     id: u64,
+    /// The same for all tables with a common ancestor.
+    family: u64,
     /// The last entry that counts as a change of the table.
     changed_at: u64,
     rows: Rows,
@@ -46,8 +49,28 @@ fn lines(rows: &Rows) -> Vec<String> {
 
 impl Table {
     fn new(index: u64, rows: Rows) -> Self {
-        let replica = (FeedCursor { index: LogIndex(index), skip: 0 }, lines(&rows));
-        Self { id: index, changed_at: index, history: vec![(index, rows.clone())], rows, replica }
+        let replica = (FeedCursor::after(LogIndex(index)), lines(&rows));
+        Self {
+            id: index,
+            family: index,
+            changed_at: index,
+            history: vec![(index, rows.clone())],
+            rows,
+            replica,
+        }
+    }
+
+    fn cloned(&self, index: u64, rows: Rows) -> Self {
+        Self { family: self.family, ..Self::new(index, rows) }
+    }
+
+    /// Its consumer starts over, so that the feed of all its history is checked.
+    fn erase(&mut self, key: u64) {
+        for rows in self.history.iter_mut().map(|(_, rows)| rows).chain([&mut self.rows]) {
+            rows.remove(&key);
+        }
+        let (index, rows) = &self.history[0];
+        self.replica = (FeedCursor::after(LogIndex(*index)), lines(rows));
     }
 
     fn set(&mut self, index: u64, mut rows: Rows) {
@@ -67,6 +90,7 @@ impl Table {
                     drop(replica.remove(replica.iter().position(|it| it == row).expect(&change)))
                 }
                 ["truncate", _] => replica.clear(),
+                ["erase", _] => {}
                 _ => panic!("unexpected change {change}"),
             }
             *cursor = after;
@@ -135,14 +159,14 @@ impl Model {
                     ..self.trash.remove(position).1
                 }
             }
-            (None, Some((source, table))) if self.prng.one_in(2) => Table::new(
+            (None, Some((source, table))) if self.prng.one_in(2) => table.cloned(
                 run(node, &format!("CREATE TABLE {name} CLONE {source}")).await,
-                table.rows,
+                table.rows.clone(),
             ),
             (None, Some((source, table))) => {
                 self.done.insert("clone as of");
-                let (at, rows) = self.pick(table.history).expect("it has one");
-                Table::new(
+                let (at, rows) = self.pick(table.history.clone()).expect("it has one");
+                table.cloned(
                     run(node, &format!("CREATE TABLE {name} CLONE {source} AS OF {at}")).await,
                     rows,
                 )
@@ -194,7 +218,7 @@ impl Model {
                 table.changed_at =
                     node.expire(&caller(), name, Some(floor)).await.expect("expires").index.0;
                 (table.history, table.replica.0) =
-                    (vec![(floor.0, table.rows.clone())], FeedCursor { index: floor, skip: 0 });
+                    (vec![(floor.0, table.rows.clone())], FeedCursor::after(floor));
             }
             2 => {
                 let limit = usize::try_from(self.prng.below(8)).expect("small");
@@ -202,6 +226,27 @@ impl Model {
             }
             _ => drop(node.compact(&caller(), name).await.expect("compacts")),
         }
+    }
+
+    async fn erase(&mut self) {
+        let Some(name) = self.pick(self.tables["main"].keys().copied().collect::<Vec<_>>()) else {
+            return;
+        };
+        let key = self.prng.below(KEYS);
+        let id = erased(&self.lake.node, name, &key.to_string()).await.id.0;
+        let live = self.tables.values().flatten().map(|(name, table)| (*name, table));
+        let all = live.chain(self.trash.iter().map(|(name, table)| (*name, table)));
+        let families: BTreeSet<u64> = all.filter(|it| it.0 == name).map(|it| it.1.family).collect();
+        let is_covered = |table: &&mut Table| families.contains(&table.family);
+        for table in self.tables.values_mut().flat_map(Tables::values_mut).filter(is_covered) {
+            table.erase(key);
+            table.changed_at = id;
+        }
+        let bases = self.branches.values_mut().flat_map(|it| it.base.values_mut());
+        bases
+            .chain(self.trash.iter_mut().map(|it| &mut it.1))
+            .filter(is_covered)
+            .for_each(|it| it.erase(key));
     }
 
     async fn change_branch(&mut self) {
@@ -212,7 +257,7 @@ impl Model {
                 (run(&node, &format!("CREATE BRANCH {name}")).await, self.tables["main"].clone());
             self.tables.insert(
                 name,
-                base.iter().map(|(name, it)| (*name, Table::new(index, it.rows.clone()))).collect(),
+                base.iter().map(|(name, it)| (*name, it.cloned(index, it.rows.clone()))).collect(),
             );
             self.branches.insert(name, Branch { index, base });
             return;
@@ -221,12 +266,13 @@ impl Model {
         match self.merged(name) {
             Some(changes) => {
                 self.done.insert("merge");
+                let ours = self.tables[name].clone();
                 let (index, main) =
                     (run(&node, &merge).await, self.tables.get_mut("main").expect("main"));
                 for (name, is_replaced, rows) in changes {
                     if is_replaced {
                         self.trash.extend(main.remove(name).map(|it| (name, it)));
-                        main.extend(rows.map(|rows| (name, Table::new(index, rows))));
+                        main.extend(rows.map(|rows| (name, ours[name].cloned(index, rows))));
                     } else {
                         main.get_mut(name).expect("it exists").set(index, rows.expect("rows"));
                     }
@@ -320,6 +366,9 @@ async fn run_seed(seed: u64, steps: u32) -> BTreeSet<&'static str> {
     };
     for step in 1..=steps {
         model.step().await;
+        if step % 60 == 0 {
+            model.erase().await;
+        }
         if step % 70 == 0 {
             model.lake = model.lake.restart().await;
         }

@@ -7,10 +7,11 @@ use alluvium_types::codec::CLONE_FORMAT;
 use alluvium_types::{CatalogChange, Command, LogIndex};
 
 use super::super::Cluster;
+use super::erasure;
 use super::errands::NAME;
 
 const BRANCH: &str = "side";
-const NO_FAULT: &str = "a store in memory has no faults";
+pub(super) const NO_FAULT: &str = "a store in memory has no faults";
 
 impl Cluster {
     pub(super) fn change_catalog(&mut self) {
@@ -21,6 +22,11 @@ impl Cluster {
         let Some(lake) = &mut self.lake else { return };
         if let Some(change) = generate(&store, &mut lake.prng) {
             self.have_done(Command::Catalog(change), Vec::new());
+        }
+        let Some(lake) = &mut self.lake else { return };
+        if let Some((command, body)) = erasure::generate(&store, &lake.judge.model, &mut lake.prng)
+        {
+            self.have_done(command, body);
         }
     }
 }

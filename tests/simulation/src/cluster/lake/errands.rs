@@ -26,9 +26,9 @@ use crate::invariants::Violation;
 /// The name of the dataset that has keys.
 pub(super) const NAME: &str = "lake";
 /// Who writes to it, as rows say.
-const WRITER: u64 = 1_000;
+pub(super) const WRITER: u64 = 1_000;
 /// Keys that there are.
-const KEYS: u64 = 16;
+pub(super) const KEYS: u64 = 16;
 /// Rows at which a file is cut by itself.
 const SEAL_ROWS: u64 = 24;
 

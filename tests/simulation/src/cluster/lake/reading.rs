@@ -55,7 +55,10 @@ impl Answer {
             }
         };
         hold("INV-R34", at.0 <= model.applied(), || format!("nobody knows what {at} is"))?;
-        let expected = model.visible(dataset, at.0);
+        let (mut rows, mut expected) = (rows, model.visible(dataset, at.0));
+        for rows in [&mut rows, &mut expected] {
+            rows.retain(|(_, row)| !model.is_erased_after(at, row));
+        }
         shown::check((node, &format!("{dataset} as of {at}")), &rows, &expected)
     }
 }

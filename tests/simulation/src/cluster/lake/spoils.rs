@@ -8,7 +8,7 @@ use object_store::path::Path;
 
 use alluvium_simulated_engine::DEFAULT_BUCKET;
 use alluvium_storage::DataFileName;
-use alluvium_types::{DatasetId, DatasetKey, FileId, Incarnation};
+use alluvium_types::FileId;
 
 use super::super::{Cluster, Phase};
 
@@ -62,9 +62,7 @@ impl Cluster {
         let is_right = content.is_some_and(|content| content == spoiled.was);
         let name = DataFileName::parse(&spoiled.key).expect("it is a data file");
         // By the log: the state of a node that has just ended may be from before the file.
-        let id = DatasetId(*name.dataset.as_bytes());
-        let dataset = DatasetKey { id, incarnation: Incarnation(name.incarnation) };
-        let is_needed = lake.judge.model.refers((dataset, FileId(name.file)), DEFAULT_BUCKET);
+        let is_needed = lake.judge.model.refers(&spoiled.key, DEFAULT_BUCKET);
         if is_right || !is_needed || !self.wanted.contains(&spoiled.node) {
             let what =
                 if is_right { "file has its bytes again" } else { "damaged file not needed" };

@@ -43,7 +43,7 @@ async fn until_followers_are_idle(cluster: &Three) {
         sealed = Box::pin(node.seal(&caller, "u")) => panic!("no member can write it: {sealed:?}"),
         () = until("both were refused", refused) => {}
     }
-    node.drop_dataset(&caller, "u").await.expect("dropped");
+    node.drop_and_purge(&caller, "u").await.expect("dropped");
     for node in &cluster.nodes[1..3] {
         let is_idle = async || node.status().await.expect("status").job_errors.is_empty();
         until("it has stopped trying", is_idle).await;

@@ -1,0 +1,152 @@
+//! The `erase` job: takes the oldest open erasure through its stages.
+
+use std::time::Duration;
+
+use alluvium_state_machine::catalog;
+use alluvium_state_machine::record::{DatasetRecord, ErasureRecord, ErasureStage};
+use alluvium_types::{
+    CatalogFault, Command, ErasureChange, Expire, LogIndex, NodeId, Rejection, Response,
+};
+
+use super::Eraser;
+use super::objects::Buckets;
+use super::rewrite::CleanFiles;
+use crate::api::Caller;
+use crate::config::Config;
+use crate::error::Error;
+use crate::job_runner::{Job, Periodic};
+
+const EVERY: Duration = Duration::from_millis(500);
+/// The pause between two polls of what an erasure waits for.
+const POLL_EVERY: Duration = Duration::from_millis(50);
+
+#[derive(Debug, Default)]
+pub(crate) struct EraseJob {
+    clean: CleanFiles,
+}
+
+/// An erasure at one stage, with the tables that it covers.
+pub(super) struct Open {
+    pub(super) id: LogIndex,
+    pub(super) record: ErasureRecord,
+    pub(super) tables: Vec<DatasetRecord>,
+    /// An index that was applied before the tables were listed.
+    pub(super) seen: LogIndex,
+}
+
+impl Periodic for EraseJob {
+    const JOB: Job = Job::Erase;
+    type Component = Eraser;
+
+    fn pause(&mut self, _config: &Config) -> Duration {
+        EVERY
+    }
+
+    async fn run(&mut self, eraser: &Eraser) -> Result<(), Error> {
+        let cx = &eraser.cx;
+        while cx.lifecycle.has_caught_up() && !cx.raft.is_quarantined() {
+            let seen = cx.applied();
+            let Some((id, record)) = catalog::erasure_queue(cx.view())?.into_iter().next() else {
+                break;
+            };
+            let open =
+                Open { id, tables: catalog::families(cx.view(), &record.roots)?, record, seen };
+            match cx.unless_stopping(Box::pin(eraser.step(&open, &mut self.clean))).await {
+                // The state has changed since it was read.
+                Err(Error::Rejected(
+                    Rejection::Catalog(CatalogFault::ErasureStage(_))
+                    | Rejection::File { .. }
+                    | Rejection::DatasetNotFound { .. },
+                )) => tokio::time::sleep(POLL_EVERY).await,
+                stepped => stepped?,
+            }
+        }
+        self.clean = CleanFiles::default();
+        eraser.runner.note_progress(Job::Erase, String::new());
+        Ok(())
+    }
+}
+
+impl Eraser {
+    /// Reports what the job waits for, and pauses.
+    pub(super) async fn wait_for(&self, what: &str) {
+        self.runner.note_progress(Job::Erase, format!("waiting for {what}"));
+        tokio::time::sleep(POLL_EVERY).await;
+    }
+
+    pub(super) async fn propose(&self, change: ErasureChange) -> Result<Response, Error> {
+        self.proposer.propose(&Caller::system(), Command::Erasure(change), &[]).await
+    }
+
+    async fn step(&self, open: &Open, clean: &mut CleanFiles) -> Result<(), Error> {
+        let (erasure, stage) = (open.id, open.record.stage_since);
+        let (node, due) = (self.cx.node_id(), self.unconfirmed(&open.record));
+        if due.contains(&node) {
+            let problems = self.do_own_part(open).await?;
+            let confirm = ErasureChange::Confirm { erasure, stage, node: NodeId(node), problems };
+            return self.propose(confirm).await.map(drop);
+        }
+        if !due.is_empty() || !self.cx.leads() {
+            self.wait_for(if due.is_empty() { "the leader" } else { "other members" }).await;
+            return Ok(());
+        }
+        let is_done = match open.record.stage {
+            ErasureStage::Rewriting => self.rewrite(open, clean).await?,
+            ErasureStage::Deleting => self.finish_deleting(open).await?,
+            ErasureStage::Redacting { .. }
+            | ErasureStage::Purging
+            | ErasureStage::Checking
+            | ErasureStage::Complete => true,
+        };
+        // A member may have joined meanwhile.
+        if is_done && self.unconfirmed(&open.record).is_empty() {
+            self.propose(ErasureChange::Advance { erasure, stage, seen: open.seen }).await?;
+        }
+        Ok(())
+    }
+
+    /// Does this member's part of a stage. Returns the problems that a check has found.
+    async fn do_own_part(&self, open: &Open) -> Result<Vec<String>, Error> {
+        // After a restart, the stage may be long past.
+        self.proposer.linearizable().await?;
+        let now = catalog::erasure(self.cx.view(), open.id)?;
+        if now.is_none_or(|now| now.stage_since != open.record.stage_since) {
+            return Err(Error::Rejected(Rejection::Catalog(CatalogFault::ErasureStage(
+                open.id.to_string(),
+            ))));
+        }
+        if open.record.stage == ErasureStage::Checking {
+            return self.check(open).await;
+        }
+        // Also before the purge, for a member that has joined or fetched an old file since.
+        self.delete_objects(open, Buckets::Own).await?;
+        if open.record.stage == ErasureStage::Purging {
+            self.purge(open).await?;
+        }
+        Ok(Vec::new())
+    }
+
+    /// Deletes what all members share, once none of them reads it.
+    async fn finish_deleting(&self, open: &Open) -> Result<bool, Error> {
+        let (view, since) = (self.cx.store.as_ref(), open.record.stage_since);
+        // A file that expired before the scan was not rewritten, and a move leaves copies behind.
+        let is_covered = |key| open.tables.iter().any(|table| table.dataset == key);
+        let has_garbage = catalog::sweepable(view)?.iter().any(|(.., it)| it.since <= since)
+            || catalog::leaving(view)?.iter().any(|(key, _)| is_covered(*key));
+        if has_garbage {
+            self.inventory.jobs.wake();
+            self.wait_for("the garbage collection of earlier files").await;
+            return Ok(false);
+        }
+        if let Some(table) = catalog::unpruned(view)?.first() {
+            let prune = Command::Expire(Expire { dataset: table.dataset, floor: table.floor });
+            self.proposer.propose(&Caller::system(), prune, &[]).await?;
+            return Ok(false);
+        }
+        self.delete_objects(open, Buckets::Shared).await?;
+        self.mirror().prune().await?;
+        self.delete_unfinished(open).await?;
+        // Another leader does all of this again.
+        Ok(self.cx.leads())
+    }
+}

@@ -1,0 +1,48 @@
+//! The last stage: each member deletes the log, the snapshots and the metadata files that had the
+//! rows or their keys.
+
+use std::sync::Arc;
+
+use alluvium_types::{Command, LogIndex, Swept};
+
+use super::Eraser;
+use super::job::Open;
+use crate::api::Caller;
+use crate::error::Error;
+use crate::runtime::blocking::blocking;
+use crate::store::data_dir::unusable;
+
+impl Eraser {
+    pub(super) async fn purge(&self, open: &Open) -> Result<(), Error> {
+        let fresh = self.cx.raft.start_fresh_log().await?;
+        // An entry that does nothing. All entries of the earlier segments are below it.
+        let mark = Command::Swept(Swept { dataset: open.record.roots[0], files: Vec::new() });
+        let mark = self.proposer.propose(&Caller::system(), mark, &[]).await?.index;
+        let upto = LogIndex(mark.0 - 1);
+        while let Some(cause) = self.truncator.purge_through(upto).await? {
+            self.wait_for(cause).await;
+        }
+        while !fresh.is_complete() {
+            self.wait_for("the old log segments to be deleted").await;
+        }
+        drop(fresh);
+        let cx = Arc::clone(&self.cx);
+        let discard = move || {
+            for path in cx.raft.snapshots_before(upto)? {
+                alluvium_stdx::durable::remove_file(&path).map_err(|it| unusable(&path, it))?;
+            }
+            let remove = |path: &std::path::PathBuf| {
+                std::fs::remove_dir_all(path).map_err(|it| unusable(path, it))
+            };
+            cx.dir.set_aside()?.iter().try_for_each(remove)
+        };
+        blocking(discard).await?;
+        loop {
+            let store = Arc::clone(&self.cx.store);
+            if blocking(move || store.discard_old_values()).await? {
+                return Ok(self.query.clear_caches()?);
+            }
+            self.wait_for("a scrub or a snapshot of the metadata").await;
+        }
+    }
+}

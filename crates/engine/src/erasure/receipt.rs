@@ -1,0 +1,124 @@
+//! What clients see of an erasure.
+
+use alluvium_materialize::object_key;
+use alluvium_state_machine::catalog;
+use alluvium_state_machine::record::{ErasedFile, ErasureRecord};
+use alluvium_types::{CatalogFault, LogIndex, Rejection, Role};
+
+use super::Eraser;
+use crate::error::Error;
+use crate::job_runner::Job;
+
+/// The progress of an erasure and, once it is complete, its receipt. It has no erased key.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Erasure {
+    /// The log index of its request.
+    pub id: LogIndex,
+    /// The table that was named.
+    pub table: String,
+    /// Who requested it.
+    pub actor: String,
+    /// When, in milliseconds since 1970.
+    pub requested_at_ms: u64,
+    /// The number of keys.
+    pub keys: u64,
+    /// A keyed BLAKE3 hash of the keys, in hexadecimal.
+    pub keys_hash: String,
+    /// `rewriting`, `deleting`, `redacting`, `purging`, `complete` or `checking`.
+    pub state: &'static str,
+    /// The members that have not done their part of that state.
+    pub waiting_for: Vec<u64>,
+    /// What else it waits for, as far as this node knows.
+    pub progress: Option<String>,
+    /// When it was completed.
+    pub completed_at_ms: Option<u64>,
+    /// The objects that had its rows.
+    pub files: Vec<ReplacedFile>,
+    /// The members that have confirmed that they no longer have the rows.
+    pub members: Vec<u64>,
+    /// The locations whose backups from before `backups_before` may still have the rows.
+    pub backups: Vec<String>,
+    /// That log index, once it is complete.
+    pub backups_before: Option<LogIndex>,
+    /// The members that have done the last check.
+    pub checked_by: Vec<u64>,
+    /// What they have found.
+    pub problems: Vec<String>,
+}
+
+/// An object that an erasure has replaced or deleted.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ReplacedFile {
+    /// Its key in the table's bucket.
+    pub object: String,
+    /// The BLAKE3 hash of its bytes, in hexadecimal.
+    pub blake3: String,
+    /// The erased rows in it.
+    pub rows: u64,
+}
+
+fn hex(hash: [u8; 32]) -> String {
+    blake3::Hash::from(hash).to_hex().to_string()
+}
+
+impl Eraser {
+    pub(crate) async fn receipt(&self, id: LogIndex) -> Result<Erasure, Error> {
+        self.proposer.who.check_role(Role::Admin)?;
+        self.proposer.linearizable().await?;
+        let (view, missing) = (self.cx.view(), CatalogFault::ErasureNotFound(id.to_string()));
+        let record =
+            catalog::erasure(view, id)?.ok_or(Error::Rejected(Rejection::Catalog(missing)))?;
+        let replaced = |ErasedFile { owner, file, generation, blake3, rows, .. }| ReplacedFile {
+            object: object_key(owner, file, generation).to_string(),
+            blake3: hex(blake3),
+            rows,
+        };
+        let end = record.completion.as_ref();
+        let backups_before = end.map(|end| end.redacted_at);
+        let mut backups = catalog::backup_locations(view)?;
+        backups.retain(|(_, since)| backups_before.is_none_or(|before| *since < before));
+        let checks = || record.confirmed.iter().filter(|_| end.is_some());
+        let problems = checks()
+            .flat_map(|(node, found)| found.iter().map(move |it| format!("node {node}: {it}")));
+        Ok(Erasure {
+            id,
+            table: record.table.to_string(),
+            actor: record.actor.clone(),
+            requested_at_ms: record.requested_at_ms,
+            keys: record.keys.into(),
+            keys_hash: hex(record.keys_hash),
+            state: record.stage.name(),
+            waiting_for: self.unconfirmed(&record),
+            progress: self.progress(id)?,
+            completed_at_ms: end.map(|end| end.at_ms),
+            files: catalog::erased_files(view, id)?.into_iter().map(replaced).collect(),
+            members: end.iter().flat_map(|end| &end.members).map(|node| node.0).collect(),
+            backups: backups.into_iter().map(|(location, _)| location).collect(),
+            backups_before,
+            checked_by: checks().map(|(node, _)| node.0).collect(),
+            problems: problems.collect(),
+        })
+    }
+
+    /// Returns the members that the stage of an erasure waits for.
+    pub(super) fn unconfirmed(&self, record: &ErasureRecord) -> Vec<u64> {
+        let members = self.cx.members().into_iter().map(|member| member.node);
+        let is_due = |node: &u64| record.confirmed.iter().all(|(done, _)| done.0 != *node);
+        members.filter(|node| record.stage.needs_members() && is_due(node)).collect()
+    }
+
+    fn progress(&self, id: LogIndex) -> Result<Option<String>, Error> {
+        let queue = catalog::erasure_queue(self.cx.view())?;
+        let job = self.runner.reports().into_iter().find(|job| job.name == Job::Erase.name());
+        Ok(match queue.iter().position(|(queued, _)| *queued == id) {
+            None => None,
+            Some(0) => job.and_then(|job| match job.failures_in_a_row {
+                0 => job.progress.filter(|text| !text.is_empty()),
+                _ => job.last_error,
+            }),
+            Some(_) => Some(format!("waiting for erasure {}", queue[0].0)),
+        })
+    }
+}

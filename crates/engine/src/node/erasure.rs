@@ -1,0 +1,61 @@
+//! Erasure.
+
+use std::sync::Arc;
+
+use alluvium_types::LogIndex;
+
+use crate::api::Caller;
+use crate::erasure::{Eraser, Erasure};
+use crate::error::Error;
+use crate::node::Node;
+use crate::tables::types::TombstoneKeys;
+
+impl Node {
+    pub(super) fn eraser(&self) -> Eraser {
+        let ((proposer, inventory, cx), replica) = (self.handles(), self.replica());
+        Eraser {
+            query: Arc::clone(&self.parts.query),
+            delta: Arc::clone(&self.parts.integrity.exporter),
+            lance: Arc::clone(&self.parts.integrity.lance),
+            indexer: Arc::clone(&self.parts.indexer),
+            collector: Arc::clone(&replica.collector),
+            truncator: Arc::clone(&replica.truncator),
+            runner: replica.runner.clone(),
+            proposer,
+            inventory,
+            cx,
+        }
+    }
+
+    /// Deletes the rows of up to 4,096 keys, and begins to erase them from all history and all files
+    /// of the table and its relatives. That cannot be undone or cancelled. It goes on in the
+    /// background, also after a restart; poll [`Node::erasure`] for its receipt.
+    ///
+    /// # Errors
+    /// Without the admin role; if the table does not exist or has no key; for a predicate.
+    pub async fn erase(
+        &self,
+        caller: &Caller,
+        name: &str,
+        keys: TombstoneKeys,
+    ) -> Result<Erasure, Error> {
+        Box::pin(self.eraser().begin(caller, name, keys)).await
+    }
+
+    /// Returns the progress or the receipt of an erasure.
+    ///
+    /// # Errors
+    /// Without the admin role, or if there is no such erasure.
+    pub async fn erasure(&self, id: LogIndex) -> Result<Erasure, Error> {
+        self.eraser().receipt(id).await
+    }
+
+    /// Has every member check a completed erasure again. Poll [`Node::erasure`] until its state is
+    /// `complete`, and then read its problems.
+    ///
+    /// # Errors
+    /// Without the admin role, or if there is no such completed erasure.
+    pub async fn verify_erasure(&self, caller: &Caller, id: LogIndex) -> Result<Erasure, Error> {
+        Box::pin(self.eraser().request_check(caller, id)).await
+    }
+}

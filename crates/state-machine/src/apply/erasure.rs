@@ -1,0 +1,229 @@
+//! The stages of an erasure (ADR 0060). The leader decides when one is done; apply checks what
+//! the state can tell.
+
+use std::collections::BTreeSet;
+
+use alluvium_types::limits::ERASURE_KEYS_MAX;
+use alluvium_types::{
+    CatalogFault, DataType, DatasetKey, ErasureChange, LogIndex, NodeId, Outcome, Rejection,
+};
+use bytes::Bytes;
+
+use super::draft::{Draft, Stop};
+use super::{attest, history, seal, tombstone, upload, upsert};
+use crate::record::{
+    DatasetRecord, ErasureCompletion, ErasurePart, ErasureRecord, ErasureStage, FileState,
+};
+use crate::{Key, Table, catalog};
+
+mod redact;
+pub(super) mod rewrite;
+
+pub(super) fn apply(
+    draft: &mut Draft<'_>,
+    change: &ErasureChange,
+    body: &Bytes,
+) -> Result<Outcome, Stop> {
+    match change {
+        ErasureChange::Begin { dataset, salt } => return begin(draft, *dataset, *salt, body),
+        ErasureChange::Rewrite { erasure, dataset, file, generation, rows } => {
+            found(draft, *erasure, |it| it.stage == ErasureStage::Rewriting)?;
+            return rewrite::plan(draft, *erasure, (*dataset, *file, *generation), rows);
+        }
+        ErasureChange::Confirm { erasure, stage, node, problems } => {
+            confirm(draft, (*erasure, *stage), *node, problems)?;
+        }
+        ErasureChange::Advance { erasure, stage, seen } => {
+            advance(draft, (*erasure, *stage), *seen)?;
+        }
+        ErasureChange::Check { erasure } => {
+            let record = found(draft, *erasure, |it| it.completion.is_some())?;
+            enter(draft, *erasure, record, ErasureStage::Checking)?;
+        }
+        ErasureChange::NoteBackups { location } => {
+            let (key, index) = (Key(location.clone().into_bytes()), draft.index);
+            if draft.view().get(Table::BackupLocation, &key)?.is_none() {
+                draft.put_small(Table::BackupLocation, key, &index);
+            }
+        }
+    }
+    Ok(Outcome::Maintained)
+}
+
+fn wrong_stage(id: LogIndex) -> Stop {
+    Rejection::Catalog(CatalogFault::ErasureStage(id.to_string())).into()
+}
+
+fn found(
+    draft: &Draft<'_>,
+    id: LogIndex,
+    is_due: impl FnOnce(&ErasureRecord) -> bool,
+) -> Result<ErasureRecord, Stop> {
+    let missing = || Rejection::Catalog(CatalogFault::ErasureNotFound(id.to_string()));
+    let record = catalog::erasure(draft.view(), id)?.ok_or_else(missing)?;
+    if is_due(&record) { Ok(record) } else { Err(wrong_stage(id)) }
+}
+
+fn begin(
+    draft: &mut Draft<'_>,
+    dataset: DatasetKey,
+    salt: [u8; 32],
+    body: &Bytes,
+) -> Result<Outcome, Stop> {
+    let (id, named) = (draft.index, draft.stored_dataset(dataset)?);
+    tombstone::check_keyed(draft, &named)?;
+    let keys = upload::parse_keys(draft, body.clone())?;
+    if ERASURE_KEYS_MAX < keys.len() {
+        return Err(draft.illegal("an erasure can have at most 4,096 keys"));
+    }
+    let record = ErasureRecord {
+        roots: roots_of(draft, &named)?,
+        table: named.name,
+        actor: draft.actor.to_owned(),
+        requested_at_ms: draft.now_ms,
+        keys: keys.len(),
+        salt,
+        keys_hash: blake3::keyed_hash(&salt, body).into(),
+        stage: ErasureStage::Rewriting,
+        stage_since: id,
+        confirmed: Vec::new(),
+        completion: None,
+    };
+    for table in catalog::families(draft.view(), &record.roots)? {
+        // Their staged rows have earlier indexes, but no tombstone would hide them.
+        upload::remove_all(draft, table.dataset)?;
+        // Also in a dropped table: every later compaction must leave the rows out.
+        upsert::put_blocks(draft, &table, vec![body.to_vec()]);
+        if !table.dropped {
+            let mut counters = catalog::counters(draft.view(), table.dataset)?;
+            counters.changed_at = id;
+            counters.keys_hidden = counters.keys_hidden.saturating_add(keys.len().into());
+            draft.put_small(Table::Counters, Key::dataset(table.dataset), &counters);
+            history::record_change(draft, table.dataset)?;
+            attest::abandon_compactions(draft, &table)?;
+            seal::plan(draft, &table)?;
+        }
+    }
+    let hashes = keys.iter().flat_map(|key| record.hash(key)).collect();
+    draft.put_bytes(Table::ErasurePart, Key::erasure_part(id, ErasurePart::Hashes), hashes);
+    draft.put_bytes(Table::ErasurePart, Key::erasure_part(id, ErasurePart::Keys), body.to_vec());
+    enter(draft, id, record, ErasureStage::Rewriting)?;
+    Ok(Outcome::Tombstoned { keys: keys.len().into() })
+}
+
+/// Returns the families of all tables, dropped or on any branch, with this name and type of key.
+fn roots_of(draft: &Draft<'_>, named: &DatasetRecord) -> Result<Vec<DatasetKey>, Stop> {
+    let key_types = |table: &DatasetRecord| -> Result<Vec<DataType>, Stop> {
+        let version = table.schema_version;
+        let schema = catalog::schema(draft.view(), table.dataset, version, LogIndex::MAX)?;
+        Ok(schema.key_fields().iter().map(|field| field.data_type.clone()).collect())
+    };
+    let (wanted, mut roots) = (key_types(named)?, BTreeSet::new());
+    for table in catalog::stored(draft.view())? {
+        if table.name == named.name && key_types(&table)? == wanted {
+            roots.insert(catalog::root_of(draft.view(), table.dataset)?);
+        }
+    }
+    Ok(roots.into_iter().collect())
+}
+
+fn enter(
+    draft: &mut Draft<'_>,
+    id: LogIndex,
+    mut record: ErasureRecord,
+    stage: ErasureStage,
+) -> Result<(), Stop> {
+    (record.stage, record.stage_since) = (stage, draft.index);
+    if stage == ErasureStage::Complete {
+        draft.delete(Table::ErasureQueue, Key::erasure(id));
+    } else {
+        record.confirmed.clear();
+        draft.put_bytes(Table::ErasureQueue, Key::erasure(id), Vec::new());
+    }
+    draft.put(Table::Erasure, Key::erasure(id), &record)
+}
+
+fn confirm(
+    draft: &mut Draft<'_>,
+    (id, stage): (LogIndex, LogIndex),
+    node: NodeId,
+    problems: &[String],
+) -> Result<(), Stop> {
+    let mut record = found(draft, id, |it| it.stage_since == stage && it.stage.needs_members())?;
+    record.confirmed.retain(|(other, _)| *other != node);
+    record.confirmed.push((node, problems.to_vec()));
+    record.confirmed.sort();
+    draft.put(Table::Erasure, Key::erasure(id), &record)
+}
+
+fn advance(
+    draft: &mut Draft<'_>,
+    (id, stage): (LogIndex, LogIndex),
+    seen: LogIndex,
+) -> Result<(), Stop> {
+    let mut record = found(draft, id, |it| it.stage_since == stage)?;
+    let tables = catalog::families(draft.view(), &record.roots)?;
+    let next = match record.stage {
+        ErasureStage::Rewriting => {
+            tables.iter().try_for_each(|table| check_scanned(draft, table.dataset, (id, seen)))?;
+            ErasureStage::Deleting
+        }
+        ErasureStage::Deleting => ErasureStage::Redacting { next: None },
+        ErasureStage::Redacting { next } => redact::page(draft, id, &tables, next)?,
+        ErasureStage::Purging => {
+            let members = record.confirmed.drain(..).map(|(node, _)| node).collect();
+            let (index, at_ms) = (draft.index, draft.now_ms);
+            record.completion =
+                Some(ErasureCompletion { index, at_ms, redacted_at: stage, members });
+            ErasureStage::Complete
+        }
+        ErasureStage::Checking => ErasureStage::Complete,
+        ErasureStage::Complete => return Err(wrong_stage(id)),
+    };
+    enter(draft, id, record, next)
+}
+
+/// Refuses to go on while a table has earlier rows outside the files that the leader saw at `seen`.
+fn check_scanned(
+    draft: &Draft<'_>,
+    table: DatasetKey,
+    (id, seen): (LogIndex, LogIndex),
+) -> Result<(), Stop> {
+    let files = catalog::files(draft.view(), table, LogIndex::MAX)?;
+    let mut earlier = files.iter().filter(|file| file.predates(id));
+    let deltas = catalog::deltas(draft.view(), table, LogIndex::MAX)?;
+    let is_unseen = seen.0 < table.incarnation.0
+        || earlier.any(|file| file.state == FileState::Planned || seen.0 < file.file.0)
+        || deltas.first().is_some_and(|(index, _)| *index < id);
+    if is_unseen { Err(wrong_stage(id)) } else { Ok(()) }
+}
+
+pub(super) fn check_none_since(
+    draft: &Draft<'_>,
+    table: DatasetKey,
+    since: LogIndex,
+) -> Result<(), Stop> {
+    let (name, root) = (draft.live_dataset(table)?.name, catalog::root_of(draft.view(), table)?);
+    match catalog::erasures(draft.view(), since)?.iter().any(|(_, it)| it.roots.contains(&root)) {
+        true => Err(Rejection::Catalog(CatalogFault::Erasing(name.to_string())).into()),
+        false => Ok(()),
+    }
+}
+
+/// Keeps a new clone from carrying erased rows or keys past an erasure of its family.
+pub(super) fn admit_clone(
+    draft: &mut Draft<'_>,
+    source: &DatasetRecord,
+    at: LogIndex,
+) -> Result<(), Stop> {
+    if catalog::awaits_erasure(draft.view(), source.dataset, at)? {
+        return Err(Rejection::Catalog(CatalogFault::Erasing(source.name.to_string())).into());
+    }
+    let root = catalog::root_of(draft.view(), source.dataset)?;
+    for (id, record) in catalog::erasure_queue(draft.view())? {
+        if matches!(record.stage, ErasureStage::Redacting { .. }) && record.roots.contains(&root) {
+            enter(draft, id, record, ErasureStage::Redacting { next: None })?;
+        }
+    }
+    Ok(())
+}

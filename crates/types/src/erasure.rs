@@ -1,0 +1,76 @@
+//! The commands of an erasure, which removes the rows of some keys from all history (ADR 0060).
+//! They need entry format 12.
+
+use bincode::{Decode, Encode};
+
+use crate::{DatasetKey, FileId, LogIndex, NodeId};
+
+/// One step of an erasure. An erasure is named by the index of its [`ErasureChange::Begin`].
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub enum ErasureChange {
+    /// Deletes the keys in the entry's body from a table and its relatives, and queues their erasure.
+    Begin {
+        /// The table.
+        dataset: DatasetKey,
+        /// The key of the hashes that stand for the keys afterwards.
+        salt: [u8; 32],
+    },
+    /// Plans a version of a data file without erased rows.
+    Rewrite {
+        /// The erasure.
+        erasure: LogIndex,
+        /// A table that has the file.
+        dataset: DatasetKey,
+        /// The file.
+        file: FileId,
+        /// The generation of the file in which the rows were counted.
+        generation: u32,
+        /// The rows to remove, by ascending index. For a file that is no seal, one total may stand
+        /// for all indexes up to its own.
+        rows: Vec<(LogIndex, u64)>,
+    },
+    /// Reports that a member has done its part of a stage.
+    Confirm {
+        /// The erasure.
+        erasure: LogIndex,
+        /// The index at which the stage began.
+        stage: LogIndex,
+        /// The member.
+        node: NodeId,
+        /// What a check has found there.
+        problems: Vec<String>,
+    },
+    /// Ends a stage, or redacts the next page of the metadata.
+    Advance {
+        /// The erasure.
+        erasure: LogIndex,
+        /// The index at which the stage began.
+        stage: LogIndex,
+        /// The index at which the leader found the stage to be done.
+        seen: LogIndex,
+    },
+    /// Has every member check a completed erasure again.
+    Check {
+        /// The erasure.
+        erasure: LogIndex,
+    },
+    /// Records that a location has backups, which an erasure cannot reach.
+    NoteBackups {
+        /// Its URL.
+        location: String,
+    },
+}
+
+impl ErasureChange {
+    /// Returns the table that it names.
+    #[must_use]
+    pub fn dataset(&self) -> Option<DatasetKey> {
+        match self {
+            Self::Begin { dataset, .. } | Self::Rewrite { dataset, .. } => Some(*dataset),
+            Self::Confirm { .. }
+            | Self::Advance { .. }
+            | Self::Check { .. }
+            | Self::NoteBackups { .. } => None,
+        }
+    }
+}
