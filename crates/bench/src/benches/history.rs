@@ -1,13 +1,13 @@
-//! Cloning, queries on a clone and on the past, and the lag of the change feed.
+//! Cloning, queries on a clone and on the past, the lag of the change feed, and erasure.
 
 use anyhow::Result;
 
 use super::{READS, SAMPLE, SYNCED};
-use crate::contest::{Better, Case, Contender, Harness, Run};
+use crate::contest::{Better, Case, Contender, Harness, Run, beside};
 use crate::report::Section;
 use crate::sample::Params;
 
-pub(crate) const TITLE: &str = "history: clones, AS OF and the change feed";
+pub(crate) const TITLE: &str = "history: clones, AS OF, the change feed and erasure";
 
 const QUERY: &str = "SELECT origin, count(*), sum(delay) FROM TABLE GROUP BY 1 ORDER BY 1";
 /// `changed` has the rows of the source at the tag, and others since.
@@ -49,15 +49,26 @@ pub(super) fn run(harness: &Harness) -> Result<Section> {
         let contenders = [feed("Alluvium", "feed-lag"), feed("limit: the write", "feed-writes")];
         cases.push(case(format!("feed lag p99, {writes}"), contenders));
     }
+    let binary = beside("alluvium")?;
+    let erase = |name, work| {
+        let params = Params::new(work).path("binary", &binary).with("rows", rows);
+        Contender::python(name, SYNCED, "erase.py", params)
+    };
+    if binary.exists() {
+        let erasers =
+            [erase("Alluvium", "erase"), erase("limit: delete, compact, expire", "delete")];
+        cases.push(case("erase one key, three nodes".to_owned(), erasers));
+    }
     Ok(Section {
         title: TITLE,
         note: format!(
-            "All on an embedded node. The goal for a clone is under 100 ms; its limit links each \
+            "All but the erasure run on an embedded node. The goal for a clone is under 100 ms; its limit links each \
              data file into a new directory and syncs that. The query is `{QUERY}`, over {rows} \
              flights. For the feed, that table gets 100 writes a second of 50 rows each, with new \
              or with random existing keys. The lag runs from the start of a write until a consumer \
              has its changes, and its goal is under 100 ms. Its limit is the time until the write \
-             is acknowledged, without a consumer."
+             is acknowledged, without a consumer. The erased key is in the history and in the \
+             present state of a table of {rows} rows, and the goal is under 30 s."
         ),
         figure: "ms",
         extras: &[("median", "median lag"), ("rate", "rows/s")],
