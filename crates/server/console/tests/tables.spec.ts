@@ -53,7 +53,7 @@ test("a table is inspected at any index, maintained and dropped", async ({ clust
   await expect(ui.panel("Tables and views")).toContainText("There are no tables");
 });
 
-test("a table is cloned and undropped, and a branch is compared and merged", async ({ cluster, ui, page }) => {
+test("a table is cloned and undropped, a branch is merged, and a key is erased", async ({ cluster, ui, page }) => {
   await cluster.start(1);
   await cluster.write("CREATE TABLE stock (item text PRIMARY KEY, n int)");
   await cluster.write("INSERT INTO stock VALUES ('tea', 5), ('cake', 2)");
@@ -81,6 +81,13 @@ test("a table is cloned and undropped, and a branch is compared and merged", asy
   await page.getByRole("link", { name: "Changed rows" }).click();
   await page.getByRole("button", { name: "Run" }).click();
   await expect(page.getByRole("row").filter({ hasText: "cake" }).last()).toContainText(/insert\s*cake\s*7/);
+
+  await ui.open(1, "tables?name=stock");
+  await ui.ask(page, "Erase", { "Key column item": "cake", "Type stock": "stock" });
+  await ui.expectDone(/Erasure \d+ has begun/);
+  await ui.row("Erasures", "stock").getByRole("button", { name: "Receipt" }).click();
+  await expect(ui.fact("Confirmed by nodes")).toHaveText("1");
+  await ui.inspect("erasure");
 });
 
 test("the log is followed, filtered and paged", async ({ cluster, ui, page }) => {

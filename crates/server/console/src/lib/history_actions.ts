@@ -1,7 +1,7 @@
-// Clones, branches and dropped tables.
+// Clones, branches, dropped tables and erasures.
 
 import type { Action } from "./actions.svelte";
-import { identifier, runSql } from "./api";
+import { caller, identifier, lake, runSql } from "./api";
 import { href } from "./route.svelte";
 
 /** An action that is one statement without fields. */
@@ -83,4 +83,33 @@ export function purge(name: string): Action {
     verb: "Purge",
     typedName: name,
   });
+}
+
+export function erase(name: string, columns: string[]): Action {
+  return {
+    title: `Erase a key from ${name}`,
+    explanation:
+      "Removes its rows from all history and all files, also in clones, branches and dropped tables. Backups keep them. This cannot be undone.",
+    verb: "Erase",
+    fields: columns.map((column, at) => ({ name: `key${at}`, label: `Key column ${column}` })),
+    typedName: name,
+    async run(values) {
+      const keys = [{ values: columns.map((_, at) => values(`key${at}`)) }];
+      const { id } = await lake.erase({ caller, name, keys });
+      location.hash = href("tables");
+      return `Erasure ${id} has begun.`;
+    },
+  };
+}
+
+export function verifyErasure(id: bigint): Action {
+  return {
+    title: `Verify erasure ${id}`,
+    explanation: "Every member reads the keys of all earlier rows again. The receipt shows what they find.",
+    verb: "Verify",
+    async run() {
+      await lake.verifyErasure({ caller, id });
+      return `The members are checking erasure ${id}.`;
+    },
+  };
 }

@@ -4,6 +4,7 @@
   import { live } from "../lib/live.svelte";
   import { route } from "../lib/route.svelte";
   import Copies from "./tables/Copies.svelte";
+  import Erasures from "./tables/Erasures.svelte";
   import TableDetail from "./tables/TableDetail.svelte";
   import TableList from "./tables/TableList.svelte";
 
@@ -12,7 +13,10 @@
 
 {#if name === undefined}
   <TableList />
-  {#if live.can(Role.READER) && route.number("at") === undefined}<Copies />{/if}
+  {#if route.number("at") === undefined}
+    {#if live.can(Role.READER)}<Copies />{/if}
+    {#if live.can(Role.ADMIN)}<Erasures />{/if}
+  {/if}
 {:else}
   {#key name}<TableDetail {name} />{/key}
 {/if}

@@ -10,7 +10,7 @@
   import { actions } from "../../lib/actions.svelte";
   import { admin, identifier, runSql } from "../../lib/api";
   import { count } from "../../lib/format";
-  import { clone } from "../../lib/history_actions";
+  import { clone, erase } from "../../lib/history_actions";
   import { live } from "../../lib/live.svelte";
   import { Resource } from "../../lib/resource.svelte";
   import { href, route } from "../../lib/route.svelte";
@@ -55,6 +55,9 @@
       {#if live.can(Role.WRITER)}
         <Ask text="Expire" action={expire(name)} />
         <Ask text="Drop" action={drop(name)} />
+      {/if}
+      {#if live.can(Role.ADMIN) && table.keyColumns.length > 0}
+        <Ask text="Erase" action={erase(name, table.keyColumns)} />
       {/if}
     {/if}
   </div>
