@@ -53,11 +53,14 @@ impl Periodic for EraseJob {
                 Open { id, tables: catalog::families(cx.view(), &record.roots)?, record, seen };
             match cx.unless_stopping(Box::pin(eraser.step(&open, &mut self.clean))).await {
                 // The state has changed since it was read.
-                Err(Error::Rejected(
-                    Rejection::Catalog(CatalogFault::ErasureStage(_))
-                    | Rejection::File { .. }
-                    | Rejection::DatasetNotFound { .. },
-                )) => tokio::time::sleep(POLL_EVERY).await,
+                Err(
+                    Error::Rejected(
+                        Rejection::Catalog(CatalogFault::ErasureStage(_))
+                        | Rejection::File { .. }
+                        | Rejection::DatasetNotFound { .. },
+                    )
+                    | Error::DatasetNotFound { .. },
+                ) => tokio::time::sleep(POLL_EVERY).await,
                 stepped => stepped?,
             }
         }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use alluvium_state_machine::{MetaStore as _, catalog};
-use alluvium_types::{Command, LogIndex, Seal, Swept};
+use alluvium_types::{Command, DatasetKey, LogIndex, Rejection, Seal, Swept};
 
 use crate::api::Caller;
 use crate::cluster::digest_check::Digests;
@@ -146,11 +146,21 @@ impl LogTruncator {
             let counters = catalog::counters(self.cx.view(), record.dataset)?;
             let is_old = counters.unsealed_deltas > 0 && (all || counters.unsealed_first <= middle);
             if is_old && self.proposer.first_lost(record.dataset)?.is_none() {
-                let command = Command::Seal(Seal { dataset: record.dataset });
-                self.proposer.propose(&Caller::system(), command, &[]).await?;
+                self.seal(record.dataset).await?;
             }
         }
         Ok(())
+    }
+
+    async fn seal(&self, dataset: DatasetKey) -> Result<(), Error> {
+        match self.proposer.propose(&Caller::system(), Command::Seal(Seal { dataset }), &[]).await {
+            // A table that was dropped since it was listed has no unsealed rows.
+            Ok(_)
+            | Err(
+                Error::Rejected(Rejection::DatasetNotFound { .. }) | Error::DatasetNotFound { .. },
+            ) => Ok(()),
+            Err(error) => Err(error),
+        }
     }
 
     /// Purges what nothing needs any more, when that is worth a snapshot or the log is over its limit.
@@ -198,8 +208,7 @@ impl LogTruncator {
             let counters = catalog::counters(self.cx.view(), record.dataset)?;
             let is_old = 0 < counters.unsealed_deltas && counters.unsealed_first <= upto;
             if is_old && self.proposer.first_lost(record.dataset)?.is_none() {
-                let command = Command::Seal(Seal { dataset: record.dataset });
-                self.proposer.propose(&Caller::system(), command, &[]).await?;
+                self.seal(record.dataset).await?;
             }
         }
         let mut needed = self.retained_from()?.into_iter().chain(self.inventory.unmade_from()?);
