@@ -44,6 +44,8 @@ pub(super) async fn run(
             return Err(Failure::usage("specify either a table or a subcommand"));
         }
     };
+    // Nothing would continue a new erasure in a data directory.
+    let waits = waits || (arguments.name.is_some() && matches!(backend, Backend::Embedded(_)));
     let erasure = if waits { completed(erasure, backend).await? } else { erasure };
     print_record(settings.output, &receipt_of(&erasure, settings.output))
 }
