@@ -86,6 +86,7 @@ test("the console works by keyboard, in a chosen theme and in a narrow window", 
     await page.keyboard.press("Enter");
   };
   for (const name of ["SQL", "Tables", "t", "Drop"]) await tabTo(name);
+  await page.keyboard.press("Tab");
   await page.keyboard.type("t\n");
   await ui.expectDone("Dropped t.");
 

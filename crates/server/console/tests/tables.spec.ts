@@ -71,7 +71,7 @@ test("a table is cloned and undropped, a branch is merged, and a key is erased",
   await cluster.run(1, "sql", "UPDATE stock SET n = 7", "--branch", "dev");
   await cluster.write("UPDATE stock SET n = 0 WHERE item = 'tea'");
   await ui.row("Branches", "dev").getByRole("button", { name: "Diff" }).click();
-  await expect(ui.row("Diff of dev", "updated on both")).toContainText("tea");
+  await expect(ui.panel("Diff of dev")).toContainText(/tea\s*updated on both/);
   await ui.inspect("branches");
   await cluster.write("UPDATE stock SET n = 7 WHERE item = 'tea'");
   await ui.ask(ui.row("Branches", "dev"), "Merge");
@@ -85,7 +85,9 @@ test("a table is cloned and undropped, a branch is merged, and a key is erased",
   await ui.open(1, "tables?name=stock");
   await ui.ask(page, "Erase", { "Key column item": "cake", "Type stock": "stock" });
   await ui.expectDone(/Erasure \d+ has begun/);
-  await ui.row("Erasures", "stock").getByRole("button", { name: "Receipt" }).click();
+  const erasure = ui.row("Erasures", /^\d+$/);
+  await expect(erasure).toContainText("stock");
+  await erasure.getByRole("button", { name: "Receipt" }).click();
   await expect(ui.fact("Confirmed by nodes")).toHaveText("1");
   await ui.inspect("erasure");
 });
