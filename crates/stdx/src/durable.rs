@@ -54,10 +54,10 @@ pub fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
     write_for(path, bytes, 0o666)
 }
 
-/// As [`write`], for what only the file's owner may read.
+/// As [`write()`], for what only the file's owner may read.
 ///
 /// # Errors
-/// As [`write`].
+/// As [`write()`].
 pub fn write_private(path: &Path, bytes: &[u8]) -> io::Result<()> {
     // One that is there already would keep its mode.
     remove_file(&temporary_name(path))?;
