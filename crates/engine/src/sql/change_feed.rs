@@ -1,7 +1,7 @@
 //! The change feed as a stream: it reads `changes()` one page at a time, and keeps a cursor.
 //!
-//! A consumer holds nothing in the log or the metadata. One that stalls keeps a few batches, and
-//! within a very large entry a query, until the statement timeout.
+//! A consumer has no state in the log or the metadata. A stalled consumer holds a few batches in
+//! memory. Within a very large entry it also keeps a query open, until the statement timeout.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -25,7 +25,7 @@ use crate::sql::stream::QueryStream;
 /// The column that has the cursor after each change.
 pub const CURSOR_COLUMN: &str = "_cursor";
 
-/// The longest time without a result.
+/// The longest interval between two results; an idle feed then returns an empty one.
 const IDLE_NS_MAX: u64 = 1_000_000_000;
 /// The pause after the log has grown, which bounds a consumer's queries per second.
 const PAUSE: Duration = Duration::from_millis(5);
@@ -39,9 +39,9 @@ const BATCH_BYTES: u64 = 1024 * 1024;
 pub struct FeedCursor {
     /// All changes up to this index have been consumed.
     pub index: LogIndex,
-    /// So have this many changes of the next entry.
+    /// The number of changes of the next entry that have been consumed.
     skip: u64,
-    /// The last erasure in the table before these were counted. A later one changes the count.
+    /// The index of the table's last erasure when `skip` was counted. A later one invalidates it.
     rewritten_at: LogIndex,
 }
 
@@ -109,7 +109,7 @@ struct Page {
     start: FeedCursor,
     end: LogIndex,
     rewritten_at: LogIndex,
-    /// Rows at its start that the consumer has had.
+    /// The number of leading rows that the consumer has already received.
     skip: u64,
     ready: VecDeque<RecordBatch>,
     rest: Option<QueryStream>,
@@ -192,7 +192,7 @@ impl SqlExecutor {
         loop {
             let mut applied = self.cx.raft.applied();
             let at = applied.borrow_and_update().index;
-            // Taken out, so that an error or a cancelled call starts again at the cursor.
+            // Take the page, so that an error or a cancelled call restarts at the cursor.
             if let Some(mut page) = self.page((&feed.table, cursor), feed.page.take(), at).await? {
                 match page.read_ahead().await {
                     // The consumer was too slow for one query.
@@ -214,7 +214,7 @@ impl SqlExecutor {
             }
             let left_ns = until_ns.saturating_sub(self.cx.clock.monotonic_ns());
             if is_first || left_ns == 0 {
-                // A node that is cut off must not look like an idle table.
+                // A partitioned node must not report the table as idle.
                 self.proposer.linearizable().await?;
                 return Ok(Changes { cursor: *cursor, rows: None });
             }

@@ -20,7 +20,7 @@ impl QueryEngine {
     /// Returns the table of an exact name, or the table under the view of that name.
     ///
     /// # Errors
-    /// If it does not exist, or `rights` do not allow reading it.
+    /// If it does not exist, or the user lacks the privilege to read it.
     pub fn base_table(
         &self,
         name: &str,
