@@ -31,8 +31,7 @@ pub(super) fn fill(params: &Params) -> Result<Sample> {
     let row = |id| RecordBatch::try_from_iter([("id", Arc::new(Int64Array::from(vec![id])) as _)]);
     runtime()?.block_on(async {
         let node = open(&params.directory()?).await?;
-        let mut options = RegisterOptions::keyed(&["id"]);
-        options.options.seal_rows = 1;
+        let options = RegisterOptions::keyed(&["id"]);
         node.register(&caller(), DATASET, row(0)?.schema(), options).await?;
         execute(&node, &format!("ALTER TABLE {DATASET} SET (auto_compact = false)")).await?;
         for id in 0..i64::try_from(files)? {
