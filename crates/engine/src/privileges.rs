@@ -6,8 +6,8 @@
 
 use alluvium_state_machine::record::DatasetRecord;
 use alluvium_types::{
-    Command, DatasetKey, IndexChange, KeepChange, LogIndex, Maintenance, Rights, Role, Step,
-    UserName,
+    Command, DatasetKey, Definition, IndexChange, KeepChange, LogIndex, Maintenance, Rights, Role,
+    Step, UserName,
 };
 
 use crate::error::Error;
@@ -114,18 +114,20 @@ impl Identity {
             },
             Command::Transaction(transaction) => {
                 transaction.steps.iter().try_for_each(|step| match step {
-                    Step::Unchanged { .. } | Step::NotErased { .. } => Ok(()),
+                    Step::Unchanged { .. } | Step::NotErased { .. } | Step::Report(_) => Ok(()),
+                    Step::Define(Definition::EnforceKeysByDefault(_)) => self.check_role(Role::Admin),
                     Step::Create(_)
                     | Step::CreateWith(_)
                     | Step::CreateIndex(..)
                     | Step::Catalog(_)
                     | Step::Evolve(_)
                     | Step::Fill(_)
+                    | Step::Define(_)
                     | Step::Drop(_) => self.check_role(Role::Writer),
                     Step::Tombstone(tombstone) => self.check_writer(tombstone.dataset),
                     Step::Append(append) => self.check_writer(append.dataset),
                     Step::Upsert(upsert) => self.check_writer(upsert.dataset),
-                    Step::Truncate(dataset) | Step::Lineage(dataset, _) => {
+                    Step::Truncate(dataset) | Step::RemoveFiles(dataset, _) | Step::Lineage(dataset, _) => {
                         self.check_writer(*dataset)
                     }
                     Step::Connector(..) => self.check_role(Role::Admin),

@@ -193,7 +193,7 @@ fn has_json_kind(value: &Json<'_>, data_type: &DataType) -> bool {
         }
         DataType::Decimal128(..) => is_number || is_string,
         // Any other kind is kept as its JSON text.
-        DataType::Utf8 => true,
+        DataType::Utf8 | DataType::Formatted(_) => true,
         DataType::Binary
         | DataType::FixedSizeBinary(_)
         | DataType::Date32

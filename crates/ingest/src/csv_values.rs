@@ -42,7 +42,7 @@ fn kind_of(data_type: &DataType) -> Kind {
         T::UInt8 | T::UInt16 | T::UInt32 | T::UInt64 => Kind::Number,
         T::Float32 | T::Float64 | T::Decimal128(..) => Kind::Number,
         T::Date32 | T::Timestamp(..) => Kind::Date,
-        T::Utf8 | T::Binary => Kind::Text,
+        T::Utf8 | T::Formatted(_) | T::Binary => Kind::Text,
         T::Boolean | T::Time64Microsecond | T::Duration(_) | T::FixedSizeBinary(_) => Kind::Other,
         T::List(_) | T::Struct(_) | T::Vector(_) => Kind::Other,
     }

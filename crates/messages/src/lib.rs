@@ -172,7 +172,8 @@ pub fn type_to(data_type: &DataType) -> v1::DataType {
         DataType::UInt64 => scalar(v1::Scalar::Uint64),
         DataType::Float32 => scalar(v1::Scalar::Float32),
         DataType::Float64 => scalar(v1::Scalar::Float64),
-        DataType::Utf8 => scalar(v1::Scalar::Utf8),
+        // A client sends and receives text, which the node checks.
+        DataType::Utf8 | DataType::Formatted(_) => scalar(v1::Scalar::Utf8),
         DataType::Binary => scalar(v1::Scalar::Binary),
         DataType::Date32 => scalar(v1::Scalar::Date32),
         DataType::Time64Microsecond => scalar(v1::Scalar::Time64Us),

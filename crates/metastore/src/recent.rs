@@ -39,6 +39,9 @@ pub(crate) fn is_kept(table: Table) -> bool {
         | Table::ChangeTime
         | Table::Clone
         | Table::BranchName
+        | Table::QueryView
+        | Table::Properties
+        | Table::Namespace
         | Table::Index => true,
         Table::Trial
         | Table::Profile
@@ -51,6 +54,7 @@ pub(crate) fn is_kept(table: Table) -> bool {
         | Table::ErasureQueue
         | Table::Rewritten
         | Table::BackupLocation
+        | Table::EnforceKeys
         | Table::Trash
         | Table::Family
         | Table::Branch

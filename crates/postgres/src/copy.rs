@@ -158,6 +158,9 @@ impl Session {
             Block::Open(open) => open.transaction.intake(insert).await?,
             Block::None | Block::Failed(_) => self.node.intake(insert).await?,
         };
+        if intake.is_temporary() && matches!(self.block, Block::None) {
+            self.begin(&alluvium_engine::Modes::default(), true).await?;
+        }
         let reader = Reader::new(format, &intake)?;
         let (is_binary, columns, formats) = told(format, intake.columns().len());
         let begin = CopyInResponse::new(is_binary, columns, formats);
@@ -244,7 +247,7 @@ impl Session {
         appender: &mut Option<Appender>,
     ) -> Result<u64, Stop> {
         let Some(rows) = rows else { return Ok(0) };
-        let batch = intake.rows(&texts(&rows, intake.columns()))?;
+        let batch = self.node.copied_rows(intake, &texts(&rows, intake.columns())).await?;
         match (appender, &mut self.block) {
             (Some(appender), _) => appender.push(batch).await?,
             (None, Block::Open(open)) => open.transaction.append(intake.name(), &batch)?,

@@ -4,6 +4,7 @@
 
 #![expect(clippy::wildcard_enum_match_arm, reason = "only canonical types are encoded")]
 
+use alluvium_engine::decode_hex;
 use alluvium_engine::vector::is_vector;
 use arrow::array::{Array, ArrayRef, AsArray as _, StructArray};
 use arrow::datatypes::DataType;
@@ -14,7 +15,7 @@ use pgwire::messages::data::DataRow;
 use postgres_types::Kind;
 
 use crate::failure::{Failure, state};
-use crate::types::pg_type;
+use crate::types::{JSONB_VERSION, pg_type};
 use crate::{numeric, vector};
 
 mod scalar;
@@ -100,6 +101,16 @@ impl Encoder<'_> {
                 Ok(())
             }
             (_, FieldFormat::Text) => scalar::text(values, row, out),
+            (DataType::Utf8, FieldFormat::Binary) if *self.element == Type::UUID => {
+                let bytes = decode_hex(&values.as_string::<i32>().value(row).replace('-', ""));
+                let invalid = || Failure::new(state::OUT_OF_RANGE, "a value is not a UUID");
+                out.put_slice(&bytes.ok_or_else(invalid)?);
+                Ok(())
+            }
+            (DataType::Utf8, FieldFormat::Binary) if *self.element == Type::JSONB => {
+                out.put_u8(JSONB_VERSION);
+                scalar::binary(values, row, out)
+            }
             (_, FieldFormat::Binary) => scalar::binary(values, row, out),
         }
     }

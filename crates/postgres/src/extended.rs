@@ -151,7 +151,7 @@ impl Session {
         let described = described.map_err(|error| Failure::of_text(&error, &typed))?;
         let inferred = |place: usize| {
             let found = described.parameters.get(place)?.as_ref()?;
-            types::pg_type(found).ok()
+            types::parameter_type(found)
         };
         let parameter = |place: usize| {
             let declared = declared.get(place).cloned().flatten();

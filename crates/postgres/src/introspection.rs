@@ -1,4 +1,4 @@
-//! The queries with which asyncpg looks up types.
+//! The queries with which asyncpg looks up types, and pgcli functions.
 //!
 //! For a type that it has no codec for, such as `int4[]`, it resolves domains, ranges and composite
 //! types with correlated recursive subqueries, which DataFusion cannot plan. No parameter or column
@@ -31,4 +31,13 @@ pub(crate) fn replacement(text: &str) -> Option<(String, Type)> {
     let is_lookup = text.trim_start().starts_with("WITH RECURSIVE typeinfo_tree(")
         && text.contains("ti.oid = any($1::oid[])");
     is_lookup.then(|| (TYPE_LOOKUP.to_owned(), Type::OID_ARRAY))
+}
+
+/// Returns the replacement for pgcli's list of functions, which casts the text of `pg_proc` to arrays.
+///
+/// The list is empty: no function is defined by a user, and pgcli knows the common built-in ones.
+pub(crate) fn without_parameters(text: &str) -> Option<String> {
+    let is_list = text.trim_start().starts_with("SELECT n.nspname schema_name,")
+        && text.contains("COALESCE(proallargtypes::regtype[], proargtypes::regtype[])");
+    is_list.then(|| "SELECT 1 WHERE false".to_owned())
 }

@@ -22,6 +22,7 @@ pub mod fuzz;
 mod introspection;
 mod numeric;
 mod parameters;
+mod pg_dump;
 mod rows;
 mod server;
 mod session;

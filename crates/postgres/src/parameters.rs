@@ -15,6 +15,7 @@ use pgwire::types::format::FormatOptions;
 use postgres_types::{FromSql, Kind};
 
 use crate::failure::{Failure, state};
+use crate::types::JSONB_VERSION;
 use crate::vector::{self, VECTOR};
 use crate::{numeric, types};
 
@@ -154,7 +155,7 @@ impl Decoder<'_> {
                 self.typed(trimmed.to_owned())
             }
             Type::NUMERIC => self.decimal(trimmed)?,
-            Type::INTERVAL => self.typed(with_units(text)),
+            Type::INTERVAL => self.typed(text.to_owned()),
             Type::BYTEA if text.starts_with("\\x") => Literal::Bytes(self.parse(text)?),
             Type::BYTEA if text.contains('\\') => return Err(self.invalid(text)),
             Type::BYTEA => Literal::Bytes(text.as_bytes().to_vec()),
@@ -214,6 +215,10 @@ impl Decoder<'_> {
                     [0..8, 8..12, 12..16, 16..20, 20..32].map(|part| &hex[part]).join("-"),
                 )
             }
+            Type::JSONB => match bytes.split_first() {
+                Some((&JSONB_VERSION, text)) => Literal::Text(self.utf8(text)?.to_owned()),
+                Some(_) | None => return Err(self.bad("invalid binary jsonb")),
+            },
             Type::UUID => return Err(self.bad("invalid binary UUID")),
             _ if *self.data_type == *VECTOR => {
                 self.typed(vector::text_of(bytes).ok_or_else(|| self.bad("invalid binary vector"))?)
@@ -301,33 +306,13 @@ impl Decoder<'_> {
 }
 
 fn is_text(data_type: &Type) -> bool {
-    [Type::TEXT, Type::VARCHAR, Type::BPCHAR, Type::NAME, Type::UNKNOWN, Type::JSON]
+    [Type::TEXT, Type::VARCHAR, Type::BPCHAR, Type::NAME, Type::UNKNOWN, Type::JSON, Type::JSONB]
         .contains(data_type)
 }
 
 /// RFC 3339 has no seconds in an offset, so the time is converted to UTC first.
 fn in_utc(time: DateTime<FixedOffset>) -> String {
     time.to_utc().to_rfc3339()
-}
-
-/// Rewrites the `hh:mm:ss` of an interval with units, which is the form that SQL's cast reads.
-fn with_units(interval: &str) -> String {
-    let rewrite = |word: &str| {
-        if !word.contains(':') || word.split(':').count() > 3 {
-            return word.to_owned();
-        }
-        let (sign, clock) = match word.strip_prefix('-') {
-            Some(clock) => ("-", clock),
-            None => ("", word.strip_prefix('+').unwrap_or(word)),
-        };
-        let parts: Vec<&str> = clock.split(':').collect();
-        // Two parts with a fraction are minutes and seconds.
-        let skipped = usize::from(parts.len() == 2 && clock.contains('.'));
-        let units = ["hours", "minutes", "seconds"].into_iter().skip(skipped);
-        let parts = parts.iter().zip(units).map(|(count, unit)| format!("{sign}{count} {unit}"));
-        parts.collect::<Vec<_>>().join(" ")
-    };
-    interval.split_whitespace().map(rewrite).collect::<Vec<_>>().join(" ")
 }
 
 /// Splits a binary array of at most one dimension. Returns `None` if it is malformed.
@@ -384,13 +369,6 @@ mod tests {
         let decode = |text: &str| Decoder { number: 1, data_type: &Type::DATE }.text(text).ok();
         assert_eq!(decode("2024-06-20 +08"), Some(of("2024-06-20", "DATE")));
         assert_eq!(decode("0044-03-15 BC"), None);
-    }
-
-    #[test]
-    fn the_time_of_an_interval_gets_units() {
-        assert_eq!(with_units("1 day 12:00:00.5"), "1 day 12 hours 00 minutes 00.5 seconds");
-        assert_eq!(with_units("-1 days -2:03"), "-1 days -2 hours -03 minutes");
-        assert_eq!(with_units("+2:03.5"), "2 minutes 03.5 seconds");
     }
 
     #[test]

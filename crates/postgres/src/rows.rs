@@ -5,7 +5,7 @@
 use std::pin::Pin;
 use std::sync::Arc;
 
-use alluvium_engine::{Error, QueryError, QueryStream, Returned};
+use alluvium_engine::{Error, QueryError, QueryStream, Returned, text_format};
 use arrow::array::{Array as _, ArrayRef, RecordBatch, StringArray};
 use arrow::compute::{CastOptions, cast_with_options};
 use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef};
@@ -16,7 +16,7 @@ use pgwire::messages::data::{DataRow, RowDescription};
 
 use crate::cancel::Cancelled;
 use crate::failure::{Failure, state};
-use crate::types::{as_described, canonical, is_convertible, pg_type};
+use crate::types::{as_described, canonical, column_type, is_convertible};
 use crate::{datetime_range, encode};
 
 type Batches = Pin<Box<dyn Stream<Item = Result<RecordBatch, Error>> + Send>>;
@@ -43,7 +43,7 @@ pub(crate) fn fields(schema: &SchemaRef, format: &Format) -> Result<Vec<FieldInf
         return Err(Failure::new(state::PROTOCOL, message));
     }
     let info = |(index, field): (usize, &FieldRef)| {
-        let data_type = pg_type(field.data_type())?;
+        let data_type = column_type(field)?;
         Ok(FieldInfo::new(field.name().clone(), None, None, data_type, format.format_for(index)))
     };
     schema.fields().iter().enumerate().map(info).collect()
@@ -111,7 +111,9 @@ impl Rows {
         told: &SchemaRef,
         format: &Format,
     ) -> Result<Self, Failure> {
-        let is_same = |(told, now): (&Arc<Field>, &Arc<Field>)| told.data_type() == now.data_type();
+        let is_same = |(told, now): (&Arc<Field>, &Arc<Field>)| {
+            told.data_type() == now.data_type() && text_format(told) == text_format(now)
+        };
         let is_as_told = can_be_told(&self.schema, told);
         if is_as_told && told.fields().iter().zip(self.schema.fields()).all(is_same) {
             return Ok(self);

@@ -42,6 +42,10 @@ type Socket = Framed<Secured, Codec>;
 /// A session.
 pub(crate) struct Session {
     pub(crate) node: Node,
+    /// The database that the client named.
+    pub(crate) database: Option<String>,
+    /// The setting as the node last got it.
+    pub(crate) search_path: Option<String>,
     /// How the client said who it is, where that is asked.
     pub(crate) proved: Option<Proved>,
     pub(crate) socket: Socket,
@@ -209,7 +213,9 @@ impl Session {
     fn new(node: Node, socket: Socket, sessions: &Sessions, startup: &Startup) -> Self {
         let user = user_of(startup);
         Self {
-            node,
+            node: node.with_sql_session(),
+            database: startup.parameters.get("database").cloned(),
+            search_path: None,
             proved: None,
             socket,
             cancel_key: sessions.enter(draw_number()),
@@ -293,6 +299,7 @@ impl Session {
             if let Err(failure) = self.refresh_privileges() {
                 return self.end(failure).await;
             }
+            self.sync_names();
             let span = span_of(&message, &mut request);
             match self.hear(message).instrument(span).await {
                 Ok(()) => {}
@@ -356,8 +363,17 @@ impl Session {
 
     /// Tells something that is no failure.
     pub(crate) async fn warn(&mut self, state: &str, message: &str) -> Result<(), PgWireError> {
-        let warning = || "WARNING".to_owned();
-        let fields = [(b'S', warning()), (b'V', warning()), (b'C', state.to_owned())];
+        self.notify("WARNING", state, message).await
+    }
+
+    pub(crate) async fn notify(
+        &mut self,
+        severity: &str,
+        state: &str,
+        message: &str,
+    ) -> Result<(), PgWireError> {
+        let fields = [(b'S', severity), (b'V', severity), (b'C', state)]
+            .map(|(tag, text)| (tag, text.to_owned()));
         let fields = fields.into_iter().chain([(b'M', message.to_owned())]).collect();
         self.feed(PgWireBackendMessage::NoticeResponse(NoticeResponse::new(fields))).await
     }

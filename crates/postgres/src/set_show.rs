@@ -8,6 +8,7 @@ use alluvium_engine::{Error, Isolation, Modes, Setting, settings_within};
 use pgwire::error::PgWireError;
 
 use crate::failure::{Failure, Stop, state};
+use crate::pg_dump;
 use crate::session::{Block, Session};
 use crate::settings::{BRANCH, names};
 use crate::statement::{Outcome, done};
@@ -60,6 +61,15 @@ impl Session {
         Ok(())
     }
 
+    /// Gives the node the session's search path, if that has changed.
+    pub(crate) fn sync_names(&mut self) {
+        let path = self.settings.get("search_path").expect("it is a setting");
+        if self.search_path.as_deref() != Some(path) {
+            self.node.set_sql_names(schemas_in(path, &self.caller.actor), self.database.clone());
+            self.search_path = Some(path.to_owned());
+        }
+    }
+
     /// Ends what was set for a transaction where there is none, and says so.
     pub(crate) async fn warn_of_local(&mut self, is_local: bool) -> Result<(), PgWireError> {
         if !is_local || !matches!(self.block, Block::None) {
@@ -95,6 +105,10 @@ impl Session {
         done("SET")
     }
 
+    pub(crate) fn is_pg_dump(&self) -> bool {
+        self.settings.get("application_name").is_ok_and(|name| name == pg_dump::APPLICATION)
+    }
+
     /// Returns the name of a setting, and its value.
     pub(crate) fn shown(&self, name: &str) -> Result<(String, String), Failure> {
         let name = match name {
@@ -114,6 +128,7 @@ impl Session {
             }
             "transaction_read_only" if self.is_read_only() => "on",
             "default_transaction_read_only" if self.modes.is_read_only == Some(true) => "on",
+            "server_version" if self.is_pg_dump() => pg_dump::SERVER_VERSION,
             BRANCH => self.node.branch(),
             "session_authorization" => &self.caller.actor,
             name => self.settings.get(name)?,
@@ -139,4 +154,15 @@ impl Session {
         }
         Ok(Some(Arc::new(found)))
     }
+}
+
+/// Returns the schemas of a search path, unless it is the default.
+fn schemas_in(path: &str, user: &str) -> Option<Vec<String>> {
+    let schema = |name: &str| match name.trim().trim_matches('"') {
+        "$user" => user.to_owned(),
+        unquoted if unquoted == name.trim() => unquoted.to_lowercase(),
+        quoted => quoted.to_owned(),
+    };
+    Some(path.split(',').map(schema).collect())
+        .filter(|schemas: &Vec<String>| *schemas != ["public"])
 }

@@ -36,10 +36,11 @@ enum Accepts {
 pub(crate) const BRANCH: &str = "alluvium.branch";
 
 /// Settings: their names, what they begin with, and what they take.
-const KNOWN: [(&str, &str, Accepts); 35] = [
+const KNOWN: [(&str, &str, Accepts); 37] = [
     (BRANCH, "main", Accepts::Nothing),
     ("application_name", "", Accepts::Any),
     ("bytea_output", "hex", Accepts::One(&["hex"])),
+    ("check_function_bodies", "on", Accepts::Switch),
     ("client_encoding", "UTF8", Accepts::One(&["utf8", "utf-8", "unicode"])),
     ("client_min_messages", "notice", Accepts::Any),
     ("datestyle", "ISO, MDY", Accepts::One(&["iso", "iso, mdy", "iso, ymd", "iso, dmy"])),
@@ -58,16 +59,18 @@ const KNOWN: [(&str, &str, Accepts); 35] = [
     ("jit", "off", Accepts::Any),
     ("lc_collate", "C", Accepts::Nothing),
     ("lc_ctype", "C", Accepts::Nothing),
-    ("lock_timeout", "0", Accepts::One(&["0"])),
+    // No statement waits for a lock.
+    ("lock_timeout", "0", Accepts::Time),
     ("max_identifier_length", "128", Accepts::Nothing),
     ("row_security", "off", Accepts::One(&["off"])),
-    ("search_path", "public", Accepts::One(&["public", "$user, public", "\"$user\", public"])),
+    ("search_path", "public", Accepts::Any),
     ("server_encoding", "UTF8", Accepts::Nothing),
     ("server_version", "16.6", Accepts::Nothing),
     ("server_version_num", "160006", Accepts::Nothing),
     ("session_authorization", "alluvium", Accepts::Nothing),
     ("standard_conforming_strings", "on", Accepts::One(&["on", "true"])),
     ("statement_timeout", "0", Accepts::Time),
+    ("synchronize_seqscans", "off", Accepts::Switch),
     ("synchronous_commit", "on", Accepts::One(&["on"])),
     ("timezone", "UTC", Accepts::One(&["utc", "etc/utc", "gmt", "0"])),
     ("transaction_isolation", "repeatable read", Accepts::Nothing),

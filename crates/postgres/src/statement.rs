@@ -40,13 +40,16 @@ impl Session {
         if matches!(self.block, Block::Failed(_)) && !ends {
             return Err(failed_transaction().into());
         }
+        self.sync_names();
         match what {
+            Control::LockShared => done("LOCK TABLE"),
             Control::Question => {
                 Ok(Outcome::Rows { rows: self.ask(text, format).await?, tag: "SELECT" })
             }
             Control::Change => {
-                let changed = self.change(text, (told, format)).await?;
-                self.answer_of(changed, format)
+                let changed = self.change(text, (told, format)).await;
+                self.send_notices(changed.is_ok()).await?;
+                self.answer_of(changed?, format)
             }
             Control::Begin(modes) => self.begin_block(modes).await,
             Control::Commit => self.commit().await,
@@ -87,11 +90,24 @@ impl Session {
             }
             Control::Discard => {
                 self.prepared.clear();
+                self.node.drop_temporary_tables();
                 self.reset("DISCARD ALL")
             }
             Control::ResetAll => self.reset("RESET"),
             Control::Unlisten => done("UNLISTEN"),
         }
+    }
+
+    /// Sends the notices of a change, or discards them if it has failed.
+    async fn send_notices(&mut self, has_succeeded: bool) -> Result<(), Stop> {
+        let is_quiet = matches!(
+            self.settings.get("client_min_messages"),
+            Ok("warning" | "error" | "WARNING" | "ERROR")
+        );
+        for notice in self.node.take_notices().iter().filter(|_| has_succeeded && !is_quiet) {
+            self.notify("NOTICE", "00000", notice).await?;
+        }
+        Ok(())
     }
 
     /// Asks a question; its rows are read when they are sent.
@@ -341,6 +357,7 @@ pub(crate) fn failed_transaction() -> Failure {
 fn tag_of(changed: &Executed) -> &'static str {
     match changed.statement {
         "INSERT" => "INSERT 0",
+        "CREATE TABLE AS" => "SELECT",
         statement => statement,
     }
 }
@@ -348,7 +365,7 @@ fn tag_of(changed: &Executed) -> &'static str {
 /// Adds the number of rows, where Postgres has one.
 fn counted(tag: &str, count: u64) -> String {
     match tag {
-        "INSERT 0" | "UPDATE" | "DELETE" => format!("{tag} {count}"),
+        "INSERT 0" | "UPDATE" | "DELETE" | "MERGE" | "SELECT" => format!("{tag} {count}"),
         tag => tag.to_owned(),
     }
 }

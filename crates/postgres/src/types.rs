@@ -6,11 +6,11 @@
 
 use std::sync::Arc;
 
-use alluvium_engine::cast;
 use alluvium_engine::vector::is_vector;
+use alluvium_engine::{Described, TextFormat, cast, text_format};
 use arrow::array::{Array as _, ArrayRef};
 use arrow::compute::can_cast_types;
-use arrow::datatypes::{DataType, FieldRef, IntervalUnit, TimeUnit};
+use arrow::datatypes::{DataType, Field, FieldRef, IntervalUnit, TimeUnit};
 use arrow_pg::datatypes::into_pg_type;
 use pgwire::api::Type;
 
@@ -68,7 +68,29 @@ fn leaf(data_type: &DataType) -> &DataType {
     }
 }
 
-/// Returns the PostgreSQL type of a column. A list of lists is a multidimensional array.
+/// The byte before the text of a binary `jsonb`.
+pub(crate) const JSONB_VERSION: u8 = 1;
+
+/// Returns the PostgreSQL type of a column, which for text depends on its format.
+pub(crate) fn column_type(field: &Field) -> Result<Type, Failure> {
+    match text_format(field) {
+        Some(TextFormat::Uuid) => Ok(Type::UUID),
+        Some(TextFormat::Json) => Ok(Type::JSON),
+        Some(TextFormat::Jsonb) => Ok(Type::JSONB),
+        None => pg_type(field.data_type()),
+    }
+}
+
+/// Returns the PostgreSQL type of a parameter whose type was inferred.
+pub(crate) fn parameter_type(inferred: &DataType) -> Option<Type> {
+    match inferred {
+        _ if *inferred == Described::UUID => Some(Type::UUID),
+        DataType::List(it) if *it.data_type() == Described::UUID => Some(Type::UUID_ARRAY),
+        other => pg_type(other).ok(),
+    }
+}
+
+/// Returns the PostgreSQL type of a value. A list of lists is a multidimensional array.
 pub(crate) fn pg_type(data_type: &DataType) -> Result<Type, Failure> {
     let canonical = canonical(data_type);
     let is_array = matches!(canonical, DataType::List(_)) && !is_vector(&canonical);
@@ -145,7 +167,6 @@ pub(crate) fn as_described(values: ArrayRef, described: &FieldRef) -> Result<Arr
 #[cfg(test)]
 mod tests {
     use arrow::array::{Decimal128Array, Float64Array, Int64Array, TimestampMicrosecondArray};
-    use arrow::datatypes::Field;
 
     use super::*;
 

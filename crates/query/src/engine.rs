@@ -11,9 +11,10 @@ use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::execution::SendableRecordBatchStream;
 use tokio::sync::oneshot;
 
+use alluvium_state_machine::Previewed;
 use alluvium_state_machine::record::DatasetRecord;
 use alluvium_stdx::Spawner;
-use alluvium_types::{LogIndex, Rights, Role, UserName};
+use alluvium_types::{LogIndex, Rights, UserName};
 
 use crate::cache::footers::Footers;
 use crate::cache::log_rows::DeltaRows;
@@ -37,9 +38,7 @@ use crate::search::description::{self, IndexInfo, SearchTarget};
 use crate::snapshot::uncommitted::Pending;
 use crate::snapshot::{DatasetAt, SharedView};
 use crate::sources::Sources;
-use crate::statement::describe::Described;
 use crate::statement::key_statements::KeySelect;
-use crate::statement::{Change, ParsedChange};
 use crate::stats::QueryStats;
 use crate::stores::QueryStores;
 use crate::tombstones::Resolver;
@@ -48,6 +47,7 @@ pub(crate) mod activity;
 mod by_key;
 mod history;
 mod predicate;
+mod statements;
 
 /// Bytes of Parquet footers that are kept decoded.
 const FOOTER_CACHE_BYTES: usize = 64 * 1024 * 1024;
@@ -334,47 +334,6 @@ impl QueryEngine {
         })
     }
 
-    /// Says what values a statement takes and what columns its answer has. Nothing is read but the catalog.
-    ///
-    /// # Errors
-    /// What is wrong with the text, and a name that nothing has.
-    pub async fn describe(
-        &self,
-        sql: &str,
-        at: LogIndex,
-        (pending, rights): (&Arc<Pending>, &Rights),
-    ) -> Result<Described, Error> {
-        let (planner, scope) =
-            (Arc::clone(&self.planner), Arc::new(self.scope(at, pending, (rights.clone(), None))));
-        let lane = self.lane_of(sql);
-        let (sql, memory_bytes) = (sql.to_owned(), self.config.memory_bytes);
-        self.plan(lane, move || async move {
-            Box::pin(planner.describe(&sql, &scope, memory_bytes)).await
-        })
-        .await
-    }
-
-    /// Takes a statement apart that changes something. Names are those of `at`, and of what the transaction has changed that
-    /// it belongs to; nothing is read but the catalog.
-    ///
-    /// # Errors
-    /// What is wrong with the text, a name that nothing has, and [`Error::NotSupported`].
-    pub async fn change(
-        &self,
-        sql: &str,
-        at: LogIndex,
-        (pending, rights): (&Arc<Pending>, &Rights),
-    ) -> Result<Change, Error> {
-        let (planner, scope) =
-            (Arc::clone(&self.planner), Arc::new(self.scope(at, pending, (rights.clone(), None))));
-        let (sql, memory_bytes) = (sql.to_owned(), self.config.memory_bytes);
-        let lane = if rights.everywhere(Role::Admin) { &self.admin } else { &self.streaming };
-        self.plan(lane, move || async move {
-            Box::pin(planner.change(ParsedChange::new(&sql)?, &scope, memory_bytes)).await
-        })
-        .await
-    }
-
     /// Describes what a search of a table or a view, by its exact name, can use.
     ///
     /// # Errors
@@ -453,14 +412,19 @@ impl QueryEngine {
         pending: &Arc<Pending>,
         (rights, user): (Rights, Option<UserName>),
     ) -> QueryScope {
+        let view: SharedView = match pending.catalog.is_empty() {
+            true => Arc::clone(&self.view),
+            false => Arc::new(Previewed::new(Arc::clone(&self.view), Arc::clone(&pending.catalog))),
+        };
         QueryScope {
             at,
+            bound: Arc::default(),
             pending: Arc::clone(pending),
             rights,
             user,
             settings: None,
             queries: Arc::clone(&self.queries),
-            sources: Sources { view: Arc::clone(&self.view), ..self.planner.sources.clone() },
+            sources: Sources { view, ..self.planner.sources.clone() },
             pg_catalog: Arc::clone(&self.planner.session.compatibility.constant),
             stores: Arc::new(QueryStores::new(Arc::clone(&self.planner.sources.buckets))),
             resolver: Arc::clone(&self.resolver),
@@ -469,7 +433,7 @@ impl QueryEngine {
             key_caches: Arc::clone(&self.key_caches),
             pins: Arc::clone(&self.pins),
             results: Arc::clone(&self.results),
-            dependencies: self.results.dependencies(!pending.is_empty()),
+            dependencies: Arc::new(self.results.dependencies(!pending.is_empty())),
             stats: Arc::new(QueryStats::default()),
         }
     }

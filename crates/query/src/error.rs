@@ -85,6 +85,12 @@ pub enum Error {
         /// The nearest name.
         suggestion: Option<String>,
     },
+    /// No such schema.
+    #[error("schema {name:?} does not exist")]
+    SchemaNotFound {
+        /// The name asked for.
+        name: String,
+    },
     /// An object that the user may not read. The message does not reveal whether it exists.
     #[error("permission denied for {what}, or it does not exist")]
     NotPermitted {

@@ -39,6 +39,9 @@ mod changes;
 // Names to tables and views, with the privilege check for reads.
 mod name_lookup;
 
+// Schemas and the search path.
+mod schemas;
+
 // Views, row filters and redaction.
 mod view;
 
@@ -78,6 +81,9 @@ mod memory;
 // Rewrites of the syntax tree.
 mod rewrite;
 
+// The functions and operators of PostgreSQL that DataFusion lacks.
+mod functions;
+
 // PostgreSQL's results where DataFusion's differ.
 mod semantics;
 
@@ -116,9 +122,12 @@ pub use parse::{check_condition, is_change};
 pub use request::{CancelToken, Cancelled, QueryRequest};
 pub use rewrite::array_literals::list_of;
 pub use search::description::{IndexInfo, SearchTarget};
-pub use snapshot::uncommitted::{ChangedRows, Pending};
+pub use snapshot::uncommitted::{ChangedRows, Part, Pending, SessionNames};
 pub use sources::{BucketSource, JobReport, Sources, SystemSource};
 pub use statement::clones::{CatalogStatement, NewClone};
+pub use statement::create_table::storable;
+pub use statement::ddl::{Ddl, DdlAction, TableDefinition};
+pub use statement::defaults::Defaults;
 pub use statement::delete_keys::ResolvedKeys;
 pub use statement::describe::Described;
 pub use statement::grants::{AccessStatement, Password};
@@ -126,6 +135,7 @@ pub use statement::history::{HistoryStatement, Restore};
 pub use statement::index::IndexStatement;
 pub use statement::key_statements::KeyUpdate;
 pub use statement::literal_insert::LiteralInsert;
+pub use statement::modify::{Action, ActionKind, Modification, SOURCE_TABLE, Source, TARGET_TABLE};
 pub use statement::view_sql::NewView;
 pub use statement::{Change, NewRows, NewTable};
 pub use stats::QueryStats;

@@ -6,14 +6,19 @@ use std::sync::Arc;
 
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::catalog::TableProvider;
+use datafusion::sql::sqlparser::ast::Ident;
 
+use alluvium_state_machine::record::QueryViewRecord;
 use alluvium_state_machine::{View, catalog as metadata_catalog};
-use alluvium_types::{DatasetKey, DatasetName, Field, Footing, LogIndex, Role};
+use alluvium_types::{
+    DatasetKey, DatasetName, Field, Footing, LogIndex, Object, Role, TEMPORARY_SCHEMA,
+};
 
 use crate::cache::results::Versions;
 use crate::error::{Error, nearest, unsupported};
-use crate::parse::{Names, Relation, Version, VersionedName, is_main};
+use crate::parse::{MAIN, Names, Relation, Version, VersionedName};
 use crate::scan::DatasetTable;
+use crate::schemas;
 use crate::scope::QueryScope;
 use crate::snapshot::DatasetAt;
 use crate::view::ViewAt;
@@ -28,31 +33,133 @@ pub(crate) fn names_in(relations: &[Relation], scope: &QueryScope) -> Result<Nam
 }
 
 fn resolve_name(relation: &Relation, scope: &QueryScope, names: &mut Names) -> Result<(), Error> {
-    // Other schemas have lower-case names only, which folding gives.
-    if !relation.schema().is_none_or(is_main) {
+    // They have lower-case names only, which folding gives.
+    if relation.schema().is_some_and(schemas::is_built_in) {
         return Ok(());
     }
-    let versioned = relation.name();
-    let at = read_index(&versioned, relation.is_quoted(), scope)?;
-    let VersionedName { name, version } = versioned;
-    let Some(found) = TableOrView::named(&name, relation.is_quoted(), at, scope)? else {
-        return Err(table_not_found(&name, at, scope)?);
-    };
-    scope.dependencies.name(|state| found.add_to(state, scope.sources.view.as_ref()))?;
-    names.add(found.name());
-    match &found {
-        TableOrView::Dataset(dataset) => {
-            dataset.schema.fields.iter().for_each(|field| add_field(names, field));
+    let qualified = qualify(relation, scope)?;
+    let (versioned, is_quoted) = (qualified.name(), qualified.is_quoted());
+    let (spelled, at) = match query_view(&versioned.name, is_quoted, scope)? {
+        Some((name, record)) => {
+            scope.dependencies.name(|state| {
+                state.add_uncacheable();
+                Ok(())
+            })?;
+            record.view.columns.iter().for_each(|field| add_field(names, field));
+            (name.to_string(), scope.read_index(versioned.version.as_ref())?)
         }
-        TableOrView::View(view) => {
-            view.arrow.fields().iter().for_each(|field| names.add(field.name()));
+        None => {
+            let at = read_index(&versioned, is_quoted, scope)?;
+            let Some(found) = TableOrView::named(&versioned.name, is_quoted, at, scope)? else {
+                return Err(table_not_found(&versioned.name, at, scope)?);
+            };
+            scope.dependencies.name(|state| found.add_to(state, scope.sources.view.as_ref()))?;
+            match &found {
+                TableOrView::Dataset(dataset) => {
+                    dataset.schema.fields.iter().for_each(|field| add_field(names, field));
+                }
+                TableOrView::View(view) => {
+                    view.arrow.fields().iter().for_each(|field| names.add(field.name()));
+                }
+            }
+            (found.name().to_owned(), at)
+        }
+    };
+    // `public."s.t"` is another name of `s.t`.
+    let is_whole = versioned.name == relation.name().name;
+    let (schema, table) =
+        if is_whole { (MAIN, &*spelled) } else { schemas::split(&spelled, scope)? };
+    names.add(table);
+    // Resolved once: a tag may be created again while the statement is planned.
+    let version = versioned.version.map(|_| Version::Index(at));
+    let word = VersionedName { name: table.to_owned(), version }.join();
+    names.add_table(relation.location(), schema, word);
+    Ok(())
+}
+
+/// Returns a name as one word, with the schema that it has or that the search path gives it.
+pub(crate) fn qualify(relation: &Relation, scope: &QueryScope) -> Result<Relation, Error> {
+    let last = relation.parts.last().expect("a name has a part");
+    let within = |schema: &str| {
+        let value = schemas::stored(schema, &last.value);
+        Relation { parts: vec![Ident { value, ..last.clone() }] }
+    };
+    if let Some(schema) = schemas::schema_of(relation, scope)? {
+        return Ok(within(&schema));
+    }
+    if !scope.pending.changes_names() || scope.pending.made(&last.value).is_some() {
+        return Ok(within(MAIN));
+    }
+    let path = schemas::search_path(scope)?;
+    for candidate in [TEMPORARY_SCHEMA].into_iter().chain(path.iter().map(|it| &**it)).map(within) {
+        if spelled(&candidate.name().name, candidate.is_quoted(), scope.at, scope)?.is_some() {
+            return Ok(candidate);
         }
     }
-    // Resolved once: a tag may be created again while the statement is planned.
-    let version = version.map(|_| Version::Index(at));
-    let spelled = VersionedName { name: found.name().to_owned(), version };
-    names.add_table(relation.location(), spelled.join());
-    Ok(())
+    match path.first() {
+        Some(first) => Ok(within(first)),
+        None => Err(table_not_found(&relation.name().name, scope.at, scope)?),
+    }
+}
+
+/// Returns the catalog's spelling of the table or view that a word means to this user.
+pub(crate) fn spelled(
+    name: &str,
+    is_quoted: bool,
+    at: LogIndex,
+    scope: &QueryScope,
+) -> Result<Option<String>, Error> {
+    if TableOrView::is_visible(name, at, scope)? {
+        return Ok(Some(name.to_owned()));
+    }
+    if is_quoted {
+        return Ok(None);
+    }
+    let folded = name.to_lowercase();
+    // Names alone: what a dataset has expired must not hide that its name is meant.
+    let mut all = scope.pending.names(&scope.sources.view, at)?;
+    all.extend(
+        metadata_catalog::view_names(scope.sources.view.as_ref())?.iter().map(|it| it.to_string()),
+    );
+    let mut candidates = Vec::new();
+    for other in all.into_iter().filter(|other| other.to_lowercase() == folded) {
+        if TableOrView::is_visible(&other, at, scope)? {
+            candidates.push(other);
+        }
+    }
+    match candidates.len() {
+        0 | 1 => Ok(candidates.pop()),
+        _ => Err(Error::TableAmbiguous { name: name.to_owned(), candidates }),
+    }
+}
+
+/// Finds a view over a query that the user may read.
+pub(crate) fn query_view(
+    name: &str,
+    is_quoted: bool,
+    scope: &QueryScope,
+) -> Result<Option<(DatasetName, QueryViewRecord)>, Error> {
+    let found = spelled(name, is_quoted, scope.at, scope)?;
+    let Some(name) = found.and_then(|name| name.parse().ok()) else { return Ok(None) };
+    let record = metadata_catalog::query_view(scope.sources.view.as_ref(), &name)?;
+    Ok(record.map(|record| (name, record)))
+}
+
+/// Finds the table or view of either kind that a statement names, and the catalog's name of it.
+pub(crate) fn object(relation: &Relation, scope: &QueryScope) -> Result<(String, Object), Error> {
+    let relation = qualify(relation, scope)?;
+    let VersionedName { name, version } = relation.name();
+    if version.is_some() {
+        return Err(unsupported("changing a table AS OF an index"));
+    }
+    let Some(name) = spelled(&name, relation.is_quoted(), scope.at, scope)? else {
+        return Err(table_not_found(&name, scope.at, scope)?);
+    };
+    let object = match scope.pending.key_of(&scope.sources.view, &name, scope.at)? {
+        Some(dataset) => Object::Dataset(dataset),
+        None => Object::View(name.parse().expect("it was found by this name")),
+    };
+    Ok((name, object))
 }
 
 /// Returns the index at which a table or view is read.
@@ -115,9 +222,15 @@ pub(crate) enum TableOrView {
 }
 
 impl TableOrView {
-    /// Says whether the one who asks may know of a name.
-    pub(crate) fn is_seen(name: &str, at: LogIndex, scope: &QueryScope) -> bool {
-        scope.can_read_all() || matches!(Self::by_name(name, at, scope), Ok(Some(_)))
+    /// Returns whether a table or a view of either kind has exactly this name, and the user may
+    /// read it.
+    pub(crate) fn is_visible(name: &str, at: LogIndex, scope: &QueryScope) -> Result<bool, Error> {
+        let Ok(parsed) = name.parse::<DatasetName>() else { return Ok(false) };
+        if metadata_catalog::view_changed_at(scope.sources.view.as_ref(), &parsed)?.is_some() {
+            return Ok(scope.rights.on_view(&parsed, Role::Reader));
+        }
+        let key = scope.pending.key_of(&scope.sources.view, name, at)?;
+        Ok(key.is_some_and(|key| scope.can_read(key)))
     }
 
     /// Finds what a word means, as the catalog spells it.
@@ -130,20 +243,7 @@ impl TableOrView {
         if let Some(exact) = Self::by_name(name, at, scope)? {
             return Ok(Some(exact));
         }
-        if quoted {
-            return Ok(None);
-        }
-        let folded = name.to_lowercase();
-        // Names alone: what a dataset has expired must not hide that its name is meant.
-        let mut candidates = scope.pending.names(&scope.sources.view, at)?;
-        let views = metadata_catalog::views(scope.sources.view.as_ref())?;
-        candidates.extend(views.into_iter().map(|(name, _)| name.to_string()));
-        candidates.retain(|name| name.to_lowercase() == folded && Self::is_seen(name, at, scope));
-        match candidates.as_slice() {
-            [] => Ok(None),
-            [only] => Self::by_name(only, at, scope),
-            [_, ..] => Err(Error::TableAmbiguous { name: name.to_owned(), candidates }),
-        }
+        spelled(name, quoted, at, scope)?.map_or(Ok(None), |name| Self::by_name(&name, at, scope))
     }
 
     /// Looks a name up as it is written. A view is one now, whatever had its name before. What the one who asks may not read is
@@ -167,9 +267,14 @@ impl TableOrView {
             }
             Err(error) => return Err(error),
         }
-        let may_read = |key| scope.rights.on_dataset(key, Role::Reader);
-        if !scope.pending.key_of(&scope.sources.view, name, at)?.is_some_and(may_read) {
-            return Ok(None);
+        let key = scope.pending.key_of(&scope.sources.view, name, at)?;
+        if !key.is_some_and(|key| scope.can_read(key)) {
+            return match query_view(name, true, scope)? {
+                Some(_) => Err(unsupported(format!(
+                    "this operation on view {name:?}; it needs a view that only selects columns and rows"
+                ))),
+                None => Ok(None),
+            };
         }
         Ok(scope.pending.find(&scope.sources.view, name, at)?.map(Self::Dataset))
     }

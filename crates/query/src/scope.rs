@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::hash::{Hash, Hasher};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use datafusion::catalog::SchemaProvider;
+use datafusion::catalog::{SchemaProvider, TableProvider};
 
 use alluvium_state_machine::catalog;
-use alluvium_types::{LogIndex, Rights, Role, UserName};
+use alluvium_types::{DatasetKey, Incarnation, LogIndex, Rights, Role, UserName};
 
 use crate::cache::footers::Footers;
 use crate::cache::log_rows::DeltaRows;
@@ -26,11 +26,15 @@ use crate::stores::QueryStores;
 use crate::tombstones::Resolver;
 
 /// What one query shares between its tables.
+#[derive(Clone)]
 pub(crate) struct QueryScope {
     /// The index it runs at.
     pub(crate) at: LogIndex,
     /// What the transaction has changed that it belongs to.
     pub(crate) pending: Arc<Pending>,
+    /// The tables that are planned before the statement is, by their names with any version: views
+    /// over queries, and within one its sources.
+    pub(crate) bound: Arc<Mutex<BTreeMap<String, Arc<dyn TableProvider>>>>,
     /// What the one who asks may read.
     pub(crate) rights: Rights,
     /// Where it reads from.
@@ -52,7 +56,7 @@ pub(crate) struct QueryScope {
     /// Answers that were given before.
     pub(crate) results: Arc<ResultCache>,
     /// What it is about.
-    pub(crate) dependencies: Dependencies,
+    pub(crate) dependencies: Arc<Dependencies>,
     /// What it did.
     pub(crate) stats: Arc<QueryStats>,
     /// Who asks, if they are known.
@@ -64,6 +68,15 @@ pub(crate) struct QueryScope {
 }
 
 impl QueryScope {
+    pub(crate) fn bound(&self) -> MutexGuard<'_, BTreeMap<String, Arc<dyn TableProvider>>> {
+        self.bound.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns whether the user may read a table. One that is not committed is their own.
+    pub(crate) fn can_read(&self, dataset: DatasetKey) -> bool {
+        dataset.incarnation == Incarnation::UNMADE || self.rights.on_dataset(dataset, Role::Reader)
+    }
+
     /// Returns the index that an `AS OF` names for all tables, or else the query's.
     pub(crate) fn read_index(&self, version: Option<&Version>) -> Result<LogIndex, Error> {
         let asked = match version {

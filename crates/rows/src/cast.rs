@@ -7,7 +7,6 @@
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray as _, BinaryArray, ListArray};
-use arrow::compute::kernels::cmp::distinct;
 use arrow::compute::{CastOptions, cast_with_options};
 use arrow::datatypes::{DataType, IntervalUnit, TimeUnit};
 use arrow::error::ArrowError;
@@ -86,8 +85,7 @@ pub fn cast(values: &dyn Array, to: &DataType) -> Result<ArrayRef, ArrowError> {
 
 /// Converts values for a column, as `INSERT` and `UPDATE` do.
 ///
-/// Unlike [`cast`], it does not take a number for a date or a boolean, and does not round a
-/// fraction to an integer.
+/// Unlike [`cast`], it does not take a number for a date or a boolean.
 ///
 /// # Errors
 /// Why the column cannot hold one of the values.
@@ -104,17 +102,7 @@ pub fn assign(values: &dyn Array, to: &DataType) -> Result<ArrayRef, String> {
         let bytes = values.as_string::<i32>().iter().map(|text| text.map(bytes_of).transpose());
         return Ok(Arc::new(bytes.collect::<Result<BinaryArray, String>>()?));
     }
-    let assigned = cast(values, to).map_err(|error| error_message(&error))?;
-    if to.is_integer() && (from.is_floating() || from.is_decimal()) {
-        let back = strict(&assigned, from).ok();
-        // The comparison tells -0.0 from 0.0.
-        let same = numbers::without_negative_zero(values);
-        let changed = back.and_then(|back| distinct(&same, &back).ok());
-        if changed.is_none_or(|changed| changed.true_count() > 0) {
-            return Err(format!("cannot store a fractional number as {}", type_name(to)));
-        }
-    }
-    Ok(assigned)
+    cast(values, to).map_err(|error| error_message(&error))
 }
 
 /// Reads `\x` and two hexadecimal digits per byte. Other text stands for its own bytes.

@@ -1,8 +1,8 @@
 //! Rows as a schema wants them, or the first thing that is wrong with them.
 //!
 //! It must not round, truncate, reorder, invent or drop anything. Invariant: the returned batch has exactly
-//! the schema of [`crate::to_arrow`], and every value of the input. The one exception is a vector column,
-//! whose elements are rounded to `float32`.
+//! the schema of [`crate::to_arrow`], and every value of the input. The exceptions are a vector column,
+//! whose elements are rounded to `float32`, and the canonical text of a UUID or `jsonb`.
 
 #![expect(
     clippy::wildcard_enum_match_arm,
@@ -70,6 +70,16 @@ pub(crate) fn conform_column(column: &ArrayRef, field: &types::Field) -> Result<
         return conform_vectors(column, field, dimensions);
     }
     let canonical = canonical_type(&field.name, column.data_type(), 1)?;
+    if let (types::DataType::Formatted(format), types::DataType::Utf8) =
+        (&field.data_type, &canonical)
+    {
+        let texts =
+            conform_column(column, &types::Field { data_type: canonical, ..field.clone() })?;
+        let refused = |(row, reason)| Error::Format { column: field.name.clone(), row, reason };
+        return Ok(Arc::new(
+            crate::formatted::canonical(texts.as_string(), *format).map_err(refused)?,
+        ));
+    }
     if !same_meaning(&canonical, &field.data_type) {
         return Err(Error::Type {
             column: field.name.clone(),

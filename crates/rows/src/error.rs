@@ -91,6 +91,9 @@ pub enum Error {
     /// A value that a vector column cannot hold.
     #[error("column {column:?}, row {}: {fault}", .row.saturating_add(1))]
     Vector { column: String, row: usize, fault: crate::vector::Fault },
+    /// A text that is not a UUID, or not JSON.
+    #[error("column {column:?}, row {}: {reason}", .row.saturating_add(1))]
+    Format { column: String, row: usize, reason: String },
 }
 
 /// What is wrong with IPC bytes.
@@ -150,6 +153,7 @@ impl Error {
             | Self::NestedNull { .. }
             | Self::Inexact { .. }
             | Self::Vector { .. }
+            | Self::Format { .. }
             | Self::Stream { .. }
             | Self::Keyless
             | Self::KeyParts { .. }
@@ -163,6 +167,7 @@ impl Error {
         if let Self::Null { row, .. }
         | Self::Inexact { row, .. }
         | Self::Vector { row, .. }
+        | Self::Format { row, .. }
         | Self::RowTooLarge { row, .. } = &mut self
         {
             *row = row.saturating_add(first_row);

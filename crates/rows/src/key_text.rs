@@ -36,6 +36,10 @@ pub(crate) fn parse(field: &types::Field, text: &str) -> Result<ArrayRef, Error>
             text.parse().ok().map(|value: bool| Arc::new(BooleanArray::from(vec![value])) as _)
         }
         types::DataType::Utf8 => Some(Arc::new(StringArray::from(vec![text]))),
+        types::DataType::Formatted(format) => {
+            let text = crate::formatted::canonical_text(text, *format).ok();
+            text.map(|text| Arc::new(StringArray::from(vec![text])) as _)
+        }
         types::DataType::Binary => {
             unhex(text).map(|bytes| Arc::new(BinaryArray::from(vec![bytes.as_slice()])) as _)
         }

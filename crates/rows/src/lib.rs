@@ -22,6 +22,7 @@ mod adapt;
 pub mod cast;
 mod conform;
 mod error;
+pub mod formatted;
 pub mod fuzz;
 mod ipc;
 mod key_text;

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use alluvium_types as types;
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef, TimeUnit};
 
-use crate::{Error, vector};
+use crate::{Error, formatted, vector};
 
 /// The hidden last column of data files and deltas: the log index at which a row became visible.
 pub const INDEX_COLUMN: &str = "_alluvium_index";
@@ -52,7 +52,10 @@ fn field_id(id: types::FieldId) -> std::collections::HashMap<String, String> {
 pub(crate) fn arrow_field(field: &types::Field) -> Field {
     let arrow = Field::new(&field.name, arrow_type(&field.data_type), field.nullable);
     // Zero means that nobody gave an id yet: Parquet must not carry it as one.
-    if field.id == types::FieldId(0) { arrow } else { arrow.with_metadata(field_id(field.id)) }
+    let arrow =
+        if field.id == types::FieldId(0) { arrow } else { arrow.with_metadata(field_id(field.id)) };
+    let types::DataType::Formatted(format) = field.data_type else { return arrow };
+    formatted::marked(arrow, format)
 }
 
 /// Returns the Arrow type of a column.
@@ -69,7 +72,7 @@ pub(crate) fn arrow_type(data_type: &types::DataType) -> DataType {
         types::DataType::UInt64 => DataType::UInt64,
         types::DataType::Float32 => DataType::Float32,
         types::DataType::Float64 => DataType::Float64,
-        types::DataType::Utf8 => DataType::Utf8,
+        types::DataType::Utf8 | types::DataType::Formatted(_) => DataType::Utf8,
         types::DataType::Binary => DataType::Binary,
         types::DataType::FixedSizeBinary(width) => DataType::FixedSizeBinary(i32::from(*width)),
         types::DataType::Date32 => DataType::Date32,
@@ -142,6 +145,9 @@ pub fn from_arrow(schema: &Schema, key_columns: &[String]) -> Result<types::Sche
     let column = |field: &Arc<Field>| {
         let mut column = canonical_field(field.name(), field, 1)?;
         column.nullable &= !is_key(field.name());
+        if let Some(format) = formatted::format_of(field) {
+            column.data_type = types::DataType::Formatted(format);
+        }
         Ok(column)
     };
     let fields = schema.fields().iter().map(column).collect::<Result<Vec<_>, Error>>()?;

@@ -14,6 +14,7 @@ mod catalog_change;
 mod clone;
 mod compact;
 mod connector;
+mod define;
 mod draft;
 mod drop_dataset;
 mod erasure;
@@ -26,8 +27,12 @@ mod keyed;
 mod lineage;
 mod load;
 mod maintenance;
+mod preview;
 mod profiles;
+mod properties;
+mod query_views;
 mod register;
+mod rename;
 mod seal;
 mod session;
 mod stage;
@@ -51,6 +56,7 @@ use bytes::Bytes;
 use crate::view::{Applied, View, ViewError};
 use crate::{Key, Table, catalog};
 use draft::{Draft, Stop};
+pub use preview::{Preview, Previewed};
 use session::Admission;
 
 /// Bytes of an encoded response: sessions remember a thousand of them.
@@ -198,7 +204,7 @@ fn is_stale(entry: &EntryRef<'_>, response: &Response) -> bool {
     );
     let is_refused =
         matches!(&response.outcome, Outcome::Rejected(Rejection::ExpectedIndex { .. }));
-    is_predicate && is_refused
+    is_refused && (is_predicate || transaction::is_statement(&entry.envelope.command))
 }
 
 /// Runs the command on a draft of its own, which is thrown away if it is rejected.
@@ -273,8 +279,7 @@ fn check_expected(draft: &Draft<'_>, entry: &EntryRef<'_>) -> Result<(), Stop> {
         Command::PutView(PutView { name, .. })
         | Command::PutViewOver(PutViewOver { put: PutView { name, .. }, .. })
         | Command::DropView(DropView { name }) => {
-            let found = catalog::view_named(draft.view(), name)?;
-            found.map_or(LogIndex(0), |found| found.changed_at)
+            catalog::view_changed_at(draft.view(), name)?.unwrap_or(LogIndex(0))
         }
         Command::Access(change) => {
             let found = catalog::user(draft.view(), change.user())?;

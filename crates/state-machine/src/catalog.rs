@@ -23,6 +23,7 @@ mod changes;
 mod clones;
 mod conflicts;
 mod current;
+mod definitions;
 mod erasure;
 mod history;
 mod lineage;
@@ -39,6 +40,10 @@ pub use clones::{
 pub(crate) use clones::{relatives, uses_object};
 pub use conflicts::{KeyCheck, check_keys};
 pub use current::{current_files, deltas, deltas_beside, first_delta, tombstone_sizes};
+pub use definitions::{
+    dependents, enforces_keys, has_namespace, namespaces, properties, query_view, query_views,
+    view_changed_at, view_names,
+};
 pub(crate) use erasure::root_of;
 pub use erasure::{
     awaits_erasure, backup_locations, erased_files, erasure, erasure_hashes, erasure_keys,

@@ -9,11 +9,13 @@ use alluvium_types::{
 };
 
 mod clones;
+mod definitions;
 mod erasure;
 mod lineage;
 mod search;
 
 pub use clones::{BranchRecord, CloneRecord, TrashRecord};
+pub use definitions::{Properties, QueryViewRecord};
 pub use erasure::{ErasedFile, ErasureCompletion, ErasurePart, ErasureRecord, ErasureStage};
 pub use lineage::{ConnectorRecord, LineageRecord, PersonalColumns};
 pub use search::{IndexRecord, ProfileRecord, TrialRecord};

@@ -58,57 +58,8 @@ impl References {
                 }
             }
             (Table::UploadPart, Some(value)) => return self.part(&key, &value),
-            (
-                Table::Clock
-                | Table::Session
-                | Table::SessionResult
-                | Table::SessionByActivity
-                | Table::Upload
-                | Table::UploadPart
-                | Table::Name
-                | Table::Dataset
-                | Table::Schema
-                | Table::Counters
-                | Table::File
-                | Table::Tombstone
-                | Table::Planned
-                | Table::Sweep
-                | Table::UploadKeys
-                | Table::SessionCount
-                | Table::View
-                | Table::User
-                | Table::SessionOwner
-                | Table::Bucket
-                | Table::Keep
-                | Table::Rescue
-                | Table::Blob
-                | Table::Format
-                | Table::Load
-                | Table::Policy
-                | Table::PausedJob
-                | Table::Lance
-                | Table::Index
-                | Table::Trial
-                | Table::Profile
-                | Table::RecentWrite
-                | Table::Lineage
-                | Table::Personal
-                | Table::Connector
-                | Table::ChangeTime
-                | Table::Tag
-                | Table::Erasure
-                | Table::ErasurePart
-                | Table::ErasureQueue
-                | Table::Rewritten
-                | Table::BackupLocation
-                | Table::Trash
-                | Table::Clone
-                | Table::Family
-                | Table::Branch
-                | Table::BranchName
-                | Table::BranchOf,
-                _,
-            ) => {}
+            // No other table holds a log position.
+            _ => {}
         }
         Ok(())
     }

@@ -15,8 +15,8 @@ use crate::record::{AppliedEntry, RaftRecord};
 use crate::store::VersionKey;
 use crate::{Key, SnapshotError, StateDigest, StoreError, Table};
 
-/// The newest snapshot format that this binary reads. It is written from cluster format 12 on.
-pub const SNAPSHOT_VERSION: u16 = 6;
+/// The newest snapshot format that this binary reads. It is written from cluster format 13 on.
+pub const SNAPSHOT_VERSION: u16 = 7;
 const MAGIC: [u8; 4] = *b"ALVS";
 const HEADER_BYTES: usize = 32;
 const ROW_BYTES: usize = 18;
@@ -81,6 +81,7 @@ impl<'a> SnapshotWriter<'a> {
             9 => 3,
             10 => 4,
             11 => 5,
+            12 => 6,
             _ => SNAPSHOT_VERSION,
         };
         let mut header = [0; HEADER_BYTES];

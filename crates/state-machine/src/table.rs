@@ -4,8 +4,8 @@
 //! order.
 
 use alluvium_types::{
-    DatasetKey, DatasetName, FileId, LogIndex, SchemaVersion, Sequence, SessionId, UploadId,
-    UserName,
+    DatasetKey, DatasetName, FileId, LogIndex, Object, SchemaVersion, Sequence, SessionId,
+    UploadId, UserName,
 };
 
 /// A table of the metadata. The byte is part of the stored key and never changes its meaning.
@@ -111,11 +111,19 @@ pub enum Table {
     Rewritten = 48,
     /// The index at which a backup location was first used, by its URL. Latest only.
     BackupLocation = 49,
+    /// The comment of each user schema, by its name. Latest only.
+    Namespace = 50,
+    /// [`crate::record::QueryViewRecord`] by name. Latest only.
+    QueryView = 51,
+    /// [`crate::record::Properties`] by table or view; absent without any. Latest only.
+    Properties = 52,
+    /// Present while the keys of new tables are enforced: one key. Latest only; an empty value.
+    EnforceKeys = 53,
 }
 
 impl Table {
     /// All tables, in the order of their bytes.
-    pub const ALL: [Self; 49] = [
+    pub const ALL: [Self; 53] = [
         Self::Clock,
         Self::Session,
         Self::SessionResult,
@@ -165,6 +173,10 @@ impl Table {
         Self::ErasureQueue,
         Self::Rewritten,
         Self::BackupLocation,
+        Self::Namespace,
+        Self::QueryView,
+        Self::Properties,
+        Self::EnforceKeys,
     ];
 
     /// Returns the byte that stands for the table in stored keys.
@@ -183,57 +195,8 @@ impl Table {
     /// index.
     #[must_use]
     pub fn is_versioned(self) -> bool {
-        match self {
-            Self::Name
-            | Self::Dataset
-            | Self::Schema
-            | Self::Delta
-            | Self::File
-            | Self::Tombstone
-            | Self::BranchName => true,
-            Self::Clock
-            | Self::Session
-            | Self::SessionResult
-            | Self::SessionByActivity
-            | Self::Upload
-            | Self::UploadPart
-            | Self::Counters
-            | Self::Planned
-            | Self::Sweep
-            | Self::UploadKeys
-            | Self::SessionCount
-            | Self::View
-            | Self::User
-            | Self::SessionOwner
-            | Self::Bucket
-            | Self::Keep
-            | Self::Rescue
-            | Self::Blob
-            | Self::Format
-            | Self::Load
-            | Self::Policy
-            | Self::PausedJob
-            | Self::Lance
-            | Self::Index
-            | Self::Trial
-            | Self::Profile
-            | Self::RecentWrite
-            | Self::Lineage
-            | Self::Personal
-            | Self::Connector
-            | Self::ChangeTime
-            | Self::Tag
-            | Self::Trash
-            | Self::Clone
-            | Self::Family
-            | Self::Branch
-            | Self::BranchOf
-            | Self::Erasure
-            | Self::ErasurePart
-            | Self::ErasureQueue
-            | Self::Rewritten
-            | Self::BackupLocation => false,
-        }
+        use Table::{BranchName, Dataset, Delta, File, Name, Schema, Tombstone};
+        matches!(self, Name | Dataset | Schema | Delta | File | Tombstone | BranchName)
     }
 }
 
@@ -284,6 +247,21 @@ impl Key {
     #[must_use]
     pub fn name(name: &DatasetName) -> Self {
         Self(name.as_str().as_bytes().to_vec())
+    }
+
+    /// A key of [`Table::Properties`].
+    #[must_use]
+    pub fn object(object: &Object) -> Self {
+        match object {
+            Object::Dataset(dataset) => Self(vec![0]).then(&Self::dataset(*dataset).0),
+            Object::View(name) => Self(vec![1]).then(&Self::name(name).0),
+        }
+    }
+
+    /// A key of [`Table::Namespace`].
+    #[must_use]
+    pub fn namespace(name: &str) -> Self {
+        Self(name.as_bytes().to_vec())
     }
 
     /// A key of [`Table::User`].
@@ -479,7 +457,7 @@ mod tests {
             assert_eq!(Table::from_byte(table.byte()), Some(table));
         }
         assert_eq!(Table::from_byte(0), None);
-        assert_eq!(Table::from_byte(50), None);
+        assert_eq!(Table::from_byte(54), None);
     }
 
     #[test]

@@ -24,13 +24,13 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use crate::limits::{BODY_BYTES_MAX, ENTRY_BYTES_MAX, HEADER_BYTES_MAX, KIB, UPLOAD_PARTS_MAX};
 use crate::{
-    BucketChange, Command, DataType, Envelope, Error, Incarnation, Keep, KeepChange, Maintenance,
-    PolicySetting, Recipe, Register, SchemaChange, Step,
+    BucketChange, CatalogChange, Command, DataType, Drop, Envelope, Error, Evolve, Incarnation,
+    Keep, KeepChange, Maintenance, PolicySetting, Recipe, Register, SchemaChange, Step,
 };
 
 /// The newest format this program reads. An entry has the oldest format that knows what is in it, so that a program which
 /// does not know it says that, and not that the entry is damaged.
-pub const FORMAT_VERSION: u16 = 12;
+pub const FORMAT_VERSION: u16 = 13;
 /// The format of a cluster whose state records none, and of a member that reports none.
 pub const BASE_FORMAT: u16 = 7;
 /// The first format with [`Command::Keyed`].
@@ -41,6 +41,8 @@ pub const LINEAGE_FORMAT: u16 = 11;
 pub const HISTORY_FORMAT: u16 = 11;
 /// The first format with clones, branches and drops that can be undone.
 pub const CLONE_FORMAT: u16 = 12;
+/// The first format with schemas, renames, views over queries, defaults, enforced keys, UUID and JSON.
+pub const DEFINITION_FORMAT: u16 = 13;
 /// Bodies start at multiples of this many bytes.
 pub const ALIGNMENT: usize = 64;
 const MAGIC: [u8; 4] = *b"ALVE";
@@ -270,16 +272,6 @@ impl EntryKind {
 
 /// Returns the first format that has a command.
 pub(crate) fn version_of(command: &Command) -> u16 {
-    let of_step = |step: &Step| match step {
-        Step::Create(register) => version_of_register(register),
-        Step::CreateWith(with) => version_of_register(&with.register).max(9),
-        Step::CreateIndex(..) => 9,
-        Step::Catalog(_) | Step::Evolve(_) | Step::Fill(_) | Step::NotErased { .. } => CLONE_FORMAT,
-        Step::Truncate(_) | Step::Upsert(_) | Step::Lineage(..) | Step::Connector(..) => {
-            LINEAGE_FORMAT
-        }
-        Step::Unchanged { .. } | Step::Tombstone(_) | Step::Append(_) | Step::Drop(_) => 1,
-    };
     match command {
         Command::Maintenance(Maintenance::RaiseFormat { format }) => {
             (*format).clamp(BASE_FORMAT + 1, FORMAT_VERSION)
@@ -330,14 +322,44 @@ pub(crate) fn version_of(command: &Command) -> u16 {
         | Command::Bucket(BucketChange::Rescue { .. }) => 7,
         Command::Bucket(BucketChange::Put { .. } | BucketChange::Drop { .. }) => 6,
         Command::Checkpoint(_) => 2,
-        Command::Catalog(_)
-        | Command::Erasure(_)
-        | Command::Keep(Keep { change: KeepChange::Detach, .. }) => CLONE_FORMAT,
+        Command::Catalog(change) => version_of_catalog(change),
+        Command::Erasure(_) | Command::Keep(Keep { change: KeepChange::Detach, .. }) => {
+            CLONE_FORMAT
+        }
         Command::Keyed(keyed) => version_of(&keyed.write.command()).max(KEYED_FORMAT),
         Command::Transaction(transaction) => {
-            transaction.steps.iter().map(of_step).fold(3, u16::max)
+            transaction.steps.iter().map(version_of_step).fold(3, u16::max)
         }
     }
+}
+
+fn version_of_step(step: &Step) -> u16 {
+    match step {
+        Step::Create(register) => version_of_register(register),
+        Step::CreateWith(with) => version_of_register(&with.register).max(9),
+        Step::CreateIndex(..) => 9,
+        Step::Define(_) | Step::RemoveFiles(..) | Step::Report(_) => DEFINITION_FORMAT,
+        // An older binary would not find the table of an earlier step.
+        Step::Evolve(Evolve { dataset, .. }) | Step::Drop(Drop { dataset })
+            if dataset.incarnation == Incarnation::UNMADE =>
+        {
+            DEFINITION_FORMAT
+        }
+        Step::Evolve(evolve) => {
+            evolve.changes.iter().map(version_of_change).fold(CLONE_FORMAT, u16::max)
+        }
+        Step::Catalog(change) => version_of_catalog(change),
+        Step::Fill(_) | Step::NotErased { .. } => CLONE_FORMAT,
+        Step::Truncate(_) | Step::Upsert(_) | Step::Lineage(..) | Step::Connector(..) => {
+            LINEAGE_FORMAT
+        }
+        Step::Unchanged { .. } | Step::Tombstone(_) | Step::Append(_) | Step::Drop(_) => 1,
+    }
+}
+
+fn version_of_catalog(change: &CatalogChange) -> u16 {
+    let CatalogChange::RegisterOn { table, .. } = change else { return CLONE_FORMAT };
+    version_of_register(&table.register).max(CLONE_FORMAT)
 }
 
 fn version_of_register(register: &Register) -> u16 {
@@ -355,6 +377,9 @@ fn version_of_change(change: &SchemaChange) -> u16 {
 
 /// Counts a nested vector too: apply rejects it, but must be able to decode it first.
 fn version_of_type(data_type: &DataType) -> u16 {
+    if matches!(data_type, DataType::Formatted(_)) {
+        return DEFINITION_FORMAT;
+    }
     if matches!(data_type, DataType::Duration(_)) {
         return LINEAGE_FORMAT;
     }

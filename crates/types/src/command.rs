@@ -15,10 +15,12 @@ mod attested;
 mod keyed;
 mod kind;
 mod rows;
+mod transaction;
 
 pub use attested::{Attested, ColumnStats, FileDigest, StatValue};
 pub use keyed::{KeySet, KeyedWrite, RowWrite, Share};
 pub use kind::CommandKind;
+pub use transaction::{Step, Transaction};
 
 /// A command with who asked, when, and under which conditions.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -440,59 +442,6 @@ pub enum Checkpoint {
     Disputed {
         /// The point.
         point: LogIndex,
-    },
-}
-
-/// Does several things at one index. A step that is refused refuses them all.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub struct Transaction {
-    /// The steps, in order. A dataset gets rows in one of them at most, and hidden keys in one.
-    pub steps: Vec<Step>,
-}
-
-/// One part of a transaction. Rows and keys are those of uploads: the entry has no body.
-#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
-pub enum Step {
-    /// Refuses the transaction unless a dataset last changed at this index.
-    Unchanged {
-        /// The dataset.
-        dataset: DatasetKey,
-        /// The index.
-        changed_at: LogIndex,
-    },
-    /// Registers a dataset whose name must be free.
-    Create(Register),
-    /// Hides rows.
-    Tombstone(Tombstone),
-    /// Adds rows; to a dataset of an earlier step under [`crate::Incarnation::UNMADE`].
-    Append(Append),
-    /// Ends a dataset.
-    Drop(Drop),
-    /// Registers a dataset whose name must be free, with settings.
-    CreateWith(RegisterWith),
-    /// Defines an index; on a dataset of an earlier step under [`crate::Incarnation::UNMADE`].
-    CreateIndex(DatasetKey, crate::NewIndex),
-    /// Removes all rows, and keeps their history. It must precede the steps that add rows.
-    Truncate(DatasetKey),
-    /// Adds rows and hides older rows with the same keys.
-    Upsert(Upsert),
-    /// Records where the rows of this entry came from.
-    Lineage(DatasetKey, crate::Origin),
-    /// Changes a connector; of a dataset of an earlier step under [`crate::Incarnation::UNMADE`].
-    Connector(DatasetKey, crate::ConnectorChange),
-    /// As [`Command::Catalog`]. The name of a new table must be free.
-    Catalog(crate::CatalogChange),
-    /// Changes a dataset's columns.
-    Evolve(Evolve),
-    /// Adds rows with a schema that an earlier step gives the dataset. They were staged as those of
-    /// a new dataset are: under [`crate::Incarnation::UNMADE`] and schema version 1.
-    Fill(Append),
-    /// Holds if no erasure of the dataset has begun above an index. For copies of its past.
-    NotErased {
-        /// The dataset.
-        dataset: DatasetKey,
-        /// The index.
-        since: LogIndex,
     },
 }
 

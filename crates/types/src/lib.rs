@@ -16,6 +16,7 @@ mod catalog;
 pub mod codec;
 mod command;
 mod connector;
+mod definition;
 mod erasure;
 mod error;
 pub mod fuzz;
@@ -35,6 +36,7 @@ mod response;
 mod schema;
 mod script;
 mod stored_text;
+mod text_format;
 mod type_text;
 mod view;
 
@@ -51,6 +53,9 @@ pub use command::{
 };
 pub use connector::{
     Connector, ConnectorChange, ConnectorFault, PasswordRef, Progress, SourceShape,
+};
+pub use definition::{
+    Definition, DefinitionFault, Property, QueryView, TEMPORARY_SCHEMA, ViewSource, is_schema_name,
 };
 pub use erasure::ErasureChange;
 pub use error::Error;
@@ -72,6 +77,7 @@ pub use profile::{Profile, ProfileChange, ProfileFault};
 pub use recipe::{Codec, Recipe};
 pub use response::{FileFault, LanceFault, MoveFault, Outcome, Rejection, Response, UploadFault};
 pub use schema::{DataType, DatasetOptions, Field, Schema, SchemaChange, TimeUnit};
+pub use text_format::TextFormat;
 pub use type_text::TYPE_TEXTS;
 pub use view::{
     DropView, Footing, PutView, PutViewOver, Redaction, RowFilter, ViewColumn, ViewDefinition,

@@ -423,6 +423,9 @@ pub enum Rejection {
     /// A change of clones, branches or dropped tables.
     #[error("{0}")]
     Catalog(crate::CatalogFault),
+    /// A definition cannot be changed that way.
+    #[error(transparent)]
+    Definition(crate::DefinitionFault),
 }
 
 fn users_of(datasets: &[DatasetName]) -> String {
@@ -467,6 +470,7 @@ impl Rejection {
             Self::Profile { reason, .. } => reason.kind(),
             Self::Connector { reason, .. } => reason.kind(),
             Self::Catalog(fault) => fault.kind(),
+            Self::Definition(fault) => fault.kind(),
             Self::SequenceConflict { .. }
             | Self::Illegal { .. }
             | Self::Keyless

@@ -8,7 +8,7 @@ use crate::codec::LEVEL_BYTES;
 use crate::limits::{
     COLUMN_NAME_BYTES_MAX, COLUMNS_MAX, KEY_COLUMNS_MAX, NESTING_MAX, VECTOR_DIMENSIONS_MAX,
 };
-use crate::{Error, FieldId, Recipe};
+use crate::{Error, FieldId, Recipe, TextFormat};
 
 /// The prefix of columns that Alluvium adds to data files.
 pub(crate) const RESERVED_PREFIX: &str = "_alluvium";
@@ -73,6 +73,8 @@ pub enum DataType {
     Vector(u16),
     /// A signed length of time. It cannot be part of a key.
     Duration(TimeUnit),
+    /// Text that every write checks against a format, and stores in that format's canonical form.
+    Formatted(TextFormat),
 }
 
 /// A column, or a field within one.
@@ -300,6 +302,7 @@ impl DataType {
             }
             // Keys have no encoding for it.
             Self::Duration(_) => false,
+            Self::Formatted(format) => *format == TextFormat::Uuid,
             Self::Boolean
             | Self::Int8
             | Self::Int16
@@ -391,6 +394,7 @@ impl DataType {
             | Self::Timestamp(..)
             | Self::Decimal128(..)
             | Self::Duration(_)
+            | Self::Formatted(_)
             | Self::Vector(_) => &[],
         }
     }
@@ -418,6 +422,7 @@ impl DataType {
             | Self::List(_)
             | Self::Struct(_)
             | Self::Duration(_)
+            | Self::Formatted(_)
             | Self::Vector(_) => None,
         }
     }
@@ -445,6 +450,7 @@ impl fmt::Display for DataType {
             Self::Timestamp(unit, None) => write!(f, "timestamp({})", unit.symbol()),
             Self::Timestamp(unit, Some(zone)) => write!(f, "timestamp({}, {zone})", unit.symbol()),
             Self::Decimal128(precision, scale) => write!(f, "decimal128({precision}, {scale})"),
+            Self::Formatted(format) => f.write_str(format.name()),
             Self::Duration(unit) => write!(f, "duration({})", unit.symbol()),
             Self::Vector(dimensions) => write!(f, "vector({dimensions})"),
             Self::List(element) => write!(f, "list<{}>", element.data_type),

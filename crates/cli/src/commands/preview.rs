@@ -156,6 +156,7 @@ fn literal(field: &Field, text: &str) -> String {
         DataType::Time64Microsecond => format!("arrow_cast('{text}', 'Time64(Microsecond)')"),
         DataType::Utf8
         | DataType::Duration(_)
+        | DataType::Formatted(_)
         | DataType::Timestamp(..)
         | DataType::Float32
         | DataType::Float64

@@ -85,7 +85,7 @@ fn a_statement_that_means_nothing_or_is_not_known_is_refused_with_its_kind() {
     let cases = [
         ("SELECT * FROM citties", "NOT_FOUND", "did you mean \"cities\"?"),
         ("SELECT nam FROM cities", "NOT_FOUND", "did you mean \"name\"?"),
-        ("TRUNCATE cities", "INVALID_ARGUMENT", "TRUNCATE is not supported"),
+        ("CREATE SEQUENCE s", "INVALID_ARGUMENT", "a sequence is not supported"),
         ("BEGIN", "INVALID_ARGUMENT", "outside a PostgreSQL session"),
         ("DROP VIEW cities", "INVALID_ARGUMENT", "is not a view"),
         ("SELECT 1 / 0", "INVALID_ARGUMENT", "zero"),

@@ -169,7 +169,7 @@ impl UserAdmin {
     /// Finds what a name stands for now.
     pub(crate) fn object(&self, name: &str) -> Result<Object, Error> {
         let parsed: DatasetName = name.parse()?;
-        if catalog::view_named(self.cx.view(), &parsed)?.is_some() {
+        if catalog::view_changed_at(self.cx.view(), &parsed)?.is_some() {
             return Ok(Object::View(parsed));
         }
         match catalog::find(self.cx.view(), &parsed, LogIndex::MAX)? {

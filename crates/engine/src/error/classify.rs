@@ -100,8 +100,20 @@ impl Error {
             Self::Query(error) => error.sqlstate(),
             Self::Contended { .. } | Self::Overtaken { .. } | Self::UploadAborted => Some("40001"),
             Self::FormatTooOld { .. } => Some("55000"),
+            Self::Statement(super::StatementFault::DuplicateKey { .. }) => Some("23505"),
+            Self::Statement(super::StatementFault::ChangedTwice { .. }) => Some("21000"),
+            Self::Rejected(alluvium_types::Rejection::Definition(fault)) => {
+                use alluvium_types::DefinitionFault as Fault;
+                match fault {
+                    Fault::SchemaExists(_) => Some("42P06"),
+                    Fault::SchemaNotFound(_) => Some("3F000"),
+                    Fault::SchemaNotEmpty(..) => Some("2BP01"),
+                    _ => None,
+                }
+            }
             Self::Rows(Rows::Null { .. } | Rows::NestedNull { .. }) => Some("23502"),
             Self::Rows(Rows::Inexact { .. }) => Some("22003"),
+            Self::Rows(Rows::Format { .. }) => Some("22P02"),
             _ => None,
         }
     }

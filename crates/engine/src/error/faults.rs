@@ -68,6 +68,24 @@ pub enum StatementFault {
     /// An `UPDATE` affects a row that shares its key with another row.
     #[error("cannot update a row that shares its key with another row, which would be lost")]
     SharedKey,
+    /// A write would give two rows the same enforced key.
+    #[error(
+        "duplicate key value violates the primary key of table {table:?}: {key} already exists"
+    )]
+    DuplicateKey {
+        /// The table.
+        table: String,
+        /// The key, as `(columns)=(values)`.
+        key: String,
+    },
+    /// Several source rows of a `MERGE` or of `ON CONFLICT DO UPDATE` match one row.
+    #[error(
+        "the statement would change a row of table {table:?} twice; make its source rows distinct"
+    )]
+    ChangedTwice {
+        /// The table.
+        table: String,
+    },
     /// `REVOKE` names a lower role than the user has, which would have no effect.
     #[error("user {user:?} has the higher role {role} on that object; revoke that role instead")]
     HoldsMore {
@@ -110,8 +128,12 @@ pub enum StatementFault {
 impl StatementFault {
     pub(crate) fn kind(&self) -> ErrorKind {
         match self {
-            Self::TableExists { .. } | Self::MergeConflicts { .. } => ErrorKind::Conflict,
-            Self::ColumnCount { .. } | Self::NotAValue { .. } => ErrorKind::InvalidArgument,
+            Self::TableExists { .. } | Self::MergeConflicts { .. } | Self::DuplicateKey { .. } => {
+                ErrorKind::Conflict
+            }
+            Self::ColumnCount { .. } | Self::NotAValue { .. } | Self::ChangedTwice { .. } => {
+                ErrorKind::InvalidArgument
+            }
             Self::CursorErased { .. } => ErrorKind::OutOfRange,
             Self::SharedKey | Self::HoldsMore { .. } => ErrorKind::Precondition,
         }

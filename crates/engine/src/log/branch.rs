@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use alluvium_state_machine::{OnBranch, View};
 use alluvium_types::{
-    AccessChange, CatalogChange, Command, KeyedWrite, RegisterWith, Rejection, RowWrite, Step,
+    AccessChange, CatalogChange, Command, Definition, KeyedWrite, Object, RegisterWith, Rejection,
+    RowWrite, Step,
 };
 
 use crate::error::Error;
@@ -52,6 +53,12 @@ impl Proposer {
                     match step {
                         Step::Create(register) => *step = Step::Catalog(plain(register.clone())),
                         Step::CreateWith(table) => *step = Step::Catalog(on_branch(table.clone())),
+                        Step::Define(
+                            Definition::PutView(_)
+                            | Definition::PutQueryView { .. }
+                            | Definition::DropView(_)
+                            | Definition::Rename(Object::View(_), _),
+                        ) => return refused("views"),
                         Step::Connector(..) => return refused("connectors"),
                         _ => {}
                     }

@@ -3,10 +3,10 @@
 use alluvium_raft::Frame;
 use alluvium_types::{
     AccessChange, AttestIn, AttestOutcome, BlobChange, BucketChange, CatalogChange, Checkpoint,
-    Command, ConnectorChange, DatasetKey, DropView, Entry, EntryKind, Envelope, ErasureChange,
-    IndexChange, KeepChange, LogIndex, Maintenance, NewIndex, Object, OpenSession, OpenSessionOf,
-    PolicySetting, ProfileChange, Progress, PutView, PutViewOver, RegisterWith, Role, RowSource,
-    Step, TombstoneSource,
+    Command, ConnectorChange, DatasetKey, Definition, DropView, Entry, EntryKind, Envelope,
+    ErasureChange, IndexChange, KeepChange, LogIndex, Maintenance, NewIndex, Object, OpenSession,
+    OpenSessionOf, PolicySetting, ProfileChange, Progress, PutView, PutViewOver, RegisterWith,
+    Role, RowSource, Step, TombstoneSource,
 };
 use bytes::Bytes;
 
@@ -81,7 +81,11 @@ pub(crate) fn table_names(command: &Command, name_of: TableNames<'_>) -> Vec<Str
     let known =
         |dataset: DatasetKey| Some(name_of(dataset)).filter(|name| *name != dataset.to_string());
     let of_step = |step: &Step| match step {
-        Step::Unchanged { .. } => None,
+        Step::Define(
+            Definition::Rename(Object::Dataset(dataset), _)
+            | Definition::SetProperty(Object::Dataset(dataset), _),
+        ) => known(*dataset),
+        Step::Unchanged { .. } | Step::Define(_) | Step::Report(_) => None,
         Step::Create(register) | Step::CreateWith(RegisterWith { register, .. }) => {
             Some(register.name.to_string())
         }
@@ -96,6 +100,7 @@ pub(crate) fn table_names(command: &Command, name_of: TableNames<'_>) -> Vec<Str
         Step::Upsert(upsert) => known(upsert.dataset),
         Step::CreateIndex(dataset, _)
         | Step::Truncate(dataset)
+        | Step::RemoveFiles(dataset, _)
         | Step::Lineage(dataset, _)
         | Step::Connector(dataset, _) => known(*dataset),
     };
@@ -318,6 +323,11 @@ fn steps(steps: &[Step], name_of: TableNames<'_>) -> String {
         Step::Upsert(upsert) => format!("upsert into {}", name_of(upsert.dataset)),
         Step::Lineage(_, origin) => format!("{} from {}", origin.kind.name(), origin.source),
         Step::Connector(_, change) => connector(change),
+        Step::Define(change) => definition(change, name_of),
+        Step::RemoveFiles(dataset, files) => {
+            format!("remove {} files of {}", files.len(), name_of(*dataset))
+        }
+        Step::Report(rows) => format!("report {rows} rows"),
     };
     steps.iter().map(step).collect::<Vec<_>>().join(", ")
 }
@@ -390,4 +400,26 @@ fn counted(count: u64, noun: &str) -> String {
 
 pub(crate) fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+fn definition(change: &Definition, name_of: TableNames<'_>) -> String {
+    let named = |object: &Object| match object {
+        Object::Dataset(dataset) => name_of(*dataset),
+        Object::View(name) => format!("view {name}"),
+    };
+    match change {
+        Definition::ExpectTable { name, .. } | Definition::ExpectView { name, .. } => {
+            format!("definition of {name} unchanged")
+        }
+        Definition::CreateSchema(name) => format!("create schema {name}"),
+        Definition::DropSchema(name) => format!("drop schema {name}"),
+        Definition::CommentSchema(name, _) => format!("comment on schema {name}"),
+        Definition::Rename(object, to) => format!("rename {} to {to}", named(object)),
+        Definition::PutView(PutView { name, .. }) | Definition::PutQueryView { name, .. } => {
+            format!("define view {name}")
+        }
+        Definition::DropView(name) => format!("drop view {name}"),
+        Definition::SetProperty(object, _) => format!("set a property of {}", named(object)),
+        Definition::EnforceKeysByDefault(is_on) => format!("enforce_keys = {is_on}"),
+    }
 }

@@ -80,6 +80,8 @@ pub struct Node {
     parts: Arc<Parts>,
     /// Carries the client that this handle acts for.
     proposer: Proposer,
+    /// That of the connection, if this handle is for one.
+    session: Option<Arc<crate::sql::session::SqlSession>>,
 }
 
 /// The components of a node. The replica is last, because it holds the lock of the data directory.
@@ -106,7 +108,8 @@ impl Node {
     /// Returns a handle that acts with the privileges of the given identity.
     #[must_use]
     pub fn acting_for(&self, who: Identity) -> Self {
-        Self { parts: Arc::clone(&self.parts), proposer: self.proposer.acting_for(who) }
+        let (parts, session) = (Arc::clone(&self.parts), self.session.clone());
+        Self { parts, proposer: self.proposer.acting_for(who), session }
     }
 
     /// Returns the identity that this handle acts for.

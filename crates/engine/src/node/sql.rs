@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use alluvium_query::{Described, NewView};
+use arrow::array::RecordBatch;
 
 use crate::api::{Caller, SqlOptions, Written};
 use crate::error::Error;
@@ -11,6 +12,7 @@ use crate::node::Node;
 use crate::sql::execute::Executed;
 use crate::sql::intake::Intake;
 use crate::sql::query::SqlExecutor;
+use crate::sql::session::Temporary;
 use crate::sql::stream::QueryStream;
 use crate::sql::transaction::returning::Returned;
 use crate::sql::transaction::{Isolation, Transaction};
@@ -22,11 +24,50 @@ impl Node {
         SqlExecutor {
             tables: self.tables(),
             users: self.user_admin(),
+            session: self.session.clone(),
             failed_reads,
             proposer,
             inventory,
             cx,
         }
+    }
+
+    /// Returns a handle with a SQL session of its own, which has a search path, temporary tables and
+    /// notices. Its clones share the session, and must run one statement or transaction at a time.
+    #[must_use]
+    pub fn with_sql_session(&self) -> Self {
+        Self { session: Some(Arc::default()), ..self.clone() }
+    }
+
+    /// Sets the schemas in which this handle's SQL session looks up unqualified names, and another
+    /// name under which it knows the database. `None` is the default.
+    pub fn set_sql_names(&self, search_path: Option<Vec<String>>, database: Option<String>) {
+        let mut names = alluvium_query::SessionNames::default();
+        (names.search_path, names.database) = (search_path, database);
+        self.session.iter().for_each(|session| session.set_names(names.clone()));
+    }
+
+    /// Drops the temporary tables of this handle's SQL session.
+    pub fn drop_temporary_tables(&self) {
+        self.session.iter().for_each(|session| session.set_temporary(Temporary::default()));
+    }
+
+    /// Returns the notices of this handle's SQL session since the last call.
+    #[must_use]
+    pub fn take_notices(&self) -> Vec<String> {
+        self.session.as_ref().map(|session| session.take_notices()).unwrap_or_default()
+    }
+
+    /// Parses text values into rows of the table of a `COPY`. Other columns get their defaults.
+    ///
+    /// # Errors
+    /// As [`Intake::rows`], or if a default cannot be evaluated.
+    pub async fn copied_rows(
+        &self,
+        intake: &Intake,
+        texts: &RecordBatch,
+    ) -> Result<RecordBatch, Error> {
+        self.executor().complete_rows(intake, texts).await
     }
 
     /// Returns the default statement timeout.

@@ -114,7 +114,11 @@ impl Node {
             log.handle.reader().clone(),
             quarantine,
         )?;
-        let node = Self { proposer: parts.replica.proposer.keeping_open(), parts: Arc::new(parts) };
+        let node = Self {
+            proposer: parts.replica.proposer.keeping_open(),
+            parts: Arc::new(parts),
+            session: None,
+        };
         match port.zip(transport) {
             Some((port, transport)) => node.serve_peers(port, transport).await?,
             None => cx.lifecycle.mark_caught_up(),
@@ -145,7 +149,11 @@ impl Node {
 
     fn start_tasks(&self, effects: mpsc::Receiver<Vec<Effect>>, lance_job: LanceJob) {
         let Parts { replica, integrity, .. } = self.parts.as_ref();
-        let own = Self { parts: Arc::clone(&self.parts), proposer: replica.proposer.clone() };
+        let own = Self {
+            parts: Arc::clone(&self.parts),
+            proposer: replica.proposer.clone(),
+            session: None,
+        };
         let (health, lifecycle) = (own.health_checker(), replica.cx.lifecycle.clone());
         let (request_log, exporter) =
             (Arc::clone(&self.parts.request_log), Arc::clone(&integrity.exporter));

@@ -124,7 +124,7 @@ impl SqlExecutor {
         let Some(at) = new.at else { return Ok(self.propose_change(caller, change).await?.index) };
         let guard = self.guard_against_erasure((*source, source_name), at)?;
         let (text, unsealed) = (
-            format!("SELECT * FROM \"{source_name}\" AS OF {at}"),
+            format!("SELECT * FROM public.\"{source_name}\" AS OF {at}"),
             Arc::new(Pending::without_files()),
         );
         let mut rows =

@@ -3,8 +3,6 @@
 //! A statement takes effect whole at one index, or not at all. An `UPDATE` changes the rows that it
 //! read, and none that were added or changed since.
 
-use std::sync::Arc;
-
 use alluvium_query::{Change, Described, KeyUpdate, LiteralInsert, NewRows, NewTable, NewView};
 use alluvium_state_machine::catalog;
 use alluvium_types::{
@@ -17,11 +15,12 @@ use crate::api::{Caller, RegisterOptions, SqlOptions, Written};
 use crate::authentication::secrets::random_bytes;
 use crate::error::{Error, StatementFault};
 use crate::job_runner::Job;
-use crate::sql::intake::placed;
+use crate::sql::intake::{Intake, placed};
 use crate::sql::query::SqlExecutor;
-use crate::sql::transaction::returning::{Returned, Returning};
+use crate::sql::transaction::alone::Alone;
+use crate::sql::transaction::needs_general_form;
+use crate::sql::transaction::returning::Returned;
 use crate::tables::conflicts::TableRead;
-use crate::tables::types::TombstoneKeys;
 
 /// How often an UPDATE reads its rows again, because the dataset changed meanwhile.
 pub(crate) const TRIES_MAX: u32 = 16;
@@ -33,7 +32,7 @@ pub struct Executed {
     pub statement: &'static str,
     /// Readers at this index or above see the effect.
     pub index: LogIndex,
-    /// Rows inserted or updated, keys deleted, or tables created or dropped.
+    /// Rows inserted, updated or deleted, or tables created or dropped.
     pub count: u64,
     /// The rows of the `RETURNING` clause.
     pub rows: Option<Returned>,
@@ -56,23 +55,37 @@ impl SqlExecutor {
         text: &str,
         accepts: impl Fn(&Returned) -> Result<(), Error> + Send + Sync,
     ) -> Result<Executed, Error> {
-        if let Some(insert) = LiteralInsert::read(text)
+        let is_plain = self.session.as_ref().is_none_or(|session| session.is_plain());
+        if let Some(insert) = is_plain.then(|| LiteralInsert::read(text)).flatten()
             && let Some(added) = Box::pin(self.insert_literals(caller, &insert)).await?
         {
             return Ok(Executed::of("INSERT", &added));
         }
-        if let Some(update) = KeyUpdate::read(text)
+        if let Some(update) = is_plain.then(|| KeyUpdate::read(text)).flatten()
             && let Some(changed) = Box::pin(self.update_by_key(caller, &update)).await?
         {
             return Ok(Executed::of("UPDATE", &changed));
         }
         let (at, change) = self.plan_change(text).await?;
-        if let Some((name, _)) = change.returning() {
-            let statement =
-                Returning { name, text, is_insert: matches!(change, Change::Insert(_)) };
-            return Box::pin(self.execute_returning(caller, statement, &accepts)).await;
+        let mut alone = Alone::of(text, &change);
+        if !alone.needs_transaction && !self.is_reported(caller, &change).await? {
+            match Box::pin(self.execute_change(caller, text, at, change)).await {
+                Err(error) if needs_general_form(&error) => alone.is_general = true,
+                done => return done,
+            }
         }
-        Box::pin(self.execute_change(caller, text, at, change)).await
+        Box::pin(self.execute_alone(caller, &alone, &accepts)).await
+    }
+
+    /// Returns whether this is the retry of a `DELETE` that has succeeded in the general form.
+    async fn is_reported(&self, caller: &Caller, change: &Change) -> Result<bool, Error> {
+        let is_report = |outcome: &Outcome| matches!(outcome, Outcome::Upserted { .. });
+        Ok(matches!(change, Change::Delete { .. })
+            && self
+                .proposer
+                .recorded(caller)
+                .await?
+                .is_some_and(|it| is_report(&it.response.outcome)))
     }
 
     async fn execute_change(
@@ -100,8 +113,8 @@ impl SqlExecutor {
                 Ok(Executed::of("INSERT", &added))
             }
             Change::Delete { name, predicate, .. } => {
-                let which = TombstoneKeys::Predicate(predicate);
-                let hidden = self.tables.tombstone(caller, &name, which).await?;
+                let hidden =
+                    self.tables.tombstone_predicate(caller, &name, &predicate, true).await?;
                 Ok(Executed::of("DELETE", &hidden))
             }
             Change::Update { name, rows, shared_keys, .. } => {
@@ -128,6 +141,7 @@ impl SqlExecutor {
             }
             Change::DropView { name: None } => unchanged("DROP VIEW"),
             Change::CreateExtension => unchanged("CREATE EXTENSION"),
+            Change::Modify(_) | Change::Define(_) => unreachable!("these run as a transaction"),
             Change::Pin { name, is_pinned } => {
                 let statement = if is_pinned { "PIN TABLE" } else { "UNPIN TABLE" };
                 let changed = self.tables.pin_dataset(caller, &name, is_pinned).await?;
@@ -150,7 +164,7 @@ impl SqlExecutor {
             let change = self
                 .tables
                 .query
-                .change(text, at, (&Arc::default(), &self.proposer.who.rights))
+                .change(text, at, (&self.pending(), &self.proposer.who.rights))
                 .await;
             match change.map_err(|error| Error::from(error).overtaken_at(at)) {
                 Err(Error::Overtaken { .. }) => {}
@@ -163,7 +177,7 @@ impl SqlExecutor {
         self.cx.check_trusted()?;
         let at = self.proposer.linearizable().await?;
         let rights = &self.proposer.who.rights;
-        Ok(self.tables.query.describe(text, at, (&Arc::default(), rights)).await?)
+        Ok(self.tables.query.describe(text, at, (&self.pending(), rights)).await?)
     }
 
     async fn alter(
@@ -195,6 +209,10 @@ impl SqlExecutor {
         caller.expected_index.get_or_insert(LogIndex(0));
         match self.tables.register(&caller, &name, schema, options, settings).await {
             Ok(made) => {
+                self.notify_of_key(
+                    &name,
+                    !key_columns.is_empty() && !catalog::enforces_keys(self.cx.view())?,
+                );
                 Ok(Executed { statement: "CREATE TABLE", index: made.index, count: 1, rows: None })
             }
             Err(Error::Rejected(
@@ -212,22 +230,34 @@ impl SqlExecutor {
         }
     }
 
+    /// Tells the client of a new table whether its key allows duplicates, as PostgreSQL's never does.
+    pub(crate) fn notify_of_key(&self, table: &str, allows_duplicates: bool) {
+        if let Some(session) = self.session.as_ref().filter(|_| allows_duplicates) {
+            session.notify(format!(
+                "the primary key of table {table:?} is not enforced; use PRIMARY KEY (..) ENFORCED \
+                 to reject duplicates"
+            ));
+        }
+    }
+
     async fn insert(&self, caller: &Caller, new: &NewRows, at: LogIndex) -> Result<Written, Error> {
         if !new.is_literal
             && let Some(written) = self.written_before(caller).await?
         {
             return Ok(written);
         }
-        let mut output = self.sql(&new.rows, SqlOptions::default()).await?;
+        let pending = self.pending();
+        let mut output = self.sql_over(&new.rows, SqlOptions::default(), &pending).await?;
         let (found, expected) = (output.schema().fields().len(), new.columns.len());
         if found != expected {
             return Err(StatementFault::ColumnCount { found, expected }.into());
         }
         let mut appender = self.tables.appender(caller.clone(), &new.name, new.replaces);
-        let schema = alluvium_rows::to_arrow(&appender.schema().await?);
+        let intake =
+            Intake::new(appender.target().await?, &new.columns, (self.cx.view(), &pending))?;
         let mut count = 0;
         while let Some(batch) = output.next().await {
-            let batch = placed(&batch?, &new.columns, &schema)?;
+            let batch = Box::pin(self.complete_rows(&intake, &batch?)).await?;
             count += batch.num_rows();
             appender.push(batch).await?;
         }
@@ -258,7 +288,7 @@ impl SqlExecutor {
             }
             let changed_at = catalog::counters(self.cx.view(), target.record.dataset)?.changed_at;
             let newest = self.proposer.linearizable().await?;
-            let pending = Arc::default();
+            let pending = self.pending();
             let read = |text| self.sql_at(text, newest, SqlOptions::default(), &pending);
             let both = async { Ok((read(shared_keys).await?.collect().await?, read(rows).await?)) };
             let (shared, mut output) = match both.await {

@@ -44,7 +44,9 @@ impl SqlExecutor {
     /// Loads the earlier rows in place of the present ones, as one entry.
     async fn restore_table(&self, caller: &Caller, restore: &Restore) -> Result<Written, Error> {
         let Restore { name, schema, at, columns, rows } = restore;
-        let is_commit = |outcome: &Outcome| matches!(outcome, Outcome::Committed { .. });
+        let is_commit = |outcome: &Outcome| {
+            matches!(outcome, Outcome::Committed { .. } | Outcome::Upserted { .. })
+        };
         if let Some(first) = self.proposer.first_response(caller, is_commit).await? {
             let loads = catalog::lineage(self.cx.view(), schema.0)?;
             let count = loads.iter().find(|it| it.index == first.index).map_or(0, |it| it.rows);

@@ -3,13 +3,19 @@
 
 use std::sync::Arc;
 
-use alluvium_query::{Change, NewRows};
+use alluvium_query::{Change, Defaults, NewRows, Pending};
 use alluvium_rows::vector;
+use alluvium_state_machine::{Previewed, View};
+use alluvium_types::TEMPORARY_SCHEMA;
 use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions, new_null_array};
+use arrow::compute::concat_batches;
 use arrow::datatypes::{Field, SchemaRef};
 
+use crate::api::{Caller, SqlOptions};
 use crate::error::{Error, StatementFault};
+use crate::log::targets::Target;
 use crate::sql::query::SqlExecutor;
+use crate::sql::transaction::Isolation;
 
 /// The target table and columns of a `COPY`.
 #[derive(Debug, Clone)]
@@ -17,16 +23,40 @@ pub struct Intake {
     name: String,
     columns: Vec<String>,
     schema: SchemaRef,
+    defaults: Defaults,
+    /// What `now()` is in them.
+    now_ms: Option<u64>,
 }
 
 impl Intake {
+    pub(crate) fn new(
+        target: &Target,
+        columns: &[String],
+        (view, pending): (&dyn View, &Pending),
+    ) -> Result<Self, Error> {
+        let view = Previewed::new(view, pending.catalog.as_ref());
+        Ok(Self {
+            name: target.record.name.to_string(),
+            columns: columns.to_vec(),
+            schema: alluvium_rows::to_arrow(&target.schema),
+            defaults: Defaults::of(&view, (target.record.dataset, &target.schema), columns)?,
+            now_ms: pending.now_ms,
+        })
+    }
+
+    /// Returns whether the table is temporary. Only a transaction can append to one.
+    #[must_use]
+    pub fn is_temporary(&self) -> bool {
+        is_temporary(&self.name)
+    }
+
     /// Returns the table's name.
     #[must_use]
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// Returns the columns that the input provides; the others are NULL.
+    /// Returns the columns that the input provides.
     #[must_use]
     pub fn columns(&self) -> &[String] {
         &self.columns
@@ -52,37 +82,54 @@ impl Intake {
 impl SqlExecutor {
     pub(crate) async fn intake(&self, insert: &str) -> Result<Intake, Error> {
         let (at, change) = self.plan_change(insert).await?;
-        let new = new_rows(change);
+        let (new, pending) = (new_rows(change), self.pending());
+        if is_temporary(&new.name) {
+            return self.begin(Caller::default(), Isolation::Snapshot).await?.intake(insert).await;
+        }
         let target = self.proposer.current_target(&new.name, None, at)?;
-        Ok(intake_of(new, &target.schema))
+        Intake::new(&target, &new.columns, (self.cx.view(), &pending))
+    }
+
+    /// Returns values for the columns of an intake as rows of its table, with the defaults of the
+    /// other columns.
+    pub(crate) async fn complete_rows(
+        &self,
+        intake: &Intake,
+        given: &RecordBatch,
+    ) -> Result<RecordBatch, Error> {
+        let Intake { columns, schema, defaults, now_ms, .. } = intake;
+        let (found, expected) = (given.num_columns(), columns.len());
+        if found != expected {
+            return Err(StatementFault::ColumnCount { found, expected }.into());
+        }
+        if defaults.columns().is_empty() || given.num_rows() == 0 {
+            return placed(given, columns, schema);
+        }
+        let mut pending = Pending::default();
+        pending.now_ms = *now_ms;
+        let options = SqlOptions { local: true, ..SqlOptions::default() };
+        let output =
+            self.sql_over(&defaults.query(given.num_rows()), options, &Arc::new(pending)).await?;
+        let values = concat_batches(&output.schema(), &output.collect().await?);
+        let values = values.map_err(alluvium_rows::Error::from)?;
+        let all = [columns, defaults.columns()].concat();
+        let values = all.iter().zip(given.columns().iter().chain(values.columns()).cloned());
+        placed(
+            &RecordBatch::try_from_iter(values).map_err(alluvium_rows::Error::from)?,
+            &all,
+            schema,
+        )
     }
 }
 
 pub(crate) fn new_rows(change: Change) -> NewRows {
-    match change {
-        Change::Insert(new) => new,
-        Change::Create(_)
-        | Change::CreateWith(..)
-        | Change::Drop { .. }
-        | Change::Alter { .. }
-        | Change::Delete { .. }
-        | Change::Update { .. }
-        | Change::Access(_)
-        | Change::Index(_)
-        | Change::History(_)
-        | Change::Catalog(_)
-        | Change::PutView { .. }
-        | Change::DropView { .. }
-        | Change::RotateKey { .. }
-        | Change::SetPolicy { .. }
-        | Change::PauseJob { .. }
-        | Change::CreateExtension
-        | Change::Pin { .. } => unreachable!("an INSERT was taken apart"),
-    }
+    let Change::Insert(new) = change else { unreachable!("a plain INSERT was analyzed") };
+    new
 }
 
-pub(crate) fn intake_of(new: NewRows, schema: &alluvium_types::Schema) -> Intake {
-    Intake { name: new.name, columns: new.columns, schema: alluvium_rows::to_arrow(schema) }
+/// Returns whether a name in the catalog is that of a temporary table.
+pub(crate) fn is_temporary(name: &str) -> bool {
+    name.split_once('.').is_some_and(|(schema, _)| schema == TEMPORARY_SCHEMA)
 }
 
 /// Puts the columns of an answer where they belong, as values of the dataset's types; the others are NULL.

@@ -1,7 +1,7 @@
 //! The path of `INSERT .. VALUES` with only literals: straight to the appender, without a query
 //! plan or a read index.
 
-use alluvium_query::LiteralInsert;
+use alluvium_query::{Defaults, LiteralInsert};
 use alluvium_state_machine::catalog;
 use alluvium_types::{ErrorKind, LogIndex, Schema};
 use arrow::array::RecordBatch;
@@ -20,9 +20,9 @@ impl SqlExecutor {
         insert: &LiteralInsert,
     ) -> Result<Option<Written>, Error> {
         let Ok(name) = insert.table().parse() else { return Ok(None) };
-        if catalog::key_of(self.proposer.names(), &name, LogIndex::MAX)?.is_none() {
+        let Some(dataset) = catalog::key_of(self.proposer.names(), &name, LogIndex::MAX)? else {
             return Ok(None);
-        }
+        };
         let mut appender = self.tables.appender(caller.clone(), insert.table(), insert.is_upsert());
         let schema = match appender.schema().await {
             Ok(schema) => schema,
@@ -30,17 +30,20 @@ impl SqlExecutor {
             Err(error) if error.kind() == ErrorKind::Unavailable => return Err(error),
             Err(_) => return Ok(None),
         };
-        let Some(rows) = table_rows(insert, &schema) else { return Ok(None) };
+        let Some((rows, given)) = table_rows(insert, &schema) else { return Ok(None) };
+        if !Defaults::of(self.cx.view(), (dataset, &schema), &given)?.columns().is_empty() {
+            return Ok(None);
+        }
         appender.push(rows).await?;
         appender.finish_combined().await.map(Some)
     }
 }
 
-fn table_rows(insert: &LiteralInsert, schema: &Schema) -> Option<RecordBatch> {
+fn table_rows(insert: &LiteralInsert, schema: &Schema) -> Option<(RecordBatch, Vec<String>)> {
     let table = alluvium_rows::to_arrow(schema);
     let rows = insert.rows(&table, &schema.key_columns)?;
     let columns: Vec<String> = rows.schema().fields().iter().map(|it| it.name().clone()).collect();
-    placed(&rows, &columns, &table).ok()
+    Some((placed(&rows, &columns, &table).ok()?, columns))
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ pub(crate) mod intake;
 mod key_update;
 mod literal_insert;
 pub(crate) mod query;
+pub(crate) mod session;
 pub(crate) mod sources;
 pub(crate) mod stream;
 pub(crate) mod transaction;

@@ -15,6 +15,7 @@ use crate::error::Error;
 use crate::files::inventory::FileInventory;
 use crate::integrity::findings::FailedReads;
 use crate::log::proposer::Proposer;
+use crate::sql::session::SqlSession;
 use crate::sql::stream::{ErrorMapper, QueryStream};
 use crate::store::bucket_registry::is_shared;
 use crate::tables::ddl::Tables;
@@ -49,6 +50,8 @@ impl CorruptFile {
 pub(crate) struct SqlExecutor {
     pub(crate) tables: Tables,
     pub(crate) users: UserAdmin,
+    /// Only a connection has one.
+    pub(crate) session: Option<Arc<SqlSession>>,
     pub(crate) failed_reads: Arc<FailedReads>,
     pub(crate) proposer: Proposer,
     pub(crate) inventory: Arc<FileInventory>,
@@ -64,10 +67,30 @@ impl SqlExecutor {
     }
 
     pub(crate) async fn sql(&self, text: &str, options: SqlOptions) -> Result<QueryStream, Error> {
-        let (mut newest, pending) = (self.read_index(&options).await?, Arc::default());
+        self.sql_over(text, options, &self.pending()).await
+    }
+
+    /// Returns what a statement outside a transaction sees besides the log, and its time.
+    pub(crate) fn pending(&self) -> Arc<Pending> {
+        let mut pending = Pending::default();
+        if let Some(session) = &self.session {
+            pending = Pending::clone(&session.temporary().pending);
+            pending.names = session.names();
+        }
+        pending.now_ms = Some(self.cx.clock.wall_ms());
+        Arc::new(pending)
+    }
+
+    pub(crate) async fn sql_over(
+        &self,
+        text: &str,
+        options: SqlOptions,
+        pending: &Arc<Pending>,
+    ) -> Result<QueryStream, Error> {
+        let mut newest = self.read_index(&options).await?;
         // Each further try follows another expiry, so this ends when they pause.
         loop {
-            match self.sql_at(text, newest, options.clone(), &pending).await {
+            match self.sql_at(text, newest, options.clone(), pending).await {
                 Err(Error::Overtaken { floor, .. }) => {
                     self.cx.wait_applied(floor).await?;
                     newest = self.cx.applied();

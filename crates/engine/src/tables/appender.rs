@@ -15,12 +15,13 @@ use crate::api::{Caller, Written};
 use crate::error::Error;
 use crate::log::routing::Route;
 use crate::log::targets::Target;
-use crate::tables::conflicts::{Unchanged, written_keys};
+use crate::tables::conflicts::{Unchanged, keys_of, written_keys};
 use crate::tables::ddl::Tables;
 use crate::tables::keys;
 use crate::tables::upload::Upload;
 
 pub(crate) mod combiner;
+mod enforced;
 pub(crate) mod loader;
 
 /// Arrow bytes at which waiting batches become a part. Below a body, because one body must hold them.
@@ -53,6 +54,8 @@ pub struct Appender {
     written: Option<KeySet>,
     /// The writes with a session that these rows combine.
     shares: Vec<Share>,
+    /// The keys of all rows, if the table must not have them yet.
+    new_keys: Option<Vec<Vec<u8>>>,
 }
 
 impl Appender {
@@ -73,6 +76,7 @@ impl Appender {
             unchanged: Vec::new(),
             written: None,
             shares: Vec::new(),
+            new_keys: None,
         }
     }
 
@@ -120,6 +124,9 @@ impl Appender {
         let schema = self.target().await?.schema.clone();
         let batch = alluvium_rows::conform(&batch, &schema)
             .map_err(|error| error.moved_by(self.rows_before + self.rows_waiting()))?;
+        if let Some(keys) = &mut self.new_keys {
+            keys.extend(keys_of(&schema, std::slice::from_ref(&batch))?);
+        }
         // Of the rows alone: a slice of a large batch holds all of its buffers, but sends few of them.
         self.waiting_bytes = self.waiting_bytes.saturating_add(slice_bytes(&batch));
         self.waiting.push(batch);
@@ -141,6 +148,9 @@ impl Appender {
     pub async fn finish(mut self) -> Result<Written, Error> {
         if self.upsert && is_awake("upsert-in-two-batches") {
             Box::pin(self.upsert_first_row()).await?;
+        }
+        if self.new_keys.is_some() {
+            return Box::pin(self.finish_enforced()).await;
         }
         let mut parts = match self.cut().await {
             Ok(parts) => parts,
@@ -196,7 +206,7 @@ impl Appender {
 
     /// Finds the dataset. A leader looks at what it has applied and asks nobody: the entry that is proposed under the same
     /// leadership afterwards shows that nobody else had led until then.
-    async fn target(&mut self) -> Result<&Target, Error> {
+    pub(crate) async fn target(&mut self) -> Result<&Target, Error> {
         if self.target.is_none() {
             let leadership = self.tables.proposer.leadership();
             match leadership.map(|_leads| self.resolve_at(self.tables.cx.applied())) {
@@ -219,6 +229,9 @@ impl Appender {
         let target = self.tables.proposer.current_target(&self.name, at, newest)?;
         // Said before rows are taken, and not only when they are proposed.
         self.tables.proposer.who.check_writer_of(&target.record)?;
+        if !self.upsert && target.is_key_enforced(self.tables.cx.view())? {
+            self.new_keys.get_or_insert_default();
+        }
         self.target = Some(target);
         Ok(())
     }
@@ -345,14 +358,24 @@ impl Appender {
         self.propose(source, &piece.body).await
     }
 
-    async fn propose_staged(mut self) -> Result<Written, Error> {
+    async fn staged_write(&mut self) -> Result<RowWrite, Error> {
+        let source = self.staged_source().await?;
+        Ok(self.write_of(source))
+    }
+
+    async fn staged_source(&mut self) -> Result<RowSource, Error> {
         let dataset = self.target.as_ref().expect("finish found the target").record.dataset;
         // A file that is still planned at the commit would be discarded and written again.
         self.upload.await_files(dataset, 0).await?;
         let (upload, parts, content_hash) = self.upload.identity();
+        Ok(RowSource::Staged { upload, parts, content_hash })
+    }
+
+    async fn propose_staged(mut self) -> Result<Written, Error> {
+        let source = self.staged_source().await?;
         let unused = Upload::new(&self.tables, &self.caller);
         let mut staged = std::mem::replace(&mut self.upload, unused);
-        let proposal = self.propose(RowSource::Staged { upload, parts, content_hash }, &[]);
+        let proposal = self.propose(source, &[]);
         Upload::commit([&mut staged], proposal).await
     }
 

@@ -14,7 +14,7 @@ use alluvium_types::{
 use bytes::Bytes;
 
 use crate::api::{Caller, Written};
-use crate::error::Error;
+use crate::error::{Error, StatementFault};
 use crate::log::sessions::sequence_conflict;
 use crate::log::targets::Target;
 use crate::tables::conflicts::{TableRead, Unchanged};
@@ -39,7 +39,7 @@ impl Tables {
         }
         match keys {
             TombstoneKeys::Predicate(predicate) => {
-                self.tombstone_predicate(caller, name, &predicate).await
+                self.tombstone_predicate(caller, name, &predicate, false).await
             }
             TombstoneKeys::Batches(batches) => {
                 let blocks = keys::of_batches(&KeyEncoder::new(&target.schema)?, &batches)?;
@@ -84,12 +84,14 @@ impl Tables {
     }
 
     /// Resolves a predicate at one index and proposes its keys on the condition that what it has
-    /// read did not change since: the tombstone then hides exactly the rows that matched.
-    async fn tombstone_predicate(
+    /// read did not change since: the tombstone then hides exactly the rows that matched. Its
+    /// count is that of keys; with `counts_rows`, it is refused if that is not the count of rows.
+    pub(crate) async fn tombstone_predicate(
         &self,
         caller: &Caller,
         name: &str,
         predicate: &str,
+        counts_rows: bool,
     ) -> Result<Written, Error> {
         let mut conflicts = 0;
         while conflicts < PREDICATE_TRIES_MAX {
@@ -107,6 +109,9 @@ impl Tables {
                 Err(Error::Overtaken { .. }) => continue,
                 resolved => resolved?,
             };
+            if counts_rows && resolved.rows != resolved.keys.len() as u64 {
+                return Err(StatementFault::SharedKey.into());
+            }
             let blocks = keys::blocks_of(resolved.keys)?;
             let read = TableRead { dataset: target.record.dataset, at, changed_at, keys };
             let (conditional, unchanged) = self.conditions(caller, read)?;

@@ -12,5 +12,6 @@ pub(crate) mod keys;
 pub(crate) mod listing;
 mod personal;
 pub(crate) mod types;
+mod unique;
 pub(crate) mod upload;
 pub(crate) mod views;

@@ -21,6 +21,7 @@ pub struct ViewInfo {
     /// The names of its columns.
     pub columns: Vec<String>,
     /// Its definition, only for a reader of all tables, because it reveals what the view hides.
+    /// A view that does more than select columns and rows has its query in `system.views`.
     pub definition: Option<ViewDefinition>,
     /// The index of the entry that defined it.
     pub changed_at: LogIndex,
@@ -81,6 +82,16 @@ impl Tables {
             changed_at: record.changed_at,
             definition: rights.everywhere(Role::Reader).then_some(record.definition),
         });
-        Ok(views.collect())
+        let mut others = catalog::query_views(self.cx.view())?;
+        others.retain(|(name, _)| rights.on_view(name, Role::Reader));
+        let others = others.into_iter().map(|(name, record)| ViewInfo {
+            name,
+            columns: record.view.columns.into_iter().map(|column| column.name).collect(),
+            changed_at: record.changed_at,
+            definition: None,
+        });
+        let mut all: Vec<ViewInfo> = views.chain(others).collect();
+        all.sort_by(|one, other| one.name.cmp(&other.name));
+        Ok(all)
     }
 }

@@ -73,7 +73,7 @@ fn type_of(data_type: &DataType) -> Option<Value> {
         DataType::UInt64 => "decimal(20,0)",
         DataType::Float32 => "float",
         DataType::Float64 => "double",
-        DataType::Utf8 => "string",
+        DataType::Utf8 | DataType::Formatted(_) => "string",
         DataType::Binary | DataType::FixedSizeBinary(_) => "binary",
         DataType::Date32 => "date",
         // Parquet has no such unit: readers would take the seconds for something else.

@@ -15,7 +15,7 @@ use postgres_types::Kind;
 use super::{ROW_BYTES_MAX, Row, RowBuffer};
 use crate::failure::{Failure, state};
 use crate::parameters::value;
-use crate::types::pg_type;
+use crate::types::column_type;
 
 /// What every copy begins with.
 const SIGNATURE: &[u8] = b"PGCOPY\n\xff\r\n\0";
@@ -64,7 +64,7 @@ impl Reader {
     /// Returns a reader of rows that have a value for each of these columns.
     pub(super) fn new(columns: &[&Field]) -> Result<Self, Failure> {
         let typed = |field: &&Field| {
-            let data_type = pg_type(field.data_type())?;
+            let data_type = column_type(field)?;
             match *data_type.kind() == Kind::Simple {
                 true => Ok((field.name().clone(), data_type)),
                 false => {
@@ -91,9 +91,9 @@ impl Reader {
         }
     }
 
-    /// Checks that the end has come.
+    /// Checks that the data ends after a row. As in PostgreSQL, the trailer is optional: ADBC omits it.
     pub(super) fn end(&self) -> Result<(), Failure> {
-        match self.expects == Expects::Nothing {
+        match matches!(self.expects, Expects::Nothing | Expects::Row) && self.bytes.is_empty() {
             true => Ok(()),
             false => Err(self.bad("unexpected end of data")),
         }
@@ -297,12 +297,15 @@ mod tests {
     }
 
     #[test]
-    fn a_stream_that_is_cut_at_any_byte_is_refused() {
+    fn a_stream_that_is_cut_within_a_row_is_refused() {
+        let null_row = 2 + 11 * 4;
+        let row_ends = [null_row, 0].map(|after| SENT.len() - TRAILER.len() - after);
         for length in 0..SENT.len() {
             let mut reader = reader();
             reader.read(&SENT[..length]).expect("the rest may come yet");
-            let refused = reader.end().expect_err("it never came");
-            assert_eq!(refused.into_info().code, state::BAD_COPY, "after {length} bytes");
+            let is_whole = length == HEADER.len() || row_ends.contains(&length);
+            let code = reader.end().err().map(|refused| refused.into_info().code);
+            assert_eq!(code.as_deref(), (!is_whole).then_some(state::BAD_COPY), "{length} bytes");
         }
     }
 

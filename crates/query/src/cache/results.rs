@@ -103,6 +103,11 @@ impl Versions {
         self.views.insert(name.clone(), changed_at);
     }
 
+    /// Keeps the result out of the cache.
+    pub(crate) fn add_uncacheable(&mut self) {
+        self.is_past = true;
+    }
+
     /// Returns about how many bytes it takes: nodes of its maps may be half empty.
     fn len_bytes(&self) -> usize {
         let datasets = self.datasets.len() * 2 * size_of::<(DatasetKey, LogIndex)>();

@@ -6,17 +6,19 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use datafusion::catalog::{CatalogProvider, CatalogProviderList, SchemaProvider, TableProvider};
+use datafusion::datasource::TableType;
 use datafusion::error::DataFusionError;
 
 use alluvium_state_machine::catalog;
+use alluvium_types::TEMPORARY_SCHEMA;
 
 use crate::error::Error;
 use crate::name_lookup::{TableOrView, read_index};
-use crate::parse::{CATALOG, MAIN, MAIN_ALIAS, SYSTEM, split_version};
+use crate::parse::{CATALOG, SYSTEM, split_version};
+use crate::schemas;
 use crate::scope::QueryScope;
 use crate::system;
-use crate::view::ViewAt;
-use postgres::{INFORMATION_SCHEMA, InformationSchema, PG_CATALOG, PgSchema};
+use postgres::{INFORMATION_SCHEMA, InformationSchema, PG_CATALOG, PgSchema, relations};
 
 pub(crate) mod postgres;
 
@@ -53,72 +55,76 @@ impl CatalogProviderList for QueryCatalog {
 
 impl CatalogProvider for QueryCatalog {
     fn schema_names(&self) -> Vec<String> {
-        vec![MAIN.to_owned(), SYSTEM.to_owned()]
+        let all = listed(relations::schemas(&self.scope)).into_iter().map(|schema| schema.name);
+        all.filter(|name| name != PG_CATALOG && name != INFORMATION_SCHEMA).collect()
     }
 
     fn schema(&self, name: &str) -> Option<Arc<dyn SchemaProvider>> {
         let scope = Arc::clone(&self.scope);
         match name {
-            MAIN | MAIN_ALIAS => Some(Arc::new(MainSchema { scope })),
             SYSTEM => Some(Arc::new(SystemSchema { scope })),
             PG_CATALOG => Some(Arc::new(PgSchema { scope })),
             INFORMATION_SCHEMA => Some(Arc::new(InformationSchema::new(scope))),
-            _ => None,
+            _ => Some(Arc::new(UserSchema { name: name.to_owned(), scope })),
         }
     }
 }
 
+/// DataFusion's traits have no error for a list, so `information_schema` stays empty.
+fn listed<T>(list: Result<Vec<T>, Error>) -> Vec<T> {
+    list.inspect_err(|error| tracing::error!(%error, "could not list the catalog"))
+        .unwrap_or_default()
+}
+
+/// A schema of tables and views.
 #[derive(Debug)]
-struct MainSchema {
+struct UserSchema {
+    name: String,
     scope: Arc<QueryScope>,
 }
 
-#[async_trait]
-impl SchemaProvider for MainSchema {
-    fn table_names(&self) -> Vec<String> {
-        let scope = &self.scope;
-        let datasets = scope.pending.names(&scope.sources.view, scope.at);
-        let views = catalog::views(scope.sources.view.as_ref()).map_err(Error::from);
-        match datasets.and_then(|datasets| Ok((datasets, views?))) {
-            Ok((mut names, views)) => {
-                let whole = views.into_iter().filter_map(|(name, record)| {
-                    // One that is broken says so when it is read.
-                    ViewAt::of(scope, name, record, scope.at).ok().map(|view| view.name.to_string())
-                });
-                names.extend(whole);
-                // One that was dropped since cannot be described any more.
-                names.retain(|name| {
-                    TableOrView::is_seen(name, scope.at, scope)
-                        && !matches!(
-                            TableOrView::by_name(name, scope.at, scope),
-                            Err(Error::BelowFloor { .. })
-                        )
-                });
-                names
-            }
-            Err(error) => {
-                // The trait has no error; information_schema stays empty and the handler of errors knows.
-                tracing::error!(%error, "could not list the tables for information_schema");
-                Vec::new()
-            }
+impl UserSchema {
+    fn find(&self, word: &str) -> Result<Option<Arc<dyn TableProvider>>, Error> {
+        let (word, scope) = (schemas::stored(&self.name, word), &self.scope);
+        if let Some(bound) = scope.bound().get(&word) {
+            return Ok(Some(Arc::clone(bound)));
         }
-    }
-
-    async fn table(&self, word: &str) -> Result<Option<Arc<dyn TableProvider>>, DataFusionError> {
-        let name = split_version(word);
-        let at = read_index(&name, true, &self.scope)?;
-        let scope = Arc::clone(&self.scope);
-        let found = TableOrView::by_name(&name.name, at, &scope)?;
+        if !schemas::exists(&self.name, scope)? {
+            return Ok(None);
+        }
+        let name = split_version(&word);
+        let at = read_index(&name, true, scope)?;
+        let found = TableOrView::by_name(&name.name, at, scope)?;
         if let Some(found) = &found {
             scope.dependencies.plan(|state| found.add_to(state, scope.sources.view.as_ref()))?;
         }
-        Ok(found.map(|found| found.into_provider(at, &scope)))
+        Ok(found.map(|found| found.into_provider(at, scope)))
+    }
+}
+
+#[async_trait]
+impl SchemaProvider for UserSchema {
+    fn table_names(&self) -> Vec<String> {
+        let all = listed(relations::relations(&self.scope)).into_iter();
+        all.filter(|it| it.kind != "i" && it.schema() == self.name).map(|it| it.name).collect()
+    }
+
+    async fn table_type(&self, name: &str) -> Result<Option<TableType>, DataFusionError> {
+        let Ok(name) = schemas::stored(&self.name, name).parse() else { return Ok(None) };
+        let view = catalog::view_changed_at(self.scope.sources.view.as_ref(), &name);
+        Ok(Some(match view.map_err(Error::from)? {
+            Some(_) => TableType::View,
+            None if self.name == TEMPORARY_SCHEMA => TableType::Temporary,
+            None => TableType::Base,
+        }))
+    }
+
+    async fn table(&self, word: &str) -> Result<Option<Arc<dyn TableProvider>>, DataFusionError> {
+        Ok(self.find(word)?)
     }
 
     fn table_exist(&self, word: &str) -> bool {
-        let name = split_version(word);
-        let at = read_index(&name, true, &self.scope);
-        matches!(at.and_then(|at| TableOrView::by_name(&name.name, at, &self.scope)), Ok(Some(_)))
+        matches!(self.find(word), Ok(Some(_)))
     }
 }
 

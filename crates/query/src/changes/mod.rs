@@ -23,7 +23,7 @@ use alluvium_types::{Incarnation, LogIndex};
 
 use crate::error::{Error, unsupported};
 use crate::key_lookup::KEYS_MAX;
-use crate::name_lookup::{TableOrView, table_not_found};
+use crate::name_lookup::{TableOrView, qualify, table_not_found};
 use crate::parse::{Version, table_name};
 use crate::scan::search_exec::{Plan, SearchExec};
 use crate::scan::{DatasetTable, written_rows};
@@ -128,7 +128,7 @@ impl ChangesFunction {
         after: Option<LogIndex>,
         upto: LogIndex,
     ) -> Result<TableOrView, Error> {
-        let (relation, scope) = (table_name(text)?, &self.0);
+        let (relation, scope) = (qualify(&table_name(text)?, &self.0)?, &self.0);
         let name = relation.name();
         if name.version.is_some() {
             return Err(unsupported(format!("AS OF in the first argument of {USAGE}")));

@@ -132,6 +132,7 @@ enum Rest {
     /// In reverse order.
     Deleted(Vec<Row>),
     File(Batches),
+    Removed(Batches),
     /// So many rows of the stream of deltas.
     Delta(u64),
 }
@@ -207,6 +208,7 @@ impl Reader {
                     Rest::Deleted(self.doomed.take(keys).into_iter().rev().collect())
                 }
                 TableChange::File(file) => Rest::File(scan.file_rows(file, *index).await?),
+                TableChange::Remove(file) => Rest::Removed(scan.file_rows(file, *index).await?),
                 TableChange::Delta(delta) => Rest::Delta(delta.rows),
             };
         }
@@ -220,6 +222,12 @@ impl Reader {
                 let count = batch_rows(&self.scan.dataset.arrow, JOINED_ROWS).min(rows.len());
                 let first: Vec<Row> = rows.drain(rows.len() - count..).rev().collect();
                 return self.scan.labelled(self.index, "delete", &gather(&first)?).map(Some);
+            }
+            Rest::Removed(batches) => {
+                let rows = batches.try_next().await?;
+                return rows
+                    .map(|rows| self.scan.labelled(self.index, "delete", &rows))
+                    .transpose();
             }
             Rest::File(batches) => batches.try_next().await?,
             Rest::Delta(left) => {

@@ -102,6 +102,8 @@ pub enum Control {
     ResetAll,
     /// `UNLISTEN`, of what nobody can listen to.
     Unlisten,
+    /// `LOCK .. IN ACCESS SHARE MODE`. A transaction's snapshot already keeps what it reads.
+    LockShared,
 }
 
 /// What a transaction shall be like, where it was said.
@@ -123,10 +125,18 @@ pub fn is_transactional(sql: &str) -> bool {
     // What cannot be read is refused the same way in either place.
     let Ok(tokens) = crate::parse::cursor::words(sql) else { return true };
     let words = Cursor::new(&tokens);
-    let is_table = words.is(1, "TABLE") && (words.is(0, "CREATE") || words.is(0, "DROP"));
-    let is_table = is_table && Cursor { tokens: &tokens, at: 2 }.take_clone_target().is_none();
-    let is_other = words.is(0, "CREATE") && (words.is(1, "EXTENSION") || words.is(1, "INDEX"));
-    is_table || is_other || ["INSERT", "UPDATE", "DELETE"].iter().any(|word| words.is(0, word))
+    let is_any = |at, names: &[&str]| names.iter().any(|name| words.is(at, name));
+    if is_any(0, &["INSERT", "UPDATE", "DELETE", "TRUNCATE", "COMMENT", "WITH"]) {
+        return true;
+    }
+    if words.is(0, "ALTER") {
+        return tokens.len() < 3 || is_any(tokens.len() - 3, &["RENAME"]);
+    }
+    let is_clone = Cursor { tokens: &tokens, at: 2 }.take_clone_target().is_some();
+    let objects = ["TABLE", "TEMP", "TEMPORARY", "SCHEMA", "VIEW", "OR"];
+    (words.is(0, "MERGE") && !words.is(1, "BRANCH"))
+        || (is_any(0, &["CREATE", "DROP"]) && is_any(1, &objects) && !is_clone)
+        || (words.is(0, "CREATE") && is_any(1, &["EXTENSION", "INDEX"]))
 }
 
 /// Cuts a text into its statements.
@@ -159,6 +169,14 @@ pub fn statements(text: &str) -> Result<Vec<Spoken>, Error> {
 fn control(text: &str, tokens: &[TokenWithSpan]) -> Result<Control, Error> {
     match first_keyword(tokens) {
         Some(Keyword::ABORT) => Ok(Control::Rollback),
+        Some(Keyword::LOCK) => {
+            let text = words(tokens).map(|it| it.to_string().to_uppercase()).collect::<Vec<_>>();
+            match text.join(" ").contains(" IN ACCESS SHARE MODE") {
+                true => Ok(Control::LockShared),
+                false => unsupported("locking a table; use BEGIN ISOLATION LEVEL SERIALIZABLE"),
+            }
+        }
+        Some(Keyword::CALL | Keyword::DO) => unsupported("a stored procedure or DO block"),
         // The parser wants to be told which way.
         Some(Keyword::FETCH) if words(tokens).count() == 2 => match words(tokens).nth(1) {
             Some(Token::Word(cursor)) => {

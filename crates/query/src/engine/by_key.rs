@@ -88,7 +88,7 @@ impl QueryEngine {
 fn table_and_key(filter: &KeyFilter, scope: &QueryScope) -> Option<(DatasetAt, [Vec<u8>; 1])> {
     let found = TableOrView::by_name(&filter.table, scope.at, scope).ok()??;
     let TableOrView::Dataset(dataset) = found else { return None };
-    let is_stored = scope.pending.made(&filter.table).is_none();
+    let is_stored = !scope.pending.changes_names() && !dataset.has_formats();
     let key = filter.key(&dataset.schema)?;
     (is_stored && scope.pending.of(dataset.key()).is_none()).then_some((dataset, [key]))
 }

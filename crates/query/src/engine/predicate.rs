@@ -77,7 +77,7 @@ impl QueryEngine {
                 let made = scope.pending.made(dataset.name.as_str());
                 let dataset = match made.filter(|(made, _)| made.dataset == dataset.dataset) {
                     Some((_, schema)) => DatasetAt::with_schema(dataset, schema.clone(), scope.at),
-                    None => DatasetAt::of(&planner.sources.view, dataset, scope.at)?,
+                    None => DatasetAt::of(&scope.sources.view, dataset, scope.at)?,
                 };
                 let planned =
                     delete_keys::plan(&state, &scope, dataset, &text, memory_bytes).await?;

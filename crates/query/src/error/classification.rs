@@ -27,6 +27,7 @@ impl Error {
             Self::TooComplex { .. } => Some("54001"),
             Self::Cancelled => Some("57014"),
             Self::TagNotFound { .. } => Some("42704"),
+            Self::SchemaNotFound { .. } => Some("3F000"),
             Self::TableNotFound { .. }
             | Self::NotPermitted { .. }
             | Self::RoleRequired { .. }
@@ -84,7 +85,7 @@ impl Error {
             Self::AsOfAhead { .. } | Self::BelowFloor { .. } | Self::BeforeHistory { .. } => {
                 ErrorKind::OutOfRange
             }
-            Self::TagNotFound { .. } => ErrorKind::NotFound,
+            Self::TagNotFound { .. } | Self::SchemaNotFound { .. } => ErrorKind::NotFound,
             Self::DataFile { .. } | Self::DeltaGone { .. } => ErrorKind::Corrupt,
             Self::SchemaMissing { .. } => ErrorKind::Corrupt,
             Self::Storage { .. } | Self::BucketUnknown { .. } => ErrorKind::Unavailable,

@@ -30,7 +30,7 @@ mod layout;
 mod parts;
 
 /// The most keys of one lookup.
-pub(crate) const KEYS_MAX: usize = 256;
+pub(crate) const KEYS_MAX: usize = crate::snapshot::uncommitted::Part::KEYS_MAX;
 /// The most rows and bytes that one lookup returns: no memory pool accounts for them.
 const ROWS_MAX: usize = 1_024;
 const BYTES_MAX: u64 = 8 * MIB as u64;

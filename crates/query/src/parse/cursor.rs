@@ -43,6 +43,13 @@ impl<'a> Cursor<'a> {
         is_next
     }
 
+    /// Takes several words, or none of them.
+    pub(crate) fn take_all(&mut self, words: &[&str]) -> bool {
+        let are_next = (self.at..).zip(words).all(|(at, word)| self.is(at, word));
+        self.at += if are_next { words.len() } else { 0 };
+        are_next
+    }
+
     pub(crate) fn sign(&mut self, sign: &Token) -> bool {
         let is_next = self.next() == Some(sign);
         self.at += usize::from(is_next);

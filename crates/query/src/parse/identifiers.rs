@@ -13,8 +13,8 @@ pub(crate) struct Names {
     exact: BTreeSet<String>,
     /// Lower case to the spellings that fold to it.
     folded: BTreeMap<String, BTreeSet<String>>,
-    /// Tables that were resolved already, by where the statement names them.
-    tables: BTreeMap<(u64, u64), String>,
+    /// Tables that were resolved already, with their schemas, by where the statement names them.
+    tables: BTreeMap<(u64, u64), (String, String)>,
 }
 
 impl Names {
@@ -25,8 +25,18 @@ impl Names {
     }
 
     /// Says which table the word at `location` names, version included.
-    pub(crate) fn add_table(&mut self, location: Location, name: String) {
-        self.tables.insert((location.line, location.column), name);
+    pub(crate) fn add_table(&mut self, location: Location, schema: &str, name: String) {
+        self.tables.insert((location.line, location.column), (schema.to_owned(), name));
+    }
+
+    /// Returns the schema of the table that the word at `location` names.
+    pub(crate) fn schema_at(&self, location: Location) -> Option<&str> {
+        self.tables.get(&(location.line, location.column)).map(|(schema, _)| schema.as_str())
+    }
+
+    /// Returns the schema and the name of each table, version included.
+    pub(crate) fn tables(&self) -> impl Iterator<Item = &(String, String)> {
+        self.tables.values()
     }
 
     /// Spells every unquoted word as the catalog does, or in lower case when the catalog has no such name.
@@ -38,7 +48,7 @@ impl Names {
                 matches!(tokens.get(position + 1).map(|token| &token.token), Some(Token::LParen));
             let start = tokens[position].span.start;
             let Token::Word(word) = &mut tokens[position].token else { continue };
-            if let Some(table) = self.tables.get(&(start.line, start.column)) {
+            if let Some((_, table)) = self.tables.get(&(start.line, start.column)) {
                 word.value = table.clone();
                 word.quote_style = Some('"');
             } else if word.quote_style.is_none() {

@@ -27,6 +27,7 @@ use walk::{Walk as _, WalkMut as _};
 mod as_of;
 pub(crate) mod cursor;
 mod identifiers;
+mod kind;
 mod limits;
 pub(crate) mod parameters;
 mod passwords;
@@ -37,9 +38,11 @@ pub(crate) mod walk;
 
 pub(crate) use as_of::{Version, VersionedName, split_version, unmark_versions};
 pub(crate) use identifiers::{Names, normalized, quoted, quoted_if_needed};
+pub use kind::is_change;
+pub(crate) use kind::is_pin;
 pub(crate) use limits::check_bytes;
 pub(crate) use passwords::{may_contain_password, without_found};
-pub(crate) use relation::{CATALOG, MAIN, MAIN_ALIAS, Relation, SYSTEM, check_main, is_main};
+pub(crate) use relation::{CATALOG, MAIN, Relation, SYSTEM, is_main};
 
 /// The dialect of every statement: what psql and its friends send.
 pub(crate) const DIALECT: PostgreSqlDialect = PostgreSqlDialect {};
@@ -88,7 +91,9 @@ impl Parsed {
     /// Returns the statement with every name folded by `names`.
     pub(crate) fn resolve(self, names: &Names) -> Result<Statement, Error> {
         let mut statement = parse_single(names.fold(self.tokens))?;
-        sql_statement_mut(&mut statement)?.walk_all(&mut NameVersions);
+        let inner = sql_statement_mut(&mut statement)?;
+        inner.walk_all(&mut NameSchemas { names, names_main: false });
+        inner.walk_all(&mut NameVersions);
         Ok(statement)
     }
 }
@@ -172,28 +177,6 @@ fn check_versions(tokens: &[TokenWithSpan], tables: &[Relation]) -> Result<(), E
     })
 }
 
-/// Says whether a text begins as a statement does that changes something, and not as a question.
-#[must_use]
-pub fn is_change(sql: &str) -> bool {
-    let Ok(tokens) = tokenize(sql) else { return false };
-    if is_pin(&tokens) {
-        return true;
-    }
-    matches!(
-        first_keyword(&tokens),
-        Some(
-            Keyword::INSERT
-                | Keyword::UPDATE
-                | Keyword::DELETE
-                | Keyword::CREATE
-                | Keyword::ALTER
-                | Keyword::DROP
-                | Keyword::GRANT
-                | Keyword::REVOKE
-        )
-    ) || is_of_history(&tokens)
-}
-
 pub(crate) fn first_keyword(tokens: &[TokenWithSpan]) -> Option<Keyword> {
     let mut tokens = tokens.iter().filter(|token| !matches!(token.token, Token::Whitespace(_)));
     tokens.next().and_then(keyword)
@@ -228,8 +211,7 @@ pub(crate) fn table_name(text: &str) -> Result<Relation, Error> {
     let tokens = as_of::mark(tokenize(text)?)?;
     let mut words = Cursor::new(&tokens);
     let relation = Relation { parts: words.name()? };
-    words.end()?;
-    check_main(&relation).map(|()| relation)
+    words.end().map(|()| relation)
 }
 
 pub(crate) fn tokenize(text: &str) -> Result<Vec<TokenWithSpan>, Error> {
@@ -411,6 +393,27 @@ impl Visitor for Relations {
     }
 }
 
+/// Qualifies each table with the schema in which it was found, and removes its database.
+pub(crate) struct NameSchemas<'a> {
+    pub(crate) names: &'a Names,
+    /// Whether `public` is added too.
+    pub(crate) names_main: bool,
+}
+
+impl VisitorMut for NameSchemas<'_> {
+    type Break = ();
+
+    fn pre_visit_relation(&mut self, name: &mut ObjectName) -> ControlFlow<()> {
+        if let Some(last) = name.0.last().and_then(|part| part.as_ident())
+            && let Some(schema) = self.names.schema_at(last.span.start)
+            && (self.names_main || schema != MAIN || 2 < name.0.len())
+        {
+            *name = ObjectName::from(vec![Ident::with_quote('"', schema), last.clone()]);
+        }
+        ControlFlow::Continue(())
+    }
+}
+
 /// Gives tables with a version their plain name as alias, so that `t AS OF 5` is still called `t`.
 struct NameVersions;
 
@@ -457,21 +460,6 @@ pub(crate) fn offsets(text: &str, places: impl Iterator<Item = Location>) -> Vec
     }
     found.extend(places.map(|_| text.len()));
     found
-}
-
-fn is_of_history(tokens: &[TokenWithSpan]) -> bool {
-    let solid = tokens.iter().filter(|token| !matches!(token.token, Token::Whitespace(_)));
-    let first: Vec<TokenWithSpan> = solid.take(2).cloned().collect();
-    let words = Cursor::new(&first);
-    ["RESTORE", "UNDROP", "PURGE"].iter().any(|verb| words.is(0, verb))
-        || (words.is(0, "MERGE") && words.is(1, "BRANCH"))
-}
-
-/// Says whether a statement begins as these do.
-pub(crate) fn is_pin(tokens: &[TokenWithSpan]) -> bool {
-    let first = tokens.iter().position(|token| !matches!(token.token, Token::Whitespace(_)));
-    let words = Cursor::new(tokens);
-    first.is_some_and(|first| words.is(first, "PIN") || words.is(first, "UNPIN"))
 }
 
 #[cfg(test)]

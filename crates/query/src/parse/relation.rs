@@ -4,7 +4,6 @@ use datafusion::sql::sqlparser::ast::{Ident, ObjectName};
 use datafusion::sql::sqlparser::tokenizer::Location;
 
 use super::{VersionedName, split_version};
-use crate::error::{Error, unsupported};
 
 /// The one catalog.
 pub(crate) const CATALOG: &str = "alluvium";
@@ -13,7 +12,7 @@ pub(crate) const CATALOG: &str = "alluvium";
 pub(crate) const MAIN: &str = "public";
 
 /// Another name of it.
-pub(crate) const MAIN_ALIAS: &str = "main";
+const MAIN_ALIAS: &str = "main";
 
 /// The schema of tables about the log itself.
 pub(crate) const SYSTEM: &str = "system";
@@ -58,15 +57,5 @@ impl Relation {
     /// Returns where the last part stands.
     pub(crate) fn location(&self) -> Location {
         self.parts.last().expect("a parsed name has a part").span.start
-    }
-}
-
-/// Refuses a name in another schema than that of tables and views: one of ours may be called the same, and is not meant.
-pub(crate) fn check_main(relation: &Relation) -> Result<(), Error> {
-    match relation.schema() {
-        Some(schema) if !is_main(schema) => {
-            Err(unsupported(format!("this statement on an object in schema {schema}")))
-        }
-        Some(_) | None => Ok(()),
     }
 }

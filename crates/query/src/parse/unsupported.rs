@@ -2,10 +2,7 @@
 
 use std::ops::ControlFlow;
 
-use datafusion::sql::sqlparser::ast::{
-    Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Query, TableFactor, Value,
-    Visit, Visitor,
-};
+use datafusion::sql::sqlparser::ast::{Expr, Query, Select, TableFactor, Visit, Visitor};
 
 use super::walk::Walk as _;
 use crate::error::Error;
@@ -32,6 +29,13 @@ impl Visitor for IgnoredClauses {
         }
     }
 
+    fn pre_visit_select(&mut self, select: &Select) -> ControlFlow<&'static str> {
+        match select.connect_by.is_empty() {
+            true => ControlFlow::Continue(()),
+            false => ControlFlow::Break("CONNECT BY; use WITH RECURSIVE"),
+        }
+    }
+
     #[expect(clippy::wildcard_enum_match_arm, reason = "others have no sample")]
     fn pre_visit_table_factor(&mut self, factor: &TableFactor) -> ControlFlow<&'static str> {
         match factor {
@@ -45,22 +49,7 @@ impl Visitor for IgnoredClauses {
     fn pre_visit_expr(&mut self, expr: &Expr) -> ControlFlow<&'static str> {
         match expr {
             Expr::SimilarTo { .. } => ControlFlow::Break("SIMILAR TO; use LIKE or ~"),
-            Expr::Function(call) if has_format_of_postgres(call) => ControlFlow::Break(
-                "to_char with a PostgreSQL template; use a strftime format such as '%Y-%m-%d'",
-            ),
             _ => ControlFlow::Continue(()),
         }
     }
-}
-
-fn has_format_of_postgres(call: &Function) -> bool {
-    let FunctionArguments::List(arguments) = &call.args else { return false };
-    let Some(FunctionArg::Unnamed(FunctionArgExpr::Expr(Expr::Value(format)))) =
-        arguments.args.get(1)
-    else {
-        return false;
-    };
-    let has_directive = |text: &String| text.is_empty() || text.contains('%');
-    call.name.to_string().eq_ignore_ascii_case("to_char")
-        && matches!(&format.value, Value::SingleQuotedString(text) if !has_directive(text))
 }

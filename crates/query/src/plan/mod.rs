@@ -11,16 +11,18 @@ use datafusion::sql::parser::Statement;
 
 use crate::cache::results::ResultLookup;
 use crate::catalog::QueryCatalog;
-use crate::catalog::postgres::{definitions, privileges, settings, user_functions};
+use crate::catalog::postgres::{
+    definitions, object_functions, privileges, settings, user_functions,
+};
 use crate::error::Error;
 use crate::exec::cancellation::CancelFlag;
 use crate::exec::error_mapping::from_datafusion;
 use crate::exec::registry::{Requester, cancel_function};
 use crate::exec::retry::Execution;
 use crate::name_lookup::names_in;
-use crate::parse::{Parsed, is_explained};
+use crate::parse::{Names, Parsed, is_explained};
 use crate::rewrite;
-use crate::rewrite::duplicate_columns::restore_column_names;
+use crate::rewrite::duplicate_columns::restore_columns;
 use crate::scope::QueryScope;
 use crate::search::{self, top_k::use_indexes};
 use crate::semantics::{Literals, check_decorrelated, typed_plan};
@@ -30,10 +32,12 @@ use point_lookup::is_point_lookup;
 use session::SharedSession;
 
 mod cacheability;
+pub(crate) mod formats;
 mod point_lookup;
 pub(crate) mod session;
 mod text_filters;
 mod text_keys;
+mod views;
 
 /// Plans the statements of an engine.
 pub(crate) struct Planner {
@@ -50,11 +54,16 @@ impl Planner {
     ) -> Result<SessionState, Error> {
         let catalog = Arc::new(QueryCatalog::new(Arc::clone(scope)));
         let mut state = self.session.open(catalog, Arc::clone(&scope.stores), memory_bytes)?;
+        if let Some(now_ms) = scope.pending.now_ms.and_then(|ms| i64::try_from(ms).ok()) {
+            let now = chrono::DateTime::from_timestamp_millis(now_ms);
+            state.execution_props_mut().query_execution_start_time = now;
+        }
         let requester = Requester { user: scope.user.clone(), rights: scope.rights.clone() };
         let functions = std::iter::once(cancel_function(&scope.queries, requester))
             .chain(scope.user.iter().flat_map(|user| user_functions(user.as_str())))
             .chain(definitions(scope))
             .chain(privileges(scope))
+            .chain(object_functions(scope))
             .chain(settings(&scope.settings));
         for function in functions {
             state.register_udf(Arc::new(function)).map_err(Error::setup)?;
@@ -73,7 +82,7 @@ impl Planner {
         stop: &CancelFlag,
     ) -> Result<SendableRecordBatchStream, Error> {
         let sql = self.session.compatibility.translate(sql);
-        let (statement, literals) = self.parse(&sql, scope)?;
+        let (statement, literals, names) = self.parse(&sql, scope)?;
         let lookup =
             ResultLookup::of(&sql, &scope.dependencies, scope.user.as_ref(), &scope.rights);
         if let Some(answer) =
@@ -81,6 +90,7 @@ impl Planner {
         {
             return Ok(answer);
         }
+        Box::pin(self.bind_views(&names, scope, memory_bytes)).await?;
         let mut state = self.state(scope, memory_bytes)?;
         let recovered = |error| from_datafusion(error, &scope.stats, memory_bytes);
         let plan = state.statement_to_plan(statement).await.map_err(recovered)?;
@@ -94,7 +104,12 @@ impl Planner {
         let lookup = lookup.filter(|lookup| {
             lookup.matches_plan(&scope.dependencies) && matches!(is_repeatable(&plan), Ok(true))
         });
-        let plan = typed_plan(plan, &literals).map_err(recovered)?;
+        let plan = formats::coerce(plan).map_err(recovered)?;
+        let formats = formats::with_formats(plan.schema().inner(), &plan);
+        let mut plan = typed_plan(plan, &literals).map_err(recovered)?;
+        if !scope.bound().is_empty() {
+            plan = crate::view::query::inline(plan).map_err(recovered)?;
+        }
         // The optimizer computes what is constant.
         let plan = state.optimize(&plan).map_err(recovered)?;
         check_decorrelated(&plan).map_err(recovered)?;
@@ -108,7 +123,7 @@ impl Planner {
         let plan = text_keys::read_as_views(plan.data).map_err(recovered)?;
         let plan = text_filters::read_as_views(plan).map_err(recovered)?;
         let attempts = Execution { state, plan, memory_bytes, stop: stop.clone() };
-        let batches = attempts.start().await.map(restore_column_names).map_err(recovered)?;
+        let batches = restore_columns(attempts.start().await.map_err(recovered)?, &formats);
         Ok(match lookup {
             Some(lookup) => scope.results.keep(lookup, batches, &scope.stats),
             None => batches,
@@ -116,7 +131,7 @@ impl Planner {
     }
 
     /// Parses a statement and spells its names as the catalog does.
-    fn parse(&self, sql: &str, scope: &QueryScope) -> Result<(Statement, Literals), Error> {
+    fn parse(&self, sql: &str, scope: &QueryScope) -> Result<(Statement, Literals, Names), Error> {
         let parsed = Parsed::new(sql)?;
         let names = names_in(&parsed.relations, scope)?;
         let mut statement = parsed.resolve(&names)?;
@@ -125,7 +140,7 @@ impl Planner {
             // It shows what is below a view.
             scope.require_read_all("EXPLAIN")?;
         }
-        Ok((statement, literals))
+        Ok((statement, literals, names))
     }
 }
 

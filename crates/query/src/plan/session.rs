@@ -96,6 +96,7 @@ impl SharedSession {
         template.register_function_rewrite(Arc::new(functions)).map_err(Error::setup)?;
         template.register_function_rewrite(Arc::new(BoundConcat)).map_err(Error::setup)?;
         let (template, compatibility) = Compatibility::install(template)?;
+        let template = crate::functions::install(template).map_err(Error::setup)?;
         let template = vector::install(template).map_err(Error::setup)?;
         let (template, disk) = (Box::new(Box::new(template)), OnceLock::new());
         Ok(Self { template, compatibility: Arc::new(compatibility), caches, spill_dir, disk })

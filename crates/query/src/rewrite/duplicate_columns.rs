@@ -12,6 +12,8 @@ use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::sql::sqlparser::ast::Statement as SqlStatement;
 use futures::StreamExt as _;
 
+use alluvium_rows::formatted::{format_of, marked};
+
 use super::column_names::{MARK, make_names_unique};
 
 /// Gives a unique name to each result column that repeats the name of another.
@@ -39,9 +41,18 @@ pub(crate) fn with_output_names(schema: &SchemaRef) -> SchemaRef {
     Arc::new(Schema::new_with_metadata(fields.collect::<Vec<_>>(), schema.metadata().clone()))
 }
 
-/// Calls the columns of an answer what the statement says.
-pub(crate) fn restore_column_names(answer: SendableRecordBatchStream) -> SendableRecordBatchStream {
-    let schema = with_output_names(&answer.schema());
+/// Gives the columns of a result their names in the statement, and the text formats in `planned`.
+pub(crate) fn restore_columns(
+    answer: SendableRecordBatchStream,
+    planned: &Schema,
+) -> SendableRecordBatchStream {
+    let mut schema = with_output_names(&answer.schema());
+    if planned.fields().iter().any(|field| format_of(field).is_some()) {
+        let fields = schema.fields().iter().zip(planned.fields()).map(|(field, planned)| {
+            format_of(planned).into_iter().fold(field.as_ref().clone(), marked)
+        });
+        schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
+    }
     if schema == answer.schema() {
         return answer;
     }

@@ -17,17 +17,21 @@ mod column_names;
 pub(crate) mod duplicate_columns;
 mod generate_series;
 mod join_using;
+mod lateral_unnest;
+pub(crate) mod library;
 pub(crate) mod numeric_literals;
 pub(crate) mod precedence;
 mod recursive_cte;
 mod row_constructors;
 mod search_arguments;
-mod syntax;
+pub(crate) mod syntax;
+mod values;
 
 /// Rewrites a statement. Returns its numeric literals, whose exact values typing needs.
 pub(crate) fn statement(statement: &mut Statement) -> Result<Literals, Error> {
     let statement = sql_statement_mut(statement)?;
     generate_series::name_series(statement);
+    lateral_unnest::expand(statement);
     search_arguments::remove_vector_casts(statement);
     column_names::name_casts(statement);
     recursive_cte::name_recursions(statement);
@@ -41,8 +45,10 @@ pub(crate) fn statement(statement: &mut Statement) -> Result<Literals, Error> {
 pub(crate) fn expressions(part: &mut impl VisitMut) -> Result<(), Error> {
     precedence::restore(part);
     assignment::mark_all_rows(part);
+    values::expand(part);
     row_constructors::expand(part);
     syntax::expand(part);
+    library::expand(part)?;
     numeric_literals::widen(part);
     join_using::qualify(part)?;
     array_literals::expand(part)

@@ -148,6 +148,12 @@ fn called(function: &Function) -> Option<Expr> {
     }
 }
 
+/// Returns the arguments of a plain call.
+pub(crate) fn arguments(call: &Function) -> Option<Vec<Expr>> {
+    let FunctionArguments::List(list) = &call.args else { return None };
+    values(list).filter(|_| call.over.is_none() && call.filter.is_none())
+}
+
 /// Returns the arguments of a call, when they are nothing but values.
 fn values(list: &FunctionArgumentList) -> Option<Vec<Expr>> {
     let value = |argument: &FunctionArg| {
@@ -163,7 +169,7 @@ fn now_as(data_type: DataType) -> Expr {
     Expr::Cast { kind: CastKind::Cast, expr, data_type, array: false, format: None }
 }
 
-pub(super) fn call(name: &str, arguments: Vec<Expr>) -> Expr {
+pub(crate) fn call(name: &str, arguments: Vec<Expr>) -> Expr {
     let value = |argument| FunctionArg::Unnamed(FunctionArgExpr::Expr(argument));
     let list = FunctionArgumentList {
         duplicate_treatment: None,

@@ -30,7 +30,8 @@ use alluvium_types::Incarnation;
 
 use crate::error::Error;
 use crate::scope::QueryScope;
-use crate::snapshot::uncommitted::{ChangedRows, NotHidden};
+use crate::snapshot::not_hidden::NotHidden;
+use crate::snapshot::uncommitted::{ChangedRows, Part};
 use crate::snapshot::{Contents, DatasetAt, with_schema};
 use by_key::KeyRows;
 use index::IndexSearch;
@@ -164,9 +165,13 @@ impl DatasetTable {
             return Ok(vec![rows.plan(&projection)?]);
         }
         let (dataset, scope) = (&self.dataset, &self.scope);
-        let Contents { mut files, deltas } = dataset.contents(&scope.sources.view)?;
-        if scope.pending.hides_files() {
-            files.clear();
+        let Contents { mut files, mut deltas } = dataset.contents(&scope.sources.view)?;
+        let part = scope.pending.part_of(dataset.key());
+        if dataset.at == scope.at || part.is_some() {
+            files.retain(|file| scope.pending.shows_file(dataset.key(), file.file));
+        }
+        if matches!(part, Some(Part::File(_) | Part::Uncommitted)) {
+            deltas.clear();
         }
         // For the error of a read, which knows a file only by its key.
         let owners = BTreeSet::from_iter(files.iter().map(|file| file.owner(dataset.key())));
@@ -204,7 +209,12 @@ impl DatasetTable {
 
     /// Returns the table with the rows of the keys that the filters name, if a lookup finds them.
     async fn with_key_rows(&self, filters: &[Expr], projection: &[usize]) -> Option<Self> {
-        let keys = by_key::keys_of(&self.dataset, filters).filter(|_| self.search.is_none());
+        let keys = match self.scope.pending.part_of(self.dataset.key()) {
+            Some(Part::Keys(keys)) => keys.clone(),
+            Some(Part::File(_) | Part::Unsealed | Part::Uncommitted) | None => {
+                by_key::keys_of(&self.dataset, filters).filter(|_| self.search.is_none())
+            }
+        };
         self.scope.stats.note_scan(self.reference, keys.clone());
         let keys = keys.filter(|_| self.dataset.key().incarnation != Incarnation::UNMADE)?;
         Some(Self { key_rows: Some(KeyRows::find(self, &keys, projection).await?), ..self.clone() })
@@ -228,6 +238,8 @@ impl DatasetTable {
             None => self.plan(state, projection.to_vec(), predicate)?,
             Some(changed) => self.without(&changed.hidden, state, projection, predicate)?,
         };
+        let part = self.scope.pending.part_of(dataset.key());
+        let changed = changed.filter(|_| !matches!(part, Some(Part::File(_) | Part::Unsealed)));
         if let Some(ChangedRows { rows, .. }) = changed.filter(|changed| !changed.rows.is_empty()) {
             let (schema, columns) = (Arc::clone(&dataset.arrow), Some(projection.to_vec()));
             let rows = rows.iter().map(|batch| with_schema(&schema, batch));

@@ -20,7 +20,7 @@ use super::hybrid::{self, VectorSide};
 use super::text::TextSide;
 use super::{Provider, RANKED_ROWS_MAX};
 use crate::error::{Error, nearest};
-use crate::name_lookup::{TableOrView, read_index, table_not_found};
+use crate::name_lookup::{TableOrView, qualify, read_index, table_not_found};
 use crate::parse::table_name;
 use crate::scan::search_exec::Plan;
 use crate::scope::QueryScope;
@@ -91,7 +91,7 @@ impl TableFunctionImpl for SearchFunction {
 
 impl SearchFunction {
     fn table(&self, text: &str) -> Result<Provider, Error> {
-        let (relation, scope) = (table_name(text)?, &self.scope);
+        let (relation, scope) = (qualify(&table_name(text)?, &self.scope)?, &self.scope);
         let name = relation.name();
         let at = read_index(&name, relation.is_quoted(), scope)?;
         match TableOrView::named(&name.name, relation.is_quoted(), at, scope)? {

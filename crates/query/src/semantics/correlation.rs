@@ -137,8 +137,8 @@ pub(crate) fn check_decorrelated(plan: &LogicalPlan) -> PlanResult<()> {
         }
         (_, None) => Ok(TreeNodeRecursion::Continue),
         (_, Some(_)) => Err(unsupported(
-            "this subquery; use a join (EXISTS, IN, ANY and ALL work in WHERE and HAVING, and a \
-             correlated aggregate must refer to the outer query through equalities in its WHERE)",
+            "this subquery; use a join (a correlated subquery that returns a value must refer to the \
+             outer query through equalities in its WHERE)",
         )),
     };
     let checked =

@@ -40,6 +40,7 @@ mod guards;
 pub(crate) mod integer_overflow;
 mod keys;
 mod literals;
+mod mark_joins;
 mod numbers;
 mod operand;
 mod optimizer;
@@ -65,6 +66,7 @@ pub(crate) use correlation::check_decorrelated;
 pub(crate) use guards::{GUARDS, guarded_filter};
 pub(crate) use keys::{for_statistics, without_key};
 pub(crate) use literals::Literals;
+pub(crate) use rewrite::is_comparison;
 pub(crate) use typing::{typed_expr, typed_plan};
 
 /// Turns off the physical optimizations that lose rows, and a check that fails on right plans.
@@ -80,7 +82,11 @@ pub(crate) fn configure(options: &mut ConfigOptions) {
 }
 
 /// Adds the rules of the second and third stage to a session.
-pub(crate) fn with_rules(builder: SessionStateBuilder) -> SessionStateBuilder {
+pub(crate) fn with_rules(mut builder: SessionStateBuilder) -> SessionStateBuilder {
+    builder
+        .expr_planners()
+        .get_or_insert_default()
+        .insert(0, Arc::new(table_functions::OuterAliases));
     builder
         .with_relation_planners(vec![Arc::new(table_functions::NamedCalls)])
         .with_analyzer_rule(Arc::new(guards::Guards))

@@ -8,6 +8,7 @@ use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::{Expr, Limit, LogicalPlan};
 use datafusion::optimizer::{ApplyOrder, Optimizer, OptimizerConfig, OptimizerRule};
 
+use super::mark_joins::MarkJoins;
 use super::simplifier::ShieldedSimplifier;
 
 type Rule = Arc<dyn OptimizerRule + Send + Sync>;
@@ -19,6 +20,7 @@ pub(super) fn rules() -> Vec<Rule> {
             "simplify_expressions" => vec![Arc::new(ShieldedSimplifier::default())],
             "single_distinct_aggregation_to_group_by" => vec![unless(has_plain_sum)],
             "eliminate_group_by_constant" => vec![unless(has_no_group_column)],
+            "decorrelate_predicate_subquery" => vec![Arc::new(MarkJoins(Arc::clone(&rule))), rule],
             "push_down_filter" => vec![unless(filters_grand_total)],
             "extract_equijoin_predicate" => vec![unless(matches_nulls)],
             "eliminate_cross_join" => vec![unless(has_inner_join_on_nulls)],

@@ -5,15 +5,16 @@
 
 use std::sync::Arc;
 
-use datafusion::arrow::array::ArrayRef;
+use datafusion::arrow::array::{Array as _, ArrayRef, AsArray as _, Int32Array};
+use datafusion::arrow::compute::take;
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
-use datafusion::common::{Column, DFSchema, ExprSchema as _};
+use datafusion::common::{Column, DFSchema, ExprSchema as _, exec_err};
 use datafusion::error::Result as PlanResult;
-use datafusion::functions_aggregate::expr_fn::max;
+use datafusion::functions_aggregate::expr_fn::{array_agg, first_value, max};
 use datafusion::logical_expr::expr::{Exists, InSubquery, SetComparison, SetQuantifier};
 use datafusion::logical_expr::{
-    Aggregate, Distinct, Expr, ExprSchemable as _, FetchType, Filter, LogicalPlan, Operator,
+    Aggregate, Distinct, Expr, ExprSchemable as _, FetchType, Filter, Limit, LogicalPlan, Operator,
     SkipType, binary_expr, ident, lit, when,
 };
 
@@ -42,6 +43,11 @@ impl Scope<'_> {
                 Some(SingleRow { mut values, exists }) if values.len() == 1 => {
                     let value = values.remove(0);
                     exists.map_or(Ok(value.clone()), |exists| when(exists, value).end())?
+                }
+                None if !scalar.outer_ref_columns.is_empty()
+                    && has_one_column(&scalar.subquery) =>
+                {
+                    only_value(&scalar.subquery)?
                 }
                 // A subquery without rows gives NULL, whatever its column allows.
                 _ if !expr.nullable(&self.schema)? => Nullable.call(vec![expr.clone()]),
@@ -233,6 +239,64 @@ fn scalar(call: Expr, input: &Arc<LogicalPlan>) -> PlanResult<Expr> {
     let aggregate = Aggregate::try_new(Arc::clone(input), Vec::new(), calls)?;
     let plan = project(vec![ident(RESULT)], Arc::new(LogicalPlan::Aggregate(aggregate)))?;
     Ok(Expr::ScalarSubquery(subquery(plan)))
+}
+
+/// Returns a correlated subquery that does not aggregate as one that does: its first row under a
+/// `LIMIT 1`, and otherwise its only one.
+fn only_value(plan: &Arc<LogicalPlan>) -> PlanResult<Expr> {
+    let is_first = |limit: &Limit| {
+        matches!(
+            (limit.get_skip_type(), limit.get_fetch_type()),
+            (Ok(SkipType::Literal(0)), Ok(FetchType::Literal(Some(1))))
+        )
+    };
+    let limited = match plan.as_ref() {
+        LogicalPlan::Limit(limit) if is_first(limit) => Some(&limit.input),
+        _ => None,
+    };
+    let (mut exprs, input) = outputs(limited.unwrap_or(plan));
+    let (order, input) = match input.as_ref() {
+        LogicalPlan::Sort(sort) if sort.fetch.is_none() => {
+            (sort.expr.clone(), Arc::clone(&sort.input))
+        }
+        _ => (Vec::new(), input),
+    };
+    let value = exprs.remove(0).unalias();
+    match limited {
+        Some(_) => scalar(first_value(value, order), &input),
+        None => Ok(OnlyElement.call(vec![scalar(array_agg(value), &input)?])),
+    }
+}
+
+/// The element of a list that has at most one.
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct OnlyElement;
+
+impl Function for OnlyElement {
+    const NAME: &'static str = "only_element";
+
+    fn result_type(&self, first: &DataType) -> DataType {
+        if let DataType::List(element) = first {
+            element.data_type().clone()
+        } else {
+            DataType::Null
+        }
+    }
+
+    fn evaluate(&self, args: &[ArrayRef]) -> PlanResult<ArrayRef> {
+        let lists = args[0].as_list::<i32>();
+        let place = |row| match if lists.is_null(row) { 0 } else { lists.value_length(row) } {
+            0 => Ok(None),
+            1 => Ok(Some(lists.value_offsets()[row])),
+            _ => exec_err!("more than one row returned by a subquery used as an expression"),
+        };
+        let places = (0..lists.len()).map(place).collect::<PlanResult<Int32Array>>()?;
+        Ok(take(lists.values(), &places, None)?)
+    }
+
+    fn is_always_nullable(&self) -> bool {
+        true
+    }
 }
 
 /// Its argument, declared nullable.

@@ -1,14 +1,18 @@
-//! Calls of table functions, each scanned under a name that has its arguments.
+//! The names of tables in `FROM`. A table function is scanned under a name that has its arguments.
 //!
 //! DataFusion compares scans by name, and names a call after its function alone. It would take two
 //! subqueries over `generate_series(1, 3)` and `generate_series(1, 5)` for the same one.
 
-use datafusion::common::{DFSchema, TableReference};
+use std::sync::Arc;
+
+use datafusion::arrow::datatypes::{DataType, Field};
+use datafusion::common::{Column, DFSchema, TableReference};
 use datafusion::error::Result as PlanResult;
-use datafusion::logical_expr::LogicalPlanBuilder;
 use datafusion::logical_expr::planner::{
-    PlannedRelation, RelationPlanner, RelationPlannerContext, RelationPlanning,
+    ExprPlanner, PlannedRelation, PlannerResult, RelationPlanner, RelationPlannerContext,
+    RelationPlanning,
 };
+use datafusion::logical_expr::{Expr, LogicalPlanBuilder};
 use datafusion::sql::sqlparser::ast::{FunctionArg, FunctionArgExpr, TableFactor};
 
 #[derive(Debug)]
@@ -41,9 +45,46 @@ impl RelationPlanner for NamedCalls {
         }
         let texts: Vec<String> = arguments.iter().map(ToString::to_string).collect();
         let call = TableReference::bare(format!("{function}({})", texts.join(", ")));
-        let source = context.context_provider().get_table_function_source(&function, values)?;
+        let provider = context.context_provider();
+        let source = provider.get_table_function_source(&function, values.clone());
+        if let (Err(_), Some(scalar)) = (&source, provider.get_function_meta(&function)) {
+            // A scalar function is a table of one row, whose column has the alias as its name.
+            let name = alias.as_ref().map_or(function, |alias| alias.name.value.clone());
+            let row = LogicalPlanBuilder::empty(true)
+                .project([scalar.call(values).alias(name)])?
+                .build()?;
+            return Ok(RelationPlanning::Planned(Box::new(PlannedRelation::new(
+                row,
+                alias.clone(),
+            ))));
+        }
+        let source = source?;
         let plan =
             LogicalPlanBuilder::scan(call, source, None)?.alias(TableReference::bare(qualifier))?;
         Ok(RelationPlanning::Planned(Box::new(PlannedRelation::new(plan.build()?, alias.clone()))))
+    }
+}
+
+/// The name of the field of an outer column whose type is not known yet.
+pub(super) const UNRESOLVED: &str = "unresolved";
+
+/// Reads `a.x` as a column of an enclosing query's table `a`, where DataFusion would take it for a
+/// field of a column `a` that has no fields.
+#[derive(Debug)]
+pub(super) struct OuterAliases;
+
+impl ExprPlanner for OuterAliases {
+    fn plan_compound_identifier(
+        &self,
+        field: &Field,
+        _qualifier: Option<&TableReference>,
+        nested_names: &[String],
+    ) -> PlanResult<PlannerResult<Vec<Expr>>> {
+        let ([name], false) = (nested_names, field.data_type().is_nested()) else {
+            return Ok(PlannerResult::Original(Vec::new()));
+        };
+        let column = Column::new(Some(TableReference::bare(field.name().as_str())), name);
+        let unknown = Arc::new(Field::new(UNRESOLVED, DataType::Null, true));
+        Ok(PlannerResult::Planned(Expr::OuterReferenceColumn(unknown, column)))
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TreeNode as _, TreeNodeRewriter as _};
-use datafusion::common::{DFSchema, ExprSchema as _};
+use datafusion::common::{DFSchema, ExprSchema as _, plan_err};
 use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::expr_rewriter::FunctionRewrite as _;
 use datafusion::logical_expr::{Expr, LogicalPlan, Operator};
@@ -68,6 +68,9 @@ impl Scope<'_> {
     pub(super) fn type_tree(&self, expr: &mut Expr, outer: &[&DFSchema]) -> PlanResult<bool> {
         if let Expr::OuterReferenceColumn(field, column) = expr {
             let now = outer.iter().find_map(|schema| schema.field_from_column(column).ok());
+            if now.is_none() && field.name() == super::table_functions::UNRESOLVED {
+                return plan_err!("column {column} does not exist");
+            }
             let now = now.filter(|now| now.data_type() != field.data_type());
             return Ok(now.map(|now| *field = Arc::clone(now)).is_some());
         }

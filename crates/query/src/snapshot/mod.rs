@@ -11,10 +11,11 @@ use arrow::error::ArrowError;
 use alluvium_rows as rows;
 use alluvium_state_machine::record::{DatasetRecord, DeltaRecord, FileRecord};
 use alluvium_state_machine::{Table, View, ViewError, catalog};
-use alluvium_types::{DatasetKey, DatasetName, Footing, LogIndex, Schema, SchemaVersion};
+use alluvium_types::{DataType, DatasetKey, DatasetName, Footing, LogIndex, Schema, SchemaVersion};
 
 use crate::error::Error;
 
+pub(crate) mod not_hidden;
 pub(crate) mod pruning;
 pub(crate) mod uncommitted;
 
@@ -96,6 +97,11 @@ impl DatasetAt {
     pub(crate) fn footing(&self) -> Footing {
         let (dataset, schema_version) = (self.key(), self.record.schema_version);
         Footing { views: Vec::new(), dataset, schema_version }
+    }
+
+    /// Returns whether a column is a `uuid`, `json` or `jsonb`. Only a whole plan knows that.
+    pub(crate) fn has_formats(&self) -> bool {
+        self.schema.fields.iter().any(|field| matches!(field.data_type, DataType::Formatted(_)))
     }
 
     /// Says whether tombstones can name its rows.

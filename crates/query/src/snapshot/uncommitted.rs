@@ -3,22 +3,18 @@
 //! They never reach a cache that queries share.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 use std::sync::Arc;
 
-use datafusion::arrow::array::{ArrayRef, BooleanArray, RecordBatch};
+use datafusion::arrow::array::{BooleanArray, RecordBatch};
 use datafusion::arrow::compute::filter_record_batch;
-use datafusion::arrow::datatypes::{DataType, Schema as ArrowSchema, SchemaRef};
-use datafusion::error::Result as PlanResult;
-use datafusion::logical_expr::ColumnarValue;
-use datafusion::physical_plan::PhysicalExpr;
 
 use alluvium_rows as rows;
 use alluvium_rows::KeyEncoder;
-use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::DatasetRecord;
+use alluvium_state_machine::{Preview, catalog};
 use alluvium_types::{
-    DatasetId, DatasetKey, DatasetName, Incarnation, LogIndex, Register, Schema, SchemaVersion,
+    DatasetId, DatasetKey, DatasetName, FileId, Incarnation, LogIndex, Register, Schema,
+    SchemaVersion,
 };
 
 use super::{DatasetAt, SharedView};
@@ -27,10 +23,55 @@ use crate::error::Error;
 /// The changes of a transaction, by dataset.
 #[derive(Debug, Clone, Default)]
 pub struct Pending {
+    /// Tables that exist only here, such as the source rows of a `MERGE`.
     made: BTreeMap<String, DatasetAt>,
     dropped: BTreeSet<DatasetKey>,
     changed: BTreeMap<DatasetKey, ChangedRows>,
-    hides_files: bool,
+    /// The data files that tables without a key have lost.
+    removed: BTreeMap<DatasetKey, BTreeSet<FileId>>,
+    /// What is scanned of one table, or without one of all.
+    only: Option<(Option<DatasetKey>, Part)>,
+    /// The changes of the catalog.
+    pub catalog: Arc<Preview>,
+    /// How names are resolved.
+    pub names: Arc<SessionNames>,
+    /// What `now()` returns, in milliseconds since 1970; by default the start of the statement.
+    pub now_ms: Option<u64>,
+}
+
+/// The settings of a session that decide what a table's name means.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SessionNames {
+    /// The schemas in which unqualified names are looked up; `None` is `public` alone.
+    pub search_path: Option<Vec<String>>,
+    /// The database that the client connected to, which is another name of the only one.
+    pub database: Option<String>,
+}
+
+/// A part of a table's rows.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Part {
+    /// Those of one data file.
+    File(FileId),
+    /// Those that are committed and in no data file.
+    Unsealed,
+    /// Those that the transaction has added.
+    Uncommitted,
+    /// Those of some encoded keys, or of too many to look up. A scan may return others, too.
+    Keys(Option<Vec<Vec<u8>>>),
+}
+
+impl Part {
+    /// The most keys that are looked up.
+    pub(crate) const KEYS_MAX: usize = 256;
+
+    /// Returns the part with the rows of distinct keys.
+    #[must_use]
+    pub fn keys(keys: &[Vec<u8>]) -> Self {
+        Self::Keys((keys.len() <= Self::KEYS_MAX).then(|| keys.to_vec()))
+    }
 }
 
 /// What a transaction does to the rows of one dataset.
@@ -50,11 +91,60 @@ impl Pending {
     /// Returns changes under which a scan sees only unsealed rows.
     #[must_use]
     pub fn without_files() -> Self {
-        Self { hides_files: true, ..Self::default() }
+        Self { only: Some((None, Part::Unsealed)), ..Self::default() }
     }
 
-    pub(crate) fn hides_files(&self) -> bool {
-        self.hides_files
+    /// Returns the same changes, under which a scan of a table sees one part of it.
+    #[must_use]
+    pub fn restricted(&self, dataset: DatasetKey, part: Part) -> Self {
+        Self { only: Some((Some(dataset), part)), ..self.clone() }
+    }
+
+    /// Returns the part of a table that is scanned, unless all of it is.
+    pub(crate) fn part_of(&self, dataset: DatasetKey) -> Option<&Part> {
+        let (table, part) = self.only.as_ref()?;
+        table.is_none_or(|table| table == dataset).then_some(part)
+    }
+
+    /// Returns whether a scan reads a data file.
+    pub fn shows_file(&self, dataset: DatasetKey, file: FileId) -> bool {
+        let is_wanted = match self.part_of(dataset) {
+            None | Some(Part::Keys(_)) => true,
+            Some(Part::File(only)) => *only == file,
+            Some(Part::Unsealed | Part::Uncommitted) => false,
+        };
+        is_wanted && !self.removed.get(&dataset).is_some_and(|files| files.contains(&file))
+    }
+
+    /// Removes a data file from a table without a key.
+    pub fn remove_file(&mut self, dataset: DatasetKey, file: FileId) {
+        self.changed.entry(dataset).or_default();
+        self.removed.entry(dataset).or_default().insert(file);
+    }
+
+    /// Returns the data files that were removed from a table.
+    #[must_use]
+    pub fn removed_files(&self, dataset: DatasetKey) -> Vec<FileId> {
+        self.removed.get(&dataset).into_iter().flatten().copied().collect()
+    }
+
+    /// Removes all committed rows of a table, and keeps those that were added here.
+    pub fn remove_committed(&mut self, dataset: DatasetKey) {
+        self.removed.remove(&dataset);
+        let rows = self.take_rows(dataset);
+        let is_all = dataset.incarnation != Incarnation::UNMADE;
+        self.changed.insert(dataset, ChangedRows { rows, is_all, ..ChangedRows::default() });
+    }
+
+    /// Removes and returns the rows that were added to a table.
+    pub fn take_rows(&mut self, dataset: DatasetKey) -> Vec<RecordBatch> {
+        self.changed.get_mut(&dataset).map(|it| std::mem::take(&mut it.rows)).unwrap_or_default()
+    }
+
+    /// Forgets the changes of a table's rows.
+    pub fn forget(&mut self, dataset: DatasetKey) {
+        self.changed.remove(&dataset);
+        self.removed.remove(&dataset);
     }
 
     /// Adds a dataset; it has no identity of its own yet.
@@ -80,7 +170,7 @@ impl Pending {
 
     /// Ends a dataset, and forgets what was changed in it.
     pub fn end(&mut self, name: &str, dataset: DatasetKey) {
-        self.changed.remove(&dataset);
+        self.forget(dataset);
         match dataset.incarnation == Incarnation::UNMADE {
             true => drop(self.made.remove(name)),
             false => drop(self.dropped.insert(dataset)),
@@ -121,7 +211,7 @@ impl Pending {
                 changed.rows.push(left);
             }
         }
-        if dataset.incarnation != Incarnation::UNMADE && !keys.is_empty() {
+        if dataset.incarnation != Incarnation::UNMADE && !changed.is_all && !keys.is_empty() {
             let is_first = changed.hidden.is_empty();
             changed.predicate = predicate.filter(|_| is_first).map(str::to_owned);
             Arc::make_mut(&mut changed.hidden).extend(keys);
@@ -133,8 +223,7 @@ impl Pending {
     #[must_use]
     pub fn showing(&self, dataset: DatasetKey, rows: Vec<RecordBatch>) -> Self {
         let only = ChangedRows { rows, is_all: true, ..ChangedRows::default() };
-        let (made, dropped) = (self.made.clone(), self.dropped.clone());
-        Self { made, dropped, changed: BTreeMap::from([(dataset, only)]), hides_files: false }
+        Self { changed: BTreeMap::from([(dataset, only)]), only: None, ..self.clone() }
     }
 
     /// Returns what was changed, by dataset.
@@ -147,10 +236,19 @@ impl Pending {
         self.made.is_empty()
             && self.dropped.is_empty()
             && self.changed.is_empty()
-            && !self.hides_files
+            && self.only.is_none()
+            && !self.changes_names()
     }
 
-    pub(crate) fn of(&self, dataset: DatasetKey) -> Option<&ChangedRows> {
+    /// Returns whether a name may mean another table than it does in the log.
+    #[must_use]
+    pub fn changes_names(&self) -> bool {
+        !self.catalog.is_empty() || self.names.search_path.is_some() || !self.made.is_empty()
+    }
+
+    /// Returns the changes of a table's rows.
+    #[must_use]
+    pub fn of(&self, dataset: DatasetKey) -> Option<&ChangedRows> {
         self.changed.get(&dataset)
     }
 
@@ -210,15 +308,15 @@ impl Pending {
         record: DatasetRecord,
         at: LogIndex,
     ) -> Result<DatasetAt, Error> {
-        match record.dataset.incarnation == Incarnation::UNMADE {
-            true => Ok(self.made[record.name.as_str()].clone()),
-            false => DatasetAt::of(view, record, at),
+        match self.made.get(record.name.as_str()) {
+            Some(made) => Ok(made.clone()),
+            None => DatasetAt::of(view, record, at),
         }
     }
 }
 
 /// Says of each row whether its key is none of `keys`.
-fn without(
+pub(super) fn without(
     encoder: &KeyEncoder,
     batch: &RecordBatch,
     keys: &BTreeSet<Vec<u8>>,
@@ -229,94 +327,4 @@ fn without(
         Ok(())
     })?;
     Ok(BooleanArray::from(left))
-}
-
-/// True for rows whose key a transaction did not hide.
-pub(crate) struct NotHidden {
-    encoder: KeyEncoder,
-    hidden: Arc<BTreeSet<Vec<u8>>>,
-    /// The key columns, as expressions: whoever moves columns changes them.
-    columns: Vec<Arc<dyn PhysicalExpr>>,
-    schema: SchemaRef,
-}
-
-impl NotHidden {
-    /// Returns the condition over a dataset's key columns, which stand at `columns`.
-    pub(crate) fn new(
-        dataset: &DatasetAt,
-        hidden: &Arc<BTreeSet<Vec<u8>>>,
-        columns: Vec<Arc<dyn PhysicalExpr>>,
-    ) -> Result<Self, Error> {
-        let encoder = KeyEncoder::new(&dataset.schema);
-        let encoder = encoder.map_err(Error::rows)?;
-        let field = |field: &alluvium_types::Field| {
-            let found = dataset.arrow.field_with_name(&field.name);
-            found.expect("a key column is a column").clone()
-        };
-        let schema = ArrowSchema::new(encoder.columns().iter().map(field).collect::<Vec<_>>());
-        Ok(Self { encoder, hidden: Arc::clone(hidden), columns, schema: Arc::new(schema) })
-    }
-}
-
-impl fmt::Debug for NotHidden {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("NotHidden")
-    }
-}
-
-impl fmt::Display for NotHidden {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "key not among {} deleted by this transaction", self.hidden.len())
-    }
-}
-
-impl PartialEq for NotHidden {
-    fn eq(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.hidden, &other.hidden) && self.columns == other.columns
-    }
-}
-
-impl Eq for NotHidden {}
-
-impl std::hash::Hash for NotHidden {
-    fn hash<H: std::hash::Hasher>(&self, state: &mut H) {
-        self.columns.hash(state);
-    }
-}
-
-impl PhysicalExpr for NotHidden {
-    fn data_type(&self, _input: &ArrowSchema) -> PlanResult<DataType> {
-        Ok(DataType::Boolean)
-    }
-
-    fn nullable(&self, _input: &ArrowSchema) -> PlanResult<bool> {
-        Ok(false)
-    }
-
-    fn evaluate(&self, batch: &RecordBatch) -> PlanResult<ColumnarValue> {
-        let values = self.columns.iter().map(|column| {
-            column.evaluate(batch).and_then(|value| value.into_array(batch.num_rows()))
-        });
-        let values = values.collect::<PlanResult<Vec<ArrayRef>>>()?;
-        let keys = RecordBatch::try_new(Arc::clone(&self.schema), values)?;
-        let left = without(&self.encoder, &keys, &self.hidden);
-        let left = left.map_err(Error::rows)?;
-        Ok(ColumnarValue::Array(Arc::new(left)))
-    }
-
-    fn children(&self) -> Vec<&Arc<dyn PhysicalExpr>> {
-        self.columns.iter().collect()
-    }
-
-    fn with_new_children(
-        self: Arc<Self>,
-        columns: Vec<Arc<dyn PhysicalExpr>>,
-    ) -> PlanResult<Arc<dyn PhysicalExpr>> {
-        let (encoder, hidden) = (self.encoder.clone(), Arc::clone(&self.hidden));
-        Ok(Arc::new(Self { encoder, hidden, columns, schema: Arc::clone(&self.schema) }))
-    }
-
-    fn fmt_sql(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        fmt::Display::fmt(self, f)
-    }
 }

@@ -1,20 +1,22 @@
-//! `ALTER TABLE`: adds, drops, renames and widens columns in one atomic change.
+//! `ALTER TABLE`: adds, drops, renames and widens columns, and sets their defaults, in one atomic change.
 //!
 //! Each action names a column as it was before the first action.
 
 use std::sync::Arc;
 
 use datafusion::sql::sqlparser::ast::{
-    AlterColumnOperation, AlterTable, AlterTableOperation, DropBehavior, Ident, ObjectName,
-    Statement as SqlStatement,
+    AlterColumnOperation, AlterTable, AlterTableOperation, Ident, ObjectName,
+    Statement as SqlStatement, TableConstraint,
 };
 
-use alluvium_types::{Field, SchemaChange};
+use alluvium_types::{Definition, Field, Object, Property, SchemaChange};
 
 use super::create_table::check_vector;
+use super::ddl::{Ddl, DdlAction, TableDefinition};
+use super::defaults::stored;
 use super::{Change, column};
 use crate::error::{Error, invalid, unsupported};
-use crate::parse::{normalized, parse_change};
+use crate::parse::{normalized, parse_change, quoted};
 use crate::plan::Planner;
 use crate::scope::QueryScope;
 use crate::snapshot::DatasetAt;
@@ -38,18 +40,39 @@ impl Planner {
             }
             found => found?,
         };
-        let mut steps = Vec::new();
+        let (name, mut steps, mut defaults) = (dataset.name().to_owned(), Vec::new(), Vec::new());
         for operation in alter.operations {
-            steps.extend(self.steps(operation, &dataset, (scope, memory_bytes)).await?);
+            let within = (scope, memory_bytes);
+            steps.extend(self.steps(operation, (&dataset, &mut defaults), within).await?);
         }
-        Ok(Change::Alter { name: Some(dataset.name().to_owned()), steps })
+        if defaults.is_empty() {
+            return Ok(Change::Alter { name: Some(name), steps });
+        }
+        let is_added = |column: &String| {
+            steps.iter().any(|step| matches!(step, SchemaChange::Add(it) if it.name == *column))
+        };
+        let (mut before, mut after, mut filled) = (Vec::new(), Vec::new(), Vec::new());
+        for (column, text) in defaults {
+            let is_added = is_added(&column);
+            filled.extend(is_added.then(|| format!("{} = DEFAULT", quoted(&column))));
+            let set = Definition::SetProperty(
+                Object::Dataset(dataset.key()),
+                Property::Default(column, text),
+            );
+            if is_added { &mut after } else { &mut before }.push(DdlAction::Define(set));
+        }
+        let fill = format!("UPDATE public.{} SET {}", quoted(&name), filled.join(", "));
+        after.extend((!filled.is_empty()).then_some(DdlAction::Execute(fill)));
+        let actions =
+            before.into_iter().chain([DdlAction::Evolve(name, steps)]).chain(after).collect();
+        Ok(Change::Define(Ddl { statement: "ALTER TABLE", actions }))
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "the parser knows other databases")]
     async fn steps(
         &self,
         operation: AlterTableOperation,
-        dataset: &DatasetAt,
+        (dataset, defaults): (&DatasetAt, &mut Vec<(String, Option<String>)>),
         within: (&Arc<QueryScope>, usize),
     ) -> Result<Vec<SchemaChange>, Error> {
         match operation {
@@ -59,15 +82,18 @@ impl Planner {
                 column_position: None,
                 ..
             } => {
-                let added = self.field(&column_def.to_string(), within).await?;
+                let (added, default) = self.field(&column_def.to_string(), within).await?;
                 let is_there = dataset.schema.fields.iter().any(|field| field.name == added.name);
                 let is_done = if_not_exists && is_there;
+                if default.is_some() && !is_done {
+                    defaults.push((added.name.clone(), default));
+                }
                 Ok(if is_done { Vec::new() } else { vec![SchemaChange::Add(added)] })
             }
             AlterTableOperation::DropColumn {
                 column_names,
                 if_exists,
-                drop_behavior: None | Some(DropBehavior::Restrict),
+                // A view that uses the column still refuses the change, also with `CASCADE`.
                 ..
             } => {
                 let mut steps = Vec::new();
@@ -90,31 +116,50 @@ impl Planner {
             } => {
                 let column = named(dataset, column_name)?;
                 check_vector(&column, &data_type)?;
-                let to = self.field(&format!("altered {data_type}"), within).await?.data_type;
+                let to = self.field(&format!("altered {data_type}"), within).await?.0.data_type;
                 Ok(vec![SchemaChange::Widen { column, to }])
             }
+            AlterTableOperation::AlterColumn {
+                column_name,
+                op:
+                    op @ (AlterColumnOperation::SetDefault { .. } | AlterColumnOperation::DropDefault),
+            } => {
+                let column = named(dataset, column_name)?;
+                let text = match op {
+                    AlterColumnOperation::SetDefault { value } => stored(&column, &value)?,
+                    _ => None,
+                };
+                defaults.push((column, text));
+                Ok(Vec::new())
+            }
+            AlterTableOperation::AddConstraint {
+                constraint: TableConstraint::ForeignKey(_),
+                ..
+            } => Err(unsupported("a foreign key")),
             other => Err(unsupported(format!("ALTER TABLE ... {other}"))),
         }
     }
 
-    /// Returns what `CREATE TABLE` makes of a column.
+    /// Returns what `CREATE TABLE` makes of a column, and its default.
     async fn field(
         &self,
         column: &str,
         (scope, memory_bytes): (&Arc<QueryScope>, usize),
-    ) -> Result<Field, Error> {
-        let statement = parse_change(&format!("CREATE TABLE altered ({column})"))?;
+    ) -> Result<(Field, Option<String>), Error> {
+        let statement = parse_change(&format!("CREATE TABLE public.altered ({column})"))?;
         let SqlStatement::CreateTable(create) = statement else {
             unreachable!("it says CREATE TABLE")
         };
-        let state = self.state(scope, memory_bytes)?;
-        let table = self.create(create, &state, scope).await?;
+        let TableDefinition { table, mut properties, .. } =
+            self.create(create, Vec::new(), (scope, memory_bytes)).await?;
         if !table.key_columns.is_empty() {
             return Err(unsupported("changing the primary key of a table"));
         }
         let schema = alluvium_rows::from_arrow(&table.schema, &[]);
         let schema = schema.map_err(|error| invalid(error.to_string()))?;
-        Ok(schema.fields.into_iter().next().expect("it has one column"))
+        let default =
+            if let Some(Property::Default(_, text)) = properties.pop() { text } else { None };
+        Ok((schema.fields.into_iter().next().expect("it has one column"), default))
     }
 }
 

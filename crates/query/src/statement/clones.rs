@@ -7,10 +7,11 @@ use alluvium_types::{DatasetKey, LogIndex};
 
 use super::history::{take_as_of, version};
 use crate::error::{Error, invalid};
-use crate::name_lookup::{TableOrView, read_index};
+use crate::name_lookup::{TableOrView, qualify, read_index};
 use crate::parse::cursor::{Cursor, words};
-use crate::parse::{Relation, Version, VersionedName, check_main, normalized};
+use crate::parse::{Relation, Version, VersionedName, normalized};
 use crate::plan::Planner;
+use crate::schemas::{is_temporary, new_name};
 use crate::scope::QueryScope;
 
 /// A statement about clones, branches or dropped tables.
@@ -110,8 +111,9 @@ impl Planner {
     ) -> Result<CatalogStatement, Error> {
         Ok(match parsed {
             ParsedCatalog::Clone { name, if_absent, source, at } => {
-                let name = normalized(&table_ident(name)?);
-                let (source, at) = clone_source(&table_ident(source)?, at, scope)?;
+                let name = new_name(&Relation { parts: name }, scope)?;
+                check_stored(&name)?;
+                let (source, at) = clone_source(&table_ident(source, scope)?, at, scope)?;
                 CatalogStatement::Clone(NewClone { name, if_absent, source, at })
             }
             ParsedCatalog::Materialize(name) => CatalogStatement::Materialize(
@@ -128,11 +130,17 @@ impl Planner {
     }
 }
 
-/// Returns a table's name without its schema, which must be the main one.
-fn table_ident(parts: Vec<Ident>) -> Result<Ident, Error> {
-    let mut relation = Relation { parts };
-    check_main(&relation)?;
-    Ok(relation.parts.pop().expect("a name has a part"))
+/// Returns a table's name as one word.
+fn table_ident(parts: Vec<Ident>, scope: &QueryScope) -> Result<Ident, Error> {
+    let name = qualify(&Relation { parts }, scope)?.parts.pop().expect("a name has a part");
+    check_stored(&name.value).map(|()| name)
+}
+
+fn check_stored(name: &str) -> Result<(), Error> {
+    match is_temporary(name) {
+        true => Err(crate::error::unsupported("this statement on a temporary table")),
+        false => Ok(()),
+    }
 }
 
 fn clone_source(
@@ -163,7 +171,7 @@ fn clone_source(
 
 /// Spells a name as a dropped table does: an exact match wins, as for other tables.
 fn dropped_name(parts: Vec<Ident>, scope: &QueryScope) -> Result<String, Error> {
-    let (ident, view) = (table_ident(parts)?, scope.sources.view.as_ref());
+    let (ident, view) = (table_ident(parts, scope)?, scope.sources.view.as_ref());
     let mut alike = None;
     for (dataset, _) in catalog::trash(view)? {
         let Some(table) = catalog::dataset(view, dataset, LogIndex::MAX)? else { continue };

@@ -1,28 +1,39 @@
-//! `CREATE TABLE`: columns, `NOT NULL`, one primary key and the settings of `WITH`.
+//! `CREATE TABLE`: columns, defaults, one primary key and the settings of `WITH`; or a query.
 
 use std::sync::Arc;
 
-use datafusion::arrow::datatypes::{Field as ArrowField, Schema};
+use datafusion::arrow::datatypes::{
+    DataType, Field as ArrowField, FieldRef, Schema, SchemaRef, TimeUnit,
+};
 use datafusion::common::Constraint;
-use datafusion::execution::context::SessionState;
 use datafusion::logical_expr::{CreateMemoryTable, DdlStatement, LogicalPlan};
 use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast::{
-    ArrayElemTypeDef, ColumnOption, CreateTable, DataType as SqlType, Statement as SqlStatement,
+    ArrayElemTypeDef, ColumnOption, CreateTable, DataType as SqlType, Expr, Ident, OnCommit,
+    PrimaryKeyConstraint, Query, SelectItem, SetExpr, Statement as SqlStatement, TableConstraint,
 };
 use datafusion::sql::sqlparser::tokenizer::Token;
 
+use alluvium_rows::formatted::{format_of, marked};
 use alluvium_types::limits::VECTOR_DIMENSIONS_MAX;
-use alluvium_types::{Error as SchemaError, PolicySetting};
+use alluvium_types::{Error as SchemaError, PolicySetting, Property, TEMPORARY_SCHEMA, TextFormat};
 
-use super::{NewTable, maintenance};
+use super::ddl::TableDefinition;
+use super::{NewTable, defaults, maintenance, relation_of};
 use crate::error::{Error, invalid, unsupported};
 use crate::exec::error_mapping::from_datafusion;
 use crate::parse::cursor::{Cursor, words};
-use crate::parse::{MAIN, is_main, offsets, parse_change};
+use crate::parse::{offsets, parse_change, unmark_versions};
 use crate::plan::Planner;
+use crate::rewrite::library::format_named;
 use crate::rewrite::numeric_literals::exact_float;
+use crate::schemas::{is_temporary, new_name};
 use crate::scope::QueryScope;
+
+const SERIAL: [&str; 6] = ["serial", "smallserial", "bigserial", "serial2", "serial4", "serial8"];
+const SEQUENCE: &str = "a sequence (a SERIAL or identity column); generate ids in the client, \
+                        or use DEFAULT gen_random_uuid()";
+const UNIQUE: &str = "a UNIQUE constraint; use PRIMARY KEY (..) ENFORCED";
 
 /// `CREATE TABLE .. (..) WITH (..)`. The settings have the grammar of `ALTER TABLE .. SET`.
 pub(crate) struct ParsedCreateWith {
@@ -105,67 +116,174 @@ impl Planner {
     pub(super) async fn create(
         &self,
         mut create: CreateTable,
-        state: &SessionState,
-        scope: &Arc<QueryScope>,
-    ) -> Result<NewTable, Error> {
-        if create.query.is_some() {
-            return Err(unsupported(
-                "CREATE TABLE AS; use CREATE TABLE, then INSERT INTO ... SELECT",
-            ));
+        settings: Vec<PolicySetting>,
+        (scope, memory_bytes): (&Arc<QueryScope>, usize),
+    ) -> Result<TableDefinition, Error> {
+        if create.or_replace {
+            return Err(unsupported("CREATE OR REPLACE TABLE"));
         }
-        if create.or_replace || create.temporary {
-            return Err(unsupported("CREATE TABLE with OR REPLACE or TEMPORARY"));
+        if !matches!(create.on_commit.take(), None | Some(OnCommit::PreserveRows)) {
+            return Err(unsupported("ON COMMIT DROP or DELETE ROWS"));
         }
-        let is_known = |option: &ColumnOption| {
-            matches!(
-                option,
-                ColumnOption::Null
-                    | ColumnOption::NotNull
-                    | ColumnOption::Default(_)
-                    | ColumnOption::PrimaryKey(_)
-                    | ColumnOption::Unique(_)
-                    | ColumnOption::ForeignKey(_)
-                    | ColumnOption::Check(_)
-            )
-        };
-        let mut options = create.columns.iter().flat_map(|column| &column.options);
-        if let Some(other) = options.find(|option| !is_known(&option.option)) {
-            return Err(unsupported(other.to_string()));
+        let name = table_name(&create, scope)?;
+        (create.name, create.temporary, create.global) =
+            (vec![Ident::new("new")].into(), false, None);
+        let if_absent = create.if_not_exists;
+        if let Some(mut query) = create.query.take() {
+            if !create.columns.is_empty() || !create.constraints.is_empty() {
+                return Err(unsupported("CREATE TABLE AS with a column list; name them with AS"));
+            }
+            name_calls(&mut query);
+            let rows = unmark_versions(&query.to_string());
+            let schema = storable(&self.plan(&rows, scope, memory_bytes).await?.columns);
+            let table = NewTable { name, schema, key_columns: Vec::new(), if_absent };
+            return Ok(TableDefinition {
+                table,
+                settings,
+                properties: Vec::new(),
+                rows: Some(rows),
+            });
         }
-        for column in &mut create.columns {
-            check_vector(&column.name.value, &column.data_type)?;
-            column.data_type = exact_float(std::mem::replace(&mut column.data_type, SqlType::Text));
-        }
+        let properties = take_properties(&mut create)?;
+        let formats =
+            Vec::from_iter(create.columns.iter_mut().map(|it| take_format(&mut it.data_type)));
         let statement = Statement::Statement(Box::new(SqlStatement::CreateTable(create)));
-        let plan = state.statement_to_plan(statement).await;
+        let plan = self.state(scope, memory_bytes)?.statement_to_plan(statement).await;
         let plan = plan.map_err(|error| from_datafusion(error, &scope.stats, 0))?;
         let LogicalPlan::Ddl(DdlStatement::CreateMemoryTable(table)) = plan else {
             return Err(unsupported("this form of CREATE TABLE"));
         };
-        let CreateMemoryTable { name, constraints, input, if_not_exists, column_defaults, .. } =
-            table;
-        if let Some((column, _)) = column_defaults.first() {
-            return Err(unsupported(format!("DEFAULT for column {column:?}")));
-        }
-        if name.schema().is_some_and(|schema| !is_main(schema)) {
-            return Err(unsupported(format!("creating table {name} outside schema {MAIN}")));
-        }
+        let CreateMemoryTable { constraints, input, .. } = table;
         let key: Vec<usize> = match &constraints[..] {
             [] => Vec::new(),
             [Constraint::PrimaryKey(key)] => key.clone(),
-            _ => return Err(unsupported("a constraint other than one PRIMARY KEY and NOT NULL")),
+            _ => return Err(invalid("a table can have only one primary key")),
         };
         let fields = input.schema().fields();
         let key_columns = key.iter().map(|place| fields[*place].name().clone()).collect();
         let fields = fields.iter().enumerate().map(|(place, field)| {
             let is_nullable = field.is_nullable() && !key.contains(&place);
-            ArrowField::new(field.name(), field.data_type().clone(), is_nullable)
+            let field = ArrowField::new(field.name(), stored_type(field.data_type()), is_nullable);
+            formats[place].into_iter().fold(field, marked)
         });
-        Ok(NewTable {
-            name: name.table().to_owned(),
-            schema: Arc::new(Schema::new(fields.collect::<Vec<_>>())),
-            key_columns,
-            if_absent: if_not_exists,
-        })
+        let schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
+        let table = NewTable { name, schema, key_columns, if_absent };
+        Ok(TableDefinition { table, settings, properties, rows: None })
+    }
+}
+
+fn table_name(create: &CreateTable, scope: &QueryScope) -> Result<String, Error> {
+    let mut relation = relation_of(&create.name)?;
+    if create.temporary && relation.parts.len() == 1 {
+        relation.parts.insert(0, Ident::new(TEMPORARY_SCHEMA));
+    }
+    match new_name(&relation, scope)? {
+        name if create.temporary && !is_temporary(&name) => {
+            Err(invalid("a temporary table cannot be in a permanent schema"))
+        }
+        name => Ok(name),
+    }
+}
+
+/// Replaces `UUID`, `JSON` and `JSONB` by the type that stores them, and returns which it was. An
+/// array of them is one of text.
+fn take_format(data_type: &mut SqlType) -> Option<TextFormat> {
+    if let SqlType::Array(ArrayElemTypeDef::SquareBracket(element, _)) = data_type {
+        take_format(element);
+    }
+    format_named(data_type).inspect(|_| *data_type = SqlType::Text)
+}
+
+/// An interval is stored as a number of microseconds, and a column of NULLs is text.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the others are stored as they are")]
+fn stored_type(data_type: &DataType) -> DataType {
+    match data_type {
+        DataType::Null => DataType::Utf8,
+        DataType::Interval(_) => DataType::Duration(TimeUnit::Microsecond),
+        other => other.clone(),
+    }
+}
+
+/// Returns the columns of a table for the result of a query.
+#[must_use]
+pub fn storable(result: &Schema) -> SchemaRef {
+    let column = |field: &FieldRef| {
+        let column = ArrowField::new(field.name(), stored_type(field.data_type()), true);
+        format_of(field).into_iter().fold(column, marked)
+    };
+    Arc::new(Schema::new(result.fields().iter().map(column).collect::<Vec<_>>()))
+}
+
+/// Names a column that is a call after its function, as PostgreSQL does.
+pub(super) fn name_calls(query: &mut Query) {
+    let mut body = query.body.as_mut();
+    let select = loop {
+        #[expect(clippy::wildcard_enum_match_arm, reason = "the others have no select list")]
+        match body {
+            SetExpr::Select(select) => break select,
+            SetExpr::Query(inner) => body = inner.body.as_mut(),
+            SetExpr::SetOperation { left, .. } => body = left,
+            _ => return,
+        }
+    };
+    for item in &mut select.projection {
+        if let SelectItem::UnnamedExpr(expr @ Expr::Function(call)) = &*item
+            && let Some(name) = call.name.0.last().and_then(|part| part.as_ident())
+        {
+            let alias = Ident::with_quote('"', name.value.to_lowercase());
+            *item = SelectItem::ExprWithAlias { expr: expr.clone(), alias };
+        }
+    }
+}
+
+/// Takes the defaults and `ENFORCED` out of a statement, and refuses the constraints that are not
+/// supported.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the parser knows other databases")]
+fn take_properties(create: &mut CreateTable) -> Result<Vec<Property>, Error> {
+    let mut properties = Vec::new();
+    for column in &mut create.columns {
+        let name = &column.name.value;
+        check_vector(name, &column.data_type)?;
+        if SERIAL.contains(&column.data_type.to_string().to_lowercase().as_str()) {
+            return Err(unsupported(SEQUENCE));
+        }
+        column.data_type = exact_float(std::mem::replace(&mut column.data_type, SqlType::Text));
+        for option in &mut column.options {
+            match &mut option.option {
+                ColumnOption::Null | ColumnOption::NotNull => {}
+                ColumnOption::Default(value) => {
+                    let stored = defaults::stored(name, value)?;
+                    properties
+                        .extend(stored.map(|text| Property::Default(name.clone(), Some(text))));
+                }
+                ColumnOption::PrimaryKey(key) => properties.extend(enforcement(key)?),
+                ColumnOption::Unique(_) => return Err(unsupported(UNIQUE)),
+                ColumnOption::ForeignKey(_) => return Err(unsupported("a foreign key")),
+                ColumnOption::Check(_) => return Err(unsupported("a CHECK constraint")),
+                ColumnOption::Generated { generation_expr: None, .. } => {
+                    return Err(unsupported(SEQUENCE));
+                }
+                other => return Err(unsupported(other.to_string())),
+            }
+        }
+        column.options.retain(|option| !matches!(option.option, ColumnOption::Default(_)));
+    }
+    for constraint in &mut create.constraints {
+        match constraint {
+            TableConstraint::PrimaryKey(key) => properties.extend(enforcement(key)?),
+            TableConstraint::Unique(_) => return Err(unsupported(UNIQUE)),
+            TableConstraint::ForeignKey(_) => return Err(unsupported("a foreign key")),
+            TableConstraint::Check(_) => return Err(unsupported("a CHECK constraint")),
+            other => return Err(unsupported(format!("the constraint {other}"))),
+        }
+    }
+    Ok(properties)
+}
+
+fn enforcement(key: &mut PrimaryKeyConstraint) -> Result<Option<Property>, Error> {
+    let Some(characteristics) = key.characteristics.take() else { return Ok(None) };
+    match characteristics.deferrable {
+        Some(true) => Err(unsupported("a DEFERRABLE primary key")),
+        Some(false) | None => Ok(characteristics.enforced.map(Property::EnforcedKey)),
     }
 }

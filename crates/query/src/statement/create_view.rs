@@ -1,29 +1,36 @@
 //! `CREATE VIEW` and `ALTER VIEW ... ROTATE KEY`.
 //!
-//! The log stores a view as columns, redactions and a row filter over one table or view, so any
-//! other query is rejected. The filter is planned here, to check it.
+//! A view that selects columns and rows of one table or view is stored as that, and may have
+//! redactions. Its filter is planned here, to check it. Any other is a `query_view`.
 
 use std::collections::BTreeSet;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast::{
-    Distinct, Expr, GroupByExpr, Ident, Select, SelectItem, SetExpr, Statement as SqlStatement,
+    BinaryOperator, Distinct, Expr, GroupByExpr, Ident, Select, SelectItem, SetExpr,
+    Statement as SqlStatement, VisitorMut,
 };
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
 
-use alluvium_types::{Footing, Redaction, RowFilter, ViewColumn, ViewDefinition};
+use alluvium_types::{
+    DataType, Footing, Redaction, RowFilter, Schema, TEMPORARY_SCHEMA, ViewColumn, ViewDefinition,
+};
 
 use super::{Change, Unqualified, plain_table};
 use crate::condition::condition;
 use crate::error::{Error, invalid, nearest, unsupported};
 use crate::exec::error_mapping::from_datafusion;
-use crate::name_lookup::{TableOrView, names_in, table_not_found};
+use crate::functions::json::cast_name;
+use crate::name_lookup::{TableOrView, names_in, qualify, table_not_found};
 use crate::parse::cursor::{Cursor, words};
 use crate::parse::walk::WalkMut as _;
-use crate::parse::{Parsed, Relation, check_main, keep_printable, normalized};
+use crate::parse::{Parsed, Relation, keep_printable, normalized};
 use crate::plan::Planner;
+use crate::rewrite::syntax::call;
+use crate::schemas::{self, is_temporary};
 use crate::scope::QueryScope;
 
 /// A statement about a view, cut into its parts.
@@ -57,13 +64,21 @@ impl ParsedView {
             return Ok(None);
         }
         let replaces = words.take("OR") && words.take("REPLACE");
+        let is_temporary = words.take("TEMP") || words.take("TEMPORARY");
         if !words.take("VIEW") {
             return Ok(None);
         }
         if words.take("IF") {
             return Err(unsupported("CREATE VIEW IF NOT EXISTS; use CREATE OR REPLACE VIEW"));
         }
-        let name = words.name()?;
+        let mut name = words.name()?;
+        match name.as_slice() {
+            [_] if is_temporary => name.insert(0, Ident::new(TEMPORARY_SCHEMA)),
+            [.., schema, _] if is_temporary && normalized(schema) != TEMPORARY_SCHEMA => {
+                return Err(invalid("a temporary view cannot be in a permanent schema"));
+            }
+            _ => {}
+        }
         let columns = match words.sign(&Token::LParen) {
             true => words.list(Cursor::ident)?,
             false => Vec::new(),
@@ -129,7 +144,7 @@ impl Cursor<'_> {
 
 impl Planner {
     /// Takes a statement about a view apart.
-    pub(crate) fn view_change(
+    pub(crate) async fn view_change(
         &self,
         text: ParsedView,
         scope: &Arc<QueryScope>,
@@ -140,8 +155,24 @@ impl Planner {
                 Ok(Change::RotateKey { name: self.view_named(&name, scope)? })
             }
             ParsedView::Create { name, replaces, columns, question, redactions } => {
-                let name = new_name(&Relation { parts: name })?;
-                let (mut definition, footing) = self.definition(question, scope, memory_bytes)?;
+                let name = schemas::new_name(&Relation { parts: name }, scope)?;
+                if is_temporary(&name) {
+                    if !redactions.is_empty() {
+                        return Err(unsupported("redaction in a temporary view"));
+                    }
+                    let view = (name, replaces, columns.as_slice());
+                    return self.query_view(view, question, (scope, memory_bytes)).await;
+                }
+                let (mut definition, footing) =
+                    match self.definition(question.clone(), scope, memory_bytes) {
+                        Err(Error::NotSupported { .. } | Error::Predicate { .. })
+                            if redactions.is_empty() =>
+                        {
+                            let view = (name, replaces, columns.as_slice());
+                            return self.query_view(view, question, (scope, memory_bytes)).await;
+                        }
+                        simple => simple?,
+                    };
                 if !columns.is_empty() && columns.len() != definition.columns.len() {
                     let (named, shown) = (columns.len(), definition.columns.len());
                     let message = format!(
@@ -184,8 +215,7 @@ impl Planner {
         name: &[Ident],
         scope: &Arc<QueryScope>,
     ) -> Result<String, Error> {
-        let relation = Relation { parts: name.to_vec() };
-        check_main(&relation)?;
+        let relation = qualify(&Relation { parts: name.to_vec() }, scope)?;
         let word = relation.name().name;
         match TableOrView::named(&word, relation.is_quoted(), scope.at, scope)? {
             Some(TableOrView::View(view)) => Ok(view.name.to_string()),
@@ -219,17 +249,22 @@ impl Planner {
         let [from] = select.from.as_slice() else { return Err(unsupported_definition()) };
         let table = plain_table(from).map_err(|_not_one| unsupported_definition())?;
         let relation = Relation::of(table).ok_or_else(unsupported_definition)?;
-        check_main(&relation)?;
-        let named = relation.name();
+        let named = qualify(&relation, scope)?.name();
+        if is_temporary(&named.name) {
+            return Err(unsupported_definition());
+        }
         // One with an index has an alias by now, and was refused above.
         assert!(named.version.is_none(), "a plain table has no index");
         let found = TableOrView::named(&named.name, true, scope.at, scope)?;
         let missing = || Err(table_not_found(&named.name, scope.at, scope)?);
         let found = found.map_or_else(missing, Ok)?;
         let base = found.arrow();
-        let columns = columns_of(select.projection, found.name(), &base)?;
+        let columns = columns_of(select.projection, &relation.name().name, &base)?;
         let filter = select.selection.map(|mut filter| {
             filter.walk_all(&mut Unqualified { table });
+            if let TableOrView::Dataset(table) = &found {
+                filter.walk_all(&mut FormatLiterals(&table.schema));
+            }
             let predicate = filter.to_string();
             let state = self.state(scope, memory_bytes)?;
             let recovered = |error| from_datafusion(error, &scope.stats, memory_bytes);
@@ -282,14 +317,6 @@ fn columns_of(
     Ok(columns)
 }
 
-/// Returns the name that a statement gives to what it makes.
-fn new_name(relation: &Relation) -> Result<String, Error> {
-    if !relation.schema().is_none_or(crate::parse::is_main) {
-        return Err(unsupported("creating a view outside schema public"));
-    }
-    Ok(normalized(relation.parts.last().expect("a name has a part")))
-}
-
 #[expect(clippy::wildcard_enum_match_arm, reason = "a view shows columns alone")]
 fn only_name<'a>(expr: &'a Expr, table: &str) -> Result<&'a Ident, Error> {
     match expr {
@@ -323,7 +350,39 @@ fn is_plain(select: &Select) -> bool {
 
 fn unsupported_definition() -> Error {
     unsupported(
-        "this view definition; a view selects columns from one table or view, with an optional \
-         WHERE clause",
+        "redaction in this view; a view with redactions selects columns from one table, or from a \
+         view of that kind, with an optional WHERE clause",
     )
+}
+
+/// Casts the literals that a filter compares with a `uuid` or JSON column. A stored filter is
+/// planned alone, where such a column is plain text.
+struct FormatLiterals<'a>(&'a Schema);
+
+impl VisitorMut for FormatLiterals<'_> {
+    type Break = ();
+
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the others compare nothing")]
+    fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
+        let operands: Vec<&mut Expr> = match expr {
+            Expr::BinaryOp { left, op: BinaryOperator::Eq | BinaryOperator::NotEq, right } => {
+                vec![left, right]
+            }
+            Expr::InList { expr, list, .. } => [expr.as_mut()].into_iter().chain(list).collect(),
+            _ => Vec::new(),
+        };
+        let format = operands.iter().find_map(|operand| {
+            let Expr::Identifier(name) = operand else { return None };
+            let DataType::Formatted(format) = self.0.field(&name.value)?.data_type else {
+                return None;
+            };
+            Some(format)
+        });
+        for operand in operands.into_iter().filter(|it| matches!(it, Expr::Value(_))) {
+            if let Some(format) = format {
+                *operand = call(cast_name(format), vec![operand.clone()]);
+            }
+        }
+        ControlFlow::Continue(())
+    }
 }

@@ -1,63 +1,96 @@
-//! `DROP TABLE` and `DROP VIEW`.
-
-use std::sync::Arc;
+//! `DROP TABLE` and `DROP VIEW`, of one object or several, with or without the views that read them.
 
 use datafusion::sql::sqlparser::ast::ObjectName;
 
-use super::Change;
+use alluvium_state_machine::catalog;
+use alluvium_types::{DatasetName, Definition, Object};
+
 use super::clones::CatalogStatement;
-use crate::error::{Error, invalid, unsupported};
-use crate::name_lookup::TableOrView;
-use crate::parse::{Relation, is_main};
-use crate::plan::Planner;
+use super::ddl::{Ddl, DdlAction};
+use super::{Change, relation_of};
+use crate::error::{Error, invalid};
+use crate::name_lookup::object;
 use crate::scope::QueryScope;
 
-impl Planner {
-    /// Finds the table that is to go.
-    pub(super) fn drop_table(
-        &self,
-        names: &[ObjectName],
-        (if_exists, purge): (bool, bool),
-        scope: &QueryScope,
-    ) -> Result<Change, Error> {
-        let [name] = names else {
-            return Err(unsupported("dropping several tables in one statement"));
-        };
-        let relation = Relation::of(name).filter(|it| it.schema().is_none_or(is_main));
-        if let Some(relation) = relation
-            && let Some(TableOrView::View(view)) =
-                TableOrView::named(&relation.name().name, relation.is_quoted(), scope.at, scope)?
-        {
-            let view = view.name.as_str();
-            return Err(invalid(format!(
-                "{view:?} is not a table; use DROP VIEW to remove a view"
-            )));
-        }
-        match self.dataset(name, scope) {
-            Ok(dataset) if purge => {
-                Ok(Change::Catalog(CatalogStatement::DropAndPurge(dataset.name().to_owned())))
-            }
-            Ok(dataset) => Ok(Change::Drop { name: Some(dataset.name().to_owned()) }),
-            Err(Error::TableNotFound { .. }) if if_exists => Ok(Change::Drop { name: None }),
-            Err(error) => Err(error),
-        }
-    }
+/// The keywords of a `DROP` statement.
+#[derive(Clone, Copy)]
+pub(super) struct Options {
+    pub(super) is_view: bool,
+    pub(super) if_exists: bool,
+    pub(super) purge: bool,
+    pub(super) cascade: bool,
+}
 
-    /// Finds the view that is to go.
-    pub(super) fn drop_view(
-        &self,
-        names: &[ObjectName],
-        if_exists: bool,
-        scope: &Arc<QueryScope>,
-    ) -> Result<Change, Error> {
-        let [name] = names else {
-            return Err(unsupported("dropping several views in one statement"));
-        };
-        let name = Relation::of(name).ok_or_else(|| unsupported("a computed view name"))?;
-        match self.view_named(&name.parts, scope) {
-            Ok(name) => Ok(Change::DropView { name: Some(name) }),
-            Err(Error::TableNotFound { .. }) if if_exists => Ok(Change::DropView { name: None }),
-            Err(error) => Err(error),
+pub(super) fn objects(
+    names: &[ObjectName],
+    options: Options,
+    scope: &QueryScope,
+) -> Result<Change, Error> {
+    let mut found = Vec::new();
+    for name in names {
+        match object(&relation_of(name)?, scope) {
+            Ok((name, Object::View(_))) if !options.is_view => {
+                return Err(invalid(format!(
+                    "{name:?} is not a table; use DROP VIEW to remove a view"
+                )));
+            }
+            Ok((name, Object::Dataset(_))) if options.is_view => {
+                return Err(invalid(format!("{name:?} is not a view")));
+            }
+            Ok((name, _)) => found.push(name.parse().expect("it was found by this name")),
+            Err(Error::TableNotFound { .. } | Error::SchemaNotFound { .. })
+                if options.if_exists => {}
+            Err(error) => return Err(error),
         }
     }
+    let mut actions = actions(&found, options, scope)?;
+    let statement = if options.is_view { "DROP VIEW" } else { "DROP TABLE" };
+    if 1 < actions.len() {
+        return Ok(Change::Define(Ddl { statement, actions }));
+    }
+    let name = actions.pop().and(found.first().map(DatasetName::to_string));
+    Ok(match name {
+        Some(name) if options.purge && !options.is_view => {
+            Change::Catalog(CatalogStatement::DropAndPurge(name))
+        }
+        name if options.is_view => Change::DropView { name },
+        name => Change::Drop { name },
+    })
+}
+
+/// Returns the drops of tables and views, each after those of the views that read it.
+pub(super) fn actions(
+    names: &[DatasetName],
+    options: Options,
+    scope: &QueryScope,
+) -> Result<Vec<DdlAction>, Error> {
+    let mut ordered = Vec::new();
+    for name in names {
+        add(name, &|view| options.cascade || names.contains(view), &mut ordered, scope)?;
+    }
+    let action = |name: DatasetName| {
+        Ok(match catalog::view_changed_at(scope.sources.view.as_ref(), &name)? {
+            Some(_) => DdlAction::Define(Definition::DropView(name)),
+            None => DdlAction::DropTable { name: name.to_string(), purges: options.purge },
+        })
+    };
+    ordered.into_iter().map(action).collect()
+}
+
+/// Recurses at most as deep as views may be stacked.
+fn add(
+    name: &DatasetName,
+    goes_too: &dyn Fn(&DatasetName) -> bool,
+    ordered: &mut Vec<DatasetName>,
+    scope: &QueryScope,
+) -> Result<(), Error> {
+    if !ordered.contains(name) {
+        for view in catalog::dependents(scope.sources.view.as_ref(), name)? {
+            if goes_too(&view) {
+                add(&view, goes_too, ordered, scope)?;
+            }
+        }
+        ordered.push(name.clone());
+    }
+    Ok(())
 }

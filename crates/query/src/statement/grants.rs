@@ -14,9 +14,9 @@ use alluvium_types::Role;
 
 use super::Change;
 use crate::error::{Error, invalid, unsupported};
-use crate::name_lookup::{TableOrView, table_not_found};
+use crate::name_lookup::object;
 use crate::parse::cursor::{Cursor, words};
-use crate::parse::{Relation, check_main, normalized, without_found};
+use crate::parse::{Relation, normalized, without_found};
 use crate::plan::Planner;
 use crate::scope::QueryScope;
 
@@ -231,12 +231,7 @@ impl Planner {
             ParsedAccess::Whole(statement) => return Ok(Change::Access(statement)),
             ParsedAccess::Rights { gives, rights, on, user } => (gives, rights, on, user),
         };
-        let relation = Relation { parts: on };
-        check_main(&relation)?;
-        let named = relation.name();
-        let found = TableOrView::named(&named.name, relation.is_quoted(), scope.at, scope)?;
-        let missing = || Err(table_not_found(&named.name, scope.at, scope)?);
-        let on = Some(found.map_or_else(missing, Ok)?.name().to_owned());
+        let on = Some(object(&Relation { parts: on }, scope)?.0);
         let rights: Vec<&str> = rights.iter().map(String::as_str).collect();
         let is_all = rights == ["ALL"] || rights == ["DELETE", "INSERT", "SELECT", "UPDATE"];
         Ok(Change::Access(match (gives, rights.as_slice()) {

@@ -149,7 +149,8 @@ impl Planner {
         if columns.is_empty() {
             return Err(invalid(format!("table {name:?} had none of its columns at index {at}")));
         }
-        let rows = format!("SELECT {} FROM {} AS OF {at}", selected.join(", "), quoted(&name));
+        let rows =
+            format!("SELECT {} FROM public.{} AS OF {at}", selected.join(", "), quoted(&name));
         Ok(Restore { name, schema: (table.key(), table.record.schema_version), at, columns, rows })
     }
 }

@@ -11,7 +11,7 @@ use super::column;
 use super::maintenance::duration_ms;
 use crate::error::{Error, invalid, unsupported};
 use crate::parse::cursor::{Cursor, words};
-use crate::parse::{Relation, check_main, normalized};
+use crate::parse::{Relation, normalized};
 use crate::plan::Planner;
 use crate::scope::QueryScope;
 
@@ -135,7 +135,6 @@ fn alter(words: &mut Cursor<'_>, verb: &str) -> Result<ParsedIndex, Error> {
         words.expect("EXISTS")?;
     }
     let relation = Relation { parts: words.name()? };
-    check_main(&relation)?;
     let name = relation.parts.last().map(normalized).unwrap_or_default();
     let change = if verb == "DROP" {
         if words.sign(&Token::Comma) {

@@ -7,7 +7,7 @@ use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::Schema as ArrowSchema;
 use datafusion::sql::sqlparser::tokenizer::Token;
 
-use super::dml::replaces_whole_rows;
+use super::insert::replaces_whole_rows;
 use super::tokens::{Cell, cell, keywords, name, parenthesized, separated, sign, values};
 use crate::parse::cursor::{Cursor, words};
 use crate::parse::{is_main, keep_printable};

@@ -8,27 +8,31 @@ use std::sync::Arc;
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::sql::sqlparser::ast::{Ident, ObjectName, ObjectType, Statement as SqlStatement};
 
-use alluvium_types::{Footing, PolicySetting, SchemaChange, ViewDefinition};
+use alluvium_types::{Footing, Object, PolicySetting, SchemaChange, ViewDefinition};
 
 use crate::error::{Error, nearest, unsupported};
-use crate::name_lookup::{TableOrView, table_not_found};
-use crate::parse::{MAIN, Relation, is_main, parse_change};
+use crate::name_lookup::{object, table_not_found};
+use crate::parse::{Relation, parse_change};
 use crate::plan::Planner;
 use crate::scope::QueryScope;
 use crate::snapshot::DatasetAt;
 use clones::{CatalogStatement, ParsedCatalog};
 use create_table::ParsedCreateWith;
 use create_view::ParsedView;
+use ddl::{Ddl, ParsedDdl};
 use grants::{AccessStatement, ParsedAccess};
 use history::{HistoryStatement, ParsedHistory};
 use index::{IndexStatement, ParsedIndex};
 use maintenance::ParsedMaintenance;
+use modify::Modification;
 use pin::ParsedPin;
 
 mod alter_table;
 pub(crate) mod clones;
-mod create_table;
+pub(crate) mod create_table;
 pub(crate) mod create_view;
+pub(crate) mod ddl;
+pub(crate) mod defaults;
 pub(crate) mod delete_keys;
 pub(crate) mod describe;
 mod dml;
@@ -37,10 +41,14 @@ mod extension;
 pub(crate) mod grants;
 pub(crate) mod history;
 pub(crate) mod index;
+mod insert;
 pub(crate) mod key_statements;
 pub(crate) mod literal_insert;
 pub(crate) mod maintenance;
+mod merge;
+pub(crate) mod modify;
 pub(crate) mod pin;
+mod query_view;
 mod returning;
 mod target;
 mod tokens;
@@ -48,7 +56,6 @@ mod values;
 pub(crate) mod view_sql;
 
 pub(crate) use target::{Unqualified, plain_table};
-pub(crate) use values::write_defaults;
 
 /// A statement that changes something. Names are as the catalog spells them.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -143,6 +150,11 @@ pub enum Change {
     History(HistoryStatement),
     /// A statement about clones, branches or dropped tables.
     Catalog(CatalogStatement),
+    /// A change of rows that keys alone cannot express: `MERGE`, most forms of `ON CONFLICT`, and
+    /// the other forms of `UPDATE` and `DELETE`.
+    Modify(Box<Modification>),
+    /// DDL that runs as a transaction.
+    Define(Ddl),
 }
 
 /// A dataset to be registered.
@@ -187,18 +199,22 @@ pub(crate) enum ParsedChange {
     Maintenance(ParsedMaintenance),
     CreateWith(ParsedCreateWith),
     CreateExtension,
+    Ddl(ParsedDdl),
 }
 
 impl ParsedChange {
     pub(crate) fn new(sql: &str) -> Result<Self, Error> {
         match Self::extension(sql)? {
             Some(extension) => Ok(extension),
-            None => Ok(Self::Statement(Box::new(parse_change(sql)?))),
+            None => Ok(Self::Statement(Box::new(parse_change(&merge::with_no_ops(sql)?)?))),
         }
     }
 
     /// Parses a statement if it has a grammar of our own.
     fn extension(sql: &str) -> Result<Option<Self>, Error> {
+        if let Some(ddl) = ParsedDdl::read(sql)? {
+            return Ok(Some(Self::Ddl(ddl)));
+        }
         if let Some(view) = ParsedView::read(sql)? {
             return Ok(Some(Self::View(view)));
         }
@@ -228,58 +244,72 @@ impl ParsedChange {
 }
 
 impl Planner {
-    /// Takes a statement apart that changes something.
-    #[expect(clippy::wildcard_enum_match_arm, reason = "whatever else there is, is not done")]
+    /// Analyzes a statement that changes something. With `is_general`, an `UPDATE` or `DELETE`
+    /// becomes a [`Change::Modify`].
     pub(crate) async fn change(
         &self,
-        text: ParsedChange,
+        (text, is_general): (ParsedChange, bool),
         scope: &Arc<QueryScope>,
         memory_bytes: usize,
     ) -> Result<Change, Error> {
-        let (mut statement, settings) = match text {
-            ParsedChange::Statement(statement) => (*statement, Vec::new()),
-            ParsedChange::CreateWith(create) => (*create.statement, create.settings),
-            ParsedChange::CreateExtension => return Ok(Change::CreateExtension),
-            ParsedChange::View(view) => return self.view_change(view, scope, memory_bytes),
-            ParsedChange::Access(access) => return self.access_change(access, scope),
-            ParsedChange::Index(index) => {
-                return self.index_change(index, scope).map(Change::Index);
+        let within = (scope, memory_bytes);
+        let change = match text {
+            ParsedChange::Statement(statement) => {
+                Box::pin(self.standard((*statement, Vec::new()), is_general, within)).await?
             }
-            ParsedChange::History(history) => {
-                return self.history_change(history, scope).map(Change::History);
+            ParsedChange::CreateWith(create) => {
+                Box::pin(self.standard((*create.statement, create.settings), false, within)).await?
             }
-            ParsedChange::Catalog(parsed) => {
-                return self.catalog_change(parsed, scope).map(Change::Catalog);
+            ParsedChange::CreateExtension => Change::CreateExtension,
+            ParsedChange::Ddl(ddl) => Change::Define(Box::pin(self.ddl(ddl, within)).await?),
+            ParsedChange::View(view) => {
+                Box::pin(self.view_change(view, scope, memory_bytes)).await?
             }
-            ParsedChange::Pin(pin) => return self.pin_change(pin, scope),
-            ParsedChange::Maintenance(text) => return self.maintenance_change(text, scope),
+            ParsedChange::Access(access) => self.access_change(access, scope)?,
+            ParsedChange::Index(index) => Change::Index(self.index_change(index, scope)?),
+            ParsedChange::History(history) => Change::History(self.history_change(history, scope)?),
+            ParsedChange::Catalog(parsed) => Change::Catalog(self.catalog_change(parsed, scope)?),
+            ParsedChange::Pin(pin) => self.pin_change(pin, scope)?,
+            ParsedChange::Maintenance(text) => self.maintenance_change(text, scope)?,
         };
-        write_defaults(&mut statement);
-        let change = match statement {
-            SqlStatement::Insert(insert) => self.insert(insert, scope).map(Change::Insert),
-            SqlStatement::Delete(delete) => self.delete(delete, scope),
-            SqlStatement::Update(update) => self.update(update, scope),
+        self.check_returning(&change, scope, memory_bytes).await?;
+        Ok(change)
+    }
+
+    /// Analyzes a statement of the standard grammar.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "whatever else there is, is not done")]
+    async fn standard(
+        &self,
+        (statement, settings): (SqlStatement, Vec<PolicySetting>),
+        is_general: bool,
+        (scope, memory_bytes): (&Arc<QueryScope>, usize),
+    ) -> Result<Change, Error> {
+        let (with, statement) = modify::split_with(statement);
+        let is_general = is_general || with.is_some();
+        match statement {
+            SqlStatement::Insert(insert) => self.insert(insert, with, (scope, memory_bytes)).await,
+            SqlStatement::Delete(delete) => self.delete(delete, (with, is_general), scope),
+            SqlStatement::Update(update) => self.update(update, (with, is_general), scope),
+            SqlStatement::Merge(merge) => self.merge(merge, with, scope),
             SqlStatement::CreateTable(create) => {
-                let table = self.create(create, &self.state(scope, memory_bytes)?, scope).await?;
-                Ok(match settings.is_empty() {
-                    true => Change::Create(table),
-                    false => Change::CreateWith(table, settings),
-                })
+                Ok(self.create(create, settings, (scope, memory_bytes)).await?.into_change())
             }
             SqlStatement::AlterTable(alter) => {
                 Box::pin(self.alter(alter, scope, memory_bytes)).await
             }
             SqlStatement::Drop {
-                object_type: ObjectType::Table, if_exists, names, purge, ..
-            } => self.drop_table(&names, (if_exists, purge), scope),
-            SqlStatement::Drop { object_type: ObjectType::View, if_exists, names, .. } => {
-                self.drop_view(&names, if_exists, scope)
+                object_type: kind @ (ObjectType::Table | ObjectType::View),
+                if_exists,
+                names,
+                purge,
+                cascade,
+                ..
+            } => {
+                let is_view = kind == ObjectType::View;
+                drop::objects(&names, drop::Options { is_view, if_exists, purge, cascade }, scope)
             }
             other => Err(unsupported(statement_name(&other.to_string()))),
-        };
-        let change = change?;
-        self.check_returning(&change, scope, memory_bytes).await?;
-        Ok(change)
+        }
     }
 
     /// Finds the dataset that a statement names, as it is now.
@@ -288,24 +318,19 @@ impl Planner {
         name: &ObjectName,
         scope: &QueryScope,
     ) -> Result<DatasetAt, Error> {
-        let relation = Relation::of(name).ok_or_else(|| unsupported("a computed table name"))?;
-        let schema = relation.schema().unwrap_or(MAIN);
-        if !is_main(schema) {
-            return Err(unsupported(format!("changing a table in schema {schema}")));
+        let (name, object) = object(&relation_of(name)?, scope)?;
+        if matches!(object, Object::View(_)) {
+            return Err(unsupported(format!("changing view {name:?}; change its base table")));
         }
-        let named = relation.name();
-        if named.version.is_some() {
-            return Err(unsupported("changing a table AS OF an index"));
-        }
-        match TableOrView::named(&named.name, relation.is_quoted(), scope.at, scope)? {
-            Some(TableOrView::Dataset(dataset)) => Ok(dataset),
-            Some(TableOrView::View(view)) => {
-                let view = view.name.as_str();
-                Err(unsupported(format!("changing view {view:?}; change its base table")))
-            }
-            None => Err(table_not_found(&named.name, scope.at, scope)?),
+        match scope.pending.find(&scope.sources.view, &name, scope.at)? {
+            Some(dataset) => Ok(dataset),
+            None => Err(table_not_found(&name, scope.at, scope)?),
         }
     }
+}
+
+fn relation_of(name: &ObjectName) -> Result<Relation, Error> {
+    Relation::of(name).ok_or_else(|| unsupported("a computed table name"))
 }
 
 /// Spells a column as the dataset does.
@@ -331,7 +356,7 @@ fn column(dataset: &DatasetAt, name: &ObjectName) -> Result<String, Error> {
 }
 
 /// Returns the words that name a statement: its verb, any modifiers, and the type of its object.
-fn statement_name(sql: &str) -> String {
+pub(super) fn statement_name(sql: &str) -> String {
     const MODIFIERS: &str = "OR REPLACE ALTER GLOBAL LOCAL TEMP TEMPORARY UNLOGGED MATERIALIZED \
                              RECURSIVE UNIQUE CONSTRAINT EXTERNAL FOREIGN VIRTUAL SECURE PERSISTENT";
     let is_modifier = |word: &&str| MODIFIERS.split(' ').any(|modifier| modifier == *word);

@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use datafusion::common::tree_node::TreeNode as _;
 use datafusion::logical_expr::LogicalPlan;
-use datafusion::sql::sqlparser::ast::{Ident, SelectItem};
+use datafusion::sql::sqlparser::ast::SelectItem;
 
 use super::Change;
 use crate::error::{Error, unsupported};
 use crate::exec::error_mapping::from_datafusion;
-use crate::parse::{has_subquery, quoted};
+use crate::parse::has_subquery;
 use crate::plan::Planner;
 use crate::scope::QueryScope;
 
@@ -24,7 +24,9 @@ impl Change {
             Self::Delete { name, returning, .. } | Self::Update { name, returning, .. } => {
                 (name, returning)
             }
+            Self::Modify(change) => (&change.name, &change.returning),
             Self::Create(_)
+            | Self::Define(_)
             | Self::CreateWith(..)
             | Self::Index(_)
             | Self::History(_)
@@ -44,24 +46,17 @@ impl Change {
     }
 }
 
-/// Returns the question that asks for `items` of a dataset, under the name that the statement gives it.
+/// Returns the query for `items` of a table, which is given as the statement writes it.
 pub(super) fn returning_query(
     items: Option<&[SelectItem]>,
-    dataset: &str,
-    alias: Option<&Ident>,
+    table: &str,
 ) -> Result<Option<String>, Error> {
     let Some(items) = items else { return Ok(None) };
     if items.iter().any(has_subquery) {
         return Err(unsupported("a subquery in RETURNING; run it as a separate query"));
     }
     let items = items.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-    Ok(Some(format!("SELECT {items} FROM {}", aliased(dataset, alias))))
-}
-
-/// Returns a dataset as a question names it that calls it `alias`.
-pub(super) fn aliased(dataset: &str, alias: Option<&Ident>) -> String {
-    let dataset = quoted(dataset);
-    alias.map_or_else(|| dataset.clone(), |alias| format!("{dataset} AS {alias}"))
+    Ok(Some(format!("SELECT {items} FROM {table}")))
 }
 
 impl Planner {

@@ -14,9 +14,9 @@ pub(super) fn is_constant(value: &Expr) -> bool {
     }
 }
 
-/// Writes out what `DEFAULT` stands for as a value: NULL, because no column has another one of its own.
+/// Replaces each `DEFAULT` by NULL, in a statement that is planned only for the types of its parameters.
 #[expect(clippy::wildcard_enum_match_arm, reason = "no other statement gives values to columns")]
-pub(crate) fn write_defaults(statement: &mut Statement) {
+pub(super) fn write_defaults(statement: &mut Statement) {
     match statement {
         Statement::Insert(insert) => {
             let Some(source) = &mut insert.source else { return };
@@ -34,13 +34,16 @@ pub(crate) fn write_defaults(statement: &mut Statement) {
 }
 
 fn write_default(value: &mut Expr) {
-    // With quotes it is a name, which is reported as such.
-    let is_default = matches!(
+    if is_default(value) {
+        *value = Expr::value(Value::Null);
+    }
+}
+
+/// Returns whether a value is the keyword `DEFAULT`. With quotes it is a name.
+pub(super) fn is_default(value: &Expr) -> bool {
+    matches!(
         value,
         Expr::Identifier(word)
             if word.quote_style.is_none() && word.value.eq_ignore_ascii_case("default")
-    );
-    if is_default {
-        *value = Expr::value(Value::Null);
-    }
+    )
 }

@@ -5,11 +5,12 @@
 use std::sync::Arc;
 
 use datafusion::arrow::array::{ArrayRef, RecordBatch, StringArray, UInt64Array};
+use datafusion::arrow::compute::concat_batches;
 use datafusion::arrow::datatypes::{DataType, SchemaRef};
 
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::ViewRecord;
-use alluvium_types::{DatasetName, LogIndex, ViewColumn};
+use alluvium_types::{DatasetName, LogIndex, QueryView, ViewColumn};
 
 use super::tables::{batch, schema as of};
 use crate::error::Error;
@@ -25,6 +26,7 @@ pub(super) fn schema() -> SchemaRef {
         ("redactions", DataType::Utf8, false),
         ("changed_at", DataType::UInt64, false),
         ("problem", DataType::Utf8, true),
+        ("query", DataType::Utf8, true),
     ])
 }
 
@@ -49,6 +51,31 @@ pub(super) fn rows(scope: &QueryScope, at: LogIndex) -> Result<RecordBatch, Erro
             let found = ViewAt::of(scope, name.clone(), record.clone(), at);
             found.err().map(|error| error.to_string())
         }),
+        text(&|_, _| None),
+    ];
+    let both = [batch(schema(), columns)?, query_rows(scope)?];
+    concat_batches(&schema(), &both).map_err(Error::rows)
+}
+
+/// Returns the views over any query. `base` lists their sources.
+fn query_rows(scope: &QueryScope) -> Result<RecordBatch, Error> {
+    let views = catalog::query_views(scope.sources.view.as_ref())?;
+    let text = |f: &dyn Fn(&QueryView) -> Option<String>| -> ArrayRef {
+        Arc::new(views.iter().map(|(_, record)| f(&record.view)).collect::<StringArray>())
+    };
+    let columns: Vec<ArrayRef> = vec![
+        Arc::new(StringArray::from_iter_values(views.iter().map(|(name, _)| name.as_str()))),
+        text(&|view| {
+            Some(Vec::from_iter(view.sources.iter().map(|it| it.name.as_str())).join(", "))
+        }),
+        text(&|view| {
+            Some(Vec::from_iter(view.columns.iter().map(|it| it.name.as_str())).join(", "))
+        }),
+        text(&|_| None),
+        text(&|_| Some(String::new())),
+        Arc::new(UInt64Array::from_iter_values(views.iter().map(|(_, it)| it.changed_at.0))),
+        text(&|_| None),
+        text(&|view| Some(view.query.clone())),
     ];
     batch(schema(), columns)
 }

@@ -32,6 +32,7 @@ use crate::scope::QueryScope;
 use crate::semantics::guarded_filter;
 use crate::snapshot::DatasetAt;
 
+pub(crate) mod query;
 mod redaction;
 
 use redaction::{Shown, ViewExec};
@@ -256,39 +257,48 @@ impl ViewTable {
         Self { searching: Some(base), ..self.clone() }
     }
 
-    /// Returns a condition as one on the base, if it may be evaluated there: one that cannot fail, and compares a column that is
-    /// shown as it is. Anything else could tell of rows and values that the view does not show.
+    /// Returns a condition as one on the base, if it may be evaluated there.
     fn below(&self, condition: &Expr) -> Option<Expr> {
-        let column = |expr: &Expr| {
-            let Expr::Column(column) = expr else { return None };
-            Some(Expr::Column(Column::from_name(self.source_of(&column.name)?)))
-        };
-        let is_literal = |expr: &Expr| matches!(expr, Expr::Literal(..));
-        #[expect(clippy::wildcard_enum_match_arm, reason = "few expressions cannot fail")]
-        match condition {
-            Expr::BinaryExpr(binary) if is_comparison(binary.op) => {
-                let mut below = binary.clone();
-                if is_literal(&binary.right) {
-                    *below.left = column(&binary.left)?;
-                } else if is_literal(&binary.left) {
-                    *below.right = column(&binary.right)?;
-                } else {
-                    return None;
-                }
-                Some(Expr::BinaryExpr(below))
+        leakproof(condition, &|column| self.source_of(&column).map(str::to_owned))
+    }
+}
+
+/// Returns a condition over the sources of its columns, if it cannot fail and compares only columns
+/// that have one. Anything else could reveal rows and values that a view hides.
+fn leakproof(condition: &Expr, source_of: &dyn Fn(String) -> Option<String>) -> Option<Expr> {
+    let column = |expr: &Expr| {
+        let Expr::Column(column) = expr else { return None };
+        Some(Expr::Column(Column::from_name(source_of(column.name.clone())?)))
+    };
+    let is_literal = |expr: &Expr| matches!(expr, Expr::Literal(..));
+    #[expect(clippy::wildcard_enum_match_arm, reason = "few expressions cannot fail")]
+    match condition {
+        Expr::BinaryExpr(binary) if is_comparison(binary.op) => {
+            let mut below = binary.clone();
+            if is_literal(&binary.right) {
+                *below.left = column(&binary.left)?;
+            } else if is_literal(&binary.left) {
+                *below.right = column(&binary.right)?;
+            } else {
+                return None;
             }
-            Expr::BinaryExpr(binary) if matches!(binary.op, Operator::And | Operator::Or) => {
-                Some(binary_expr(self.below(&binary.left)?, binary.op, self.below(&binary.right)?))
-            }
-            Expr::IsNull(expr) => Some(Expr::IsNull(Box::new(column(expr)?))),
-            Expr::IsNotNull(expr) => Some(Expr::IsNotNull(Box::new(column(expr)?))),
-            Expr::InList(list) if list.list.iter().all(is_literal) => {
-                let mut below = list.clone();
-                *below.expr = column(&list.expr)?;
-                Some(Expr::InList(below))
-            }
-            _ => None,
+            Some(Expr::BinaryExpr(below))
         }
+        Expr::BinaryExpr(binary) if matches!(binary.op, Operator::And | Operator::Or) => {
+            Some(binary_expr(
+                leakproof(&binary.left, source_of)?,
+                binary.op,
+                leakproof(&binary.right, source_of)?,
+            ))
+        }
+        Expr::IsNull(expr) => Some(Expr::IsNull(Box::new(column(expr)?))),
+        Expr::IsNotNull(expr) => Some(Expr::IsNotNull(Box::new(column(expr)?))),
+        Expr::InList(list) if list.list.iter().all(is_literal) => {
+            let mut below = list.clone();
+            *below.expr = column(&list.expr)?;
+            Some(Expr::InList(below))
+        }
+        _ => None,
     }
 }
 

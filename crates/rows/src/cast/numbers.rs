@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray as _, StringArray, make_array};
+use arrow::array::{Array, ArrayRef, AsArray as _, StringArray};
 use arrow::datatypes::{DataType, Decimal128Type, Float32Type, Float64Type};
 use arrow::error::ArrowError;
 
@@ -123,16 +123,6 @@ pub(super) fn double_to_real(values: &dyn Array) -> Result<ArrayRef, ArrowError>
         }
     });
     Ok(Arc::new(reals?))
-}
-
-pub(super) fn without_negative_zero(values: &dyn Array) -> ArrayRef {
-    if let Some(doubles) = values.as_primitive_opt::<Float64Type>() {
-        return Arc::new(doubles.unary::<_, Float64Type>(|value| value + 0.0));
-    }
-    match values.as_primitive_opt::<Float32Type>() {
-        Some(reals) => Arc::new(reals.unary::<_, Float32Type>(|value| value + 0.0)),
-        None => make_array(values.to_data()),
-    }
 }
 
 fn scale_of(decimal: &DataType) -> i8 {

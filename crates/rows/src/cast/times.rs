@@ -1,5 +1,6 @@
 //! Casts between dates, timestamps, durations and their text.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use arrow::array::timezone::Tz;
@@ -47,11 +48,21 @@ pub fn without_offset(text: &str) -> &str {
 /// Takes the date as it is written, whatever time and offset follow.
 pub(super) fn text_to_date(texts: &StringArray) -> Result<ArrayRef, ArrowError> {
     fn date(text: &str) -> &str {
-        let has_time = text.len() > DATE_BYTES && string_to_datetime(&Utc, text).is_ok();
+        let has_time =
+            text.len() > DATE_BYTES && string_to_datetime(&Utc, &with_seconds(text)).is_ok();
         text.get(..DATE_BYTES).filter(|_| has_time).unwrap_or(text)
     }
     let dates: StringArray = texts.iter().map(|text| text.map(date)).collect();
     strict(&dates, &DataType::Date32)
+}
+
+/// Adds the seconds to a timestamp whose time has only hours and minutes.
+fn with_seconds(text: &str) -> Cow<'_, str> {
+    let local = without_offset(text);
+    match (local.len() == "2000-01-01 00:00".len(), text.strip_prefix(local)) {
+        (true, Some(offset)) => Cow::Owned(format!("{local}:00{offset}")),
+        _ => Cow::Borrowed(text),
+    }
 }
 
 /// Rounds to the unit. A timestamp without a zone ignores the offset that its text has.
@@ -63,6 +74,7 @@ pub(super) fn text_to_timestamp(
     let to = DataType::Timestamp(unit, zone.clone());
     let local: Tz = zone.as_deref().unwrap_or("+00:00").parse()?;
     let read = |text: &str| {
+        let text = &*with_seconds(text);
         let mut read = string_to_datetime(&local, text)?;
         if zone.is_none() && without_offset(text) != text {
             read = string_to_datetime(&local, without_offset(text))?;
@@ -122,10 +134,30 @@ pub(super) fn to_nanos(values: &dyn Array) -> Result<ArrayRef, ArrowError> {
 pub(super) fn text_to_interval(texts: &StringArray) -> Result<ArrayRef, ArrowError> {
     let read = |text| {
         let seconds = IntervalParseConfig::new(cast_utils::IntervalUnit::Second);
-        parse_interval_month_day_nano_config(text, seconds)
+        parse_interval_month_day_nano_config(&with_units(text), seconds)
     };
     let intervals = texts.iter().map(|text| text.map(read).transpose());
     Ok(Arc::new(intervals.collect::<Result<IntervalMonthDayNanoArray, ArrowError>>()?))
+}
+
+/// Rewrites the `hh:mm:ss` of an interval with units, which is the form that Arrow reads.
+fn with_units(interval: &str) -> String {
+    let rewrite = |word: &str| {
+        if !word.contains(':') || word.split(':').count() > 3 {
+            return word.to_owned();
+        }
+        let (sign, clock) = match word.strip_prefix('-') {
+            Some(clock) => ("-", clock),
+            None => ("", word.strip_prefix('+').unwrap_or(word)),
+        };
+        let parts: Vec<&str> = clock.split(':').collect();
+        // Two parts with a fraction are minutes and seconds.
+        let skipped = usize::from(parts.len() == 2 && clock.contains('.'));
+        let units = ["hours", "minutes", "seconds"].into_iter().skip(skipped);
+        let parts = parts.iter().zip(units).map(|(count, unit)| format!("{sign}{count} {unit}"));
+        parts.collect::<Vec<_>>().join(" ")
+    };
+    interval.split_whitespace().map(rewrite).collect::<Vec<_>>().join(" ")
 }
 
 /// Splits durations into days and a time, as PostgreSQL gives a difference of timestamps.
@@ -148,8 +180,24 @@ pub(super) fn to_duration(values: &dyn Array, unit: TimeUnit) -> Result<ArrayRef
     let counts = values.as_primitive::<IntervalMonthDayNanoType>().try_unary(|it| {
         let nanos = i128::from(it.days) * i128::from(NANOS_PER_DAY) + i128::from(it.nanoseconds);
         let count = i64::try_from(nanos / per).ok().filter(|_| it.months == 0 && nanos % per == 0);
-        count.ok_or_else(|| out_of_range("an interval with months or finer digits", &to))
+        count.ok_or_else(|| {
+            let why = "cannot store an interval with months or years, which have no fixed length, \
+                       or with more digits than its column; use days, or a number of months";
+            ArrowError::CastError(why.to_owned())
+        })
     });
     let counts: Int64Array = counts?;
     strict(&counts, &to)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::with_units;
+
+    #[test]
+    fn the_time_of_an_interval_gets_units() {
+        assert_eq!(with_units("1 day 12:00:00.5"), "1 day 12 hours 00 minutes 00.5 seconds");
+        assert_eq!(with_units("-1 days -2:03"), "-1 days -2 hours -03 minutes");
+        assert_eq!(with_units("+2:03.5"), "2 minutes 03.5 seconds");
+    }
 }

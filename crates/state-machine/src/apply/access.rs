@@ -87,7 +87,7 @@ fn check_grant(draft: &Draft<'_>, object: &Object, role: Role) -> Result<(), Sto
     }
     match object {
         Object::Dataset(dataset) => draft.live_dataset(*dataset).map(drop),
-        Object::View(name) if catalog::view_named(draft.view(), name)?.is_none() => {
+        Object::View(name) if catalog::view_changed_at(draft.view(), name)?.is_none() => {
             Err(Rejection::ViewNotFound { name: name.clone() }.into())
         }
         Object::View(_) if role == Role::Writer => {

@@ -5,11 +5,12 @@
 //! until the last record of each is gone.
 
 use alluvium_types::{
-    CatalogFault, DatasetId, DatasetKey, DatasetName, Incarnation, LogIndex, Outcome, Rejection,
+    CatalogFault, DatasetId, DatasetKey, DatasetName, Incarnation, LogIndex, Object, Outcome,
+    Rejection,
 };
 
 use super::draft::{Draft, Stop};
-use super::{history, views};
+use super::{history, properties, views};
 use crate::record::{
     CloneRecord, DatasetCounters, DatasetRecord, FileContent, FileRecord, KeepRecord, PolicyRecord,
 };
@@ -46,6 +47,10 @@ pub(super) fn create(
     }
     let counters = copy_rows(draft, (source, read_at), dataset, at.is_none())?;
     draft.put_small(Table::Counters, Key::dataset(dataset), &counters);
+    let now = catalog::schema(draft.view(), source, newest.schema_version, LogIndex::MAX)?;
+    let own = catalog::schema(draft.view(), dataset, then.schema_version, LogIndex::MAX)?;
+    let (from, to) = (Object::Dataset(source), Object::Dataset(dataset));
+    properties::copy(draft, (&from, &now.fields), (&to, &own.fields))?;
     let (name, registered_at_ms, floor) = (name.clone(), draft.now_ms, draft.index);
     let record = DatasetRecord { dataset, name, registered_at_ms, floor, ..then };
     draft.put_dataset(branch, &record)?;

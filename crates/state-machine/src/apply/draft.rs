@@ -63,6 +63,13 @@ impl<'a> Draft<'a> {
         Self { overlay, effects: Vec::new(), index: entry.index, now_ms, actor, command }
     }
 
+    /// Returns the draft of a [`super::Preview`]. Its index is zero, so that the tables it creates
+    /// are [`Incarnation::UNMADE`].
+    pub(super) fn preview(view: &'a dyn View) -> Self {
+        let (overlay, command) = (Overlay::new(view), CommandKind::Transaction);
+        Self { overlay, effects: Vec::new(), index: LogIndex(0), now_ms: 0, actor: "", command }
+    }
+
     /// Returns a draft on top of this one, to be absorbed or thrown away.
     pub(super) fn attempt(&self) -> Draft<'_> {
         Draft { overlay: Overlay::new(&self.overlay), effects: Vec::new(), ..*self }
@@ -77,14 +84,19 @@ impl<'a> Draft<'a> {
         self.effects.extend(done.effects);
     }
 
-    pub(super) fn finish(self, response: Response) -> Applied {
+    pub(super) fn finish(mut self, response: Response) -> Applied {
+        let effects = std::mem::take(&mut self.effects);
+        Applied { mutations: self.into_mutations(), effects, response }
+    }
+
+    pub(super) fn into_mutations(self) -> Vec<Mutation> {
         let mut mutations = Vec::new();
         for ((table, key), change) in self.overlay.into_changes() {
             for operation in change.into_operations() {
                 mutations.push(Mutation { table, key: key.clone(), operation });
             }
         }
-        Applied { mutations, effects: self.effects, response }
+        mutations
     }
 
     pub(super) fn view(&self) -> &dyn View {
@@ -171,6 +183,15 @@ impl<'a> Draft<'a> {
             let encoded = change(decode_record(table, value)?).as_ref().map(codec::encode);
             Ok(encoded.transpose().map_err(|error| Rejection::illegal(command, &error))?)
         })
+    }
+
+    /// Makes this entry the last change of a dataset.
+    pub(super) fn mark_changed(&mut self, dataset: DatasetKey) -> Result<(), Stop> {
+        let mut counters = catalog::counters(self.view(), dataset)?;
+        counters.changed_at = self.index;
+        super::history::record_change(self, dataset)?;
+        self.put_small(Table::Counters, Key::dataset(dataset), &counters);
+        Ok(())
     }
 
     pub(super) fn effect(&mut self, effect: Effect) {

@@ -5,7 +5,7 @@
 
 use alluvium_types::{ConnectorFault, DatasetKey, Drop, LogIndex, Object, Outcome, Rejection};
 
-use crate::record::DatasetRecord;
+use crate::record::{DatasetRecord, Properties};
 use crate::{Key, Table, catalog};
 
 use super::attest::release_files;
@@ -64,6 +64,7 @@ pub(super) fn release(draft: &mut Draft<'_>, record: &DatasetRecord) -> Result<(
             draft.delete(table, prefix.clone());
         }
     }
+    super::properties::put(draft, &Object::Dataset(dataset), &Properties::default())?;
     if let Some(clone) = catalog::clone_of(draft.view(), dataset)? {
         draft.delete(Table::Family, Key::family(clone.root, dataset));
         draft.delete(Table::Clone, prefix);

@@ -4,22 +4,32 @@
 //! changes.
 
 use alluvium_types::{
-    DataType, Evolve, Field, FieldId, Outcome, Rejection, Schema, SchemaChange, SchemaVersion,
+    DataType, Evolve, Field, FieldId, LogIndex, Object, Outcome, Rejection, Schema, SchemaChange,
+    SchemaVersion,
 };
 
 use crate::{Key, Table, catalog};
 
 use super::draft::{Draft, Stop};
 use super::register::number_fields;
-use super::{indexes, seal, views};
+use super::{indexes, properties, seal, views};
 
 pub(super) fn apply(draft: &mut Draft<'_>, command: &Evolve) -> Result<Outcome, Stop> {
+    let record = draft.live_dataset(command.dataset)?;
+    if command.changes.is_empty() {
+        return Ok(Outcome::Evolved { schema_version: record.schema_version });
+    }
+    let schema_version = put_schema(draft, command)?;
+    seal::plan(draft, &record)?;
+    draft.mark_changed(command.dataset)?;
+    Ok(Outcome::Evolved { schema_version })
+}
+
+/// The part that changes only the catalog.
+pub(super) fn put_schema(draft: &mut Draft<'_>, command: &Evolve) -> Result<SchemaVersion, Stop> {
     let mut record = draft.live_dataset(command.dataset)?;
     let before = record.schema_version;
-    if command.changes.is_empty() {
-        return Ok(Outcome::Evolved { schema_version: before });
-    }
-    let schema = catalog::schema(draft.view(), command.dataset, before, draft.index)?;
+    let schema = catalog::schema(draft.view(), command.dataset, before, LogIndex::MAX)?;
     let fields_before = schema.fields.clone();
     let mut plan = Plan::of(schema, record.next_field);
     command.changes.iter().try_for_each(|change| plan.step(change))?;
@@ -33,17 +43,14 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Evolve) -> Result<Outcome, 
 
     let has_column = |id: &FieldId| schema.fields.iter().any(|field| field.id == *id);
     indexes::retain(draft, command.dataset, |index| index.columns.iter().all(has_column))?;
-    seal::plan(draft, &record)?;
+    let object = Object::Dataset(command.dataset);
+    properties::copy(draft, (&object, &fields_before), (&object, &schema.fields))?;
     let schema_version = SchemaVersion(before.0 + 1);
     record.schema_version = schema_version;
     record.next_field = next_field;
-    let mut counters = catalog::counters(draft.view(), command.dataset)?;
-    counters.changed_at = draft.index;
-    super::history::record_change(draft, command.dataset)?;
     draft.put(Table::Schema, Key::schema(command.dataset, schema_version), &schema)?;
     draft.put(Table::Dataset, Key::dataset(command.dataset), &record)?;
-    draft.put_small(Table::Counters, Key::dataset(command.dataset), &counters);
-    Ok(Outcome::Evolved { schema_version })
+    Ok(schema_version)
 }
 
 /// A schema in change. Steps name columns as they were before the first step.

@@ -127,7 +127,8 @@ fn mark(draft: &Draft<'_>, record: &mut PolicyRecord) {
             // Without a mark history is only kept longer.
             record.marks.remove(0);
         }
-        record.marks.push((draft.now_ms, LogIndex(draft.index.0 - 1)));
+        // A preview has the index zero.
+        record.marks.push((draft.now_ms, LogIndex(draft.index.0.saturating_sub(1))));
     }
 }
 

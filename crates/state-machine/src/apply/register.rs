@@ -1,6 +1,6 @@
 //! Register: a name gets a dataset, once.
 
-use alluvium_types::{DataType, Error};
+use alluvium_types::{DataType, Error, Object, Property};
 use alluvium_types::{
     DatasetId, DatasetKey, DatasetName, DatasetOptions, Field, FieldId, Incarnation, LogIndex,
     Outcome, Register, RegisterWith, Rejection, Schema, SchemaVersion, codec, limits,
@@ -8,10 +8,10 @@ use alluvium_types::{
 
 use crate::planted::in_order;
 use crate::record::{DatasetCounters, DatasetRecord};
-use crate::{Key, Table};
+use crate::{Key, Table, catalog};
 
 use super::draft::{Draft, Stop};
-use super::{buckets, maintenance, views};
+use super::{buckets, maintenance, properties, views};
 
 /// Bytes of a bucket's name.
 const BUCKET_BYTES_MAX: usize = 256;
@@ -91,6 +91,9 @@ fn create(
     draft.put_dataset(branch, &record)?;
     draft.put(Table::Schema, Key::schema(dataset, schema_version), &schema)?;
     draft.put_small(Table::Counters, Key::dataset(dataset), &counters);
+    if !schema.key_columns.is_empty() && catalog::enforces_keys(draft.view())? {
+        properties::set(draft, &Object::Dataset(dataset), &Property::EnforcedKey(true))?;
+    }
     Ok(Outcome::Registered { dataset, schema_version, existing: false })
 }
 
@@ -166,6 +169,7 @@ fn children_mut(data_type: &mut DataType) -> &mut [Field] {
         | DataType::Timestamp(..)
         | DataType::Decimal128(..)
         | DataType::Duration(_)
+        | DataType::Formatted(_)
         | DataType::Vector(_) => &mut [],
     }
 }

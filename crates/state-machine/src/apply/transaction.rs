@@ -6,8 +6,8 @@
 use std::collections::BTreeSet;
 
 use alluvium_types::{
-    Append, CatalogChange, DatasetKey, Evolve, Incarnation, LogIndex, Outcome, Register, Rejection,
-    RowSource, SchemaVersion, Step, Transaction, limits,
+    Append, CatalogChange, Command, DatasetKey, Evolve, Incarnation, KeyedWrite, LogIndex, Outcome,
+    Register, Rejection, RowSource, RowWrite, SchemaVersion, Step, Transaction, limits,
 };
 use bytes::Bytes;
 
@@ -16,8 +16,8 @@ use crate::catalog;
 use super::draft::{Draft, Stop};
 use super::upload::{self, UploadKind};
 use super::{
-    append, catalog_change, connector, drop_dataset, evolve, indexes, lineage, register, tombstone,
-    truncate, upsert,
+    append, catalog_change, connector, define, drop_dataset, evolve, indexes, lineage, register,
+    tombstone, truncate, upsert,
 };
 
 /// The rows and keys of a transaction are in uploads.
@@ -41,7 +41,10 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Transaction) -> Result<Outc
             Step::CreateIndex(dataset, index) => {
                 indexes::create(draft, draft.resolved(*dataset), index).map(drop)
             }
-            Step::Drop(command) => drop_dataset::apply(draft, command).map(drop),
+            Step::Drop(command) => {
+                let dataset = draft.resolved(command.dataset);
+                drop_dataset::apply(draft, &alluvium_types::Drop { dataset }).map(drop)
+            }
             Step::Truncate(dataset) => truncate::apply(draft, *dataset),
             Step::Upsert(command) => upsert::apply(draft, command, &NO_BODY).map(drop),
             Step::Lineage(dataset, origin) => lineage::apply(draft, *dataset, origin),
@@ -54,15 +57,34 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Transaction) -> Result<Outc
                 }
                 catalog_change::apply(draft, change).map(drop)
             }
-            Step::Evolve(command) => evolve::apply(draft, command).map(drop),
+            Step::Evolve(command) => {
+                let dataset = draft.resolved(command.dataset);
+                evolve::apply(draft, &Evolve { dataset, ..command.clone() }).map(drop)
+            }
             Step::Fill(command) => fill(draft, command),
             Step::NotErased { dataset, since } => {
                 super::erasure::check_none_since(draft, *dataset, *since)
             }
+            Step::Define(definition) => define::apply(draft, definition),
+            Step::RemoveFiles(dataset, files) => truncate::remove_files(draft, *dataset, files),
+            Step::Report(_) => Ok(()),
         }?;
+    }
+    if let Some(Step::Report(rows)) = command.steps.last() {
+        return Ok(Outcome::Upserted { rows: *rows });
     }
     let steps = u32::try_from(command.steps.len()).expect("steps are few");
     Ok(Outcome::Committed { steps })
+}
+
+/// Returns whether a command is a transaction that ends in a [`Step::Report`].
+pub(super) fn is_statement(command: &Command) -> bool {
+    let (Command::Transaction(transaction)
+    | Command::Keyed(KeyedWrite { write: RowWrite::Transaction(transaction), .. })) = command
+    else {
+        return false;
+    };
+    matches!(transaction.steps.last(), Some(Step::Report(_)))
 }
 
 fn check(draft: &Draft<'_>, steps: &[Step]) -> Result<(), Stop> {
@@ -77,8 +99,12 @@ fn check(draft: &Draft<'_>, steps: &[Step]) -> Result<(), Stop> {
         | Step::Catalog(CatalogChange::Trash { dataset, .. }) => !filled.contains(dataset),
         Step::Tombstone(tombstone) => hidden.insert(tombstone.dataset),
         Step::Upsert(upsert) => filled.insert(upsert.dataset) && hidden.insert(upsert.dataset),
-        Step::Truncate(dataset) => !filled.contains(dataset) && !hidden.contains(dataset),
+        Step::Truncate(dataset) | Step::RemoveFiles(dataset, _) => {
+            !filled.contains(dataset) && !hidden.contains(dataset)
+        }
         Step::Unchanged { .. }
+        | Step::Define(_)
+        | Step::Report(_)
         | Step::NotErased { .. }
         | Step::Lineage(..)
         | Step::Connector(..)
@@ -103,7 +129,11 @@ fn unchanged(draft: &Draft<'_>, dataset: DatasetKey, expected: LogIndex) -> Resu
     }
 }
 
-fn check_absent(draft: &Draft<'_>, command: &Register, branch: Option<&str>) -> Result<(), Stop> {
+pub(super) fn check_absent(
+    draft: &Draft<'_>,
+    command: &Register,
+    branch: Option<&str>,
+) -> Result<(), Stop> {
     match draft.changed_at(branch, &command.name)? {
         LogIndex(0) => Ok(()),
         actual => Err(Rejection::ExpectedIndex { expected: LogIndex(0), actual }.into()),

@@ -3,7 +3,7 @@
 //! Live files are replaced. Unsealed rows are still sealed, for reads of the past, but their plans
 //! are marked so that no later read uses them. Either kind names this entry in `reserved_by`.
 
-use alluvium_types::{DatasetKey, FileId, LogIndex};
+use alluvium_types::{DatasetKey, FileId, LogIndex, Rejection};
 
 use super::draft::{Draft, Stop};
 use super::{attest, seal};
@@ -27,9 +27,36 @@ pub(super) fn apply(draft: &mut Draft<'_>, dataset: DatasetKey) -> Result<(), St
         draft.put(Table::File, Key::file(dataset, truncated.file), &truncated)?;
     }
     attest::remove_tombstones(draft, dataset)?;
-    let mut counters = catalog::counters(draft.view(), dataset)?;
-    counters.changed_at = draft.index;
-    super::history::record_change(draft, dataset)?;
-    draft.put_small(Table::Counters, Key::dataset(dataset), &counters);
-    Ok(())
+    draft.mark_changed(dataset)
+}
+
+/// Truncates some live files only.
+pub(super) fn remove_files(
+    draft: &mut Draft<'_>,
+    dataset: DatasetKey,
+    files: &[FileId],
+) -> Result<(), Stop> {
+    let record = draft.live_dataset(dataset)?;
+    let schema = catalog::schema(draft.view(), dataset, record.schema_version, LogIndex::MAX)?;
+    if !schema.key_columns.is_empty() {
+        return Err(draft.illegal("only a table without a key can have files removed"));
+    }
+    for &file in files {
+        let found = catalog::file(draft.view(), dataset, file, LogIndex::MAX)?;
+        let Some(found @ FileRecord { state: FileState::Live(_), .. }) = found else {
+            return Err(Rejection::ExpectedIndex {
+                expected: LogIndex(file.0),
+                actual: draft.index,
+            }
+            .into());
+        };
+        if found.reserved_by.is_some() {
+            attest::abandon_compactions(draft, &record)?;
+        }
+        let FileState::Live(attested) = found.state else { unreachable!("it was just matched") };
+        let state = FileState::Replaced { attested, since: draft.index };
+        let removed = FileRecord { state, reserved_by: Some(FileId(draft.index.0)), ..found };
+        draft.put(Table::File, Key::file(dataset, file), &removed)?;
+    }
+    draft.mark_changed(dataset)
 }

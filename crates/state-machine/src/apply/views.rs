@@ -11,11 +11,11 @@ use alluvium_types::{
     PutViewOver, Redaction, Rejection, Schema, ViewColumn, ViewDefinition,
 };
 
-use crate::record::ViewRecord;
+use crate::record::{Properties, ViewRecord};
 use crate::{Key, Table, catalog};
 
-use super::access;
 use super::draft::{Draft, Stop};
+use super::{access, properties, query_views};
 
 /// Views that a refusal names.
 const NAMED_MAX: usize = 8;
@@ -26,7 +26,7 @@ pub(super) fn put(draft: &mut Draft<'_>, command: &PutView) -> Result<Outcome, S
         return Err(Rejection::NameTaken { name: name.clone(), is_view: false }.into());
     }
     let views = catalog::views(draft.view())?;
-    let replaced = views.iter().any(|(other, _)| other == name);
+    let replaced = catalog::view_changed_at(draft.view(), name)?.is_some();
     if replaced && !replaces {
         return Err(Rejection::NameTaken { name: name.clone(), is_view: true }.into());
     }
@@ -38,10 +38,12 @@ pub(super) fn put(draft: &mut Draft<'_>, command: &PutView) -> Result<Outcome, S
         draft.illegal(&format!("there is no dataset or view \"{}\"", definition.base))
     })?;
     let fields = shown(definition, &base).map_err(|reason| draft.illegal(&reason))?;
+    query_views::check_acyclic(draft, name, &[&definition.base])?;
     // Names of columns have the rules of a dataset's.
     let schema = Schema { fields: fields.clone(), key_columns: Vec::new() };
     schema.validate().map_err(|error| draft.illegal_value(&error))?;
     check_columns(draft, name, (&fields, &fields))?;
+    query_views::make_way(draft, name, &fields)?;
     check_filters(&views, name, definition)?;
     let (definition, changed_at) = (definition.clone(), draft.index);
     let record = ViewRecord { definition, hash_key: *hash_key, changed_at };
@@ -75,18 +77,20 @@ fn footing(draft: &Draft<'_>, base: &DatasetName) -> Result<Option<Footing>, Sto
 
 pub(super) fn end(draft: &mut Draft<'_>, command: &DropView) -> Result<Outcome, Stop> {
     let name = &command.name;
-    if catalog::view_named(draft.view(), name)?.is_none() {
+    if catalog::view_changed_at(draft.view(), name)?.is_none() {
         return Err(Rejection::ViewNotFound { name: name.clone() }.into());
     }
     check_unneeded(draft, name)?;
-    draft.delete(Table::View, Key::name(name));
+    let is_simple = catalog::view_named(draft.view(), name)?.is_some();
+    draft.delete(if is_simple { Table::View } else { Table::QueryView }, Key::name(name));
+    properties::put(draft, &Object::View(name.clone()), &Properties::default())?;
     access::forget(draft, &Object::View(name.clone()))?;
     Ok(Outcome::ViewDropped)
 }
 
 /// Refuses the name of a view for a dataset.
 pub(super) fn check_free(draft: &Draft<'_>, name: &DatasetName) -> Result<(), Stop> {
-    match catalog::view_named(draft.view(), name)? {
+    match catalog::view_changed_at(draft.view(), name)? {
         Some(_) => Err(Rejection::NameTaken { name: name.clone(), is_view: true }.into()),
         None => Ok(()),
     }
@@ -94,8 +98,7 @@ pub(super) fn check_free(draft: &Draft<'_>, name: &DatasetName) -> Result<(), St
 
 /// Refuses to end what a view is over.
 pub(super) fn check_unneeded(draft: &Draft<'_>, name: &DatasetName) -> Result<(), Stop> {
-    let over = over(draft, name)?.into_iter().map(|(view, _)| view);
-    needed(format!("\"{name}\""), over.collect())
+    needed(format!("\"{name}\""), catalog::dependents(draft.view(), name)?)
 }
 
 /// Refuses columns of a dataset or view that leave a view over it without what it shows, or with another column under its name.
@@ -119,7 +122,8 @@ pub(super) fn check_columns(
             missing.entry(format!("\"{name}\" as it is")).or_default().push(view);
         }
     }
-    missing.pop_first().map_or(Ok(()), |(what, views)| needed(what, views))
+    missing.pop_first().map_or(Ok(()), |(what, views)| needed(what, views))?;
+    query_views::check_columns(draft, name, (before, fields))
 }
 
 /// Refuses a definition that shows other values in a column by which a view over it filters: no redacted value is the one
@@ -160,7 +164,7 @@ fn check_filters(
     needed(format!("the values of \"{name}\" that they filter by"), filtering)
 }
 
-fn needed(what: String, mut views: Vec<DatasetName>) -> Result<(), Stop> {
+pub(super) fn needed(what: String, mut views: Vec<DatasetName>) -> Result<(), Stop> {
     views.truncate(NAMED_MAX);
     match views.is_empty() {
         true => Ok(()),
@@ -169,7 +173,10 @@ fn needed(what: String, mut views: Vec<DatasetName>) -> Result<(), Stop> {
 }
 
 /// Returns the views that are right over a dataset or view.
-fn over(draft: &Draft<'_>, name: &DatasetName) -> Result<Vec<(DatasetName, ViewDefinition)>, Stop> {
+pub(super) fn over(
+    draft: &Draft<'_>,
+    name: &DatasetName,
+) -> Result<Vec<(DatasetName, ViewDefinition)>, Stop> {
     let views = catalog::views(draft.view())?.into_iter();
     let views = views.map(|(view, record)| (view, record.definition));
     Ok(views.filter(|(_, definition)| definition.base == *name).collect())
@@ -220,16 +227,16 @@ fn steps(
 }
 
 /// Returns the columns of a dataset or view, as it is now.
-fn fields_of(draft: &Draft<'_>, name: &DatasetName) -> Result<Option<Vec<Field>>, Stop> {
+pub(super) fn fields_of(draft: &Draft<'_>, name: &DatasetName) -> Result<Option<Vec<Field>>, Stop> {
     if let Some(record) = catalog::find(draft.view(), name, LogIndex::MAX)? {
         let version = record.schema_version;
         let schema = catalog::schema(draft.view(), record.dataset, version, LogIndex::MAX)?;
         return Ok(Some(schema.fields));
     }
     let Some(record) = catalog::view_named(draft.view(), name)? else { return Ok(None) };
-    let base = fields_of(draft, &record.definition.base)?.expect("what a view is over is there");
-    let fields = shown(&record.definition, &base).expect("what a view shows is there");
-    Ok(Some(fields))
+    // Only a preview, which reads tables at its snapshot, can miss the base or one of its columns.
+    let base = fields_of(draft, &record.definition.base)?;
+    Ok(base.and_then(|base| shown(&record.definition, &base).ok()))
 }
 
 /// Returns the columns that a definition shows of a base.

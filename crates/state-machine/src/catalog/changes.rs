@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use alluvium_types::{DatasetKey, KeyBlock, LogIndex, SchemaVersion};
 
 use super::current::files_from;
-use super::{current_files, dataset, erasures, file, number, root_of};
+use super::{current_files, dataset, deltas_beside, erasures, file, number, root_of};
 use crate::record::{DeltaRecord, FileContent, FileRecord, FileState};
 use crate::view::{ScanRange, View, ViewError, decode_record, record_at};
 use crate::{Key, Table};
@@ -28,6 +28,8 @@ pub enum TableChange {
     Schema,
     /// It lost all rows.
     Truncate,
+    /// It has no key, and lost the rows of a file.
+    Remove(FileRecord),
     /// The earlier rows with these keys were deleted, if there were any.
     Delete(KeyBlock),
     /// The rows of some keys were erased, from the earlier changes too.
@@ -49,7 +51,9 @@ pub fn changes(
 ) -> Result<Vec<(LogIndex, TableChange)>, ViewError> {
     let mut all = schema_changes(view, key, (after, upto))?;
     let (truncations, loads) = file_changes(view, key, (after, upto))?;
-    all.extend(truncations.into_iter().map(|index| (index, TableChange::Truncate)));
+    for index in truncations {
+        all.extend(removals(view, key, index)?.into_iter().map(|change| (index, change)));
+    }
     for (index, stored) in ever_stored(view, Table::Tombstone, key, (after, upto), usize::MAX)? {
         all.push((index, TableChange::Delete(key_block(view, &stored, index)?)));
     }
@@ -142,6 +146,20 @@ fn schema_changes(
         found.extend(written.first().map(|first| (first.index, change)));
     }
     Ok(found)
+}
+
+/// Returns a truncation as the files that it removed, if it has left any rows.
+fn removals(view: &dyn View, key: DatasetKey, at: LogIndex) -> Result<Vec<TableChange>, ViewError> {
+    let (mut before, now) =
+        (current_files(view, key, LogIndex(at.0 - 1))?, current_files(view, key, at)?);
+    before.retain(FileRecord::is_live);
+    let is_kept = |file: &FileRecord| now.iter().any(|it| it.file == file.file && it.is_live());
+    let has_older =
+        deltas_beside(view, key, &now, at)?.first().is_some_and(|(index, _)| *index < at);
+    if !has_older && !before.iter().any(is_kept) {
+        return Ok(vec![TableChange::Truncate]);
+    }
+    Ok(before.into_iter().filter(|file| !is_kept(file)).map(TableChange::Remove).collect())
 }
 
 /// Returns the indexes of truncations, and the files of committed loads.

@@ -266,7 +266,7 @@ fn an_element_takes_at_most_sixteen_times_its_encoding_so_that_what_encodes_also
         nullable: true,
     });
     check(&SchemaChange::Drop { column: String::new() });
-    check(&Step::Drop(crate::Drop { dataset }));
+    check(&Step::Drop(Drop { dataset }));
     let (name, source) = (String::new(), String::new());
     check(&crate::ViewColumn { name, source, redaction: None });
     check(&crate::Grant { object: crate::Object::Dataset(dataset), role: crate::Role::Reader });

@@ -114,13 +114,21 @@ async fn every_call_and_route_takes_whom_the_table_names_and_nobody_else() {
 }
 
 /// An example of each statement in the table of privileges.
-const STATEMENTS: [(&str, &str); 33] = [
+const STATEMENTS: [(&str, &str); 41] = [
     ("SELECT", "SELECT key FROM t"),
     ("SELECT of a system table", "SELECT * FROM system.files"),
     ("EXPLAIN", "EXPLAIN SELECT key FROM t"),
     ("INSERT", "INSERT INTO t VALUES ('x', 1)"),
     ("UPDATE", "UPDATE t SET value = value + 1 WHERE key = 'a'"),
     ("DELETE", "DELETE FROM t WHERE key = 'x'"),
+    ("MERGE", "MERGE INTO t USING (SELECT 'x' AS key) s ON s.key = t.key WHEN MATCHED THEN DELETE"),
+    ("TRUNCATE TABLE", "TRUNCATE t"),
+    ("ANALYZE", "ANALYZE"),
+    ("VACUUM", "VACUUM"),
+    ("CREATE EXTENSION", "CREATE EXTENSION IF NOT EXISTS vector"),
+    ("CREATE SCHEMA", "CREATE SCHEMA s"),
+    ("DROP SCHEMA", "DROP SCHEMA s"),
+    ("COMMENT", "COMMENT ON TABLE t IS 'keys'"),
     ("CREATE TABLE", "CREATE TABLE IF NOT EXISTS fresh (a int)"),
     ("DROP TABLE", "DROP TABLE made"),
     ("ALTER TABLE", "ALTER TABLE made ADD COLUMN IF NOT EXISTS b int"),
@@ -155,6 +163,8 @@ fn setup_of(call: &str) -> &'static [&'static str] {
         "UNDROP TABLE" | "PURGE TABLE" => {
             &["CREATE TABLE IF NOT EXISTS gone (a int)", "DROP TABLE gone"]
         }
+        "CREATE SCHEMA" => &["DROP SCHEMA IF EXISTS s"],
+        "DROP SCHEMA" => &["CREATE SCHEMA IF NOT EXISTS s"],
         "CREATE BRANCH" => &["DROP BRANCH IF EXISTS fresh"],
         "MERGE BRANCH" | "DROP BRANCH" => &["DROP BRANCH IF EXISTS dev", "CREATE BRANCH dev"],
         _ => &[],

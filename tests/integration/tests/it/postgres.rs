@@ -82,6 +82,34 @@ async fn a_session_stays_on_the_branch_that_it_connected_to() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_view_over_a_query_reveals_no_more_than_its_owner_may_read() {
+    let lake = Lake::keyed().await;
+    lake.append(&[("shown", 1), ("hidden", 0)]).await;
+    for (name, role) in [("root", Some(Role::Admin)), ("owner", Some(Role::Writer)), ("ada", None)]
+    {
+        let secret = NewSecret { name: "first".to_owned(), text: "a-long-secret-text".to_owned() };
+        let create = AccessRequest::CreateUser { name: name.to_owned(), role, secret };
+        lake.node.change_access(&caller(), create).await.expect("a user");
+    }
+    let served = Served::with(lake, true);
+    let psql = async |user: &str, text: &str| {
+        let url = format!("postgresql://{user}:a-long-secret-text@127.0.0.1:PORT/alluvium");
+        let psql = format!("psql '{url}' --no-psqlrc -qAt -v VERBOSITY=sqlstate");
+        served.client("bash", &["-c", &format!("{psql} -c \"{text}\" 2>&1; true")]).await
+    };
+    let create = "CREATE VIEW v AS SELECT upper(key) AS key, value FROM t WHERE key LIKE 's%'";
+    assert_eq!(psql("owner", create).await, "");
+    assert_eq!(psql("ada", "SELECT * FROM v").await, "ERROR:  42501\n");
+    assert_eq!(psql("root", "GRANT SELECT ON v TO ada").await, "");
+    // The hidden row would divide by zero.
+    assert_eq!(psql("ada", "SELECT key FROM v WHERE 1 / value = 1").await, "SHOWN\n");
+    assert_eq!(psql("ada", "SELECT * FROM t").await, "ERROR:  42501\n");
+    assert_eq!(psql("ada", "SELECT definition FROM pg_views").await, "\n");
+    assert_eq!(psql("root", "REVOKE writer FROM owner").await, "");
+    assert!(psql("ada", "SELECT * FROM v").await.starts_with("ERROR:  42"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn psql_proves_who_its_user_is_and_does_what_that_one_may() {
     let lake = Lake::keyed().await;
     lake.append(&[("a", 1)]).await;
@@ -286,8 +314,8 @@ async fn what_the_options_of_a_connection_say_is_kept_to_or_refused() {
         served.client("bash", &["-c", &format!("PGOPTIONS='{options}' {show}")]).await
     };
     assert_eq!(show("-c statement_timeout=7s").await, "7s\n");
-    let said = show("-c search_path=elsewhere").await;
-    assert!(said.contains("FATAL") && said.contains(r#"for parameter "search_path""#), "{said}");
+    let said = show("-c timezone=Mars").await;
+    assert!(said.contains("FATAL") && said.contains(r#"for parameter "timezone""#), "{said}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -101,23 +101,22 @@ async fn what_a_statement_asks_for_and_cannot_be_done_is_refused_and_changes_not
     use ErrorKind::{Conflict, InvalidArgument, NotFound};
     let lake = Lake::open().await;
     lake.run("CREATE TABLE t (id INT PRIMARY KEY, n SMALLINT, s TEXT NOT NULL)").await;
-    lake.run("CREATE TABLE bare (n INT)").await;
     lake.run("CREATE TABLE days (day DATE)").await;
     lake.run("INSERT INTO t VALUES (1, 1, 'one')").await;
     for (text, kind, part) in [
         ("CREATE TABLE t (id INT)", Conflict, "exists"),
-        ("CREATE TABLE u (id INT DEFAULT 7)", InvalidArgument, "DEFAULT"),
-        ("CREATE TABLE u AS SELECT 1", InvalidArgument, "CREATE TABLE AS"),
-        ("CREATE VIEW v AS SELECT 1", InvalidArgument, "one table"),
         ("CREATE TABLE u (a INT UNIQUE)", InvalidArgument, "constraint"),
         ("DROP TABLE nowhere", NotFound, "nowhere"),
         ("INSERT INTO nowhere VALUES (1)", NotFound, "nowhere"),
-        ("INSERT INTO t VALUES (2, 2)", InvalidArgument, "2 columns, but the statement has 3"),
+        (
+            "INSERT INTO t (id, n, s) VALUES (2, 2)",
+            InvalidArgument,
+            "2 columns, but the statement has 3",
+        ),
         ("INSERT INTO t (id, nn, s) VALUES (2, 2, 'x')", NotFound, "nn"),
         ("INSERT INTO t (id, id, s) VALUES (2, 2, 'x')", InvalidArgument, "more than once"),
         ("INSERT INTO t (id, n) VALUES (2, 2)", InvalidArgument, "\"s\""),
         ("INSERT INTO t VALUES (2, 70000, 'x')", InvalidArgument, "\"n\""),
-        ("INSERT INTO t VALUES (2, 1.5, 'x')", InvalidArgument, "fraction"),
         ("INSERT INTO t VALUES (2, 'two', 'x')", InvalidArgument, "\"n\""),
         ("INSERT INTO days VALUES (1990-01-02)", InvalidArgument, "to date32"),
         ("INSERT INTO t VALUES (2, 2, E'a\\x01b')", InvalidArgument, "U+0001"),
@@ -126,15 +125,8 @@ async fn what_a_statement_asks_for_and_cannot_be_done_is_refused_and_changes_not
             InvalidArgument,
             "GENERATED",
         ),
-        ("INSERT INTO t VALUES (1, 1, 'x') ON CONFLICT DO NOTHING", InvalidArgument, "ON CONFLICT"),
         ("INSERT INTO t VALUES (1, 1, 'x') RETURNING max(id)", InvalidArgument, "RETURNING"),
         ("INSERT INTO system.log VALUES (1)", InvalidArgument, "schema system"),
-        ("UPDATE t SET id = 2", InvalidArgument, "key column"),
-        ("UPDATE t SET n = 1 FROM bare", InvalidArgument, "UPDATE with FROM"),
-        ("UPDATE bare SET n = 1", InvalidArgument, "key"),
-        ("DELETE FROM bare WHERE n = 1", InvalidArgument, "key"),
-        ("DELETE FROM t USING bare", InvalidArgument, "USING"),
-        ("TRUNCATE t", InvalidArgument, "TRUNCATE"),
         ("SELECT 1", InvalidArgument, "SELECT"),
         ("INSERT INTO t VALUES (", InvalidArgument, "syntax error"),
     ] {
@@ -271,9 +263,9 @@ async fn an_update_takes_no_row_that_has_the_same_key() {
     lake.run("CREATE TABLE t (id INT PRIMARY KEY, n INT)").await;
     lake.run("INSERT INTO t VALUES (1, 1), (2, 1)").await;
     lake.run("INSERT INTO t VALUES (1, 2)").await;
-    lake.refused("UPDATE t SET n = 9 WHERE n = 2", ErrorKind::Precondition, "shares its key").await;
+    assert_eq!(lake.run("UPDATE t SET n = 8 WHERE n = 2").await, ("UPDATE", 1));
     assert_eq!(lake.run("UPDATE t SET n = 9 WHERE id = 2").await, ("UPDATE", 1));
-    assert_eq!(lake.rows("SELECT id, n FROM t ORDER BY id, n").await, ["1 1", "1 2", "2 9"]);
+    assert_eq!(lake.rows("SELECT id, n FROM t ORDER BY id, n").await, ["1 1", "1 8", "2 9"]);
     lake.node.shutdown().await.expect("stops");
 }
 

@@ -12,7 +12,7 @@ async fn run(node: &Node, text: &str) {
 /// Takes a statement apart, changes what it is about, and goes on with it. Returns what the view shows.
 async fn late(node: &Node, text: &str, changes: &[&str]) -> Vec<String> {
     let at = node.replica().proposer.linearizable().await.expect("reads");
-    let seen = (&Arc::default(), &node.who().rights);
+    let seen = (&std::sync::Arc::default(), &node.who().rights);
     let executor = node.executor();
     let checked = executor.tables.query.change(text, at, seen).await.expect("a statement");
     for change in changes {
@@ -46,21 +46,20 @@ async fn an_update_by_key_checks_only_that_key_for_duplicates() {
     let node = Node::open(Config::single(root.path().join("node"))).await.expect("opens");
     run(&node, "CREATE TABLE t (a INT, b TEXT, n INT, PRIMARY KEY (a, b))").await;
     run(&node, "INSERT INTO t VALUES (1, 'x', 1), (1, 'y', 2), (2, 'x', 3), (2, 'x', 4)").await;
-    // The condition, whether the whole table is read, and the rows updated unless it is refused.
+    // The condition, whether the whole table is read, and the rows updated.
     for (condition, reads_all, count) in [
-        ("a = 1 AND 'x' = u.b", false, Some(1)),
-        ("(a = 1)", false, Some(2)),
-        ("a = 2 AND b = 'x'", false, None),
-        ("a = 2 AND b = 'x' AND n = 3", false, None),
-        ("a = 1 AND b IS DISTINCT FROM 'z' OR n = 3", true, None),
+        ("a = 1 AND 'x' = u.b", false, 1),
+        ("(a = 1)", false, 2),
+        ("a = 2 AND b = 'x'", false, 2),
+        ("a = 2 AND b = 'x' AND n = 3", false, 1),
+        ("a = 1 AND b IS DISTINCT FROM 'z' OR n = 3", true, 3),
     ] {
         let text = format!("UPDATE t AS u SET n = n WHERE {condition}");
         let (_, change) = node.executor().plan_change(&text).await.expect(condition);
         let Change::Update { shared_keys, .. } = change else { panic!("{change:?}") };
         assert_eq!(shared_keys.contains("WHERE true GROUP BY"), reads_all, "{condition}");
         let done = node.execute(&Caller::named("test"), &text).await;
-        let expected = count.ok_or_else(|| Error::from(StatementFault::SharedKey).to_string());
-        assert_eq!(done.map(|it| it.count).map_err(|it| it.to_string()), expected, "{condition}");
+        assert_eq!(done.expect(condition).count, count, "{condition}");
     }
     node.shutdown().await.expect("stops");
 }

@@ -37,7 +37,7 @@ async fn is_literal(node: &Node, sql: &str) -> bool {
     let expected = planned(node, sql, &table.schema).await;
     let expected = expected.unwrap_or_else(|error| panic!("{sql}: {error}"));
     let conformed = |rows| alluvium_rows::conform(rows, &table.schema).map_err(|it| it.to_string());
-    assert_eq!(conformed(&rows), conformed(&expected), "{sql}");
+    assert_eq!(conformed(&rows.0), conformed(&expected), "{sql}");
     true
 }
 

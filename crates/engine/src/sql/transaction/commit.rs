@@ -3,21 +3,28 @@
 //! Rows and keys that do not fit the entry are staged before it, and stay invisible until it names
 //! them.
 
-use alluvium_query::ChangedRows;
-use alluvium_rows::{KeyEncoder, split};
-use alluvium_state_machine::catalog;
+use std::sync::Arc;
+
+use alluvium_query::{ChangedRows, Pending};
+use alluvium_rows::{KeyEncoder, slice_bytes, split};
+use alluvium_state_machine::Preview;
+use alluvium_state_machine::record::DatasetRecord;
 use alluvium_types::limits::{TRANSACTION_STEPS_MAX, WRITTEN_KEYS_MAX};
 use alluvium_types::{
-    Append, DatasetKey, Drop, Incarnation, KeyBlock, KeySet, LogIndex, RegisterWith, RowSource,
-    RowWrite, Schema, SchemaVersion, Step, Tombstone, TombstoneSource, Transaction as Steps,
-    Upsert,
+    Append, CatalogChange, DatasetKey, KeyBlock, KeySet, LogIndex, RowSource, RowWrite, Schema,
+    Step, Tombstone, TombstoneSource, Transaction as Steps, Upsert,
 };
 use arrow::record_batch::RecordBatch;
 use bytes::Bytes;
 
-use super::{Transaction, is_changed};
+use super::alone::{self, Overflow};
+use super::define::table_of;
+use super::{Transaction, is_changed, is_new};
 use crate::api::Caller;
 use crate::error::Error;
+use crate::log::targets::Target;
+use crate::sql::clones::{fill_of, stage_for_fill};
+use crate::sql::session::Temporary;
 use crate::tables::conflicts::{Unchanged, written_keys};
 use crate::tables::keys;
 use crate::tables::upload::Upload;
@@ -32,30 +39,70 @@ impl Transaction {
     /// [`Rejection::ExpectedIndex`](alluvium_types::Rejection::ExpectedIndex) on a conflict with a
     /// concurrent write: nothing changed, and the whole transaction can be retried. After an
     /// ambiguous error, either all or none of it took effect.
-    pub async fn commit(self) -> Result<LogIndex, Error> {
-        self.propose().await.map_err(|error| self.name_conflict(error))
+    pub async fn commit(mut self) -> Result<LogIndex, Error> {
+        // A statement on its own runs again after a conflict.
+        let is_alone = self.alone.is_some();
+        let index = match Box::pin(self.propose()).await.map_err(|it| self.name_conflict(it)) {
+            Err(error) if !is_alone => return Err(Box::pin(self.explain_conflict(error)).await),
+            proposed => proposed?,
+        };
+        self.keep_temporary().map_err(Error::after_an_entry)?;
+        Ok(index)
     }
 
-    async fn propose(&self) -> Result<LogIndex, Error> {
-        let changes = self.pending.changes().filter(|(_, changed)| is_changed(changed));
+    async fn propose(&mut self) -> Result<LogIndex, Error> {
+        self.check_appended().await?;
+        let Overflow { upload: mut overflow, count, .. } = self.alone.take().unwrap_or_default();
+        let is_written = |(dataset, changed): &(DatasetKey, &ChangedRows)| {
+            let is_staged = overflow.as_ref().is_some_and(|(table, _)| table == dataset);
+            let has_lost_files = !self.pending.removed_files(*dataset).is_empty();
+            (is_changed(changed) || is_staged || has_lost_files) && !self.is_temporary(*dataset)
+        };
+        let changes = self.pending.changes().filter(is_written);
         let changes: Vec<(DatasetKey, ChangedRows)> =
             changes.map(|(dataset, changed)| (dataset, changed.clone())).collect();
         if changes.is_empty() && !self.changes_catalog() {
             return Ok(self.at);
         }
         let (tables, unchanged) = (&self.executor.tables, self.key_conditions()?);
+        let is_small = overflow.is_none() && !self.changes_catalog();
         let written =
             changes.iter().filter_map(|(dataset, changed)| self.written(*dataset, changed));
-        let written = written.collect();
-        if let [(dataset, changed)] = changes.as_slice()
+        let written = written.filter(|_| is_small).collect();
+        if let ([(dataset, changed)], true, None) = (changes.as_slice(), is_small, count)
             && let Some((caller, write, body)) = self.as_single_command(*dataset, changed)?
         {
             let command = tables.command_of(write, unchanged, written)?;
             return Ok(self.executor.proposer.propose(&caller, command, &body).await?.index);
         }
-        let mut uploads = Vec::new();
-        let steps = self.steps(changes, &mut uploads).await?;
+        let (mut steps, mut uploads) = (self.catalog_steps(), Vec::new());
+        for (dataset, changed) in changes {
+            let begun = overflow.take_if(|(table, _)| *table == dataset).map(|(_, upload)| upload);
+            self.row_steps((dataset, &changed, begun), (&mut steps, &mut uploads)).await?;
+        }
+        steps.extend(count.map(Step::Report));
         self.propose_steps((steps, uploads), (unchanged, written)).await
+    }
+
+    /// Gives the session its temporary tables as the transaction has left them.
+    fn keep_temporary(&self) -> Result<(), Error> {
+        let Some(session) = &self.executor.session else { return Ok(()) };
+        let (mut kept, mut pending) = (Temporary::default(), Pending::default());
+        let mut preview = Preview::new(self.at);
+        for step in self.steps.iter().filter(|it| it.is_temporary).map(|it| &it.step) {
+            // A view is rejected when another session has dropped its table.
+            if preview.apply(self.executor.proposer.names(), step)?.is_none() {
+                kept.steps.push(step.clone());
+            }
+        }
+        preview.move_to(LogIndex(0));
+        pending.catalog = Arc::new(preview);
+        for (dataset, changed) in self.pending.changes().filter(|it| self.is_temporary(it.0)) {
+            kept.bytes += changed.rows.iter().map(slice_bytes).sum::<u64>();
+            changed.rows.iter().for_each(|rows| pending.add(dataset, rows.clone()));
+        }
+        session.set_temporary(Temporary { pending: Arc::new(pending), ..kept });
+        Ok(())
     }
 
     /// Proposes the entry of several steps, whose rows and keys are in the uploads.
@@ -69,26 +116,30 @@ impl Transaction {
             return Err(Error::TooLarge { what: "transaction (in steps)", value, limit });
         }
         let tables = &self.executor.tables;
+        let is_drop = |step: &&Step| {
+            matches!(step, Step::Drop(_) | Step::Catalog(CatalogChange::Trash { .. }))
+        };
+        let dropped = Vec::from_iter(steps.iter().filter(is_drop).filter_map(table_of));
         let command =
             tables.command_of(RowWrite::Transaction(Steps { steps }), unchanged, written)?;
         let proposal = self.executor.proposer.propose(&self.caller, command, &[]);
         let index = Upload::commit(&mut uploads, proposal).await?.index;
-        tables.prune_purged(&self.caller, &Vec::from_iter(self.ended.keys().copied())).await?;
+        tables.prune_purged(&self.caller, &dropped).await?;
         Ok(index)
     }
 
     /// Returns all keys that the transaction changes in an existing table, if they are few.
     fn written(&self, dataset: DatasetKey, changed: &ChangedRows) -> Option<KeySet> {
-        if dataset.incarnation == Incarnation::UNMADE || WRITTEN_KEYS_MAX < changed.hidden.len() {
+        if is_new(dataset) || changed.is_all || WRITTEN_KEYS_MAX < changed.hidden.len() {
             return None;
         }
-        let mut keys = written_keys(dataset, &self.schema_of(dataset).ok()?.0, &changed.rows)?;
+        let mut keys = written_keys(dataset, &self.table(dataset).ok()?.schema, &changed.rows)?;
         keys.extend(changed.hidden.iter());
         Some(keys)
     }
 
     fn changes_catalog(&self) -> bool {
-        !(self.made.is_empty() && self.ended.is_empty() && self.indexes.is_empty())
+        self.steps.iter().any(|step| !step.is_temporary)
     }
 
     /// Returns the one command that does the same, when a transaction changed rows of one dataset only, and few.
@@ -97,12 +148,12 @@ impl Transaction {
         dataset: DatasetKey,
         changed: &ChangedRows,
     ) -> Result<Option<(Caller, RowWrite, Bytes)>, Error> {
-        let is_alone =
-            !self.changes_catalog() && self.unchanged.keys().all(|other| *other == dataset);
-        if !is_alone {
+        let loses_files = changed.is_all || !self.pending.removed_files(dataset).is_empty();
+        if loses_files || self.unchanged.keys().any(|other| *other != dataset) {
             return Ok(None);
         }
-        let (schema, schema_version) = self.schema_of(dataset)?;
+        let Target { schema, record: DatasetRecord { schema_version, .. } } =
+            self.table(dataset)?;
         let mut caller = self.caller.clone();
         caller.expected_index = self.unchanged.get(&dataset).copied();
         let Some(rows) = joined(&changed.rows)? else {
@@ -132,80 +183,59 @@ impl Transaction {
         Ok(Some((caller, command, piece.body)))
     }
 
-    pub(super) async fn steps(
-        &self,
-        changes: Vec<(DatasetKey, ChangedRows)>,
-        uploads: &mut Vec<Upload>,
-    ) -> Result<Vec<Step>, Error> {
-        let mut drops = Vec::new();
-        for (&dataset, &purges) in &self.ended {
-            let trash = if purges { None } else { self.executor.tables.trash_of(dataset).await? };
-            drops.push(trash.map_or(Step::Drop(Drop { dataset }), Step::Catalog));
-        }
+    /// Returns the conditions on whole tables, and the DDL.
+    pub(super) fn catalog_steps(&self) -> Vec<Step> {
         let unchanged = self.unchanged.iter();
-        let unchanged = unchanged
-            .map(|(dataset, at)| Step::Unchanged { dataset: *dataset, changed_at: *at })
-            .chain(drops)
-            .chain(self.made.values().cloned().map(creation_of))
-            .chain(
-                self.indexes.iter().map(|(table, index)| Step::CreateIndex(*table, index.clone())),
-            );
-        let mut steps: Vec<Step> = unchanged.collect();
-        for (dataset, changed) in changes {
-            if !changed.hidden.is_empty() {
-                let blocks = keys::blocks_of(changed.hidden.iter().cloned().collect())?;
-                let (source, staged) = self
-                    .executor
-                    .tables
-                    .stage_keys(&self.staging_caller(), dataset, &blocks)
-                    .await?;
-                uploads.push(staged);
-                steps.push(Step::Tombstone(Tombstone { dataset, source, predicate: None }));
-            }
-            if let Some(rows) = joined(&changed.rows)? {
-                let (_, schema_version) = self.schema_of(dataset)?;
-                let (tables, caller) = (&self.executor.tables, self.staging_caller());
-                let (source, staged) =
-                    tables.stage_rows(&caller, dataset, schema_version, &rows).await?;
-                uploads.push(staged);
-                steps.push(Step::Append(Append { dataset, schema_version, source }));
-            }
+        let unchanged =
+            unchanged.map(|(&dataset, &changed_at)| Step::Unchanged { dataset, changed_at });
+        let stored = self.steps.iter().filter(|step| !step.is_temporary);
+        unchanged.chain(stored.map(|it| it.step.clone())).collect()
+    }
+
+    /// Stages the changes of a table's rows, after those in `begun`, and adds their steps.
+    async fn row_steps(
+        &self,
+        (dataset, changed, begun): (DatasetKey, &ChangedRows, Option<Upload>),
+        (steps, uploads): (&mut Vec<Step>, &mut Vec<Upload>),
+    ) -> Result<(), Error> {
+        let (tables, caller) = (&self.executor.tables, self.staging_caller());
+        let (target, files) = (self.table(dataset)?, self.pending.removed_files(dataset));
+        steps.extend(changed.is_all.then_some(Step::Truncate(dataset)));
+        steps.extend((!files.is_empty()).then_some(Step::RemoveFiles(dataset, files)));
+        if !changed.hidden.is_empty() {
+            let blocks = keys::blocks_of(changed.hidden.iter().cloned().collect())?;
+            let (source, staged) = tables.stage_keys(&caller, dataset, &blocks).await?;
+            uploads.push(staged);
+            steps.push(Step::Tombstone(Tombstone { dataset, source, predicate: None }));
         }
-        Ok(steps)
+        let schema_version = target.record.schema_version;
+        let mut upload = begun.unwrap_or_else(|| Upload::new(tables, &caller));
+        if self.is_evolved(dataset) {
+            stage_for_fill(&mut upload, dataset, &changed.rows).await?;
+            steps.extend(fill_of(&upload, dataset, schema_version));
+        } else {
+            alone::stage(&mut upload, &target, &changed.rows).await?;
+            // A file that is still planned at the commit would be discarded and written again.
+            upload.await_files(dataset, 0).await?;
+            let (upload, parts, content_hash) = upload.identity();
+            let source = RowSource::Staged { upload, parts, content_hash };
+            steps.extend((0 < parts).then_some(Step::Append(Append {
+                dataset,
+                schema_version,
+                source,
+            })));
+        }
+        uploads.push(upload);
+        Ok(())
     }
 
     /// Returns the caller of parts that take no effect themselves.
     pub(super) fn staging_caller(&self) -> Caller {
         Caller::named(&self.caller.actor)
     }
-
-    fn schema_of(&self, dataset: DatasetKey) -> Result<(Schema, SchemaVersion), Error> {
-        if dataset.incarnation == Incarnation::UNMADE {
-            let made = |name: &String| self.pending.made(name);
-            let found =
-                self.made.keys().filter_map(made).find(|(record, _)| record.dataset == dataset);
-            let (record, schema) = found.expect("rows of a new dataset are of one made here");
-            return Ok((schema.clone(), record.schema_version));
-        }
-        let view = self.executor.cx.view();
-        let record = catalog::dataset(view, dataset, self.at)?;
-        // A concurrent `DROP TABLE` prunes the table's past.
-        let dropped =
-            || Error::DatasetNotFound { name: self.executor.cx.name_of(dataset), similar: None };
-        let version = record.ok_or_else(dropped)?.schema_version;
-        Ok((catalog::schema(view, dataset, version, self.at)?, version))
-    }
 }
 
-/// Returns the step that creates a table, in the oldest format that can.
-fn creation_of(table: RegisterWith) -> Step {
-    match table.settings.is_empty() {
-        true => Step::Create(table.register),
-        false => Step::CreateWith(table),
-    }
-}
-
-fn joined(batches: &[RecordBatch]) -> Result<Option<RecordBatch>, Error> {
+pub(super) fn joined(batches: &[RecordBatch]) -> Result<Option<RecordBatch>, Error> {
     let Some(first) = batches.first() else { return Ok(None) };
     let joined = arrow::compute::concat_batches(&first.schema(), batches);
     Ok(Some(joined.map_err(alluvium_rows::Error::from)?))

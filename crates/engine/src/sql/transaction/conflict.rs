@@ -4,7 +4,7 @@
 
 use alluvium_state_machine::catalog::{self, KeyCheck};
 use alluvium_types::limits::UNCHANGED_KEYS_MAX;
-use alluvium_types::{DatasetKey, Incarnation, KeySet, LogIndex, Rejection};
+use alluvium_types::{DatasetKey, Incarnation, KeySet, LogIndex, RegisterWith, Rejection, Step};
 
 use super::{Isolation, Transaction};
 use crate::error::Error;
@@ -111,10 +111,17 @@ impl Transaction {
     fn changed_table(&self, expected: LogIndex) -> Option<String> {
         let (cx, view) = (&self.executor.cx, self.executor.proposer.names());
         if expected == LogIndex(0) {
-            let mut names = self.made.values().map(|made| &made.register.name);
+            let mut names = self.steps.iter().filter_map(|it| {
+                let (Step::Create(table) | Step::CreateWith(RegisterWith { register: table, .. })) =
+                    &it.step
+                else {
+                    return None;
+                };
+                Some(&table.name)
+            });
             let taken = names.find(|name| {
-                let found = catalog::find(view, name, LogIndex::MAX);
-                matches!(found, Ok(Some(table)) if !self.ended.contains_key(&table.dataset))
+                let found = catalog::key_of(view, name, LogIndex::MAX);
+                matches!(found, Ok(Some(table)) if self.at.0 < table.incarnation.0)
             });
             return taken.map(ToString::to_string);
         }

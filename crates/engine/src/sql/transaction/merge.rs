@@ -225,7 +225,8 @@ impl Transaction {
         diff.check(branch)?;
         for dataset in dropped {
             self.depend_on(dataset)?;
-            self.ended.insert(dataset, false);
+            let trash = self.executor.tables.trash_of(dataset).await?;
+            self.push(trash.map_or(Step::Drop(alluvium_types::Drop { dataset }), Step::Catalog))?;
         }
         for table in &changed {
             match table.is_truncated || !table.columns.is_empty() {
@@ -233,8 +234,7 @@ impl Transaction {
                 false => self.depend_on_keys(table.dataset, &table.keys)?,
             }
         }
-        let mut uploads = Vec::new();
-        let mut steps = self.steps(Vec::new(), &mut uploads).await?;
+        let (mut steps, mut uploads) = (self.catalog_steps(), Vec::new());
         for (name, source) in created {
             let dataset = DatasetKey { id: DatasetId::of(&name), incarnation: Incarnation::UNMADE };
             steps.push(Step::Catalog(CatalogChange::Clone {

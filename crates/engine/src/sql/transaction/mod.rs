@@ -7,26 +7,28 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use alluvium_query::{CatalogStatement, ChangedRows, IndexStatement, NewRows, NewTable, Pending};
+use alluvium_query::{Change, ChangedRows, NewRows, NewTable, Pending};
 use alluvium_rows::{KeyEncoder, slice_bytes};
-use alluvium_types::{
-    DatasetKey, Incarnation, KeySet, LogIndex, NewIndex, PolicySetting, RegisterWith, Rejection,
-};
+use alluvium_state_machine::record::DatasetRecord;
+use alluvium_state_machine::{Preview, Previewed, View, catalog};
+use alluvium_types::{DatasetKey, Incarnation, KeySet, LogIndex, Rejection, Role};
 use arrow::datatypes::SchemaRef;
 use arrow::record_batch::RecordBatch;
 use futures::StreamExt as _;
 
-use crate::api::{Caller, RegisterOptions, SqlOptions};
+use crate::api::{Caller, SqlOptions};
 use crate::error::{Error, StatementFault};
 use crate::files::leases::Lease;
 use crate::log::targets::Target;
 use crate::sql::execute::Executed;
-use crate::sql::intake::{Intake, intake_of, new_rows, placed};
+use crate::sql::intake::{Intake, new_rows};
 use crate::sql::query::SqlExecutor;
 use crate::sql::stream::QueryStream;
 use crate::sql::transaction::returning::Returned;
 use crate::tables::conflicts::keys_of;
 use crate::tables::keys;
+use alone::Overflow;
+use define::CatalogStep;
 
 /// Bytes of rows that a transaction may add: they are in memory until it ends.
 const BYTES_MAX: u64 = 256 * 1024 * 1024;
@@ -62,13 +64,13 @@ pub struct Transaction {
     unchanged_keys: BTreeMap<DatasetKey, KeySet>,
     /// A table whose reads are checked at every isolation level.
     serializable_table: Option<DatasetKey>,
-    /// Datasets that are to be made, by name.
-    made: BTreeMap<String, RegisterWith>,
-    /// Tables to drop, each with whether it is purged at once.
-    ended: BTreeMap<DatasetKey, bool>,
-    /// Indexes to create, each with its table.
-    indexes: Vec<(DatasetKey, NewIndex)>,
+    /// Its DDL, in order, after that of the session's temporary tables.
+    steps: Vec<CatalogStep>,
+    /// Tables with an enforced key to which rows were appended without a check.
+    unchecked: BTreeSet<DatasetKey>,
     bytes: u64,
+    /// Set if it runs one statement, whose new rows can then be staged as they are computed.
+    alone: Option<Overflow>,
     names_conflicts: bool,
 }
 
@@ -76,9 +78,7 @@ pub struct Transaction {
 #[derive(Debug, Clone)]
 pub struct Savepoint {
     pending: Arc<Pending>,
-    made: BTreeMap<String, RegisterWith>,
-    ended: BTreeMap<DatasetKey, bool>,
-    indexes: Vec<(DatasetKey, NewIndex)>,
+    steps: Vec<CatalogStep>,
     bytes: u64,
 }
 
@@ -92,17 +92,17 @@ impl Transaction {
     /// Returns a savepoint.
     #[must_use]
     pub fn save(&self) -> Savepoint {
-        let (pending, made) = (Arc::clone(&self.pending), self.made.clone());
-        let (ended, indexes) = (self.ended.clone(), self.indexes.clone());
-        Savepoint { pending, made, ended, indexes, bytes: self.bytes }
+        Savepoint {
+            pending: Arc::clone(&self.pending),
+            steps: self.steps.clone(),
+            bytes: self.bytes,
+        }
     }
 
     /// Rolls back to a savepoint. Reads since then still count for conflict detection, because they
     /// may have influenced later statements.
     pub fn go_back(&mut self, to: Savepoint) {
-        let Savepoint { pending, made, ended, indexes, bytes } = to;
-        (self.pending, self.made, self.ended) = (pending, made, ended);
-        (self.indexes, self.bytes) = (indexes, bytes);
+        Savepoint { pending: self.pending, steps: self.steps, bytes: self.bytes } = to;
     }
 
     /// Runs a query, which sees the transaction's own changes.
@@ -110,7 +110,18 @@ impl Transaction {
     /// # Errors
     /// As [`Node::sql`](crate::Node::sql).
     pub async fn sql(&mut self, text: &str, options: SqlOptions) -> Result<QueryStream, Error> {
-        let output = self.read(text, options).await?;
+        self.sql_over(text, options, &self.seen()).await
+    }
+
+    async fn sql_over(
+        &mut self,
+        text: &str,
+        options: SqlOptions,
+        pending: &Arc<Pending>,
+    ) -> Result<QueryStream, Error> {
+        // The index is applied here, so it needs no second confirmation.
+        let options = SqlOptions { local: true, ..options };
+        let output = self.executor.sql_at(text, self.at, options, pending).await?;
         for dataset in output.datasets() {
             self.depend_on_read(dataset, output.keys_read(dataset))?;
         }
@@ -122,7 +133,7 @@ impl Transaction {
     /// # Errors
     /// As [`Node::describe_statement`](crate::Node::describe_statement).
     pub async fn describe(&self, text: &str) -> Result<alluvium_query::Described, Error> {
-        let seen = (&self.pending, &self.executor.proposer.who.rights);
+        let seen = (&self.seen(), &self.executor.proposer.who.rights);
         Ok(self.executor.tables.query.describe(text, self.at, seen).await?)
     }
 
@@ -131,35 +142,32 @@ impl Transaction {
     /// # Errors
     /// As [`Node::execute`](crate::Node::execute); the transaction is then unchanged.
     pub async fn execute(&mut self, text: &str) -> Result<Executed, Error> {
-        let at = self.at;
-        self.change(text).await.map_err(|error| error.overtaken_at(at))
+        self.execute_as(text, false).await
     }
 
-    async fn change(&mut self, text: &str) -> Result<Executed, Error> {
-        use alluvium_query::Change;
-        let seen = (&self.pending, &self.executor.proposer.who.rights);
-        let (statement, (count, rows)) = match self
-            .executor
-            .tables
-            .query
-            .change(text, self.at, seen)
-            .await?
-        {
-            Change::Create(table) => ("CREATE TABLE", (self.create(table, Vec::new())?, None)),
-            Change::CreateWith(table, settings) => {
-                ("CREATE TABLE", (self.create(table, settings)?, None))
-            }
-            Change::Drop { name: Some(name) } => ("DROP TABLE", (self.end(&name, false)?, None)),
-            Change::Catalog(CatalogStatement::DropAndPurge(name)) => {
-                ("DROP TABLE", (self.end(&name, true)?, None))
-            }
-            Change::Drop { name: None } => ("DROP TABLE", (0, None)),
-            Change::CreateExtension => ("CREATE EXTENSION", (0, None)),
-            Change::Index(IndexStatement::Create { table, index }) => {
-                // The commit checks the definition.
-                self.indexes.push((self.writable(&table)?.record.dataset, index));
-                ("CREATE INDEX", (1, None))
-            }
+    async fn execute_as(&mut self, text: &str, is_general: bool) -> Result<Executed, Error> {
+        let before = self.save();
+        let mut done = Box::pin(self.change(text, is_general)).await;
+        if !is_general && done.as_ref().is_err_and(needs_general_form) {
+            self.go_back(before.clone());
+            done = Box::pin(self.change(text, true)).await;
+        }
+        if done.is_err() {
+            self.go_back(before);
+        }
+        done.map_err(|error| error.overtaken_at(self.at))
+    }
+
+    async fn change(&mut self, text: &str, is_general: bool) -> Result<Executed, Error> {
+        self.pending = self.seen();
+        let (query, seen) =
+            (&self.executor.tables.query, (&self.pending, &self.executor.proposer.who.rights));
+        let change = match is_general {
+            true => query.general_change(text, self.at, seen).await?,
+            false => query.change(text, self.at, seen).await?,
+        };
+        #[expect(clippy::wildcard_enum_match_arm, reason = "the others are DDL")]
+        let (statement, (count, rows)) = match change {
             Change::Insert(rows) => ("INSERT", self.insert(&rows).await?),
             Change::Delete { name, predicate, returning } => {
                 ("DELETE", self.delete(&name, &predicate, returning.as_deref()).await?)
@@ -167,25 +175,10 @@ impl Transaction {
             Change::Update { name, rows, shared_keys, returning } => {
                 ("UPDATE", self.update(&name, (&rows, &shared_keys), returning.as_deref()).await?)
             }
-            Change::History(_) | Change::Catalog(_) => {
-                let what =
-                    "changing tags, clones or branches, or restoring a table inside a transaction"
-                        .to_owned();
-                return Err(alluvium_query::Error::NotSupported { what }.into());
-            }
-            Change::Alter { .. }
-            | Change::Index(IndexStatement::Alter { .. })
-            | Change::PutView { .. }
-            | Change::DropView { .. }
-            | Change::RotateKey { .. }
-            | Change::Pin { .. }
-            | Change::SetPolicy { .. }
-            | Change::PauseJob { .. }
-            | Change::Access(_) => {
-                let what =
-                    "changing columns, indexes, policies, views, pins, jobs or users inside a transaction"
-                        .to_owned();
-                return Err(alluvium_query::Error::NotSupported { what }.into());
+            Change::Modify(change) => (change.statement, Box::pin(self.modify(&change)).await?),
+            other => {
+                let (statement, count) = Box::pin(self.define(other)).await?;
+                (statement, (count, None))
             }
         };
         Ok(Executed { statement, index: self.at, count, rows })
@@ -196,11 +189,14 @@ impl Transaction {
     /// # Errors
     /// If the statement is invalid.
     pub async fn intake(&self, insert: &str) -> Result<Intake, Error> {
-        let seen = (&self.pending, &self.executor.proposer.who.rights);
+        let seen = (&self.seen(), &self.executor.proposer.who.rights);
         let change = self.executor.tables.query.change(insert, self.at, seen).await?;
         let new = new_rows(change);
-        let target = self.writable(&new.name)?;
-        Ok(intake_of(new, &target.schema))
+        self.intake_of(&self.writable(&new.name)?, &new.columns)
+    }
+
+    fn intake_of(&self, target: &Target, columns: &[String]) -> Result<Intake, Error> {
+        Intake::new(target, columns, (self.executor.cx.view(), &self.pending))
     }
 
     /// Returns the isolation level.
@@ -221,16 +217,20 @@ impl Transaction {
     pub fn create_table(&mut self, name: &str, columns: &SchemaRef) -> Result<(), Error> {
         let (name, schema) = (name.to_owned(), Arc::clone(columns));
         let table = NewTable { name, schema, key_columns: Vec::new(), if_absent: false };
-        self.create(table, Vec::new()).map(drop)
+        self.create(table.into()).map(drop)
     }
 
     /// Appends rows to a table.
     ///
     /// # Errors
-    /// If they do not match its schema, or the transaction becomes too large.
+    /// If they do not match its schema, or the transaction becomes too large. An enforced key is
+    /// checked at the commit.
     pub fn append(&mut self, name: &str, batch: &RecordBatch) -> Result<(), Error> {
         let target = self.writable(name)?;
         let batch = alluvium_rows::conform(batch, &target.schema)?;
+        if target.is_key_enforced(&self.catalog())? {
+            self.unchecked.insert(target.record.dataset);
+        }
         self.add(&target, vec![batch])
     }
 
@@ -242,52 +242,39 @@ impl Transaction {
         Ok(self.target(name)?.schema)
     }
 
-    async fn read(&self, text: &str, options: SqlOptions) -> Result<QueryStream, Error> {
-        // The index is applied here: nobody needs to be asked for it again.
-        let options = SqlOptions { local: true, ..options };
-        self.executor.sql_at(text, self.at, options, &self.pending).await
+    /// Returns the changes, with the search path that the session has now.
+    fn seen(&self) -> Arc<Pending> {
+        let mut pending = Arc::clone(&self.pending);
+        let names = self.executor.session.as_ref().map(|session| session.names());
+        if let Some(names) = names.filter(|names| *names != pending.names) {
+            Arc::make_mut(&mut pending).names = names;
+        }
+        pending
+    }
+
+    /// Returns the metadata with the transaction's DDL.
+    fn catalog(&self) -> Previewed<&dyn View, &Preview> {
+        Previewed::new(self.executor.proposer.names(), &self.pending.catalog)
     }
 
     fn target(&self, name: &str) -> Result<Target, Error> {
-        if let Some((record, schema)) = self.pending.made(name) {
-            return Ok(Target { record: record.clone(), schema: schema.clone() });
+        let (proposer, view) = (&self.executor.proposer, self.catalog());
+        if self.pending.catalog.is_empty() {
+            return proposer.target_at(name, None, self.at);
         }
-        let target = self.executor.proposer.target_at(name, None, self.at)?;
-        match self.ended.contains_key(&target.record.dataset) {
-            true => Err(self.executor.proposer.not_found(name, self.at)?),
-            false => Ok(target),
+        let is_readable = |table: &DatasetRecord| {
+            is_new(table.dataset) || proposer.who.rights.on_dataset(table.dataset, Role::Reader)
+        };
+        match catalog::find(&view, &name.parse()?, self.at)?.filter(is_readable) {
+            Some(record) => self.target_of(record),
+            None => Err(proposer.not_found(name, self.at)?),
         }
     }
 
-    fn create(&mut self, table: NewTable, settings: Vec<PolicySetting>) -> Result<u64, Error> {
-        let NewTable { name, schema, key_columns, if_absent } = table;
-        match self.target(&name) {
-            Ok(_) if if_absent => return Ok(0),
-            Ok(_) => return Err(StatementFault::TableExists { name }.into()),
-            Err(Error::DatasetNotFound { .. }) => {}
-            Err(error) => return Err(error),
-        }
-        let key_columns: Vec<&str> = key_columns.iter().map(String::as_str).collect();
-        let options = RegisterOptions::keyed(&key_columns);
-        let register = self.executor.tables.register_of(&name, &schema, options)?;
-        if settings.contains(&PolicySetting::Lance(true)) {
-            // Apply checks it too, but only at the commit.
-            register.schema.check_lance().map_err(Error::Rejected)?;
-        }
-        Arc::make_mut(&mut self.pending).make(&register, self.at);
-        self.made.insert(name, RegisterWith { register, settings });
-        Ok(1)
-    }
-
-    fn end(&mut self, name: &str, purges: bool) -> Result<u64, Error> {
-        let dataset = self.target(name)?.record.dataset;
-        Arc::make_mut(&mut self.pending).end(name, dataset);
-        self.indexes.retain(|(table, _)| *table != dataset);
-        match dataset.incarnation == Incarnation::UNMADE {
-            true => drop(self.made.remove(name)),
-            false => drop(self.ended.insert(dataset, purges)),
-        }
-        Ok(1)
+    fn target_of(&self, record: DatasetRecord) -> Result<Target, Error> {
+        let schema =
+            catalog::schema(&self.catalog(), record.dataset, record.schema_version, self.at)?;
+        Ok(Target { record, schema })
     }
 
     async fn insert(&mut self, new: &NewRows) -> Result<StatementOutput, Error> {
@@ -298,6 +285,7 @@ impl Transaction {
             true => self.replace(&target, batches)?,
             false => {
                 let count = count(&batches);
+                self.check_new_keys(&target, &batches).await?;
                 self.add(&target, batches)?;
                 count
             }
@@ -345,7 +333,9 @@ impl Transaction {
     /// Finds a dataset that is to be changed.
     fn writable(&self, name: &str) -> Result<Target, Error> {
         let target = self.target(name)?;
-        self.executor.proposer.who.check_writer_of(&target.record)?;
+        if !is_new(target.record.dataset) {
+            self.executor.proposer.who.check_writer_of(&target.record)?;
+        }
         Ok(target)
     }
 
@@ -369,10 +359,10 @@ impl Transaction {
         if found != expected {
             return Err(StatementFault::ColumnCount { found, expected }.into());
         }
-        let arrow = alluvium_rows::to_arrow(&target.schema);
+        let intake = self.intake_of(target, columns)?;
         let (mut batches, mut rows, mut bytes) = (Vec::new(), 0, self.bytes);
         while let Some(batch) = output.next().await {
-            let batch = placed(&batch?, columns, &arrow)?;
+            let batch = self.executor.complete_rows(&intake, &batch?).await?;
             let batch = alluvium_rows::conform(&batch, &target.schema);
             let batch = batch.map_err(|error| error.moved_by(rows))?;
             rows += batch.num_rows();
@@ -414,10 +404,14 @@ impl Transaction {
     }
 }
 
+pub(crate) mod alone;
 mod commit;
 mod conflict;
+mod define;
 pub(crate) mod merge;
+mod modify;
 pub(crate) mod returning;
+mod unique;
 
 impl SqlExecutor {
     pub(crate) async fn begin(
@@ -428,20 +422,26 @@ impl SqlExecutor {
         let at = self.proposer.linearizable().await?;
         let lease = self.inventory.leases.take(at);
         self.inventory.await_files(at, false).await?;
+        let temporary = self.session.as_ref().map(|it| it.temporary()).unwrap_or_default();
+        let mut pending = self.pending();
+        let catalog = &mut Arc::make_mut(&mut pending).catalog;
+        Arc::make_mut(catalog).move_to(at);
+        let steps =
+            temporary.steps.into_iter().map(|step| CatalogStep { step, is_temporary: true });
         Ok(Transaction {
             executor: self.clone(),
             caller,
             isolation,
             at,
             _lease: lease,
-            pending: Arc::default(),
+            pending,
             unchanged: BTreeMap::new(),
             unchanged_keys: BTreeMap::new(),
             serializable_table: None,
-            made: BTreeMap::new(),
-            ended: BTreeMap::new(),
-            indexes: Vec::new(),
-            bytes: 0,
+            steps: steps.collect(),
+            unchecked: BTreeSet::new(),
+            bytes: temporary.bytes,
+            alone: None,
             names_conflicts: false,
         })
     }
@@ -460,5 +460,24 @@ fn check_bytes(value: u64) -> Result<u64, Error> {
 
 /// Says whether a transaction changed a dataset's rows.
 fn is_changed(changed: &ChangedRows) -> bool {
-    !changed.hidden.is_empty() || !changed.rows.is_empty()
+    !changed.hidden.is_empty() || !changed.rows.is_empty() || changed.is_all
+}
+
+/// Returns whether a table is one that the transaction, or its session, has created.
+fn is_new(dataset: DatasetKey) -> bool {
+    dataset.incarnation == Incarnation::UNMADE
+}
+
+/// Returns whether the plain form of an `UPDATE` or `DELETE` was refused for a reason that does not
+/// hold for its general form. Nothing has changed then.
+pub(crate) fn needs_general_form(error: &Error) -> bool {
+    use alluvium_query::{Error as Query, PredicateFault};
+    matches!(
+        error,
+        Error::Statement(StatementFault::SharedKey)
+            | Error::Query(
+                Query::KeyNotUnique { .. }
+                    | Query::Predicate { reason: PredicateFault::Volatile { .. } }
+            )
+    )
 }

@@ -103,6 +103,7 @@ impl Appender {
         let Some(Target { record, .. }) = &self.target else { return Ok(None) };
         let is_plain = self.caller.expected_index.is_none()
             && self.unchanged.is_empty()
+            && self.new_keys.is_none()
             && self.rows_before == 0
             && !self.is_answered
             && (self.caller.session.is_none() || self.tables.proposer.can_write_by_key()?);

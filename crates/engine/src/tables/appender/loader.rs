@@ -156,8 +156,12 @@ impl Loader {
             Some(Step::Lineage(dataset, origin)),
             last,
         ];
-        let command =
-            Command::Transaction(Transaction { steps: steps.into_iter().flatten().collect() });
+        let steps = steps.into_iter().flatten().collect();
+        if appender.new_keys.is_some() {
+            let index = Box::pin(appender.commit_unique(caller, steps)).await?;
+            return appender.tables.loaded(&target, index, rows);
+        }
+        let command = Command::Transaction(Transaction { steps });
         let proposal = appender.tables.proposer.propose(caller, command, &[]);
         let index = Upload::commit([&mut appender.upload], proposal).await?.index;
         appender.tables.loaded(&target, index, rows)

@@ -2,6 +2,7 @@
 //!
 //! A view's definition reveals what it hides, so it is shown only with the global reader role.
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use datafusion::arrow::array::{ArrayRef, AsArray as _, StringArray, new_null_array};
@@ -11,15 +12,18 @@ use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::{
     ColumnarValue, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
 };
+use datafusion::sql::sqlparser::ast::{Ident, ObjectName, TableAlias, TableFactor, VisitorMut};
 
 use alluvium_state_machine::catalog;
-use alluvium_types::{DatasetName, Object, ViewColumn};
+use alluvium_types::{DatasetName, Object, QueryView, ViewColumn};
 
 use super::identifiers::{named, quoted};
 use super::relations::{Relation, key_name, relations};
 use crate::error::Error;
-use crate::name_lookup::TableOrView;
-use crate::parse::{MAIN, is_main};
+use crate::name_lookup::object;
+use crate::parse::walk::WalkMut as _;
+use crate::parse::{MAIN, keep_printable, parse_single, sql_statement_mut, tokenize};
+use crate::schemas::{split, stored};
 use crate::scope::QueryScope;
 use crate::view::redaction_clause;
 
@@ -119,29 +123,77 @@ impl Definition {
         let Some(relation) = all.iter().find(of_key) else { return Ok(None) };
         let names = relation.key_columns().map(quoted).collect::<Vec<_>>();
         let columns = names.join(", ");
-        let (key, table) = (quoted(&key_name(&relation.name)), quoted(&relation.name));
         Ok(match (self.made, usize::try_from(column)) {
             (DefinitionKind::Constraint | DefinitionKind::View, _) => {
                 Some(format!("PRIMARY KEY ({columns})"))
             }
-            // A key finds its rows by their hashes, and several rows may have it.
-            (DefinitionKind::Index, Ok(0) | Err(_)) => {
-                Some(format!("CREATE INDEX {key} ON {MAIN}.{table} USING hash ({columns})"))
-            }
+            (DefinitionKind::Index, Ok(0) | Err(_)) => Some(index_definition(relation)),
             (DefinitionKind::Index, Ok(place)) => names.into_iter().nth(place - 1),
         })
     }
 }
 
+/// Returns the index of a table's key. It finds rows by their hashes.
+pub(super) fn index_definition(table: &Relation) -> String {
+    let columns = Vec::from_iter(table.key_columns().map(quoted)).join(", ");
+    let [key, schema, name] = [&key_name(&table.name), table.schema(), &table.name].map(quoted);
+    let unique = if table.properties.is_key_enforced { "UNIQUE " } else { "" };
+    format!("CREATE {unique}INDEX {key} ON {schema}.{name} USING hash ({columns})")
+}
+
 fn view_named(text: &str, scope: &QueryScope) -> Result<Option<String>, Error> {
-    let relation = named(text)?;
-    if !relation.schema().is_none_or(is_main) {
-        return Ok(None);
+    match object(&named(text)?, scope) {
+        Ok((_, Object::View(name))) => view_query(&name, scope),
+        Ok((_, Object::Dataset(_))) | Err(_) => Ok(None),
     }
-    match TableOrView::named(&relation.name().name, relation.is_quoted(), scope.at, scope)? {
-        Some(TableOrView::View(view)) => view_query(&view.name, scope),
-        Some(TableOrView::Dataset(_)) | None => Ok(None),
+}
+
+/// Returns the schema and the name of a table. `public` is left out where it is the search path.
+fn qualified(name: &DatasetName, scope: &QueryScope) -> Result<Vec<String>, Error> {
+    let (schema, table) = split(name.as_str(), scope)?;
+    let is_implied = schema == MAIN && scope.pending.names.search_path.is_none();
+    Ok([schema, table].into_iter().skip(is_implied.into()).map(quoted).collect())
+}
+
+/// Gives the sources of a view their present names.
+struct Renamed<'a>(Vec<(&'a str, Vec<String>)>);
+
+impl VisitorMut for Renamed<'_> {
+    type Break = ();
+
+    fn pre_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<()> {
+        if let TableFactor::Table { name, alias, .. } = factor
+            && let [Some(schema), Some(table)] =
+                Vec::from_iter(name.0.iter().map(|it| it.as_ident().cloned())).as_slice()
+            && let Some((_, now)) =
+                self.0.iter().find(|it| it.0 == stored(&schema.value, &table.value))
+        {
+            alias.get_or_insert(TableAlias {
+                explicit: true,
+                name: table.clone(),
+                columns: Vec::new(),
+                at: None,
+            });
+            *name = ObjectName::from(Vec::from_iter(now.iter().map(Ident::new)));
+        }
+        ControlFlow::Continue(())
     }
+}
+
+/// Returns the query of a view that is more than columns and rows.
+fn query_text(view: &QueryView, scope: &QueryScope) -> Result<String, Error> {
+    let mut renamed = Renamed(Vec::new());
+    for source in view.sources.iter().filter(|it| it.written != it.name.as_str()) {
+        renamed.0.push((&source.written, qualified(&source.name, scope)?));
+    }
+    if renamed.0.is_empty() {
+        return Ok(view.query.clone());
+    }
+    let mut tokens = tokenize(&view.query)?;
+    tokens.iter_mut().try_for_each(keep_printable)?;
+    let mut statement = parse_single(tokens)?;
+    sql_statement_mut(&mut statement)?.walk_all(&mut renamed);
+    Ok(statement.to_string())
 }
 
 /// Returns what a view asks; nothing for what is none of somebody's.
@@ -157,6 +209,9 @@ pub(super) fn view_definition(
 
 /// Returns what a view asks, as the statement says it that defines the view.
 fn view_query(name: &DatasetName, scope: &QueryScope) -> Result<Option<String>, Error> {
+    if let Some(record) = catalog::query_view(scope.sources.view.as_ref(), name)? {
+        return scope.can_read_all().then(|| query_text(&record.view, scope)).transpose();
+    }
     let found = catalog::view_named(scope.sources.view.as_ref(), name)?;
     let Some(record) = found.filter(|_| scope.can_read_all()) else { return Ok(None) };
     let column = |column: &ViewColumn| match column.name == column.source {
@@ -164,7 +219,7 @@ fn view_query(name: &DatasetName, scope: &QueryScope) -> Result<Option<String>, 
         false => format!("{} AS {}", quoted(&column.source), quoted(&column.name)),
     };
     let columns: Vec<String> = record.definition.columns.iter().map(column).collect();
-    let base = quoted(record.definition.base.as_str());
+    let base = qualified(&record.definition.base, scope)?.join(".");
     let mut text = format!("SELECT {} FROM {base}", columns.join(", "));
     if let Some(filter) = &record.definition.filter {
         text.push_str(" WHERE ");

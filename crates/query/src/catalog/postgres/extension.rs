@@ -14,7 +14,8 @@ use datafusion::logical_expr::{
 use datafusion_pg_catalog::pg_catalog::format_type::create_format_type_udf;
 
 use super::functions::OWNER_NUMBER;
-use super::relations::{Columns, MAIN_OID, fill, numbers, texts};
+use super::relations::MAIN_OID;
+use super::tables::{Columns, fill, numbers, texts};
 use super::types::{VECTOR, VECTOR_ARRAY};
 
 const EXTENSION_OID: i32 = 14_002;

@@ -5,9 +5,9 @@
 use std::sync::Arc;
 
 use datafusion::arrow::array::{
-    Array as _, ArrayRef, AsArray, BooleanArray, Int32Array, ListArray, StringArray, StructArray,
+    Array as _, ArrayRef, AsArray, Int32Array, ListArray, StringArray, StructArray,
 };
-use datafusion::arrow::datatypes::{DataType, Field, Fields, Int32Type};
+use datafusion::arrow::datatypes::{DataType, Field, Fields};
 use datafusion::common::ScalarValue;
 use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::async_udf::AsyncScalarUDF;
@@ -16,9 +16,10 @@ use datafusion::logical_expr::{
 };
 
 use super::extension::format_type;
-use super::relations::is_visible;
+use super::identifiers::quoted;
 use super::sleep::Sleep;
 use super::types;
+use crate::functions::Plain;
 
 /// What programs read to know which dialect and catalog they meet.
 const VERSION: &str =
@@ -52,12 +53,11 @@ pub(super) fn all() -> Vec<ScalarUDF> {
         format_type(),
         places(),
         same("pg_get_userbyid", Some(OWNER)),
-        nothing("obj_description"),
         nothing("shobj_description"),
-        nothing("col_description"),
         nothing("pg_get_function_arguments"),
         nothing("pg_get_function_identity_arguments"),
         nothing("pg_get_function_result"),
+        nothing("pg_get_ruledef"),
         nothing("pg_get_serial_sequence"),
         // Every node takes writes.
         create_udf(
@@ -69,10 +69,13 @@ pub(super) fn all() -> Vec<ScalarUDF> {
                 Ok(ColumnarValue::Scalar(ScalarValue::Boolean(Some(false))))
             }),
         ),
-        visible("pg_table_is_visible"),
-        // Their numbers are none of a table about the log.
-        visible("pg_function_is_visible"),
-        visible("pg_type_is_visible"),
+        always("pg_function_is_visible", true),
+        always("pg_type_is_visible", true),
+        always("pg_is_other_temp_schema", false),
+        // That of the library does not quote capitals.
+        Plain::of_texts(("quote_ident", 1..=1), |row| Ok(row[0].map(quoted))).into(),
+        // A default is stored as its text.
+        Plain::of_texts(("pg_get_expr", 2..=3), |row| Ok(row[0].map(str::to_owned))).into(),
         ScalarUDF::from(TypeOf { signature: Signature::any(1, Volatility::Stable) }),
         AsyncScalarUDF::new(Arc::new(Sleep::new())).into_scalar_udf(),
     ]
@@ -89,16 +92,9 @@ fn constant(name: &str, value: &str) -> ScalarUDF {
     create_udf(name, Vec::new(), DataType::Utf8, Volatility::Stable, Arc::new(text))
 }
 
-/// Says of a number whether what has it is found without its schema.
-fn visible(name: &str) -> ScalarUDF {
-    let seen = |arguments: &[ColumnarValue]| {
-        let arrays = ColumnarValue::values_to_arrays(arguments)?;
-        let numbers = arrays[0].as_primitive::<Int32Type>();
-        let seen = numbers.iter().map(|number| number.map(is_visible));
-        Ok(ColumnarValue::Array(Arc::new(seen.collect::<BooleanArray>())))
-    };
-    let number = vec![DataType::Int32];
-    create_udf(name, number, DataType::Boolean, Volatility::Stable, Arc::new(seen))
+fn always(name: &'static str, result: bool) -> ScalarUDF {
+    let same = move |row: &[Option<&str>]| Ok(row[0].map(|_| result.to_string()));
+    Plain::of_texts((name, 1..=1), same).returning(DataType::Boolean).into()
 }
 
 /// A list of small numbers with their places, from one: what `_pg_expandarray` has in rows.

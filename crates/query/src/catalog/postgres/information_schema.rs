@@ -11,7 +11,7 @@ use datafusion::error::DataFusionError;
 
 use super::definitions::view_definition;
 use super::relations::{Relation, key_name, keyed, relations};
-use super::types::pg_type;
+use super::types::column_type;
 use crate::catalog::QueryCatalog;
 use crate::error::Error;
 use crate::parse::CATALOG;
@@ -88,10 +88,11 @@ fn columns(relations: &[Relation]) -> Vec<Column> {
     let mut all = Vec::new();
     for relation in relations {
         for (place, field) in (1_i32..).zip(relation.columns.fields()) {
-            all.push((relation, place, field, pg_type(field.data_type())));
+            all.push((relation, place, field, column_type(field)));
         }
     }
     let (all, rows) = (|| all.iter(), all.len());
+    let defaults = all().map(|(table, _, field, _)| table.properties.defaults.get(field.name()));
     let exact = || all().map(|(_, _, field, _)| sizes(field));
     vec![
         same("table_catalog", CATALOG, rows),
@@ -99,7 +100,7 @@ fn columns(relations: &[Relation]) -> Vec<Column> {
         texts("table_name", all().map(|(relation, ..)| &relation.name)),
         texts("column_name", all().map(|(_, _, field, _)| field.name())),
         numbers("ordinal_position", all().map(|(_, place, ..)| Some(*place))),
-        nothing("column_default", rows),
+        ("column_default", Arc::new(defaults.collect::<StringArray>()), true),
         texts("is_nullable", all().map(|(_, _, field, _)| yes_or_no(field.is_nullable()))),
         texts("data_type", all().map(|(.., called)| called.kind())),
         numbers("character_maximum_length", all().map(|_| None)),
@@ -168,8 +169,7 @@ fn constraints(relations: &[Relation]) -> Vec<Column> {
         same("constraint_type", "PRIMARY KEY", rows),
         same("is_deferrable", "NO", rows),
         same("initially_deferred", "NO", rows),
-        // Several rows may have one key.
-        same("enforced", "NO", rows),
+        texts("enforced", keyed().map(|table| yes_or_no(table.properties.is_key_enforced))),
     ]
 }
 

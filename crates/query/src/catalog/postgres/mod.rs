@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use datafusion::arrow::datatypes::Schema;
 use datafusion::catalog::{MemTable, MemoryCatalogProvider, SchemaProvider, TableProvider};
 use datafusion::error::{DataFusionError, Result as PlanResult};
 use datafusion::execution::context::SessionState;
@@ -19,20 +20,24 @@ use crate::scope::QueryScope;
 use crate::semantics::power_and_age;
 
 pub(crate) mod definitions;
+mod dependent;
 mod extension;
 mod functions;
 mod identifiers;
 mod information_schema;
+mod objects;
 pub(crate) mod privileges;
-mod relations;
+pub(super) mod relations;
 pub(crate) mod settings;
 mod sleep;
+mod tables;
 mod translation;
 mod types;
 
 pub(crate) use definitions::definitions;
 pub(crate) use functions::user_functions;
 pub(crate) use information_schema::InformationSchema;
+pub(crate) use objects::object_functions;
 pub(crate) use privileges::privileges;
 pub(crate) use settings::settings;
 
@@ -83,7 +88,9 @@ impl Compatibility {
     fn translated(&self, sql: &str) -> Option<String> {
         let tokens = tokenize(sql).ok()?;
         let is_server_word = |token: &Token| {
-            let Token::Word(word) = token else { return false };
+            let Token::Word(word) = token else {
+                return matches!(token, Token::SingleQuotedString(it) if it == "search_path");
+            };
             let folded = word.value.to_lowercase();
             folded.starts_with("pg_") || SERVER_WORDS.contains(&folded.as_str())
         };
@@ -124,12 +131,14 @@ impl SchemaProvider for PgSchema {
     }
 
     async fn table(&self, name: &str) -> Result<Option<Arc<dyn TableProvider>>, DataFusionError> {
-        let Some(constant) = self.scope.pg_catalog.table(name).await? else {
-            return Ok(None);
-        };
-        match relations::table(name, &self.scope, &constant.schema())? {
-            Some(rows) => Ok(Some(Arc::new(MemTable::try_new(rows.schema(), vec![vec![rows]])?))),
-            None => extension::with_rows(name, constant).await.map(Some),
+        let constant = self.scope.pg_catalog.table(name).await?;
+        let columns = constant.as_ref().map_or_else(|| Arc::new(Schema::empty()), |it| it.schema());
+        match (tables::table(name, &self.scope, &columns)?, constant) {
+            (Some(rows), _) => {
+                Ok(Some(Arc::new(MemTable::try_new(rows.schema(), vec![vec![rows]])?)))
+            }
+            (None, Some(constant)) => extension::with_rows(name, constant).await.map(Some),
+            (None, None) => Ok(None),
         }
     }
 

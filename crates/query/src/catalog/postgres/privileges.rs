@@ -19,12 +19,12 @@ use alluvium_types::{Object, Rights, Role, UserName};
 
 use super::functions::{OWNER, OWNER_NUMBER};
 use super::identifiers::named;
-use super::relations::{Relation, namespace, relations};
+use super::relations::{Relation, relations, schemas};
 use super::translation::TABLES;
 use super::{INFORMATION_SCHEMA, InformationSchema, PG_CATALOG};
 use crate::error::{Error, invalid};
-use crate::name_lookup::TableOrView;
-use crate::parse::{MAIN, SYSTEM, is_main};
+use crate::name_lookup::object;
+use crate::parse::{SYSTEM, is_main};
 use crate::scope::QueryScope;
 use crate::system;
 
@@ -276,16 +276,20 @@ impl HasPrivilege {
     }
 
     fn schema(&self, schema: &Argument<'_>) -> Result<Option<Securable>, Error> {
+        let all = schemas(&self.scope)?;
         let name = match schema {
-            Argument::Number(number) => namespace(*number),
-            Argument::Name(name) if is_main(name) => Some(MAIN),
+            Argument::Number(number) => {
+                all.iter().find(|it| i64::from(it.oid) == *number).map(|it| &*it.name)
+            }
             Argument::Name(name) => Some(*name),
         };
         match name {
             None => Ok(None),
-            Some(MAIN) => Ok(Some(Securable::Main)),
             Some(SYSTEM) => Ok(Some(Securable::Log)),
             Some(PG_CATALOG | INFORMATION_SCHEMA) => Ok(Some(Securable::Open)),
+            Some(name) if is_main(name) || all.iter().any(|it| it.name == name) => {
+                Ok(Some(Securable::Main))
+            }
             Some(other) => Err(invalid(format!("schema {other:?} does not exist"))),
         }
     }
@@ -308,15 +312,9 @@ impl HasPrivilege {
     fn table_named(&self, text: &str) -> Result<WithColumns, Error> {
         let (scope, relation) = (&self.scope, named(text)?);
         let name = relation.name().name;
-        if relation.schema().is_none_or(is_main)
-            && let Some(found) = TableOrView::named(&name, relation.is_quoted(), scope.at, scope)?
-        {
-            let columns = found.arrow();
-            let object = match found {
-                TableOrView::Dataset(dataset) => Object::Dataset(dataset.key()),
-                TableOrView::View(view) => Object::View(view.name),
-            };
-            return Ok((Securable::Object(object), Some(columns)));
+        if let Ok((stored, object)) = object(&relation, scope) {
+            let found = relations(scope)?.into_iter().find(|it| it.stored == stored);
+            return Ok((Securable::Object(object), found.map(|it| it.columns)));
         }
         let folded = name.to_lowercase();
         let schema = relation.schema().map(str::to_lowercase);

@@ -1,59 +1,62 @@
-//! Tables and views as rows of `pg_class`, `pg_attribute` and the related catalogs.
+//! The schemas, tables, views and indexes that a user may know of, with their OIDs.
 //!
 //! A table's OID is derived from the log index at which it was created, so it is the same on every
 //! node, and a table that is recreated gets a new one.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use datafusion::arrow::array::{
-    ArrayRef, BooleanArray, Int16Array, Int32Array, ListBuilder, PrimitiveBuilder, RecordBatch,
-    StringArray, new_null_array,
-};
-use datafusion::arrow::datatypes::{DataType, Field, Int16Type, Schema, SchemaRef};
-use datafusion::common::ScalarValue;
+use datafusion::arrow::datatypes::{Schema, SchemaRef};
+use xxhash_rust::xxh3::xxh3_64;
 
 use alluvium_state_machine::catalog;
-use alluvium_state_machine::record::IndexRecord;
-use alluvium_types::{Incarnation, Object, Role};
+use alluvium_state_machine::record::{IndexRecord, Properties};
+use alluvium_types::{Incarnation, Object, Role, TEMPORARY_SCHEMA};
 
-use super::definitions::view_definition;
-use super::functions::{OWNER, OWNER_NUMBER};
-use super::{INFORMATION_SCHEMA, PG_CATALOG, planned, settings, types};
+use super::{INFORMATION_SCHEMA, PG_CATALOG};
 use crate::error::Error;
 use crate::parse::{MAIN, SYSTEM};
+use crate::schemas::split;
 use crate::scope::QueryScope;
 use crate::search::description::definition;
 use crate::snapshot::DatasetAt;
 use crate::system;
-use crate::vector;
 use crate::view::ViewAt;
 
 /// Numbers below it are Postgres' own.
 const FIRST_FREE: u64 = 16_384;
-/// Each dataset has two numbers: its own, and its key's.
+/// Each table has two numbers: its own, and its key's. A view has that of its rule.
 const NUMBERS_EACH: u64 = 2;
-/// How many datasets can have numbers of their own.
-const ROOM: u64 = (i32::MAX as u64 - FIRST_FREE) / NUMBERS_EACH;
+/// How many tables can have numbers of their own.
+const ROOM: u64 = (FIRST_INDEX as u64 - FIRST_FREE) / NUMBERS_EACH;
 /// The OID of the schema `public`.
 pub(super) const MAIN_OID: i32 = 2_200;
+/// The OID of the schema of temporary tables.
+pub(super) const TEMPORARY_OID: i32 = 13_002;
 /// Schemas and their numbers; Postgres always gives these to the first two.
-const NAMESPACES: [(&str, i32); 4] =
-    [(PG_CATALOG, 11), (MAIN, MAIN_OID), (INFORMATION_SCHEMA, 13_000), (SYSTEM, 13_001)];
+const NAMESPACES: [(&str, i32); 5] = [
+    (PG_CATALOG, 11),
+    (MAIN, MAIN_OID),
+    (INFORMATION_SCHEMA, 13_000),
+    (SYSTEM, 13_001),
+    (TEMPORARY_SCHEMA, TEMPORARY_OID),
+];
 /// The first number of a table about the log.
 const FIRST_SYSTEM: i32 = 13_100;
-
-/// The access method that every index is listed with: `pg_am` has none of the others.
-const BTREE_OID: i32 = 403;
-/// The first OID of secondary indexes.
+/// The first OID that comes from a name: of secondary indexes, and of schemas.
 const FIRST_INDEX: i32 = 1 << 30;
 
 /// Something with columns.
-pub(super) struct Relation {
+pub(crate) struct Relation {
     pub(super) oid: i32,
-    pub(super) name: String,
-    namespace: i32,
+    /// Its name within its schema.
+    pub(crate) name: String,
+    /// Its name in Alluvium's catalog; empty for an index or a system table.
+    pub(super) stored: String,
+    schema: String,
+    pub(super) namespace: i32,
     /// A table, a view or an index, by the letter that Postgres has for it.
-    pub(super) kind: &'static str,
+    pub(crate) kind: &'static str,
     pub(super) columns: SchemaRef,
     /// Where its key columns stand, from one.
     pub(super) key: Vec<i16>,
@@ -61,15 +64,27 @@ pub(super) struct Relation {
     pub(super) object: Option<Object>,
     /// Its indexes, other than that of its key.
     pub(super) indexes: Vec<SecondaryIndex>,
+    pub(super) properties: Properties,
 }
 
 /// An index of `CREATE INDEX`.
 pub(super) struct SecondaryIndex {
     pub(super) oid: i32,
-    name: String,
+    pub(super) name: String,
     /// Where its columns stand, from one.
     pub(super) columns: Vec<i16>,
     pub(super) definition: String,
+}
+
+/// A schema.
+pub(crate) struct Namespace {
+    pub(super) oid: i32,
+    pub(crate) name: String,
+    pub(super) comment: Option<String>,
+}
+
+fn oid_of_name(name: &str) -> i32 {
+    FIRST_INDEX + i32::try_from(xxh3_64(name.as_bytes()) >> 35).expect("29 bits")
 }
 
 fn secondary_indexes(
@@ -77,20 +92,11 @@ fn secondary_indexes(
     scope: &QueryScope,
 ) -> Result<Vec<SecondaryIndex>, Error> {
     let describe = |index: IndexRecord| {
-        let place = |id| {
-            (1..)
-                .zip(&dataset.schema.fields)
-                .find(|(_, field)| field.id == id)
-                .map(|(place, _)| place)
-        };
-        // A transaction may create a table and its indexes at one log index, so names give the OIDs.
-        let hash = i32::try_from(xxhash_rust::xxh3::xxh3_64(index.name.as_bytes()) >> 35)
-            .expect("29 bits");
-        let (columns, definition) = (
-            index.columns.iter().copied().filter_map(place).collect(),
-            definition(&index, dataset),
-        );
-        SecondaryIndex { oid: FIRST_INDEX + hash, name: index.name, columns, definition }
+        let place =
+            |id| (1..).zip(&dataset.schema.fields).find(|(_, it)| it.id == id).map(|it| it.0);
+        let columns = index.columns.iter().copied().filter_map(place).collect();
+        let definition = definition(&index, dataset);
+        SecondaryIndex { oid: oid_of_name(&index.name), name: index.name, columns, definition }
     };
     Ok(catalog::indexes(scope.sources.view.as_ref(), dataset.key())?
         .into_iter()
@@ -99,10 +105,41 @@ fn secondary_indexes(
 }
 
 impl Relation {
+    fn new(oid: i32, (schema, name): (&str, &str), kind: &'static str, columns: SchemaRef) -> Self {
+        Self {
+            oid,
+            name: name.to_owned(),
+            stored: String::new(),
+            schema: schema.to_owned(),
+            namespace: namespace_oid(schema),
+            kind,
+            columns,
+            key: Vec::new(),
+            object: None,
+            indexes: Vec::new(),
+            properties: Properties::default(),
+        }
+    }
+
+    /// Returns a table or view that was created at a log index.
+    fn of_user(
+        (stored, object): (&str, Object),
+        (created, columns): (u64, SchemaRef),
+        scope: &QueryScope,
+    ) -> Result<Self, Error> {
+        let kind = if matches!(object, Object::View(_)) { "v" } else { "r" };
+        let properties = catalog::properties(scope.sources.view.as_ref(), &object)?;
+        let plain = Self::new(oid_of(Incarnation(created)), split(stored, scope)?, kind, columns);
+        Ok(Self { stored: stored.to_owned(), object: Some(object), properties, ..plain })
+    }
+
     /// Returns the name of its schema.
-    pub(super) fn schema(&self) -> &'static str {
-        let named = NAMESPACES.iter().find(|(_, oid)| *oid == self.namespace);
-        named.expect("each relation is in one of them").0
+    pub(crate) fn schema(&self) -> &str {
+        &self.schema
+    }
+
+    pub(super) fn is_temporary(&self) -> bool {
+        self.namespace == TEMPORARY_OID
     }
 
     /// Returns the names of its key columns, in their order.
@@ -112,35 +149,23 @@ impl Relation {
     }
 }
 
-/// Returns the name of the schema that has a number.
-pub(super) fn namespace(number: i64) -> Option<&'static str> {
-    let named = NAMESPACES.iter().find(|(_, oid)| i64::from(*oid) == number);
-    named.map(|(name, _)| *name)
+fn namespace_oid(schema: &str) -> i32 {
+    let built_in = NAMESPACES.iter().find(|(name, _)| *name == schema);
+    built_in.map_or_else(|| oid_of_name(&format!("{schema}.")), |(_, oid)| *oid)
 }
 
-/// Says whether a table is found by its name alone: one about the log is found by that of its schema as well.
-pub(super) fn is_visible(oid: i32) -> bool {
-    !(FIRST_SYSTEM..).zip(system::names()).any(|(system, _)| system == oid)
-}
-
-/// Returns the rows of a table that depends on datasets; `schema` is what Postgres' has.
-pub(super) fn table(
-    name: &str,
-    scope: &QueryScope,
-    schema: &SchemaRef,
-) -> Result<Option<RecordBatch>, Error> {
-    let columns = match name {
-        "pg_namespace" => namespaces(),
-        "pg_class" => classes(&relations(scope)?),
-        "pg_attribute" => attributes(&relations(scope)?),
-        "pg_constraint" => constraints(&relations(scope)?),
-        "pg_index" => indexes(&relations(scope)?),
-        "pg_settings" => settings::rows(&scope.settings),
-        "pg_tables" => tables(&relations(scope)?),
-        "pg_views" => views(&relations(scope)?, scope)?,
-        _ => return Ok(None),
-    };
-    fill(schema, columns).map(Some)
+/// Returns all schemas. That of temporary tables exists while it has one.
+pub(crate) fn schemas(scope: &QueryScope) -> Result<Vec<Namespace>, Error> {
+    let has_temporary = !scope.pending.catalog.is_empty()
+        && scope
+            .pending
+            .names(&scope.sources.view, scope.at)?
+            .iter()
+            .any(|it| crate::schemas::is_temporary(it));
+    let built_in = NAMESPACES.iter().filter(|(_, oid)| has_temporary || *oid != TEMPORARY_OID);
+    let all = built_in.map(|(name, _)| ((*name).to_owned(), None));
+    let all = all.chain(catalog::namespaces(scope.sources.view.as_ref())?);
+    Ok(all.map(|(name, comment)| Namespace { oid: namespace_oid(&name), name, comment }).collect())
 }
 
 fn oid_of(incarnation: Incarnation) -> i32 {
@@ -153,15 +178,51 @@ pub(super) fn key_name(dataset: &str) -> String {
     format!("{dataset}_pkey")
 }
 
-/// Returns what the one who asks may know of.
-pub(super) fn relations(scope: &QueryScope) -> Result<Vec<Relation>, Error> {
-    let [_, (_, main), _, (_, system)] = NAMESPACES;
-    let view = &scope.sources.view;
-    let mut found = Vec::new();
-    let mut unmade = (0..ROOM).rev();
-    let mut datasets = scope.pending.list(view, scope.at)?;
-    datasets.retain(|record| scope.rights.on_dataset(record.dataset, Role::Reader));
-    for record in datasets {
+pub(super) fn keyed(relations: &[Relation]) -> impl Iterator<Item = &Relation> + Clone {
+    relations.iter().filter(|relation| !relation.key.is_empty())
+}
+
+/// Returns all that the user may know of.
+pub(crate) fn relations(scope: &QueryScope) -> Result<Vec<Relation>, Error> {
+    let mut found = tables(scope)?;
+    found.extend(views(scope)?);
+    separate(&mut found);
+    let mut indexes = Vec::new();
+    for table in &found {
+        let of_key = (!table.key.is_empty()).then(|| (table.oid + 1, key_name(&table.name)));
+        for (oid, name) in
+            of_key.into_iter().chain(table.indexes.iter().map(|it| (it.oid, it.name.clone())))
+        {
+            let index = Relation::new(oid, (&table.schema, &name), "i", Arc::new(Schema::empty()));
+            indexes.push(Relation { object: table.object.clone(), ..index });
+        }
+    }
+    found.append(&mut indexes);
+    for (oid, name) in (FIRST_SYSTEM..).zip(system::names()).filter(|_| scope.can_read_all()) {
+        let columns = system::schema(name).expect("each of the names has a table");
+        found.push(Relation::new(oid, (SYSTEM, name), "v", columns));
+    }
+    Ok(found)
+}
+
+/// Gives the objects that one transaction has created OIDs from their names.
+fn separate(all: &mut [Relation]) {
+    let mut uses = BTreeMap::new();
+    all.iter().for_each(|relation| *uses.entry(relation.oid).or_insert(0) += 1);
+    let mut taken = BTreeSet::from_iter(uses.keys().copied());
+    for relation in all.iter_mut().filter(|relation| 1 < uses[&relation.oid]) {
+        let candidates =
+            (xxh3_64(relation.stored.as_bytes()) % ROOM..).map(|it| oid_of(Incarnation(it)));
+        relation.oid =
+            candidates.into_iter().find(|oid| taken.insert(*oid)).expect("OIDs are many");
+    }
+}
+
+fn tables(scope: &QueryScope) -> Result<Vec<Relation>, Error> {
+    let (view, mut found) = (&scope.sources.view, Vec::new());
+    for record in
+        scope.pending.list(view, scope.at)?.into_iter().filter(|it| scope.can_read(it.dataset))
+    {
         let dataset = match scope.pending.read(view, record, scope.at) {
             // What one dataset has expired hides no other.
             Err(Error::BelowFloor { .. }) => continue,
@@ -171,236 +232,45 @@ pub(super) fn relations(scope: &QueryScope) -> Result<Vec<Relation>, Error> {
             let place = dataset.schema.fields.iter().position(|field| field.name == *name);
             i16::try_from(place.expect("a key column is a column") + 1).expect("columns are few")
         };
-        let oid = match dataset.key().incarnation {
-            // It has no index yet: its number is one of the last, and lasts as long as the transaction does not drop one.
-            Incarnation::UNMADE => oid_of(Incarnation(unmade.next().expect("datasets are few"))),
-            incarnation => oid_of(incarnation),
-        };
-        let indexes = secondary_indexes(&dataset, scope)?;
-        let of_key = dataset.is_keyed().then(|| (oid + 1, key_name(dataset.name())));
-        for (oid, name) in
-            of_key.into_iter().chain(indexes.iter().map(|it| (it.oid, it.name.clone())))
-        {
-            found.push(Relation {
-                oid,
-                name,
-                indexes: Vec::new(),
-                namespace: main,
-                kind: "i",
-                columns: Arc::new(Schema::empty()),
-                key: Vec::new(),
-                object: Some(Object::Dataset(dataset.key())),
-            });
-        }
+        let (key, columns) = (dataset.key(), alluvium_rows::to_arrow(&dataset.schema));
         found.push(Relation {
-            oid,
-            name: dataset.name().to_owned(),
-            namespace: main,
-            kind: "r",
-            indexes,
-            columns: Arc::clone(&dataset.arrow),
             key: dataset.schema.key_columns.iter().map(place).collect(),
-            object: Some(Object::Dataset(dataset.key())),
+            indexes: secondary_indexes(&dataset, scope)?,
+            ..Relation::of_user(
+                (dataset.name(), Object::Dataset(key)),
+                (key.incarnation.0, columns),
+                scope,
+            )?
         });
-    }
-    let mut views = catalog::views(view.as_ref())?;
-    views.retain(|(name, _)| scope.rights.on_view(name, Role::Reader));
-    for (name, record) in views {
-        let oid = oid_of(Incarnation(record.changed_at.0));
-        // One that is broken says so when it is read.
-        if let Ok(shown) = ViewAt::of(scope, name, record, scope.at) {
-            let (name, columns) = (shown.name.to_string(), shown.arrow);
-            let (kind, key, object) = ("v", Vec::new(), Some(Object::View(shown.name)));
-            let (namespace, indexes) = (main, Vec::new());
-            found.push(Relation { oid, name, namespace, kind, columns, key, object, indexes });
-        }
-    }
-    for (oid, name) in (FIRST_SYSTEM..).zip(system::names()).filter(|_| scope.can_read_all()) {
-        let columns = system::schema(name).expect("each of the names has a table");
-        let (name, key, object) = (name.to_owned(), Vec::new(), None);
-        let (namespace, indexes) = (system, Vec::new());
-        found.push(Relation { oid, name, namespace, kind: "v", columns, key, object, indexes });
     }
     Ok(found)
 }
 
-/// Columns of a table by their names.
-pub(super) type Columns = Vec<(&'static str, ArrayRef)>;
-
-pub(super) fn numbers(values: impl Iterator<Item = i32>) -> ArrayRef {
-    Arc::new(Int32Array::from_iter_values(values))
-}
-
-fn small(values: impl Iterator<Item = i16>) -> ArrayRef {
-    Arc::new(Int16Array::from_iter_values(values))
-}
-
-pub(super) fn texts<T: AsRef<str>>(values: impl Iterator<Item = T>) -> ArrayRef {
-    Arc::new(StringArray::from_iter_values(values))
-}
-
-fn flags(values: impl Iterator<Item = bool>) -> ArrayRef {
-    Arc::new(values.map(Some).collect::<BooleanArray>())
-}
-
-fn lists<'a>(values: impl Iterator<Item = &'a Vec<i16>>) -> ArrayRef {
-    let mut lists = ListBuilder::new(PrimitiveBuilder::<Int16Type>::new());
-    values.for_each(|value| lists.append_value(value.iter().copied().map(Some)));
-    Arc::new(lists.finish())
-}
-
-fn namespaces() -> Columns {
-    vec![
-        ("oid", numbers(NAMESPACES.iter().map(|(_, oid)| *oid))),
-        ("nspname", texts(NAMESPACES.iter().map(|(name, _)| name))),
-        ("nspowner", numbers(NAMESPACES.iter().map(|_| OWNER_NUMBER))),
-    ]
-}
-
-fn classes(relations: &[Relation]) -> Columns {
-    let all = || relations.iter();
-    let columns = |relation: &Relation| i16::try_from(relation.columns.fields().len());
-    vec![
-        ("oid", numbers(all().map(|relation| relation.oid))),
-        ("relname", texts(all().map(|relation| &relation.name))),
-        ("relnamespace", numbers(all().map(|relation| relation.namespace))),
-        ("relowner", numbers(all().map(|_| OWNER_NUMBER))),
-        ("relam", numbers(all().map(|it| if it.kind == "i" { BTREE_OID } else { 0 }))),
-        ("relkind", texts(all().map(|relation| relation.kind))),
-        ("relnatts", small(all().map(|relation| columns(relation).expect("columns are few")))),
-        ("relpersistence", texts(all().map(|_| "p"))),
-        ("relhasindex", flags(all().map(|it| !it.key.is_empty() || !it.indexes.is_empty()))),
-        ("relispopulated", flags(all().map(|_| true))),
-        ("relreplident", texts(all().map(|_| "d"))),
-        ("reloptions", new_null_array(&DataType::Utf8, relations.len())),
-        ("relacl", new_null_array(&DataType::Utf8, relations.len())),
-    ]
-}
-
-fn attributes(relations: &[Relation]) -> Columns {
-    let mut all = Vec::new();
-    for relation in relations {
-        for (number, field) in (1_i16..).zip(relation.columns.fields()) {
-            all.push((relation.oid, number, field, types::pg_type(field.data_type()).oid));
-        }
+fn views(scope: &QueryScope) -> Result<Vec<Relation>, Error> {
+    let (metadata, mut all) = (scope.sources.view.as_ref(), Vec::new());
+    for (name, record) in catalog::views(metadata)? {
+        let changed_at = record.changed_at;
+        // One that is broken says so when it is read.
+        all.extend(
+            ViewAt::of(scope, name, record, scope.at)
+                .ok()
+                .map(|it| (it.name, changed_at, it.arrow)),
+        );
     }
-    let all = || all.iter();
-    vec![
-        ("attrelid", numbers(all().map(|(relation, ..)| *relation))),
-        ("attname", texts(all().map(|(_, _, field, _)| field.name()))),
-        ("atttypid", numbers(all().map(|(.., oid)| *oid))),
-        ("attnum", small(all().map(|(_, number, ..)| *number))),
-        ("atttypmod", numbers(all().map(|(_, _, field, _)| modifier(field.data_type())))),
-        ("attnotnull", flags(all().map(|(_, _, field, _)| !field.is_nullable()))),
-        ("attislocal", flags(all().map(|_| true))),
-    ]
-}
-
-/// Returns the typmod: a decimal's precision and scale, a vector's dimensions, or else -1.
-fn modifier(data_type: &DataType) -> i32 {
-    let DataType::Decimal128(precision, scale) = data_type else {
-        return vector::dimensions(data_type).map_or(-1, i32::from);
-    };
-    ((i32::from(*precision) << 16) | i32::from(*scale)) + 4
-}
-
-pub(super) fn keyed(relations: &[Relation]) -> impl Iterator<Item = &Relation> + Clone {
-    relations.iter().filter(|relation| !relation.key.is_empty())
-}
-
-fn constraints(relations: &[Relation]) -> Columns {
-    let keyed = || keyed(relations);
-    vec![
-        ("oid", numbers(keyed().map(|relation| relation.oid + 1))),
-        ("conname", texts(keyed().map(|relation| key_name(&relation.name)))),
-        ("connamespace", numbers(keyed().map(|relation| relation.namespace))),
-        ("contype", texts(keyed().map(|_| "p"))),
-        ("conrelid", numbers(keyed().map(|relation| relation.oid))),
-        ("conindid", numbers(keyed().map(|relation| relation.oid + 1))),
-        ("convalidated", flags(keyed().map(|_| true))),
-        ("conislocal", flags(keyed().map(|_| true))),
-        ("conkey", lists(keyed().map(|relation| &relation.key))),
-        ("confkey", new_null_array(&list_type(), keyed().count())),
-    ]
-}
-
-fn list_type() -> DataType {
-    DataType::List(Arc::new(Field::new_list_field(DataType::Int16, true)))
-}
-
-fn indexes(relations: &[Relation]) -> Columns {
-    // The index, its table, its columns, and whether it is that of the key.
-    let mut all: Vec<_> = keyed(relations).map(|it| (it.oid + 1, it.oid, &it.key, true)).collect();
-    for table in relations {
-        all.extend(table.indexes.iter().map(|it| (it.oid, table.oid, &it.columns, false)));
+    for (name, record) in catalog::query_views(metadata)? {
+        let schema =
+            alluvium_types::Schema { fields: record.view.columns, key_columns: Vec::new() };
+        all.push((name, record.changed_at, alluvium_rows::to_arrow(&schema)));
     }
-    let all = || all.iter();
-    let widths = || {
-        small(all().map(|(_, _, columns, _)| i16::try_from(columns.len()).expect("they are few")))
-    };
-    let zeros: Vec<Vec<i16>> = all().map(|(_, _, columns, _)| vec![0; columns.len()]).collect();
-    vec![
-        ("indexrelid", numbers(all().map(|(index, ..)| *index))),
-        ("indrelid", numbers(all().map(|(_, table, ..)| *table))),
-        ("indnatts", widths()),
-        ("indnkeyatts", widths()),
-        ("indisprimary", flags(all().map(|(.., is_key)| *is_key))),
-        ("indisvalid", flags(all().map(|_| true))),
-        ("indisready", flags(all().map(|_| true))),
-        ("indislive", flags(all().map(|_| true))),
-        ("indkey", lists(all().map(|(_, _, columns, _)| *columns))),
-        ("indclass", lists(zeros.iter())),
-        ("indoption", lists(zeros.iter())),
-    ]
-}
-
-fn tables(relations: &[Relation]) -> Columns {
-    let tables = || relations.iter().filter(|relation| relation.kind == "r");
-    vec![
-        ("schemaname", texts(tables().map(|_| MAIN))),
-        ("tablename", texts(tables().map(|relation| &relation.name))),
-    ]
-}
-
-fn views(relations: &[Relation], scope: &QueryScope) -> Result<Columns, Error> {
-    let views = || relations.iter().filter(|relation| relation.kind == "v");
-    let definitions = views().map(|view| view_definition(view, scope));
-    let definitions: ArrayRef = Arc::new(definitions.collect::<Result<StringArray, Error>>()?);
-    Ok(vec![
-        ("schemaname", texts(views().map(Relation::schema))),
-        ("viewname", texts(views().map(|view| &view.name))),
-        ("viewowner", texts(views().map(|_| OWNER))),
-        ("definition", definitions),
-    ])
-}
-
-/// Makes the rows of a table of which some columns are known; the others have what stands for nothing.
-pub(super) fn fill(schema: &SchemaRef, known: Columns) -> Result<RecordBatch, Error> {
-    let rows = known.first().map_or(0, |(_, values)| values.len());
-    let (mut fields, mut values) = (Vec::new(), Vec::new());
-    for field in schema.fields() {
-        let known = known.iter().find(|(name, _)| name == field.name()).map(|(_, values)| values);
-        let column = match known {
-            Some(values) => Arc::clone(values),
-            None if field.is_nullable() => new_null_array(field.data_type(), rows),
-            None => {
-                let nothing = planned(ScalarValue::new_default(field.data_type()))?;
-                planned(nothing.to_array_of_size(rows))?
-            }
-        };
-        let is_nullable = field.is_nullable() || 0 < column.null_count();
-        let field = field.as_ref().clone().with_nullable(is_nullable);
-        fields.push(field.with_data_type(column.data_type().clone()));
-        values.push(column);
-    }
-    // Of a later version than the columns that are known.
-    let is_new = |(name, _): &&(&str, ArrayRef)| schema.index_of(name).is_err();
-    for (name, column) in known.iter().filter(is_new) {
-        fields.push(Field::new(*name, column.data_type().clone(), true));
-        values.push(Arc::clone(column));
-    }
-    let schema = Arc::new(Schema::new_with_metadata(fields, schema.metadata().clone()));
-    RecordBatch::try_new(schema, values).map_err(Error::rows)
+    all.retain(|(name, ..)| scope.rights.on_view(name, Role::Reader));
+    let described = all.into_iter().map(|(name, changed_at, columns)| {
+        Relation::of_user(
+            (name.as_str(), Object::View(name.clone())),
+            (changed_at.0, columns),
+            scope,
+        )
+    });
+    described.collect()
 }
 
 #[cfg(test)]

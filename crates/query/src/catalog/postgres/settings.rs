@@ -13,7 +13,7 @@ use datafusion::logical_expr::{
     Volatility,
 };
 
-use super::relations::{Columns, texts};
+use super::tables::{Columns, texts};
 use crate::error::Error;
 
 /// Settings that programs ask for by name where there is no session.

@@ -6,18 +6,22 @@
 use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
-    AccessExpr, DataType, Expr, Function, FunctionArguments, SelectItem, SetExpr, Statement, Value,
-    VisitorMut,
+    AccessExpr, DataType, Expr, Function, FunctionArguments, Ident, ObjectName, ObjectNamePart,
+    SelectItem, SetExpr, Statement, Value, VisitorMut,
 };
 use datafusion::sql::sqlparser::parser::Parser;
-use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
+use datafusion::sql::sqlparser::tokenizer::{Location, Token, TokenWithSpan};
 
+use super::objects::REGCLASS;
 use crate::parse::walk::WalkMut as _;
 use crate::parse::{DIALECT, offsets};
 use crate::rewrite::array_literals::list_of;
 
+/// The name of the setting, as a literal.
+pub(super) const SEARCH_PATH: &str = "'search_path'";
+
 /// Postgres' own tables, whose numbers are the same everywhere.
-pub(super) const TABLES: [(&str, u32); 11] = [
+pub(super) const TABLES: [(&str, u32); 17] = [
     ("pg_attrdef", 2_604),
     ("pg_attribute", 1_249),
     ("pg_authid", 1_260),
@@ -29,6 +33,12 @@ pub(super) const TABLES: [(&str, u32); 11] = [
     ("pg_namespace", 2_615),
     ("pg_proc", 1_255),
     ("pg_type", 1_247),
+    ("pg_rewrite", 2_618),
+    ("pg_depend", 2_608),
+    ("pg_extension", 3_079),
+    ("pg_trigger", 2_620),
+    ("pg_cast", 2_605),
+    ("pg_tablespace", 1_213),
 ];
 
 /// Writes names that are cast to numbers as what the catalog has in their place: `'pg_class'::regclass` is the number of
@@ -37,22 +47,29 @@ pub(super) fn resolve_names(sql: &str, tokens: &[TokenWithSpan]) -> String {
     let tokens: Vec<&TokenWithSpan> =
         tokens.iter().filter(|token| !matches!(token.token, Token::Whitespace(_))).collect();
     let named = tokens.iter().enumerate().filter_map(|(place, token)| {
+        if let Some((end, written)) = enclosing(&tokens[place..], sql) {
+            return Some((token.span.start, end, written));
+        }
         let Token::SingleQuotedString(name) = &token.token else { return None };
         if let Some(array) = quoted_array(name, &tokens[place + 1..]) {
             return Some((token.span.start, token.span.end, array));
         }
-        let name = name.strip_prefix("pg_catalog.").unwrap_or(name);
         // The cast follows at once, maybe with the schema of the type.
-        let next = || tokens[place + 1..].iter().take(4);
-        let cast_to =
-            |word: &str| next().find(|token| token.token.to_string().eq_ignore_ascii_case(word));
-        if let Some(end) = cast_to("regproc") {
-            return Some((token.span.start, end.span.end, format!("'{name}'")));
+        let (cast, mut rest) = tokens[place + 1..].split_first()?;
+        if rest.get(1).is_some_and(|dot| dot.token == Token::Period) {
+            rest = &rest[2..];
         }
-        let (_, number) = TABLES.iter().find(|(known, _)| *known == name)?;
-        cast_to("regclass").map(|_| (token.span.start, token.span.end, format!("'{number}'")))
+        let to = rest.first().filter(|_| cast.token == Token::DoubleColon)?;
+        let name = name.replace('\'', "''");
+        let written = match to.token.to_string().to_lowercase().as_str() {
+            "regproc" => format!("'{}'", name.trim_start_matches("pg_catalog.")),
+            "regclass" => format!("{REGCLASS}('{name}')"),
+            _ => return None,
+        };
+        Some((token.span.start, to.span.end, written))
     });
-    let named: Vec<_> = named.collect();
+    let mut named: Vec<_> = named.collect();
+    named.dedup_by(|inner, outer| inner.0 < outer.1);
     let starts = offsets(sql, named.iter().map(|(start, ..)| *start));
     let ends = offsets(sql, named.iter().map(|(_, end, _)| *end));
     let (mut out, mut rest) = (String::with_capacity(sql.len()), 0);
@@ -63,6 +80,39 @@ pub(super) fn resolve_names(sql: &str, tokens: &[TokenWithSpan]) -> String {
     }
     out.push_str(sql.get(rest..).unwrap_or_default());
     out
+}
+
+/// Rewrites the keyword at the start of `tokens` and its parentheses. Returns where they end.
+fn enclosing(tokens: &[&TokenWithSpan], sql: &str) -> Option<(Location, String)> {
+    let is = |token: &TokenWithSpan, word| token.to_string().eq_ignore_ascii_case(word);
+    let [keyword, open, rest @ ..] = tokens else { return None };
+    if open.token != Token::LParen || !(is(keyword, "in") || is(keyword, "cast")) {
+        return None;
+    }
+    let mut depth = 1;
+    let close = rest.iter().position(|it| {
+        depth += i32::from(it.token == Token::LParen) - i32::from(it.token == Token::RParen);
+        depth == 0
+    })?;
+    let has = |word| rest[..close].iter().any(|it| is(it, word));
+    let written = match &rest[..close] {
+        // Grafana splits the search path with set-returning functions.
+        [first, second, ..]
+            if is(first, "select")
+                && is(second, "case")
+                && has("generate_series")
+                && has(SEARCH_PATH) =>
+        {
+            "= ANY(current_schemas(false))".to_owned()
+        }
+        // The compatibility parser would drop the cast of a computed name.
+        [first, .., word, to] if is(first, "format") && is(word, "as") && is(to, "regclass") => {
+            let ends = offsets(sql, [first.span.start, word.span.start].into_iter());
+            format!("{REGCLASS}({})", sql.get(ends[0]..ends[1])?)
+        }
+        _ => return None,
+    };
+    Some((rest[close].span.end, written))
 }
 
 /// Writes an array literal with quoted elements as `ARRAY[..]`, if `rest` casts it to an array. The
@@ -117,6 +167,14 @@ impl VisitorMut for Simplify {
         ControlFlow::Continue(())
     }
 
+    fn pre_visit_relation(&mut self, name: &mut ObjectName) -> ControlFlow<()> {
+        // The compatibility parser qualifies only the catalogs that it has itself.
+        if name.to_string() == "pg_indexes" {
+            name.0.insert(0, ObjectNamePart::Identifier(Ident::new(super::PG_CATALOG)));
+        }
+        ControlFlow::Continue(())
+    }
+
     fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
         #[expect(clippy::wildcard_enum_match_arm, reason = "the rest is planned as it is")]
         let written = match expr {
@@ -130,6 +188,12 @@ impl VisitorMut for Simplify {
                 _ => None,
             },
             Expr::Cast { expr, data_type: DataType::Text, .. } => type_name(expr),
+            // A function is shown by its name, and none by a dash.
+            Expr::BinaryOp { left, op, right }
+                if is_function_column(left) && right.to_string() == "0" =>
+            {
+                Some(format!("{left} {op} '-'"))
+            }
             // Whether a type is that of a composite: no dataset has one.
             Expr::Subquery(question) if question.to_string().contains("relkind = 'c'") => {
                 Some("NULL".to_owned())
@@ -153,6 +217,12 @@ impl VisitorMut for Simplify {
         }
         ControlFlow::Continue(())
     }
+}
+
+fn is_function_column(expr: &Expr) -> bool {
+    let columns = ["typinput", "typoutput", "typreceive", "typsend"];
+    let (Expr::Identifier(_) | Expr::CompoundIdentifier(_)) = expr else { return false };
+    expr.to_string().rsplit('.').next().is_some_and(|name| columns.contains(&name))
 }
 
 /// `oid::regtype`, where it is cast to text: the name of the type.
@@ -181,11 +251,13 @@ fn expanded(function: &Function) -> Option<String> {
     (name == "_pg_expandarray").then(|| format!("unnest(pg_places{arguments})"))
 }
 
-/// `ARRAY(SELECT ..)` of roles within roles, and of options of a table's overflow: there are none.
+/// `ARRAY(SELECT ..)` of role members, storage options, column privileges or policies: there are none.
 fn unlisted(function: &Function) -> Option<String> {
     let FunctionArguments::Subquery(question) = &function.args else { return None };
     let question = question.to_string();
-    let is_empty = ["pg_auth_members", "reloptions"].iter().any(|part| question.contains(part));
+    let is_empty = ["pg_auth_members", "reloptions", "attacl", "pg_policy"]
+        .iter()
+        .any(|part| question.contains(part));
     is_empty.then(|| "make_array()".to_owned())
 }
 

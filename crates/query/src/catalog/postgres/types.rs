@@ -1,7 +1,10 @@
 //! PostgreSQL's OIDs and names for Arrow types. They match those of the wire protocol.
 
 use arrow_pg::datatypes::into_pg_type;
-use datafusion::arrow::datatypes::DataType;
+use datafusion::arrow::datatypes::{DataType, Field};
+
+use alluvium_rows::formatted::format_of;
+use alluvium_types::TextFormat;
 
 use super::PG_CATALOG;
 use crate::parse::MAIN;
@@ -11,13 +14,14 @@ pub(super) const VECTOR: i32 = vector::OID.cast_signed();
 pub(super) const VECTOR_ARRAY: i32 = vector::ARRAY_OID.cast_signed();
 
 /// Types by number: the short name that the catalog has, and those that SQL has, the first of which is shown.
-const TYPES: [(i32, &str, &[&str]); 18] = [
+const TYPES: [(i32, &str, &[&str]); 21] = [
     (16, "bool", &["boolean"]),
     (17, "bytea", &["bytea"]),
     (20, "int8", &["bigint"]),
     (21, "int2", &["smallint"]),
     (23, "int4", &["integer", "int"]),
     (25, "text", &["text"]),
+    (114, "json", &["json"]),
     (700, "float4", &["real"]),
     (701, "float8", &["double precision"]),
     (1_082, "date", &["date"]),
@@ -29,6 +33,8 @@ const TYPES: [(i32, &str, &[&str]); 18] = [
     (1_560, "bit", &["bit"]),
     (1_700, "numeric", &["numeric", "decimal"]),
     (2_249, "record", &["record"]),
+    (2_950, "uuid", &["uuid"]),
+    (3_802, "jsonb", &["jsonb"]),
     (VECTOR, "vector", &["vector", "public.vector"]),
     (VECTOR_ARRAY, "_vector", &["vector[]", "public.vector[]"]),
 ];
@@ -69,7 +75,16 @@ pub(super) fn numbered(name: &str) -> Option<i32> {
     TYPES.iter().find(|(_, short, names)| is_it(short, names)).map(|(oid, ..)| *oid)
 }
 
-/// Returns what the type of a column is called.
+/// Returns the type of a column, which for text depends on its format.
+pub(super) fn column_type(field: &Field) -> PgType {
+    let Some(name) = format_of(field).map(TextFormat::name) else {
+        return pg_type(field.data_type());
+    };
+    let oid = numbered(name).expect("each format is listed");
+    PgType { oid, short: name.to_owned(), name: name.to_owned(), is_list: false }
+}
+
+/// Returns what a type is called.
 pub(super) fn pg_type(data_type: &DataType) -> PgType {
     let element = element(data_type);
     if let Some(list) = element.filter(|inner| self::element(inner).is_some()) {

@@ -27,7 +27,7 @@ use super::search_exec::{Batches, Plan, Search, SearchExec};
 use crate::memory::batch_split::BATCH_ROWS;
 use crate::scope::QueryScope;
 use crate::snapshot::DatasetAt;
-use crate::snapshot::uncommitted::NotHidden;
+use crate::snapshot::not_hidden::NotHidden;
 use crate::stores::OpenFile;
 use crate::tombstones::FileTarget;
 

@@ -16,8 +16,13 @@ use datafusion::logical_expr::{Expr, ExprSchemable as _, LogicalPlan, Operator};
 use datafusion::sql::sqlparser::keywords::Keyword;
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
 
+use alluvium_types::TextFormat;
+
+use super::Described;
 use crate::error::Error;
 use crate::parse::{offsets, tokens_of};
+use crate::plan::formats::of_expr;
+use crate::semantics::{ASSIGN, is_comparison};
 use crate::vector;
 
 /// Rewrites `x = ANY($1)` to `x = ($1)`, so that the planner infers the element type. Returns
@@ -87,12 +92,55 @@ impl Inference {
             let schema = merge_schema(&node.inputs());
             node.apply_expressions(|expr| {
                 expr.apply(|part| {
+                    self.add_uuids(part, &node.inputs());
                     self.add_expr(part, &schema);
                     Ok(TreeNodeRecursion::Continue)
                 })
             })
         });
         walked.expect("the visitor never fails");
+    }
+
+    /// Gives a parameter that is the whole value of a column that column's type. `types` are those
+    /// of the last values of the outermost list that has any.
+    pub(super) fn add_assigned(&mut self, plan: &LogicalPlan, types: &[DataType]) {
+        let rows = match plan {
+            LogicalPlan::Values(values) => values.values.as_slice(),
+            LogicalPlan::Projection(list)
+                if !list.expr.iter().all(|it| it.try_as_col().is_some()) =>
+            {
+                std::slice::from_ref(&list.expr)
+            }
+            LogicalPlan::Projection(_) | LogicalPlan::SubqueryAlias(_) => {
+                return self.add_assigned(plan.inputs()[0], types);
+            }
+            _ => &[],
+        };
+        for (value, data_type) in
+            rows.iter().flat_map(|row| row.iter().rev().zip(types.iter().rev()))
+        {
+            let value = match value.clone().unalias() {
+                Expr::ScalarFunction(mark) if mark.name() == ASSIGN => mark.args[0].clone(),
+                plain => plain,
+            };
+            self.expect(&value, data_type);
+        }
+    }
+
+    /// Finds the parameters that are cast to a UUID or compared with one.
+    fn add_uuids(&mut self, expr: &Expr, inputs: &[&LogicalPlan]) {
+        let is_uuid = |it: &Expr| of_expr(it, inputs) == Some(TextFormat::Uuid);
+        let operands: Vec<&Expr> = match expr {
+            Expr::ScalarFunction(call) if is_uuid(expr) => call.args.iter().collect(),
+            Expr::BinaryExpr(it)
+                if is_comparison(it.op) && (is_uuid(&it.left) || is_uuid(&it.right)) =>
+            {
+                vec![&it.left, &it.right]
+            }
+            Expr::InList(it) if is_uuid(&it.expr) => it.list.iter().collect(),
+            _ => Vec::new(),
+        };
+        operands.into_iter().for_each(|operand| self.expect(operand, &Described::UUID));
     }
 
     fn add_expr(&mut self, expr: &Expr, schema: &DFSchema) {

@@ -8,7 +8,8 @@ use datafusion::logical_expr::LogicalPlan;
 use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast::Statement as SqlStatement;
 
-use super::{ParsedChange, write_defaults};
+use super::ParsedChange;
+use super::values::write_defaults;
 use crate::error::Error;
 use crate::exec::error_mapping::from_datafusion;
 use crate::name_lookup::names_in;
@@ -21,6 +22,7 @@ use crate::scope::QueryScope;
 use crate::semantics::typed_plan;
 
 mod inference;
+mod queries;
 
 use inference::{Inference, without_quantifiers};
 
@@ -31,6 +33,11 @@ pub struct Described {
     pub parameters: Vec<Option<DataType>>,
     /// The columns of its answer; nothing for a statement that has none.
     pub columns: Option<SchemaRef>,
+}
+
+impl Described {
+    /// The type of a parameter that is a UUID, which is bound as text. No column has this type.
+    pub const UUID: DataType = DataType::LargeUtf8;
 }
 
 impl Planner {
@@ -84,32 +91,48 @@ impl Planner {
             true => sql.to_owned(),
             false => bind(sql, &(1..=parameters(sql)?).map(text).collect::<Vec<_>>())?,
         };
-        let (plan, answer) = self.plans(&sql, scope, memory_bytes).await?;
         let mut inference = Inference::new(as_text);
-        [&plan, &answer].into_iter().flatten().for_each(|planned| inference.add(&planned.plan));
+        let answer = self.plans(&sql, &mut inference, (scope, memory_bytes)).await?;
+        answer.iter().for_each(|planned| inference.add(&planned.plan));
         Ok((inference, answer.map(|answer| answer.columns)))
     }
 
-    /// Plans a change for the types of its parameters, if it has any, and what a statement answers, if it does.
+    /// Infers the types of a change's parameters, and plans the result of a statement if it has one.
     async fn plans(
         &self,
         sql: &str,
-        scope: &Arc<QueryScope>,
-        memory_bytes: usize,
-    ) -> Result<(Option<Planned>, Option<Planned>), Error> {
+        inference: &mut Inference,
+        (scope, memory_bytes): (&Arc<QueryScope>, usize),
+    ) -> Result<Option<Planned>, Error> {
         if !is_change(sql) {
-            return Ok((None, Some(self.plan(sql, scope, memory_bytes).await?)));
+            return self.plan(sql, scope, memory_bytes).await.map(Some);
         }
-        let change = self.change(ParsedChange::new(sql)?, scope, memory_bytes).await?;
+        let change = self.change((ParsedChange::new(sql)?, false), scope, memory_bytes).await?;
         let answer = match change.returning() {
             Some((_, question)) => Some(self.plan(question, scope, memory_bytes).await?),
             None => None,
         };
-        let plan = match parameters(sql)? {
-            0 => None,
-            _ => Some(self.plan(sql, scope, memory_bytes).await?),
+        if parameters(sql)? == 0 {
+            return Ok(answer);
+        }
+        let whole = match queries::is_planned_whole(&change, scope)? {
+            true => self.plan(sql, scope, memory_bytes).await.ok(),
+            false => None,
         };
-        Ok((plan, answer))
+        match whole {
+            Some(planned) => inference.add(&planned.plan),
+            // DataFusion does not know this form of the statement.
+            None => {
+                let change =
+                    self.change((ParsedChange::new(sql)?, true), scope, memory_bytes).await?;
+                for (query, types) in queries::of(change, scope)? {
+                    let plan = self.plan(&query, scope, memory_bytes).await?.plan;
+                    inference.add_assigned(&plan, &types);
+                    inference.add(&plan);
+                }
+            }
+        }
+        Ok(answer)
     }
 
     /// Plans one statement as DataFusion has it.
@@ -125,20 +148,21 @@ impl Planner {
         let mut statement: Statement = parsed.resolve(&names)?;
         strip_returning(&mut statement);
         let literals = rewrite::statement(&mut statement)?;
+        Box::pin(self.bind_views(&names, scope, memory_bytes)).await?;
         let state = self.state(scope, memory_bytes)?;
         let plan = state.statement_to_plan(statement).await;
         let plan = plan.map_err(|error| from_datafusion(error, &scope.stats, memory_bytes))?;
         // A parameter without a type can make typing fail where its value will not.
         let typed = typed_plan(plan.clone(), &literals);
         let columns = with_output_names(typed.as_ref().unwrap_or(&plan).schema().inner());
-        Ok(Planned { plan, columns })
+        Ok(Planned { columns: crate::plan::formats::with_formats(&columns, &plan), plan })
     }
 }
 
 /// A statement as the SQL planner gives it, and the columns of its result.
 pub(crate) struct Planned {
     pub(crate) plan: LogicalPlan,
-    columns: SchemaRef,
+    pub(super) columns: SchemaRef,
 }
 
 /// Takes what DataFusion does not plan from a change: its answer, which is planned by itself, and what has no values of its own.

@@ -110,14 +110,8 @@ async fn museum_m31_no_way_of_reading_gets_around_a_view() {
 async fn what_is_no_view_is_refused_and_what_a_view_needs_stays() {
     let lake = people().await;
     for (text, part) in [
-        ("CREATE VIEW v AS SELECT count(*) FROM staff", "view definition is not supported"),
-        (
-            "CREATE VIEW v AS SELECT s.id FROM staff s JOIN staff t ON true",
-            "view definition is not supported",
-        ),
-        ("CREATE VIEW v AS SELECT id FROM staff LIMIT 3", "view definition is not supported"),
-        ("CREATE VIEW v AS SELECT id FROM staff AS OF 3", "view definition is not supported"),
-        ("CREATE VIEW v AS SELECT id FROM staff WHERE now() > '2020-01-01'", "is not immutable"),
+        ("CREATE VIEW v AS SELECT id FROM staff LIMIT 3 WITH REDACTION (id NULL)", "redaction in"),
+        ("CREATE VIEW v AS SELECT id FROM staff AS OF 3", "AS OF in a view"),
         ("CREATE VIEW v AS SELECT id FROM staff WITH REDACTION (id SECRET)", "NULL, HASH or MASK"),
         ("CREATE VIEW v AS SELECT id FROM staff WITH REDACTION (id MASK)", "cannot mask column"),
         ("CREATE VIEW v (a, b) AS SELECT id FROM staff", "column names (2) does not match"),

@@ -96,8 +96,14 @@ impl Comparison<'_> {
             bytes: 0,
             is_truncated: false,
         };
-        let changes = format!("SELECT * FROM changes('\"{}\"', {})", self.name, self.base);
-        found.read_changes(self.query(self.branch, &changes).await?, &ours).await?;
+        let changes = format!("SELECT * FROM changes('public.\"{}\"', {})", self.name, self.base);
+        if found.read_changes(self.query(self.branch, &changes).await?, &ours).await? {
+            let all = format!("SELECT * FROM public.\"{}\"", self.name);
+            let mut table = self.query(self.branch, &all).await?;
+            while let Some(batch) = table.next().await {
+                found.keep(&adapt(&batch?, &ours, &found.target)?)?;
+            }
+        }
         let (mut keys, is_truncated) = (Vec::new(), found.is_truncated && found.encoder.is_none());
         if found.encoder.is_none() {
             diff.last().inserted = found.rows.iter().map(|rows| rows.num_rows() as u64).sum();
@@ -108,7 +114,7 @@ impl Comparison<'_> {
                 diff.conflict(Vec::new(), "truncated on the branch, changed on main");
             }
         } else if found.is_truncated || !found.keys.is_empty() {
-            let all = |at: LogIndex| format!("SELECT * FROM \"{}\" AS OF {at}", self.name);
+            let all = |at: LogIndex| format!("SELECT * FROM public.\"{}\" AS OF {at}", self.name);
             found
                 .read_side(Side::Base, self.query(self.branch, &all(self.base)).await?, &base)
                 .await?;
@@ -134,7 +140,12 @@ impl Comparison<'_> {
 
 impl Collected {
     /// Collects the keys that the branch has changed or, without a key, the rows that it has added.
-    async fn read_changes(&mut self, mut changes: QueryStream, own: &Schema) -> Result<(), Error> {
+    /// Returns whether the whole table has to be read instead.
+    async fn read_changes(
+        &mut self,
+        mut changes: QueryStream,
+        own: &Schema,
+    ) -> Result<bool, Error> {
         while let Some(batch) = changes.next().await {
             let batch = batch?;
             let kinds =
@@ -144,6 +155,11 @@ impl Collected {
             if truncation.is_some() {
                 self.is_truncated = true;
                 self.rows.clear();
+            }
+            if self.encoder.is_none() && kinds.iter().any(|kind| kind == Some("delete")) {
+                // Rows without a key cannot be named, so the branch's replace all of them.
+                (self.is_truncated, self.rows, self.bytes) = (true, Vec::new(), 0);
+                return Ok(true);
             }
             let is_row = |(row, kind)| first <= row && matches!(kind, Some("insert" | "delete"));
             let rows = selected(&batch, kinds.iter().enumerate().map(is_row).collect())?;
@@ -160,7 +176,7 @@ impl Collected {
             })?;
             check_bytes(self.bytes)?;
         }
-        Ok(())
+        Ok(false)
     }
 
     /// Adds up the rows of the changed keys on one side, and keeps those of the branch.

@@ -1,0 +1,69 @@
+//! What a SQL connection keeps between its transactions: its search path and its temporary tables.
+//!
+//! A temporary table is one that a transaction has created and that no commit ever proposes. It
+//! stays in the memory of this node, and goes with the last handle of its session.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use alluvium_query::{Pending, SessionNames};
+use alluvium_types::Step;
+
+/// Notices that wait for a client. One that never asks for them gets only the first.
+const NOTICES_MAX: usize = 16;
+
+#[derive(Debug, Default)]
+pub(crate) struct SqlSession(Mutex<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    temporary: Temporary,
+    names: Arc<SessionNames>,
+    notices: Vec<String>,
+}
+
+/// The temporary tables of a session.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Temporary {
+    /// The steps that define them.
+    pub(crate) steps: Vec<Step>,
+    /// Their definitions and rows.
+    pub(crate) pending: Arc<Pending>,
+    pub(crate) bytes: u64,
+}
+
+impl SqlSession {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn names(&self) -> Arc<SessionNames> {
+        Arc::clone(&self.state().names)
+    }
+
+    pub(crate) fn set_names(&self, names: SessionNames) {
+        self.state().names = Arc::new(names);
+    }
+
+    pub(crate) fn temporary(&self) -> Temporary {
+        self.state().temporary.clone()
+    }
+
+    pub(crate) fn set_temporary(&self, temporary: Temporary) {
+        self.state().temporary = temporary;
+    }
+
+    /// Returns whether every name means what it does in the log.
+    pub(crate) fn is_plain(&self) -> bool {
+        let state = self.state();
+        state.temporary.steps.is_empty() && state.names.search_path.is_none()
+    }
+
+    pub(crate) fn notify(&self, notice: String) {
+        let notices = &mut self.state().notices;
+        notices.extend((notices.len() < NOTICES_MAX).then_some(notice));
+    }
+
+    pub(crate) fn take_notices(&self) -> Vec<String> {
+        std::mem::take(&mut self.state().notices)
+    }
+}

@@ -1,0 +1,378 @@
+//! DDL in a transaction: each statement adds steps, which a preview of the catalog shows at once
+//! and the commit proposes in order (ADR 0061).
+
+use std::sync::Arc;
+
+use alluvium_query::{
+    CatalogStatement, Change, DdlAction, IndexStatement, NewTable, TableDefinition,
+};
+use alluvium_state_machine::{Preview, catalog};
+use alluvium_types::{
+    DatasetId, DatasetKey, DatasetName, Definition, Drop, Evolve, Incarnation, LogIndex, Object,
+    Property, PutView, RegisterWith, Role, SchemaChange, Step, TEMPORARY_SCHEMA,
+};
+use arrow::array::{RecordBatch, RecordBatchOptions};
+use arrow::datatypes::Schema;
+use futures::StreamExt as _;
+
+use super::{Transaction, is_new};
+use crate::api::{RegisterOptions, SqlOptions};
+use crate::authentication::secrets::random_bytes;
+use crate::error::{Error, StatementFault};
+use crate::log::targets::Target;
+use crate::sql::intake::{Intake, is_temporary};
+
+/// A step of DDL.
+#[derive(Debug, Clone)]
+pub(super) struct CatalogStep {
+    pub(super) step: Step,
+    /// Whether it is of a temporary table, and so is never proposed.
+    pub(super) is_temporary: bool,
+}
+
+fn unsupported(what: &str) -> Error {
+    alluvium_query::Error::NotSupported { what: what.to_owned() }.into()
+}
+
+/// Returns the table that a step of DDL creates or changes.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the other steps are not DDL of one table")]
+pub(super) fn table_of(step: &Step) -> Option<DatasetKey> {
+    match step {
+        Step::Create(table) | Step::CreateWith(RegisterWith { register: table, .. }) => {
+            Some(new_key(&table.name))
+        }
+        Step::CreateIndex(dataset, _)
+        | Step::Drop(Drop { dataset })
+        | Step::Evolve(Evolve { dataset, .. })
+        | Step::Define(
+            Definition::Rename(Object::Dataset(dataset), _)
+            | Definition::SetProperty(Object::Dataset(dataset), _),
+        ) => Some(*dataset),
+        Step::Catalog(change) => change.dataset(),
+        _ => None,
+    }
+}
+
+/// Returns the name of the temporary view that a step is about.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the others are not about a temporary view")]
+fn temporary_view_of(definition: &Definition) -> Option<&DatasetName> {
+    match definition {
+        Definition::PutQueryView { name, .. }
+        | Definition::DropView(name)
+        | Definition::Rename(Object::View(name), _)
+        | Definition::SetProperty(Object::View(name), _) => {
+            is_temporary(name.as_str()).then_some(name)
+        }
+        _ => None,
+    }
+}
+
+fn new_key(name: &DatasetName) -> DatasetKey {
+    DatasetKey { id: DatasetId::of(name), incarnation: Incarnation::UNMADE }
+}
+
+impl Transaction {
+    /// Runs a statement that is not DML. Returns its command tag and its count.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the others take effect by themselves")]
+    pub(super) async fn define(&mut self, change: Change) -> Result<(&'static str, u64), Error> {
+        let create = |table: NewTable, settings| {
+            let mut table = TableDefinition::from(table);
+            table.settings = settings;
+            ("CREATE TABLE", vec![DdlAction::CreateTable(table)])
+        };
+        let dropping = |name: Option<String>, purges| {
+            ("DROP TABLE", Vec::from_iter(name.map(|name| DdlAction::DropTable { name, purges })))
+        };
+        let (statement, actions) = match change {
+            Change::Define(ddl) => (ddl.statement, ddl.actions),
+            Change::Create(table) => create(table, Vec::new()),
+            Change::CreateWith(table, settings) => create(table, settings),
+            Change::Drop { name } => dropping(name, false),
+            Change::Catalog(CatalogStatement::DropAndPurge(name)) => dropping(Some(name), true),
+            Change::Alter { name, steps } => {
+                ("ALTER TABLE", Vec::from_iter(name.map(|name| DdlAction::Evolve(name, steps))))
+            }
+            Change::PutView { name, definition, replaces, .. } => {
+                let put =
+                    PutView { name: name.parse()?, definition, hash_key: random_bytes(), replaces };
+                ("CREATE VIEW", vec![DdlAction::Define(Definition::PutView(put))])
+            }
+            Change::DropView { name } => {
+                let name = name.map(|name| name.parse()).transpose()?;
+                (
+                    "DROP VIEW",
+                    Vec::from_iter(name.map(|it| DdlAction::Define(Definition::DropView(it)))),
+                )
+            }
+            Change::CreateExtension => ("CREATE EXTENSION", Vec::new()),
+            Change::Index(IndexStatement::Create { table, index }) => {
+                // The commit checks the definition. A temporary table is always scanned.
+                self.push(Step::CreateIndex(self.writable(&table)?.record.dataset, index))?;
+                return Ok(("CREATE INDEX", 1));
+            }
+            Change::History(_) | Change::Catalog(_) => {
+                return Err(unsupported(
+                    "changing tags, clones or branches, or restoring a table inside a transaction",
+                ));
+            }
+            _ => {
+                return Err(unsupported(
+                    "changing indexes, policies, pins, view keys, jobs or users inside a transaction",
+                ));
+            }
+        };
+        let mut count = 0;
+        for action in actions {
+            count += self.act(action).await?;
+        }
+        Ok((statement, count))
+    }
+
+    async fn act(&mut self, action: DdlAction) -> Result<u64, Error> {
+        match action {
+            DdlAction::CreateTable(table) => return self.create_and_fill(table).await,
+            DdlAction::DropTable { name, purges } => self.drop_table(&name, purges).await?,
+            DdlAction::Truncate(name) => self.truncate(self.writable(&name)?.record.dataset),
+            DdlAction::Evolve(name, changes) => self.evolve(&name, changes)?,
+            DdlAction::Execute(text) => drop(self.execute_as(&text, false).await?),
+            DdlAction::Define(definition) => self.change_definition(definition).await?,
+        }
+        Ok(1)
+    }
+
+    pub(super) fn truncate(&mut self, dataset: DatasetKey) {
+        let pending = Arc::make_mut(&mut self.pending);
+        let freed: u64 = pending.take_rows(dataset).iter().map(alluvium_rows::slice_bytes).sum();
+        pending.remove_committed(dataset);
+        self.bytes = self.bytes.saturating_sub(freed);
+    }
+
+    /// Adds a step, if the catalog as the transaction sees it accepts that.
+    pub(super) fn push(&mut self, step: Step) -> Result<(), Error> {
+        let is_temporary = table_of(&step).is_some_and(|dataset| self.is_temporary(dataset))
+            || matches!(&step, Step::Create(table) if is_temporary(table.name.as_str()))
+            || matches!(&step, Step::Define(it) if temporary_view_of(it).is_some());
+        if !is_temporary {
+            self.executor.proposer.who.check_role(Role::Writer)?;
+        }
+        let preview = Arc::make_mut(&mut Arc::make_mut(&mut self.pending).catalog);
+        if let Some(rejection) = preview.apply(self.executor.proposer.names(), &step)? {
+            return Err(Error::Rejected(rejection));
+        }
+        self.steps.push(CatalogStep { step, is_temporary });
+        Ok(())
+    }
+
+    pub(super) fn is_temporary(&self, dataset: DatasetKey) -> bool {
+        self.steps.iter().any(|it| it.is_temporary && table_of(&it.step) == Some(dataset))
+    }
+
+    pub(super) fn is_evolved(&self, dataset: DatasetKey) -> bool {
+        self.steps
+            .iter()
+            .any(|it| matches!(&it.step, Step::Evolve(step) if step.dataset == dataset))
+    }
+
+    /// Returns the preview of some steps, unless one of them is rejected.
+    fn replay<'a>(&self, steps: impl Iterator<Item = &'a Step>) -> Result<Option<Preview>, Error> {
+        let mut preview = Preview::new(self.at);
+        for step in steps {
+            if preview.apply(self.executor.proposer.names(), step)?.is_some() {
+                return Ok(None);
+            }
+        }
+        Ok(Some(preview))
+    }
+
+    /// Returns the new table, unless `IF NOT EXISTS` has found one.
+    pub(super) fn create(&mut self, definition: TableDefinition) -> Result<Option<Target>, Error> {
+        let TableDefinition { table, mut settings, properties, .. } = definition;
+        let NewTable { name, schema, key_columns, if_absent } = table;
+        if is_temporary(&name) {
+            self.check_may_have_temporary()?;
+            settings.clear();
+        } else {
+            self.executor.proposer.who.check_role(Role::Writer)?;
+        }
+        let own: DatasetName = name.parse()?;
+        match catalog::key_of(&self.catalog(), &own, self.at)? {
+            Some(_) if if_absent => return Ok(None),
+            Some(_) => return Err(StatementFault::TableExists { name }.into()),
+            None => {}
+        }
+        // Its identity comes from its first name, which a table that was renamed may have had.
+        let mut first = own.clone();
+        while catalog::dataset(&self.catalog(), new_key(&first), LogIndex::MAX)?.is_some() {
+            let schema = if is_temporary(&name) { TEMPORARY_SCHEMA } else { "new" };
+            first = format!("{schema}.t{:x}", self.executor.cx.draw_id()).parse()?;
+        }
+        let key_columns: Vec<&str> = key_columns.iter().map(String::as_str).collect();
+        let options = RegisterOptions::keyed(&key_columns);
+        let register = self.executor.tables.register_of(first.as_str(), &schema, options)?;
+        // The oldest format that can.
+        self.push(match settings.is_empty() {
+            true => Step::Create(register),
+            false => Step::CreateWith(RegisterWith { register, settings }),
+        })?;
+        let object = Object::Dataset(new_key(&first));
+        if first != own {
+            self.push(Step::Define(Definition::Rename(object.clone(), own)))?;
+        }
+        let is_chosen = properties.iter().any(|it| matches!(it, Property::EnforcedKey(_)));
+        for property in properties {
+            self.push(Step::Define(Definition::SetProperty(object.clone(), property)))?;
+        }
+        let target = self.target(&name)?;
+        let is_loose =
+            !(key_columns.is_empty() || is_chosen || target.is_key_enforced(&self.catalog())?);
+        self.executor.notify_of_key(&name, is_loose);
+        Ok(Some(target))
+    }
+
+    fn check_may_have_temporary(&self) -> Result<(), Error> {
+        if self.executor.session.is_none() {
+            return Err(unsupported(
+                "a temporary table or view without a connection; use the PostgreSQL protocol",
+            ));
+        }
+        match self.executor.proposer.who.rights.somewhere(Role::Writer) {
+            true => Ok(()),
+            false => Err(Error::NotPermitted { role: Role::Writer, on: "something" }),
+        }
+    }
+
+    /// Returns the number of rows of `CREATE TABLE AS`, or else of tables.
+    async fn create_and_fill(&mut self, table: TableDefinition) -> Result<u64, Error> {
+        let (query, before) = (table.rows.clone(), Arc::clone(&self.pending));
+        let Some(target) = self.create(table)? else { return Ok(0) };
+        let Some(query) = query else { return self.try_defaults(&target).await.map(|()| 1) };
+        // A temporary table must not hide the one of the same name that it is a copy of.
+        let mut output = self.sql_over(&query, SqlOptions::default(), &before).await?;
+        let columns = Vec::from_iter(target.schema.fields.iter().map(|it| it.name.clone()));
+        let (intake, mut count) = (self.intake_of(&target, &columns)?, 0);
+        while let Some(batch) = output.next().await {
+            let batch = self.executor.complete_rows(&intake, &batch?).await?;
+            count += batch.num_rows() as u64;
+            self.add_final(&target, alluvium_rows::conform(&batch, &target.schema)?).await?;
+        }
+        Ok(count)
+    }
+
+    /// Refuses a default that does not give a value of its column.
+    async fn try_defaults(&self, target: &Target) -> Result<(), Error> {
+        let one = RecordBatchOptions::new().with_row_count(Some(1));
+        let row = RecordBatch::try_new_with_options(Arc::new(Schema::empty()), Vec::new(), &one);
+        let intake = Intake::new(target, &[], (self.executor.cx.view(), &self.pending))?;
+        self.executor
+            .complete_rows(&intake, &row.map_err(alluvium_rows::Error::from)?)
+            .await
+            .map(drop)
+    }
+
+    async fn drop_table(&mut self, name: &str, purges: bool) -> Result<(), Error> {
+        let dataset = self.target(name)?.record.dataset;
+        let is_kept = !purges && !is_new(dataset);
+        let trash = if is_kept { self.executor.tables.trash_of(dataset).await? } else { None };
+        self.push(trash.map_or(Step::Drop(Drop { dataset }), Step::Catalog))?;
+        self.truncate(dataset);
+        Arc::make_mut(&mut self.pending).forget(dataset);
+        self.unchecked.remove(&dataset);
+        self.steps.retain(|it| !matches!(it.step, Step::CreateIndex(table, _) if table == dataset));
+        match is_new(dataset) {
+            true => self.forget(|step| table_of(step) == Some(dataset)),
+            false => Ok(()),
+        }
+    }
+
+    /// Removes the steps of an object that was created and dropped, unless others depend on them.
+    fn forget(&mut self, is_own: impl Fn(&Step) -> bool) -> Result<(), Error> {
+        let others = self.steps.iter().map(|it| &it.step).filter(|step| !is_own(step));
+        if let Some(preview) = self.replay(others)? {
+            Arc::make_mut(&mut self.pending).catalog = Arc::new(preview);
+            self.steps.retain(|it| !is_own(&it.step));
+        }
+        Ok(())
+    }
+
+    fn evolve(&mut self, name: &str, changes: Vec<SchemaChange>) -> Result<(), Error> {
+        let before = self.writable(name)?;
+        let dataset = before.record.dataset;
+        if changes.is_empty() {
+            return Ok(());
+        }
+        self.expect(&before.record.name)?;
+        self.push(Step::Evolve(Evolve { dataset, changes }))?;
+        let (after, pending) = (self.target(name)?, Arc::make_mut(&mut self.pending));
+        for rows in pending.take_rows(dataset) {
+            pending.add(dataset, alluvium_rows::adapt(&rows, &before.schema, &after.schema)?);
+        }
+        Ok(())
+    }
+
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the others depend on no definition")]
+    async fn change_definition(&mut self, mut definition: Definition) -> Result<(), Error> {
+        let mut with_default = None;
+        let read = match &mut definition {
+            Definition::PutView(put) => vec![put.definition.base.clone()],
+            Definition::PutQueryView { view, .. } => {
+                view.owner.clone_from(&self.executor.proposer.who.user);
+                view.sources.iter().map(|source| source.name.clone()).collect()
+            }
+            Definition::SetProperty(Object::Dataset(dataset), Property::Default(..)) => {
+                with_default = Some(*dataset);
+                vec![self.table(*dataset)?.record.name]
+            }
+            Definition::Rename(Object::Dataset(dataset), _)
+            | Definition::SetProperty(Object::Dataset(dataset), _) => {
+                vec![self.table(*dataset)?.record.name]
+            }
+            Definition::Rename(Object::View(name), _) => vec![name.clone()],
+            Definition::EnforceKeysByDefault(_) => {
+                self.executor.proposer.who.check_role(Role::Admin)?;
+                Vec::new()
+            }
+            _ => Vec::new(),
+        };
+        match temporary_view_of(&definition) {
+            Some(_) => self.check_may_have_temporary()?,
+            None => read.iter().try_for_each(|name| self.expect(name))?,
+        }
+        self.push(Step::Define(definition.clone()))?;
+        if let (Definition::DropView(_), Some(name)) = (&definition, temporary_view_of(&definition))
+        {
+            self.forget(
+                |step| matches!(step, Step::Define(it) if temporary_view_of(it) == Some(name)),
+            )?;
+        }
+        match with_default {
+            Some(dataset) => self.try_defaults(&self.table(dataset)?).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Makes the commit fail unless a table or view is then defined as the transaction sees it.
+    fn expect(&mut self, name: &DatasetName) -> Result<(), Error> {
+        let (view, name) = (self.catalog(), name.clone());
+        let condition =
+            match catalog::view_changed_at(&view, &name)? {
+                Some(LogIndex(0)) => None,
+                Some(changed_at) => Some(Definition::ExpectView { name, changed_at }),
+                None => catalog::find(&view, &name, self.at)?.filter(|it| !is_new(it.dataset)).map(
+                    |it| Definition::ExpectTable {
+                        dataset: it.dataset,
+                        name,
+                        schema_version: it.schema_version,
+                    },
+                ),
+            };
+        condition.map_or(Ok(()), |condition| self.push(Step::Define(condition)))
+    }
+
+    /// Returns a table by its identity.
+    pub(super) fn table(&self, dataset: DatasetKey) -> Result<Target, Error> {
+        // A concurrent `DROP TABLE` prunes the table's past.
+        let dropped =
+            || Error::DatasetNotFound { name: self.executor.cx.name_of(dataset), similar: None };
+        self.target_of(catalog::dataset(&self.catalog(), dataset, self.at)?.ok_or_else(dropped)?)
+    }
+}

@@ -1,0 +1,118 @@
+//! The catalogs of what belongs to a table or view: comments, defaults, and the sources of views.
+
+use alluvium_state_machine::catalog;
+use alluvium_types::Object;
+
+use super::relations::{Relation, relations, schemas};
+use super::tables::{Columns, numbers, small, texts};
+use crate::error::Error;
+use crate::scope::QueryScope;
+
+/// The OIDs of the catalogs themselves.
+pub(super) const PG_CLASS: i32 = 1_259;
+pub(super) const PG_NAMESPACE: i32 = 2_615;
+const PG_REWRITE: i32 = 2_618;
+
+/// A row of `pg_description`.
+pub(super) struct Comment {
+    pub(super) catalog: i32,
+    pub(super) object: i32,
+    /// The column, from one; zero for the object itself.
+    pub(super) column: i32,
+    pub(super) text: String,
+}
+
+pub(super) fn rows(name: &str, scope: &QueryScope) -> Result<Option<Columns>, Error> {
+    Ok(Some(match name {
+        "pg_description" => {
+            let all = comments(scope)?;
+            vec![
+                ("objoid", numbers(all.iter().map(|it| it.object))),
+                ("classoid", numbers(all.iter().map(|it| it.catalog))),
+                ("objsubid", numbers(all.iter().map(|it| it.column))),
+                ("description", texts(all.iter().map(|it| &it.text))),
+            ]
+        }
+        "pg_attrdef" => defaults(&relations(scope)?),
+        "pg_rewrite" => rules(&relations(scope)?),
+        "pg_depend" => dependencies(&relations(scope)?, scope)?,
+        _ => return Ok(None),
+    }))
+}
+
+pub(super) fn comments(scope: &QueryScope) -> Result<Vec<Comment>, Error> {
+    let mut all = Vec::new();
+    for schema in schemas(scope)? {
+        let (catalog, object) = (PG_NAMESPACE, schema.oid);
+        all.extend(schema.comment.map(|text| Comment { catalog, object, column: 0, text }));
+    }
+    for Relation { oid, columns, properties, .. } in relations(scope)? {
+        let of_columns = columns.fields().iter().map(|it| properties.comments.get(it.name()));
+        for (column, text) in (0..).zip([properties.comment.as_ref()].into_iter().chain(of_columns))
+        {
+            all.extend(text.cloned().map(|text| Comment {
+                catalog: PG_CLASS,
+                object: oid,
+                column,
+                text,
+            }));
+        }
+    }
+    Ok(all)
+}
+
+fn defaults(relations: &[Relation]) -> Columns {
+    let mut all = Vec::new();
+    for table in relations {
+        for (number, field) in (1_i16..).zip(table.columns.fields()) {
+            all.extend(
+                table.properties.defaults.get(field.name()).map(|it| (table.oid, number, it)),
+            );
+        }
+    }
+    vec![
+        ("oid", numbers((1..).zip(&all).map(|(nth, _)| i32::MAX - nth))),
+        ("adrelid", numbers(all.iter().map(|it| it.0))),
+        ("adnum", small(all.iter().map(|it| it.1))),
+        ("adbin", texts(all.iter().map(|it| it.2))),
+    ]
+}
+
+fn views(relations: &[Relation]) -> impl Iterator<Item = &Relation> + Clone {
+    relations.iter().filter(|it| matches!(it.object, Some(Object::View(_))))
+}
+
+/// The rule of a view has the OID after the view's.
+fn rules(relations: &[Relation]) -> Columns {
+    let views = || views(relations);
+    vec![
+        ("oid", numbers(views().map(|view| view.oid + 1))),
+        ("rulename", texts(views().map(|_| "_RETURN"))),
+        ("ev_class", numbers(views().map(|view| view.oid))),
+        ("ev_type", texts(views().map(|_| "1"))),
+        ("ev_enabled", texts(views().map(|_| "O"))),
+    ]
+}
+
+/// What a view reads is part of its definition, so it takes the same role to see it.
+fn dependencies(relations: &[Relation], scope: &QueryScope) -> Result<Columns, Error> {
+    let (mut all, metadata) = (Vec::new(), scope.sources.view.as_ref());
+    for view in views(relations).filter(|_| scope.can_read_all()) {
+        let Some(Object::View(name)) = &view.object else { continue };
+        let mut sources =
+            Vec::from_iter(catalog::view_named(metadata, name)?.map(|it| it.definition.base));
+        let others =
+            catalog::query_view(metadata, name)?.into_iter().flat_map(|it| it.view.sources);
+        sources.extend(others.map(|source| source.name));
+        let is_read = |it: &&Relation| sources.iter().any(|source| source.as_str() == it.stored);
+        all.push((view.oid + 1, view.oid, "i"));
+        all.extend(relations.iter().filter(is_read).map(|source| (view.oid + 1, source.oid, "n")));
+    }
+    Ok(vec![
+        ("classid", numbers(all.iter().map(|_| PG_REWRITE))),
+        ("objid", numbers(all.iter().map(|it| it.0))),
+        ("refclassid", numbers(all.iter().map(|_| PG_CLASS))),
+        ("refobjid", numbers(all.iter().map(|it| it.1))),
+        ("deptype", texts(all.iter().map(|it| it.2))),
+    ])
+}

@@ -1,0 +1,186 @@
+//! Functions of the schemas and tables that a user sees: `to_regclass`, `obj_description`,
+//! `current_schema`, sizes and the like.
+
+use std::ops::RangeInclusive;
+use std::sync::{Arc, OnceLock};
+
+use datafusion::arrow::array::{AsArray as _, ListBuilder, StringBuilder};
+use datafusion::arrow::datatypes::DataType;
+use datafusion::logical_expr::ScalarUDF;
+
+use alluvium_state_machine::catalog;
+use alluvium_types::{Object, TEMPORARY_SCHEMA};
+
+use super::PG_CATALOG;
+use super::dependent::{Comment, PG_CLASS, PG_NAMESPACE, comments};
+use super::identifiers::named;
+use super::relations::{Relation, TEMPORARY_OID, relations};
+use super::translation::TABLES;
+use crate::error::Error;
+use crate::functions::Plain;
+use crate::name_lookup::{object, table_not_found};
+use crate::parse::normalized;
+use crate::schemas::search_path;
+use crate::scope::QueryScope;
+
+/// The function that `'name'::regclass` is planned as.
+pub(super) const REGCLASS: &str = "regclass";
+
+/// The catalog of one query, read when a function first needs it.
+struct Objects {
+    scope: Arc<QueryScope>,
+    relations: OnceLock<Vec<Relation>>,
+    comments: OnceLock<Vec<Comment>>,
+}
+
+type Lookup = fn(&Objects, &[Option<&str>]) -> Result<Option<String>, Error>;
+
+pub(crate) fn object_functions(scope: &Arc<QueryScope>) -> impl Iterator<Item = ScalarUDF> {
+    use DataType::{Boolean, Int32, Int64, Utf8};
+    let size: Lookup = |all, row| all.size(row[0]);
+    let functions: [(_, RangeInclusive<usize>, _, Lookup); 12] = [
+        ("to_regclass", 1..=1, Int32, |all, row| Ok(all.oid(row[0])?.map(|it| it.to_string()))),
+        (REGCLASS, 1..=1, Int32, |all, row| Ok(all.existing(row[0])?.map(|it| it.to_string()))),
+        ("obj_description", 1..=2, Utf8, |all, row| {
+            let is_schema = row.get(1) == Some(&Some("pg_namespace"));
+            all.comment(if is_schema { PG_NAMESPACE } else { PG_CLASS }, row[0], Some("0"))
+        }),
+        ("col_description", 2..=2, Utf8, |all, row| all.comment(PG_CLASS, row[0], row[1])),
+        ("pg_table_is_visible", 1..=1, Boolean, |all, row| all.is_visible(row[0])),
+        ("pg_my_temp_schema", 0..=0, Int32, |all, _| {
+            let has_one = all.relations()?.iter().any(Relation::is_temporary);
+            Ok(Some(if has_one { TEMPORARY_OID } else { 0 }.to_string()))
+        }),
+        ("current_schema", 0..=0, Utf8, |all, _| Ok(search_path(&all.scope)?.into_iter().next())),
+        ("pg_relation_size", 1..=2, Int64, size),
+        ("pg_table_size", 1..=1, Int64, size),
+        ("pg_total_relation_size", 1..=1, Int64, size),
+        ("pg_indexes_size", 1..=1, Int64, |_, row| Ok(row[0].map(|_| "0".to_owned()))),
+        ("pg_size_pretty", 1..=1, Utf8, |_, row| Ok(row[0].and_then(pretty))),
+    ];
+    let (relations, comments) = (OnceLock::new(), OnceLock::new());
+    let all = Arc::new(Objects { scope: Arc::clone(scope), relations, comments });
+    let functions = functions.into_iter().map(move |(name, arguments, result, lookup)| {
+        let all = Arc::clone(&all);
+        Plain::of_texts((name, arguments), move |row| Ok(lookup(&all, row)?)).returning(result)
+    });
+    functions.chain([current_schemas(Arc::clone(scope))]).map(|function| function.stable().into())
+}
+
+fn current_schemas(scope: Arc<QueryScope>) -> Plain {
+    Plain::new(
+        ("current_schemas", 1..=1),
+        DataType::new_list(DataType::Utf8, true),
+        move |arguments, _| {
+            let (path, mut lists) = (search_path(&scope)?, ListBuilder::new(StringBuilder::new()));
+            for with_implicit in
+                alluvium_rows::cast::cast(&arguments[0], &DataType::Boolean)?.as_boolean()
+            {
+                let implicit = (with_implicit == Some(true)).then_some(PG_CATALOG);
+                lists.append_value(
+                    implicit.into_iter().chain(path.iter().map(|it| &**it)).map(Some),
+                );
+            }
+            Ok(Arc::new(lists.finish()))
+        },
+    )
+}
+
+/// Writes a size in the first unit in which it is below 10,240.
+fn pretty(bytes: &str) -> Option<String> {
+    let bytes: i128 = bytes.parse().ok()?;
+    let units = (0..).zip(["bytes", "kB", "MB", "GB", "TB", "PB"]);
+    let mut sizes =
+        units.map(|(power, unit)| ((bytes.abs() + (1 << (10 * power) >> 1)) >> (10 * power), unit));
+    let (size, unit) = sizes.find(|(size, unit)| *size < 10_240 || *unit == "PB")?;
+    Some(format!("{} {unit}", size * bytes.signum()))
+}
+
+fn cached<T>(cell: &OnceLock<T>, read: impl FnOnce() -> Result<T, Error>) -> Result<&T, Error> {
+    match cell.get() {
+        Some(known) => Ok(known),
+        None => read().map(|value| cell.get_or_init(|| value)),
+    }
+}
+
+impl Objects {
+    fn relations(&self) -> Result<&[Relation], Error> {
+        cached(&self.relations, || relations(&self.scope)).map(Vec::as_slice)
+    }
+
+    /// Returns the OID that a name, or a number, stands for.
+    fn oid(&self, text: Option<&str>) -> Result<Option<i32>, Error> {
+        let Some(text) = text else { return Ok(None) };
+        if let Ok(oid) = text.parse() {
+            return Ok(Some(oid));
+        }
+        let relation = named(text)?;
+        let name = normalized(relation.parts.last().expect("a name has a part"));
+        let own = TABLES.iter().find(|(known, _)| *known == name);
+        if let Some((_, oid)) = own.filter(|_| relation.schema().is_none_or(|it| it == PG_CATALOG))
+        {
+            return Ok(Some(oid.cast_signed()));
+        }
+        let stored = object(&relation, &self.scope).ok().map(|(stored, _)| stored);
+        let is_meant = |it: &&Relation| match &stored {
+            Some(stored) => it.stored == *stored,
+            None => {
+                it.stored.is_empty()
+                    && it.name == name
+                    && relation.schema().map_or(it.kind == "i", |schema| schema == it.schema())
+            }
+        };
+        Ok(self.relations()?.iter().find(is_meant).map(|it| it.oid))
+    }
+
+    fn existing(&self, text: Option<&str>) -> Result<Option<i32>, Error> {
+        match (self.oid(text)?, text) {
+            (None, Some(name)) => Err(table_not_found(name, self.scope.at, &self.scope)?),
+            (oid, _) => Ok(oid),
+        }
+    }
+
+    fn find(&self, text: Option<&str>) -> Result<Option<&Relation>, Error> {
+        let oid = self.existing(text)?;
+        Ok(self.relations()?.iter().find(|it| Some(it.oid) == oid))
+    }
+
+    fn comment(
+        &self,
+        catalog: i32,
+        object: Option<&str>,
+        column: Option<&str>,
+    ) -> Result<Option<String>, Error> {
+        let wanted = (catalog, self.oid(object)?, column.and_then(|it| it.parse().ok()));
+        let all = cached(&self.comments, || comments(&self.scope))?;
+        let found = all.iter().find(|it| (it.catalog, Some(it.object), Some(it.column)) == wanted);
+        Ok(found.map(|comment| comment.text.clone()))
+    }
+
+    /// Returns whether its name alone means this relation.
+    fn is_visible(&self, oid: Option<&str>) -> Result<Option<String>, Error> {
+        let Some(relation) = self.find(oid)? else { return Ok(oid.map(|_| true.to_string())) };
+        let (path, all) = (search_path(&self.scope)?, self.relations()?);
+        let mut path = [TEMPORARY_SCHEMA].into_iter().chain(path.iter().map(|it| &**it));
+        let first = path
+            .find(|schema| all.iter().any(|it| it.name == relation.name && it.schema() == *schema));
+        Ok(Some((first == Some(relation.schema())).to_string()))
+    }
+
+    /// Returns the bytes of a table's data files and unsealed rows.
+    fn size(&self, table: Option<&str>) -> Result<Option<String>, Error> {
+        let Some(relation) = self.find(table)? else { return Ok(None) };
+        let (view, at, mut bytes) = (self.scope.sources.view.as_ref(), self.scope.at, 0);
+        if let (Some(Object::Dataset(table)), "r") = (&relation.object, relation.kind) {
+            let files = catalog::current_files(view, *table, at)?;
+            let live =
+                files.iter().filter(|file| file.is_live()).filter_map(|file| file.attested());
+            bytes += live.map(|file| file.digest.len_bytes).sum::<u64>();
+            bytes += catalog::deltas_beside(view, *table, &files, at)?
+                .iter()
+                .map(|it| it.1.bytes)
+                .sum::<u64>();
+        }
+        Ok(Some(bytes.to_string()))
+    }
+}

@@ -1,0 +1,268 @@
+//! The rows of `pg_class`, `pg_attribute` and the other catalogs that depend on users' objects.
+
+use std::sync::Arc;
+
+use datafusion::arrow::array::{
+    ArrayRef, BooleanArray, Int16Array, Int32Array, ListBuilder, PrimitiveBuilder, RecordBatch,
+    StringArray, StringBuilder, new_null_array,
+};
+use datafusion::arrow::datatypes::{DataType, Field, Int16Type, Schema, SchemaRef};
+use datafusion::common::ScalarValue;
+
+use alluvium_state_machine::catalog;
+use alluvium_types::Role;
+
+use super::definitions::{index_definition, view_definition};
+use super::functions::{OWNER, OWNER_NUMBER};
+use super::relations::{Relation, key_name, keyed, relations, schemas};
+use super::{dependent, planned, settings, types};
+use crate::error::Error;
+use crate::scope::QueryScope;
+use crate::vector;
+
+/// The access method that every index is listed with: `pg_am` has none of the others.
+const BTREE_OID: i32 = 403;
+
+/// Returns the rows of a table that depends on datasets; `schema` is what Postgres' has.
+pub(super) fn table(
+    name: &str,
+    scope: &QueryScope,
+    schema: &SchemaRef,
+) -> Result<Option<RecordBatch>, Error> {
+    let columns = match name {
+        "pg_namespace" => namespaces(scope)?,
+        "pg_indexes" => index_list(&relations(scope)?),
+        "pg_class" => classes(&relations(scope)?, scope)?,
+        "pg_attribute" => attributes(&relations(scope)?),
+        "pg_constraint" => constraints(&relations(scope)?),
+        "pg_index" => indexes(&relations(scope)?),
+        "pg_settings" => settings::rows(&scope.settings),
+        "pg_tables" => tables(&relations(scope)?),
+        "pg_views" => views(&relations(scope)?, scope)?,
+        _ => match dependent::rows(name, scope)? {
+            Some(columns) => columns,
+            None => return Ok(None),
+        },
+    };
+    fill(schema, columns).map(Some)
+}
+
+/// Columns of a table by their names.
+pub(super) type Columns = Vec<(&'static str, ArrayRef)>;
+
+pub(super) fn numbers(values: impl Iterator<Item = i32>) -> ArrayRef {
+    Arc::new(Int32Array::from_iter_values(values))
+}
+
+pub(super) fn small(values: impl Iterator<Item = i16>) -> ArrayRef {
+    Arc::new(Int16Array::from_iter_values(values))
+}
+
+pub(super) fn texts<T: AsRef<str>>(values: impl Iterator<Item = T>) -> ArrayRef {
+    Arc::new(StringArray::from_iter_values(values))
+}
+
+fn flags(values: impl Iterator<Item = bool>) -> ArrayRef {
+    Arc::new(values.map(Some).collect::<BooleanArray>())
+}
+
+fn lists<'a>(values: impl Iterator<Item = &'a Vec<i16>>) -> ArrayRef {
+    let mut lists = ListBuilder::new(PrimitiveBuilder::<Int16Type>::new());
+    values.for_each(|value| lists.append_value(value.iter().copied().map(Some)));
+    Arc::new(lists.finish())
+}
+
+fn namespaces(scope: &QueryScope) -> Result<Columns, Error> {
+    let all = schemas(scope)?;
+    Ok(vec![
+        ("oid", numbers(all.iter().map(|schema| schema.oid))),
+        ("nspname", texts(all.iter().map(|schema| &schema.name))),
+        ("nspowner", numbers(all.iter().map(|_| OWNER_NUMBER))),
+        ("nspacl", new_null_array(&DataType::new_list(DataType::Utf8, true), all.len())),
+    ])
+}
+
+fn classes(relations: &[Relation], scope: &QueryScope) -> Result<Columns, Error> {
+    let all = || relations.iter();
+    let columns = |relation: &Relation| i16::try_from(relation.columns.fields().len());
+    Ok(vec![
+        ("oid", numbers(all().map(|relation| relation.oid))),
+        ("relname", texts(all().map(|relation| &relation.name))),
+        ("relnamespace", numbers(all().map(|relation| relation.namespace))),
+        ("relowner", numbers(all().map(|_| OWNER_NUMBER))),
+        ("relam", numbers(all().map(|it| if it.kind == "i" { BTREE_OID } else { 0 }))),
+        ("relkind", texts(all().map(|relation| relation.kind))),
+        ("relnatts", small(all().map(|relation| columns(relation).expect("columns are few")))),
+        ("relpersistence", texts(all().map(|it| if it.is_temporary() { "t" } else { "p" }))),
+        ("relhasrules", flags(all().map(|it| it.kind == "v"))),
+        ("relhasindex", flags(all().map(|it| !it.key.is_empty() || !it.indexes.is_empty()))),
+        ("relispopulated", flags(all().map(|_| true))),
+        ("relreplident", texts(all().map(|_| "d"))),
+        ("reloptions", new_null_array(&DataType::Utf8, relations.len())),
+        ("relacl", access_lists(relations, scope)?),
+    ])
+}
+
+/// Returns the grants on each relation, which only an admin may list.
+fn access_lists(relations: &[Relation], scope: &QueryScope) -> Result<ArrayRef, Error> {
+    let users = match scope.rights.everywhere(Role::Admin) {
+        true => catalog::users(scope.sources.view.as_ref())?,
+        false => Vec::new(),
+    };
+    let mut lists = ListBuilder::new(StringBuilder::new());
+    for relation in relations {
+        let grants = users.iter().flat_map(|(name, it)| it.grants.iter().map(move |it| (name, it)));
+        let own = grants.filter(|(_, it)| relation.object.as_ref() == Some(&it.object));
+        let items = Vec::from_iter(own.map(|(user, grant)| {
+            let privileges = if grant.role == Role::Reader { "r" } else { "arwd" };
+            Some(format!("{user}={privileges}/{OWNER}"))
+        }));
+        lists.append_option((!items.is_empty() && relation.kind != "i").then_some(items));
+    }
+    Ok(Arc::new(lists.finish()))
+}
+
+fn attributes(relations: &[Relation]) -> Columns {
+    let mut all = Vec::new();
+    for relation in relations {
+        for (number, field) in (1_i16..).zip(relation.columns.fields()) {
+            let has_default = relation.properties.defaults.contains_key(field.name());
+            all.push((relation.oid, number, field, (types::column_type(field).oid, has_default)));
+        }
+    }
+    let all = || all.iter();
+    vec![
+        ("attrelid", numbers(all().map(|(relation, ..)| *relation))),
+        ("attname", texts(all().map(|(_, _, field, _)| field.name()))),
+        ("atttypid", numbers(all().map(|(.., (oid, _))| *oid))),
+        ("atthasdef", flags(all().map(|(.., (_, has_default))| *has_default))),
+        ("attnum", small(all().map(|(_, number, ..)| *number))),
+        ("atttypmod", numbers(all().map(|(_, _, field, _)| modifier(field.data_type())))),
+        ("attnotnull", flags(all().map(|(_, _, field, _)| !field.is_nullable()))),
+        ("attstorage", texts(all().map(|_| "p"))),
+        ("attstattarget", numbers(all().map(|_| -1))),
+        ("attislocal", flags(all().map(|_| true))),
+    ]
+}
+
+/// Returns the typmod: a decimal's precision and scale, a vector's dimensions, or else -1.
+fn modifier(data_type: &DataType) -> i32 {
+    let DataType::Decimal128(precision, scale) = data_type else {
+        return vector::dimensions(data_type).map_or(-1, i32::from);
+    };
+    ((i32::from(*precision) << 16) | i32::from(*scale)) + 4
+}
+
+fn constraints(relations: &[Relation]) -> Columns {
+    let keyed = || keyed(relations);
+    vec![
+        ("oid", numbers(keyed().map(|relation| relation.oid + 1))),
+        ("conname", texts(keyed().map(|relation| key_name(&relation.name)))),
+        ("connamespace", numbers(keyed().map(|relation| relation.namespace))),
+        ("contype", texts(keyed().map(|_| "p"))),
+        ("conrelid", numbers(keyed().map(|relation| relation.oid))),
+        ("conindid", numbers(keyed().map(|relation| relation.oid + 1))),
+        ("convalidated", flags(keyed().map(|_| true))),
+        ("conislocal", flags(keyed().map(|_| true))),
+        ("conkey", lists(keyed().map(|relation| &relation.key))),
+        ("confkey", new_null_array(&list_type(), keyed().count())),
+    ]
+}
+
+fn list_type() -> DataType {
+    DataType::List(Arc::new(Field::new_list_field(DataType::Int16, true)))
+}
+
+fn indexes(relations: &[Relation]) -> Columns {
+    // The index, its table, its columns, and whether it is that of the key.
+    let mut all: Vec<_> = keyed(relations).map(|it| (it.oid + 1, it.oid, &it.key, true)).collect();
+    for table in relations {
+        all.extend(table.indexes.iter().map(|it| (it.oid, table.oid, &it.columns, false)));
+    }
+    let all = || all.iter();
+    let widths = || {
+        small(all().map(|(_, _, columns, _)| i16::try_from(columns.len()).expect("they are few")))
+    };
+    let is_enforced =
+        |oid| relations.iter().any(|it| it.oid == oid && it.properties.is_key_enforced);
+    let zeros: Vec<Vec<i16>> = all().map(|(_, _, columns, _)| vec![0; columns.len()]).collect();
+    vec![
+        ("indexrelid", numbers(all().map(|(index, ..)| *index))),
+        ("indrelid", numbers(all().map(|(_, table, ..)| *table))),
+        ("indnatts", widths()),
+        ("indnkeyatts", widths()),
+        ("indisprimary", flags(all().map(|(.., is_key)| *is_key))),
+        ("indisunique", flags(all().map(|(_, table, _, is_key)| *is_key && is_enforced(*table)))),
+        ("indisvalid", flags(all().map(|_| true))),
+        ("indisready", flags(all().map(|_| true))),
+        ("indislive", flags(all().map(|_| true))),
+        ("indkey", lists(all().map(|(_, _, columns, _)| *columns))),
+        ("indclass", lists(zeros.iter())),
+        ("indoption", lists(zeros.iter())),
+    ]
+}
+
+fn index_list(relations: &[Relation]) -> Columns {
+    let mut all =
+        Vec::from_iter(keyed(relations).map(|it| (it, key_name(&it.name), index_definition(it))));
+    for table in relations {
+        all.extend(table.indexes.iter().map(|it| (table, it.name.clone(), it.definition.clone())));
+    }
+    vec![
+        ("schemaname", texts(all.iter().map(|(table, ..)| table.schema()))),
+        ("tablename", texts(all.iter().map(|(table, ..)| &table.name))),
+        ("indexname", texts(all.iter().map(|(_, name, _)| name))),
+        ("tablespace", new_null_array(&DataType::Utf8, all.len())),
+        ("indexdef", texts(all.iter().map(|(.., definition)| definition))),
+    ]
+}
+
+fn tables(relations: &[Relation]) -> Columns {
+    let tables = || relations.iter().filter(|relation| relation.kind == "r");
+    vec![
+        ("schemaname", texts(tables().map(Relation::schema))),
+        ("tableowner", texts(tables().map(|_| OWNER))),
+        ("tablename", texts(tables().map(|relation| &relation.name))),
+    ]
+}
+
+fn views(relations: &[Relation], scope: &QueryScope) -> Result<Columns, Error> {
+    let views = || relations.iter().filter(|relation| relation.kind == "v");
+    let definitions = views().map(|view| view_definition(view, scope));
+    let definitions: ArrayRef = Arc::new(definitions.collect::<Result<StringArray, Error>>()?);
+    Ok(vec![
+        ("schemaname", texts(views().map(Relation::schema))),
+        ("viewname", texts(views().map(|view| &view.name))),
+        ("viewowner", texts(views().map(|_| OWNER))),
+        ("definition", definitions),
+    ])
+}
+
+/// Makes the rows of a table of which some columns are known; the others have what stands for nothing.
+pub(super) fn fill(schema: &SchemaRef, known: Columns) -> Result<RecordBatch, Error> {
+    let rows = known.first().map_or(0, |(_, values)| values.len());
+    let (mut fields, mut values) = (Vec::new(), Vec::new());
+    for field in schema.fields() {
+        let known = known.iter().find(|(name, _)| name == field.name()).map(|(_, values)| values);
+        let column = match known {
+            Some(values) => Arc::clone(values),
+            None if field.is_nullable() => new_null_array(field.data_type(), rows),
+            None => {
+                let nothing = planned(ScalarValue::new_default(field.data_type()))?;
+                planned(nothing.to_array_of_size(rows))?
+            }
+        };
+        let is_nullable = field.is_nullable() || 0 < column.null_count();
+        let field = field.as_ref().clone().with_nullable(is_nullable);
+        fields.push(field.with_data_type(column.data_type().clone()));
+        values.push(column);
+    }
+    // Of a later version than the columns that are known.
+    let is_new = |(name, _): &&(&str, ArrayRef)| schema.index_of(name).is_err();
+    for (name, column) in known.iter().filter(is_new) {
+        fields.push(Field::new(*name, column.data_type().clone(), true));
+        values.push(Arc::clone(column));
+    }
+    let schema = Arc::new(Schema::new_with_metadata(fields, schema.metadata().clone()));
+    RecordBatch::try_new(schema, values).map_err(Error::rows)
+}

@@ -1,0 +1,79 @@
+//! Analyzes statements against the catalog, without running them.
+
+use std::sync::Arc;
+
+use alluvium_types::{LogIndex, Rights, Role};
+
+use super::QueryEngine;
+use crate::error::Error;
+use crate::snapshot::uncommitted::Pending;
+use crate::statement::describe::Described;
+use crate::statement::{Change, ParsedChange};
+
+impl QueryEngine {
+    /// Says what values a statement takes and what columns its answer has. Nothing is read but the catalog.
+    ///
+    /// # Errors
+    /// What is wrong with the text, and a name that nothing has.
+    pub async fn describe(
+        &self,
+        sql: &str,
+        at: LogIndex,
+        (pending, rights): (&Arc<Pending>, &Rights),
+    ) -> Result<Described, Error> {
+        let (planner, scope) =
+            (Arc::clone(&self.planner), Arc::new(self.scope(at, pending, (rights.clone(), None))));
+        let lane = self.lane_of(sql);
+        let (sql, memory_bytes) = (sql.to_owned(), self.config.memory_bytes);
+        self.plan(lane, move || async move {
+            Box::pin(planner.describe(&sql, &scope, memory_bytes)).await
+        })
+        .await
+    }
+
+    /// Takes a statement apart that changes something. Names are those of `at`, and of what the transaction has changed that
+    /// it belongs to; nothing is read but the catalog.
+    ///
+    /// # Errors
+    /// What is wrong with the text, a name that nothing has, and [`Error::NotSupported`].
+    pub async fn change(
+        &self,
+        sql: &str,
+        at: LogIndex,
+        seen: (&Arc<Pending>, &Rights),
+    ) -> Result<Change, Error> {
+        self.analyze(sql, at, seen, false).await
+    }
+
+    /// As [`Self::change`], but an `UPDATE` or `DELETE` always becomes a [`Change::Modify`], which
+    /// works where its plain form is refused.
+    ///
+    /// # Errors
+    /// As [`Self::change`].
+    pub async fn general_change(
+        &self,
+        sql: &str,
+        at: LogIndex,
+        seen: (&Arc<Pending>, &Rights),
+    ) -> Result<Change, Error> {
+        self.analyze(sql, at, seen, true).await
+    }
+
+    async fn analyze(
+        &self,
+        sql: &str,
+        at: LogIndex,
+        (pending, rights): (&Arc<Pending>, &Rights),
+        is_general: bool,
+    ) -> Result<Change, Error> {
+        let (planner, scope) =
+            (Arc::clone(&self.planner), Arc::new(self.scope(at, pending, (rights.clone(), None))));
+        let (sql, memory_bytes) = (sql.to_owned(), self.config.memory_bytes);
+        let lane = if rights.everywhere(Role::Admin) { &self.admin } else { &self.streaming };
+        self.plan(lane, move || async move {
+            Box::pin(planner.change((ParsedChange::new(&sql)?, is_general), &scope, memory_bytes))
+                .await
+        })
+        .await
+    }
+}

@@ -1,0 +1,206 @@
+//! The grammar of the DDL that the SQL parser lacks, and the refusal of objects that Alluvium lacks.
+
+use datafusion::sql::sqlparser::ast::{CreateTable, Ident, Statement};
+use datafusion::sql::sqlparser::tokenizer::Token;
+
+use crate::error::{Error, unsupported};
+use crate::parse::cursor::{Cursor, words};
+use crate::parse::{offsets, parse_change};
+
+/// Objects that cannot be created, altered or dropped, and what to use instead.
+const REFUSED: [(&str, &str); 7] = [
+    ("SEQUENCE", "a sequence; generate ids in the client, or with gen_random_uuid()"),
+    ("TRIGGER", "a trigger; follow the table's change feed instead"),
+    ("TYPE", "an enum or other user-defined type; use TEXT"),
+    ("DOMAIN", "a domain; use its base type"),
+    ("PROCEDURE", "a stored procedure"),
+    ("FUNCTION", "a user-defined function"),
+    ("MATERIALIZED", "a materialized view; use CREATE TABLE AS"),
+];
+
+/// What `ALTER` names.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Kind {
+    /// A table, or a view as in PostgreSQL.
+    Table,
+    View,
+}
+
+/// What `COMMENT ON` names.
+pub(crate) enum Commented {
+    Schema(Ident),
+    Relation(Vec<Ident>),
+    Column(Vec<Ident>, Ident),
+}
+
+/// A statement before its names are looked up.
+pub(crate) enum ParsedDdl {
+    CreateSchema { name: Ident, if_absent: bool },
+    DropSchemas { names: Vec<Ident>, if_exists: bool, cascade: bool },
+    Rename { kind: Kind, name: Vec<Ident>, if_exists: bool, to: (Option<Ident>, Option<Ident>) },
+    Comment { on: Commented, text: Option<String> },
+    Truncate(Vec<Vec<Ident>>),
+    Upkeep { statement: &'static str, tables: Vec<Vec<Ident>> },
+    EnforceKeys(bool),
+    CreateAs { statement: Box<CreateTable>, has_rows: bool },
+}
+
+impl ParsedDdl {
+    /// Parses a statement if it is one of these.
+    pub(crate) fn read(sql: &str) -> Result<Option<Self>, Error> {
+        let tokens = words(sql)?;
+        let words = &mut Cursor::new(&tokens);
+        let verbs = ["CREATE", "DROP", "ALTER", "COMMENT", "TRUNCATE", "ANALYZE", "VACUUM"];
+        let Some(verb) = verbs.into_iter().find(|verb| words.take(verb)) else { return Ok(None) };
+        let parsed = match verb {
+            "COMMENT" => Some(comment(words)?),
+            "TRUNCATE" => Some(truncate(words)?),
+            "ANALYZE" | "VACUUM" => Some(upkeep(words, verb)?),
+            _ => {
+                let mut kinds = (1..4).take_while(|at| *at == 1 || is_modifier(words, at - 1));
+                let refused = |at| REFUSED.into_iter().find(|(word, _)| words.is(at, word));
+                if let Some((_, what)) = kinds.find_map(refused) {
+                    return Err(unsupported(what));
+                }
+                match verb {
+                    "CREATE" if words.take("SCHEMA") => {
+                        let if_absent = words.take_all(&["IF", "NOT", "EXISTS"]);
+                        Some(Self::CreateSchema { name: words.ident()?, if_absent })
+                    }
+                    "CREATE" => return create_as(sql, words),
+                    "DROP" if words.take("SCHEMA") => Some(drop_schemas(words)?),
+                    "ALTER" => alter(words)?,
+                    _ => None,
+                }
+            }
+        };
+        parsed.map(|parsed| words.end().map(|()| parsed)).transpose()
+    }
+}
+
+fn is_modifier(words: &Cursor<'_>, at: usize) -> bool {
+    ["OR", "REPLACE", "TEMP", "TEMPORARY", "CONSTRAINT"].iter().any(|word| words.is(at, word))
+}
+
+/// Reads `CREATE TABLE AS` if it ends in `WITH DATA` or `WITH NO DATA`.
+fn create_as(sql: &str, words: &Cursor<'_>) -> Result<Option<ParsedDdl>, Error> {
+    let end = words.tokens.len();
+    let has_rows = !words.is(end.saturating_sub(2), "NO");
+    let with = end.saturating_sub(if has_rows { 2 } else { 3 });
+    if !(words.is(with, "WITH") && words.is(end - 1, "DATA")) {
+        return Ok(None);
+    }
+    let cut = offsets(sql, std::iter::once(words.tokens[with].span.start))[0];
+    let Statement::CreateTable(create) = parse_change(sql.get(..cut).unwrap_or(sql))? else {
+        return Ok(None);
+    };
+    Ok(Some(ParsedDdl::CreateAs { statement: Box::new(create), has_rows }))
+}
+
+fn separated<T>(
+    words: &mut Cursor<'_>,
+    one: impl Fn(&mut Cursor<'_>) -> Result<T, Error>,
+) -> Result<Vec<T>, Error> {
+    let mut all = vec![one(words)?];
+    while words.sign(&Token::Comma) {
+        all.push(one(words)?);
+    }
+    Ok(all)
+}
+
+fn drop_schemas(words: &mut Cursor<'_>) -> Result<ParsedDdl, Error> {
+    let if_exists = words.take_all(&["IF", "EXISTS"]);
+    let names = separated(words, |words| words.ident())?;
+    let cascade = !words.take("RESTRICT") && words.take("CASCADE");
+    Ok(ParsedDdl::DropSchemas { names, if_exists, cascade })
+}
+
+fn alter(words: &mut Cursor<'_>) -> Result<Option<ParsedDdl>, Error> {
+    if words.take_all(&["SYSTEM", "RESET", "enforce_keys"]) {
+        return Ok(Some(ParsedDdl::EnforceKeys(false)));
+    }
+    if words.take_all(&["SYSTEM", "SET", "enforce_keys"]) {
+        if !words.sign(&Token::Eq) {
+            words.expect("TO")?;
+        }
+        let value = words.next().map(|it| it.to_string().trim_matches('\'').to_lowercase());
+        let is_on = match value.as_deref() {
+            Some("on" | "true") => true,
+            Some("off" | "false") => false,
+            Some(_) | None => return Err(words.expected("on or off")),
+        };
+        words.at += 1;
+        return Ok(Some(ParsedDdl::EnforceKeys(is_on)));
+    }
+    let kinds = [("TABLE", Kind::Table), ("VIEW", Kind::View)];
+    let Some((_, kind)) = kinds.into_iter().find(|(word, _)| words.take(word)) else {
+        return Ok(None);
+    };
+    let if_exists = words.take_all(&["IF", "EXISTS"]);
+    let Ok(name) = words.name() else { return Ok(None) };
+    let to = if words.take_all(&["RENAME", "TO"]) {
+        (None, Some(words.ident()?))
+    } else if words.take_all(&["SET", "SCHEMA"]) {
+        (Some(words.ident()?), None)
+    } else {
+        return Ok(None);
+    };
+    Ok(Some(ParsedDdl::Rename { kind, name, if_exists, to }))
+}
+
+fn comment(words: &mut Cursor<'_>) -> Result<ParsedDdl, Error> {
+    words.expect("ON")?;
+    let on = if words.take("SCHEMA") {
+        Commented::Schema(words.ident()?)
+    } else if words.take("TABLE") || words.take("VIEW") {
+        Commented::Relation(words.name()?)
+    } else if words.take("COLUMN") {
+        let mut parts = words.name()?;
+        match (parts.pop(), parts.is_empty()) {
+            (Some(column), false) => Commented::Column(parts, column),
+            _ => return Err(words.expected("table.column")),
+        }
+    } else {
+        return Err(unsupported("a comment on anything but a schema, table, view or column"));
+    };
+    words.expect("IS")?;
+    let text = match words.next() {
+        Some(Token::SingleQuotedString(text) | Token::EscapedStringLiteral(text)) => text.clone(),
+        Some(Token::DollarQuotedString(text)) => text.value.clone(),
+        _ if words.is(words.at, "NULL") => String::new(),
+        _ => return Err(words.expected("a string or NULL")),
+    };
+    words.at += 1;
+    Ok(ParsedDdl::Comment { on, text: Some(text).filter(|text| !text.is_empty()) })
+}
+
+fn truncate(words: &mut Cursor<'_>) -> Result<ParsedDdl, Error> {
+    words.take("TABLE");
+    let names = separated(words, |words| {
+        words.take("ONLY");
+        words.name()
+    })?;
+    // There are no sequences or foreign keys that these could affect.
+    for clause in
+        [&["RESTART", "IDENTITY"][..], &["CONTINUE", "IDENTITY"], &["CASCADE"], &["RESTRICT"]]
+    {
+        words.take_all(clause);
+    }
+    Ok(ParsedDdl::Truncate(names))
+}
+
+fn upkeep(words: &mut Cursor<'_>, statement: &'static str) -> Result<ParsedDdl, Error> {
+    if words.sign(&Token::LParen) {
+        words.list(Cursor::ident)?;
+    }
+    while ["FULL", "FREEZE", "VERBOSE", "ANALYZE"].iter().any(|option| words.take(option)) {}
+    let table = |words: &mut Cursor<'_>| {
+        let name = words.name()?;
+        if words.sign(&Token::LParen) {
+            words.list(Cursor::ident)?;
+        }
+        Ok(name)
+    };
+    let tables = if words.next().is_none() { Vec::new() } else { separated(words, table)? };
+    Ok(ParsedDdl::Upkeep { statement, tables })
+}

@@ -1,0 +1,77 @@
+//! The queries of a change, in a form that can be planned without running any of them.
+
+use datafusion::arrow::datatypes::DataType;
+
+use alluvium_types::{Field, TextFormat};
+
+use super::Described;
+use crate::error::Error;
+use crate::parse::quoted;
+use crate::scope::QueryScope;
+use crate::statement::ddl::DdlAction;
+use crate::statement::modify::{SOURCE_TABLE, Source, TARGET_TABLE};
+use crate::statement::{Change, NewRows};
+
+fn is_uuid(column: &Field) -> bool {
+    column.data_type == alluvium_types::DataType::Formatted(TextFormat::Uuid)
+}
+
+/// Returns whether DataFusion can infer the parameters from the statement as it is written.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the others have no target table")]
+pub(super) fn is_planned_whole(change: &Change, scope: &QueryScope) -> Result<bool, Error> {
+    match change {
+        Change::Modify(_) | Change::Define(_) => Ok(false),
+        Change::Insert(NewRows { name, .. })
+        | Change::Update { name, .. }
+        | Change::Delete { name, .. } => {
+            let table = scope.pending.find(&scope.sources.view, name, scope.at)?;
+            Ok(!table.is_some_and(|table| table.schema.fields.iter().any(is_uuid)))
+        }
+        _ => Ok(true),
+    }
+}
+
+/// Returns each query with the types of the columns to which its last values are assigned.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the other statements take no parameters")]
+pub(super) fn of(
+    change: Change,
+    scope: &QueryScope,
+) -> Result<Vec<(String, Vec<DataType>)>, Error> {
+    let types = |table: &str, columns: &[String]| {
+        let table = scope.pending.find(&scope.sources.view, table, scope.at)?;
+        let type_of = |name: &String| match table.as_ref()? {
+            table if is_uuid(table.schema.field(name)?) => Some(Described::UUID),
+            table => Some(table.arrow.field_with_name(name).ok()?.data_type().clone()),
+        };
+        Ok::<_, Error>(columns.iter().filter_map(type_of).collect())
+    };
+    let of_rows = |new: NewRows| Ok::<_, Error>((new.rows, types(&new.name, &new.columns)?));
+    let mut queries = Vec::new();
+    match change {
+        Change::Insert(new) => queries.push(of_rows(new)?),
+        Change::Define(ddl) => {
+            for action in ddl.actions {
+                let DdlAction::CreateTable(table) = action else { continue };
+                queries.extend(table.rows.map(|rows| (rows, Vec::new())));
+            }
+        }
+        Change::Modify(change) => {
+            let table = format!("SELECT * FROM public.{}", quoted(&change.name));
+            let source = match change.source {
+                Some(Source::Query(query)) => query,
+                Some(Source::Proposed(new)) => {
+                    queries.push(of_rows(new)?);
+                    table.clone()
+                }
+                None => table.clone(),
+            };
+            let with = format!("WITH {SOURCE_TABLE} AS ({source}), {TARGET_TABLE} AS ({table})");
+            for action in change.actions {
+                let query = format!("{with} SELECT * FROM ({}) AS action", action.query);
+                queries.push((query, types(&change.name, &action.columns)?));
+            }
+        }
+        _ => {}
+    }
+    Ok(queries)
+}

@@ -1,0 +1,205 @@
+//! `INSERT`, with or without `ON CONFLICT`, translated to the query that produces its rows.
+
+use std::sync::Arc;
+
+use datafusion::sql::sqlparser::ast::{
+    ConflictTarget, DoUpdate, Expr, Ident, Insert, ObjectName, OnConflictAction, OnInsert, Query,
+    SetExpr, TableObject, With,
+};
+
+use super::modify::{ActionKind, Modification, SOURCE_TABLE, Source, TARGET_TABLE, Target};
+use super::values::is_constant;
+use super::{Change, NewRows, column, defaults};
+use crate::error::{Error, invalid, unsupported};
+use crate::parse::{quoted, unmark_versions};
+use crate::plan::Planner;
+use crate::rewrite::assignment;
+use crate::scope::QueryScope;
+use crate::snapshot::DatasetAt;
+
+impl Planner {
+    pub(super) async fn insert(
+        &self,
+        insert: Insert,
+        with: Option<With>,
+        (scope, memory_bytes): (&Arc<QueryScope>, usize),
+    ) -> Result<Change, Error> {
+        let TableObject::TableName(name) = &insert.table else {
+            return Err(unsupported("INSERT into a table function"));
+        };
+        let is_plain = insert.or.is_none()
+            && !insert.ignore
+            && !insert.overwrite
+            && !insert.replace_into
+            && insert.partitioned.is_none()
+            && insert.assignments.is_empty()
+            && insert.output.is_none();
+        if !is_plain {
+            return Err(unsupported("this form of INSERT"));
+        }
+        let alias = insert.table_alias.as_ref().map(|alias| &alias.alias);
+        let mut target = self.target((name, alias), with.as_ref(), scope)?;
+        let change = target.modification("INSERT", insert.returning.as_deref())?;
+        let called = alias.or(name.0.last().and_then(|part| part.as_ident()));
+        let (called, mut source) =
+            (called.map(Ident::to_string).unwrap_or_default(), insert.source);
+        if let (Some(source), Some(mut with)) = (&mut source, with) {
+            with.cte_tables.extend(source.with.take().into_iter().flat_map(|own| own.cte_tables));
+            source.with = Some(with);
+        }
+        let mut columns = target_columns(&target.dataset, &insert.columns)?;
+        // Without a column list, the values are those of the first columns.
+        if let (Some(source), true) = (&mut source, insert.columns.is_empty()) {
+            if let SetExpr::Values(values) = source.body.as_mut() {
+                let given = values.rows.first().map_or(0, |row| row.len());
+                let rest = (given..columns.len()).map(|_| Expr::Identifier(Ident::new("DEFAULT")));
+                values.rows.iter_mut().for_each(|row| row.extend(rest.clone()));
+            } else if let Some(width) = self.width(source, (scope, memory_bytes)).await {
+                columns.truncate(width);
+            }
+        }
+        let (rows, is_literal) = rows_of(source, &columns, &target)?;
+        let (name, returning) = (change.name.clone(), change.returning.clone());
+        let new = NewRows { name, columns, rows, is_literal, replaces: false, returning };
+        let Some(update) = conflict_action(insert.on, &target.dataset)? else {
+            return Ok(Change::Insert(new));
+        };
+        let mut change = Modification { refuses_repeats: update.is_some(), ..change };
+        if let Some(DoUpdate { assignments, selection }) = update {
+            let values = target.assignments(assignments)?;
+            if selection.is_none() && is_whole_replacement(&target.dataset, &new.columns, &values) {
+                return Ok(Change::Insert(NewRows { replaces: true, ..new }));
+            }
+            target.qualifier = called;
+            let from = conflicting_rows(&target, selection);
+            change.actions.push(target.action(ActionKind::Update, values, &from));
+        }
+        Ok(Change::Modify(Box::new(Modification { source: Some(Source::Proposed(new)), ..change })))
+    }
+
+    /// Returns the number of columns of a query, if it can be planned. Running it reports why not.
+    async fn width(&self, query: &Query, within: (&Arc<QueryScope>, usize)) -> Option<usize> {
+        let text = unmark_versions(&query.to_string());
+        Some(Box::pin(self.plan(&text, within.0, within.1)).await.ok()?.columns.fields().len())
+    }
+}
+
+/// Spells the columns of a list; an empty one stands for all.
+pub(super) fn target_columns(
+    dataset: &DatasetAt,
+    named: &[ObjectName],
+) -> Result<Vec<String>, Error> {
+    let columns: Vec<String> = match named {
+        [] => dataset.schema.fields.iter().map(|field| field.name.clone()).collect(),
+        named => named.iter().map(|name| column(dataset, name)).collect::<Result<_, _>>()?,
+    };
+    match columns.iter().enumerate().find(|(at, name)| columns[..*at].contains(name)) {
+        Some((_, twice)) => Err(invalid(format!("column {twice:?} specified more than once"))),
+        None => Ok(columns),
+    }
+}
+
+/// Returns the query for the rows, and whether they are constants.
+fn rows_of(
+    source: Option<Box<Query>>,
+    columns: &[String],
+    target: &Target,
+) -> Result<(String, bool), Error> {
+    let Some(mut source) = source else {
+        // `DEFAULT VALUES`: one row.
+        let keyword = |name: &String| (name.clone(), Expr::Identifier(Ident::new("DEFAULT")));
+        let values = target.values(columns.iter().map(keyword).collect())?;
+        let texts: Vec<String> = values.iter().map(|(_, value)| value.to_string()).collect();
+        let is_literal = values.iter().all(|(_, value)| is_constant(value));
+        return Ok((format!("VALUES ({})", texts.join(", ")), is_literal));
+    };
+    let mut is_literal = false;
+    if let SetExpr::Values(values) = source.body.as_mut() {
+        for (value, name) in values.rows.iter_mut().flat_map(|row| row.iter_mut().zip(columns)) {
+            defaults::resolve(value, target.defaults.get(name))?;
+        }
+        is_literal = values.rows.iter().all(|row| row.iter().all(is_constant));
+    }
+    let field =
+        |name: &String| target.dataset.arrow.field_with_name(name).expect("it was found there");
+    assignment::mark_source(&mut source, &columns.iter().map(field).collect::<Vec<_>>());
+    Ok((unmark_versions(&source.to_string()), is_literal))
+}
+
+/// Returns what a conflict does, if there can be one: an update, or nothing.
+fn conflict_action(
+    on: Option<OnInsert>,
+    dataset: &DatasetAt,
+) -> Result<Option<Option<DoUpdate>>, Error> {
+    let Some(on) = on else { return Ok(None) };
+    let OnInsert::OnConflict(conflict) = on else {
+        return Err(unsupported("ON DUPLICATE KEY UPDATE; use ON CONFLICT"));
+    };
+    let (table, key) = (dataset.name(), &dataset.schema.key_columns);
+    let is_key = match &conflict.conflict_target {
+        None if matches!(conflict.action, OnConflictAction::DoNothing) && key.is_empty() => {
+            return Ok(None);
+        }
+        None => true,
+        Some(ConflictTarget::Columns(named)) => {
+            let named =
+                named.iter().map(|name| column(dataset, &ObjectName::from(vec![name.clone()])));
+            let named = named.collect::<Result<Vec<_>, _>>()?;
+            named.len() == key.len() && key.iter().all(|it| named.contains(it))
+        }
+        Some(ConflictTarget::OnConstraint(name)) => {
+            let own = table.rsplit('.').next().unwrap_or(table);
+            name.to_string().trim_matches('"').eq_ignore_ascii_case(&format!("{own}_pkey"))
+        }
+    };
+    if !is_key || key.is_empty() {
+        return Err(invalid(format!("ON CONFLICT must name the primary key of table {table:?}")));
+    }
+    Ok(Some(match conflict.action {
+        OnConflictAction::DoNothing => None,
+        OnConflictAction::DoUpdate(update) => Some(update),
+    }))
+}
+
+/// Returns the existing rows joined with the proposed ones, from the `FROM` list on.
+fn conflicting_rows(target: &Target, condition: Option<Expr>) -> String {
+    let own = &target.qualifier;
+    let key = target.dataset.schema.key_columns.iter().map(|name| quoted(name));
+    let key: Vec<_> = key.map(|name| format!("{own}.{name} = excluded.{name}")).collect();
+    let mut from =
+        format!("{TARGET_TABLE} AS {own} JOIN {SOURCE_TABLE} AS excluded ON {}", key.join(" AND "));
+    from.extend(condition.map(|condition| format!(" WHERE {condition}")));
+    from
+}
+
+/// Returns whether `DO UPDATE` does what an upsert does: the new row replaces the old one.
+fn is_whole_replacement(
+    dataset: &DatasetAt,
+    inserted: &[String],
+    values: &[(String, Expr)],
+) -> bool {
+    let is_new = |(name, value): &(String, Expr)| {
+        let Expr::CompoundIdentifier(parts) = value else { return false };
+        let [table, word] = parts.as_slice() else { return false };
+        table.value.eq_ignore_ascii_case("excluded")
+            && column(dataset, &ObjectName::from(vec![word.clone()])).is_ok_and(|it| it == *name)
+    };
+    let all: Vec<String> = dataset.schema.fields.iter().map(|field| field.name.clone()).collect();
+    let assigned: Vec<String> = values.iter().map(|(name, _)| name.clone()).collect();
+    values.iter().all(is_new)
+        && replaces_whole_rows((&all, &dataset.schema.key_columns), inserted, None, &assigned)
+}
+
+/// Returns whether an `INSERT` of `inserted` has all columns of a table, its conflict target is the
+/// key, and its `DO UPDATE` assigns all other columns.
+pub(super) fn replaces_whole_rows(
+    (all, key): (&[String], &[String]),
+    inserted: &[String],
+    target: Option<&[String]>,
+    assigned: &[String],
+) -> bool {
+    let is_key =
+        |named: &[String]| named.len() == key.len() && key.iter().all(|it| named.contains(it));
+    target.is_none_or(is_key)
+        && all.iter().all(|it| inserted.contains(it) && (key.contains(it) || assigned.contains(it)))
+}

@@ -1,0 +1,230 @@
+//! The general form of a statement that changes rows: queries that return the old rows and the new
+//! values. The engine finds the old rows in the table by their values, so they need no unique key.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+
+use datafusion::sql::sqlparser::ast::{
+    Assignment, AssignmentTarget, Expr, Ident, ObjectName, SelectItem, SetExpr, Statement, With,
+};
+
+use alluvium_state_machine::catalog;
+use alluvium_types::Object;
+
+use super::returning::returning_query;
+use super::{NewRows, column, defaults};
+use crate::error::{Error, invalid, unsupported};
+use crate::parse::{quoted, unmark_versions};
+use crate::plan::Planner;
+use crate::rewrite::assignment::mark_value;
+use crate::scope::QueryScope;
+use crate::snapshot::DatasetAt;
+
+/// The table under which the actions read the rows of a [`Source`].
+pub const SOURCE_TABLE: &str = "_alluvium_source";
+/// The table under which the action of `ON CONFLICT` reads the existing rows.
+pub const TARGET_TABLE: &str = "_alluvium_target";
+
+/// A statement that changes the rows of one table.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Modification {
+    /// The command tag.
+    pub statement: &'static str,
+    /// The table.
+    pub name: String,
+    /// Rows that are computed once, before the actions.
+    pub source: Option<Source>,
+    /// What it does. All actions read the table as it was before the statement.
+    pub actions: Vec<Action>,
+    /// Whether it is an error if an old row is returned more often than the table has it.
+    pub refuses_repeats: bool,
+    /// Whether each row decides its own change, so that the table can be processed in parts.
+    pub is_row_by_row: bool,
+    /// The `RETURNING` query, over the deleted, updated and inserted rows.
+    pub returning: Option<String>,
+}
+
+/// The input of a [`Modification`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Source {
+    /// The query after `USING` in a `MERGE`.
+    Query(String),
+    /// The rows of `INSERT .. ON CONFLICT`. Those with a new key are inserted.
+    Proposed(NewRows),
+}
+
+/// One kind of change.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Action {
+    /// What happens to the rows of the query.
+    pub kind: ActionKind,
+    /// Returns all columns of each old row, unless it inserts, and then the values of `columns`.
+    pub query: String,
+    /// The columns that get a value.
+    pub columns: Vec<String>,
+}
+
+/// What an [`Action`] does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ActionKind {
+    /// It deletes old rows.
+    Delete,
+    /// It replaces old rows.
+    Update,
+    /// It adds rows.
+    Insert,
+}
+
+/// The table that a statement changes.
+pub(super) struct Target {
+    pub(super) dataset: DatasetAt,
+    /// Its name and alias, as an item of `FROM`.
+    pub(super) from: String,
+    /// The qualifier of its columns.
+    pub(super) qualifier: String,
+    pub(super) defaults: BTreeMap<String, String>,
+    /// The statement's `WITH` clause, or nothing.
+    with: String,
+}
+
+impl Planner {
+    pub(super) fn target(
+        &self,
+        (name, alias): (&ObjectName, Option<&Ident>),
+        with: Option<&With>,
+        scope: &QueryScope,
+    ) -> Result<Target, Error> {
+        let dataset = self.dataset(name, scope)?;
+        let object = Object::Dataset(dataset.key());
+        Ok(Target {
+            defaults: catalog::properties(scope.sources.view.as_ref(), &object)?.defaults,
+            dataset,
+            from: alias.map_or_else(|| name.to_string(), |alias| format!("{name} AS {alias}")),
+            qualifier: alias.map_or_else(|| name.to_string(), Ident::to_string),
+            with: with.map(|with| format!("{with} ")).unwrap_or_default(),
+        })
+    }
+}
+
+impl Target {
+    /// Returns a statement without actions.
+    pub(super) fn modification(
+        &self,
+        statement: &'static str,
+        returning: Option<&[SelectItem]>,
+    ) -> Result<Modification, Error> {
+        Ok(Modification {
+            statement,
+            name: self.dataset.name().to_owned(),
+            source: None,
+            actions: Vec::new(),
+            refuses_repeats: false,
+            is_row_by_row: false,
+            returning: returning_query(returning, &self.from)?,
+        })
+    }
+
+    /// Returns a query with the statement's `WITH` clause.
+    pub(super) fn query(&self, select: impl Display) -> String {
+        unmark_versions(&format!("{}{select}", self.with))
+    }
+
+    /// Returns an action on the rows of `from`, which is the query from its `FROM` list on.
+    pub(super) fn action(
+        &self,
+        kind: ActionKind,
+        values: Vec<(String, Expr)>,
+        from: &str,
+    ) -> Action {
+        let fields = self.dataset.schema.fields.iter().filter(|_| kind != ActionKind::Insert);
+        let old = fields.map(|field| format!("{}.{}", self.qualifier, quoted(&field.name)));
+        let all = old.chain(values.iter().map(|(_, value)| format!("({value})")));
+        let all: Vec<_> =
+            all.zip(0..).map(|(it, nth)| format!("{it} AS _alluvium_{nth}")).collect();
+        let query = self.query(format_args!("SELECT {} FROM {from}", all.join(", ")));
+        Action { kind, query, columns: values.into_iter().map(|(name, _)| name).collect() }
+    }
+
+    /// Returns each column of a `SET` clause with its value.
+    pub(super) fn assignments(&self, set: Vec<Assignment>) -> Result<Vec<(String, Expr)>, Error> {
+        let mut pairs = Vec::new();
+        for Assignment { target, value } in set {
+            match target {
+                AssignmentTarget::ColumnName(name) => pairs.push((name, value)),
+                AssignmentTarget::Tuple(names) => {
+                    let values = row_values(value)?;
+                    if values.len() != names.len() {
+                        return Err(invalid("the number of columns does not match that of values"));
+                    }
+                    pairs.extend(names.into_iter().zip(values));
+                }
+            }
+        }
+        let named =
+            pairs.into_iter().map(|(name, value)| Ok((column(&self.dataset, &name)?, value)));
+        self.values(named.collect::<Result<_, Error>>()?)
+    }
+
+    /// Prepares values for their columns.
+    pub(super) fn values(
+        &self,
+        mut values: Vec<(String, Expr)>,
+    ) -> Result<Vec<(String, Expr)>, Error> {
+        for (nth, (name, _)) in values.iter().enumerate() {
+            if values[..nth].iter().any(|(other, _)| other == name) {
+                return Err(invalid(format!("multiple assignments to same column {name:?}")));
+            }
+        }
+        for (name, value) in &mut values {
+            defaults::resolve(value, self.defaults.get(name))?;
+            mark_value(value, self.dataset.arrow.field_with_name(name).expect("it is a column"));
+        }
+        Ok(values)
+    }
+}
+
+/// Returns the values of `(a, b)`, `ROW(a, b)` or `(SELECT a, b ..)`.
+#[expect(clippy::wildcard_enum_match_arm, reason = "few expressions are rows")]
+fn row_values(row: Expr) -> Result<Vec<Expr>, Error> {
+    let other = || unsupported("this source of SET with a column list; list the values");
+    match row {
+        Expr::Tuple(values) => Ok(values),
+        Expr::Nested(value) => Ok(vec![*value]),
+        Expr::Function(call) if call.name.to_string().eq_ignore_ascii_case("row") => {
+            crate::rewrite::syntax::arguments(&call).ok_or_else(other)
+        }
+        Expr::Subquery(query) => {
+            let SetExpr::Select(select) = query.body.as_ref() else { return Err(other()) };
+            // These may refer to an item that is left out.
+            if query.order_by.is_some() || select.distinct.is_some() {
+                return Err(other());
+            }
+            let alone = |item: &SelectItem| {
+                let (mut query, mut select) = (query.clone(), select.clone());
+                select.projection = vec![item.clone()];
+                *query.body = SetExpr::Select(select);
+                Expr::Subquery(query)
+            };
+            Ok(select.projection.iter().map(alone).collect())
+        }
+        _ => Err(other()),
+    }
+}
+
+/// Separates `WITH .. INSERT`, or the like, into its two parts.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the others are queries")]
+pub(super) fn split_with(statement: Statement) -> (Option<With>, Statement) {
+    let Statement::Query(mut query) = statement else { return (None, statement) };
+    match *query.body {
+        SetExpr::Insert(inner)
+        | SetExpr::Update(inner)
+        | SetExpr::Delete(inner)
+        | SetExpr::Merge(inner) => (query.with, inner),
+        body => {
+            *query.body = body;
+            (None, Statement::Query(query))
+        }
+    }
+}

@@ -1,0 +1,77 @@
+//! The comments of tables and views, the defaults of columns, and whether a key is enforced.
+
+use std::collections::BTreeMap;
+
+use alluvium_types::{Field, LogIndex, Object, Property, Rejection};
+
+use super::draft::{Draft, Stop};
+use super::query_views;
+use crate::record::Properties;
+use crate::{Key, Table, catalog};
+
+pub(super) fn set(draft: &mut Draft<'_>, object: &Object, property: &Property) -> Result<(), Stop> {
+    let (fields, is_new_and_keyed) = match object {
+        Object::Dataset(dataset) => {
+            let version = draft.live_dataset(*dataset)?.schema_version;
+            let schema = catalog::schema(draft.view(), *dataset, version, LogIndex::MAX)?;
+            let is_new = dataset.incarnation.0 == draft.index.0;
+            (schema.fields, is_new && !schema.key_columns.is_empty())
+        }
+        Object::View(name) => {
+            let missing = || Rejection::ViewNotFound { name: name.clone() };
+            catalog::view_changed_at(draft.view(), name)?.ok_or_else(missing)?;
+            (query_views::columns_of(draft, name)?.ok_or_else(missing)?, false)
+        }
+    };
+    let assign = |texts: &mut BTreeMap<String, String>, column: &String, text: &Option<String>| {
+        if !fields.iter().any(|field| field.name == *column) {
+            return Err(Rejection::ColumnNotFound { column: column.clone() });
+        }
+        texts.remove(column);
+        texts.extend(text.iter().map(|text| (column.clone(), text.clone())));
+        Ok(())
+    };
+    let mut record = catalog::properties(draft.view(), object)?;
+    match property {
+        Property::Comment(text) => record.comment.clone_from(text),
+        Property::ColumnComment(column, text) => assign(&mut record.comments, column, text)?,
+        Property::Default(column, text) => assign(&mut record.defaults, column, text)?,
+        Property::EnforcedKey(is_enforced) if is_new_and_keyed => {
+            record.is_key_enforced = *is_enforced;
+        }
+        Property::EnforcedKey(_) => {
+            return Err(draft.illegal("only a new table with a key can choose to enforce it"));
+        }
+    }
+    put(draft, object, &record)
+}
+
+/// Gives a table the properties of another, or its own under new column names. Columns are matched
+/// by id.
+pub(super) fn copy(
+    draft: &mut Draft<'_>,
+    (from, before): (&Object, &[Field]),
+    (to, after): (&Object, &[Field]),
+) -> Result<(), Stop> {
+    let mut record = catalog::properties(draft.view(), from)?;
+    let renamed = |(column, text): (String, String)| {
+        let id = before.iter().find(|field| field.name == column)?.id;
+        Some((after.iter().find(|field| field.id == id)?.name.clone(), text))
+    };
+    for texts in [&mut record.comments, &mut record.defaults] {
+        *texts = std::mem::take(texts).into_iter().filter_map(renamed).collect();
+    }
+    put(draft, to, &record)
+}
+
+/// Stores properties; those that are all unset take no record.
+pub(super) fn put(draft: &mut Draft<'_>, object: &Object, record: &Properties) -> Result<(), Stop> {
+    let key = Key::object(object);
+    if *record != Properties::default() {
+        return draft.put(Table::Properties, key, record);
+    }
+    if draft.view().get(Table::Properties, &key)?.is_some() {
+        draft.delete(Table::Properties, key);
+    }
+    Ok(())
+}

@@ -1,0 +1,31 @@
+//! The records of views over queries, and of the properties of tables and views.
+
+use std::collections::BTreeMap;
+
+use bincode::{Decode, Encode};
+
+use alluvium_types::{LogIndex, QueryView};
+
+/// A view over any query.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct QueryViewRecord {
+    /// Its definition.
+    pub view: QueryView,
+    /// The salt of its owner, which tells that user from a later one of the same name.
+    pub owner_salt: Option<[u8; 16]>,
+    /// The index of the entry that defined or renamed it.
+    pub changed_at: LogIndex,
+}
+
+/// The properties of a table or view. Columns have their present names.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Properties {
+    /// Its comment.
+    pub comment: Option<String>,
+    /// The comments of columns.
+    pub comments: BTreeMap<String, String>,
+    /// The defaults of columns, as SQL expressions.
+    pub defaults: BTreeMap<String, String>,
+    /// Whether writes must keep its key unique.
+    pub is_key_enforced: bool,
+}

@@ -1,0 +1,136 @@
+//! Changes of definitions: schemas, names, views over queries, defaults and comments (ADR 0061).
+//! Each is a step of a transaction, and needs entry format 13.
+
+use bincode::{Decode, Encode};
+
+use crate::{
+    DatasetKey, DatasetName, ErrorKind, Field, LogIndex, Object, PutView, SchemaVersion, UserName,
+};
+
+/// The schema of a session's temporary tables. It is never stored.
+pub const TEMPORARY_SCHEMA: &str = "pg_temp";
+
+/// A change of the catalog that touches no row. A table may be one of an earlier step, under
+/// [`crate::Incarnation::UNMADE`].
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub enum Definition {
+    /// Holds if a table still has this name and these columns.
+    ExpectTable {
+        /// The table.
+        dataset: DatasetKey,
+        /// Its name.
+        name: DatasetName,
+        /// The version of its columns.
+        schema_version: SchemaVersion,
+    },
+    /// Holds if a view still has the definition of this index.
+    ExpectView {
+        /// The view.
+        name: DatasetName,
+        /// The index.
+        changed_at: LogIndex,
+    },
+    /// Creates a schema. It holds the tables and views whose names begin with its own and a dot.
+    CreateSchema(String),
+    /// Drops an empty schema.
+    DropSchema(String),
+    /// Renames a table or view. The views that read it, and its privileges, follow.
+    Rename(Object, DatasetName),
+    /// As [`crate::Command::PutView`].
+    PutView(PutView),
+    /// Defines a view over any query.
+    PutQueryView {
+        /// Its name.
+        name: DatasetName,
+        /// Its definition.
+        view: QueryView,
+        /// Whether it may replace a view of that name.
+        replaces: bool,
+    },
+    /// As [`crate::Command::DropView`].
+    DropView(DatasetName),
+    /// Sets a property of a table or view.
+    SetProperty(Object, Property),
+    /// Sets or removes the comment of a schema.
+    CommentSchema(String, Option<String>),
+    /// Sets whether the keys of new tables are enforced.
+    EnforceKeysByDefault(bool),
+}
+
+/// A property of a table or view. `None` removes one.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub enum Property {
+    /// Its comment.
+    Comment(Option<String>),
+    /// The comment of a column.
+    ColumnComment(String, Option<String>),
+    /// The default of a column, as a SQL expression. The proposer of a row evaluates it.
+    Default(String, Option<String>),
+    /// Whether writes must keep its key unique. Only the entry that creates a table can set it.
+    EnforcedKey(bool),
+}
+
+/// A view over any query.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct QueryView {
+    /// The query. Its names are spelled exactly, and its tables are qualified.
+    pub query: String,
+    /// The columns of its result.
+    pub columns: Vec<Field>,
+    /// The tables and views that it reads.
+    pub sources: Vec<ViewSource>,
+    /// The user with whose privileges it reads; `None` has full access.
+    pub owner: Option<UserName>,
+}
+
+/// A table or view that a [`QueryView`] reads.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct ViewSource {
+    /// Its name in the query.
+    pub written: String,
+    /// Its present name.
+    pub name: DatasetName,
+    /// Its columns when the view was defined. The view never sees a later one.
+    pub columns: Vec<String>,
+    /// Those of them that the query may use, which must keep their names and types.
+    pub used: Vec<String>,
+}
+
+/// Returns whether a text can be the name of a user's schema.
+#[must_use]
+pub fn is_schema_name(name: &str) -> bool {
+    let folded = name.to_lowercase();
+    let is_reserved =
+        folded.starts_with("pg_") || ["public", "main", "information_schema"].contains(&&*folded);
+    !is_reserved && !name.contains('.') && name.parse::<DatasetName>().is_ok()
+}
+
+/// Why a [`Definition`] was rejected.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode, thiserror::Error)]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the messages describe the variants")]
+pub enum DefinitionFault {
+    #[error("schema {0:?} already exists")]
+    SchemaExists(String),
+    #[error("schema {0:?} does not exist")]
+    SchemaNotFound(String),
+    #[error("{0:?} is reserved or not a valid schema name")]
+    SchemaName(String),
+    #[error("cannot drop schema {0:?}, which contains {1:?}; use DROP SCHEMA .. CASCADE")]
+    SchemaNotEmpty(String, String),
+    #[error("cannot create schema {0:?} while schema public has {1:?}; rename that first")]
+    SchemaShadows(String, String),
+}
+
+impl DefinitionFault {
+    /// Returns the kind by which protocols report it.
+    #[must_use]
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            Self::SchemaExists(_) | Self::SchemaShadows(..) => ErrorKind::Conflict,
+            Self::SchemaNotFound(_) => ErrorKind::NotFound,
+            Self::SchemaName(_) => ErrorKind::InvalidArgument,
+            Self::SchemaNotEmpty(..) => ErrorKind::Precondition,
+        }
+    }
+}
