@@ -183,13 +183,15 @@ class Node(Process):
         super().__init__()
         self.binary = Path(binary).resolve()
         self.url = f"http://127.0.0.1:{self.port}"
+        self.postgres = f"127.0.0.1:{free_port()}"
+        self.postgres_url = f"postgresql://tester@{self.postgres}/alluvium"
         self.peer = f"127.0.0.1:{free_port()}" if peer else None
         self.first = first
         self.options["env"] |= {"HOME": str(self.directory), "USER": "tester"}
 
     def command(self):
         words = ["serve", "--data-dir", "data", "--listen", f"127.0.0.1:{self.port}"]
-        words += ["--postgres", "127.0.0.1:0", "--segment-bytes", "16MiB"]
+        words += ["--postgres", self.postgres, "--segment-bytes", "16MiB"]
         words += ["--peer", self.peer] if self.peer else []
         words += ["--join", self.first.peer] if self.first else []
         return [self.binary, *words]

@@ -7,6 +7,7 @@ mod binary;
 mod checkouts;
 mod checks;
 mod child;
+mod client_tools;
 mod commands;
 mod conda;
 mod console;

@@ -201,6 +201,7 @@ pub(crate) fn test_tools(extent: Extent) -> Result<PathBuf> {
         add_pins(&interpreter, &SPARK_PINS)?;
         add_pins(&interpreter, &KUBERNETES_PINS)?;
         node_packages(&interpreter)?;
+        crate::client_tools::install(&interpreter)?;
     }
     Ok(interpreter)
 }

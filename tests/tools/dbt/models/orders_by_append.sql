@@ -1,0 +1,3 @@
+{{ config(materialized='incremental', incremental_strategy='append') }}
+select * from {{ ref('orders') }}
+{% if is_incremental() %} where ordered_at > (select max(ordered_at) from {{ this }}) {% endif %}
