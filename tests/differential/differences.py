@@ -46,9 +46,6 @@ NANOSECOND_YEARS = range(1678, 2262)
 # are used as timestamps have one of these intervals.
 INTERVALS_WITH_TIME = ["12 hours", "36 hours", "90 minutes", "-1 second", "1 day 1 hour"]
 
-# A fraction assigned to an integer column is refused.
-ASSIGNED_TO_INTEGER = ["int"]
-
 # Never generated: VARCHAR(n), which does not truncate, and TIMESTAMPTZ AT TIME ZONE, which keeps
 # the instant.
 #

@@ -99,7 +99,6 @@ class Queries:
         elif form == "window" and source.unique is not None:
             values, tail = self.windowed(source, outputs), ""
         else:
-            # Rare: in a select list, Alluvium refuses all but scalar subqueries.
             scope = replace(scope, allows_subqueries=scope.allows_subqueries and self.chance(0.25))
             depth = self.random.choice([0, 1, 2, 2])
             values, tail = [self.expressions.value(scope, o.kind, depth) for o in outputs], ""

@@ -6,6 +6,10 @@ from random import Random
 
 from values import INT, TYPES, Type, is_numeral, quoted
 
+# PostgreSQL enforces every key, and has no keyword for it.
+ENFORCED = " ENFORCED"
+KEYS = ["PRIMARY KEY", "PRIMARY KEY", "PRIMARY KEY" + ENFORCED, "NOT NULL"]
+
 
 @dataclass(frozen=True)
 class Column:
@@ -55,7 +59,7 @@ def generate_tables(random: Random) -> tuple[Table, ...]:
 
 
 def _table(random: Random, name: str, types: list[Type]) -> Table:
-    columns = [Column("id", INT, "PRIMARY KEY")]
+    columns = [Column("id", INT, random.choice(KEYS))]
     for index, type_ in enumerate(types, 1):
         constraint = "NOT NULL" if random.random() < 0.15 else ""
         columns.append(Column(f"c{index}", type_, constraint))

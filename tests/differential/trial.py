@@ -10,7 +10,7 @@ from cases import Statement
 from layouts import COMPACT, SEAL, load_steps, steps_after_change
 from results import Result, are_same
 from servers import Alluvium, Postgres
-from tables import Table
+from tables import ENFORCED, Table
 
 TABLE_NAME = re.compile(r"\bt\d\b")
 
@@ -47,7 +47,7 @@ class Trial:
         self.tables = tables
         self.layout = layout
         self.suffix = f"_{next(self.numbers)}"
-        # The UPDATE and DELETE statements that took effect.
+        # The changes that took effect.
         self.history: list[Statement] = []
         self.load_failure = self.load()
 
@@ -56,7 +56,7 @@ class Trial:
 
     def load(self) -> Outcome | None:
         steps = [step for table in self.tables for step in load_steps(table, self.layout)]
-        self.postgres.execute(self.renamed("\n;".join(steps)))
+        self.postgres.execute(self.renamed("\n;".join(steps).replace(ENFORCED, "")))
         return self.perform(steps)
 
     def perform(self, steps: list[str]) -> Outcome | None:
