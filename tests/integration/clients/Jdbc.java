@@ -75,7 +75,7 @@ public class Jdbc {
             text.setString(1, "x");
             expect(rows(text.executeQuery()), "x,1;");
             // The key is listed as an index that is not unique.
-            expect(rows(catalog.getIndexInfo(null, null, "j", false, false)), "null,public,j,t,null,j_pkey,3,1,id,A,0,0,;");
+            expect(rows(catalog.getIndexInfo(null, null, "j", false, false)), "null,public,j,t,null,j_pkey,3,1,id,A,0,0,null;");
             if (!rows(catalog.getTypeInfo(), 1).contains("int8;")) {
                 throw new AssertionError("there is no int8");
             }

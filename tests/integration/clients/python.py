@@ -204,7 +204,8 @@ def rows_are_copied_as_bytes(connection):
                     copy.write(data[start : start + size])
 
         # Without any data psycopg sends a stream without rows.
-        for length in range(1, len(whole)):
+        # The trailer is optional, so a stream may also end after its header or its row.
+        for length in sorted(set(range(1, len(whole))) - {len(begin), len(whole) - len(end)}):
             expect((length, state_of(lambda: send(whole[:length], 64))), (length, "22P04"))
         expect(state_of(lambda: send(whole + b"x", 64)), "22P04")
         count = "SELECT count(*) FROM kinds WHERE id = 10"

@@ -106,7 +106,7 @@ async fn a_view_over_a_query_reveals_no_more_than_its_owner_may_read() {
     assert_eq!(psql("ada", "SELECT * FROM t").await, "ERROR:  42501\n");
     assert_eq!(psql("ada", "SELECT definition FROM pg_views").await, "\n");
     assert_eq!(psql("root", "REVOKE writer FROM owner").await, "");
-    assert!(psql("ada", "SELECT * FROM v").await.starts_with("ERROR:  42"));
+    assert_eq!(psql("ada", "SELECT * FROM v").await, "ERROR:  55000\n");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
