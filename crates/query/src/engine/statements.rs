@@ -11,10 +11,10 @@ use crate::statement::describe::Described;
 use crate::statement::{Change, ParsedChange};
 
 impl QueryEngine {
-    /// Says what values a statement takes and what columns its answer has. Nothing is read but the catalog.
+    /// Returns the parameter types and result columns of a statement. Only the catalog is read.
     ///
     /// # Errors
-    /// What is wrong with the text, and a name that nothing has.
+    /// A syntax error, or an unknown name.
     pub async fn describe(
         &self,
         sql: &str,
@@ -31,11 +31,11 @@ impl QueryEngine {
         .await
     }
 
-    /// Takes a statement apart that changes something. Names are those of `at`, and of what the transaction has changed that
-    /// it belongs to; nothing is read but the catalog.
+    /// Analyzes a write or DDL statement. Names are resolved at `at`, with the uncommitted changes of
+    /// its transaction. Only the catalog is read.
     ///
     /// # Errors
-    /// What is wrong with the text, a name that nothing has, and [`Error::NotSupported`].
+    /// A syntax error, an unknown name, or [`Error::NotSupported`].
     pub async fn change(
         &self,
         sql: &str,

@@ -1,4 +1,4 @@
-//! Tells changes from queries by their first words.
+//! Distinguishes writes from queries by their first words.
 
 use datafusion::sql::sqlparser::keywords::Keyword;
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
@@ -6,7 +6,7 @@ use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
 use super::cursor::Cursor;
 use super::{first_keyword, keyword, tokenize};
 
-/// Says whether a text begins as a statement does that changes something, and not as a question.
+/// Returns whether a statement is a write or DDL, and not a query.
 #[must_use]
 pub fn is_change(sql: &str) -> bool {
     let Ok(tokens) = tokenize(sql) else { return false };
@@ -62,7 +62,7 @@ fn is_of_history(tokens: &[TokenWithSpan]) -> bool {
     ["RESTORE", "UNDROP", "PURGE"].iter().any(|verb| words.is(0, verb))
 }
 
-/// Says whether a statement begins as these do.
+/// Returns whether a statement is `PIN` or `UNPIN`.
 pub(crate) fn is_pin(tokens: &[TokenWithSpan]) -> bool {
     let first = tokens.iter().position(|token| !matches!(token.token, Token::Whitespace(_)));
     let words = Cursor::new(tokens);
