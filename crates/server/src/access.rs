@@ -221,6 +221,7 @@ pub const TABLE: &[Line] = &[
     line("DROP SCHEMA", GLOBAL_WRITER),
     line("COMMENT", GLOBAL_WRITER),
     line("CREATE TABLE", GLOBAL_WRITER),
+    line("CREATE TABLE AS", GLOBAL_WRITER),
     line("DROP TABLE", GLOBAL_WRITER),
     line("ALTER TABLE", GLOBAL_WRITER),
     line("PIN TABLE", WRITER),

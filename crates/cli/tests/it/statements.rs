@@ -69,3 +69,27 @@ fn a_change_without_a_key_keeps_other_files_the_past_and_clones() {
     assert_eq!([sum("renamed"), sum("copy")], [32, 14]);
     assert_eq!(lake.json(&["verify"])["damage"], json!([]));
 }
+
+#[test]
+fn definitions_and_general_changes_report_their_command_tags() {
+    let lake = Lake::served();
+    for (tag, rest) in [
+        ("CREATE SCHEMA", "s"),
+        ("CREATE TABLE", "s.t (n BIGINT DEFAULT 1)"),
+        ("CREATE VIEW", "s.v AS SELECT count(*) AS n FROM s.t"),
+        ("ALTER VIEW", "s.v RENAME TO w"),
+        ("ALTER TABLE", "s.t ALTER COLUMN n DROP DEFAULT"),
+        ("COMMENT", "ON SCHEMA s IS 'x'"),
+        ("MERGE", "INTO s.t USING s.w ON false WHEN NOT MATCHED THEN INSERT VALUES (1)"),
+        ("TRUNCATE TABLE", "s.t"),
+        ("ANALYZE", "s.t"),
+        ("VACUUM", "s.t"),
+        ("CREATE EXTENSION", "vector"),
+        ("ALTER SYSTEM", "RESET enforce_keys"),
+        ("DROP SCHEMA", "s CASCADE"),
+    ] {
+        assert_eq!(lake.json(&["sql", &format!("{tag} {rest}")])["statement"], tag);
+    }
+    let filled = lake.json(&["sql", "CREATE TABLE t AS VALUES (1), (2)"]);
+    assert_eq!((&filled["statement"], &filled["count"]), (&json!("CREATE TABLE AS"), &json!(2)));
+}

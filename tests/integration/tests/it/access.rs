@@ -114,7 +114,7 @@ async fn every_call_and_route_takes_whom_the_table_names_and_nobody_else() {
 }
 
 /// An example of each statement in the table of privileges.
-const STATEMENTS: [(&str, &str); 41] = [
+const STATEMENTS: [(&str, &str); 42] = [
     ("SELECT", "SELECT key FROM t"),
     ("SELECT of a system table", "SELECT * FROM system.files"),
     ("EXPLAIN", "EXPLAIN SELECT key FROM t"),
@@ -130,6 +130,7 @@ const STATEMENTS: [(&str, &str); 41] = [
     ("DROP SCHEMA", "DROP SCHEMA s"),
     ("COMMENT", "COMMENT ON TABLE t IS 'keys'"),
     ("CREATE TABLE", "CREATE TABLE IF NOT EXISTS fresh (a int)"),
+    ("CREATE TABLE AS", "CREATE TABLE IF NOT EXISTS filled AS SELECT key FROM t"),
     ("DROP TABLE", "DROP TABLE made"),
     ("ALTER TABLE", "ALTER TABLE made ADD COLUMN IF NOT EXISTS b int"),
     ("PIN TABLE", "PIN TABLE t"),
