@@ -33,8 +33,8 @@ mod reads;
 const FILE_GONE: &str = "No such file or directory";
 /// How RocksDB says that a sync failed.
 const SYNCS: [&str; 3] = ["While fsync", "While fdatasync", "While sync_file_range"];
-/// The newest format that this binary reads. A store gets it with cluster format 13.
-const FORMAT: u32 = 7;
+/// The newest format that this binary reads. A store gets it with cluster format 14.
+const FORMAT: u32 = 8;
 /// The format of a new store, which every release reads.
 const FIRST_FORMAT: u32 = 1;
 
@@ -331,6 +331,7 @@ fn format_for(cluster_format: &[u8]) -> u32 {
         Ok(10) => 4,
         Ok(11) => 5,
         Ok(12) => 6,
+        Ok(13) => 7,
         _ => FORMAT,
     }
 }

@@ -30,7 +30,7 @@ use crate::{
 
 /// The newest format this program reads. An entry has the oldest format that knows what is in it, so that a program which
 /// does not know it says that, and not that the entry is damaged.
-pub const FORMAT_VERSION: u16 = 13;
+pub const FORMAT_VERSION: u16 = 14;
 /// The format of a cluster whose state records none, and of a member that reports none.
 pub const BASE_FORMAT: u16 = 7;
 /// The first format with [`Command::Keyed`].
@@ -43,6 +43,8 @@ pub const HISTORY_FORMAT: u16 = 11;
 pub const CLONE_FORMAT: u16 = 12;
 /// The first format with schemas, renames, views over queries, defaults, enforced keys, UUID and JSON.
 pub const DEFINITION_FORMAT: u16 = 13;
+/// The first format with erasures that follow renames, and with schemas on branches.
+pub const IDENTITY_FORMAT: u16 = 14;
 /// Bodies start at multiples of this many bytes.
 pub const ALIGNMENT: usize = 64;
 const MAGIC: [u8; 4] = *b"ALVE";
@@ -323,9 +325,8 @@ pub(crate) fn version_of(command: &Command) -> u16 {
         Command::Bucket(BucketChange::Put { .. } | BucketChange::Drop { .. }) => 6,
         Command::Checkpoint(_) => 2,
         Command::Catalog(change) => version_of_catalog(change),
-        Command::Erasure(_) | Command::Keep(Keep { change: KeepChange::Detach, .. }) => {
-            CLONE_FORMAT
-        }
+        Command::Erasure(change) => change.format(),
+        Command::Keep(Keep { change: KeepChange::Detach, .. }) => CLONE_FORMAT,
         Command::Keyed(keyed) => version_of(&keyed.write.command()).max(KEYED_FORMAT),
         Command::Transaction(transaction) => {
             transaction.steps.iter().map(version_of_step).fold(3, u16::max)

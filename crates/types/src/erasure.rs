@@ -62,6 +62,11 @@ pub enum ErasureChange {
 }
 
 impl ErasureChange {
+    /// Returns the first entry format that has it.
+    pub(crate) fn format(&self) -> u16 {
+        crate::codec::CLONE_FORMAT
+    }
+
     /// Returns the table that it names.
     #[must_use]
     pub fn dataset(&self) -> Option<DatasetKey> {

@@ -122,7 +122,7 @@ fn a_cluster_of_the_first_release_takes_newer_commands_once_every_member_has_rep
     }
     servers[1].sql("DROP TABLE during_upgrade").ok();
     servers.push(start(3));
-    let raised = "SELECT count(*) AS n FROM system.jobs WHERE progress = 'cluster format 13'";
+    let raised = "SELECT count(*) AS n FROM system.jobs WHERE progress = 'cluster format 14'";
     while servers[0].sql(raised).json()["rows"] != json!([{"n": 1}]) {}
     servers[2].sql(SET_POLICY).ok();
     servers[2].check_results("expected-cluster.json");
