@@ -127,7 +127,9 @@ pub use {
     alluvium_peer::Security,
     alluvium_query::Error as QueryError,
     alluvium_query::vector,
-    alluvium_query::{CHANGE_COLUMN, CHANGE_INDEX_COLUMN, JobReport, QueryReport, Timings},
+    alluvium_query::{
+        CHANGE_COLUMN, CHANGE_INDEX_COLUMN, FeedCursor, JobReport, QueryReport, Timings,
+    },
     alluvium_query::{
         Control, Copy, CopyFormat, CopyRows, Described, IndexInfo, Literal, Modes, NewView,
         ParameterPlaces, Setting, Spoken, bind, is_change, is_transactional, list_of, parameters,
@@ -154,7 +156,7 @@ pub use {
     node::lance::Optimized,
     prometheus_client,
     runtime::ollama::Ollama,
-    sql::change_feed::{CURSOR_COLUMN, ChangeFeed, Changes, FeedCursor},
+    sql::change_feed::{CURSOR_COLUMN, ChangeFeed, Changes},
     sql::execute::Executed,
     sql::intake::Intake,
     sql::stream::QueryStream,

@@ -92,6 +92,8 @@ pub struct QueryConfig {
 pub struct QueryEngine {
     /// The metadata, with the table names of the branch that it reads.
     view: SharedView,
+    /// The index at which names are resolved, unless it is that of the query.
+    names_at: Option<LogIndex>,
     config: QueryConfig,
     planner: Arc<Planner>,
     lane: Lane,
@@ -179,6 +181,7 @@ impl QueryEngine {
         let queries = Arc::new(RunningQueries::new(Arc::clone(&planner.sources.clock)));
         Ok(Self {
             view: Arc::clone(&planner.sources.view),
+            names_at: None,
             config,
             planner,
             lane,
@@ -418,6 +421,8 @@ impl QueryEngine {
         };
         QueryScope {
             at,
+            names_at: self.names_at.unwrap_or(at).max(at),
+            within: None,
             bound: Arc::default(),
             pending: Arc::clone(pending),
             rights,

@@ -153,6 +153,17 @@ pub enum Error {
         /// Where its history begins.
         reason: String,
     },
+    /// A cursor of the change feed that belongs to another table than the one that has the name.
+    #[error(
+        "the name {table:?} meant another table at index {at}; follow that table by its present \
+         name, or copy this one again and follow it from there"
+    )]
+    OtherTable {
+        /// The name.
+        table: String,
+        /// The index of the cursor.
+        at: LogIndex,
+    },
     /// AS OF a tag that does not exist.
     #[error("tag {name:?} does not exist")]
     TagNotFound {

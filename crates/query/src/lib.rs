@@ -36,6 +36,9 @@ mod search;
 // The change feed of a table or view.
 mod changes;
 
+// The tables that the query of a view reads.
+mod view_sources;
+
 // Names to tables and views, with the privilege check for reads.
 mod name_lookup;
 
@@ -44,6 +47,9 @@ mod schemas;
 
 // Views, row filters and redaction.
 mod view;
+
+// Tables by their keys.
+mod identity;
 
 // The `WHERE` condition of a `DELETE` or a view.
 mod condition;
@@ -107,6 +113,7 @@ mod error;
 #[cfg(test)]
 mod test_support;
 
+pub use changes::cursor::FeedCursor;
 pub use changes::{CHANGE_COLUMN, CHANGE_INDEX_COLUMN};
 pub use control::{
     Control, Copy, CopyFormat, CopyRows, Modes, Setting, Spoken, is_transactional, settings_within,
@@ -116,6 +123,7 @@ pub use engine::activity::QueryReport;
 pub use engine::{QueryConfig, QueryEngine};
 pub use error::{Error, PredicateFault, SharedError};
 pub use exec::stream::QueryStream;
+pub use identity::table_reference;
 pub use metrics::{CacheBytes, CacheReads, Seconds, Timings, seconds};
 pub use parse::parameters::{Literal, ParameterPlaces, bind, parameters};
 pub use parse::{check_condition, is_change};

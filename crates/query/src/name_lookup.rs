@@ -2,6 +2,7 @@
 //!
 //! An object that the user may not read is reported exactly as one that does not exist.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::SchemaRef;
@@ -16,6 +17,7 @@ use alluvium_types::{
 
 use crate::cache::results::Versions;
 use crate::error::{Error, nearest, unsupported};
+use crate::identity::{key_named, referenced, table_at};
 use crate::parse::{MAIN, Names, Relation, Version, VersionedName};
 use crate::scan::DatasetTable;
 use crate::schemas;
@@ -62,7 +64,8 @@ fn resolve_name(relation: &Relation, scope: &QueryScope, names: &mut Names) -> R
                     view.arrow.fields().iter().for_each(|field| names.add(field.name()));
                 }
             }
-            (found.name().to_owned(), at)
+            let is_reference = referenced(&versioned.name).is_some();
+            (if is_reference { &versioned.name } else { found.name() }.to_owned(), at)
         }
     };
     // `public."s.t"` is another name of `s.t`.
@@ -87,13 +90,20 @@ pub(crate) fn qualify(relation: &Relation, scope: &QueryScope) -> Result<Relatio
     if let Some(schema) = schemas::schema_of(relation, scope)? {
         return Ok(within(&schema));
     }
-    if !scope.pending.changes_names() || scope.pending.made(&last.value).is_some() {
+    let is_unlisted =
+        scope.pending.made(&last.value).is_some() || referenced(&relation.name().name).is_some();
+    if !scope.pending.changes_names() || is_unlisted {
         return Ok(within(MAIN));
     }
     let path = schemas::search_path(scope)?;
-    for candidate in [TEMPORARY_SCHEMA].into_iter().chain(path.iter().map(|it| &**it)).map(within) {
-        if spelled(&candidate.name().name, candidate.is_quoted(), scope.at, scope)?.is_some() {
-            return Ok(candidate);
+    // A former name is found at the index that the statement reads.
+    let then = relation.name().version.and_then(|it| scope.read_index(Some(&it)).ok());
+    for at in [scope.at].into_iter().chain(then) {
+        for schema in [TEMPORARY_SCHEMA].into_iter().chain(path.iter().map(|it| &**it)) {
+            let candidate = within(schema);
+            if spelled(&candidate.name().name, candidate.is_quoted(), at, scope)?.is_some() {
+                return Ok(candidate);
+            }
         }
     }
     match path.first() {
@@ -117,7 +127,10 @@ pub(crate) fn spelled(
     }
     let folded = name.to_lowercase();
     // Names alone: what a dataset has expired must not hide that its name is meant.
-    let mut all = scope.pending.names(&scope.sources.view, at)?;
+    let mut all = BTreeSet::from_iter(scope.pending.names(&scope.sources.view, at)?);
+    if at < scope.names_at {
+        all.extend(scope.pending.names(&scope.sources.view, scope.names_at)?);
+    }
     all.extend(
         metadata_catalog::view_names(scope.sources.view.as_ref())?.iter().map(|it| it.to_string()),
     );
@@ -152,10 +165,11 @@ pub(crate) fn object(relation: &Relation, scope: &QueryScope) -> Result<(String,
     if version.is_some() {
         return Err(unsupported("changing a table AS OF an index"));
     }
-    let Some(name) = spelled(&name, relation.is_quoted(), scope.at, scope)? else {
+    let spelled = spelled(&name, relation.is_quoted(), scope.at, scope)?;
+    let Some(name) = spelled.filter(|name| referenced(name).is_none()) else {
         return Err(table_not_found(&name, scope.at, scope)?);
     };
-    let object = match scope.pending.key_of(&scope.sources.view, &name, scope.at)? {
+    let object = match key_named(&name, scope.at, scope)? {
         Some(dataset) => Object::Dataset(dataset),
         None => Object::View(name.parse().expect("it was found by this name")),
     };
@@ -225,12 +239,12 @@ impl TableOrView {
     /// Returns whether a table or a view of either kind has exactly this name, and the user may
     /// read it.
     pub(crate) fn is_visible(name: &str, at: LogIndex, scope: &QueryScope) -> Result<bool, Error> {
-        let Ok(parsed) = name.parse::<DatasetName>() else { return Ok(false) };
-        if metadata_catalog::view_changed_at(scope.sources.view.as_ref(), &parsed)?.is_some() {
+        if let Ok(parsed) = name.parse::<DatasetName>()
+            && metadata_catalog::view_changed_at(scope.sources.view.as_ref(), &parsed)?.is_some()
+        {
             return Ok(scope.rights.on_view(&parsed, Role::Reader));
         }
-        let key = scope.pending.key_of(&scope.sources.view, name, at)?;
-        Ok(key.is_some_and(|key| scope.can_read(key)))
+        Ok(key_named(name, at, scope)?.is_some_and(|key| scope.can_read(key)))
     }
 
     /// Finds what a word means, as the catalog spells it.
@@ -261,22 +275,29 @@ impl TableOrView {
                 return Ok(None);
             }
             Ok(view) => return Ok(view.map(Self::View)),
+            // The query is overtaken, and starts again.
+            Err(Error::BelowFloor { asked, floor, .. }) if asked == scope.names_at => {
+                return Err(Error::BelowFloor { dataset: name.to_owned(), asked, floor });
+            }
             Err(Error::ViewBroken { .. } | Error::BelowFloor { .. }) if !scope.can_read_all() => {
                 let reason = format!("its base table is missing or different at index {at}");
                 return Err(Error::ViewBroken { view: name.to_owned(), reason });
             }
             Err(error) => return Err(error),
         }
-        let key = scope.pending.key_of(&scope.sources.view, name, at)?;
-        if !key.is_some_and(|key| scope.can_read(key)) {
+        let Some(key) = key_named(name, at, scope)?.filter(|key| scope.can_read(*key)) else {
             return match query_view(name, true, scope)? {
                 Some(_) => Err(unsupported(format!(
                     "this operation on view {name:?}; it needs a view that only selects columns and rows"
                 ))),
                 None => Ok(None),
             };
-        }
-        Ok(scope.pending.find(&scope.sources.view, name, at)?.map(Self::Dataset))
+        };
+        let table = match scope.pending.made(name) {
+            Some(_) => scope.pending.find(&scope.sources.view, name, at)?,
+            None => table_at(key, name.parse().ok(), at, scope)?,
+        };
+        Ok(table.map(Self::Dataset))
     }
 
     pub(crate) fn name(&self) -> &str {

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use datafusion::catalog::{SchemaProvider, TableProvider};
 
 use alluvium_state_machine::catalog;
-use alluvium_types::{DatasetKey, Incarnation, LogIndex, Rights, Role, UserName};
+use alluvium_types::{DatasetKey, Incarnation, LogIndex, Rights, Role, UserName, ViewSource};
 
 use crate::cache::footers::Footers;
 use crate::cache::log_rows::DeltaRows;
@@ -30,10 +30,14 @@ use crate::tombstones::Resolver;
 pub(crate) struct QueryScope {
     /// The index it runs at.
     pub(crate) at: LogIndex,
+    /// The index at which its names are resolved: `at`, or the present if all of it reads the past.
+    pub(crate) names_at: LogIndex,
+    /// The view whose query is being planned, if one is.
+    pub(crate) within: Option<Arc<WithinView>>,
     /// What the transaction has changed that it belongs to.
     pub(crate) pending: Arc<Pending>,
     /// The tables that are planned before the statement is, by their names with any version: views
-    /// over queries, and within one its sources.
+    /// over queries.
     pub(crate) bound: Arc<Mutex<BTreeMap<String, Arc<dyn TableProvider>>>>,
     /// What the one who asks may read.
     pub(crate) rights: Rights,
@@ -67,7 +71,21 @@ pub(crate) struct QueryScope {
     pub(crate) queries: Arc<RunningQueries>,
 }
 
+/// A view over a query, as its own query sees it.
+pub(crate) struct WithinView {
+    pub(crate) sources: Vec<ViewSource>,
+    /// The index of its definition.
+    pub(crate) defined_at: LogIndex,
+    /// The index at which it is read.
+    pub(crate) at: LogIndex,
+}
+
 impl QueryScope {
+    /// Returns the index at which a table without `AS OF` is read.
+    pub(crate) fn default_index(&self) -> LogIndex {
+        self.within.as_ref().map_or(self.at, |view| view.at)
+    }
+
     pub(crate) fn bound(&self) -> MutexGuard<'_, BTreeMap<String, Arc<dyn TableProvider>>> {
         self.bound.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -80,7 +98,7 @@ impl QueryScope {
     /// Returns the index that an `AS OF` names for all tables, or else the query's.
     pub(crate) fn read_index(&self, version: Option<&Version>) -> Result<LogIndex, Error> {
         let asked = match version {
-            None => self.at,
+            None => self.default_index(),
             Some(Version::Index(index)) => *index,
             Some(Version::Tag(name)) => {
                 let tag = catalog::tag(self.sources.view.as_ref(), name)?;

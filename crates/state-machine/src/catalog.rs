@@ -26,6 +26,7 @@ mod current;
 mod definitions;
 mod erasure;
 mod history;
+mod identity;
 mod lineage;
 mod maintenance;
 mod names;
@@ -50,6 +51,7 @@ pub use erasure::{
     erasure_queue, erasures, families, rewritten_at, unpruned,
 };
 pub use history::{change_times, holding_tag, index_at_time, tag, tags};
+pub use identity::{bearers, counterpart, key_as_of, mentions_user, table_at, view_source};
 pub use lineage::{connector, connectors, lineage, personal_columns, redacting_view};
 pub use maintenance::{format, is_paused, lance, lance_tables, load, policies, policy, uploads};
 pub(crate) use names::name_key;

@@ -7,6 +7,7 @@ use std::{fmt, iter};
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::UserRecord;
 use alluvium_stdx::durable;
+use alluvium_types::codec::IDENTITY_FORMAT;
 use alluvium_types::{
     AccessChange, Command, DatasetName, LogIndex, Object, Outcome, Rejection, Role, Secret,
     SecretName, UserName,
@@ -131,6 +132,10 @@ impl UserAdmin {
         let change = match request {
             AccessRequest::CreateUser { name, role, secret } => {
                 let name: UserName = name.parse()?;
+                if catalog::mentions_user(self.cx.view(), &name)? {
+                    // In earlier formats, apply would leave that to the new user.
+                    Box::pin(self.proposer.require_format(IDENTITY_FORMAT)).await?;
+                }
                 let (salt, iterations) = secrets::salt_of(self.cx.cluster_id(), &name);
                 let secret = self.hashed(&secret, (salt, iterations)).await?;
                 AccessChange::CreateUser { name, role, salt, iterations, secret }

@@ -110,6 +110,17 @@ impl Proposer {
         Err(Error::FormatTooOld { command, needed, current, members })
     }
 
+    /// Makes sure that the state has a format, for a released command that applies differently in it.
+    pub(crate) async fn require_format(&self, format: u16) -> Result<(), Error> {
+        let raise = Command::Maintenance(Maintenance::RaiseFormat { format });
+        self.check_format(&raise).await?;
+        if self.cluster_format()? < format {
+            // Only a single node passes the check with a lower format.
+            self.as_system().propose_leading(raise).await?;
+        }
+        Ok(())
+    }
+
     /// Makes sure that the cluster format here is as high as it can be now.
     pub(crate) async fn refresh_format(&self) -> Result<(), Error> {
         if self.usable_format()? < FORMAT_VERSION {

@@ -70,9 +70,20 @@ impl Proposer {
         name: &DatasetName,
         at: LogIndex,
     ) -> Result<Option<DatasetRecord>, Error> {
-        match catalog::key_of(self.names(), name, at)? {
+        self.find_as_of(name, at, at)
+    }
+
+    /// As [`Self::find_readable`], for a read of the past by the names of `newest`.
+    pub(crate) fn find_as_of(
+        &self,
+        name: &DatasetName,
+        at: LogIndex,
+        newest: LogIndex,
+    ) -> Result<Option<DatasetRecord>, Error> {
+        match catalog::key_as_of(self.names(), name, at, newest)? {
             Some(key) if self.who.rights.on_dataset(key, Role::Reader) => {
-                Ok(catalog::find(self.names(), name, at)?)
+                let record = catalog::table_at(self.names(), key, at)?;
+                Ok(record.map(|record| DatasetRecord { name: name.clone(), ..record }))
             }
             Some(_) | None => Ok(None),
         }

@@ -58,8 +58,10 @@ impl Searcher {
         let (executor, tables) = (&self.executor, &self.executor.tables);
         executor.read_index(options).await?;
         loop {
-            let at = tables.readable(options.as_of, executor.cx.applied())?;
-            let found = tables.query.search_target(table, at, &executor.proposer.who.rights);
+            let newest = executor.cx.applied();
+            let at = tables.readable(options.as_of, newest)?;
+            let engine = tables.engine_as_of(options.as_of, newest);
+            let found = engine.search_target(table, at, &executor.proposer.who.rights);
             let chosen =
                 |error: Error| if options.as_of.is_none() { error.overtaken_at(at) } else { error };
             let target = match found.map_err(|error| chosen(error.into())) {

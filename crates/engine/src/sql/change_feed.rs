@@ -4,15 +4,13 @@
 //! memory. Within a very large entry it also keeps a query open, until the statement timeout.
 
 use std::collections::VecDeque;
-use std::fmt;
-use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use alluvium_query::CHANGE_INDEX_COLUMN;
+use alluvium_query::{CHANGE_INDEX_COLUMN, FeedCursor};
 use alluvium_rows::slice_bytes;
 use alluvium_state_machine::catalog;
-use alluvium_types::{DatasetName, LogIndex};
+use alluvium_types::{DatasetKey, DatasetName, LogIndex};
 use arrow::array::{AsArray as _, RecordBatch, StringArray};
 use arrow::datatypes::{DataType, Field, Schema, UInt64Type};
 use futures::StreamExt as _;
@@ -32,47 +30,6 @@ const PAUSE: Duration = Duration::from_millis(5);
 /// Bytes of a page that are read ahead, and of one result unless a single row is larger.
 const READ_AHEAD_BYTES: u64 = 4 * 1024 * 1024;
 const BATCH_BYTES: u64 = 1024 * 1024;
-
-/// A position in the change feed of a table. It is valid on every node. Its text is `index`, or
-/// `index:skip` within an entry, followed by `@rewritten_at` unless that is zero.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct FeedCursor {
-    /// All changes up to this index have been consumed.
-    pub index: LogIndex,
-    /// The number of changes of the next entry that have been consumed.
-    skip: u64,
-    /// The index of the table's last erasure when `skip` was counted. A later one invalidates it.
-    rewritten_at: LogIndex,
-}
-
-impl FeedCursor {
-    /// Returns the position after a log entry.
-    #[must_use]
-    pub fn after(index: LogIndex) -> Self {
-        Self { index, ..Self::default() }
-    }
-}
-
-impl fmt::Display for FeedCursor {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match (self.skip, self.rewritten_at.0) {
-            (0, _) => write!(f, "{}", self.index),
-            (skip, 0) => write!(f, "{}:{skip}", self.index),
-            (skip, rewritten_at) => write!(f, "{}:{skip}@{rewritten_at}", self.index),
-        }
-    }
-}
-
-impl FromStr for FeedCursor {
-    type Err = std::num::ParseIntError;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let (index, skip) = text.split_once(':').unwrap_or((text, "0"));
-        let (skip, rewritten_at) = skip.split_once('@').unwrap_or((skip, "0"));
-        let (index, rewritten_at) = (LogIndex(index.parse()?), LogIndex(rewritten_at.parse()?));
-        Ok(Self { index, skip: skip.parse()?, rewritten_at })
-    }
-}
 
 /// The next changes of a feed.
 #[derive(Debug, Clone)]
@@ -105,6 +62,7 @@ impl ChangeFeed {
 /// The changes of a range that have not been returned.
 #[derive(Debug)]
 struct Page {
+    table: DatasetKey,
     /// The cursor at which it was opened.
     start: FeedCursor,
     end: LogIndex,
@@ -159,10 +117,10 @@ impl Page {
         for (row, &index) in indexes.iter().enumerate() {
             let before = LogIndex(index - 1);
             *cursor = match indexes.get(row + 1).copied().or(after_last) {
-                Some(next) if index < next => FeedCursor::after(LogIndex(index)),
+                Some(next) if index < next => FeedCursor::in_table(self.table, LogIndex(index)),
                 _ => {
-                    let skip = if cursor.index == before { cursor.skip + 1 } else { 1 };
-                    FeedCursor { index: before, skip, rewritten_at: self.rewritten_at }
+                    let skip = if cursor.index == before { cursor.skip() + 1 } else { 1 };
+                    FeedCursor::in_table(self.table, before).skipping(skip, self.rewritten_at)
                 }
             };
             cursors.push(cursor.to_string());
@@ -205,7 +163,7 @@ impl SqlExecutor {
                 }
                 let rows = page.take(cursor)?;
                 match page.ready.is_empty() && page.rest.is_none() {
-                    true => *cursor = FeedCursor::after(page.end),
+                    true => *cursor = FeedCursor::in_table(page.table, page.end),
                     false => feed.page = Some(page),
                 }
                 if rows.is_some() {
@@ -234,32 +192,40 @@ impl SqlExecutor {
         open: Option<Page>,
         at: LogIndex,
     ) -> Result<Option<Page>, Error> {
-        let found = self.tables.query.base_table(table, at, &self.proposer.who.rights);
+        let found =
+            self.tables.query.followed_table((table, *cursor), at, &self.proposer.who.rights);
         let dataset = found.map_err(|error| Error::from(error).overtaken_at(at))?;
+        let (start, open) = (
+            FeedCursor::in_table(dataset, cursor.index),
+            open.filter(|page| page.table == dataset),
+        );
+        if cursor.skip() == 0 || cursor.is_of_other(dataset) {
+            *cursor = start;
+        }
         if open.is_some() || at <= cursor.index {
             return Ok(open);
         }
         // Zero if it was dropped just now, which the query reports.
         let changed_at = catalog::counters(self.cx.view(), dataset)?.changed_at;
         if LogIndex(0) < changed_at && changed_at <= cursor.index {
-            *cursor = FeedCursor::after(at);
+            *cursor = FeedCursor::in_table(dataset, at);
             return Ok(None);
         }
         // If an expiry makes this fail, the query names the floor.
         let end = catalog::page_end(self.cx.view(), dataset, (cursor.index, at)).unwrap_or(at);
-        let text = format!("SELECT * FROM changes('\"{table}\"', {}, {end})", cursor.index);
+        let text = format!("SELECT * FROM changes('\"{table}\"', '{start}', {end})");
         let options = SqlOptions { local: true, ..SqlOptions::default() };
         let rewritten_at = catalog::rewritten_at(self.cx.view(), dataset)?;
         let rest = Some(self.sql_at(&text, at, options, &Arc::default()).await?);
-        if 0 < cursor.skip && cursor.rewritten_at != catalog::rewritten_at(self.cx.view(), dataset)?
-        {
+        if cursor.is_outdated_by(catalog::rewritten_at(self.cx.view(), dataset)?) {
             return Err(StatementFault::CursorErased { index: cursor.index }.into());
         }
         Ok(Some(Page {
+            table: dataset,
             start: *cursor,
             end,
             rewritten_at,
-            skip: cursor.skip,
+            skip: cursor.skip(),
             ready: VecDeque::new(),
             rest,
         }))

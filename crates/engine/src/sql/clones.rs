@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use alluvium_query::{CatalogStatement, NewClone, Pending};
+use alluvium_query::{CatalogStatement, NewClone, Pending, table_reference};
 use alluvium_rows::{slice_bytes, split};
 use alluvium_state_machine::{OnBranch, catalog};
 use alluvium_types::{
@@ -124,16 +124,18 @@ impl SqlExecutor {
         let Some(at) = new.at else { return Ok(self.propose_change(caller, change).await?.index) };
         let guard = self.guard_against_erasure((*source, source_name), at)?;
         let (text, unsealed) = (
-            format!("SELECT * FROM public.\"{source_name}\" AS OF {at}"),
+            format!("SELECT * FROM \"{}\" AS OF {at}", table_reference(*source)),
             Arc::new(Pending::without_files()),
         );
         let mut rows =
             self.sql_at(&text, self.cx.applied(), SqlOptions::default(), &unsealed).await?;
-        let table = self.proposer.target_at(source_name, Some(at), at)?;
+        let gone = Error::Rejected(Rejection::DatasetNotFound { dataset: *source });
+        let version = catalog::table_at(self.cx.view(), *source, at)?.ok_or(gone)?.schema_version;
+        let schema = catalog::schema(self.cx.view(), *source, version, at)?;
         let mut upload = Upload::new(&self.tables, &Caller::named(&caller.actor));
         let (mut waiting, mut bytes) = (Vec::new(), 0);
         while let Some(batch) = rows.next().await {
-            let batch = alluvium_rows::conform(&batch?, &table.schema)?;
+            let batch = alluvium_rows::conform(&batch?, &schema)?;
             bytes += slice_bytes(&batch);
             waiting.push(batch);
             if STAGED_BYTES <= bytes {
@@ -142,7 +144,7 @@ impl SqlExecutor {
             }
         }
         stage_for_fill(&mut upload, dataset, &waiting).await?;
-        let Some(fill) = fill_of(&upload, dataset, table.record.schema_version) else {
+        let Some(fill) = fill_of(&upload, dataset, version) else {
             return Ok(self.propose_change(caller, change).await?.index);
         };
         let steps = guard.into_iter().chain([Step::Catalog(change), fill]).collect();

@@ -110,7 +110,8 @@ impl SqlExecutor {
         pending: &Arc<Pending>,
     ) -> Result<QueryStream, Error> {
         self.cx.check_trusted()?;
-        let at = self.tables.readable(options.as_of, current.max(self.cx.applied()))?;
+        let newest = current.max(self.cx.applied());
+        let at = self.tables.readable(options.as_of, newest)?;
         let at = if options.as_of.is_some() { at } else { current };
         let lease = self.inventory.leases.take(at);
         self.await_files_for(at, &options).await?;
@@ -127,7 +128,8 @@ impl SqlExecutor {
         };
         let cancel = request.cancel.clone();
         let explain = self.error_mapper(options.as_of.is_none().then_some(at));
-        let planned = self.tables.query.run(text, request).instrument(alluvium_trace::part("plan"));
+        let engine = self.tables.engine_as_of(options.as_of, newest);
+        let planned = engine.run(text, request).instrument(alluvium_trace::part("plan"));
         let batches = planned.await.map_err(|error| explain(error))?;
         self.audit_read(at, &batches.stats);
         let (limit, needs_guard) = (batches.timeout, !batches.is_complete);

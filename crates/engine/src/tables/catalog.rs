@@ -1,5 +1,8 @@
 //! Listing and describing tables.
 
+use std::sync::Arc;
+
+use alluvium_query::QueryEngine;
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::DatasetRecord;
 use alluvium_types::{DatasetName, LogIndex, Role, bucket_of};
@@ -37,7 +40,7 @@ impl Tables {
         let parsed: DatasetName = name.parse()?;
         let newest = self.proposer.linearizable().await?;
         let at = self.readable(as_of, newest)?;
-        match self.proposer.find_readable(&parsed, at)? {
+        match self.proposer.find_as_of(&parsed, at, newest)? {
             Some(record) if as_of.is_none() => self.describe_newest(record, at),
             Some(record) => self.describe(&record, at),
             None => Err(self.proposer.not_found(name, at)?),
@@ -104,6 +107,18 @@ impl Tables {
             tombstones,
             index: at,
         })
+    }
+
+    /// Returns the query engine for a request. One that reads the past uses the names of `newest`.
+    pub(crate) fn engine_as_of(
+        &self,
+        as_of: Option<LogIndex>,
+        newest: LogIndex,
+    ) -> Arc<QueryEngine> {
+        match as_of {
+            Some(_) => Arc::new(self.query.with_names_at(newest)),
+            None => Arc::clone(&self.query),
+        }
     }
 
     pub(crate) fn readable(

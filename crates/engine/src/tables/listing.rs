@@ -130,7 +130,7 @@ impl Tables {
         self.cx.check_trusted()?;
         let (parsed, newest): (DatasetName, _) = (name.parse()?, self.cx.applied());
         let at = self.readable(as_of, newest)?;
-        let Some(record) = self.proposer.find_readable(&parsed, at)? else {
+        let Some(record) = self.proposer.find_as_of(&parsed, at, newest)? else {
             let Some(view) = self.local_views()?.into_iter().find(|it| it.name == parsed) else {
                 return Err(self.proposer.not_found(name, at)?);
             };

@@ -18,6 +18,7 @@ use crate::parse::{CATALOG, SYSTEM, split_version};
 use crate::schemas;
 use crate::scope::QueryScope;
 use crate::system;
+use crate::view_sources;
 use postgres::{INFORMATION_SCHEMA, InformationSchema, PG_CATALOG, PgSchema, relations};
 
 pub(crate) mod postgres;
@@ -84,10 +85,14 @@ struct UserSchema {
 }
 
 impl UserSchema {
-    fn find(&self, word: &str) -> Result<Option<Arc<dyn TableProvider>>, Error> {
+    fn find(&self, word: &str) -> Result<Option<Arc<dyn TableProvider>>, DataFusionError> {
         let (word, scope) = (schemas::stored(&self.name, word), &self.scope);
         if let Some(bound) = scope.bound().get(&word) {
             return Ok(Some(Arc::clone(bound)));
+        }
+        if let Some(view) = &scope.within {
+            let source = view_sources::within((&word, true), view, view.at, scope)?;
+            return source.map(|source| source.into_provider(view.at, scope)).transpose();
         }
         if !schemas::exists(&self.name, scope)? {
             return Ok(None);
@@ -120,7 +125,7 @@ impl SchemaProvider for UserSchema {
     }
 
     async fn table(&self, word: &str) -> Result<Option<Arc<dyn TableProvider>>, DataFusionError> {
-        Ok(self.find(word)?)
+        self.find(word)
     }
 
     fn table_exist(&self, word: &str) -> bool {

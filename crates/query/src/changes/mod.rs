@@ -16,6 +16,7 @@ use datafusion::datasource::TableType;
 use datafusion::error::Result as PlanResult;
 use datafusion::execution::context::SessionState;
 use datafusion::logical_expr::{Expr, LogicalPlan};
+use datafusion::sql::sqlparser::ast::Ident;
 
 use alluvium_state_machine::catalog::{self, TableChange};
 use alluvium_state_machine::{Table, ViewError};
@@ -23,14 +24,17 @@ use alluvium_types::{Incarnation, LogIndex};
 
 use crate::error::{Error, unsupported};
 use crate::key_lookup::KEYS_MAX;
-use crate::name_lookup::{TableOrView, qualify, table_not_found};
-use crate::parse::{Version, table_name};
+use crate::name_lookup::{TableOrView, spelled};
+use crate::parse::{Relation, Version, normalized};
 use crate::scan::search_exec::{Plan, SearchExec};
 use crate::scan::{DatasetTable, written_rows};
 use crate::scope::QueryScope;
 use crate::snapshot::{DatasetAt, RetentionGuard};
+use crate::view_sources::{Source, argument, of_argument, with_columns};
+use cursor::{FeedCursor, followed};
 use reader::{Before, ChangeScan};
 
+pub(crate) mod cursor;
 mod deleted;
 mod reader;
 
@@ -79,12 +83,16 @@ impl TableFunctionImpl for ChangesFunction {
             return plan_err!("argument 1 of {USAGE} must be a name in single quotes");
         };
         // They are not constants while a prepared statement is described.
-        let after = self.index(&arguments[1])?;
-        let upto = arguments.get(2).map_or(Ok(Some(scope.at)), |upto| self.index(upto))?;
+        let (cursor, end) = (self.cursor(&arguments[1])?, scope.default_index());
+        let upto = match arguments.get(2) {
+            Some(upto) => self.cursor(upto)?.map(|upto| upto.index.min(end)),
+            None => Some(end),
+        };
+        let after = cursor.map(|cursor| cursor.index);
         if after.zip(upto).is_some_and(|(after, upto)| upto < after) {
             return plan_err!("the range of {USAGE} ends before it begins");
         }
-        let found = self.table(name, after, upto.unwrap_or(scope.at))?;
+        let Source { found, columns } = self.table(name, cursor, upto.unwrap_or(end))?;
         let dataset = match &found {
             TableOrView::Dataset(dataset) => dataset.clone(),
             TableOrView::View(view) => view.dataset().clone(),
@@ -105,47 +113,58 @@ impl TableFunctionImpl for ChangesFunction {
             after: upto.and(after),
             scope: Arc::clone(scope),
         });
-        match found {
-            TableOrView::Dataset(_) => Ok(table),
-            TableOrView::View(view) => view.over(table, (&extra, IS_OF_TABLE)),
-        }
+        let table = match found {
+            TableOrView::Dataset(_) => table,
+            TableOrView::View(view) => view.over(table, (&extra, IS_OF_TABLE))?,
+        };
+        let extra = extra.map(str::to_owned).to_vec();
+        with_columns(table, columns.map(|columns| [extra, columns].concat()))
     }
 }
 
 impl ChangesFunction {
-    fn index(&self, argument: &Expr) -> PlanResult<Option<LogIndex>> {
+    fn cursor(&self, argument: &Expr) -> PlanResult<Option<FeedCursor>> {
         let Some(value) = argument.as_literal().filter(|it| !it.is_null()) else { return Ok(None) };
-        let index = value.to_string().parse().map_err(|_not_a_number| {
+        let cursor: FeedCursor = value.to_string().parse().map_err(|_not_a_number| {
             plan_datafusion_err!("{value} is not a log index; expected {USAGE}")
         })?;
-        Ok(Some(self.0.read_index(Some(&Version::Index(LogIndex(index))))?))
+        if 0 < cursor.skip() {
+            return plan_err!("cursor {value} is within a write; only a stream can resume there");
+        }
+        self.0.read_index(Some(&Version::Index(cursor.index)))?;
+        Ok(Some(cursor))
     }
 
     /// Returns the table or view as it was at the end of the range.
     fn table(
         &self,
         text: &str,
-        after: Option<LogIndex>,
+        after: Option<FeedCursor>,
         upto: LogIndex,
-    ) -> Result<TableOrView, Error> {
-        let (relation, scope) = (qualify(&table_name(text)?, &self.0)?, &self.0);
-        let name = relation.name();
-        if name.version.is_some() {
+    ) -> Result<Source, Error> {
+        let (mut argument, scope) = (argument(text, &self.0)?, &self.0);
+        if argument.name().version.is_some() {
             return Err(unsupported(format!("AS OF in the first argument of {USAGE}")));
         }
-        let find = |at| match TableOrView::named(&name.name, relation.is_quoted(), at, scope)? {
-            Some(found) => Ok(found),
-            None => Err(table_not_found(&name.name, at, scope)?),
-        };
-        let current = find(scope.at)?;
-        let (view, dataset) = (&scope.sources.view, current.dataset());
+        if let (Some(cursor), None) = (after, &scope.within) {
+            let name = spelled(&argument.name().name, argument.is_quoted(), scope.at, scope)?;
+            let name = name.unwrap_or_else(|| normalized(&argument.parts[0]));
+            let word = Ident::with_quote('"', followed(&name, cursor, scope)?);
+            argument = Relation { parts: vec![word] };
+        }
+        let current = of_argument(&argument, scope.default_index(), scope)?;
+        let (view, dataset) = (&scope.sources.view, current.found.dataset());
         if dataset.incarnation == Incarnation::UNMADE {
             return Err(unsupported("reading the changes of a table that is not committed"));
         }
-        if let Some(at) = after {
-            RetentionGuard { view, dataset, name: current.name(), at }.guard(|_| Ok(()))?;
+        if let Some(FeedCursor { index: at, .. }) = after {
+            RetentionGuard { view, dataset, name: current.found.name(), at }.guard(|_| Ok(()))?;
         }
-        if upto == scope.at { Ok(current) } else { find(upto) }
+        if upto == scope.default_index() {
+            Ok(current)
+        } else {
+            of_argument(&argument, upto, scope)
+        }
     }
 }
 

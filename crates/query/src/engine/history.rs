@@ -1,4 +1,4 @@
-//! The entry points for branches and the change feed.
+//! The entry points for branches, reads of the past and the change feed.
 
 use std::sync::Arc;
 
@@ -6,6 +6,7 @@ use alluvium_state_machine::OnBranch;
 use alluvium_types::{DatasetKey, LogIndex, Rights};
 
 use super::QueryEngine;
+use crate::changes::cursor::{FeedCursor, followed};
 use crate::error::Error;
 use crate::name_lookup::{TableOrView, table_not_found};
 
@@ -15,6 +16,12 @@ impl QueryEngine {
     pub fn on_branch(&self, branch: Option<&str>) -> Self {
         let view = Arc::new(OnBranch::new(Arc::clone(&self.planner.sources.view), branch));
         Self { view, ..self.clone() }
+    }
+
+    /// Returns an engine for queries of an earlier index, in which tables have their names of `now`.
+    #[must_use]
+    pub fn with_names_at(&self, now: LogIndex) -> Self {
+        Self { names_at: Some(now), ..self.clone() }
     }
 
     /// Returns the table of an exact name, or the table under the view of that name.
@@ -27,8 +34,21 @@ impl QueryEngine {
         at: LogIndex,
         rights: &Rights,
     ) -> Result<DatasetKey, Error> {
+        self.followed_table((name, FeedCursor::after(at)), at, rights)
+    }
+
+    /// As [`Self::base_table`], for the table in which a cursor of the change feed continues.
+    ///
+    /// # Errors
+    /// As [`Self::base_table`]; [`Error::OtherTable`].
+    pub fn followed_table(
+        &self,
+        (name, cursor): (&str, FeedCursor),
+        at: LogIndex,
+        rights: &Rights,
+    ) -> Result<DatasetKey, Error> {
         let scope = self.scope(at, &Arc::default(), (rights.clone(), None));
-        match TableOrView::by_name(name, at, &scope)? {
+        match TableOrView::by_name(&followed(name, cursor, &scope)?, at, &scope)? {
             Some(found) => Ok(found.dataset()),
             None => Err(table_not_found(name, at, &scope)?),
         }

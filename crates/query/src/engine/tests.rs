@@ -13,6 +13,7 @@ mod batch_split;
 mod cancellation;
 mod errors;
 mod expire;
+mod identity;
 mod long_values;
 mod memory;
 mod model;

@@ -21,7 +21,7 @@ impl Error {
             Self::ColumnNotFound { .. } => Some("42703"),
             Self::TableAmbiguous { .. } => Some("42P09"),
             Self::ParameterMissing { .. } => Some("08P01"),
-            Self::ViewBroken { .. } => Some("55000"),
+            Self::ViewBroken { .. } | Self::OtherTable { .. } => Some("55000"),
             Self::Plan { .. } => Some("42000"),
             Self::Evaluation { source } => Some(state_of(source)),
             Self::TooComplex { .. } => Some("54001"),
@@ -97,7 +97,9 @@ impl Error {
             | Self::TooManyRows { .. }
             | Self::QueueFull { .. } => ErrorKind::ResourceExhausted,
             Self::Deadline { .. } | Self::Cancelled => ErrorKind::DeadlineExceeded,
-            Self::KeyNotUnique { .. } | Self::ViewBroken { .. } => ErrorKind::Precondition,
+            Self::KeyNotUnique { .. } | Self::ViewBroken { .. } | Self::OtherTable { .. } => {
+                ErrorKind::Precondition
+            }
             // A disk that fails under the directory for spilled rows is no bug.
             Self::Setup { source } if has_io_cause(source.as_ref()) => ErrorKind::Unavailable,
             Self::Setup { .. } | Self::Internal { .. } => ErrorKind::Internal,

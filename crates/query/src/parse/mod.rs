@@ -5,7 +5,6 @@
 //! Invariant INV-Q1: names are folded here and nowhere else: an exact match wins, else the only one
 //! that differs in case; a quoted name matches exactly.
 
-use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use datafusion::sql::parser::{DFParserBuilder, Statement};
@@ -21,6 +20,7 @@ use alluvium_types::LogIndex;
 
 use crate::error::Error;
 use cursor::Cursor;
+use sources::Sources;
 pub(crate) use syntax_error::syntax;
 use walk::{Walk as _, WalkMut as _};
 
@@ -32,7 +32,9 @@ mod limits;
 pub(crate) mod parameters;
 mod passwords;
 mod relation;
+mod sources;
 mod syntax_error;
+pub(crate) mod table_calls;
 pub(crate) mod unsupported;
 pub(crate) mod walk;
 
@@ -69,8 +71,8 @@ impl Parsed {
         let statement = check_reads_only(parse_single(tokens.clone())?)?;
         limits::check(sql_statement(&statement)?)?;
         unsupported::check(sql_statement(&statement)?)?;
-        check_versions(&tokens, &named(&statement)?.found)?;
-        let relations = relations(&statement)?;
+        let Sources { named, tables: relations, .. } = Sources::of(sql_statement(&statement)?);
+        check_versions(&tokens, &named)?;
         Ok(Self { tokens, relations })
     }
 
@@ -83,7 +85,7 @@ impl Parsed {
         // What a statement creates does not exist yet.
         let relations = match first_keyword(&tokens) {
             Some(Keyword::CREATE) => Vec::new(),
-            _ => relations(&statement)?,
+            _ => Sources::of(sql_statement(&statement)?).tables,
         };
         Ok(Self { tokens, relations })
     }
@@ -340,57 +342,6 @@ fn refused(statement: &Statement) -> Error {
         | Statement::Reset(_) => text.split_whitespace().next().unwrap_or("an empty statement"),
     };
     Error::NotAQuery { statement: first.to_uppercase() }
-}
-
-fn relations(statement: &Statement) -> Result<Vec<Relation>, Error> {
-    let Relations { found, defined, calls } = named(statement)?;
-    let is_defined = |relation: &Relation| {
-        let folded = relation.name().name.to_lowercase();
-        relation.parts.len() == 1 && defined.contains(&folded)
-    };
-    let is_call = |relation: &Relation| calls.contains(&relation.location());
-    Ok(found.into_iter().filter(|found| !is_defined(found) && !is_call(found)).collect())
-}
-
-/// Returns whatever a question names as a table.
-fn named(statement: &Statement) -> Result<Relations, Error> {
-    let mut collector = Relations::default();
-    let walked = sql_statement(statement)?.walk(&mut collector);
-    assert!(walked.is_continue(), "collecting names never stops the walk");
-    Ok(collector)
-}
-
-/// Tables named, and the names that WITH defines.
-#[derive(Default)]
-struct Relations {
-    found: Vec<Relation>,
-    defined: BTreeSet<String>,
-    /// Where table functions are called: their names are no tables.
-    calls: Vec<Location>,
-}
-
-impl Visitor for Relations {
-    type Break = ();
-
-    fn pre_visit_query(&mut self, query: &Query) -> ControlFlow<()> {
-        for table in query.with.iter().flat_map(|with| &with.cte_tables) {
-            self.defined.insert(table.alias.name.value.to_lowercase());
-        }
-        ControlFlow::Continue(())
-    }
-
-    fn pre_visit_table_factor(&mut self, factor: &TableFactor) -> ControlFlow<()> {
-        if let TableFactor::Table { name, args: Some(_), .. } = factor {
-            let last = name.0.last().and_then(|part| part.as_ident());
-            self.calls.extend(last.map(|part| part.span.start));
-        }
-        ControlFlow::Continue(())
-    }
-
-    fn pre_visit_relation(&mut self, relation: &ObjectName) -> ControlFlow<()> {
-        self.found.extend(Relation::of(relation));
-        ControlFlow::Continue(())
-    }
 }
 
 /// Qualifies each table with the schema in which it was found, and removes its database.

@@ -3,23 +3,23 @@
 use std::sync::Arc;
 
 use datafusion::catalog::TableProvider;
-use datafusion::common::Column;
-use datafusion::datasource::{ViewTable, provider_as_source};
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder};
 
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::QueryViewRecord;
-use alluvium_types::{DatasetName, LogIndex, QueryView, Rights, ViewSource};
+use alluvium_types::{DatasetName, LogIndex, QueryView, Rights};
 
 use super::{Planner, check_plan};
 use crate::error::Error;
 use crate::exec::error_mapping::from_datafusion;
-use crate::name_lookup::{TableOrView, query_view};
+use crate::identity::referenced;
+use crate::name_lookup::query_view;
 use crate::parse::{Names, parse_single, split_version, tokenize};
 use crate::rewrite;
-use crate::scope::QueryScope;
+use crate::scope::{QueryScope, WithinView};
 use crate::semantics::typed_plan;
 use crate::view::query::{QueryViewTable, inline};
+use crate::view_sources::with_columns;
 
 /// The most views over queries that one statement expands, counting each use.
 const EXPANSIONS_MAX: usize = 1_024;
@@ -52,9 +52,8 @@ impl Planner {
         scope: &Arc<QueryScope>,
         memory_bytes: usize,
     ) -> Result<LogicalPlan, Error> {
-        let inner = QueryScope { bound: Arc::default(), ..QueryScope::clone(scope) };
-        self.plan_query(view, (Arc::new(inner), scope.at), &mut (memory_bytes, EXPANSIONS_MAX))
-            .await
+        let inner = inner_scope(view, (scope.at, scope.at), scope.rights.clone(), scope);
+        self.plan_query(view, inner, &mut (memory_bytes, EXPANSIONS_MAX)).await
     }
 
     async fn view_table(
@@ -68,17 +67,27 @@ impl Planner {
             budget.1.checked_sub(1).ok_or_else(|| broken("it reads too many views".into()))?;
         let rights = owner_rights(&record, scope)?;
         let rights = rights.ok_or_else(|| broken("its owner was dropped".to_owned()))?;
-        let inner = QueryScope { bound: Arc::default(), rights, ..QueryScope::clone(scope) };
-        let is_open = scope.can_read_all();
-        let plan =
-            match Box::pin(self.plan_query(&record.view, (Arc::new(inner), at), budget)).await {
-                Ok(plan) => plan,
-                Err(Error::NotPermitted { .. } | Error::RoleRequired { .. }) => {
-                    return Err(broken("its owner may no longer read what it reads".to_owned()));
-                }
-                Err(error) if is_open => return Err(error),
-                Err(_) => return Err(broken(format!("it cannot be planned at index {at}"))),
-            };
+        let inner = inner_scope(&record.view, (record.changed_at, at), rights, scope);
+        let (is_open, plan) =
+            (scope.can_read_all(), Box::pin(self.plan_query(&record.view, inner, budget)).await);
+        // After a rename in between, the name of a source may have meant another table.
+        let current = catalog::query_view(scope.sources.view.as_ref(), &name)?;
+        let current = current.ok_or_else(|| broken("it was dropped or renamed".to_owned()))?;
+        if current != record {
+            return Box::pin(self.view_table((name, current), (scope, at), budget)).await;
+        }
+        let plan = match plan {
+            Ok(plan) => plan,
+            Err(Error::NotPermitted { .. } | Error::RoleRequired { .. }) => {
+                return Err(broken("its owner may no longer read what it reads".to_owned()));
+            }
+            Err(error) if is_open => return Err(error),
+            // The query is overtaken, and starts again.
+            Err(Error::BelowFloor { asked, floor, .. }) if asked == scope.names_at => {
+                return Err(Error::BelowFloor { dataset: name.to_string(), asked, floor });
+            }
+            Err(_) => return Err(broken(format!("it cannot be planned at index {at}"))),
+        };
         scope.stats.note_name(name.as_str(), at, scope.at);
         let named = plan.schema().columns().into_iter().zip(&record.view.columns);
         let named: Vec<_> =
@@ -92,18 +101,17 @@ impl Planner {
     async fn plan_query(
         &self,
         view: &QueryView,
-        (scope, at): (Arc<QueryScope>, LogIndex),
+        scope: Arc<QueryScope>,
         budget: &mut (usize, usize),
     ) -> Result<LogicalPlan, Error> {
         let memory_bytes = budget.0;
         let recovered = |error| from_datafusion(error, &scope.stats, memory_bytes);
-        for source in &view.sources {
-            let table = match query_view(source.name.as_str(), true, &scope)? {
-                Some(view) => self.view_table(view, (&scope, at), budget).await?,
-                None => stored_source(source, at, &scope)?,
-            };
-            let table = with_columns(table, source).map_err(recovered)?;
-            scope.bound().insert(source.written.clone(), table);
+        for source in view.sources.iter().filter(|it| referenced(&it.written).is_none()) {
+            if let Some(view) = query_view(source.name.as_str(), true, &scope)? {
+                let table = self.view_table(view, (&scope, scope.default_index()), budget).await?;
+                let table = with_columns(table, Some(source.columns.clone())).map_err(recovered)?;
+                scope.bound().insert(source.written.clone(), table);
+            }
         }
         let mut statement = parse_single(tokenize(&view.query)?)?;
         let literals = rewrite::statement(&mut statement)?;
@@ -121,45 +129,13 @@ fn owner_rights(record: &QueryViewRecord, scope: &QueryScope) -> Result<Option<R
     Ok(user.filter(|user| Some(user.salt) == record.owner_salt).map(|user| user.rights()))
 }
 
-/// Finds a source that is a table, or a view of its columns and rows. At an earlier index it must be
-/// the same table with the same columns, or the view could reveal others.
-fn stored_source(
-    source: &ViewSource,
-    at: LogIndex,
-    scope: &Arc<QueryScope>,
-) -> Result<Arc<dyn TableProvider>, Error> {
-    let name = source.name.as_str();
-    let find = |at| match TableOrView::by_name(name, at, scope)? {
-        Some(found) => Ok(found),
-        None => Err(crate::name_lookup::table_not_found(name, at, scope)?),
-    };
-    let found = find(at)?;
-    if let (true, TableOrView::Dataset(then)) = (at < scope.at, &found)
-        && let TableOrView::Dataset(now) = find(scope.at)?
-    {
-        let is_same = |column: &String| {
-            let [then, now] = [then, &now].map(|it| it.schema.field(column).map(|field| field.id));
-            then == now
-        };
-        if then.key() != now.key() || !source.used.iter().all(is_same) {
-            let reason = format!("it was a different table, or had other columns, at index {at}");
-            return Err(Error::ViewBroken { view: name.to_owned(), reason });
-        }
-    }
-    Ok(found.into_provider(at, scope))
-}
-
-/// Hides the columns that a source has gained since the view was defined.
-fn with_columns(
-    table: Arc<dyn TableProvider>,
-    source: &ViewSource,
-) -> datafusion::error::Result<Arc<dyn TableProvider>> {
-    let schema = table.schema();
-    if schema.fields().iter().map(|field| field.name()).eq(&source.columns) {
-        return Ok(table);
-    }
-    let kept = source.columns.iter().filter(|name| schema.index_of(name).is_ok());
-    let scan = LogicalPlanBuilder::scan("source", provider_as_source(table), None)?;
-    let plan = scan.project(kept.map(|name| Expr::Column(Column::from_name(name))))?.build()?;
-    Ok(Arc::new(ViewTable::new(plan, None)))
+/// Returns the scope of a view's own query, in which names mean its sources.
+fn inner_scope(
+    view: &QueryView,
+    (defined_at, at): (LogIndex, LogIndex),
+    rights: Rights,
+    outer: &QueryScope,
+) -> Arc<QueryScope> {
+    let within = Some(Arc::new(WithinView { sources: view.sources.clone(), defined_at, at }));
+    Arc::new(QueryScope { bound: Arc::default(), within, rights, ..outer.clone() })
 }

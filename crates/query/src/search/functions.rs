@@ -20,11 +20,11 @@ use super::hybrid::{self, VectorSide};
 use super::text::TextSide;
 use super::{Provider, RANKED_ROWS_MAX};
 use crate::error::{Error, nearest};
-use crate::name_lookup::{TableOrView, qualify, read_index, table_not_found};
-use crate::parse::table_name;
+use crate::name_lookup::read_index;
 use crate::scan::search_exec::Plan;
 use crate::scope::QueryScope;
 use crate::vector;
+use crate::view_sources::{Source, argument, of_argument, with_columns};
 
 /// The column that a search adds. A higher score is better.
 pub(super) const SCORE: &str = "_score";
@@ -65,7 +65,7 @@ impl TableFunctionImpl for SearchFunction {
                 )
             })
         };
-        let table = self.table(name(0)?)?;
+        let (table, columns) = self.table(name(0)?)?;
         let schema = table.schema();
         let text_column = column(&schema, name(1)?, "text", DataType::is_string)?;
         let vector_column =
@@ -77,7 +77,7 @@ impl TableFunctionImpl for SearchFunction {
         }
         let score = Arc::new(Field::new(SCORE, DataType::Float64, false));
         let fields: Vec<_> = schema.fields().iter().cloned().chain([score]).collect();
-        Ok(Arc::new(SearchTable {
+        let search = Arc::new(SearchTable {
             table,
             scope: Arc::clone(&self.scope),
             schema: Arc::new(Schema::new(fields)),
@@ -85,19 +85,18 @@ impl TableFunctionImpl for SearchFunction {
             vector_column: vector_column.transpose()?,
             arguments: arguments.to_vec(),
             count: None,
-        }))
+        });
+        with_columns(search, columns.map(|columns| [columns, vec![SCORE.to_owned()]].concat()))
     }
 }
 
 impl SearchFunction {
-    fn table(&self, text: &str) -> Result<Provider, Error> {
-        let (relation, scope) = (qualify(&table_name(text)?, &self.scope)?, &self.scope);
-        let name = relation.name();
-        let at = read_index(&name, relation.is_quoted(), scope)?;
-        match TableOrView::named(&name.name, relation.is_quoted(), at, scope)? {
-            Some(found) => Ok(found.into_provider(at, scope)),
-            None => Err(table_not_found(&name.name, at, scope)?),
-        }
+    /// Returns the table, and the columns that a view sees of it.
+    fn table(&self, text: &str) -> Result<(Provider, Option<Vec<String>>), Error> {
+        let (argument, scope) = (argument(text, &self.scope)?, &self.scope);
+        let at = read_index(&argument.name(), argument.is_quoted(), scope)?;
+        let Source { found, columns } = of_argument(&argument, at, scope)?;
+        Ok((found.into_provider(at, scope), columns))
     }
 }
 

@@ -266,18 +266,18 @@ impl Pending {
         Ok(found.filter(|found| !self.dropped.contains(&found.key())))
     }
 
-    /// Returns what a name stands for, also where the rest of that is pruned.
+    /// Returns the table that a name means in a read of index `at`, with the names of `now`.
     pub(crate) fn key_of(
         &self,
         view: &SharedView,
         name: &str,
-        at: LogIndex,
+        (at, now): (LogIndex, LogIndex),
     ) -> Result<Option<DatasetKey>, Error> {
         if let Some(made) = self.made.get(name) {
             return Ok(Some(made.key()));
         }
         let Ok(name) = name.parse::<DatasetName>() else { return Ok(None) };
-        let found = catalog::key_of(view.as_ref(), &name, at)?;
+        let found = catalog::key_as_of(view.as_ref(), &name, at, now)?;
         Ok(found.filter(|found| !self.dropped.contains(found)))
     }
 

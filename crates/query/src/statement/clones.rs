@@ -7,7 +7,7 @@ use alluvium_types::{DatasetKey, LogIndex};
 
 use super::history::{take_as_of, version};
 use crate::error::{Error, invalid};
-use crate::name_lookup::{TableOrView, qualify, read_index};
+use crate::name_lookup::{TableOrView, qualify, read_index, spelled, table_not_found};
 use crate::parse::cursor::{Cursor, words};
 use crate::parse::{Relation, Version, VersionedName, normalized};
 use crate::plan::Planner;
@@ -148,24 +148,22 @@ fn clone_source(
     version: Option<Version>,
     scope: &QueryScope,
 ) -> Result<((DatasetKey, String), Option<LogIndex>), Error> {
-    let found = TableOrView::named(&name.value, name.quote_style.is_some(), scope.at, scope)?;
-    let (key, name) = match found {
-        Some(TableOrView::Dataset(table)) => (table.key(), table.name().to_owned()),
-        Some(TableOrView::View(view)) => {
-            return Err(invalid(format!(
-                "{:?} is a view; only a table can be cloned",
-                view.name.as_str()
-            )));
+    let (is_quoted, is_past) = (name.quote_style.is_some(), version.is_some());
+    let at = read_index(&VersionedName { name: name.value.clone(), version }, is_quoted, scope)?;
+    match TableOrView::named(&name.value, is_quoted, at, scope)? {
+        Some(TableOrView::Dataset(table)) => {
+            // While it was dropped, it had the rows of the index before its drop.
+            let at = if table.record.dropped { LogIndex(table.record.floor.0 - 1) } else { at };
+            Ok(((table.key(), table.name().to_owned()), is_past.then_some(at)))
         }
-        None => return Err(crate::name_lookup::table_not_found(&name.value, scope.at, scope)?),
-    };
-    if version.is_none() {
-        return Ok(((key, name), None));
-    }
-    let at = read_index(&VersionedName { name: name.clone(), version }, true, scope)?;
-    match TableOrView::by_name(&name, at, scope)? {
-        Some(earlier) if earlier.dataset() == key => Ok(((key, name), Some(at))),
-        Some(_) | None => Err(invalid(format!("table {name:?} did not exist at index {at}"))),
+        Some(TableOrView::View(view)) => {
+            let name = view.name.as_str();
+            Err(invalid(format!("{name:?} is a view; only a table can be cloned")))
+        }
+        None => match spelled(&name.value, is_quoted, scope.at, scope)? {
+            Some(name) => Err(invalid(format!("table {name:?} did not exist at index {at}"))),
+            None => Err(table_not_found(&name.value, scope.at, scope)?),
+        },
     }
 }
 

@@ -6,7 +6,8 @@ use alluvium_state_machine::catalog;
 use alluvium_types::{DatasetKey, LogIndex, SchemaVersion};
 
 use crate::error::{Error, invalid, unsupported};
-use crate::name_lookup::{TableOrView, read_index};
+use crate::identity::{table_at, table_reference};
+use crate::name_lookup::read_index;
 use crate::parse::cursor::{Cursor, words};
 use crate::parse::{Version, VersionedName, normalized, quoted};
 use crate::plan::Planner;
@@ -133,11 +134,8 @@ impl Planner {
             return Err(unsupported(what));
         }
         let at = read_index(&VersionedName { name: name.clone(), version: Some(to) }, true, scope)?;
-        let earlier = match TableOrView::by_name(&name, at, scope)? {
-            Some(TableOrView::Dataset(earlier)) if earlier.key() == table.key() => earlier,
-            Some(_) | None => {
-                return Err(invalid(format!("table {name:?} did not exist at index {at}")));
-            }
+        let Some(earlier) = table_at(table.key(), None, at, scope)? else {
+            return Err(invalid(format!("table {name:?} did not exist at index {at}")));
         };
         let (mut columns, mut selected) = (Vec::new(), Vec::new());
         for field in &table.schema.fields {
@@ -149,8 +147,8 @@ impl Planner {
         if columns.is_empty() {
             return Err(invalid(format!("table {name:?} had none of its columns at index {at}")));
         }
-        let rows =
-            format!("SELECT {} FROM public.{} AS OF {at}", selected.join(", "), quoted(&name));
+        let (selected, reference) = (selected.join(", "), quoted(&table_reference(table.key())));
+        let rows = format!("SELECT {selected} FROM {reference} AS OF {at}");
         Ok(Restore { name, schema: (table.key(), table.record.schema_version), at, columns, rows })
     }
 }

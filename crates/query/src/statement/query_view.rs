@@ -7,25 +7,31 @@ use std::sync::Arc;
 use datafusion::arrow::datatypes::{DataType, Field, Schema};
 use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
 use datafusion::logical_expr::{Expr as PlanExpr, LogicalPlan};
-use datafusion::sql::sqlparser::ast::{Expr, Ident, Statement, VisitorMut};
+use datafusion::sql::sqlparser::ast::{Expr, Ident, Statement, TableFactor, VisitorMut};
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
 
-use alluvium_types::{Definition, QueryView, ViewSource};
+use alluvium_types::{Definition, Incarnation, QueryView, ViewSource};
 
 use super::Change;
 use super::create_table::name_calls;
 use super::ddl::{Ddl, DdlAction};
 use crate::error::{Error, invalid, unsupported};
+use crate::identity::{key_named, table_reference};
 use crate::name_lookup::{TableOrView, names_in, query_view};
+use crate::parse::table_calls::TableCall;
 use crate::parse::walk::WalkMut as _;
 use crate::parse::{
-    NameSchemas, Parsed, keep_printable, normalized, split_version, sql_statement_mut,
+    MAIN, NameSchemas, Parsed, keep_printable, normalized, quoted, quoted_if_needed, split_version,
+    sql_statement_mut,
 };
 use crate::plan::Planner;
 use crate::plan::formats::with_formats;
 use crate::rewrite::duplicate_columns::with_output_names;
 use crate::schemas;
 use crate::scope::QueryScope;
+use crate::view_sources::{Renamed, argument, of_argument};
+
+const AS_OF: &str = "AS OF in a view; read the view AS OF an index";
 
 impl Planner {
     /// The owner is left to the engine.
@@ -48,18 +54,25 @@ impl Planner {
         query.walk_all(&mut NameSchemas { names: &names, names_main: true });
         query.walk_all(&mut QuoteCapitals);
         name_calls(query);
-        let mut sources = BTreeMap::new();
-        for (schema, table) in names.tables() {
-            let written = schemas::stored(schema, table);
-            if schemas::is_temporary(&written) && !schemas::is_temporary(&name) {
+        let mut calls = BindCalls { scope, tables: Vec::new(), columns: BTreeSet::new() };
+        if let ControlFlow::Break(error) = query.walk_mut(&mut calls) {
+            return Err(error);
+        }
+        let (mut sources, is_temporary) = (BTreeMap::new(), schemas::is_temporary(&name));
+        let tables = names.tables().map(|(schema, table)| schemas::stored(schema, table));
+        for written in tables.chain(calls.tables) {
+            if schemas::is_temporary(&written) && !is_temporary {
                 return Err(unsupported("a permanent view over a temporary table or view"));
             }
             sources.insert(written.clone(), source(written, scope)?);
         }
+        if is_temporary {
+            query.walk_all(&mut by_reference(sources.values_mut(), scope)?);
+        }
         let (query, sources) = (query.to_string(), sources.into_values().collect());
         let mut view = QueryView { query, columns: Vec::new(), sources, owner: None };
         let plan = self.plan_definition(&view, scope, memory_bytes).await?;
-        let used = column_names(&plan);
+        let used = &column_names(&plan) | &calls.columns;
         for source in &mut view.sources {
             source.used = source.columns.iter().filter(|it| used.contains(*it)).cloned().collect();
         }
@@ -74,7 +87,7 @@ impl Planner {
 
 fn source(written: String, scope: &QueryScope) -> Result<ViewSource, Error> {
     if split_version(&written).version.is_some() {
-        return Err(unsupported("AS OF in a view; read the view AS OF an index"));
+        return Err(unsupported(AS_OF));
     }
     let columns = match query_view(&written, true, scope)? {
         Some((_, record)) => record.view.columns.into_iter().map(|field| field.name).collect(),
@@ -83,8 +96,63 @@ fn source(written: String, scope: &QueryScope) -> Result<ViewSource, Error> {
             found.iter().flat_map(|it| it.fields()).map(|field| field.name().clone()).collect()
         }
     };
-    let name = written.parse().expect("it was found by this name");
-    Ok(ViewSource { written, name, columns, used: Vec::new() })
+    match written.parse() {
+        Ok(name) => Ok(ViewSource { written, name, columns, used: Vec::new() }),
+        Err(error) => Err(invalid(format!("{error}"))),
+    }
+}
+
+/// Makes a temporary view name committed tables by reference: the log does not know the view, so no
+/// rename can update it.
+fn by_reference<'a>(
+    sources: impl Iterator<Item = &'a mut ViewSource>,
+    scope: &QueryScope,
+) -> Result<Renamed, Error> {
+    let mut renamed = Vec::new();
+    for source in sources {
+        let key = key_named(source.name.as_str(), scope.at, scope)?;
+        if let Some(key) = key.filter(|key| key.incarnation != Incarnation::UNMADE) {
+            let name = std::mem::replace(&mut source.written, table_reference(key));
+            renamed.push((name, vec![MAIN.to_owned(), quoted(&source.written)]));
+        }
+    }
+    Ok(Renamed(renamed))
+}
+
+/// Gives the table of each table function its exact name, and collects what the functions read.
+struct BindCalls<'a> {
+    scope: &'a QueryScope,
+    tables: Vec<String>,
+    columns: BTreeSet<String>,
+}
+
+impl BindCalls<'_> {
+    fn bind(&mut self, mut call: TableCall<'_>) -> Result<(), Error> {
+        let computed = || unsupported("a computed name in a table function of a view");
+        let argument = argument(&call.table().ok_or_else(computed)?, self.scope)?;
+        if argument.name().version.is_some() {
+            return Err(unsupported(AS_OF));
+        }
+        let name = of_argument(&argument, self.scope.at, self.scope)?.found.name().to_owned();
+        let (schema, table) = schemas::split(&name, self.scope)?;
+        call.set_table(format!("{}.{}", quoted_if_needed(schema), quoted_if_needed(table)));
+        for column in call.columns() {
+            self.columns.insert(column.ok_or_else(computed)?);
+        }
+        self.tables.push(name);
+        Ok(())
+    }
+}
+
+impl VisitorMut for BindCalls<'_> {
+    type Break = Error;
+
+    fn pre_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<Error> {
+        match TableCall::of(factor).map(|call| self.bind(call)) {
+            Some(Err(error)) => ControlFlow::Break(error),
+            Some(Ok(())) | None => ControlFlow::Continue(()),
+        }
+    }
 }
 
 /// Returns the names of all columns that a plan refers to, whatever their tables.

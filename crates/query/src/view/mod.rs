@@ -1,8 +1,8 @@
 //! Views: a projection, a row filter and redactions over a table or another view.
 //!
 //! A query's own expressions are evaluated only on what the view shows. The current definition also
-//! applies to `AS OF` queries, so that an older one cannot reveal what has been redacted since. A
-//! view whose base table or columns have changed fails with an error.
+//! applies to `AS OF` queries, so that an older one cannot reveal what has been redacted since. It
+//! reads the same table at every index, and fails where that had other columns under their names.
 
 use std::fmt;
 use std::sync::Arc;
@@ -20,13 +20,12 @@ use datafusion::physical_plan::filter::FilterExec;
 
 use alluvium_state_machine::record::ViewRecord;
 use alluvium_state_machine::{View, catalog};
-use alluvium_types::{
-    DatasetName, Footing, LogIndex, Redaction, Schema, ViewColumn, ViewDefinition,
-};
+use alluvium_types::{DatasetName, Footing, LogIndex, Redaction, ViewColumn, ViewDefinition};
 
 use crate::cache::results::Versions;
 use crate::condition::condition;
 use crate::error::Error;
+use crate::identity::{replaced_column, source_at};
 use crate::scan::DatasetTable;
 use crate::scope::QueryScope;
 use crate::semantics::guarded_filter;
@@ -60,10 +59,17 @@ impl ViewAt {
         at: LogIndex,
     ) -> Result<Option<Self>, Error> {
         let Ok(name) = name.parse::<DatasetName>() else { return Ok(None) };
-        match catalog::view_named(scope.sources.view.as_ref(), &name)? {
-            Some(record) => Self::of(scope, name, record, at).map(Some),
-            None => Ok(None),
+        let read = || catalog::view_named(scope.sources.view.as_ref(), &name);
+        let mut current = read()?;
+        while let Some(record) = current {
+            let found = Self::of(scope, name.clone(), record.clone(), at);
+            // After a rename in between, the name of its base may have meant another table.
+            current = read()?;
+            if current.as_ref() == Some(&record) {
+                return found.map(Some);
+            }
         }
+        Ok(None)
     }
 
     /// Finds what a view is over.
@@ -78,15 +84,9 @@ impl ViewAt {
         // The log refuses piles of views that are high, and circles.
         let base = match Self::find(scope, over, at)? {
             Some(view) => Base::View(Box::new(view)),
-            None => match scope.pending.find(&scope.sources.view, over, at)? {
-                Some(dataset) => {
-                    if let Some(other) = replaced_base(scope, &dataset, &record.definition)? {
-                        return Err(broken(format!("{other} at index {at}")));
-                    }
-                    Base::Dataset(Box::new(dataset))
-                }
-                None => return Err(broken(format!("table {over:?} does not exist at index {at}"))),
-            },
+            None => {
+                Base::Dataset(Box::new(base_table(&record.definition, at, scope)?.map_err(broken)?))
+            }
         };
         let columns = base.columns();
         let shown = |column: &ViewColumn| {
@@ -187,34 +187,24 @@ impl Base {
     }
 }
 
-/// Says what had a name that a view goes by, when that was not what has it now: nobody said whether that may be seen.
-fn replaced_base(
-    scope: &QueryScope,
-    then: &DatasetAt,
+/// Returns the table of a view at an index, or why the view cannot be read there.
+fn base_table(
     definition: &ViewDefinition,
-) -> Result<Option<String>, Error> {
+    at: LogIndex,
+    scope: &QueryScope,
+) -> Result<Result<DatasetAt, String>, Error> {
     let over = definition.base.as_str();
-    let view = scope.sources.view.as_ref();
-    // One that an open transaction has made has no past.
-    let Some(now) = catalog::find(view, &definition.base, LogIndex::MAX)? else { return Ok(None) };
-    if now.dataset != then.key() {
-        return Ok(Some(format!("{over:?} was a different table")));
-    }
-    if now.schema_version == then.record.schema_version {
-        return Ok(None);
-    }
-    let now = catalog::schema(view, now.dataset, now.schema_version, LogIndex::MAX)?;
-    let id = |schema: &Schema, name: &String| {
-        schema.fields.iter().find(|field| field.name == *name).map(|field| field.id)
+    let key = catalog::view_source(scope.sources.view.as_ref(), &definition.base)?;
+    let table = key.map(|key| source_at(key, Some(definition.base.clone()), at, scope));
+    let Some(table) = table.transpose()?.flatten() else {
+        return Ok(Err(format!("table {over:?} does not exist at index {at}")));
     };
     let filtered = definition.filter.iter().flat_map(|filter| &filter.columns);
-    let mut named = definition.columns.iter().map(|column| &column.source).chain(filtered);
-    // One that is missing is told of by name.
-    let other = named.find(|name| {
-        let then = id(&then.schema, name);
-        then.is_some() && then != id(&now, name)
-    });
-    Ok(other.map(|name| format!("{over:?} had a different column named {name:?}")))
+    let named = definition.columns.iter().map(|column| &column.source).chain(filtered);
+    Ok(match replaced_column(&table, named, LogIndex::MAX, scope)? {
+        Some(name) => Err(format!("{over:?} had a different column named {name:?} at index {at}")),
+        None => Ok(table),
+    })
 }
 
 /// Returns the column that is shown in the place of another.

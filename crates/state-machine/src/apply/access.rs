@@ -2,6 +2,7 @@
 //!
 //! It must not leave a lake without anybody who can change that. Invariant: a role is on everything, or on something that is there.
 
+use alluvium_types::codec::IDENTITY_FORMAT;
 use alluvium_types::limits::{GRANTS_MAX, SECRETS_MAX, USERS_MAX};
 use alluvium_types::{AccessChange, Grant, Object, Outcome, Rejection, Role, UserName};
 
@@ -9,6 +10,7 @@ use crate::record::UserRecord;
 use crate::{Key, Table, catalog};
 
 use super::draft::{Draft, Stop};
+use super::session;
 
 pub(super) fn apply(draft: &mut Draft<'_>, change: &AccessChange) -> Result<Outcome, Stop> {
     let name = change.user();
@@ -23,6 +25,9 @@ pub(super) fn apply(draft: &mut Draft<'_>, change: &AccessChange) -> Result<Outc
         let (secrets, grants, changed_at) = (vec![secret.clone()], Vec::new(), draft.index);
         let (role, salt, iterations) = (*role, *salt, *iterations);
         let record = UserRecord { role, salt, iterations, secrets, grants, changed_at };
+        if IDENTITY_FORMAT <= catalog::format(draft.view())? {
+            forget_predecessor(draft, name)?;
+        }
         draft.put(Table::User, Key::user(name), &record)?;
         return Ok(Outcome::AccessChanged);
     }
@@ -39,6 +44,23 @@ pub(super) fn apply(draft: &mut Draft<'_>, change: &AccessChange) -> Result<Outc
         None => draft.delete(Table::User, Key::user(name)),
     }
     Ok(Outcome::AccessChanged)
+}
+
+/// Removes what still refers to a dropped user of this name, so that a new one inherits nothing. The
+/// salt cannot tell them apart: it is derived from the name.
+fn forget_predecessor(draft: &mut Draft<'_>, name: &UserName) -> Result<(), Stop> {
+    for (dataset, mut record) in catalog::trash(draft.view())? {
+        if record.grants.iter().any(|(user, ..)| user == name) {
+            record.grants.retain(|(user, ..)| user != name);
+            draft.put(Table::Trash, Key::dataset(dataset), &record)?;
+        }
+    }
+    for (view, mut record) in catalog::query_views(draft.view())? {
+        if record.view.owner.as_ref() == Some(name) && record.owner_salt.take().is_some() {
+            draft.put(Table::QueryView, Key::name(&view), &record)?;
+        }
+    }
+    Ok(session::close_owned(draft, name)?)
 }
 
 /// Returns a user as a change leaves it; nothing when it ends.

@@ -223,6 +223,22 @@ fn close_idle(draft: &mut Draft<'_>) -> Result<u64, ViewError> {
     Ok(closed)
 }
 
+/// Closes the sessions of a user.
+pub(super) fn close_owned(draft: &mut Draft<'_>, owner: &UserName) -> Result<(), ViewError> {
+    let table = Table::SessionOwner;
+    for key in catalog::keys(draft.view(), table, &Key::empty())? {
+        let id = SessionId(key.last_number().ok_or(ViewError::Dangling { table })?);
+        if catalog::session_owner(draft.view(), id)?.as_ref() == Some(owner) {
+            let record: Option<SessionRecord> = draft.record(Table::Session, &key)?;
+            close(draft, id, &record.ok_or(ViewError::Dangling { table })?)?;
+            let count: u64 = draft.record(Table::SessionCount, &Key::empty())?.unwrap_or(0);
+            assert!(0 < count, "session {} was open and not counted", id.0);
+            draft.put_small(Table::SessionCount, Key::empty(), &(count - 1));
+        }
+    }
+    Ok(())
+}
+
 fn close(draft: &mut Draft<'_>, id: SessionId, record: &SessionRecord) -> Result<(), ViewError> {
     for key in catalog::keys(draft.view(), Table::SessionResult, &Key::session(id))? {
         draft.delete(Table::SessionResult, key);

@@ -51,6 +51,6 @@ pub struct TrashRecord {
     pub has_lance: bool,
     /// Its indexes.
     pub indexes: Vec<IndexRecord>,
-    /// The privileges on it. The salt tells a user from a later one of the same name.
+    /// The privileges on it, each with its user's salt. A later user of the name removes its own.
     pub grants: Vec<(UserName, [u8; 16], Role)>,
 }

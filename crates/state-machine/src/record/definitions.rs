@@ -11,7 +11,7 @@ use alluvium_types::{LogIndex, QueryView};
 pub struct QueryViewRecord {
     /// Its definition.
     pub view: QueryView,
-    /// The salt of its owner, which tells that user from a later one of the same name.
+    /// The salt of its owner; `None` without one, and once a later user has taken the owner's name.
     pub owner_salt: Option<[u8; 16]>,
     /// The index of the entry that defined or renamed it.
     pub changed_at: LogIndex,

@@ -2,6 +2,7 @@
 
 mod erasure;
 mod feed;
+mod identity;
 mod model;
 
 use std::path::Path;

@@ -2,7 +2,6 @@
 //!
 //! A view's definition reveals what it hides, so it is shown only with the global reader role.
 
-use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use datafusion::arrow::array::{ArrayRef, AsArray as _, StringArray, new_null_array};
@@ -12,7 +11,6 @@ use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::{
     ColumnarValue, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
 };
-use datafusion::sql::sqlparser::ast::{Ident, ObjectName, TableAlias, TableFactor, VisitorMut};
 
 use alluvium_state_machine::catalog;
 use alluvium_types::{DatasetName, Object, QueryView, ViewColumn};
@@ -23,9 +21,10 @@ use crate::error::Error;
 use crate::name_lookup::object;
 use crate::parse::walk::WalkMut as _;
 use crate::parse::{MAIN, keep_printable, parse_single, sql_statement_mut, tokenize};
-use crate::schemas::{split, stored};
+use crate::schemas::split;
 use crate::scope::QueryScope;
 use crate::view::redaction_clause;
+use crate::view_sources::Renamed;
 
 /// What a function says the making of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -155,36 +154,11 @@ fn qualified(name: &DatasetName, scope: &QueryScope) -> Result<Vec<String>, Erro
     Ok([schema, table].into_iter().skip(is_implied.into()).map(quoted).collect())
 }
 
-/// Gives the sources of a view their present names.
-struct Renamed<'a>(Vec<(&'a str, Vec<String>)>);
-
-impl VisitorMut for Renamed<'_> {
-    type Break = ();
-
-    fn pre_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<()> {
-        if let TableFactor::Table { name, alias, .. } = factor
-            && let [Some(schema), Some(table)] =
-                Vec::from_iter(name.0.iter().map(|it| it.as_ident().cloned())).as_slice()
-            && let Some((_, now)) =
-                self.0.iter().find(|it| it.0 == stored(&schema.value, &table.value))
-        {
-            alias.get_or_insert(TableAlias {
-                explicit: true,
-                name: table.clone(),
-                columns: Vec::new(),
-                at: None,
-            });
-            *name = ObjectName::from(Vec::from_iter(now.iter().map(Ident::new)));
-        }
-        ControlFlow::Continue(())
-    }
-}
-
 /// Returns the query of a view that is more than columns and rows.
 fn query_text(view: &QueryView, scope: &QueryScope) -> Result<String, Error> {
     let mut renamed = Renamed(Vec::new());
     for source in view.sources.iter().filter(|it| it.written != it.name.as_str()) {
-        renamed.0.push((&source.written, qualified(&source.name, scope)?));
+        renamed.0.push((source.written.clone(), qualified(&source.name, scope)?));
     }
     if renamed.0.is_empty() {
         return Ok(view.query.clone());

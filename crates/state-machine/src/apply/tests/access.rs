@@ -54,6 +54,24 @@ fn a_role_on_a_dataset_ends_with_it_and_the_next_of_its_name_is_another_one() {
 }
 
 #[test]
+fn from_format_14_a_new_user_closes_the_sessions_of_the_last_one_of_its_name() {
+    for (format, is_closed) in [(13, false), (14, true)] {
+        let mut machine = Machine::new();
+        machine.run(Command::Maintenance(alluvium_types::Maintenance::RaiseFormat { format }));
+        let sessions = ["ada", "bo"].map(|name| {
+            assert_eq!(machine.create(name, None), CHANGED);
+            let open = alluvium_types::OpenSessionOf { user: user(name), ttl_ms: 0 };
+            machine.run(Command::OpenSessionOf(open));
+            SessionId(machine.last().0)
+        });
+        assert_eq!(machine.access(AccessChange::DropUser { name: user("ada") }), CHANGED);
+        assert_eq!(machine.create("ada", None), CHANGED);
+        let owners = sessions.map(|id| catalog::session_owner(&machine.store, id).expect("reads"));
+        assert_eq!(owners, [(!is_closed).then(|| user("ada")), Some(user("bo"))], "{format}");
+    }
+}
+
+#[test]
 fn a_role_on_a_view_ends_with_it_and_is_not_one_to_write() {
     let mut machine = Machine::new();
     machine.register("people");

@@ -166,7 +166,9 @@ async fn server_sent_events_resume_at_the_last_id_and_end_with_a_revocation() {
                 return serde_json::from_str::<serde_json::Value>(data).expect("JSON");
             }
         };
-        let expected = serde_json::json!({"_cursor": first.to_string(), "_index": first, "_change": "insert", "key": "b", "value": 2});
+        let table = lake.node.dataset("t", None).await.expect("exists").dataset;
+        let cursor = FeedCursor::in_table(table, LogIndex(first)).to_string();
+        let expected = serde_json::json!({"_cursor": cursor, "_index": first, "_change": "insert", "key": "b", "value": 2});
         assert_eq!(next_data().await, expected);
         lake.append(&[("c", 3)]).await;
         assert_eq!(next_data().await["key"], "c");

@@ -177,5 +177,5 @@ async fn a_name_that_stood_for_something_else_in_the_past_shows_nothing_of_it() 
         lake.run(text).await;
     }
     let error = past(before).await;
-    assert_eq!(error.kind(), ErrorKind::OutOfRange, "the other dataset is gone: {error:?}");
+    assert_eq!(error.kind(), ErrorKind::Precondition, "its own table is newer: {error:?}");
 }

@@ -1,0 +1,97 @@
+//! Tables by identity (ADR 0063). A name is resolved to a key once, and the key is read at any index.
+
+use alluvium_state_machine::{ViewError, catalog};
+use alluvium_types::{DatasetId, DatasetKey, DatasetName, Incarnation, LogIndex};
+
+use crate::error::Error;
+use crate::scope::QueryScope;
+use crate::snapshot::DatasetAt;
+
+/// Returns a word that means exactly this table in SQL, whatever its name and branch. It must be
+/// quoted, and gives no privilege. No name can be such a word.
+#[must_use]
+pub fn table_reference(table: DatasetKey) -> String {
+    format!("#{:032x}_{}", u128::from_be_bytes(table.id.0), table.incarnation.0)
+}
+
+/// Returns the table of a [`table_reference`].
+pub(crate) fn referenced(word: &str) -> Option<DatasetKey> {
+    let (id, incarnation) = word.strip_prefix('#')?.split_once('_')?;
+    let id = DatasetId(u128::from_str_radix(id, 16).ok()?.to_be_bytes());
+    Some(DatasetKey { id, incarnation: Incarnation(incarnation.parse().ok()?) })
+}
+
+/// Returns the table that an exact name or a reference means in a read of index `at`.
+pub(crate) fn key_named(
+    word: &str,
+    at: LogIndex,
+    scope: &QueryScope,
+) -> Result<Option<DatasetKey>, Error> {
+    match referenced(word) {
+        Some(key) => Ok((key.incarnation.0 <= at.0 && is_live(key, scope)?).then_some(key)),
+        None => scope.pending.key_of(&scope.sources.view, word, (at, scope.names_at)),
+    }
+}
+
+/// Returns whether a table is in the catalog of a query.
+pub(crate) fn is_live(key: DatasetKey, scope: &QueryScope) -> Result<bool, Error> {
+    match catalog::table_at(scope.sources.view.as_ref(), key, scope.names_at) {
+        Ok(record) => Ok(record.is_some_and(|record| !record.dropped)),
+        // An expiry has overtaken the query, which the read reports.
+        Err(ViewError::BelowFloor { .. }) => Ok(true),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Reads a table at an index, unless it was created later. It gets `name`, or else its present one.
+pub(crate) fn table_at(
+    key: DatasetKey,
+    name: Option<DatasetName>,
+    at: LogIndex,
+    scope: &QueryScope,
+) -> Result<Option<DatasetAt>, Error> {
+    let view = &scope.sources.view;
+    let Some(mut record) = catalog::table_at(view.as_ref(), key, at)? else { return Ok(None) };
+    record.name = match name {
+        Some(name) => name,
+        None => catalog::dataset(view.as_ref(), key, scope.names_at)?
+            .map_or(record.name, |present| present.name),
+    };
+    DatasetAt::of(view, record, at).map(Some)
+}
+
+/// Reads the table of a view. Views have no history, so it may be newer than the query's snapshot:
+/// the query is then overtaken, as by an expiry, and starts again.
+pub(crate) fn source_at(
+    key: DatasetKey,
+    name: Option<DatasetName>,
+    at: LogIndex,
+    scope: &QueryScope,
+) -> Result<Option<DatasetAt>, Error> {
+    let floor = LogIndex(key.incarnation.0);
+    match name {
+        Some(name) if at == scope.names_at && at < floor => {
+            Err(Error::BelowFloor { dataset: name.to_string(), asked: at, floor })
+        }
+        name => table_at(key, name, at, scope),
+    }
+}
+
+/// Returns the first of `columns` that is another column in `table` than at index `defined_at`.
+pub(crate) fn replaced_column<'a>(
+    table: &DatasetAt,
+    mut columns: impl Iterator<Item = &'a String>,
+    defined_at: LogIndex,
+    scope: &QueryScope,
+) -> Result<Option<&'a String>, Error> {
+    let (view, key) = (&scope.sources.view, table.key());
+    let record = catalog::table_at(view.as_ref(), key, defined_at)?;
+    let Some(record) = record.filter(|it| it.schema_version != table.record.schema_version) else {
+        return Ok(None);
+    };
+    let defined = DatasetAt::of(view, record, defined_at)?.schema;
+    Ok(columns.find(|name| {
+        let meant = defined.field(name).map(|field| field.id);
+        table.schema.field(name).is_some_and(|field| Some(field.id) != meant)
+    }))
+}
