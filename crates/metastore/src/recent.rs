@@ -42,6 +42,7 @@ pub(crate) fn is_kept(table: Table) -> bool {
         | Table::QueryView
         | Table::Properties
         | Table::Namespace
+        | Table::BranchNamespace
         | Table::Index => true,
         Table::Trial
         | Table::Profile
@@ -59,6 +60,7 @@ pub(crate) fn is_kept(table: Table) -> bool {
         | Table::Family
         | Table::Branch
         | Table::BranchOf
+        | Table::BranchBase
         | Table::SessionResult
         | Table::SessionByActivity
         | Table::Upload

@@ -27,6 +27,7 @@ mod keyed;
 mod lineage;
 mod load;
 mod maintenance;
+mod namespaces;
 mod preview;
 mod profiles;
 mod properties;
@@ -109,6 +110,13 @@ pub fn payload_hash(command: &Command, body: &[u8]) -> u128 {
         let (branch, mut table) = (branch.clone(), table.clone());
         table.register.options.recipe.writer_version = 1;
         return hash_of(&Command::Catalog(CatalogChange::RegisterOn { branch, table }), body);
+    }
+    if let Command::Catalog(CatalogChange::StartBranch { name }) = command {
+        // The cluster format decides between the two, and may be raised before a retry.
+        return hash_of(
+            &Command::Catalog(CatalogChange::CreateBranch { name: name.clone() }),
+            body,
+        );
     }
     if let Command::Erasure(ErasureChange::Begin { dataset, .. }) = *command {
         return hash_of(&Command::Erasure(ErasureChange::Begin { dataset, salt: [0; 32] }), body);

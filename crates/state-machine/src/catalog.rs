@@ -29,6 +29,7 @@ mod history;
 mod identity;
 mod lineage;
 mod maintenance;
+mod merge;
 mod names;
 mod search;
 mod storage;
@@ -41,6 +42,7 @@ pub use clones::{
 pub(crate) use clones::{relatives, uses_object};
 pub use conflicts::{KeyCheck, check_keys};
 pub use current::{current_files, deltas, deltas_beside, first_delta, tombstone_sizes};
+pub(crate) use definitions::{branch_namespace, namespace};
 pub use definitions::{
     dependents, enforces_keys, has_namespace, namespaces, properties, query_view, query_views,
     view_changed_at, view_names,
@@ -54,6 +56,7 @@ pub use history::{change_times, holding_tag, index_at_time, tag, tags};
 pub use identity::{bearers, counterpart, key_as_of, mentions_user, table_at, view_source};
 pub use lineage::{connector, connectors, lineage, personal_columns, redacting_view};
 pub use maintenance::{format, is_paused, lance, lance_tables, load, policies, policy, uploads};
+pub use merge::{MergeState, TableState, base_of, is_written_since_base, merge_state};
 pub(crate) use names::name_key;
 pub use names::{all_names, find, key_of, list, live, names, stored};
 pub use search::{active_profile, all_indexes, index_named, indexes, profiles, trials};

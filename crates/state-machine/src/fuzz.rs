@@ -131,6 +131,8 @@ pub fn record(bytes: &[u8]) -> bool {
         Table::Properties => is_record::<crate::record::Properties>(table, value),
         Table::Branch => is_record::<crate::record::BranchRecord>(table, value),
         Table::BranchName => is_record::<NameRecord>(table, value),
+        Table::BranchNamespace => is_record::<crate::record::BranchNamespace>(table, value),
+        Table::BranchBase => is_record::<crate::record::BaseRecord>(table, value),
         Table::BranchOf => is_record::<String>(table, value),
         Table::Erasure => is_record::<crate::record::ErasureRecord>(table, value),
         Table::Rewritten | Table::BackupLocation => is_record::<u64>(table, value),

@@ -14,7 +14,7 @@ mod erasure;
 mod lineage;
 mod search;
 
-pub use clones::{BranchRecord, CloneRecord, TrashRecord};
+pub use clones::{BaseRecord, BranchNamespace, BranchRecord, CloneRecord, TrashRecord};
 pub use definitions::{Properties, QueryViewRecord};
 pub use erasure::{ErasedFile, ErasureCompletion, ErasurePart, ErasureRecord, ErasureStage};
 pub use lineage::{ConnectorRecord, LineageRecord, PersonalColumns};

@@ -119,11 +119,15 @@ pub enum Table {
     Properties = 52,
     /// Present while the keys of new tables are enforced: one key. Latest only; an empty value.
     EnforceKeys = 53,
+    /// [`crate::record::BranchNamespace`] by branch and schema. Latest only.
+    BranchNamespace = 54,
+    /// [`crate::record::BaseRecord`] by branch and table of the main branch. Latest only.
+    BranchBase = 55,
 }
 
 impl Table {
     /// All tables, in the order of their bytes.
-    pub const ALL: [Self; 53] = [
+    pub const ALL: [Self; 55] = [
         Self::Clock,
         Self::Session,
         Self::SessionResult,
@@ -177,6 +181,8 @@ impl Table {
         Self::QueryView,
         Self::Properties,
         Self::EnforceKeys,
+        Self::BranchNamespace,
+        Self::BranchBase,
     ];
 
     /// Returns the byte that stands for the table in stored keys.
@@ -294,11 +300,18 @@ impl Key {
         Self(name.as_bytes().to_vec())
     }
 
-    /// A key of [`Table::BranchName`], and with an empty name the prefix of the branch.
+    /// A key of [`Table::BranchName`] and [`Table::BranchNamespace`], and with an empty name the
+    /// prefix of the branch, also in [`Table::BranchBase`].
     #[must_use]
     pub fn branch_name(branch: &str, name: &str) -> Self {
         // No branch's name has a zero byte.
         Self::branch(branch).then(&[0]).then(name.as_bytes())
+    }
+
+    /// A key of [`Table::BranchBase`].
+    #[must_use]
+    pub fn branch_base(branch: &str, key: DatasetKey) -> Self {
+        Self::branch_name(branch, "").then(&Self::dataset(key).0)
     }
 
     /// A key of [`Table::Erasure`] and of [`Table::ErasureQueue`].
@@ -457,7 +470,7 @@ mod tests {
             assert_eq!(Table::from_byte(table.byte()), Some(table));
         }
         assert_eq!(Table::from_byte(0), None);
-        assert_eq!(Table::from_byte(54), None);
+        assert_eq!(Table::from_byte(56), None);
     }
 
     #[test]

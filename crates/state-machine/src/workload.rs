@@ -147,6 +147,9 @@ impl Workload {
         if alluvium_types::codec::CLONE_FORMAT <= self.format && self.prng.one_in(9) {
             return self.erasure(view, dataset, index);
         }
+        if alluvium_types::codec::IDENTITY_FORMAT <= self.format && self.prng.one_in(24) {
+            return Ok((self.branch_change(view, dataset)?, Bytes::new()));
+        }
         if LANCE <= self.format && self.prng.one_in(12) {
             return Ok((self.lance(dataset), Bytes::new()));
         }

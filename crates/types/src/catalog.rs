@@ -1,9 +1,12 @@
 //! Changes of the catalog that share or keep data files: clones, branches, and drops that can be
-//! undone (ADR 0058). They need entry format 12.
+//! undone (ADR 0058). They need entry format 12, and from `StartBranch` on format 14.
 
 use bincode::{Decode, Encode};
 
-use crate::{CommandKind, DatasetKey, DatasetName, ErrorKind, LogIndex, RegisterWith};
+use crate::{
+    CommandKind, DatasetKey, DatasetName, ErrorKind, LogIndex, NamespaceChange, PolicySetting,
+    RegisterWith,
+};
 
 /// A command of its own, or a step of a transaction.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -63,6 +66,39 @@ pub enum CatalogChange {
         /// The table.
         table: RegisterWith,
     },
+    /// As [`CatalogChange::CreateBranch`]. It also copies the schemas, and records what a merge
+    /// needs of the base and cannot read from the history.
+    StartBranch {
+        /// The branch.
+        name: String,
+    },
+    /// Changes a schema of a branch.
+    NamespaceOn {
+        /// The branch.
+        branch: String,
+        /// The schema.
+        name: String,
+        /// What changes.
+        change: NamespaceChange,
+    },
+    /// Holds if the definitions that a merge has read are unchanged.
+    ExpectDefinitions {
+        /// The branch. All of its tables count, and its schemas and those of the main branch.
+        branch: String,
+        /// The tables of the main branch that count.
+        tables: Vec<DatasetKey>,
+        /// The hash of their definitions.
+        hash: u128,
+    },
+    /// Changes the settings of a table, which may be one of an earlier step.
+    Configure {
+        /// The table.
+        dataset: DatasetKey,
+        /// The settings, applied in order.
+        settings: Vec<PolicySetting>,
+        /// Whether to pin it. Otherwise its pin stays as it is.
+        pins: bool,
+    },
 }
 
 impl CatalogChange {
@@ -74,8 +110,12 @@ impl CatalogChange {
             Self::Undrop { .. }
             | Self::Clone { .. }
             | Self::CreateBranch { .. }
+            | Self::StartBranch { .. }
             | Self::RegisterOn { .. } => CommandKind::Register,
-            Self::Materialize { .. } => CommandKind::Maintenance,
+            Self::Materialize { .. }
+            | Self::NamespaceOn { .. }
+            | Self::ExpectDefinitions { .. }
+            | Self::Configure { .. } => CommandKind::Maintenance,
         }
     }
 
@@ -86,8 +126,12 @@ impl CatalogChange {
             Self::Trash { dataset, .. }
             | Self::Undrop { dataset }
             | Self::Purge { dataset, .. }
+            | Self::Configure { dataset, .. }
             | Self::Materialize { dataset } => Some(*dataset),
             Self::Clone { .. }
+            | Self::StartBranch { .. }
+            | Self::NamespaceOn { .. }
+            | Self::ExpectDefinitions { .. }
             | Self::CreateBranch { .. }
             | Self::DropBranch { .. }
             | Self::RegisterOn { .. } => None,
@@ -105,6 +149,10 @@ impl CatalogChange {
             | Self::Purge { .. }
             | Self::Materialize { .. }
             | Self::CreateBranch { .. }
+            | Self::StartBranch { .. }
+            | Self::NamespaceOn { .. }
+            | Self::ExpectDefinitions { .. }
+            | Self::Configure { .. }
             | Self::DropBranch { .. } => None,
         }
     }

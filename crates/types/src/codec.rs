@@ -359,8 +359,22 @@ fn version_of_step(step: &Step) -> u16 {
 }
 
 fn version_of_catalog(change: &CatalogChange) -> u16 {
-    let CatalogChange::RegisterOn { table, .. } = change else { return CLONE_FORMAT };
-    version_of_register(&table.register).max(CLONE_FORMAT)
+    match change {
+        CatalogChange::Trash { .. }
+        | CatalogChange::Undrop { .. }
+        | CatalogChange::Purge { .. }
+        | CatalogChange::Clone { .. }
+        | CatalogChange::Materialize { .. }
+        | CatalogChange::CreateBranch { .. }
+        | CatalogChange::DropBranch { .. } => CLONE_FORMAT,
+        CatalogChange::RegisterOn { table, .. } => {
+            version_of_register(&table.register).max(CLONE_FORMAT)
+        }
+        CatalogChange::StartBranch { .. }
+        | CatalogChange::NamespaceOn { .. }
+        | CatalogChange::ExpectDefinitions { .. }
+        | CatalogChange::Configure { .. } => IDENTITY_FORMAT,
+    }
 }
 
 fn version_of_register(register: &Register) -> u16 {

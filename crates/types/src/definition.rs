@@ -57,6 +57,31 @@ pub enum Definition {
     EnforceKeysByDefault(bool),
 }
 
+impl Definition {
+    /// Returns the schema that it changes, and how.
+    #[must_use]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the others are not about a schema")]
+    pub fn namespace_change(&self) -> Option<(&str, NamespaceChange)> {
+        match self {
+            Self::CreateSchema(name) => Some((name, NamespaceChange::Create)),
+            Self::DropSchema(name) => Some((name, NamespaceChange::Drop)),
+            Self::CommentSchema(name, text) => Some((name, NamespaceChange::Comment(text.clone()))),
+            _ => None,
+        }
+    }
+}
+
+/// A change of a schema, in the sense of `CREATE SCHEMA`.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub enum NamespaceChange {
+    /// Creates it.
+    Create,
+    /// Drops it. It must be empty.
+    Drop,
+    /// Sets or removes its comment.
+    Comment(Option<String>),
+}
+
 /// A property of a table or view. `None` removes one.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum Property {

@@ -55,7 +55,8 @@ pub use connector::{
     Connector, ConnectorChange, ConnectorFault, PasswordRef, Progress, SourceShape,
 };
 pub use definition::{
-    Definition, DefinitionFault, Property, QueryView, TEMPORARY_SCHEMA, ViewSource, is_schema_name,
+    Definition, DefinitionFault, NamespaceChange, Property, QueryView, TEMPORARY_SCHEMA,
+    ViewSource, is_schema_name,
 };
 pub use erasure::ErasureChange;
 pub use error::Error;

@@ -4,9 +4,9 @@ use alluvium_raft::Frame;
 use alluvium_types::{
     AccessChange, AttestIn, AttestOutcome, BlobChange, BucketChange, CatalogChange, Checkpoint,
     Command, ConnectorChange, DatasetKey, Definition, DropView, Entry, EntryKind, Envelope,
-    ErasureChange, IndexChange, KeepChange, LogIndex, Maintenance, NewIndex, Object, OpenSession,
-    OpenSessionOf, PolicySetting, ProfileChange, Progress, PutView, PutViewOver, RegisterWith,
-    Role, RowSource, Step, TombstoneSource,
+    ErasureChange, IndexChange, KeepChange, LogIndex, Maintenance, NamespaceChange, NewIndex,
+    Object, OpenSession, OpenSessionOf, PolicySetting, ProfileChange, Progress, PutView,
+    PutViewOver, RegisterWith, Role, RowSource, Step, TombstoneSource,
 };
 use bytes::Bytes;
 
@@ -361,7 +361,23 @@ fn catalog_change(change: &CatalogChange, name_of: TableNames<'_>) -> String {
             format!("clone {}{at} to {name}{on}", name_of(*source))
         }
         CatalogChange::Materialize { dataset } => format!("materialize {}", name_of(*dataset)),
-        CatalogChange::CreateBranch { name } => format!("create branch {name}"),
+        CatalogChange::CreateBranch { name } | CatalogChange::StartBranch { name } => {
+            format!("create branch {name}")
+        }
+        CatalogChange::NamespaceOn { branch, name, change } => {
+            let verb = match change {
+                NamespaceChange::Create => "create",
+                NamespaceChange::Drop => "drop",
+                NamespaceChange::Comment(_) => "comment on",
+            };
+            format!("{verb} schema {name} on branch {branch}")
+        }
+        CatalogChange::ExpectDefinitions { branch, .. } => {
+            format!("definitions for the merge of {branch} unchanged")
+        }
+        CatalogChange::Configure { dataset, .. } => {
+            format!("change the settings of {}", name_of(*dataset))
+        }
         CatalogChange::DropBranch { name, .. } => format!("drop branch {name}"),
         CatalogChange::RegisterOn { branch, table } => {
             format!("register {} on branch {branch}", table.register.name)

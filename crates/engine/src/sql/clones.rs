@@ -61,10 +61,11 @@ impl SqlExecutor {
                     let what = "creating a branch from a branch other than main".to_owned();
                     return Err(alluvium_query::Error::NotSupported { what }.into());
                 }
-                (
-                    "CREATE BRANCH",
-                    self.propose_change(caller, CatalogChange::CreateBranch { name }).await?,
-                )
+                let change = match self.proposer.can_record_base().await? {
+                    true => CatalogChange::StartBranch { name },
+                    false => CatalogChange::CreateBranch { name },
+                };
+                ("CREATE BRANCH", self.propose_change(caller, change).await?)
             }
             CatalogStatement::MergeBranch(name) => {
                 ("MERGE BRANCH", Box::pin(self.on_branch(None).merge_branch(caller, &name)).await?)

@@ -1,11 +1,13 @@
 //! Branches: a set of clones with a namespace of its own.
 
 use alluvium_types::limits::BRANCHES_MAX;
-use alluvium_types::{CatalogFault, LogIndex, MAIN_BRANCH, Outcome, Rejection, is_tag_name};
+use alluvium_types::{
+    CatalogFault, DatasetKey, LogIndex, MAIN_BRANCH, Object, Outcome, Rejection, is_tag_name,
+};
 
 use super::draft::{Draft, Stop};
-use super::{clone, drop_dataset};
-use crate::record::BranchRecord;
+use super::{clone, drop_dataset, namespaces};
+use crate::record::{BaseRecord, BranchRecord};
 use crate::{Key, OnBranch, Table, catalog};
 
 fn refused(fault: fn(String) -> CatalogFault, name: &str) -> Stop {
@@ -36,6 +38,37 @@ pub(super) fn create(draft: &mut Draft<'_>, name: &str) -> Result<Outcome, Stop>
     Ok(Outcome::Maintained)
 }
 
+/// Creates a branch, and records its base.
+pub(super) fn start(draft: &mut Draft<'_>, name: &str) -> Result<Outcome, Stop> {
+    let outcome = create(draft, name)?;
+    for table in catalog::list(draft.view(), LogIndex::MAX)? {
+        let (view, dataset) = (draft.view(), table.dataset);
+        let counters = catalog::counters(view, dataset)?;
+        let base = BaseRecord {
+            schema_version: table.schema_version,
+            properties: catalog::properties(view, &Object::Dataset(dataset))?,
+            policy: catalog::policy(view, dataset)?.policy,
+            rows_added: counters.rows_added,
+            keys_hidden: counters.keys_hidden,
+        };
+        draft.put(Table::BranchBase, Key::branch_base(name, dataset), &base)?;
+    }
+    namespaces::copy_to(draft, name)?;
+    Ok(outcome)
+}
+
+pub(super) fn expect_definitions(
+    draft: &Draft<'_>,
+    name: &str,
+    (tables, hash): (&[DatasetKey], u128),
+) -> Result<Outcome, Stop> {
+    let expected = existing(draft, name)?.index;
+    match catalog::merge_state(draft.view(), name, LogIndex::MAX)?.hash(tables) == hash {
+        true => Ok(Outcome::Maintained),
+        false => Err(Rejection::ExpectedIndex { expected, actual: draft.index }.into()),
+    }
+}
+
 pub(super) fn delete(
     draft: &mut Draft<'_>,
     name: &str,
@@ -57,6 +90,11 @@ pub(super) fn delete(
     for table in tables {
         drop_dataset::release(draft, &table)?;
         drop_dataset::end(draft, &table)?;
+    }
+    for table in [Table::BranchNamespace, Table::BranchBase] {
+        for key in catalog::keys(draft.view(), table, &Key::branch_name(name, ""))? {
+            draft.delete(table, key);
+        }
     }
     draft.delete(Table::Branch, Key::branch(name));
     Ok(Outcome::Dropped)

@@ -3,7 +3,7 @@
 use alluvium_types::{CatalogChange, LogIndex, Outcome};
 
 use super::draft::{Draft, Stop};
-use super::{branches, clone, register, trash};
+use super::{branches, clone, maintenance, namespaces, register, trash};
 use crate::catalog;
 
 pub(super) fn apply(draft: &mut Draft<'_>, change: &CatalogChange) -> Result<Outcome, Stop> {
@@ -24,13 +24,26 @@ pub(super) fn apply(draft: &mut Draft<'_>, change: &CatalogChange) -> Result<Out
             branches::existing(draft, branch)?;
             register::apply_with(draft, table, Some(branch))
         }
+        CatalogChange::StartBranch { name } => branches::start(draft, name),
+        CatalogChange::NamespaceOn { branch, name, change } => {
+            branches::existing(draft, branch)?;
+            namespaces::apply(draft, Some(branch), name, change).map(|()| Outcome::Maintained)
+        }
+        CatalogChange::ExpectDefinitions { branch, tables, hash } => {
+            branches::expect_definitions(draft, branch, (tables, *hash))
+        }
+        CatalogChange::Configure { dataset, settings, pins } => {
+            maintenance::configure(draft, draft.resolved(*dataset), settings, *pins)
+        }
     }
 }
 
 /// Returns what the `expected_index` of the change is compared with.
 pub(super) fn changed_at(draft: &Draft<'_>, change: &CatalogChange) -> Result<LogIndex, Stop> {
     Ok(match change {
-        CatalogChange::Trash { dataset, .. } | CatalogChange::Materialize { dataset } => {
+        CatalogChange::Trash { dataset, .. }
+        | CatalogChange::Materialize { dataset }
+        | CatalogChange::Configure { dataset, .. } => {
             draft.live_dataset(*dataset)?;
             catalog::counters(draft.view(), *dataset)?.changed_at
         }
@@ -38,7 +51,11 @@ pub(super) fn changed_at(draft: &Draft<'_>, change: &CatalogChange) -> Result<Lo
         CatalogChange::RegisterOn { branch, table } => {
             draft.changed_at(Some(branch), &table.register.name)?
         }
-        CatalogChange::CreateBranch { name } | CatalogChange::DropBranch { name, .. } => {
+        CatalogChange::CreateBranch { name }
+        | CatalogChange::StartBranch { name }
+        | CatalogChange::NamespaceOn { branch: name, .. }
+        | CatalogChange::ExpectDefinitions { branch: name, .. }
+        | CatalogChange::DropBranch { name, .. } => {
             catalog::branch(draft.view(), name)?.map_or(LogIndex(0), |branch| branch.index)
         }
         CatalogChange::Undrop { .. } | CatalogChange::Purge { .. } => LogIndex(0),

@@ -62,6 +62,20 @@ pub(super) fn create(
     Ok(Outcome::Registered { dataset, schema_version: record.schema_version, existing: false })
 }
 
+/// Gives a clone on the main branch its name and columns, for a [`super::Preview`].
+pub(super) fn preview(
+    draft: &mut Draft<'_>,
+    source: DatasetKey,
+    name: &DatasetName,
+) -> Result<(), Stop> {
+    check_free(draft, None, name)?;
+    let record = draft.live_dataset(source)?;
+    let dataset = DatasetKey { id: DatasetId::of(name), incarnation: Incarnation::UNMADE };
+    let schema = catalog::schema(draft.view(), source, record.schema_version, LogIndex::MAX)?;
+    draft.put(Table::Schema, Key::schema(dataset, record.schema_version), &schema)?;
+    draft.put_dataset(None, &DatasetRecord { dataset, name: name.clone(), ..record })
+}
+
 /// Refuses a name that a table or view has.
 pub(super) fn check_free(
     draft: &Draft<'_>,

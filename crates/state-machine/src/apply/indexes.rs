@@ -5,7 +5,8 @@
 
 use alluvium_types::limits::{INDEXES_MAX, KEY_COLUMNS_MAX, TRIALS_MAX};
 use alluvium_types::{
-    DatasetKey, IndexChange, IndexFault, IndexMethod, NewIndex, Outcome, Rejection, Schema, Trial,
+    DatasetKey, IndexChange, IndexFault, IndexMethod, LogIndex, NewIndex, Outcome, Rejection,
+    Schema, Trial,
 };
 
 use super::draft::{Draft, Stop};
@@ -22,7 +23,7 @@ fn refused(name: &str, reason: IndexFault) -> Stop {
 }
 
 fn schema_of(draft: &Draft<'_>, table: &DatasetRecord) -> Result<Schema, Stop> {
-    Ok(catalog::schema(draft.view(), table.dataset, table.schema_version, draft.index)?)
+    Ok(catalog::schema(draft.view(), table.dataset, table.schema_version, LogIndex::MAX)?)
 }
 
 pub(super) fn create(

@@ -4,7 +4,7 @@ use alluvium_types::{
     DatasetKey, LogIndex, Maintenance, Outcome, PolicySetting, TablePolicy, limits,
 };
 
-use crate::record::{DatasetRecord, LanceRecord, PolicyRecord};
+use crate::record::{DatasetRecord, KeepRecord, LanceRecord, PolicyRecord};
 use crate::{Key, Table, catalog};
 
 use super::draft::{Draft, Stop};
@@ -57,6 +57,20 @@ pub(super) fn set_policy(
     Ok(Outcome::Maintained)
 }
 
+pub(super) fn configure(
+    draft: &mut Draft<'_>,
+    dataset: DatasetKey,
+    settings: &[PolicySetting],
+    pins: bool,
+) -> Result<Outcome, Stop> {
+    let outcome = set_policy(draft, dataset, settings)?;
+    if pins {
+        let kept = KeepRecord { is_pinned: true, ..catalog::kept(draft.view(), dataset)? };
+        draft.put(Table::Keep, Key::dataset(dataset), &kept)?;
+    }
+    Ok(outcome)
+}
+
 /// Returns whether the settings would change nothing of a dataset.
 pub(super) fn has_settings(
     draft: &Draft<'_>,
@@ -88,7 +102,8 @@ pub(super) fn set_lance(
     let (dataset, since) = (table.dataset, draft.index);
     match (catalog::lance(draft.view(), dataset)?, is_on) {
         (None, true) => {
-            catalog::schema(draft.view(), dataset, table.schema_version, since)?.check_lance()?;
+            catalog::schema(draft.view(), dataset, table.schema_version, LogIndex::MAX)?
+                .check_lance()?;
             draft.put_small(Table::Lance, Key::dataset(dataset), &LanceRecord { since });
         }
         (Some(_), false) => {

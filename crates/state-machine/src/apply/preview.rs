@@ -6,10 +6,12 @@
 use std::collections::BTreeMap;
 use std::ops::Deref;
 
-use alluvium_types::{CatalogChange, DatasetKey, Drop, LogIndex, Rejection, Step, codec};
+use alluvium_types::{CatalogChange, DatasetKey, Drop, LogIndex, NewIndex, Rejection, Step, codec};
 
 use super::draft::{Draft, Stop};
-use super::{define, drop_dataset, evolve, register, transaction};
+use super::{
+    catalog_change, clone, define, drop_dataset, evolve, indexes, namespaces, register, transaction,
+};
 use crate::record::DatasetRecord;
 use crate::view::{
     FileHint, Mutation, Operation, ScanRange, Version, View, ViewError, decode_record,
@@ -48,9 +50,30 @@ impl Preview {
     /// # Errors
     /// If `base` cannot be read.
     pub fn apply(&mut self, base: &dyn View, step: &Step) -> Result<Option<Rejection>, ViewError> {
+        self.run(base, |draft| apply_step(draft, base.branch(), step))
+    }
+
+    /// As [`Preview::apply`], for the definition of an index.
+    ///
+    /// # Errors
+    /// If `base` cannot be read.
+    pub fn create_index(
+        &mut self,
+        base: &dyn View,
+        dataset: DatasetKey,
+        index: &NewIndex,
+    ) -> Result<Option<Rejection>, ViewError> {
+        self.run(base, |draft| indexes::create(draft, dataset, index).map(drop))
+    }
+
+    fn run(
+        &mut self,
+        base: &dyn View,
+        change: impl FnOnce(&mut Draft<'_>) -> Result<(), Stop>,
+    ) -> Result<Option<Rejection>, ViewError> {
         let view = Previewed { base, preview: &*self, newest: self.at };
         let mut draft = Draft::preview(&view);
-        match apply_step(&mut draft, base.branch(), step) {
+        match change(&mut draft) {
             Ok(()) => {}
             Err(Stop::Rejected(rejection)) => return Ok(Some(*rejection)),
             Err(Stop::Fault(fault)) => return Err(fault),
@@ -81,7 +104,16 @@ fn apply_step(draft: &mut Draft<'_>, branch: Option<&str>, step: &Step) -> Resul
             draft.put_dataset(branch, &DatasetRecord { dropped: true, ..table })
         }
         Step::Evolve(command) => evolve::put_schema(draft, command).map(drop),
-        Step::Define(definition) => define::apply(draft, definition),
+        Step::Catalog(CatalogChange::Clone { source, at: None, name, branch: None }) => {
+            clone::preview(draft, *source, name)
+        }
+        Step::Catalog(change @ CatalogChange::Configure { .. }) => {
+            catalog_change::apply(draft, change).map(drop)
+        }
+        Step::Define(definition) => match definition.namespace_change() {
+            Some((name, change)) => namespaces::apply(draft, branch, name, &change),
+            None => define::apply(draft, definition),
+        },
         _ => Ok(()),
     }
 }

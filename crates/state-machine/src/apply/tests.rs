@@ -3,6 +3,7 @@
 #![expect(clippy::wildcard_enum_match_arm, reason = "a test names the one outcome it expects")]
 
 mod access;
+mod branches;
 mod buckets;
 mod catalog_commands;
 mod connectors;

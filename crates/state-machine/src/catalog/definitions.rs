@@ -1,26 +1,72 @@
 //! Reads of schemas, views of both kinds, and properties. They have no history.
 
+use std::collections::BTreeMap;
+
 use alluvium_types::{DatasetName, LogIndex, Object};
 
 use super::{by_name, view_named, views};
-use crate::record::{Properties, QueryViewRecord};
-use crate::view::{View, ViewError, record_at};
+use crate::record::{BranchNamespace, Properties, QueryViewRecord};
+use crate::view::{View, ViewError, decode_record, record_at};
 use crate::{Key, Table};
 
-/// Returns the schemas of users, with their comments.
+/// Returns the schemas of users on the view's branch, with their comments.
 ///
 /// # Errors
 /// A local fault.
 pub fn namespaces(view: &dyn View) -> Result<Vec<(String, Option<String>)>, ViewError> {
-    by_name(view, Table::Namespace)
+    let mut all = BTreeMap::from_iter(by_name(view, Table::Namespace)?);
+    if let Some(branch) = view.branch() {
+        for (name, record) in branch_namespaces(view, branch)? {
+            all.remove(&name);
+            all.extend(record.current.map(|comment| (name, comment)));
+        }
+    }
+    Ok(all.into_iter().collect())
 }
 
-/// Returns whether a user's schema has exactly this name.
+/// Returns whether a user's schema on the view's branch has exactly this name.
 ///
 /// # Errors
 /// A local fault.
 pub fn has_namespace(view: &dyn View, name: &str) -> Result<bool, ViewError> {
-    Ok(view.get(Table::Namespace, &Key::namespace(name))?.is_some())
+    Ok(namespace(view, view.branch(), name)?.is_some())
+}
+
+/// Returns the comment of a schema, if a branch has that schema.
+pub(crate) fn namespace(
+    view: &dyn View,
+    branch: Option<&str>,
+    name: &str,
+) -> Result<Option<Option<String>>, ViewError> {
+    if let Some(branch) = branch
+        && let Some(record) = branch_namespace(view, branch, name)?
+    {
+        return Ok(record.current);
+    }
+    record_at(view, Table::Namespace, &Key::namespace(name), LogIndex::MAX)
+}
+
+pub(crate) fn branch_namespace(
+    view: &dyn View,
+    branch: &str,
+    name: &str,
+) -> Result<Option<BranchNamespace>, ViewError> {
+    record_at(view, Table::BranchNamespace, &Key::branch_name(branch, name), LogIndex::MAX)
+}
+
+pub(super) fn branch_namespaces(
+    view: &dyn View,
+    branch: &str,
+) -> Result<Vec<(String, BranchNamespace)>, ViewError> {
+    let (table, prefix) = (Table::BranchNamespace, Key::branch_name(branch, ""));
+    let decode = |(mut key, value): (Key, Vec<u8>)| {
+        let name = String::from_utf8(key.0.split_off(prefix.0.len()));
+        Ok((
+            name.map_err(|_not_text| ViewError::Dangling { table })?,
+            decode_record(table, &value)?,
+        ))
+    };
+    view.scan_prefix(table, &prefix, LogIndex::MAX)?.into_iter().map(decode).collect()
 }
 
 /// Returns a view over a query.

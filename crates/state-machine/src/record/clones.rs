@@ -2,9 +2,9 @@
 
 use bincode::{Decode, Encode};
 
-use alluvium_types::{DatasetKey, LogIndex, Role, UserName};
+use alluvium_types::{DatasetKey, LogIndex, Role, SchemaVersion, TablePolicy, UserName};
 
-use super::{DatasetCounters, IndexRecord, PolicyRecord};
+use super::{DatasetCounters, IndexRecord, PolicyRecord, Properties};
 
 /// Where a clone comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
@@ -28,6 +28,32 @@ pub struct BranchRecord {
     pub created_at_ms: u64,
     /// Who created it.
     pub actor: String,
+}
+
+/// A schema that a branch has copied or changed. Without this record, the branch has the schema of
+/// the main branch. Each field is `None` if there is no such schema, and otherwise its comment.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct BranchNamespace {
+    /// What the main branch had when the record was first written.
+    pub base: Option<Option<String>>,
+    /// What the branch has.
+    pub current: Option<Option<String>>,
+}
+
+/// A table of the main branch at the start of another. Its history cannot tell this: properties and
+/// policies have none, and the rest may be expired.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct BaseRecord {
+    /// The version of its columns.
+    pub schema_version: SchemaVersion,
+    /// Its properties.
+    pub properties: Properties,
+    /// Its policy.
+    pub policy: TablePolicy,
+    /// Its [`DatasetCounters::rows_added`].
+    pub rows_added: u64,
+    /// Its [`DatasetCounters::keys_hidden`].
+    pub keys_hidden: u64,
 }
 
 /// A dropped table whose data is kept, with what an undrop gives back to it.
