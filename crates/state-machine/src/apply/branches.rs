@@ -1,13 +1,15 @@
 //! Branches: a set of clones with a namespace of its own.
 
+use alluvium_types::codec::IDENTITY_FORMAT;
 use alluvium_types::limits::BRANCHES_MAX;
 use alluvium_types::{
-    CatalogFault, DatasetKey, LogIndex, MAIN_BRANCH, Object, Outcome, Rejection, is_tag_name,
+    CatalogFault, DatasetKey, DatasetName, LogIndex, MAIN_BRANCH, Object, Outcome, Rejection,
+    is_tag_name,
 };
 
 use super::draft::{Draft, Stop};
 use super::{clone, drop_dataset, namespaces};
-use crate::record::{BaseRecord, BranchRecord};
+use crate::record::{BaseRecord, BranchRecord, DatasetRecord};
 use crate::{Key, OnBranch, Table, catalog};
 
 fn refused(fault: fn(String) -> CatalogFault, name: &str) -> Stop {
@@ -55,6 +57,45 @@ pub(super) fn start(draft: &mut Draft<'_>, name: &str) -> Result<Outcome, Stop> 
     }
     namespaces::copy_to(draft, name)?;
     Ok(outcome)
+}
+
+/// How the definitions of views, which all branches share, refer to a table.
+pub(super) enum InViews {
+    /// By its own name.
+    Own(DatasetName),
+    /// By the name of the table that it was cloned from at the start of its branch.
+    Source(DatasetName),
+    /// No name in a view means it.
+    Absent,
+}
+
+impl InViews {
+    pub(super) fn of(draft: &Draft<'_>, table: &DatasetRecord) -> Result<Self, Stop> {
+        let (main, dataset) = (draft.view(), table.dataset);
+        let branch = catalog::branch_of(main, dataset)?;
+        if branch.is_none() || catalog::format(main)? < IDENTITY_FORMAT {
+            return Ok(Self::Own(table.name.clone()));
+        }
+        let view = OnBranch::new(main, branch.as_deref());
+        if let Some(clone) = catalog::clone_of(main, dataset)?
+            && catalog::counterpart(&view, clone.source)? == Some(dataset)
+            && let Some(source) = catalog::dataset(main, clone.source, LogIndex::MAX)?
+            && !source.dropped
+        {
+            return Ok(Self::Source(source.name));
+        }
+        Ok(match catalog::view_source(&view, &table.name)? == Some(dataset) {
+            true => Self::Own(table.name.clone()),
+            false => Self::Absent,
+        })
+    }
+
+    pub(super) fn name(self) -> Option<DatasetName> {
+        match self {
+            Self::Own(name) | Self::Source(name) => Some(name),
+            Self::Absent => None,
+        }
+    }
 }
 
 pub(super) fn expect_definitions(

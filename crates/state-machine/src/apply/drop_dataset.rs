@@ -9,6 +9,7 @@ use crate::record::{DatasetRecord, Properties};
 use crate::{Key, Table, catalog};
 
 use super::attest::release_files;
+use super::branches::InViews;
 use super::draft::{Draft, Stop};
 use super::{access, indexes, upload, views};
 
@@ -22,7 +23,9 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Drop) -> Result<Outcome, St
 /// Returns a live dataset that nothing depends on.
 pub(super) fn droppable(draft: &Draft<'_>, dataset: DatasetKey) -> Result<DatasetRecord, Stop> {
     let record = draft.live_dataset(dataset)?;
-    views::check_unneeded(draft, &record.name)?;
+    if let Some(name) = InViews::of(draft, &record)?.name() {
+        views::check_unneeded(draft, &name)?;
+    }
     if catalog::connector(draft.view(), dataset)?.is_some() {
         // Its replication slot would stay behind, and fill the disk of the source.
         let (table, reason) = (record.name, ConnectorFault::Exists);

@@ -10,6 +10,7 @@ use alluvium_types::{
 
 use crate::{Key, Table, catalog};
 
+use super::branches::InViews;
 use super::draft::{Draft, Stop};
 use super::register::number_fields;
 use super::{indexes, properties, seal, views};
@@ -38,7 +39,9 @@ pub(super) fn put_schema(draft: &mut Draft<'_>, command: &Evolve) -> Result<Sche
     if catalog::lance(draft.view(), command.dataset)?.is_some() {
         schema.check_lance()?;
     }
-    views::check_columns(draft, &record.name, (&fields_before, &schema.fields))?;
+    if let Some(name) = InViews::of(draft, &record)?.name() {
+        views::check_columns(draft, &name, (&fields_before, &schema.fields))?;
+    }
     assert!(next_field >= record.next_field, "column ids are never reused");
 
     let has_column = |id: &FieldId| schema.fields.iter().any(|field| field.id == *id);

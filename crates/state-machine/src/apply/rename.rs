@@ -2,6 +2,7 @@
 
 use alluvium_types::{DatasetKey, DatasetName, Object, Rejection};
 
+use super::branches::InViews;
 use super::draft::{Draft, Stop};
 use super::{access, clone, properties, views};
 use crate::record::{DatasetRecord, NameRecord, Properties, QueryViewRecord, ViewRecord};
@@ -15,10 +16,11 @@ pub(super) fn table(
     let record = draft.live_dataset(dataset)?;
     let branch = catalog::branch_of(draft.view(), dataset)?;
     clone::check_free(draft, branch.as_deref(), to)?;
-    match branch {
-        // Views are shared by all branches.
-        Some(_) => views::check_unneeded(draft, &record.name)?,
-        None => redirect_views(draft, &record.name, to)?,
+    match InViews::of(draft, &record)? {
+        // A branch cannot change views.
+        InViews::Own(name) if branch.is_some() => views::check_unneeded(draft, &name)?,
+        InViews::Own(name) => redirect_views(draft, &name, to)?,
+        InViews::Source(_) | InViews::Absent => {}
     }
     let (table, key) = catalog::name_key(branch.as_deref(), &record.name);
     draft.put(table, key, &NameRecord { dataset, live: false })?;
