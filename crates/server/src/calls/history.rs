@@ -36,10 +36,10 @@ impl Calls {
                 conflicts,
             }
         };
-        let conflict = |MergeConflict { table, key, reason, .. }| v1::MergeConflict {
-            table,
-            key,
-            reason: reason.to_owned(),
+        let conflict = |conflict: MergeConflict| v1::MergeConflict {
+            reason: conflict.explanation(),
+            table: conflict.table,
+            key: conflict.key,
         };
         Ok(v1::DiffBranchResponse {
             index: index.0,

@@ -3,6 +3,7 @@
 mod erasure;
 mod feed;
 mod identity;
+mod merge;
 mod model;
 
 use std::path::Path;

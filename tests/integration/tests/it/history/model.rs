@@ -29,7 +29,7 @@ struct Table {
     id: u64,
     /// The same for all tables with a common ancestor.
     family: u64,
-    /// The last entry that counts as a change of the table.
+    /// The last entry that wrote to it or undropped it.
     changed_at: u64,
     rows: Rows,
     /// Its rows at indexes that are not expired.
@@ -215,8 +215,7 @@ impl Model {
                 let table = self.table(place);
                 table.follow(node, name, usize::MAX).await;
                 let floor = node.applied();
-                table.changed_at =
-                    node.expire(&caller(), name, Some(floor)).await.expect("expires").index.0;
+                node.expire(&caller(), name, Some(floor)).await.expect("expires");
                 (table.history, table.replica.0) =
                     (vec![(floor.0, table.rows.clone())], FeedCursor::after(floor));
             }
@@ -233,14 +232,13 @@ impl Model {
             return;
         };
         let key = self.prng.below(KEYS);
-        let id = erased(&self.lake.node, name, &key.to_string()).await.id.0;
+        erased(&self.lake.node, name, &key.to_string()).await;
         let live = self.tables.values().flatten().map(|(name, table)| (*name, table));
         let all = live.chain(self.trash.iter().map(|(name, table)| (*name, table)));
         let families: BTreeSet<u64> = all.filter(|it| it.0 == name).map(|it| it.1.family).collect();
         let is_covered = |table: &&mut Table| families.contains(&table.family);
         for table in self.tables.values_mut().flat_map(Tables::values_mut).filter(is_covered) {
             table.erase(key);
-            table.changed_at = id;
         }
         let bases = self.branches.values_mut().flat_map(|it| it.base.values_mut());
         bases
@@ -298,7 +296,7 @@ impl Model {
             let same_main = main.filter(|main| base.is_some_and(|base| base.id == main.id));
             match (base, ours) {
                 (None, None) => {}
-                (Some(_), Some(ours)) if ours.changed_at == *index => {}
+                (Some(base), Some(ours)) if ours.id == *index && ours.rows == base.rows => {}
                 (Some(base), Some(ours)) if ours.id == *index => {
                     let mut rows = same_main?.rows.clone();
                     for key in 0..KEYS {
@@ -311,6 +309,7 @@ impl Model {
                     }
                     changes.extend((rows != same_main?.rows).then_some((name, false, Some(rows))));
                 }
+                (Some(_), None) if same_main.is_none() => {}
                 _ if main.is_some() && same_main.is_none_or(|main| *index < main.changed_at) => {
                     return None;
                 }
