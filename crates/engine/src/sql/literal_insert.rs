@@ -39,11 +39,14 @@ impl SqlExecutor {
     }
 }
 
+/// Returns the rows, and the columns for which each of them has a value of its own.
 fn table_rows(insert: &LiteralInsert, schema: &Schema) -> Option<(RecordBatch, Vec<String>)> {
     let table = alluvium_rows::to_arrow(schema);
     let rows = insert.rows(&table, &schema.key_columns)?;
     let columns: Vec<String> = rows.schema().fields().iter().map(|it| it.name().clone()).collect();
-    Some((placed(&rows, &columns, &table).ok()?, columns))
+    let rows = placed(&rows, &columns, &table).ok()?;
+    let given = columns.into_iter().enumerate().filter(|(at, _)| !insert.has_default(*at));
+    Some((rows, given.map(|(_, name)| name).collect()))
 }
 
 #[cfg(test)]

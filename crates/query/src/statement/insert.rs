@@ -8,7 +8,7 @@ use datafusion::sql::sqlparser::ast::{
 };
 
 use super::modify::{ActionKind, Modification, SOURCE_TABLE, Source, TARGET_TABLE, Target};
-use super::values::is_constant;
+use super::values::{is_constant, refuse_default};
 use super::{Change, NewRows, column, defaults};
 use crate::error::{Error, invalid, unsupported};
 use crate::parse::{quoted, unmark_versions};
@@ -120,6 +120,7 @@ fn rows_of(
         }
         is_literal = values.rows.iter().all(|row| row.iter().all(is_constant));
     }
+    refuse_default(&source)?;
     let field =
         |name: &String| target.dataset.arrow.field_with_name(name).expect("it was found there");
     assignment::mark_source(&mut source, &columns.iter().map(field).collect::<Vec<_>>());

@@ -18,7 +18,8 @@ pub struct LiteralInsert {
     table: String,
     /// Empty if the statement names none.
     columns: Vec<String>,
-    rows: Vec<Vec<Cell>>,
+    /// `None` is the keyword `DEFAULT`.
+    rows: Vec<Vec<Option<Cell>>>,
     conflict: Option<Conflict>,
 }
 
@@ -44,7 +45,11 @@ impl LiteralInsert {
         let has_columns = cursor.next() == Some(&Token::LParen);
         let columns = if has_columns { parenthesized(cursor, name)? } else { Vec::new() };
         keywords(cursor, &["VALUES"])?;
-        let rows = separated(cursor, |cursor| parenthesized(cursor, cell))?;
+        let value = |cursor: &mut Cursor<'_>| match cursor.take("DEFAULT") {
+            true => Some(None),
+            false => cell(cursor).map(Some),
+        };
+        let rows = separated(cursor, |cursor| parenthesized(cursor, value))?;
         let conflict = if cursor.take("ON") { Some(conflict(cursor)?) } else { None };
         cursor.end().ok()?;
         // The planner refuses some names and characters.
@@ -64,8 +69,15 @@ impl LiteralInsert {
         self.conflict.is_some()
     }
 
+    /// Returns whether any row has `DEFAULT` at a position.
+    #[must_use]
+    pub fn has_default(&self, position: usize) -> bool {
+        self.rows.iter().any(|row| row.get(position) == Some(&None))
+    }
+
     /// Returns the rows for a table, under the names of their columns. The values have the types of
-    /// their literals, and still have to be assigned to the columns' types.
+    /// their literals, and still have to be assigned to the columns' types. `DEFAULT` is NULL, which
+    /// is right only for a column without a default: see [`Self::has_default`].
     #[must_use]
     pub fn rows(&self, table: &ArrowSchema, key: &[String]) -> Option<RecordBatch> {
         let all: Vec<String> = table.fields().iter().map(|field| field.name().clone()).collect();
@@ -81,7 +93,8 @@ impl LiteralInsert {
             return None;
         }
         let column = |(at, name): (usize, &String)| {
-            let cells: Vec<&Cell> = self.rows.iter().map(|row| &row[at]).collect();
+            let cells = self.rows.iter().map(|row| row[at].as_ref().unwrap_or(&Cell::Null));
+            let cells: Vec<&Cell> = cells.collect();
             Some((name.clone(), values(&cells, table.field_with_name(name).ok()?.data_type())?))
         };
         let columns: Option<Vec<_>> = columns.iter().enumerate().map(column).collect();

@@ -12,6 +12,7 @@ use alluvium_state_machine::catalog;
 use alluvium_types::Object;
 
 use super::returning::returning_query;
+use super::values::refuse_default;
 use super::{NewRows, column, defaults};
 use crate::error::{Error, invalid, unsupported};
 use crate::parse::{quoted, unmark_versions};
@@ -179,6 +180,7 @@ impl Target {
         }
         for (name, value) in &mut values {
             defaults::resolve(value, self.defaults.get(name))?;
+            refuse_default(value)?;
             mark_value(value, self.dataset.arrow.field_with_name(name).expect("it is a column"));
         }
         Ok(values)

@@ -108,12 +108,9 @@ pub(super) fn parenthesized<T>(
 }
 
 pub(super) fn cell(cursor: &mut Cursor<'_>) -> Option<Cell> {
-    for (word, cell) in [
-        ("NULL", Cell::Null),
-        ("DEFAULT", Cell::Null),
-        ("TRUE", Cell::Boolean(true)),
-        ("FALSE", Cell::Boolean(false)),
-    ] {
+    for (word, cell) in
+        [("NULL", Cell::Null), ("TRUE", Cell::Boolean(true)), ("FALSE", Cell::Boolean(false))]
+    {
         if cursor.take(word) {
             return Some(cell);
         }
