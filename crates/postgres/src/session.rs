@@ -53,8 +53,6 @@ pub(crate) struct Session {
     pub(crate) caller: Caller,
     pub(crate) settings: Settings,
     pub(crate) block: Block,
-    /// What transactions are like of which nothing is said.
-    pub(crate) modes: Modes,
     pub(crate) prepared: BTreeMap<String, Prepared>,
     pub(crate) portals: BTreeMap<String, Portal>,
     /// Whether messages are ignored until the client says that it begins anew.
@@ -222,7 +220,6 @@ impl Session {
             caller: Caller::named(user),
             settings: Settings::default(),
             block: Block::None,
-            modes: Modes::default(),
             prepared: BTreeMap::new(),
             portals: BTreeMap::new(),
             skips: false,
@@ -263,6 +260,7 @@ impl Session {
                 false => self.set(&name, Some(&value), false)?,
             }
         }
+        self.settings.end_startup();
         for name in REPORTED {
             let (_, value) = self.shown(name)?;
             let status = ParameterStatus::new(name.to_owned(), value);
@@ -401,10 +399,9 @@ impl Session {
 
     /// Returns how far transactions are kept apart.
     pub(crate) fn isolation(&self, modes: &Modes) -> Isolation {
-        let is_serializable = modes.is_serializable.or(self.modes.is_serializable);
-        match is_serializable {
-            Some(true) => Isolation::Serializable,
-            Some(false) | None => Isolation::Snapshot,
+        match modes.is_serializable.unwrap_or_else(|| self.settings.is_serializable()) {
+            true => Isolation::Serializable,
+            false => Isolation::Snapshot,
         }
     }
 }

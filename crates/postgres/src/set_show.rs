@@ -24,41 +24,17 @@ impl Session {
         value: Option<&str>,
         is_local: bool,
     ) -> Result<(), Failure> {
-        let said = value.map(str::to_lowercase);
-        let mut modes = self.modes.clone();
-        match (name, said.as_deref()) {
-            (BRANCH, _) if value.is_none_or(|value| value == self.node.branch()) => {}
+        match name {
+            BRANCH if value.is_none_or(|value| value == self.node.branch()) => Ok(()),
             // A pool resets the settings of a connection, which must not move it to main.
-            (BRANCH, _) => {
+            BRANCH => {
                 let message = "the branch of a session cannot be changed";
                 let hint = "connect with options='-c alluvium.branch=NAME'";
-                return Err(Failure::new(state::BAD_VALUE, message).with_hint(hint));
+                Err(Failure::new(state::BAD_VALUE, message).with_hint(hint))
             }
-            ("default_transaction_isolation", None) => modes.is_serializable = None,
-            ("default_transaction_isolation", Some("serializable")) => {
-                modes.is_serializable = Some(true);
-            }
-            (
-                "default_transaction_isolation",
-                Some("repeatable read" | "read committed" | "read uncommitted"),
-            ) => {
-                // Each transaction reads at one index, which is more than these ask for.
-                modes.is_serializable = Some(false);
-            }
-            ("default_transaction_read_only", Some("on" | "true")) => {
-                modes.is_read_only = Some(true);
-            }
-            ("default_transaction_read_only", None | Some("off" | "false")) => {
-                modes.is_read_only = None;
-            }
-            _ if is_local => return self.settings.set_local(name, value),
-            _ => return self.settings.set(name, value),
+            _ if is_local => self.settings.set_local(name, value),
+            _ => self.settings.set(name, value),
         }
-        // What the next transactions are like is nothing for this one.
-        if !is_local {
-            self.modes = modes;
-        }
-        Ok(())
     }
 
     /// Gives the node the session's search path, if that has changed.
@@ -80,17 +56,27 @@ impl Session {
             .await
     }
 
-    /// Gives every setting the value that it had at first.
-    pub(crate) fn reset(&mut self, tag: &'static str) -> Result<Outcome, Stop> {
-        self.settings.clear();
-        self.modes = Modes::default();
-        done(tag)
+    pub(crate) fn reset_all(&mut self) -> Result<Outcome, Stop> {
+        self.settings.reset();
+        done("RESET")
+    }
+
+    /// Returns the session to its state after startup.
+    pub(crate) fn discard_all(&mut self) -> Result<Outcome, Stop> {
+        if matches!(&self.block, Block::Open(open) if !open.is_implicit) {
+            let message = "DISCARD ALL cannot run inside a transaction block";
+            return Err(Failure::new(state::ACTIVE_TRANSACTION, message).into());
+        }
+        self.prepared.clear();
+        self.node.drop_temporary_tables();
+        self.settings.reset();
+        done("DISCARD ALL")
     }
 
     /// Says what the open transaction is like, or all that follow.
     pub(crate) fn set_modes(&mut self, modes: &Modes, is_for_all: bool) -> Result<Outcome, Stop> {
         if is_for_all {
-            self.modes = modes.clone();
+            self.settings.set_modes(modes)?;
             return done("SET");
         }
         let isolation = self.isolation(modes);
@@ -121,13 +107,8 @@ impl Session {
             Block::None | Block::Failed(_) => self.isolation(&Modes::default()),
         };
         let value = match name {
-            "transaction_isolation" | "default_transaction_isolation"
-                if isolation == Isolation::Serializable =>
-            {
-                "serializable"
-            }
+            "transaction_isolation" if isolation == Isolation::Serializable => "serializable",
             "transaction_read_only" if self.is_read_only() => "on",
-            "default_transaction_read_only" if self.modes.is_read_only == Some(true) => "on",
             "server_version" if self.is_pg_dump() => pg_dump::SERVER_VERSION,
             BRANCH => self.node.branch(),
             "session_authorization" => &self.caller.actor,

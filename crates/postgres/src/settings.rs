@@ -5,11 +5,15 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use alluvium_engine::Modes;
+
 use crate::failure::{Failure, state};
 
 /// What a session has set, over what every session begins with.
 #[derive(Debug, Default, Clone)]
 pub(crate) struct Settings {
+    /// What the client set when it connected, to which `RESET` returns.
+    startup: BTreeMap<String, String>,
     changed: BTreeMap<String, String>,
     /// What holds to the end of the transaction, over the others.
     local: BTreeMap<String, String>,
@@ -26,6 +30,8 @@ enum Accepts {
     Time,
     /// `on` or `off`.
     Switch,
+    /// A transaction isolation level.
+    Isolation,
     /// A whole number up to this.
     Number(u32),
     /// None: it is as it is.
@@ -34,6 +40,13 @@ enum Accepts {
 
 /// The setting that names the branch of a session.
 pub(crate) const BRANCH: &str = "alluvium.branch";
+
+const DEFAULT_ISOLATION: &str = "default_transaction_isolation";
+const DEFAULT_READ_ONLY: &str = "default_transaction_read_only";
+
+/// The two isolation levels. The weaker ones run as the first.
+const REPEATABLE_READ: &str = "repeatable read";
+const SERIALIZABLE: &str = "serializable";
 
 /// Settings: their names, what they begin with, and what they take.
 const KNOWN: [(&str, &str, Accepts); 37] = [
@@ -44,8 +57,8 @@ const KNOWN: [(&str, &str, Accepts); 37] = [
     ("client_encoding", "UTF8", Accepts::One(&["utf8", "utf-8", "unicode"])),
     ("client_min_messages", "notice", Accepts::Any),
     ("datestyle", "ISO, MDY", Accepts::One(&["iso", "iso, mdy", "iso, ymd", "iso, dmy"])),
-    ("default_transaction_isolation", "repeatable read", Accepts::Nothing),
-    ("default_transaction_read_only", "off", Accepts::One(&["off", "false"])),
+    (DEFAULT_ISOLATION, REPEATABLE_READ, Accepts::Isolation),
+    (DEFAULT_READ_ONLY, "off", Accepts::Switch),
     ("enable_indexscan", "on", Accepts::Switch),
     ("enable_seqscan", "on", Accepts::Switch),
     ("extra_float_digits", "1", Accepts::Any),
@@ -109,54 +122,58 @@ pub(crate) fn names() -> impl Iterator<Item = &'static str> {
     KNOWN.iter().map(|(name, ..)| *name)
 }
 
-/// Returns a value that a setting takes, if it makes a difference.
-fn taken(name: &str, value: &str) -> Result<Option<String>, Failure> {
+/// Checks a value of a setting, and returns it as `SHOW` spells it.
+fn checked(name: &str, value: &str) -> Result<String, Failure> {
     let (name, default, takes) = known(name)?;
-    let is_taken = match takes {
-        Accepts::Any => true,
-        Accepts::One(values) => {
-            values.iter().chain([default]).any(|other| other.eq_ignore_ascii_case(value))
+    let folded = value.to_lowercase();
+    let is_default = default.eq_ignore_ascii_case(value);
+    let shown = match (takes, folded.as_str()) {
+        (Accepts::Any, _) => Some(value),
+        (Accepts::One(values), other) => {
+            (is_default || values.contains(&other)).then_some(*default)
         }
-        Accepts::Time => time(value).is_some(),
-        Accepts::Switch => ["on", "off", "true", "false"].contains(&value.to_lowercase().as_str()),
-        Accepts::Number(limit) => value.parse().is_ok_and(|number: u32| number <= *limit),
-        Accepts::Nothing => default.eq_ignore_ascii_case(value),
+        (Accepts::Time, _) => time(value).map(|_| value),
+        (Accepts::Switch, "on" | "true") => Some("on"),
+        (Accepts::Switch, "off" | "false") => Some("off"),
+        (Accepts::Isolation, SERIALIZABLE) => Some(SERIALIZABLE),
+        (Accepts::Isolation, REPEATABLE_READ | "read committed" | "read uncommitted") => {
+            Some(REPEATABLE_READ)
+        }
+        (Accepts::Switch | Accepts::Isolation, _) => None,
+        (Accepts::Number(limit), _) => {
+            value.parse().is_ok_and(|number: u32| number <= *limit).then_some(value)
+        }
+        (Accepts::Nothing, _) => is_default.then_some(*default),
     };
-    match is_taken {
-        true => Ok((!matches!(takes, Accepts::One(_))).then(|| value.to_owned())),
-        false => {
-            let expected = match takes {
-                Accepts::Time => "a duration such as 500ms, 5s or 2min".to_owned(),
-                Accepts::Switch => "on or off".to_owned(),
-                Accepts::Number(limit) => format!("a whole number up to {limit}"),
-                Accepts::Any | Accepts::One(_) | Accepts::Nothing => format!("{default:?}"),
-            };
-            let message =
-                format!("invalid value {value:?} for parameter {name:?}: expected {expected}");
-            Err(Failure::new(state::BAD_VALUE, message))
-        }
-    }
+    shown.map(str::to_owned).ok_or_else(|| {
+        let expected = match takes {
+            Accepts::Time => "a duration such as 500ms, 5s or 2min".to_owned(),
+            Accepts::Switch => "on or off".to_owned(),
+            Accepts::Isolation => "an isolation level".to_owned(),
+            Accepts::Number(limit) => format!("a whole number up to {limit}"),
+            Accepts::Any | Accepts::One(_) | Accepts::Nothing => format!("{default:?}"),
+        };
+        let message =
+            format!("invalid value {value:?} for parameter {name:?}: expected {expected}");
+        Failure::new(state::BAD_VALUE, message)
+    })
 }
 
 impl Settings {
     /// Returns the value of a setting.
     pub(crate) fn get(&self, name: &str) -> Result<&str, Failure> {
         let (name, default, _) = known(name)?;
-        let found = self.local.get(*name).or_else(|| self.changed.get(*name));
+        let found = [&self.local, &self.changed, &self.startup].iter().find_map(|it| it.get(*name));
         Ok(found.map_or(default, String::as_str))
     }
 
-    /// Changes a setting; without a value it is as it was in the beginning.
+    /// Changes a setting; without a value it returns to its startup value.
     pub(crate) fn set(&mut self, name: &str, value: Option<&str>) -> Result<(), Failure> {
         let (name, ..) = known(name)?;
         match value {
-            Some(value) => {
-                if let Some(value) = taken(name, value)? {
-                    self.changed.insert((*name).to_owned(), value);
-                }
-            }
-            None => drop(self.changed.remove(*name)),
-        }
+            Some(value) => self.changed.insert((*name).to_owned(), checked(name, value)?),
+            None => self.changed.remove(*name),
+        };
         self.local.remove(*name);
         Ok(())
     }
@@ -164,15 +181,41 @@ impl Settings {
     /// Changes a setting up to the end of the transaction.
     pub(crate) fn set_local(&mut self, name: &str, value: Option<&str>) -> Result<(), Failure> {
         let (name, default, _) = known(name)?;
-        if let Some(value) = taken(name, value.unwrap_or(default))? {
-            self.local.insert((*name).to_owned(), value);
-        }
+        let startup = self.startup.get(*name).map_or(*default, String::as_str);
+        let value = checked(name, value.unwrap_or(startup))?;
+        self.local.insert((*name).to_owned(), value);
         Ok(())
+    }
+
+    /// Makes what was set so far the startup values.
+    pub(crate) fn end_startup(&mut self) {
+        self.startup = std::mem::take(&mut self.changed);
+    }
+
+    /// Returns whether new transactions are serializable by default.
+    pub(crate) fn is_serializable(&self) -> bool {
+        self.get(DEFAULT_ISOLATION).is_ok_and(|level| level == SERIALIZABLE)
+    }
+
+    /// Returns whether new transactions are read-only by default.
+    pub(crate) fn is_read_only(&self) -> bool {
+        self.get(DEFAULT_READ_ONLY).is_ok_and(|switch| switch == "on")
+    }
+
+    /// Changes those defaults of transactions that `modes` specifies.
+    pub(crate) fn set_modes(&mut self, modes: &Modes) -> Result<(), Failure> {
+        if let Some(is_serializable) = modes.is_serializable {
+            let level = if is_serializable { SERIALIZABLE } else { REPEATABLE_READ };
+            self.set(DEFAULT_ISOLATION, Some(level))?;
+        }
+        let switch = modes.is_read_only.map(|is_on| is_on.to_string());
+        switch.map_or(Ok(()), |switch| self.set(DEFAULT_READ_ONLY, Some(&switch)))
     }
 
     /// Returns whether a setting that the planner reads was changed.
     pub(crate) fn affect_plans(&self) -> bool {
-        OF_PLANNER.iter().any(|it| self.changed.contains_key(*it) || self.local.contains_key(*it))
+        let layers = [&self.local, &self.changed, &self.startup];
+        OF_PLANNER.iter().any(|name| layers.iter().any(|it| it.contains_key(*name)))
     }
 
     /// Forgets what held for a transaction.
@@ -180,8 +223,8 @@ impl Settings {
         self.local.clear();
     }
 
-    /// Forgets what was set.
-    pub(crate) fn clear(&mut self) {
+    /// Returns every setting to its startup value.
+    pub(crate) fn reset(&mut self) {
         (self.changed, self.local) = (BTreeMap::new(), BTreeMap::new());
     }
 

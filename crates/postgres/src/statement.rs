@@ -88,12 +88,13 @@ impl Session {
                 self.prepared.clear();
                 done("DEALLOCATE ALL")
             }
-            Control::Discard => {
-                self.prepared.clear();
+            Control::Discard => self.discard_all(),
+            Control::DiscardTemporary => {
                 self.node.drop_temporary_tables();
-                self.reset("DISCARD ALL")
+                done("DISCARD TEMP")
             }
-            Control::ResetAll => self.reset("RESET"),
+            Control::DiscardCache { tag } => done(tag),
+            Control::ResetAll => self.reset_all(),
             Control::Unlisten => done("UNLISTEN"),
         }
     }
@@ -145,7 +146,7 @@ impl Session {
     pub(crate) fn is_read_only(&self) -> bool {
         match &self.block {
             Block::Open(open) => open.is_read_only,
-            Block::None | Block::Failed(_) => self.modes.is_read_only == Some(true),
+            Block::None | Block::Failed(_) => self.settings.is_read_only(),
         }
     }
 
@@ -217,7 +218,7 @@ impl Session {
     pub(crate) async fn begin(&mut self, modes: &Modes, is_implicit: bool) -> Result<(), Stop> {
         let isolation = self.isolation(modes);
         let transaction = self.node.begin(self.caller.clone(), isolation).await?.naming_conflicts();
-        let is_read_only = modes.is_read_only.or(self.modes.is_read_only).unwrap_or(false);
+        let is_read_only = modes.is_read_only.unwrap_or_else(|| self.settings.is_read_only());
         self.block = Block::Open(Box::new(Open {
             transaction,
             is_read_only,

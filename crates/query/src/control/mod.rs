@@ -3,8 +3,8 @@
 //! The connection that holds the session executes them.
 
 use datafusion::sql::sqlparser::ast::{
-    CloseCursor, ContextModifier, Declare, Expr, FetchDirection, Ident, Reset, Set, Statement,
-    TransactionAccessMode, TransactionIsolationLevel, TransactionMode, Value,
+    CloseCursor, ContextModifier, Declare, DiscardObject, Expr, FetchDirection, Ident, Reset, Set,
+    Statement, TransactionAccessMode, TransactionIsolationLevel, TransactionMode, Value,
 };
 use datafusion::sql::sqlparser::keywords::Keyword;
 use datafusion::sql::sqlparser::parser::Parser;
@@ -96,7 +96,7 @@ pub enum Control {
     Copy(Copy),
     /// `DEALLOCATE` of a prepared statement; of all without a name.
     Deallocate(Option<String>),
-    /// `DISCARD`.
+    /// `DISCARD ALL`.
     Discard,
     /// `RESET ALL`.
     ResetAll,
@@ -104,6 +104,13 @@ pub enum Control {
     Unlisten,
     /// `LOCK .. IN ACCESS SHARE MODE`. A transaction's snapshot already keeps what it reads.
     LockShared,
+    /// `DISCARD TEMP`.
+    DiscardTemporary,
+    /// `DISCARD PLANS` and `DISCARD SEQUENCES`. A session caches neither.
+    DiscardCache {
+        /// The command tag.
+        tag: &'static str,
+    },
 }
 
 /// What a transaction shall be like, where it was said.
@@ -243,7 +250,9 @@ fn of_statement(text: &str, statement: Statement) -> Result<Control, Error> {
         Statement::Reset(reset) => match reset.reset {
             Reset::ALL => Ok(Control::ResetAll),
             Reset::ConfigurationParameter(name) => {
+                // The parser reads only the first word of `TIME ZONE`.
                 let name = name.to_string().to_lowercase();
+                let name = if name == "time" { "timezone".to_owned() } else { name };
                 Ok(Control::Set { name, value: None, is_local: false })
             }
         },
@@ -256,7 +265,12 @@ fn of_statement(text: &str, statement: Statement) -> Result<Control, Error> {
             let is_all = name.quote_style.is_none() && name.value.eq_ignore_ascii_case("all");
             Ok(Control::Deallocate((!is_all).then_some(name.value)))
         }
-        Statement::Discard { .. } => Ok(Control::Discard),
+        Statement::Discard { object_type } => Ok(match object_type {
+            DiscardObject::ALL => Control::Discard,
+            DiscardObject::TEMP => Control::DiscardTemporary,
+            DiscardObject::PLANS => Control::DiscardCache { tag: "DISCARD PLANS" },
+            DiscardObject::SEQUENCES => Control::DiscardCache { tag: "DISCARD SEQUENCES" },
+        }),
         Statement::UNLISTEN { .. } => Ok(Control::Unlisten),
         Statement::Copy { source, to, target, options, legacy_options, .. } => {
             copy(source, to, &target, format(&options, &legacy_options)?)
@@ -320,12 +334,14 @@ fn of_set(set: Set) -> Result<Control, Error> {
         Set::SingleAssignment { scope, variable, values, .. } => {
             let is_local = scope == Some(ContextModifier::Local);
             let name = variable.to_string().to_lowercase();
+            let is_default = matches!(values.as_slice(), [only] if is_keyword(only, "default"));
             let values = values.iter().map(value).collect::<Result<Vec<_>, _>>()?;
-            let is_default = values.as_slice() == ["DEFAULT"];
             Ok(Control::Set { name, value: (!is_default).then(|| values.join(", ")), is_local })
         }
         Set::SetTimeZone { value: zone, local: is_local } => {
-            Ok(Control::Set { name: "timezone".to_owned(), value: Some(value(&zone)?), is_local })
+            let is_default = is_keyword(&zone, "default") || is_keyword(&zone, "local");
+            let value = Some(value(&zone)?).filter(|_| !is_default);
+            Ok(Control::Set { name: "timezone".to_owned(), value, is_local })
         }
         Set::SetNames { charset_name, .. } => {
             let (name, value) = ("client_encoding".to_owned(), Some(charset_name.value));
@@ -345,13 +361,15 @@ fn value(value: &Expr) -> Result<String, Error> {
             Value::SingleQuotedString(text) => Ok(text.clone()),
             other => Ok(other.to_string()),
         },
-        Expr::Identifier(word) if word.value.eq_ignore_ascii_case("default") => {
-            Ok("DEFAULT".to_owned())
-        }
         Expr::Identifier(word) => Ok(word.value.clone()),
         Expr::UnaryOp { .. } => Ok(value.to_string()),
         other => unsupported(format!("the expression {other} as the value of a setting")),
     }
+}
+
+fn is_keyword(value: &Expr, keyword: &str) -> bool {
+    matches!(value, Expr::Identifier(word)
+        if word.quote_style.is_none() && word.value.eq_ignore_ascii_case(keyword))
 }
 
 #[cfg(test)]

@@ -319,6 +319,30 @@ async fn what_the_options_of_a_connection_say_is_kept_to_or_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_reset_returns_to_the_settings_of_the_connection() {
+    let served = Served::start().await;
+    let options = "-c search_path=app -c default_transaction_read_only=on";
+    let change = "SET search_path = other; SET default_transaction_read_only = off;";
+    let show = "SELECT current_setting('search_path'), \
+                current_setting('default_transaction_read_only');";
+    for (reset, expected) in [
+        ("RESET ALL;", "app|on"),
+        ("DISCARD ALL;", "app|on"),
+        ("RESET search_path; SET default_transaction_read_only TO DEFAULT;", "app|on"),
+        ("BEGIN; SET LOCAL search_path TO DEFAULT;", "app|off"),
+        ("BEGIN; RESET ALL; COMMIT;", "app|on"),
+        ("BEGIN; RESET ALL; ROLLBACK;", "other|off"),
+        ("BEGIN; DISCARD ALL; ROLLBACK;", "ERROR:  25001\nother|off"),
+        ("DISCARD PLANS; DISCARD TEMP;", "other|off"),
+    ] {
+        let url = "postgresql://ada@127.0.0.1:PORT/alluvium";
+        let psql = format!("psql '{url}' --no-psqlrc -qAt -v VERBOSITY=sqlstate 2>&1");
+        let script = format!("PGOPTIONS='{options}' {psql} <<'END'\n{change} {reset} {show}\nEND");
+        assert_eq!(served.client("bash", &["-c", &script]).await.trim(), expected, "{reset}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rows_that_have_no_text_are_refused_before_they_are_written() {
     let served = Served::start().await;
     served.psql("CREATE TABLE t (id int);").await;
