@@ -133,9 +133,10 @@ pub use {
     alluvium_query::{
         Control, Copy, CopyFormat, CopyRows, Described, IndexInfo, Literal, Modes, NewView,
         ParameterPlaces, Setting, Spoken, bind, is_change, is_transactional, list_of, parameters,
-        settings_within, statements,
+        reads_only_catalog, settings_within, statements,
     },
-    alluvium_rows::cast::{cast, plain_decimal},
+    alluvium_rows::cast::{ArrayLiteral, cast, plain_decimal},
+    alluvium_rows::formatted::canonical_text,
     alluvium_rows::{cast::decode_hex, formatted::format_of as text_format},
     alluvium_storage::patience::with_deadline,
     alluvium_storage::s3::open as open_s3,

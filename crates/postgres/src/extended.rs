@@ -95,7 +95,10 @@ impl Session {
         let (text, declared): (String, Vec<Option<Type>>) = match introspection::replacement(&text)
         {
             Some((lookup, parameter)) => (lookup, vec![Some(parameter)]),
-            None => (text, parse.type_oids.iter().map(|oid| types::from_oid(*oid)).collect()),
+            None => (
+                text,
+                parse.type_oids.iter().map(|oid| declared_type(*oid)).collect::<Result<_, _>>()?,
+            ),
         };
         let spoken = statements(&text).map_err(|error| Failure::of_text(&error.into(), &text))?;
         let prepared = match spoken.as_slice() {
@@ -340,6 +343,18 @@ impl Session {
             _ => drop(self.portals.remove(&name)),
         }
         Ok(self.feed(PgWireBackendMessage::CloseComplete(CloseComplete::new())).await?)
+    }
+}
+
+/// Returns the type that a client declares for a parameter; zero leaves it to be inferred.
+fn declared_type(oid: u32) -> Result<Option<Type>, Failure> {
+    match types::from_oid(oid) {
+        // Its bytes must not be read as those of an inferred type.
+        None if oid != 0 => {
+            let message = format!("parameters of the type with OID {oid} are not supported");
+            Err(Failure::new(state::NOT_SUPPORTED, message))
+        }
+        found => Ok(found),
     }
 }
 

@@ -7,6 +7,7 @@
 //! For `set_type_codec`, it finds a type by name, and needs `typtype` as bytes. That is how it
 //! decodes PostgreSQL's `"char"`, but the column is text here.
 
+use alluvium_engine::reads_only_catalog;
 use pgwire::api::Type;
 
 const TYPE_LOOKUP: &str = "\
@@ -25,11 +26,15 @@ const KIND: &str = "t.typtype     AS kind";
 ///
 /// A parameter must stay `oid[]`: asyncpg would have to look up any other array type first.
 pub(crate) fn replacement(text: &str) -> Option<(String, Type)> {
-    if text.contains(KIND) && text.trim_end().ends_with("t.typname = $1 AND ns.nspname = $2") {
+    if text.contains(KIND)
+        && text.trim_end().ends_with("t.typname = $1 AND ns.nspname = $2")
+        && reads_only_catalog(text)
+    {
         return Some((text.replace(KIND, "CAST(t.typtype AS BYTEA) AS kind"), Type::TEXT));
     }
     let is_lookup = text.trim_start().starts_with("WITH RECURSIVE typeinfo_tree(")
-        && text.contains("ti.oid = any($1::oid[])");
+        && text.contains("ti.oid = any($1::oid[])")
+        && reads_only_catalog(text);
     is_lookup.then(|| (TYPE_LOOKUP.to_owned(), Type::OID_ARRAY))
 }
 
@@ -38,6 +43,7 @@ pub(crate) fn replacement(text: &str) -> Option<(String, Type)> {
 /// The list is empty: no function is defined by a user, and pgcli knows the common built-in ones.
 pub(crate) fn without_parameters(text: &str) -> Option<String> {
     let is_list = text.trim_start().starts_with("SELECT n.nspname schema_name,")
-        && text.contains("COALESCE(proallargtypes::regtype[], proargtypes::regtype[])");
+        && text.contains("COALESCE(proallargtypes::regtype[], proargtypes::regtype[])")
+        && reads_only_catalog(text);
     is_list.then(|| "SELECT 1 WHERE false".to_owned())
 }

@@ -4,7 +4,9 @@
 
 use std::sync::OnceLock;
 
-use alluvium_engine::{Literal, ParameterPlaces, bind, list_of, plain_decimal};
+use alluvium_engine::{
+    ArrayLiteral, Literal, ParameterPlaces, TextFormat, bind, canonical_text, plain_decimal,
+};
 use bytes::Buf as _;
 use chrono::{DateTime, FixedOffset, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta};
 use pgwire::api::Type;
@@ -130,12 +132,12 @@ struct Decoder<'a> {
 impl Decoder<'_> {
     fn text(self, text: &str) -> Result<Literal, Failure> {
         if let Kind::Array(element) = self.data_type.kind() {
-            let list = list_of(text);
-            let list = list.ok_or_else(|| self.bad("expected a one-dimensional array"))?;
+            let array = ArrayLiteral::parse(text).map_err(|why| self.bad(&why))?;
             let element = Decoder { data_type: element, ..self };
             let decode =
                 |text: Option<String>| text.map_or(Ok(Literal::Null), |it| element.text(&it));
-            return list.into_iter().map(decode).collect::<Result<_, _>>().map(Literal::List);
+            let values = array.elements.into_iter().map(decode).collect::<Result<_, _>>()?;
+            return Ok(ArrayLiteral::nest(&array.dimensions, values, Literal::List));
         }
         let trimmed = text.trim_ascii();
         // A date or time that the driver formats do not cover is left to SQL's cast.
@@ -168,21 +170,25 @@ impl Decoder<'_> {
             Type::TIMESTAMP => time(self.parse(trimmed).map(|it: NaiveDateTime| it.to_string())),
             Type::TIMESTAMPTZ => time(self.parse(trimmed).map(in_utc)),
             _ if *self.data_type == *VECTOR => self.typed(text.to_owned()),
-            _ if is_text(self.data_type) || *self.data_type == Type::UUID => {
-                Literal::Text(text.to_owned())
+            // It is compared as text, so every spelling must become the stored one.
+            Type::UUID => {
+                let uuid = canonical_text(text, TextFormat::Uuid);
+                Literal::Text(uuid.map_err(|_invalid| self.invalid(text))?)
             }
+            _ if is_text(self.data_type) => Literal::Text(text.to_owned()),
             _ => return Err(self.unsupported()),
         })
     }
 
     fn binary(self, bytes: &[u8]) -> Result<Literal, Failure> {
         if let Kind::Array(element) = self.data_type.kind() {
-            let list = elements(bytes, element);
-            let list = list.ok_or_else(|| self.bad("expected a one-dimensional array"))?;
-            let element = Decoder { data_type: element, ..self };
+            let array = BinaryArray::read(bytes, element);
+            let array = array.ok_or_else(|| self.bad("invalid binary array"))?;
+            let element = Decoder { data_type: &array.element, ..self };
             let decode =
                 |bytes: Option<&[u8]>| bytes.map_or(Ok(Literal::Null), |it| element.binary(it));
-            return list.into_iter().map(decode).collect::<Result<_, _>>().map(Literal::List);
+            let values = array.values.into_iter().map(decode).collect::<Result<_, _>>()?;
+            return Ok(ArrayLiteral::nest(&array.dimensions, values, Literal::List));
         }
         Ok(match *self.data_type {
             Type::BOOL => Literal::Boolean(self.read(bytes)?),
@@ -315,27 +321,43 @@ fn in_utc(time: DateTime<FixedOffset>) -> String {
     time.to_utc().to_rfc3339()
 }
 
-/// Splits a binary array of at most one dimension. Returns `None` if it is malformed.
-fn elements<'a>(mut bytes: &'a [u8], element: &Type) -> Option<Vec<Option<&'a [u8]>>> {
-    let (dimensions, _has_nulls) = (bytes.try_get_i32().ok()?, bytes.try_get_i32().ok()?);
-    let sent = types::from_oid(bytes.try_get_u32().ok()?)?;
-    if sent != *element && !(is_text(&sent) && is_text(element)) {
-        return None;
+/// An array in the binary format.
+struct BinaryArray<'a> {
+    /// The type in which the values were sent.
+    element: Type,
+    /// An empty array has none.
+    dimensions: Vec<usize>,
+    values: Vec<Option<&'a [u8]>>,
+}
+
+impl<'a> BinaryArray<'a> {
+    /// Returns `None` if it is malformed, or has elements of another type than `expected`.
+    fn read(mut bytes: &'a [u8], expected: &Type) -> Option<Self> {
+        let (depth, _has_nulls) = (bytes.try_get_u32().ok()?, bytes.try_get_i32().ok()?);
+        let element = types::from_oid(bytes.try_get_u32().ok()?)?;
+        let is_expected = element == *expected || (is_text(&element) && is_text(expected));
+        if !is_expected || ArrayLiteral::DIMENSIONS_MAX < depth as usize {
+            return None;
+        }
+        let (mut dimensions, mut count) = (Vec::new(), usize::from(depth != 0));
+        for _ in 0..depth {
+            let (length, _lower_bound) = (bytes.try_get_u32().ok()?, bytes.try_get_i32().ok()?);
+            dimensions.push(length as usize);
+            count = count.checked_mul(length as usize)?;
+        }
+        if count == 0 {
+            dimensions.clear();
+        }
+        // The count is not trusted for an allocation.
+        let mut values = Vec::new();
+        for _ in 0..count {
+            values.push(match bytes.try_get_i32().ok()? {
+                -1 => None,
+                length => Some(bytes.split_off(..usize::try_from(length).ok()?)?),
+            });
+        }
+        bytes.is_empty().then_some(Self { element, dimensions, values })
     }
-    let (count, _lower_bound) = match dimensions {
-        0 => (0, 0),
-        1 => (bytes.try_get_u32().ok()?, bytes.try_get_i32().ok()?),
-        _ => return None,
-    };
-    // The count is not trusted for an allocation.
-    let mut list = Vec::new();
-    for _ in 0..count {
-        list.push(match bytes.try_get_i32().ok()? {
-            -1 => None,
-            length => Some(bytes.split_off(..usize::try_from(length).ok()?)?),
-        });
-    }
-    bytes.is_empty().then_some(list)
 }
 
 #[cfg(test)]
@@ -362,6 +384,20 @@ mod tests {
         let third = format!("0.{}", "3".repeat(80));
         assert_eq!(decode(&third), Ok(of(&third, "DOUBLE")));
         assert_eq!(decode("1e999"), Err(state::BAD_TEXT.to_owned()));
+    }
+
+    #[test]
+    fn the_elements_of_an_array_are_decoded_by_their_own_type() {
+        let text = |text: &str| Literal::List(vec![Literal::Text(text.to_owned())]);
+        let uuids = Decoder { number: 1, data_type: &Type::UUID_ARRAY };
+        let expected = text("00000000-0000-0000-0000-0000000000ab");
+        assert_eq!(uuids.text("{000000000000000000000000000000AB}").ok(), Some(expected));
+        assert_eq!(uuids.text("{ab}").ok(), None);
+        let header = [1, 0, Type::JSONB.oid(), 1, 1, 2].map(u32::to_be_bytes).concat();
+        let texts = Decoder { number: 1, data_type: &Type::TEXT_ARRAY };
+        assert_eq!(texts.binary(&[&header[..], b"\x017"].concat()).ok(), Some(text("7")));
+        let nested = Literal::List(vec![text("a"), text("b")]);
+        assert_eq!(texts.text("{{a},{b}}").ok(), Some(nested));
     }
 
     #[test]

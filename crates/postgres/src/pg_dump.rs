@@ -5,6 +5,8 @@
 //! differ between versions. A column that is not listed here is NULL, which `pg_dump` reads as zero,
 //! false or empty.
 
+use alluvium_engine::reads_only_catalog;
+
 /// The `application_name` of `pg_dump`.
 pub(crate) const APPLICATION: &str = "pg_dump";
 /// The version that it is told: it refuses a server that is newer than itself.
@@ -65,7 +67,8 @@ const SOURCES: [Source; 9] = [
             // A dump is restored with an empty search path.
             (
                 "atttypname",
-                "replace(format_type(x.atttypid, x.atttypmod), 'vector', 'public.vector')",
+                "replace(format_type(x.atttypid, x.atttypmod), 'vector', 'public.vector') \
+                 || repeat('[]', x.attndims - 1)",
             ),
             ("typstorage", "x.attstorage"),
             ("notnull_name", "CASE WHEN x.attnotnull THEN '' END"),
@@ -126,11 +129,16 @@ const NO_ROWS: &str = "SELECT 1 WHERE false";
 
 /// Returns the replacement for a statement of `pg_dump`, unless it can run as it is.
 pub(crate) fn replacement(text: &str) -> Option<String> {
+    if !reads_only_catalog(text) {
+        return None;
+    }
     if ABSENT.iter().any(|condition| text.contains(condition)) {
         return Some(NO_ROWS.to_owned());
     }
     // It removes the last character of a view's query.
-    if let Some(call) = text.strip_suffix(" AS viewdef") {
+    if let Some(call) = text.strip_suffix(" AS viewdef")
+        && call.starts_with("SELECT pg_catalog.pg_get_viewdef(")
+    {
         return Some(format!("{call} || ';' AS viewdef"));
     }
     let (columns, from) = split(text.trim_start().strip_prefix("SELECT")?)?;
@@ -191,6 +199,18 @@ mod tests {
         let expected = "SELECT x.oid, NULL AS \"later\" FROM pg_catalog.pg_namespace x";
         assert!(replacement(query).is_some_and(|it| it.starts_with(expected)));
         assert_eq!(replacement("SELECT oid FROM pg_operator").as_deref(), Some(NO_ROWS));
-        assert_eq!(replacement("SELECT id FROM ONLY public.people"), None);
+    }
+
+    #[test]
+    fn a_statement_on_user_data_is_never_replaced() {
+        for text in [
+            "SELECT id FROM ONLY public.people",
+            "SELECT id FROM public.pg_people",
+            "SELECT p.id FROM pg_class c, people p WHERE c.relkind = 'm'",
+            "INSERT INTO people SELECT oid FROM pg_class WHERE relkind = 'm'",
+            "SELECT 1 AS viewdef",
+        ] {
+            assert_eq!(replacement(text), None, "{text}");
+        }
     }
 }

@@ -113,6 +113,7 @@ mod error;
 #[cfg(test)]
 mod test_support;
 
+pub use catalog::postgres::reads_only_catalog;
 pub use changes::cursor::FeedCursor;
 pub use changes::{CHANGE_COLUMN, CHANGE_INDEX_COLUMN};
 pub use control::{

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray as _, BinaryArray, ListArray};
+use arrow::array::{Array, ArrayRef, AsArray as _, BinaryArray, StringArray};
 use arrow::compute::{CastOptions, cast_with_options};
 use arrow::datatypes::{DataType, IntervalUnit, TimeUnit};
 use arrow::error::ArrowError;
@@ -14,10 +14,12 @@ use arrow::error::ArrowError;
 use crate::schema::type_name;
 use crate::vector;
 
+mod arrays;
 mod message;
 mod numbers;
 mod times;
 
+pub use arrays::ArrayLiteral;
 pub use message::error_message;
 pub use numbers::plain_decimal;
 pub use times::{nanos_per, without_offset};
@@ -42,7 +44,9 @@ pub fn cast(values: &dyn Array, to: &DataType) -> Result<ArrayRef, ArrowError> {
         (Dictionary(_, from), _) if !matches!(to, Dictionary(..)) => {
             cast(&strict(values, from)?, to)
         }
-        (LargeUtf8 | Utf8View, _) if to.is_numeric() || to.is_temporal() => {
+        (LargeUtf8 | Utf8View, _)
+            if to.is_numeric() || to.is_temporal() || matches!(to, List(_)) =>
+        {
             cast(&strict(values, &Utf8)?, to)
         }
         (Float32 | Float64, _) if to.is_integer() => numbers::float_to_integer(values, to),
@@ -73,11 +77,11 @@ pub fn cast(values: &dyn Array, to: &DataType) -> Result<ArrayRef, ArrowError> {
         (Duration(unit), Interval(IntervalUnit::MonthDayNano)) => times::to_interval(values, *unit),
         (Utf8, Duration(_)) => cast(&times::text_to_interval(values.as_string())?, to),
         (Interval(IntervalUnit::MonthDayNano), Duration(unit)) => times::to_duration(values, *unit),
-        (List(_), List(element)) => {
-            let lists = values.as_list::<i32>();
-            let elements = cast(lists.values(), element.data_type())?;
-            let (offsets, nulls) = (lists.offsets().clone(), lists.nulls().cloned());
-            Ok(Arc::new(ListArray::try_new(Arc::clone(element), offsets, elements, nulls)?))
+        (Utf8, List(_)) => cast(&arrays::text_to_lists(values.as_string(), to)?, to),
+        (List(_), List(element)) => arrays::cast_elements(values.as_list(), element),
+        // Arrow would make a list of one element.
+        (from, List(_)) if !from.is_null() && element_of(from).is_none() => {
+            Err(ArrowError::CastError(no_cast(from, to)))
         }
         _ => strict(values, to),
     }
@@ -91,18 +95,44 @@ pub fn cast(values: &dyn Array, to: &DataType) -> Result<ArrayRef, ArrowError> {
 /// Why the column cannot hold one of the values.
 pub fn assign(values: &dyn Array, to: &DataType) -> Result<ArrayRef, String> {
     let from = values.data_type();
-    // Their cast would take 1990-01-02, written without quotes, for day 1987.
+    if are_unrelated(from, to) {
+        return Err(no_cast(from, to));
+    }
+    if *from == DataType::Utf8 && *to == DataType::Binary {
+        return text_to_bytes(values.as_string());
+    }
+    cast(values, to).map_err(|error| error_message(&error))
+}
+
+/// Their cast would take 1990-01-02, written without quotes, for day 1987.
+fn are_unrelated(from: &DataType, to: &DataType) -> bool {
     let is_unrelated = |one: &DataType, other: &DataType| {
         one.is_numeric() && (other.is_temporal() || *other == DataType::Boolean)
     };
-    if is_unrelated(from, to) || is_unrelated(to, from) {
-        return Err(format!("cannot cast type {} to {}", type_name(from), type_name(to)));
+    match element_of(from).zip(element_of(to)) {
+        Some((from, to)) => are_unrelated(from, to),
+        None => is_unrelated(from, to) || is_unrelated(to, from),
     }
-    if *from == DataType::Utf8 && *to == DataType::Binary {
-        let bytes = values.as_string::<i32>().iter().map(|text| text.map(bytes_of).transpose());
-        return Ok(Arc::new(bytes.collect::<Result<BinaryArray, String>>()?));
+}
+
+fn element_of(list: &DataType) -> Option<&DataType> {
+    match list {
+        DataType::List(element)
+        | DataType::LargeList(element)
+        | DataType::FixedSizeList(element, _)
+        | DataType::ListView(element)
+        | DataType::LargeListView(element) => Some(element.data_type()),
+        _ => None,
     }
-    cast(values, to).map_err(|error| error_message(&error))
+}
+
+fn no_cast(from: &DataType, to: &DataType) -> String {
+    format!("cannot cast type {} to {}", type_name(from), type_name(to))
+}
+
+fn text_to_bytes(texts: &StringArray) -> Result<ArrayRef, String> {
+    let bytes = texts.iter().map(|text| text.map(bytes_of).transpose());
+    Ok(Arc::new(bytes.collect::<Result<BinaryArray, String>>()?))
 }
 
 /// Reads `\x` and two hexadecimal digits per byte. Other text stands for its own bytes.

@@ -3,6 +3,7 @@
 import asyncio
 import datetime as dt
 import sys
+import uuid
 from decimal import Decimal
 
 import asyncpg
@@ -117,6 +118,32 @@ def a_nul_cannot_forge_the_fields_of_an_error(connection):
         assert b"retry" not in (result.error_field(psycopg.pq.DiagnosticField.MESSAGE_HINT) or b"")
 
 
+def an_array_parameter_matches_the_values_in_it(connection):
+    for name, value in (SAMPLES | {"uuid": uuid.UUID(int=0xAB)}).items():
+        connection.execute(f"CREATE TABLE of_{name} AS SELECT %s::{name} AS v", [value])
+        for mark in ("%t", "%b"):
+            query = f"SELECT v = ANY({mark}), v <> ALL({mark}), v >= ALL({mark}) FROM of_{name}"
+            for values, results in [
+                ([value], (True, False, True)),
+                ([value, None], (True, False, None)),
+            ]:
+                found = connection.execute(query, [values] * 3).fetchone()
+                expect((name, mark, found), (name, mark, results))
+
+
+def copy_reads_the_arrays_that_it_writes(connection):
+    connection.execute("CREATE TABLE lists (tags text[], raw bytea[], grid int[][])")
+    row = (['a "b", {c}\\', None, "NULL", "", "\xa0\t"], [b"\x00\xff"], [[1, 2], [3, None]])
+    connection.execute("INSERT INTO lists VALUES (%t, %t, %b)", row)
+    cursor = connection.cursor()
+    for form in ("text", "csv"):
+        with cursor.copy(f"COPY lists TO STDOUT (FORMAT {form})") as copy:
+            written = b"".join(copy)
+        with cursor.copy(f"COPY lists FROM STDIN (FORMAT {form})") as copy:
+            copy.write(written)
+    expect(connection.execute("SELECT * FROM lists").fetchall(), [row] * 4)
+
+
 def a_newer_protocol_version_is_negotiated_down():
     assert psycopg.pq.version() >= 180000, "older versions of libpq know only protocol 3.0"
     with psycopg.connect(DSN, max_protocol_version="latest") as connection:
@@ -197,6 +224,8 @@ with psycopg.connect(DSN, autocommit=True) as opened:
     every_decimal_can_be_read(opened)
     results_are_not_rounded_to_their_description(opened)
     a_nul_cannot_forge_the_fields_of_an_error(opened)
+    an_array_parameter_matches_the_values_in_it(opened)
+    copy_reads_the_arrays_that_it_writes(opened)
 a_newer_protocol_version_is_negotiated_down()
 asyncio.run(with_asyncpg())
 print("all is well")

@@ -4,12 +4,12 @@
 
 use std::sync::Arc;
 
-use datafusion::arrow::array::{Array as _, ArrayRef, AsArray as _, StringArray};
+use datafusion::arrow::array::{Array as _, ArrayRef, AsArray as _, ListArray, StringArray};
 use datafusion::arrow::datatypes::DataType;
 use datafusion::error::Result as PlanResult;
 use serde_json::value::RawValue;
 
-use alluvium_rows::formatted::{Json, canonical_text, json_string, parsed};
+use alluvium_rows::formatted::{Json, canonical, canonical_text, json_string, parsed};
 use alluvium_types::TextFormat;
 
 use super::{Plain, bad_value, texts};
@@ -36,6 +36,15 @@ pub(crate) fn cast_name(format: TextFormat) -> &'static str {
         TextFormat::Uuid => "as_uuid",
         TextFormat::Json => "as_json",
         TextFormat::Jsonb => "as_jsonb",
+    }
+}
+
+/// Returns the function that a cast to an array of a format is planned as.
+pub(crate) fn array_cast_name(format: TextFormat) -> &'static str {
+    match format {
+        TextFormat::Uuid => "as_uuid_array",
+        TextFormat::Json => "as_json_array",
+        TextFormat::Jsonb => "as_jsonb_array",
     }
 }
 
@@ -71,8 +80,21 @@ pub(crate) fn cast(format: TextFormat) -> Plain {
     })
 }
 
+/// The result is an array of text, each element in its canonical form.
+fn array_cast(format: TextFormat) -> Plain {
+    let to = DataType::new_list(DataType::Utf8, true);
+    Plain::new((array_cast_name(format), 1..=1), to.clone(), move |arguments, _| {
+        let lists = alluvium_rows::cast::cast(&arguments[0], &to)?;
+        let (field, offsets, texts, nulls) = lists.as_list::<i32>().clone().into_parts();
+        let texts = canonical(texts.as_string(), format).map_err(|(_, why)| bad_value(why))?;
+        Ok(Arc::new(ListArray::try_new(field, offsets, Arc::new(texts), nulls)?))
+    })
+}
+
 pub(super) fn all() -> Vec<Plain> {
-    let mut all = Vec::from([TextFormat::Uuid, TextFormat::Json, TextFormat::Jsonb].map(cast));
+    let formats = [TextFormat::Uuid, TextFormat::Json, TextFormat::Jsonb];
+    let mut all = Vec::from(formats.map(cast));
+    all.extend(formats.map(array_cast));
     all.extend(BUILDERS.map(builder));
     for name in ["json_typeof", "jsonb_typeof"] {
         all.push(Plain::of_texts((name, 1..=1), |row| row[0].map(type_of).transpose()));

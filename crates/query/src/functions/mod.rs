@@ -23,7 +23,7 @@ use datafusion::sql::sqlparser::ast::BinaryOperator;
 mod intervals;
 pub(crate) mod json;
 pub(crate) mod templates;
-mod text;
+pub(crate) mod text;
 
 type Evaluate = dyn Fn(&[ArrayRef], usize) -> PlanResult<ArrayRef> + Send + Sync;
 

@@ -1,4 +1,4 @@
-//! `format`, `quote_literal` and `quote_nullable`.
+//! `format`, `like_escape`, `quote_literal` and `quote_nullable`.
 
 use datafusion::error::Result as PlanResult;
 
@@ -8,14 +8,40 @@ use crate::parse::quoted_if_needed;
 /// The longest result of `format`, which a pattern could otherwise multiply.
 const RESULT_BYTES_MAX: usize = 1024 * 1024;
 
-pub(super) fn all() -> [Plain; 3] {
+/// The function that `LIKE .. ESCAPE` applies to its pattern.
+pub(crate) const LIKE_ESCAPE: &str = "like_escape";
+
+pub(super) fn all() -> [Plain; 4] {
     [
+        Plain::of_texts((LIKE_ESCAPE, 2..=2), |row| {
+            row[0].zip(row[1]).map(|(pattern, escape)| like_escape(pattern, escape)).transpose()
+        }),
         Plain::of_texts(("quote_literal", 1..=1), |row| Ok(row[0].map(|text| literal(Some(text))))),
         Plain::of_texts(("quote_nullable", 1..=1), |row| Ok(Some(literal(row[0])))),
         Plain::of_texts(("format", 1..=usize::MAX), |row| {
             row[0].map(|it| format(it, &row[1..])).transpose()
         }),
     ]
+}
+
+/// Returns a `LIKE` pattern with the backslash as its escape character.
+fn like_escape(pattern: &str, escape: &str) -> PlanResult<String> {
+    if 1 < escape.chars().count() {
+        return Err(bad_value("invalid escape string: it must be empty or one character"));
+    }
+    let (mut out, mut symbols) = (String::with_capacity(pattern.len()), pattern.chars());
+    let dangling = || bad_value("LIKE pattern must not end with the escape character");
+    while let Some(mut symbol) = symbols.next() {
+        let is_escaped = escape.starts_with(symbol);
+        if is_escaped {
+            symbol = symbols.next().ok_or_else(dangling)?;
+        }
+        if symbol == '\\' || (is_escaped && matches!(symbol, '%' | '_')) {
+            out.push('\\');
+        }
+        out.push(symbol);
+    }
+    Ok(out)
 }
 
 fn literal(text: Option<&str>) -> String {

@@ -73,6 +73,28 @@ impl Names {
     }
 }
 
+/// Removes the schema from each call of a built-in function, as in `pg_catalog.unnest(..)`.
+///
+/// DataFusion knows functions by their bare names, and some have a grammar of their own.
+pub(super) fn unqualify_calls(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
+    let is_built_in = |schema: &str| {
+        ["pg_catalog", "information_schema"].iter().any(|it| it.eq_ignore_ascii_case(schema))
+    };
+    let mut kept: Vec<TokenWithSpan> = Vec::with_capacity(tokens.len());
+    for token in tokens {
+        if token.token == Token::LParen
+            && let Some(at) = kept.iter().rposition(|it| !matches!(it.token, Token::Whitespace(_)))
+            && let [.., schema, dot, _name] = &kept[..=at]
+            && dot.token == Token::Period
+            && matches!(&schema.token, Token::Word(word) if is_built_in(&word.value))
+        {
+            kept.drain(at - 2..at);
+        }
+        kept.push(token);
+    }
+    kept
+}
+
 /// Returns the name that an identifier gives to a new object: lowercase, unless it is quoted.
 pub(crate) fn normalized(name: &Ident) -> String {
     match name.quote_style {

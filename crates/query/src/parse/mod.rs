@@ -20,6 +20,7 @@ use alluvium_types::LogIndex;
 
 use crate::error::Error;
 use cursor::Cursor;
+use identifiers::unqualify_calls;
 use sources::Sources;
 pub(crate) use syntax_error::syntax;
 use walk::{Walk as _, WalkMut as _};
@@ -92,7 +93,7 @@ impl Parsed {
 
     /// Returns the statement with every name folded by `names`.
     pub(crate) fn resolve(self, names: &Names) -> Result<Statement, Error> {
-        let mut statement = parse_single(names.fold(self.tokens))?;
+        let mut statement = parse_single(names.fold(unqualify_calls(self.tokens)))?;
         let inner = sql_statement_mut(&mut statement)?;
         inner.walk_all(&mut NameSchemas { names, names_main: false });
         inner.walk_all(&mut NameVersions);
@@ -186,7 +187,7 @@ pub(crate) fn first_keyword(tokens: &[TokenWithSpan]) -> Option<Keyword> {
 
 /// Parses an expression over one dataset's columns; the whole text must be used.
 pub(crate) fn parse_predicate(text: &str, names: &Names) -> Result<ExprWithAlias, Error> {
-    let tokens = names.fold(tokenize(text)?);
+    let tokens = names.fold(unqualify_calls(tokenize(text)?));
     let end = end_of(&tokens);
     let mut parser =
         DFParserBuilder::new(tokens).with_dialect(&DIALECT).build().map_err(|e| syntax(e, end))?;

@@ -12,7 +12,7 @@ use datafusion::sql::parser::Statement;
 use crate::cache::results::ResultLookup;
 use crate::catalog::QueryCatalog;
 use crate::catalog::postgres::{
-    definitions, object_functions, privileges, settings, user_functions,
+    definitions, object_functions, privileges, settings, simplify, user_functions,
 };
 use crate::error::Error;
 use crate::exec::cancellation::CancelFlag;
@@ -135,6 +135,7 @@ impl Planner {
         let parsed = Parsed::new(sql)?;
         let names = names_in(&parsed.relations, scope)?;
         let mut statement = parsed.resolve(&names)?;
+        simplify(&mut statement, &|name| self.session.is_aggregate(name))?;
         let literals = rewrite::statement(&mut statement)?;
         if is_explained(&statement) {
             // It shows what is below a view.

@@ -2,28 +2,25 @@
 //!
 //! They are expanded so that each element is typed as if it stood alone.
 
+#![expect(clippy::wildcard_enum_match_arm, reason = "few expressions are arrays")]
+
 use std::ops::ControlFlow;
-use std::str::Chars;
 
 use datafusion::sql::sqlparser::ast::{
-    Array, BinaryOperator, DataType, Expr, Value, VisitMut, VisitorMut,
+    Array, ArrayElemTypeDef, BinaryOperator, CastKind, DataType, Expr, Value, VisitMut, VisitorMut,
 };
 
+use alluvium_rows::cast::ArrayLiteral;
+
+use super::library::cast;
 use super::syntax::call;
-use crate::error::Error;
+use crate::error::{Error, invalid};
 use crate::parse::walk::{Walk as _, WalkMut as _};
 use crate::semantics::ANY_OF;
 
 /// Expands array literals, `ANY` and `ALL` element by element.
 pub(super) fn expand(part: &mut impl VisitMut) -> Result<(), Error> {
-    match part.walk_mut(&mut Lists) {
-        ControlFlow::Continue(()) => Ok(()),
-        ControlFlow::Break(text) => Err(Error::InvalidStatement {
-            message: format!(
-                "malformed array literal: {text:?}; expected one dimension, as in '{{a,b}}'"
-            ),
-        }),
-    }
+    part.walk_mut(&mut Lists).break_value().map_or(Ok(()), |why| Err(invalid(why)))
 }
 
 struct Lists;
@@ -31,26 +28,24 @@ struct Lists;
 impl VisitorMut for Lists {
     type Break = String;
 
-    #[expect(clippy::wildcard_enum_match_arm, reason = "others take no list")]
     fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<String> {
         let listed = match expr {
-            Expr::Cast { expr: inner, data_type: DataType::Array(_), .. } => {
-                if let Some(elem) = values(inner)? {
-                    **inner = Expr::Array(Array { elem, named: true });
+            Expr::Cast { expr: value, data_type: to @ DataType::Array(_), .. } => {
+                // As in PostgreSQL, the value decides how many dimensions the type has.
+                expand_literal(value)?;
+                for _ in element_type(to).1..dimensions(value) {
+                    let element = Box::new(to.clone());
+                    *to = DataType::Array(ArrayElemTypeDef::SquareBracket(element, None));
                 }
                 None
             }
-            Expr::AnyOp { left, compare_op: BinaryOperator::Eq, right, .. } => {
-                values(right)?.map(|list| is_in(left, list, false))
-            }
-            Expr::AllOp { left, compare_op: BinaryOperator::NotEq, right } => {
-                values(right)?.map(|list| is_in(left, list, true))
-            }
             Expr::AnyOp { left, compare_op, right, .. } => {
-                compare_each(left, compare_op, right, &BinaryOperator::Or)
+                expand_literal(right)?;
+                quantified(left, compare_op, right, false)
             }
             Expr::AllOp { left, compare_op, right } => {
-                compare_each(left, compare_op, right, &BinaryOperator::And)
+                expand_literal(right)?;
+                quantified(left, compare_op, right, true)
             }
             _ => None,
         };
@@ -66,36 +61,112 @@ impl VisitorMut for Lists {
     }
 }
 
-/// Returns whether a list is a column or the result of a function, and may be evaluated twice.
-fn is_computed_list(list: &Expr) -> bool {
-    matches!(list, Expr::Identifier(_) | Expr::CompoundIdentifier(_) | Expr::Function(_))
-        && !list.any_expr(|part| matches!(part, Expr::AnyOp { .. }))
+/// Replaces a string by the `ARRAY[..]` that it stands for.
+fn expand_literal(expr: &mut Expr) -> ControlFlow<String> {
+    let Expr::Value(value) = expr else { return ControlFlow::Continue(()) };
+    let text = match &value.value {
+        Value::SingleQuotedString(text) | Value::EscapedStringLiteral(text) => text,
+        Value::DollarQuotedString(text) => &text.value,
+        _ => return ControlFlow::Continue(()),
+    };
+    let ArrayLiteral { dimensions, elements } = match ArrayLiteral::parse(text) {
+        Ok(literal) => literal,
+        Err(why) => return ControlFlow::Break(why),
+    };
+    let element =
+        |it: Option<String>| Expr::value(it.map_or(Value::Null, Value::SingleQuotedString));
+    let elements = elements.into_iter().map(element).collect();
+    *expr =
+        ArrayLiteral::nest(&dimensions, elements, |elem| Expr::Array(Array { elem, named: true }));
+    ControlFlow::Continue(())
 }
 
-/// Compares with each value: unlike an array of texts, that gives each the type of what it is compared with.
-fn is_in(left: &Expr, list: Vec<Expr>, negated: bool) -> Expr {
-    match list.is_empty() {
-        true => Expr::value(Value::Boolean(negated)),
-        false => Expr::InList { expr: Box::new(left.clone()), list, negated },
+/// Returns the type of the innermost elements of an array type, and its number of dimensions.
+pub(super) fn element_type(data_type: &DataType) -> (&DataType, usize) {
+    match data_type {
+        DataType::Array(
+            ArrayElemTypeDef::SquareBracket(element, _)
+            | ArrayElemTypeDef::AngleBracket(element)
+            | ArrayElemTypeDef::Parenthesis(element),
+        ) => {
+            let (element, dimensions) = element_type(element);
+            (element, dimensions + 1)
+        }
+        element => (element, 0),
     }
 }
 
-/// Writes out `ANY` or `ALL` over a short `ARRAY[..]`. DataFusion compares with its least or
-/// greatest value, which ignores NULL.
+/// Returns how many dimensions an expression visibly has.
+fn dimensions(array: &Expr) -> usize {
+    match array {
+        Expr::Array(Array { elem, .. }) => 1 + elem.first().map_or(0, dimensions),
+        _ => 0,
+    }
+}
+
+/// Returns the innermost elements of an array that is written out, each with the array's casts.
+fn elements(array: &Expr) -> Option<Vec<Expr>> {
+    match array {
+        Expr::Array(Array { elem, .. }) => Some(
+            elem.iter().flat_map(|it| elements(it).unwrap_or_else(|| vec![it.clone()])).collect(),
+        ),
+        Expr::Nested(inner) => elements(inner),
+        Expr::Cast {
+            kind: CastKind::Cast | CastKind::DoubleColon,
+            expr,
+            data_type: to @ DataType::Array(_),
+            ..
+        } => {
+            let to = element_type(to).0;
+            Some(elements(expr)?.into_iter().map(|it| cast(it, to.clone())).collect())
+        }
+        _ => None,
+    }
+}
+
+/// Writes `ANY` or `ALL` over an array that is written out as comparisons with its elements.
+///
+/// DataFusion would give the elements a common type first, and compare with the least or greatest.
+fn quantified(left: &Expr, op: &BinaryOperator, array: &Expr, is_all: bool) -> Option<Expr> {
+    if matches!(array, Expr::Value(value) if value.value == Value::Null) {
+        return Some(cast(array.clone(), DataType::Boolean));
+    }
+    let list = elements(array)?;
+    match (op, is_all) {
+        _ if list.is_empty() => Some(Expr::value(Value::Boolean(is_all))),
+        (BinaryOperator::Eq, false) | (BinaryOperator::NotEq, true) => {
+            Some(Expr::InList { expr: Box::new(left.clone()), list, negated: is_all })
+        }
+        (_, true) => compare_each(left, op, list, &BinaryOperator::And),
+        (_, false) => compare_each(left, op, list, &BinaryOperator::Or),
+    }
+}
+
+/// Returns whether a list is no subquery or parameter, and may be evaluated twice.
+fn is_computed_list(list: &Expr) -> bool {
+    matches!(
+        list,
+        Expr::Identifier(_)
+            | Expr::CompoundIdentifier(_)
+            | Expr::Function(_)
+            | Expr::Array(_)
+            | Expr::Cast { .. }
+            | Expr::BinaryOp { .. }
+    ) && !list.any_expr(|part| matches!(part, Expr::AnyOp { .. }))
+}
+
+/// Joins the comparisons with each element of a short list.
 fn compare_each(
     left: &Expr,
     op: &BinaryOperator,
-    list: &Expr,
+    list: Vec<Expr>,
     join: &BinaryOperator,
 ) -> Option<Expr> {
     const VALUES_MAX: usize = 32;
-    let Expr::Array(Array { elem, .. }) = list else { return None };
-    let may_be_null =
-        |value: &Expr| !matches!(value, Expr::Value(value) if value.value != Value::Null);
     let is_nested = left.any_expr(|part| {
         matches!(part, Expr::BinaryOp { op: BinaryOperator::And | BinaryOperator::Or, .. })
     });
-    if elem.len() > VALUES_MAX || is_nested || !elem.iter().any(may_be_null) {
+    if list.len() > VALUES_MAX || is_nested {
         return None;
     }
     let binary = |left, op: &BinaryOperator, right| Expr::BinaryOp {
@@ -103,92 +174,13 @@ fn compare_each(
         op: op.clone(),
         right: Box::new(right),
     };
-    let each = elem.iter().map(|value| binary(left.clone(), op, value.clone()));
+    let each = list.into_iter().map(|value| binary(left.clone(), op, value));
     each.reduce(|all, next| binary(all, join, next))
 }
 
-/// Returns the values of a list that is written as text, if it is that.
-fn values(expr: &Expr) -> ControlFlow<String, Option<Vec<Expr>>> {
-    let Expr::Value(value) = expr else { return ControlFlow::Continue(None) };
-    let Value::SingleQuotedString(text) = &value.value else { return ControlFlow::Continue(None) };
-    let Some(list) = list_of(text) else { return ControlFlow::Break(text.clone()) };
-    let one = |text: Option<String>| text.map_or(Value::Null, Value::SingleQuotedString);
-    ControlFlow::Continue(Some(list.into_iter().map(|text| Expr::value(one(text))).collect()))
-}
-
-/// Reads a list as Postgres writes it; NULL is nothing. Returns nothing for a text that is no list, or one of lists.
+/// Parses the text of an array of at most one dimension, in which `None` is NULL.
 #[must_use]
 pub fn list_of(text: &str) -> Option<Vec<Option<String>>> {
-    let inner = text.trim().strip_prefix('{')?.strip_suffix('}')?;
-    let (mut list, mut letters) = (Vec::new(), inner.chars());
-    let mut is_last = inner.trim().is_empty();
-    while !is_last {
-        let (value, has_ended) = next_value(&mut letters)?;
-        list.push(value);
-        is_last = has_ended;
-    }
-    Some(list)
-}
-
-/// Reads a value and the comma behind it; says whether there was none.
-fn next_value(letters: &mut Chars<'_>) -> Option<(Option<String>, bool)> {
-    let (mut value, mut is_quoted, mut is_open) = (String::new(), false, false);
-    // Blanks around a value are no part of it, and those within are.
-    let mut length = 0;
-    let is_last = loop {
-        match letters.next() {
-            None if is_open => return None,
-            None => break true,
-            Some(',') if !is_open => break false,
-            Some('"') if is_open => is_open = false,
-            Some('"') if !is_quoted && value.is_empty() => (is_quoted, is_open) = (true, true),
-            Some(blank) if !is_open && blank.is_whitespace() => {
-                if length > 0 {
-                    value.push(blank);
-                }
-            }
-            // Something beside a value in quotes, or a list within the list.
-            Some(_) if is_quoted && !is_open => return None,
-            Some('{' | '}' | '"') if !is_open => return None,
-            Some(letter) => {
-                value.push(if letter == '\\' { letters.next()? } else { letter });
-                length = value.len();
-            }
-        }
-    };
-    value.truncate(length);
-    match is_quoted {
-        true => Some((Some(value), is_last)),
-        false if value.is_empty() => None,
-        false => Some((Some(value).filter(|value| !value.eq_ignore_ascii_case("null")), is_last)),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn check(text: &str, expect: &[Option<&str>]) {
-        let list = list_of(text).unwrap_or_else(|| panic!("{text} is a list"));
-        let list: Vec<Option<&str>> = list.iter().map(Option::as_deref).collect();
-        assert_eq!(list, expect, "{text}");
-    }
-
-    #[test]
-    fn a_list_is_read_as_postgres_writes_it() {
-        check("{}", &[]);
-        check(" { } ", &[]);
-        check("{1,-2, 3 }", &[Some("1"), Some("-2"), Some("3")]);
-        check("{a b , NULL,null}", &[Some("a b"), None, None]);
-        check(r#"{"", "NULL" ,"a,b}"}"#, &[Some(""), Some("NULL"), Some("a,b}")]);
-        check(r#"{"q\"\\ ",\{x}"#, &[Some("q\"\\ "), Some("{x")]);
-    }
-
-    #[test]
-    fn what_is_no_list_of_values_is_none() {
-        for text in ["", "a", "{", "{a", "{a,}", "{,a}", "{\"a}", "{\"a\"b}", "{a\\}", "{{1},{2}}"]
-        {
-            assert_eq!(list_of(text), None, "{text}");
-        }
-    }
+    let literal = ArrayLiteral::parse(text).ok()?;
+    (literal.dimensions.len() <= 1).then_some(literal.elements)
 }

@@ -28,17 +28,13 @@ pub(crate) fn mark_source(source: &mut Query, columns: &[&Field]) {
             for (index, column) in columns.iter().enumerate() {
                 let cells: Vec<&Expr> =
                     values.rows.iter().filter_map(|row| row.get(index)).collect();
-                let is_scalar = !column.data_type().is_nested() || is_vector(column.data_type());
-                let is_mixed = is_scalar && !have_one_type(&cells, column);
-                match values.rows.first_mut().and_then(|row| row.get_mut(index)) {
-                    Some(first) if is_mixed => {
-                        let target =
-                            [column.name().replace('\'', "''"), column.data_type().to_string()];
-                        let target =
-                            target.map(|text| Expr::value(Value::SingleQuotedString(text)));
-                        *first = mark(first, target);
-                    }
-                    Some(_) | None => {}
+                let to = marked_type(column.data_type(), &cells);
+                if let Some(to) = to.filter(|_| !have_one_type(&cells, column))
+                    && let Some(first) = values.rows.first_mut().and_then(|row| row.get_mut(index))
+                {
+                    let target = [column.name().replace('\'', "''"), to.to_string()];
+                    let target = target.map(|text| Expr::value(Value::SingleQuotedString(text)));
+                    *first = mark(first, target);
                 }
             }
             if let [only] = values.rows.as_mut_slice() {
@@ -59,6 +55,18 @@ pub(crate) fn mark_source(source: &mut Query, columns: &[&Field]) {
             }
         }
         _ => {}
+    }
+}
+
+/// Returns the type that a mark names for the cells of a column, if they can have one.
+fn marked_type(to: &DataType, cells: &[&Expr]) -> Option<DataType> {
+    match to {
+        _ if !to.is_nested() || is_vector(to) => Some(to.clone()),
+        // Text and arrays have no common type. The text of a type cannot hold a field id.
+        DataType::List(element) if cells.iter().any(|cell| shape(cell) == Shape::Text) => {
+            Some(DataType::new_list(marked_type(element.data_type(), cells)?, true))
+        }
+        _ => None,
     }
 }
 
@@ -121,7 +129,9 @@ fn shape(value: &Expr) -> Shape<'_> {
     match value {
         Expr::Value(value) => match &value.value {
             Value::Null => Shape::Null,
-            Value::SingleQuotedString(_) => Shape::Text,
+            Value::SingleQuotedString(_)
+            | Value::EscapedStringLiteral(_)
+            | Value::DollarQuotedString(_) => Shape::Text,
             Value::Boolean(_) => Shape::Boolean,
             Value::Number(text, _) => {
                 let is_short = text.bytes().filter(u8::is_ascii_digit).count() <= DOUBLE_DIGITS;

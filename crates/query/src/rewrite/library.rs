@@ -9,9 +9,10 @@ use datafusion::sql::sqlparser::ast::{
 
 use alluvium_types::TextFormat;
 
+use super::array_literals::element_type;
 use super::syntax::{arguments, call};
 use crate::error::{Error, invalid};
-use crate::functions::json::cast_name;
+use crate::functions::json::{array_cast_name, cast_name};
 use crate::functions::templates::{TO_CHAR, strftime};
 use crate::parse::walk::WalkMut as _;
 
@@ -45,6 +46,16 @@ impl VisitorMut for Library {
             |value: Expr, to| format_named(to).map(|it| call(cast_name(it), vec![value]));
         let written = match expr {
             Expr::Cast {
+                kind: CastKind::Cast | CastKind::DoubleColon,
+                expr,
+                data_type: to @ DataType::Array(_),
+                ..
+            } => match element_type(to) {
+                (element, 1) => format_named(element)
+                    .map(|format| call(array_cast_name(format), vec![expr.as_ref().clone()])),
+                _ => None,
+            },
+            Expr::Cast {
                 kind: CastKind::Cast | CastKind::DoubleColon, expr, data_type, ..
             } => format_named(data_type).and_then(|_| formatted(expr.as_ref().clone(), data_type)),
             Expr::TypedString(TypedString { data_type, value, .. }) => format_named(data_type)
@@ -71,7 +82,7 @@ impl VisitorMut for Library {
     }
 }
 
-fn cast(value: Expr, data_type: DataType) -> Expr {
+pub(super) fn cast(value: Expr, data_type: DataType) -> Expr {
     Expr::Cast {
         kind: CastKind::Cast,
         expr: Box::new(value),

@@ -13,6 +13,7 @@ use crate::semantics::Literals;
 
 pub(crate) mod array_literals;
 pub(crate) mod assignment;
+pub(crate) mod built_ins;
 mod column_names;
 pub(crate) mod duplicate_columns;
 mod generate_series;
@@ -20,6 +21,7 @@ mod join_using;
 mod lateral_unnest;
 pub(crate) mod library;
 pub(crate) mod numeric_literals;
+pub(crate) mod oid_aliases;
 pub(crate) mod precedence;
 mod recursive_cte;
 mod row_constructors;
@@ -37,6 +39,7 @@ pub(crate) fn statement(statement: &mut Statement) -> Result<Literals, Error> {
     recursive_cte::name_recursions(statement);
     assignment::omit_vector_literals(statement);
     duplicate_columns::rename_duplicates(statement);
+    oid_aliases::expand(statement);
     expressions(statement)?;
     Literals::of(statement)
 }
@@ -44,12 +47,13 @@ pub(crate) fn statement(statement: &mut Statement) -> Result<Literals, Error> {
 /// Rewrites the expressions of a statement, or a condition on its own.
 pub(crate) fn expressions(part: &mut impl VisitMut) -> Result<(), Error> {
     precedence::restore(part);
+    built_ins::expand(part);
     assignment::mark_all_rows(part);
     values::expand(part);
     row_constructors::expand(part);
     syntax::expand(part);
+    array_literals::expand(part)?;
     library::expand(part)?;
     numeric_literals::widen(part);
-    join_using::qualify(part)?;
-    array_literals::expand(part)
+    join_using::qualify(part)
 }

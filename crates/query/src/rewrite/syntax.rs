@@ -8,7 +8,9 @@ use datafusion::sql::sqlparser::ast::{
     FunctionArgumentList, FunctionArguments, Ident, LimitClause, ObjectName, Query, TimezoneInfo,
     UnaryOperator, Value, VisitMut, VisitorMut,
 };
+use datafusion::sql::sqlparser::parser::Parser;
 
+use crate::parse::DIALECT;
 use crate::parse::walk::WalkMut as _;
 use crate::semantics::power_and_age::POWER;
 
@@ -186,6 +188,25 @@ pub(crate) fn call(name: &str, arguments: Vec<Expr>) -> Expr {
         over: None,
         within_group: Vec::new(),
     })
+}
+
+/// Parses an expression of our own, and puts `value` in the place of each `$1`.
+pub(crate) fn template(text: &str, value: &Expr) -> Expr {
+    struct Fill<'a>(&'a Expr);
+    impl VisitorMut for Fill<'_> {
+        type Break = ();
+
+        fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
+            if matches!(expr, Expr::Value(it) if matches!(it.value, Value::Placeholder(_))) {
+                *expr = self.0.clone();
+            }
+            ControlFlow::Continue(())
+        }
+    }
+    let parsed = Parser::new(&DIALECT).try_with_sql(text).and_then(|mut it| it.parse_expr());
+    let mut expr = parsed.expect("a template is valid SQL");
+    expr.walk_all(&mut Fill(value));
+    expr
 }
 
 #[cfg(test)]

@@ -1,13 +1,20 @@
-//! `ANY` over an array. DataFusion ignores the NULL elements, and gives NULL for an empty array.
+//! Operators on arrays.
+//!
+//! DataFusion's `ANY` ignores NULL elements and gives NULL for an empty array, and its other
+//! operators take an array literal for one element.
 
 use std::sync::Arc;
 
 use datafusion::arrow::array::{Array as _, ArrayRef, AsArray as _, BooleanArray};
 use datafusion::arrow::datatypes::DataType;
+use datafusion::common::DFSchema;
 use datafusion::error::Result as PlanResult;
-use datafusion::logical_expr::{Expr, ScalarUDF, cast, in_list, lit};
+use datafusion::logical_expr::planner::{ExprPlanner, PlannerResult, RawBinaryExpr};
+use datafusion::logical_expr::{Expr, ScalarUDF, cast};
 
 use super::function::Function;
+use super::rewrite::{replace, type_of};
+use crate::vector::is_vector;
 
 /// `any_of(x = ANY(array), array)` is the comparison's right result.
 pub(crate) const ANY_OF: &str = "any_of";
@@ -16,24 +23,29 @@ pub(super) fn any_of() -> ScalarUDF {
     AnyOf.into_udf()
 }
 
-/// Writes `x = ANY(ARRAY[..]::type[])` as an `IN` list, whose values are typed one by one.
-pub(super) fn expand_cast_list(expr: &mut Expr) -> bool {
-    let Expr::ScalarFunction(call) = &*expr else { return false };
-    let [Expr::Cast(list), value] = call.args.as_slice() else { return false };
-    let (Expr::ScalarFunction(array), DataType::List(element)) =
-        (list.expr.as_ref(), list.field.data_type())
-    else {
-        return false;
-    };
-    if array.name() != "make_array" || element.data_type().is_nested() {
-        return false;
+/// Casts an array literal to the type of the array on the other side of an operator.
+#[derive(Debug)]
+pub(super) struct LiteralOperands;
+
+impl ExprPlanner for LiteralOperands {
+    fn plan_binary_op(
+        &self,
+        mut expr: RawBinaryExpr,
+        schema: &DFSchema,
+    ) -> PlanResult<PlannerResult<RawBinaryExpr>> {
+        let convert = |text: &mut Expr, other: &Expr| {
+            let literal = text.as_literal().and_then(|value| value.try_as_str()?);
+            if literal.is_some_and(|text| text.trim_start().starts_with('{'))
+                && let to @ DataType::List(_) = type_of(other, schema)
+                && !is_vector(&to)
+            {
+                replace(text, |text| cast(text, to));
+            }
+        };
+        convert(&mut expr.left, &expr.right);
+        convert(&mut expr.right, &expr.left);
+        Ok(PlannerResult::Original(expr))
     }
-    let values = array.args.iter().map(|value| cast(value.clone(), element.data_type().clone()));
-    *expr = match array.args.is_empty() {
-        true => lit(false),
-        false => in_list(value.clone(), values.collect(), false),
-    };
-    true
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]

@@ -56,6 +56,8 @@ pub(super) fn hide_from_far_date(expr: &mut Expr) -> bool {
 fn is_ours(from: &DataType, to: &DataType) -> bool {
     match (from, to) {
         _ if vector::is_cast(from, to) => from != to && !from.is_null(),
+        // Arrow would make a list of one element.
+        (_, DataType::List(_)) if !from.is_nested() => !from.is_null(),
         (DataType::List(from), DataType::List(to)) => is_ours(from.data_type(), to.data_type()),
         _ if from.is_nested() || to.is_nested() => false,
         _ => from != to && !from.is_null() && can_cast_types(from, to),

@@ -122,7 +122,10 @@ pub(super) fn rename_namesakes(mut filter: Filter) -> PlanResult<Transformed<Log
     Ok(Transformed::new_transformed(LogicalPlan::Filter(filter), is_changed))
 }
 
-fn filtered(conditions: Vec<Expr>, input: Arc<LogicalPlan>) -> PlanResult<Arc<LogicalPlan>> {
+pub(super) fn filtered(
+    conditions: Vec<Expr>,
+    input: Arc<LogicalPlan>,
+) -> PlanResult<Arc<LogicalPlan>> {
     match conjunction(conditions) {
         Some(all) => Ok(Arc::new(LogicalPlan::Filter(Filter::try_new(all, input)?))),
         None => Ok(input),

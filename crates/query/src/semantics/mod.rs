@@ -44,6 +44,7 @@ mod mark_joins;
 mod numbers;
 mod operand;
 mod optimizer;
+mod outer_conditions;
 mod outer_joins;
 mod physical;
 pub(crate) mod power_and_age;
@@ -83,10 +84,9 @@ pub(crate) fn configure(options: &mut ConfigOptions) {
 
 /// Adds the rules of the second and third stage to a session.
 pub(crate) fn with_rules(mut builder: SessionStateBuilder) -> SessionStateBuilder {
-    builder
-        .expr_planners()
-        .get_or_insert_default()
-        .insert(0, Arc::new(table_functions::OuterAliases));
+    let planners = builder.expr_planners().get_or_insert_default();
+    planners.insert(0, Arc::new(table_functions::OuterAliases));
+    planners.insert(0, Arc::new(arrays::LiteralOperands));
     builder
         .with_relation_planners(vec![Arc::new(table_functions::NamedCalls)])
         .with_analyzer_rule(Arc::new(guards::Guards))

@@ -23,7 +23,7 @@ use super::operand::Scope;
 use super::rewrite::{
     columns, edit_children, edit_up, outputs, project, replace, subquery, unknown,
 };
-use super::unsupported;
+use super::{outer_conditions, unsupported};
 
 /// The name of a subquery's only column. It is unqualified, so no outer column has it.
 pub(super) const VALUE: &str = "__value";
@@ -47,7 +47,7 @@ impl Scope<'_> {
                 None if !scalar.outer_ref_columns.is_empty()
                     && has_one_column(&scalar.subquery) =>
                 {
-                    only_value(&scalar.subquery)?
+                    only_value(&scalar.subquery, &self.schema)?
                 }
                 // A subquery without rows gives NULL, whatever its column allows.
                 _ if !expr.nullable(&self.schema)? => Nullable.call(vec![expr.clone()]),
@@ -243,7 +243,7 @@ fn scalar(call: Expr, input: &Arc<LogicalPlan>) -> PlanResult<Expr> {
 
 /// Returns a correlated subquery that does not aggregate as one that does: its first row under a
 /// `LIMIT 1`, and otherwise its only one.
-fn only_value(plan: &Arc<LogicalPlan>) -> PlanResult<Expr> {
+fn only_value(plan: &Arc<LogicalPlan>, outer: &DFSchema) -> PlanResult<Expr> {
     let is_first = |limit: &Limit| {
         matches!(
             (limit.get_skip_type(), limit.get_fetch_type()),
@@ -262,9 +262,14 @@ fn only_value(plan: &Arc<LogicalPlan>) -> PlanResult<Expr> {
         _ => (Vec::new(), input),
     };
     let value = exprs.remove(0).unalias();
-    match limited {
-        Some(_) => scalar(first_value(value, order), &input),
-        None => Ok(OnlyElement.call(vec![scalar(array_agg(value), &input)?])),
+    let (input, condition) = outer_conditions::separate(input, outer)?;
+    let value = match limited {
+        Some(_) => scalar(first_value(value, order), &input)?,
+        None => OnlyElement.call(vec![scalar(array_agg(value), &input)?]),
+    };
+    match condition {
+        Some(condition) => when(condition, value).end(),
+        None => Ok(value),
     }
 }
 

@@ -21,7 +21,7 @@ use super::numbers::{
 use super::operand::{Kind, Operand, Scope, has};
 use super::rewrite::{compared, edit_children, edit_expressions, replace};
 use super::vectors::unify_vectors;
-use super::{arrays, relations, rows, subqueries, times, windows};
+use super::{relations, rows, subqueries, times, windows};
 
 /// Types a plan that the SQL planner made from a statement with these literals.
 pub(crate) fn typed_plan(plan: LogicalPlan, literals: &Literals) -> PlanResult<LogicalPlan> {
@@ -93,7 +93,7 @@ impl Scope<'_> {
                 let call = std::mem::take(expr);
                 let listed = AnyToInList.rewrite(call, &self.schema, &ConfigOptions::new())?;
                 *expr = listed.data;
-                Ok(listed.transformed || arrays::expand_cast_list(expr))
+                Ok(listed.transformed)
             }
             _ => Ok(rows::expand(expr) || subqueries::expand_list(expr)),
         }

@@ -155,8 +155,10 @@ impl Transaction {
         rows: Vec<RecordBatch>,
     ) -> Result<(), Error> {
         let columns = alluvium_rows::to_arrow(schema);
-        let register =
+        let mut register =
             self.executor.tables.register_of(name, &columns, RegisterOptions::keyed(&[]))?;
+        // The rows have the table's field ids, which are part of the type of a list or a struct.
+        register.schema.fields.clone_from(&schema.fields);
         let dataset = seen.make(&register, self.at);
         rows.into_iter().for_each(|rows| seen.add(dataset, rows));
         Ok(())

@@ -69,6 +69,7 @@ pub(super) fn all() -> Vec<ScalarUDF> {
                 Ok(ColumnarValue::Scalar(ScalarValue::Boolean(Some(false))))
             }),
         ),
+        always("pg_collation_is_visible", true),
         always("pg_function_is_visible", true),
         always("pg_type_is_visible", true),
         always("pg_is_other_temp_schema", false),

@@ -9,13 +9,14 @@ use datafusion::catalog::{MemTable, MemoryCatalogProvider, SchemaProvider, Table
 use datafusion::error::{DataFusionError, Result as PlanResult};
 use datafusion::execution::context::SessionState;
 use datafusion::prelude::SessionContext;
-use datafusion::sql::sqlparser::tokenizer::Token;
+use datafusion::sql::parser::Statement;
+use datafusion::sql::sqlparser::ast::{Expr, SelectItem, Statement as SqlStatement};
 use datafusion_pg_catalog::pg_catalog::context::EmptyContextProvider;
 use datafusion_pg_catalog::pg_catalog::setup_pg_catalog;
 use datafusion_pg_catalog::sql::PostgresCompatibilityParser;
 
 use crate::error::Error;
-use crate::parse::{CATALOG, Parsed, Relation, tokenize};
+use crate::parse::{CATALOG, Parsed, Relation, normalized, offsets, sql_statement_mut, tokenize};
 use crate::scope::QueryScope;
 use crate::semantics::power_and_age;
 
@@ -27,6 +28,7 @@ mod identifiers;
 mod information_schema;
 mod objects;
 pub(crate) mod privileges;
+mod recognition;
 pub(super) mod relations;
 pub(crate) mod settings;
 mod sleep;
@@ -39,25 +41,14 @@ pub(crate) use functions::user_functions;
 pub(crate) use information_schema::InformationSchema;
 pub(crate) use objects::object_functions;
 pub(crate) use privileges::privileges;
+use recognition::is_catalog_table;
+pub use recognition::reads_only_catalog;
 pub(crate) use settings::settings;
 
 /// The schema of Postgres' own tables.
 pub(crate) const PG_CATALOG: &str = "pg_catalog";
 /// The schema of the tables that SQL itself knows.
 pub(crate) const INFORMATION_SCHEMA: &str = "information_schema";
-
-/// Words of statements that ask about the server.
-const SERVER_WORDS: [&str; 9] = [
-    "current_catalog",
-    "current_database",
-    "current_schema",
-    "current_schemas",
-    "current_user",
-    "regclass",
-    "regtype",
-    "session_user",
-    "version",
-];
 
 /// What is the same for all queries.
 pub(crate) struct Compatibility {
@@ -80,42 +71,54 @@ impl Compatibility {
         Ok((context.state(), Self { parser: PostgresCompatibilityParser::new(), constant }))
     }
 
-    /// Returns a question about the server in a form that can be planned; every other statement as it is.
+    /// Returns a statement in which the tables of `pg_catalog` have their schema: it comes first on
+    /// every search path.
     pub(crate) fn translate<'a>(&self, sql: &'a str) -> Cow<'a, str> {
-        self.translated(sql).map_or(Cow::Borrowed(sql), Cow::Owned)
+        if !sql.as_bytes().windows(3).any(|start| start.eq_ignore_ascii_case(b"pg_")) {
+            return Cow::Borrowed(sql);
+        }
+        self.empty_result(sql).or_else(|| qualified(sql)).map_or(Cow::Borrowed(sql), Cow::Owned)
     }
 
-    fn translated(&self, sql: &str) -> Option<String> {
-        let tokens = tokenize(sql).ok()?;
-        let is_server_word = |token: &Token| {
-            let Token::Word(word) = token else {
-                return matches!(token, Token::SingleQuotedString(it) if it == "search_path");
-            };
-            let folded = word.value.to_lowercase();
-            folded.starts_with("pg_") || SERVER_WORDS.contains(&folded.as_str())
-        };
-        if !tokens.iter().any(|token| is_server_word(&token.token)) {
+    /// Returns a query without rows, if the library knows this one by its whole text. Those are the
+    /// queries of psql and pgcli for policies, publications, foreign keys and the like.
+    ///
+    /// The library's other rewrites change what a query means, so their results are not used.
+    fn empty_result(&self, sql: &str) -> Option<String> {
+        if !reads_only_catalog(sql) || tokenize(sql).is_err() {
             return None;
         }
-        let resolved = translation::resolve_names(sql, &tokens);
-        let mut statements = self.parser.parse(&resolved).ok()?;
-        let [only] = statements.as_mut_slice() else { return None };
-        translation::simplify(only);
-        let text = only.to_string();
-        // What the translation leaves out must not be a dataset either. Some questions parse only when they are translated.
-        let relations = Parsed::new(sql).or_else(|_| Parsed::new(&text)).ok()?.relations;
-        relations.iter().all(is_about_server).then_some(text)
+        let statements = self.parser.parse(sql).ok()?;
+        let [SqlStatement::Query(query)] = statements.as_slice() else { return None };
+        let select = query.body.as_select().filter(|select| select.from.is_empty())?;
+        let is_null = |item: &SelectItem| {
+            matches!(item, SelectItem::ExprWithAlias { expr: Expr::Cast { expr, .. }, .. }
+                if expr.to_string() == "NULL")
+        };
+        let text = query.to_string();
+        (text.ends_with(" WHERE false") && select.projection.iter().all(is_null)).then_some(text)
     }
 }
 
-fn is_about_server(relation: &Relation) -> bool {
-    match relation.schema() {
-        Some(schema) => {
-            let is = |name: &str| schema.eq_ignore_ascii_case(name);
-            is(PG_CATALOG) || is(INFORMATION_SCHEMA)
-        }
-        None => relation.name().name.to_lowercase().starts_with("pg_"),
+fn qualified(sql: &str) -> Option<String> {
+    let is_catalog = |relation: &&Relation| matches!(relation.parts.as_slice(), [name] if is_catalog_table(&normalized(name)));
+    let relations = Parsed::of_any_kind(sql).ok()?.relations;
+    let mut places = Vec::from_iter(relations.iter().filter(is_catalog).map(Relation::location));
+    places.sort();
+    let mut text = sql.to_owned();
+    for offset in offsets(sql, places.into_iter()).into_iter().rev() {
+        text.insert_str(offset, " pg_catalog.");
     }
+    Some(text)
+}
+
+/// Rewrites the parts of a statement that read `pg_catalog` and could not be planned. Its names must
+/// be resolved.
+pub(crate) fn simplify(
+    statement: &mut Statement,
+    is_aggregate: &dyn Fn(&str) -> bool,
+) -> Result<(), Error> {
+    sql_statement_mut(statement).map(|statement| translation::simplify(statement, is_aggregate))
 }
 
 /// The schema of Postgres' own tables in one query.

@@ -13,18 +13,36 @@ use alluvium_types::{Object, TEMPORARY_SCHEMA};
 
 use super::PG_CATALOG;
 use super::dependent::{Comment, PG_CLASS, PG_NAMESPACE, comments};
-use super::identifiers::named;
+use super::identifiers::{named, quoted};
 use super::relations::{Relation, TEMPORARY_OID, relations};
-use super::translation::TABLES;
 use crate::error::Error;
 use crate::functions::Plain;
 use crate::name_lookup::{object, table_not_found};
 use crate::parse::normalized;
+use crate::rewrite::oid_aliases::{REGCLASS, REGCLASS_NAME};
 use crate::schemas::search_path;
 use crate::scope::QueryScope;
 
-/// The function that `'name'::regclass` is planned as.
-pub(super) const REGCLASS: &str = "regclass";
+/// Postgres' own tables, whose numbers are the same everywhere.
+pub(super) const TABLES: [(&str, u32); 17] = [
+    ("pg_attrdef", 2_604),
+    ("pg_attribute", 1_249),
+    ("pg_authid", 1_260),
+    ("pg_class", 1_259),
+    ("pg_constraint", 2_606),
+    ("pg_database", 1_262),
+    ("pg_description", 2_609),
+    ("pg_index", 2_610),
+    ("pg_namespace", 2_615),
+    ("pg_proc", 1_255),
+    ("pg_type", 1_247),
+    ("pg_rewrite", 2_618),
+    ("pg_depend", 2_608),
+    ("pg_extension", 3_079),
+    ("pg_trigger", 2_620),
+    ("pg_cast", 2_605),
+    ("pg_tablespace", 1_213),
+];
 
 /// The catalog of one query, read when a function first needs it.
 struct Objects {
@@ -38,9 +56,10 @@ type Lookup = fn(&Objects, &[Option<&str>]) -> Result<Option<String>, Error>;
 pub(crate) fn object_functions(scope: &Arc<QueryScope>) -> impl Iterator<Item = ScalarUDF> {
     use DataType::{Boolean, Int32, Int64, Utf8};
     let size: Lookup = |all, row| all.size(row[0]);
-    let functions: [(_, RangeInclusive<usize>, _, Lookup); 12] = [
+    let functions: [(_, RangeInclusive<usize>, _, Lookup); 13] = [
         ("to_regclass", 1..=1, Int32, |all, row| Ok(all.oid(row[0])?.map(|it| it.to_string()))),
         (REGCLASS, 1..=1, Int32, |all, row| Ok(all.existing(row[0])?.map(|it| it.to_string()))),
+        (REGCLASS_NAME, 1..=1, Utf8, |all, row| all.name(row[0])),
         ("obj_description", 1..=2, Utf8, |all, row| {
             let is_schema = row.get(1) == Some(&Some("pg_namespace"));
             all.comment(if is_schema { PG_NAMESPACE } else { PG_CLASS }, row[0], Some("0"))
@@ -143,6 +162,18 @@ impl Objects {
     fn find(&self, text: Option<&str>) -> Result<Option<&Relation>, Error> {
         let oid = self.existing(text)?;
         Ok(self.relations()?.iter().find(|it| Some(it.oid) == oid))
+    }
+
+    /// Returns the name of a relation, with its schema unless the search path finds it.
+    fn name(&self, oid: Option<&str>) -> Result<Option<String>, Error> {
+        let Some(relation) = self.find(oid)? else {
+            let own = TABLES.iter().find(|(_, known)| oid == Some(&known.to_string()));
+            return Ok(own.map(|(name, _)| *name).or(oid).map(str::to_owned));
+        };
+        Ok(Some(match self.is_visible(oid)?.as_deref() {
+            Some("true") => quoted(&relation.name),
+            _ => format!("{}.{}", quoted(relation.schema()), quoted(&relation.name)),
+        }))
     }
 
     fn comment(

@@ -19,8 +19,8 @@ use alluvium_types::{Object, Rights, Role, UserName};
 
 use super::functions::{OWNER, OWNER_NUMBER};
 use super::identifiers::named;
+use super::objects::TABLES;
 use super::relations::{Relation, relations, schemas};
-use super::translation::TABLES;
 use super::{INFORMATION_SCHEMA, InformationSchema, PG_CATALOG};
 use crate::error::{Error, invalid};
 use crate::name_lookup::object;

@@ -29,13 +29,14 @@ const FIRST_FREE: u64 = 16_384;
 const NUMBERS_EACH: u64 = 2;
 /// How many tables can have numbers of their own.
 const ROOM: u64 = (FIRST_INDEX as u64 - FIRST_FREE) / NUMBERS_EACH;
+pub(super) const PG_CATALOG_OID: i32 = 11;
 /// The OID of the schema `public`.
 pub(super) const MAIN_OID: i32 = 2_200;
 /// The OID of the schema of temporary tables.
 pub(super) const TEMPORARY_OID: i32 = 13_002;
 /// Schemas and their numbers; Postgres always gives these to the first two.
 const NAMESPACES: [(&str, i32); 5] = [
-    (PG_CATALOG, 11),
+    (PG_CATALOG, PG_CATALOG_OID),
     (MAIN, MAIN_OID),
     (INFORMATION_SCHEMA, 13_000),
     (SYSTEM, 13_001),

@@ -14,7 +14,7 @@ use alluvium_types::Role;
 
 use super::definitions::{index_definition, view_definition};
 use super::functions::{OWNER, OWNER_NUMBER};
-use super::relations::{Relation, key_name, keyed, relations, schemas};
+use super::relations::{PG_CATALOG_OID, Relation, key_name, keyed, relations, schemas};
 use super::{dependent, planned, settings, types};
 use crate::error::Error;
 use crate::scope::QueryScope;
@@ -23,6 +23,10 @@ use crate::vector;
 /// The access method that every index is listed with: `pg_am` has none of the others.
 const BTREE_OID: i32 = 403;
 
+/// The catalogs of objects that Alluvium does not have.
+pub(super) const EMPTY: [&str; 6] =
+    ["pg_auth_members", "pg_enum", "pg_inherits", "pg_policy", "pg_sequence", "pg_trigger"];
+
 /// Returns the rows of a table that depends on datasets; `schema` is what Postgres' has.
 pub(super) fn table(
     name: &str,
@@ -30,6 +34,8 @@ pub(super) fn table(
     schema: &SchemaRef,
 ) -> Result<Option<RecordBatch>, Error> {
     let columns = match name {
+        _ if EMPTY.contains(&name) => Vec::new(),
+        "pg_collation" => collations(),
         "pg_namespace" => namespaces(scope)?,
         "pg_indexes" => index_list(&relations(scope)?),
         "pg_class" => classes(&relations(scope)?, scope)?,
@@ -80,6 +86,19 @@ fn namespaces(scope: &QueryScope) -> Result<Columns, Error> {
         ("nspowner", numbers(all.iter().map(|_| OWNER_NUMBER))),
         ("nspacl", new_null_array(&DataType::new_list(DataType::Utf8, true), all.len())),
     ])
+}
+
+/// All text is compared by its bytes.
+fn collations() -> Columns {
+    vec![
+        ("oid", numbers([100, 950, 951].into_iter())),
+        ("collname", texts(["default", "C", "POSIX"].into_iter())),
+        ("collnamespace", numbers([PG_CATALOG_OID; 3].into_iter())),
+        ("collowner", numbers([OWNER_NUMBER; 3].into_iter())),
+        ("collprovider", texts(["d", "c", "c"].into_iter())),
+        ("collisdeterministic", flags([true; 3].into_iter())),
+        ("collencoding", numbers([-1; 3].into_iter())),
+    ]
 }
 
 fn classes(relations: &[Relation], scope: &QueryScope) -> Result<Columns, Error> {
@@ -138,11 +157,17 @@ fn attributes(relations: &[Relation]) -> Columns {
         ("atthasdef", flags(all().map(|(.., (_, has_default))| *has_default))),
         ("attnum", small(all().map(|(_, number, ..)| *number))),
         ("atttypmod", numbers(all().map(|(_, _, field, _)| modifier(field.data_type())))),
+        ("attndims", small(all().map(|(_, _, field, _)| dimensions(field.data_type())))),
         ("attnotnull", flags(all().map(|(_, _, field, _)| !field.is_nullable()))),
         ("attstorage", texts(all().map(|_| "p"))),
         ("attstattarget", numbers(all().map(|_| -1))),
         ("attislocal", flags(all().map(|_| true))),
     ]
+}
+
+fn dimensions(data_type: &DataType) -> i16 {
+    let DataType::List(element) = data_type else { return 0 };
+    1 + dimensions(element.data_type())
 }
 
 /// Returns the typmod: a decimal's precision and scale, a vector's dimensions, or else -1.

@@ -1,276 +1,232 @@
-//! Translation of the catalog queries of drivers and tools into SQL that DataFusion can plan.
+//! Rewrites of queries on `pg_catalog` that DataFusion could not plan as they are.
 //!
-//! It drops parts about objects that Alluvium does not have, so it is never applied to a statement
-//! that reads a user table.
+//! Each keeps the meaning of its query. It rests on a fact about one catalog table, and applies only
+//! to what provably reads that table.
+
+#![expect(clippy::wildcard_enum_match_arm, reason = "the rest is planned as it is")]
 
 use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
-    AccessExpr, DataType, Expr, Function, FunctionArguments, Ident, ObjectName, ObjectNamePart,
-    SelectItem, SetExpr, Statement, Value, VisitorMut,
+    BinaryOperator, Expr, FunctionArguments, GroupByExpr, Ident, JoinOperator, Query, SelectItem,
+    SetExpr, Statement, TableFactor, UnaryOperator, Value, Visitor, VisitorMut,
 };
-use datafusion::sql::sqlparser::parser::Parser;
-use datafusion::sql::sqlparser::tokenizer::{Location, Token, TokenWithSpan};
 
-use super::objects::REGCLASS;
-use crate::parse::walk::WalkMut as _;
-use crate::parse::{DIALECT, offsets};
-use crate::rewrite::array_literals::list_of;
+use super::PG_CATALOG;
+use super::tables::EMPTY;
+use crate::parse::Relation;
+use crate::parse::walk::{Walk as _, WalkMut as _};
+use crate::rewrite::built_ins::{subscripted, subscripts};
+use crate::rewrite::syntax::{call, template};
+use crate::schemas::is_built_in;
 
-/// The name of the setting, as a literal.
-pub(super) const SEARCH_PATH: &str = "'search_path'";
+/// The columns of `pg_index` whose subscripts begin at zero.
+const INDEX_VECTORS: [&str; 4] = ["indclass", "indcollation", "indkey", "indoption"];
+/// The columns of `pg_type` that hold a function: by its name, and none as a dash.
+const TYPE_FUNCTIONS: [&str; 4] = ["typinput", "typoutput", "typreceive", "typsend"];
 
-/// Postgres' own tables, whose numbers are the same everywhere.
-pub(super) const TABLES: [(&str, u32); 17] = [
-    ("pg_attrdef", 2_604),
-    ("pg_attribute", 1_249),
-    ("pg_authid", 1_260),
-    ("pg_class", 1_259),
-    ("pg_constraint", 2_606),
-    ("pg_database", 1_262),
-    ("pg_description", 2_609),
-    ("pg_index", 2_610),
-    ("pg_namespace", 2_615),
-    ("pg_proc", 1_255),
-    ("pg_type", 1_247),
-    ("pg_rewrite", 2_618),
-    ("pg_depend", 2_608),
-    ("pg_extension", 3_079),
-    ("pg_trigger", 2_620),
-    ("pg_cast", 2_605),
-    ("pg_tablespace", 1_213),
-];
-
-/// Writes names that are cast to numbers as what the catalog has in their place: `'pg_class'::regclass` is the number of
-/// that table, and `'array_in'::regproc` a name, as functions are shown by theirs.
-pub(super) fn resolve_names(sql: &str, tokens: &[TokenWithSpan]) -> String {
-    let tokens: Vec<&TokenWithSpan> =
-        tokens.iter().filter(|token| !matches!(token.token, Token::Whitespace(_))).collect();
-    let named = tokens.iter().enumerate().filter_map(|(place, token)| {
-        if let Some((end, written)) = enclosing(&tokens[place..], sql) {
-            return Some((token.span.start, end, written));
-        }
-        let Token::SingleQuotedString(name) = &token.token else { return None };
-        if let Some(array) = quoted_array(name, &tokens[place + 1..]) {
-            return Some((token.span.start, token.span.end, array));
-        }
-        // The cast follows at once, maybe with the schema of the type.
-        let (cast, mut rest) = tokens[place + 1..].split_first()?;
-        if rest.get(1).is_some_and(|dot| dot.token == Token::Period) {
-            rest = &rest[2..];
-        }
-        let to = rest.first().filter(|_| cast.token == Token::DoubleColon)?;
-        let name = name.replace('\'', "''");
-        let written = match to.token.to_string().to_lowercase().as_str() {
-            "regproc" => format!("'{}'", name.trim_start_matches("pg_catalog.")),
-            "regclass" => format!("{REGCLASS}('{name}')"),
-            _ => return None,
-        };
-        Some((token.span.start, to.span.end, written))
-    });
-    let mut named: Vec<_> = named.collect();
-    named.dedup_by(|inner, outer| inner.0 < outer.1);
-    let starts = offsets(sql, named.iter().map(|(start, ..)| *start));
-    let ends = offsets(sql, named.iter().map(|(_, end, _)| *end));
-    let (mut out, mut rest) = (String::with_capacity(sql.len()), 0);
-    for ((.., written), (start, end)) in named.iter().zip(starts.into_iter().zip(ends)) {
-        out.push_str(sql.get(rest..start).unwrap_or_default());
-        out.push_str(written);
-        rest = end;
-    }
-    out.push_str(sql.get(rest..).unwrap_or_default());
-    out
-}
-
-/// Rewrites the keyword at the start of `tokens` and its parentheses. Returns where they end.
-fn enclosing(tokens: &[&TokenWithSpan], sql: &str) -> Option<(Location, String)> {
-    let is = |token: &TokenWithSpan, word| token.to_string().eq_ignore_ascii_case(word);
-    let [keyword, open, rest @ ..] = tokens else { return None };
-    if open.token != Token::LParen || !(is(keyword, "in") || is(keyword, "cast")) {
-        return None;
-    }
-    let mut depth = 1;
-    let close = rest.iter().position(|it| {
-        depth += i32::from(it.token == Token::LParen) - i32::from(it.token == Token::RParen);
-        depth == 0
-    })?;
-    let has = |word| rest[..close].iter().any(|it| is(it, word));
-    let written = match &rest[..close] {
-        // Grafana splits the search path with set-returning functions.
-        [first, second, ..]
-            if is(first, "select")
-                && is(second, "case")
-                && has("generate_series")
-                && has(SEARCH_PATH) =>
+/// Rewrites a statement whose names are resolved.
+pub(super) fn simplify(statement: &mut Statement, is_aggregate: &dyn Fn(&str) -> bool) {
+    let mut sources = Sources::default();
+    assert!(statement.walk(&mut sources).is_continue(), "collecting never stops the walk");
+    statement.walk_all(&mut Simplify { sources: &sources, is_aggregate });
+    let Statement::Query(query) = statement else { return };
+    let SetExpr::Select(select) = query.body.as_mut() else { return };
+    for item in &mut select.projection {
+        // An `int2vector` is an array within a query, and numbers with spaces in a result.
+        if let SelectItem::UnnamedExpr(column) = item
+            && sources.is_column(column, "pg_index", &["indoption"])
         {
-            "= ANY(current_schemas(false))".to_owned()
-        }
-        // The compatibility parser would drop the cast of a computed name.
-        [first, .., word, to] if is(first, "format") && is(word, "as") && is(to, "regclass") => {
-            let ends = offsets(sql, [first.span.start, word.span.start].into_iter());
-            format!("{REGCLASS}({})", sql.get(ends[0]..ends[1])?)
-        }
-        _ => return None,
-    };
-    Some((rest[close].span.end, written))
-}
-
-/// Writes an array literal with quoted elements as `ARRAY[..]`, if `rest` casts it to an array. The
-/// compatibility parser would split it at every comma, and keep the quotes.
-fn quoted_array(text: &str, rest: &[&TokenWithSpan]) -> Option<String> {
-    let (cast, rest) = rest.split_first()?;
-    let is_cast = cast.token == Token::DoubleColon || cast.to_string().eq_ignore_ascii_case("as");
-    let after_type = rest.iter().find(|it| !matches!(it.token, Token::Word(_) | Token::Period))?;
-    if !is_cast || after_type.token != Token::LBracket || !text.contains(['"', '\\']) {
-        return None;
-    }
-    let literal = |element: Option<String>| {
-        element.map_or("NULL".to_owned(), |text| format!("'{}'", text.replace('\'', "''")))
-    };
-    let elements: Vec<_> = list_of(text)?.into_iter().map(literal).collect();
-    Some(format!("ARRAY[{}]", elements.join(", ")))
-}
-
-/// Rewrites what DataFusion does not plan.
-pub(super) fn simplify(statement: &mut Statement) {
-    statement.walk_all(&mut Simplify);
-    if let Statement::Query(query) = statement
-        && let SetExpr::Select(select) = query.body.as_mut()
-    {
-        select.projection.iter_mut().for_each(index_options_as_text);
-    }
-}
-
-/// `indoption` is an `int2vector`: an array within a query, and numbers with spaces in a result.
-fn index_options_as_text(item: &mut SelectItem) {
-    let SelectItem::UnnamedExpr(Expr::CompoundIdentifier(parts)) = item else { return };
-    if parts.last().is_some_and(|name| name.value == "indoption") {
-        let text = format!("array_to_string({item}, ' ') AS indoption");
-        let parsed =
-            Parser::new(&DIALECT).try_with_sql(&text).and_then(|mut it| it.parse_select_item());
-        if let Ok(parsed) = parsed {
-            *item = parsed;
+            let expr = template("array_to_string($1, ' ')", column);
+            *item = SelectItem::ExprWithAlias { expr, alias: Ident::new("indoption") };
         }
     }
 }
 
-struct Simplify;
+/// Every item of every `FROM` of a statement.
+#[derive(Default)]
+struct Sources(Vec<Source>);
 
-impl VisitorMut for Simplify {
+struct Source {
+    /// The name that qualifies its columns, if that is known.
+    qualifier: Option<String>,
+    /// The table of `pg_catalog` that it is.
+    catalog: Option<String>,
+    /// Whether it may be a table or view of a user.
+    is_users: bool,
+}
+
+impl Visitor for Sources {
+    type Break = ();
+
+    fn pre_visit_table_factor(&mut self, factor: &TableFactor) -> ControlFlow<()> {
+        let (alias, own) = match factor {
+            TableFactor::Table { alias, name, .. } => (alias, Relation::of(name)),
+            TableFactor::NestedJoin { alias: None, .. } => return ControlFlow::Continue(()),
+            TableFactor::Derived { alias, .. }
+            | TableFactor::Function { alias, .. }
+            | TableFactor::NestedJoin { alias, .. }
+            | TableFactor::UNNEST { alias, .. } => (alias, None),
+            _ => (&None, None),
+        };
+        let alias = alias.as_ref().map(|alias| alias.name.value.clone());
+        let is_users = own.as_ref().is_some_and(|it| !it.schema().is_some_and(is_built_in));
+        let qualifier = alias.or_else(|| own.map(|relation| relation.name().name));
+        self.0.push(Source { qualifier, catalog: catalog_of(factor), is_users });
+        ControlFlow::Continue(())
+    }
+}
+
+impl Sources {
+    /// Returns whether an expression can only be one of these columns of a catalog table.
+    fn is_column(&self, expr: &Expr, table: &str, columns: &[&str]) -> bool {
+        let is_table = |source: &Source| source.catalog.as_deref() == Some(table);
+        let is_listed = |column: &Ident| columns.contains(&column.value.as_str());
+        match expr {
+            Expr::Identifier(column) => {
+                is_listed(column) && self.are_catalogs() && self.0.iter().any(is_table)
+            }
+            Expr::CompoundIdentifier(parts) => {
+                let [.., qualifier, column] = parts.as_slice() else { return false };
+                let named =
+                    || self.0.iter().filter(|it| it.qualifier.as_ref() == Some(&qualifier.value));
+                is_listed(column) && named().next().is_some() && named().all(is_table)
+            }
+            _ => false,
+        }
+    }
+
+    fn are_built_in(&self) -> bool {
+        self.0.iter().all(|source| !source.is_users)
+    }
+
+    fn are_catalogs(&self) -> bool {
+        self.0.iter().all(|source| source.catalog.is_some())
+    }
+}
+
+/// Returns the table of `pg_catalog` that an item of `FROM` is, unless it renames the columns.
+fn catalog_of(factor: &TableFactor) -> Option<String> {
+    let TableFactor::Table { name, args: None, alias, .. } = factor else { return None };
+    let relation = Relation::of(name).filter(|it| it.schema() == Some(PG_CATALOG))?;
+    alias.as_ref().is_none_or(|alias| alias.columns.is_empty()).then(|| relation.name().name)
+}
+
+struct Simplify<'a> {
+    sources: &'a Sources,
+    is_aggregate: &'a dyn Fn(&str) -> bool,
+}
+
+impl VisitorMut for Simplify<'_> {
     type Break = ();
 
     fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
-        if let Expr::Case { .. } = expr {
-            // Defaults, sequences and collations are asked for like this, and no dataset has one.
-            expr.walk_all(&mut NullSubqueries);
-        }
-        ControlFlow::Continue(())
-    }
-
-    fn pre_visit_relation(&mut self, name: &mut ObjectName) -> ControlFlow<()> {
-        // The compatibility parser qualifies only the catalogs that it has itself.
-        if name.to_string() == "pg_indexes" {
-            name.0.insert(0, ObjectNamePart::Identifier(Ident::new(super::PG_CATALOG)));
-        }
-        ControlFlow::Continue(())
-    }
-
-    fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
-        #[expect(clippy::wildcard_enum_match_arm, reason = "the rest is planned as it is")]
-        let written = match expr {
-            Expr::Function(function) => {
-                subscripts(function).or_else(|| expanded(function)).or_else(|| unlisted(function))
-            }
-            Expr::CompoundFieldAccess { root, access_chain } => match access_chain.as_slice() {
-                [AccessExpr::Dot(Expr::Identifier(field))] => {
-                    Some(format!("get_field({root}, '{}')", field.value))
+        let written = match &*expr {
+            Expr::Subquery(query) if self.has_no_rows(query) => Some(Expr::value(Value::Null)),
+            Expr::Function(function) => match &function.args {
+                FunctionArguments::Subquery(query) => {
+                    let is_array = function.name.to_string().eq_ignore_ascii_case("array");
+                    (is_array && self.has_no_rows(query)).then(|| call("make_array", Vec::new()))
                 }
-                _ => None,
+                _ => subscripted(function)
+                    .filter(|array| self.sources.is_column(array, "pg_index", &INDEX_VECTORS))
+                    .map(|array| subscripts(&array, 0)),
             },
-            Expr::Cast { expr, data_type: DataType::Text, .. } => type_name(expr),
-            // A function is shown by its name, and none by a dash.
-            Expr::BinaryOp { left, op, right }
-                if is_function_column(left) && right.to_string() == "0" =>
+            Expr::BinaryOp {
+                left,
+                op: op @ (BinaryOperator::Eq | BinaryOperator::NotEq),
+                right,
+            } if self.sources.is_column(left, "pg_type", &TYPE_FUNCTIONS)
+                && right.to_string() == "0" =>
             {
-                Some(format!("{left} {op} '-'"))
+                Some(template(&format!("$1 {op} '-'"), left))
             }
-            // Whether a type is that of a composite: no dataset has one.
-            Expr::Subquery(question) if question.to_string().contains("relkind = 'c'") => {
-                Some("NULL".to_owned())
+            Expr::InSubquery { expr, subquery, negated } if splits_search_path(subquery) => {
+                let expr = Box::new(template("$1 = ANY(current_schemas(false))", expr));
+                Some(if *negated { Expr::UnaryOp { op: UnaryOperator::Not, expr } } else { *expr })
             }
-            Expr::Like { negated, expr, pattern, escape_char: Some(escape), .. } => {
-                let not = if *negated { "NOT " } else { "" };
-                let escape = escape.to_string();
-                let escape = escape.trim_matches('\'');
-                Some(format!(
-                    "{expr} {not}LIKE replace(replace({pattern}, '\\', '\\\\'), '{escape}', '\\')"
-                ))
+            // A keyword in PostgreSQL, but a table here may have a column of this name.
+            Expr::Identifier(name)
+                if name.quote_style.is_none()
+                    && name.value == "current_schema"
+                    && self.sources.are_built_in() =>
+            {
+                Some(call("current_schema", Vec::new()))
             }
             _ => None,
         };
-        let parsed = written.and_then(|text| {
-            let parser = Parser::new(&DIALECT).try_with_sql(&text);
-            parser.and_then(|mut parser| parser.parse_expr()).ok()
+        if let Some(written) = written {
+            *expr = written;
+        }
+        ControlFlow::Continue(())
+    }
+}
+
+impl Simplify<'_> {
+    /// Returns whether a subquery reads only what Alluvium does not have, and so returns no row.
+    fn has_no_rows(&self, query: &Query) -> bool {
+        let SetExpr::Select(select) = query.body.as_ref() else { return false };
+        let is_empty = select.from.iter().any(|table| {
+            let keeps_left = |operator: &JoinOperator| {
+                use JoinOperator::{CrossJoin, Inner, Join, Left, LeftOuter};
+                matches!(operator, Join(_) | Inner(_) | CrossJoin(_) | Left(_) | LeftOuter(_))
+            };
+            self.is_empty(&table.relation)
+                && table.joins.iter().all(|join| keeps_left(&join.join_operator))
         });
-        if let Some(parsed) = parsed {
-            *expr = parsed;
+        let is_excluded = match select.from.as_slice() {
+            [only] if only.joins.is_empty() => {
+                catalog_of(&only.relation).is_some_and(|name| name == "pg_attribute")
+                    && select.selection.as_ref().is_some_and(needs_column_privileges)
+            }
+            _ => false,
+        };
+        // An aggregate returns a row even for no input.
+        (is_empty || is_excluded)
+            && select.having.is_none()
+            && matches!(&select.group_by, GroupByExpr::Expressions(keys, _) if keys.is_empty())
+            && !query.any_expr(|part| {
+                matches!(part, Expr::Function(call) if (self.is_aggregate)(&call.name.to_string()))
+            })
+    }
+
+    fn is_empty(&self, factor: &TableFactor) -> bool {
+        match factor {
+            // No table has storage options.
+            TableFactor::UNNEST { array_exprs, .. } => {
+                array_exprs.iter().all(|it| self.sources.is_column(it, "pg_class", &["reloptions"]))
+            }
+            _ => catalog_of(factor).is_some_and(|name| EMPTY.contains(&name.as_str())),
         }
-        ControlFlow::Continue(())
     }
 }
 
-fn is_function_column(expr: &Expr) -> bool {
-    let columns = ["typinput", "typoutput", "typreceive", "typsend"];
-    let (Expr::Identifier(_) | Expr::CompoundIdentifier(_)) = expr else { return false };
-    expr.to_string().rsplit('.').next().is_some_and(|name| columns.contains(&name))
-}
-
-/// `oid::regtype`, where it is cast to text: the name of the type.
-fn type_name(expr: &Expr) -> Option<String> {
-    let Expr::Cast { expr: oid, data_type, .. } = expr else { return None };
-    let data_type = data_type.to_string().to_lowercase();
-    let is_regtype = data_type.trim_start_matches("pg_catalog.") == "regtype";
-    is_regtype.then(|| format!("format_type(CAST({oid} AS INT), -1)"))
-}
-
-/// `generate_subscripts(list, 1)`: the places of a list, beside its values.
-fn subscripts(function: &Function) -> Option<String> {
-    let name = function.name.to_string().to_lowercase();
-    if name != "generate_subscripts" {
-        return None;
-    }
-    let arguments = function.args.to_string();
-    let list = arguments.strip_prefix('(')?.rsplit_once(',')?.0;
-    Some(format!("unnest(range(0, CAST(array_length({list}) AS BIGINT)))"))
-}
-
-/// `_pg_expandarray(list)`: a list's values with their places, a row each.
-fn expanded(function: &Function) -> Option<String> {
-    let name = function.name.to_string().to_lowercase();
-    let arguments = function.args.to_string();
-    (name == "_pg_expandarray").then(|| format!("unnest(pg_places{arguments})"))
-}
-
-/// `ARRAY(SELECT ..)` of role members, storage options, column privileges or policies: there are none.
-fn unlisted(function: &Function) -> Option<String> {
-    let FunctionArguments::Subquery(question) = &function.args else { return None };
-    let question = question.to_string();
-    let is_empty = ["pg_auth_members", "reloptions", "attacl", "pg_policy"]
-        .iter()
-        .any(|part| question.contains(part));
-    is_empty.then(|| "make_array()".to_owned())
-}
-
-/// Makes questions within an expression NULL.
-struct NullSubqueries;
-
-impl VisitorMut for NullSubqueries {
-    type Break = ();
-
-    fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
-        if let Expr::Subquery(_) = expr {
-            *expr = Expr::value(Value::Null);
+/// Returns whether a condition on `pg_attribute` requires `attacl`, which is always NULL.
+fn needs_column_privileges(condition: &Expr) -> bool {
+    match condition {
+        Expr::BinaryOp { left, op: BinaryOperator::And, right } => {
+            needs_column_privileges(left) || needs_column_privileges(right)
         }
-        ControlFlow::Continue(())
+        Expr::IsNotNull(column) => column.to_string() == "attacl",
+        _ => false,
     }
+}
+
+/// Returns whether a subquery is the idiom that lists the schemas of the search path. It correlates
+/// two set-returning functions.
+fn splits_search_path(query: &Query) -> bool {
+    const PATH: &str = "string_to_array(current_setting('search_path'), ',')";
+    let SetExpr::Select(select) = query.body.as_ref() else { return false };
+    let [subscripts, schemas] = select.from.as_slice() else { return false };
+    let (TableFactor::Table { alias: Some(nth), .. }, TableFactor::Table { alias: Some(path), .. }) =
+        (&subscripts.relation, &schemas.relation)
+    else {
+        return false;
+    };
+    let schema = format!("TRIM({}[{}])", path.name, nth.name);
+    query.to_string()
+        == format!(
+            "SELECT CASE WHEN {schema} = '\"$user\"' THEN user ELSE {schema} END FROM \
+             generate_series(array_lower({PATH}, 1), array_upper({PATH}, 1)) {nth}, {PATH} {path}"
+        )
 }

@@ -20,6 +20,7 @@ use alluvium_types::TextFormat;
 
 use super::Described;
 use crate::error::Error;
+use crate::functions::json::array_cast_name;
 use crate::parse::{offsets, tokens_of};
 use crate::plan::formats::of_expr;
 use crate::semantics::{ASSIGN, is_comparison};
@@ -131,6 +132,10 @@ impl Inference {
     fn add_uuids(&mut self, expr: &Expr, inputs: &[&LogicalPlan]) {
         let is_uuid = |it: &Expr| of_expr(it, inputs) == Some(TextFormat::Uuid);
         let operands: Vec<&Expr> = match expr {
+            Expr::ScalarFunction(call) if call.name() == array_cast_name(TextFormat::Uuid) => {
+                let list = DataType::new_list(Described::UUID, true);
+                return call.args.iter().for_each(|operand| self.add_cast(operand, &list));
+            }
             Expr::ScalarFunction(call) if is_uuid(expr) => call.args.iter().collect(),
             Expr::BinaryExpr(it)
                 if is_comparison(it.op) && (is_uuid(&it.left) || is_uuid(&it.right)) =>
@@ -150,6 +155,14 @@ impl Inference {
             }
             Expr::Cast(cast) => self.add_cast(&cast.expr, cast.field.data_type()),
             Expr::TryCast(cast) => self.add_cast(&cast.expr, cast.field.data_type()),
+            Expr::ScalarFunction(call)
+                if [TextFormat::Json, TextFormat::Jsonb]
+                    .map(array_cast_name)
+                    .contains(&call.name()) =>
+            {
+                let list = DataType::new_list(DataType::Utf8, true);
+                call.args.iter().for_each(|operand| self.add_cast(operand, &list));
+            }
             Expr::Not(operand) => self.expect(operand, &DataType::Boolean),
             Expr::BinaryExpr(binary) if binary.op == Operator::StringConcat => {}
             Expr::BinaryExpr(binary) => self.unify(&[&binary.left, &binary.right], schema),

@@ -10,6 +10,7 @@ use datafusion::sql::sqlparser::ast::Statement as SqlStatement;
 
 use super::ParsedChange;
 use super::values::write_defaults;
+use crate::catalog::postgres::simplify;
 use crate::error::Error;
 use crate::exec::error_mapping::from_datafusion;
 use crate::name_lookup::names_in;
@@ -147,6 +148,7 @@ impl Planner {
         let names = names_in(&parsed.relations, scope)?;
         let mut statement: Statement = parsed.resolve(&names)?;
         strip_returning(&mut statement);
+        simplify(&mut statement, &|name| self.session.is_aggregate(name))?;
         let literals = rewrite::statement(&mut statement)?;
         Box::pin(self.bind_views(&names, scope, memory_bytes)).await?;
         let state = self.state(scope, memory_bytes)?;

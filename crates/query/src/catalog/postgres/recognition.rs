@@ -1,0 +1,109 @@
+//! Recognizes the queries that read nothing but `pg_catalog`.
+//!
+//! Only such a query may be replaced as a whole, as those of `pg_dump` are. It is read by its tokens:
+//! the parser does not know all of them, and a connection's stack is too small for it.
+
+use datafusion::sql::sqlparser::tokenizer::Token;
+use datafusion_pg_catalog::pg_catalog::PG_CATALOG_TABLES;
+
+use super::PG_CATALOG;
+use crate::parse::cursor::{Cursor, words};
+use crate::parse::normalized;
+
+/// Tables of `pg_catalog` that the library does not list.
+const OTHER_TABLES: [&str; 4] = ["pg_indexes", "pg_seclabels", "pg_transform", "pg_user_mappings"];
+/// Table functions that read no table, besides those that begin with `pg_`.
+const FUNCTIONS: [&str; 2] = ["generate_series", "unnest"];
+/// Keywords after which a comma no longer separates tables.
+const AFTER_FROM: [&str; 5] = ["GROUP", "ORDER", "SELECT", "VALUES", "WHERE"];
+/// Keywords with which a query writes, or names a table outside `FROM`.
+const OTHER_ACCESS: [&str; 4] = ["DELETE", "INTO", "TABLE", "UPDATE"];
+
+/// Returns whether a name without a schema means a table of `pg_catalog`.
+pub(super) fn is_catalog_table(name: &str) -> bool {
+    PG_CATALOG_TABLES.contains(&name) || OTHER_TABLES.contains(&name)
+}
+
+/// Returns whether a text is one query, and every table in it is certainly one of `pg_catalog`.
+#[must_use]
+#[expect(clippy::wildcard_enum_match_arm, reason = "few tokens delimit a table")]
+pub fn reads_only_catalog(sql: &str) -> bool {
+    let Ok(tokens) = words(sql) else { return false };
+    let mut words = Cursor::new(&tokens);
+    // Only the name of a recursive query cannot also mean a table.
+    let recursive = match words.take("WITH") && words.take("RECURSIVE") {
+        true => words.ident().ok().map(|name| normalized(&name)),
+        false if words.is(0, "SELECT") => None,
+        false => return false,
+    };
+    // For each level of parentheses, whether it is within a `FROM` clause.
+    let (mut in_from, mut is_table) = (vec![false], false);
+    while let Some(token) = words.next().cloned() {
+        let at = words.at;
+        let is_any = |keywords: &[&str]| keywords.iter().any(|keyword| words.is(at, keyword));
+        let Some(level) = in_from.last_mut() else { return false };
+        match token {
+            _ if is_any(&OTHER_ACCESS) => return false,
+            Token::SemiColon => return false,
+            Token::LParen => in_from.push(is_table),
+            Token::RParen => drop(in_from.pop()),
+            Token::Comma => is_table = *level,
+            _ if is_any(&AFTER_FROM) => (*level, is_table) = (false, false),
+            _ if is_any(&["FROM", "JOIN"]) && !words.is(at - 1, "DISTINCT") => {
+                (*level, is_table) = (true, true);
+            }
+            _ if is_table && !is_any(&["LATERAL", "ONLY"]) => {
+                if !takes_catalog(&mut words, recursive.as_deref()) {
+                    return false;
+                }
+                is_table = false;
+                continue;
+            }
+            _ => {}
+        }
+        words.at += 1;
+    }
+    true
+}
+
+/// Reads the name of an item of `FROM`, and returns whether it holds no user data.
+fn takes_catalog(words: &mut Cursor<'_>, recursive: Option<&str>) -> bool {
+    let Ok(parts) = words.name() else { return false };
+    let is_call = words.next() == Some(&Token::LParen);
+    match Vec::from_iter(parts.iter().map(normalized)).as_slice() {
+        [.., name] if is_call => name.starts_with("pg_") || FUNCTIONS.contains(&name.as_str()),
+        [schema, _] => schema == PG_CATALOG,
+        [name] => is_catalog_table(name) || Some(name.as_str()) == recursive,
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_query_that_may_read_or_write_user_data_is_no_catalog_query() {
+        for sql in [
+            "SELECT a, b FROM pg_class c, pg_catalog.pg_type t WHERE a IS DISTINCT FROM b ORDER BY a, b;",
+            "SELECT 'FROM t' FROM unnest('{1}'::oid[]) s (n) JOIN (SELECT a, b FROM pg_am) m ON f(a, b)",
+            "WITH RECURSIVE w AS (SELECT oid FROM pg_depend UNION SELECT oid FROM w) SELECT * FROM w",
+        ] {
+            assert!(reads_only_catalog(sql), "{sql}");
+        }
+        for sql in [
+            "SELECT * FROM pg_mine",
+            "SELECT * FROM public.pg_class",
+            "SELECT * FROM pg_class JOIN pg_am ON f(1, 2), t",
+            "SELECT * FROM (t JOIN pg_class ON true)",
+            "SELECT (SELECT 1 FROM t) FROM pg_class",
+            "SELECT * FROM pg_class, changes('t', 0)",
+            "SELECT 1 FROM pg_class; SELECT 2",
+            "WITH pg_class AS (SELECT 1) SELECT * FROM pg_class",
+            "WITH RECURSIVE w AS (SELECT 1) UPDATE t SET a = 1",
+            "INSERT INTO t SELECT oid FROM pg_class",
+        ] {
+            assert!(!reads_only_catalog(sql), "{sql}");
+        }
+    }
+}
