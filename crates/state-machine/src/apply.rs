@@ -118,7 +118,10 @@ pub fn payload_hash(command: &Command, body: &[u8]) -> u128 {
             body,
         );
     }
-    if let Command::Erasure(ErasureChange::Begin { dataset, .. }) = *command {
+    if let Command::Erasure(
+        ErasureChange::Begin { dataset, .. } | ErasureChange::BeginAcrossRenames { dataset, .. },
+    ) = *command
+    {
         return hash_of(&Command::Erasure(ErasureChange::Begin { dataset, salt: [0; 32] }), body);
     }
     hash_of(command, body)

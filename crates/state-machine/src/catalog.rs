@@ -25,6 +25,7 @@ mod conflicts;
 mod current;
 mod definitions;
 mod erasure;
+mod erasure_scope;
 mod history;
 mod identity;
 mod lineage;
@@ -52,6 +53,7 @@ pub use erasure::{
     awaits_erasure, backup_locations, erased_files, erasure, erasure_hashes, erasure_keys,
     erasure_queue, erasures, families, rewritten_at, unpruned,
 };
+pub use erasure_scope::{ErasureScope, erasure_roots};
 pub use history::{change_times, holding_tag, index_at_time, tag, tags};
 pub use identity::{bearers, counterpart, key_as_of, mentions_user, table_at, view_source};
 pub use lineage::{connector, connectors, lineage, personal_columns, redacting_view};

@@ -135,7 +135,7 @@ impl Command {
             Self::Bucket(_) => CommandKind::Bucket,
             Self::Keep(_) => CommandKind::Keep,
             Self::Blob(_) => CommandKind::Blob,
-            Self::Erasure(crate::ErasureChange::Begin { .. }) => CommandKind::Tombstone,
+            Self::Erasure(change) if change.is_begin() => CommandKind::Tombstone,
             Self::Maintenance(_) | Self::Erasure(_) => CommandKind::Maintenance,
             Self::Keyed(keyed) => keyed.write.command().kind(),
             Self::Catalog(change) => change.kind(),

@@ -1,14 +1,16 @@
 //! The commands of an erasure, which removes the rows of some keys from all history (ADR 0060).
-//! They need entry format 12.
+//! They need entry format 12, and [`ErasureChange::BeginAcrossRenames`] needs 14.
 
 use bincode::{Decode, Encode};
 
+use crate::codec::{CLONE_FORMAT, IDENTITY_FORMAT};
 use crate::{DatasetKey, FileId, LogIndex, NodeId};
 
-/// One step of an erasure. An erasure is named by the index of its [`ErasureChange::Begin`].
+/// One step of an erasure. An erasure is named by the index of the entry that begins it.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub enum ErasureChange {
-    /// Deletes the keys in the entry's body from a table and its relatives, and queues their erasure.
+    /// Deletes the keys in the entry's body, and queues their erasure. It covers the tables that
+    /// have this table's name and key types now, and their relatives.
     Begin {
         /// The table.
         dataset: DatasetKey,
@@ -59,19 +61,43 @@ pub enum ErasureChange {
         /// Its URL.
         location: String,
     },
+    /// As [`ErasureChange::Begin`], for the tables that ever had this table's name and have its key
+    /// columns, and their relatives.
+    BeginAcrossRenames {
+        /// The table.
+        dataset: DatasetKey,
+        /// The key of the hashes that stand for the keys afterwards.
+        salt: [u8; 32],
+    },
 }
 
 impl ErasureChange {
     /// Returns the first entry format that has it.
     pub(crate) fn format(&self) -> u16 {
-        crate::codec::CLONE_FORMAT
+        match self {
+            Self::Begin { .. }
+            | Self::Rewrite { .. }
+            | Self::Confirm { .. }
+            | Self::Advance { .. }
+            | Self::Check { .. }
+            | Self::NoteBackups { .. } => CLONE_FORMAT,
+            Self::BeginAcrossRenames { .. } => IDENTITY_FORMAT,
+        }
+    }
+
+    /// Returns whether it begins an erasure.
+    #[must_use]
+    pub fn is_begin(&self) -> bool {
+        matches!(self, Self::Begin { .. } | Self::BeginAcrossRenames { .. })
     }
 
     /// Returns the table that it names.
     #[must_use]
     pub fn dataset(&self) -> Option<DatasetKey> {
         match self {
-            Self::Begin { dataset, .. } | Self::Rewrite { dataset, .. } => Some(*dataset),
+            Self::Begin { dataset, .. }
+            | Self::BeginAcrossRenames { dataset, .. }
+            | Self::Rewrite { dataset, .. } => Some(*dataset),
             Self::Confirm { .. }
             | Self::Advance { .. }
             | Self::Check { .. }

@@ -334,7 +334,9 @@ fn steps(steps: &[Step], name_of: TableNames<'_>) -> String {
 
 fn erasure_change(change: &ErasureChange) -> String {
     match change {
-        ErasureChange::Begin { .. } => "erase keys".to_owned(),
+        ErasureChange::Begin { .. } | ErasureChange::BeginAcrossRenames { .. } => {
+            "erase keys".to_owned()
+        }
         ErasureChange::Rewrite { erasure, file, .. } => {
             format!("erasure {erasure}: rewrite file {file}")
         }

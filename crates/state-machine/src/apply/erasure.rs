@@ -1,16 +1,15 @@
 //! The stages of an erasure (ADR 0060). The leader decides when one is done; apply checks what
 //! the state can tell.
 
-use std::collections::BTreeSet;
-
 use alluvium_types::limits::ERASURE_KEYS_MAX;
 use alluvium_types::{
-    CatalogFault, DataType, DatasetKey, ErasureChange, LogIndex, NodeId, Outcome, Rejection,
+    CatalogFault, DatasetKey, ErasureChange, LogIndex, NodeId, Outcome, Rejection,
 };
 use bytes::Bytes;
 
 use super::draft::{Draft, Stop};
 use super::{attest, history, seal, tombstone, upload, upsert};
+use crate::catalog::ErasureScope;
 use crate::record::{
     DatasetRecord, ErasureCompletion, ErasurePart, ErasureRecord, ErasureStage, FileState,
 };
@@ -25,7 +24,12 @@ pub(super) fn apply(
     body: &Bytes,
 ) -> Result<Outcome, Stop> {
     match change {
-        ErasureChange::Begin { dataset, salt } => return begin(draft, *dataset, *salt, body),
+        ErasureChange::Begin { dataset, salt } => {
+            return begin(draft, (*dataset, ErasureScope::PresentName), *salt, body);
+        }
+        ErasureChange::BeginAcrossRenames { dataset, salt } => {
+            return begin(draft, (*dataset, ErasureScope::AcrossRenames), *salt, body);
+        }
         ErasureChange::Rewrite { erasure, dataset, file, generation, rows } => {
             found(draft, *erasure, |it| it.stage == ErasureStage::Rewriting)?;
             return rewrite::plan(draft, *erasure, (*dataset, *file, *generation), rows);
@@ -66,7 +70,7 @@ fn found(
 
 fn begin(
     draft: &mut Draft<'_>,
-    dataset: DatasetKey,
+    (dataset, scope): (DatasetKey, ErasureScope),
     salt: [u8; 32],
     body: &Bytes,
 ) -> Result<Outcome, Stop> {
@@ -77,7 +81,7 @@ fn begin(
         return Err(draft.illegal("an erasure can have at most 4,096 keys"));
     }
     let record = ErasureRecord {
-        roots: roots_of(draft, &named)?,
+        roots: catalog::erasure_roots(draft.view(), &named, scope)?,
         table: named.name,
         actor: draft.actor.to_owned(),
         requested_at_ms: draft.now_ms,
@@ -109,22 +113,6 @@ fn begin(
     draft.put_bytes(Table::ErasurePart, Key::erasure_part(id, ErasurePart::Keys), body.to_vec());
     enter(draft, id, record, ErasureStage::Rewriting)?;
     Ok(Outcome::Tombstoned { keys: keys.len().into() })
-}
-
-/// Returns the families of all tables, dropped or on any branch, with this name and type of key.
-fn roots_of(draft: &Draft<'_>, named: &DatasetRecord) -> Result<Vec<DatasetKey>, Stop> {
-    let key_types = |table: &DatasetRecord| -> Result<Vec<DataType>, Stop> {
-        let version = table.schema_version;
-        let schema = catalog::schema(draft.view(), table.dataset, version, LogIndex::MAX)?;
-        Ok(schema.key_fields().iter().map(|field| field.data_type.clone()).collect())
-    };
-    let (wanted, mut roots) = (key_types(named)?, BTreeSet::new());
-    for table in catalog::stored(draft.view())? {
-        if table.name == named.name && key_types(&table)? == wanted {
-            roots.insert(catalog::root_of(draft.view(), table.dataset)?);
-        }
-    }
-    Ok(roots.into_iter().collect())
 }
 
 fn enter(

@@ -1,5 +1,6 @@
 //! Random steps of erasures. The rows that they name are made up, which apply cannot tell.
 
+use alluvium_types::codec::IDENTITY_FORMAT;
 use alluvium_types::{Command, DatasetKey, ErasureChange, LogIndex, NodeId};
 use bytes::Bytes;
 
@@ -15,7 +16,10 @@ impl Workload {
         index: LogIndex,
     ) -> Result<(Command, Bytes), ViewError> {
         let Some((erasure, record)) = catalog::erasure_queue(view)?.into_iter().next() else {
-            let begin = ErasureChange::Begin { dataset, salt: [7; 32] };
+            let begin = match IDENTITY_FORMAT <= self.format && !self.prng.one_in(4) {
+                true => ErasureChange::BeginAcrossRenames { dataset, salt: [7; 32] },
+                false => ErasureChange::Begin { dataset, salt: [7; 32] },
+            };
             return Ok((Command::Erasure(begin), self.keys()));
         };
         let (stage, dataset) = (record.stage_since, record.roots[0]);

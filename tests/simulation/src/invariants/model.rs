@@ -160,7 +160,7 @@ impl Model {
                 let history = self.datasets.entry(tombstone.dataset).or_default();
                 history.tombstones.extend(keys.iter().map(|key| (index, key.to_vec())));
             }
-            Command::Erasure(ErasureChange::Begin { .. }) => self.begin_erasure(index, body),
+            Command::Erasure(change) if change.is_begin() => self.begin_erasure(index, body),
             Command::Catalog(CatalogChange::Clone { source, name, .. }) => {
                 self.copy(*source, name, index);
             }

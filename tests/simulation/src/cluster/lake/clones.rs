@@ -3,7 +3,7 @@
 use alluvium_state_machine::record::DatasetRecord;
 use alluvium_state_machine::{MemoryStore, catalog};
 use alluvium_stdx::Prng;
-use alluvium_types::codec::CLONE_FORMAT;
+use alluvium_types::codec::IDENTITY_FORMAT;
 use alluvium_types::{CatalogChange, Command, LogIndex};
 
 use super::super::Cluster;
@@ -16,8 +16,8 @@ pub(super) const NO_FAULT: &str = "a store in memory has no faults";
 impl Cluster {
     pub(super) fn change_catalog(&mut self) {
         let Some(store) = self.leading_store() else { return };
-        if catalog::format(store.as_ref()).expect(NO_FAULT) < CLONE_FORMAT {
-            return self.raise_format(CLONE_FORMAT);
+        if catalog::format(store.as_ref()).expect(NO_FAULT) < IDENTITY_FORMAT {
+            return self.raise_format(IDENTITY_FORMAT);
         }
         let Some(lake) = &mut self.lake else { return };
         if let Some(change) = generate(&store, &mut lake.prng) {

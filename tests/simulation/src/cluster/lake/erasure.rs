@@ -5,6 +5,7 @@ use alluvium_simulated_rows::Row;
 use alluvium_state_machine::record::{ErasureStage, FileContent};
 use alluvium_state_machine::{MemoryStore, catalog};
 use alluvium_stdx::Prng;
+use alluvium_types::codec::IDENTITY_FORMAT;
 use alluvium_types::{Command, ErasureChange, KeyBlockBuilder, LogIndex};
 
 use super::clones::{NO_FAULT, keyed_tables};
@@ -28,7 +29,11 @@ pub(super) fn generate(
                 .expect("a short key");
         }
         let body = keys.build_set().expect("a few keys").as_bytes().to_vec();
-        return Some((Command::Erasure(ErasureChange::Begin { dataset, salt: [0; 32] }), body));
+        let begin = match IDENTITY_FORMAT <= catalog::format(store).expect(NO_FAULT) {
+            true => ErasureChange::BeginAcrossRenames { dataset, salt: [0; 32] },
+            false => ErasureChange::Begin { dataset, salt: [0; 32] },
+        };
+        return Some((Command::Erasure(begin), body));
     };
     let tables = catalog::families(store, &record.roots).expect(NO_FAULT);
     for dataset in

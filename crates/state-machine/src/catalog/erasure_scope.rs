@@ -1,0 +1,91 @@
+//! The tables that an erasure covers (ADR 0060). Apply uses these rules, so they never change.
+
+use std::collections::BTreeSet;
+
+use alluvium_types::{DataType, DatasetId, DatasetKey, DatasetName, LogIndex, Schema};
+
+use super::{branches, name_key, root_of, stored};
+use crate::record::{DatasetRecord, NameRecord};
+use crate::view::{View, ViewError, decode_record};
+use crate::{Key, Table};
+
+/// How an erasure finds other tables from the one that it names.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ErasureScope {
+    /// Those that have its name and its key types now. This is the rule of entry format 12.
+    PresentName,
+    /// Those that ever had its name, and have its key columns.
+    AcrossRenames,
+}
+
+/// Returns the roots of the families that an erasure in `named` covers. Dropped tables and those of
+/// all branches count, unless they are purged.
+///
+/// # Errors
+/// A local fault.
+pub fn erasure_roots(
+    view: &dyn View,
+    named: &DatasetRecord,
+    scope: ErasureScope,
+) -> Result<Vec<DatasetKey>, ViewError> {
+    let (wanted, mut roots) = (KeyColumns::of(view, named)?, BTreeSet::new());
+    let (holders, id) = (holders_of(view, &named.name)?, DatasetId::of(&named.name));
+    for table in stored(view)? {
+        let is_covered = match scope {
+            ErasureScope::PresentName => {
+                table.name == named.name && KeyColumns::of(view, &table)?.types == wanted.types
+            }
+            // The id tells the first name, even if the entry that created the table renamed it.
+            ErasureScope::AcrossRenames => {
+                (table.name == named.name
+                    || table.dataset.id == id
+                    || holders.contains(&table.dataset))
+                    && KeyColumns::of(view, &table)?.matches(&wanted)
+            }
+        };
+        if is_covered {
+            roots.insert(root_of(view, table.dataset)?);
+        }
+    }
+    Ok(roots.into_iter().collect())
+}
+
+/// Returns the tables that ever had a name on any branch. The records of names are never pruned.
+fn holders_of(view: &dyn View, name: &DatasetName) -> Result<BTreeSet<DatasetKey>, ViewError> {
+    let (others, mut holders) = (branches(view)?, BTreeSet::new());
+    for branch in others.iter().map(|(branch, _)| Some(branch.as_str())).chain([None]) {
+        let (table, key) = name_key(branch, name);
+        for value in view.versions(table, &key)?.into_iter().filter_map(|version| version.value) {
+            holders.insert(decode_record::<NameRecord>(table, &value)?.dataset);
+        }
+    }
+    Ok(holders)
+}
+
+/// The key of a table. Its columns can be renamed and widened, but not replaced.
+struct KeyColumns {
+    /// Their names in each version of the schema.
+    names: BTreeSet<Vec<String>>,
+    /// Their present types.
+    types: Vec<DataType>,
+}
+
+impl KeyColumns {
+    fn of(view: &dyn View, table: &DatasetRecord) -> Result<Self, ViewError> {
+        let mut names = BTreeSet::new();
+        let prefix = Key::dataset(table.dataset);
+        for (_, value) in view.scan_prefix(Table::Schema, &prefix, LogIndex::MAX)? {
+            names.insert(decode_record::<Schema>(Table::Schema, &value)?.key_columns);
+        }
+        let schema = super::schema(view, table.dataset, table.schema_version, LogIndex::MAX)?;
+        let types = schema.key_fields().iter().map(|field| field.data_type.clone()).collect();
+        Ok(Self { names, types })
+    }
+
+    /// Returns whether both once had the same names, and encode equal values as equal keys.
+    fn matches(&self, other: &Self) -> bool {
+        let mut types = self.types.iter().zip(&other.types);
+        !self.names.is_disjoint(&other.names)
+            && types.all(|(one, two)| one == two || one.widens_to(two) || two.widens_to(one))
+    }
+}
