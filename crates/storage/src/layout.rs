@@ -12,6 +12,7 @@ use crate::limits::{KEY_BYTES_MAX, KEY_SEGMENT_BYTES_MAX, KEY_SEGMENTS_MAX};
 
 pub mod lance;
 pub mod outside;
+pub mod table_object;
 
 const DATA_DIR: &str = "data";
 const DATA_SUFFIX: &str = ".parquet";
@@ -21,6 +22,8 @@ const BLOBS_DIR: &str = "objects";
 const HOMES_DIR: &str = "moved";
 /// Where the bytes of a data file wait that are not those which were attested.
 const DAMAGED_DIR: &str = "damaged";
+/// Where a member keeps other versions of a planned data file.
+pub const CANDIDATES_DIR: &str = "candidates";
 
 /// What names one immutable data file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -20,7 +20,7 @@ use crate::error::{Error, Operation, Result};
 use crate::verified::VerifiedFile;
 
 /// Where copies lie, below which each has the key that it has in its own bucket.
-const COPIES_DIR: &str = "rescue";
+pub(crate) const COPIES_DIR: &str = "rescue";
 /// How long a bucket may take for a few blocks before the copy is read.
 const PATIENCE: Duration = Duration::from_secs(5);
 /// How long a bucket that did not answer is asked only when there is no copy.

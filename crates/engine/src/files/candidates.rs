@@ -20,7 +20,7 @@ use crate::error::{Error, error_chain};
 use crate::files::materializer::Materializer;
 
 /// The directory of all candidates in a member's own bucket.
-const DIRECTORY: &str = "candidates";
+const DIRECTORY: &str = alluvium_storage::layout::CANDIDATES_DIR;
 
 /// Identifies a file's bytes: the hash of its block hashes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

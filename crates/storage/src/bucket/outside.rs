@@ -51,12 +51,30 @@ impl Bucket {
     /// `Store` when the store failed; the same call again goes on.
     pub async fn clear(&self, directory: &Path) -> Result<()> {
         for key in self.list_outside(directory).await? {
-            match self.store.delete(&key).await {
-                Ok(()) | Err(object_store::Error::NotFound { .. }) => {}
-                Err(source) => return Err(self.failed(Operation::Delete, &key, source)),
-            }
+            self.delete_listed(&key).await?;
         }
         Ok(())
+    }
+
+    /// As [`Bucket::delete`] for a key from a listing, which another program may have chosen.
+    ///
+    /// # Errors
+    /// `Store` when the store failed; the same call again is safe.
+    pub async fn delete_listed(&self, key: &Path) -> Result<()> {
+        match self.store.delete(key).await {
+            Ok(()) | Err(object_store::Error::NotFound { .. }) => Ok(()),
+            Err(source) => Err(self.failed(Operation::Delete, key, source)),
+        }
+    }
+
+    /// Copies a listed object within the store, over an earlier one if there is one.
+    ///
+    /// # Errors
+    /// `Store` when the store failed or the object is gone; the same call again is safe.
+    pub async fn copy_outside(&self, from: &ObjectMeta, to: &OutsideKey) -> Result<()> {
+        let copy = self.store.copy(&from.location, to.path());
+        let copied = self.in_time(to.path(), from.size, copy).await?;
+        copied.map_err(|source| self.failed(Operation::Put, to.path(), source))
     }
 
     /// Returns the objects that users keep, or kept, by id: when the newest part of each was put, in milliseconds since 1970 by the

@@ -96,6 +96,14 @@ impl LanceTableName {
         Self { database: lance_directory(dataset, incarnation), table }
     }
 
+    /// Returns the table whose directory contains `key`.
+    #[must_use]
+    pub fn of(key: &Path) -> Option<Self> {
+        let database = lance_directory_of(key)?;
+        let table = key.prefix_match(&database)?.next()?.as_ref().strip_suffix(SUFFIX)?.to_owned();
+        Some(Self { database, table })
+    }
+
     /// Returns the directory that LanceDB connects to.
     #[must_use]
     pub fn database(&self) -> Path {
@@ -161,6 +169,13 @@ impl LanceTableName {
         Path::from(format!("{}/{INDEXES_DIR}/{}/{file}", self.directory(), segment.as_hyphenated()))
     }
 
+    /// Returns the index segment that has a file with this key.
+    #[must_use]
+    pub fn segment_of(&self, key: &Path) -> Option<Uuid> {
+        let segment = key.prefix_match(&self.directory().join(INDEXES_DIR))?.next()?;
+        Uuid::try_parse(segment.as_ref()).ok()
+    }
+
     /// Returns the key of the block digests of an object of the table.
     #[must_use]
     pub fn digest(&self, key: &Path) -> Path {
@@ -192,11 +207,13 @@ mod tests {
             assert_eq!(key.as_ref(), format!("{DATABASE}/flights.lance/{expected}"));
             assert_eq!(name.object(&key).as_ref().map(OutsideKey::path), Some(&key));
             assert_eq!(lance_directory_of(&key), Some(name.database()));
+            assert_eq!(LanceTableName::of(&key).as_ref(), Some(&name));
             DataFileName::parse(&key).expect_err("it is not a data file");
         }
         assert_eq!(name.version_of(&name.manifest(7)), Some(7));
         assert_eq!(name.version_of(&name.manifest(0)), None);
         assert_eq!(name.twin_of(&name.twin(twin)), Some(twin));
+        assert_eq!(name.segment_of(&name.index_file(ID, "a.idx")), Some(ID));
         assert_eq!(name.twin_of(&name.digest(&name.twin(twin))), None);
     }
 

@@ -160,6 +160,14 @@ pub fn manifest_key(name: &str, dataset: Uuid) -> OutsideKey {
     }
 }
 
+/// Returns the key of the manifest of a table whose [`manifest_key`] another table has. Tables that
+/// were created under the same name have the same id.
+#[must_use]
+pub fn incarnation_manifest_key(dataset: Uuid, incarnation: u64) -> OutsideKey {
+    let id = dataset.as_hyphenated();
+    OutsideKey::new(Path::from(format!("{MANIFEST_DIR}/{id}/{incarnation}{MANIFEST_SUFFIX}")))
+}
+
 /// Returns a key that a listing of [`manifests`] gave, to delete it.
 #[must_use]
 pub fn listed_manifest(key: &Path) -> Option<OutsideKey> {
