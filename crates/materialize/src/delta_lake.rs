@@ -28,6 +28,7 @@ mod vector;
 mod verify;
 mod writer;
 
+pub use manifest::is_manifest_of;
 pub use verify::{DeltaLakeFinding, verify_delta_lake};
 pub use writer::{DeltaLakeFormat, DeltaLakeWriter};
 

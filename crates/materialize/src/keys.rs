@@ -12,6 +12,7 @@ use alluvium_types::{
 };
 use arrow::array::{AsArray as _, RecordBatch};
 use arrow::datatypes::UInt64Type;
+use bytes::Bytes;
 
 use crate::context::{FileContext, yield_now};
 use crate::error::Error;
@@ -107,4 +108,27 @@ pub async fn count_keys(
         yield_now().await;
     }
     Ok(counts)
+}
+
+/// Returns whether a data file without a record has a row from before `index` whose encoded key
+/// matches; `None` if it cannot be read with the key of `schema`.
+#[must_use]
+pub fn has_key_before(
+    file: Bytes,
+    schema: &Schema,
+    index: LogIndex,
+    matches: &(dyn Fn(&[u8]) -> bool + Sync),
+) -> Option<bool> {
+    let (encoder, mut is_found) = (KeyEncoder::new(schema).ok()?, false);
+    let wanted = schema.key_columns.iter().cloned().chain([INDEX_COLUMN.to_owned()]).collect();
+    for batch in alluvium_parquet::open(file, &Projection::Columns(wanted)).ok()? {
+        let batch = batch.ok()?;
+        let indexes = batch.column_by_name(INDEX_COLUMN)?.as_primitive_opt::<UInt64Type>()?;
+        let search = |row, key: &[u8]| {
+            is_found |= indexes.value(row) < index.0 && matches(key);
+            Ok(())
+        };
+        encoder.encode_rows(&batch, search).ok()?;
+    }
+    Some(is_found)
 }

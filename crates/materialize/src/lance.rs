@@ -12,6 +12,7 @@ use crate::Error;
 
 pub mod backend;
 pub mod index;
+mod rename;
 #[cfg(test)]
 mod tests;
 mod twin;
@@ -19,6 +20,8 @@ mod verify;
 mod writer;
 
 pub use backend::LanceBackend;
+pub use rename::LanceDirectories;
+pub use twin::count_twin_keys;
 pub use verify::{LanceReport, verify_lance};
 pub use writer::{LanceProgress, LanceWriter, WriteOptions};
 

@@ -41,11 +41,11 @@ pub use compact::{compact, erase};
 pub use context::{FileContext, LogSource, file_key, object_key, parquet_recipe, storage_digest};
 pub use delta_lake::{
     DeletedRows, DeltaLakeFinding, DeltaLakeFormat, DeltaLakeTable, DeltaLakeWriter,
-    delete_delta_lake, delta_lake_versions, verify_delta_lake, write_delta_lake,
+    delete_delta_lake, delta_lake_versions, is_manifest_of, verify_delta_lake, write_delta_lake,
 };
 pub use deltas::read_delta;
 pub use error::{Error, LogError, Sums};
-pub use keys::{KeyBounds, count_keys, key_stats};
+pub use keys::{KeyBounds, count_keys, has_key_before, key_stats};
 pub use projection::HiddenRows;
 pub use scrub::{ScrubReport, check_file, scrub};
 pub use seal::seal;

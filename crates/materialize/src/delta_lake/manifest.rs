@@ -1,17 +1,19 @@
 //! The manifest of a dataset: one row for each file, for programs that look for data and not for a table format.
 //!
-//! Must not: be read by us. Invariant: it names the same files and index as the table of Delta Lake beside it.
+//! No query reads it. Invariant: it names the same files and index as the table of Delta Lake beside it.
 
 use std::fmt::Write as _;
 use std::sync::Arc;
 
+use alluvium_parquet::{Projection, read_file};
 use alluvium_state_machine::record::{DatasetRecord, FileRecord};
 use alluvium_storage::layout::key_in_bucket;
 use alluvium_storage::layout::outside::DeltaLakeName;
 use alluvium_types::LogIndex;
-use arrow::array::{ArrayRef, RecordBatch, StringArray, UInt64Array};
+use arrow::array::{ArrayRef, AsArray as _, RecordBatch, StringArray, UInt64Array};
+use bytes::Bytes;
 
-use super::{attested, file_name};
+use super::{attested, file_name, name_of};
 use crate::Error;
 use crate::projection::HiddenRows;
 
@@ -45,6 +47,17 @@ pub(super) fn rows(
         ("blake3", texts(&|record| hex(&attested(record).digest.blake3))),
     ];
     Ok(RecordBatch::try_from_iter(columns).map_err(alluvium_rows::Error::from)?)
+}
+
+/// Returns whether a manifest can be read, and lists no file of another table.
+#[must_use]
+pub fn is_manifest_of(manifest: Bytes, dataset: &DatasetRecord) -> bool {
+    let directory = key_in_bucket(&dataset.bucket, &name_of(dataset.dataset).directory());
+    let is_own = |rows: &RecordBatch| {
+        let listed = rows.column_by_name("delta_lake").and_then(|it| it.as_string_opt::<i32>());
+        listed.is_some_and(|listed| listed.iter().all(|it| it == Some(directory.as_ref())))
+    };
+    read_file(manifest, &Projection::All).is_ok_and(|batches| batches.iter().all(is_own))
 }
 
 fn hex(bytes: &[u8]) -> String {

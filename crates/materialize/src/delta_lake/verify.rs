@@ -1,7 +1,8 @@
 //! Checks a table's newest version against the Raft state at that version's log index.
 //!
 //! It runs beside the writer and changes nothing. Invariant: a version that is late, still being
-//! written, or deleted during the check causes no finding.
+//! written, or deleted during the check causes no finding. One that lists a file which an erasure
+//! has replaced is late.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,7 +24,7 @@ use super::columns::Columns;
 use super::snapshot::{Snapshot, last_checkpoint_version};
 use super::{file_name, list_versions, name_of, vector};
 use crate::Error;
-use crate::context::FileContext;
+use crate::context::{FileContext, object_key};
 use crate::projection::{HiddenRows, files_of_version};
 
 /// A problem with an object of a table's Delta log.
@@ -131,14 +132,18 @@ impl Check<'_> {
             }
             return Ok(());
         }
-        let independent_of_state = self.findings.len();
+        let (view, key) = (self.context.view.as_ref(), self.context.key());
+        let (independent_of_state, rewritten_at) =
+            (self.findings.len(), catalog::rewritten_at(view, key)?);
         self.schema(snapshot, index)?;
         if let Some(files) = self.files(snapshot, index).await? {
             self.deleted_rows(&files, &vectors, index).await?;
         }
-        let now = catalog::dataset(self.context.view.as_ref(), self.context.key(), LogIndex::MAX)?;
-        if now.is_none_or(|now| index.max(self.context.dataset.floor) < now.floor) {
-            // An expiry pruned the state while it was being compared.
+        let now = catalog::dataset(view, key, LogIndex::MAX)?;
+        if now.is_none_or(|now| index.max(self.context.dataset.floor) < now.floor)
+            || rewritten_at != catalog::rewritten_at(view, key)?
+        {
+            // An expiry or an erasure changed the past while it was being compared.
             self.findings.truncate(independent_of_state);
         }
         Ok(())
@@ -234,7 +239,7 @@ impl Check<'_> {
     }
 
     /// Compares the listed files with the state, and returns the records of the right ones; `None`
-    /// if the state has expired too far to tell.
+    /// if the state has expired too far to tell, or an erasure has replaced one of them.
     async fn files(
         &mut self,
         snapshot: &Snapshot,
@@ -247,6 +252,9 @@ impl Check<'_> {
         let state = by_name(catalog::files(view, key, LogIndex::MAX)?);
         let unknown: Vec<&String> =
             snapshot.files.keys().filter(|path| !state.contains_key(*path)).collect();
+        if !unknown.is_empty() && self.lists_erased_file(snapshot)? {
+            return Ok(None);
+        }
         if index < self.context.dataset.floor && !unknown.is_empty() {
             self.expired_files(&unknown).await?;
             return Ok(None);
@@ -269,6 +277,19 @@ impl Check<'_> {
             files.push(record);
         }
         Ok(Some(files))
+    }
+
+    fn lists_erased_file(&self, snapshot: &Snapshot) -> Result<bool, Error> {
+        let (view, key) = (self.context.view.as_ref(), self.context.key());
+        for (id, _) in catalog::erasures(view, LogIndex(0))? {
+            for file in catalog::erased_files(view, id)?.iter().filter(|it| it.owner == key) {
+                let object = object_key(key, file.file, file.generation);
+                if object.filename().is_some_and(|name| snapshot.files.contains_key(name)) {
+                    return Ok(true);
+                }
+            }
+        }
+        Ok(false)
     }
 
     /// Checks files that have expired from the state: the newest version must still be readable.

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use alluvium_state_machine::catalog;
-use alluvium_storage::layout::outside::{VectorId, manifest_key};
+use alluvium_storage::layout::outside::{OutsideKey, VectorId, manifest_key};
 use alluvium_types::{LogIndex, Schema};
 use bytes::Bytes;
 
@@ -38,6 +38,7 @@ pub struct DeltaLakeWriter {
     needs_repair: bool,
     /// Whether its last write finished, so that every version has its commit.
     is_clean: bool,
+    manifest: Option<OutsideKey>,
 }
 
 /// A version that is about to be committed.
@@ -53,7 +54,19 @@ impl DeltaLakeWriter {
     #[must_use]
     pub fn new(format: DeltaLakeFormat) -> Self {
         let hidden = HiddenRows::default();
-        Self { format, hidden, published: None, needs_repair: false, is_clean: false }
+        Self {
+            format,
+            hidden,
+            published: None,
+            needs_repair: false,
+            is_clean: false,
+            manifest: None,
+        }
+    }
+
+    /// Sets the key of the manifest. By default, each write derives it from the table's name.
+    pub fn set_manifest(&mut self, key: OutsideKey) {
+        self.manifest = Some(key);
     }
 
     /// Returns the last version that this writer completed, or found complete.
@@ -204,7 +217,8 @@ impl DeltaLakeWriter {
     ) -> Result<(), Error> {
         let (dataset, name) = (&cut.dataset, name_of(context.key()));
         let content = file(&manifest::rows(dataset, &name, &cut.files, index, &self.hidden)?)?;
-        let key = manifest_key(dataset.name.as_str(), context.key().id.uuid());
+        let by_name = || manifest_key(dataset.name.as_str(), context.key().id.uuid());
+        let key = self.manifest.clone().unwrap_or_else(by_name);
         if context.bucket.get(key.path()).await?.as_ref() != Some(&content) {
             context.bucket.put_outside(&key, content).await?;
         }

@@ -5,7 +5,7 @@
 //! rows in the twin's schema. Memory is bounded by one compressed data file and a batch.
 
 use alluvium_parquet::Projection;
-use alluvium_rows::{adapt, to_arrow};
+use alluvium_rows::{KeyEncoder, adapt, to_arrow};
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::FileRecord;
 use alluvium_types::{LogIndex, Schema, SchemaVersion};
@@ -96,4 +96,27 @@ pub(super) async fn read_twin(
         yield_now().await;
     }
     Ok(ordered)
+}
+
+/// Reads a twin that has `schema`. Returns the number of its rows, hidden ones included, and of
+/// those whose encoded keys match.
+///
+/// # Errors
+/// The twin is missing or corrupt, or the bucket failed.
+pub async fn count_twin_keys(
+    table: &dyn LanceTable,
+    (twin, schema): (&Twin, &Schema),
+    matches: &(dyn Fn(&[u8]) -> bool + Sync),
+) -> Result<(u64, u64), Error> {
+    let (encoder, mut rows, mut matching) = (KeyEncoder::new(schema)?, 0, 0);
+    let mut reader = table.read_twin(twin, to_arrow(schema)).await?;
+    while let Some(batch) = reader.next().await? {
+        rows += batch.num_rows() as u64;
+        encoder.encode_rows(&batch, |_, key| {
+            matching += u64::from(matches(key));
+            Ok(())
+        })?;
+        yield_now().await;
+    }
+    Ok((rows, matching))
 }

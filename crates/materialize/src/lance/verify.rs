@@ -1,12 +1,12 @@
 //! Checks a Lance table's newest version against the Raft state at that version's log index.
 //!
 //! It runs beside the writer and changes nothing. A version that is late, or is superseded during
-//! the check, causes no finding.
+//! the check, causes no finding. While an erasure runs, one with the twin of a replaced file is late.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use alluvium_state_machine::record::FileRecord;
-use alluvium_state_machine::{ViewError, catalog};
+use alluvium_state_machine::{View, ViewError, catalog};
 use alluvium_storage::layout::key_in_bucket;
 use alluvium_types::{ErrorKind, FileId, LogIndex};
 use object_store::path::Path;
@@ -89,12 +89,18 @@ async fn compare_with_state(
     let (view, key, index) = (context.view.as_ref(), context.key(), version.log_index);
     let corrupt: BTreeSet<FileId> = state.corrupt.iter().filter_map(|object| object.file).collect();
     let listed: BTreeSet<FileId> = version.files.keys().chain(&corrupt).copied().collect();
+    let rewritten_at = catalog::rewritten_at(view, key)?;
     let all = catalog::files(view, key, LogIndex::MAX)?.into_iter();
     let all: BTreeMap<FileId, FileRecord> = all.map(|record| (record.file, record)).collect();
     let known = || listed.iter().filter_map(|file| all.get(file));
     if index < context.dataset.floor && known().count() < listed.len() {
         // The version is late, and some of its data files have expired.
         return Ok((Vec::new(), Vec::new()));
+    }
+    let is_replaced = |file: &FileId| all.get(file).is_none_or(|it| version.twin_of(it).is_none());
+    if files_being_erased(view)?.intersection(&listed).any(is_replaced) {
+        let intact = known().filter(|record| version.twin_of(record).is_some());
+        return Ok((intact.cloned().collect(), Vec::new()));
     }
     let mut files = files_of_version(view, key, all.values(), known(), index)?;
     let expected: BTreeSet<FileId> = files.iter().map(|record| record.file).collect();
@@ -123,12 +129,25 @@ async fn compare_with_state(
         }
     }
     let now = catalog::dataset(view, key, LogIndex::MAX)?;
-    if now.is_none_or(|now| index.max(context.dataset.floor) < now.floor) {
-        // An expiry pruned the state while it was being compared.
+    if now.is_none_or(|now| index.max(context.dataset.floor) < now.floor)
+        || rewritten_at != catalog::rewritten_at(view, key)?
+    {
+        // An expiry or an erasure changed the past while it was being compared.
         problems.clear();
     }
     let finding = |problem: String| format!("the Lance version of log index {index} {problem}");
     Ok((files, problems.into_iter().map(finding).collect()))
+}
+
+/// Returns the files in which the erasures that have not completed have found rows.
+fn files_being_erased(view: &dyn View) -> Result<BTreeSet<FileId>, Error> {
+    let mut files = BTreeSet::new();
+    for (id, erasure) in catalog::erasure_queue(view)? {
+        if erasure.completion.is_none() {
+            files.extend(catalog::erased_files(view, id)?.iter().map(|erased| erased.file));
+        }
+    }
+    Ok(files)
 }
 
 /// Returns whether a twin is unreadable, or has other rows than its data file.
