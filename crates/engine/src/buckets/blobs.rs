@@ -24,7 +24,7 @@ use crate::files::inventory::FileInventory;
 use crate::log::proposer::Proposer;
 use crate::runtime::blocking::blocking;
 use crate::runtime::lifecycle::Lifecycle;
-use crate::store::bucket_registry::{is_added, place_of};
+use crate::store::bucket_registry::{address_of, is_added, place_of};
 
 /// The metadata of a user object.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -69,6 +69,8 @@ pub struct BlobWriter {
     place: BucketName,
     name: String,
     bucket: Bucket,
+    /// The address that the bucket had at the start, and the entry that defined it.
+    origin: (String, LogIndex),
     id: u128,
     /// What no piece has yet: at most as much as one.
     piece: BytesMut,
@@ -112,8 +114,15 @@ impl BlobWriter {
                 (blob_chunks::hash_of_all(&self.hashes), self.hashes.concat().into())
             }
         };
-        let Self { store, place, name, bucket, id, .. } = self;
+        let Self { store, place, name, bucket, origin: (address, expected), id, .. } = self;
         store.cx.unless_stopping(bucket.put_new(&blob_key(id), whole)).await?;
+        // Nothing keeps an unused bucket from being replaced while the object is written.
+        store.proposer.linearizable().await?;
+        if let Ok((_, actual)) = place_of(store.cx.view(), place.as_str())
+            && address != address_of(store.cx.view(), place.as_str())
+        {
+            return Err(Error::Rejected(Rejection::ExpectedIndex { expected, actual }));
+        }
         let blob = Some(Blob { id, len_bytes, blake3 });
         let change = BlobChange { bucket: place, name, blob };
         let index = store.proposer.propose(caller, Command::Blob(change), &[]).await?.index;
@@ -192,13 +201,15 @@ impl BlobStore {
         let place = shared_name(bucket)?;
         self.proposer.linearizable().await?;
         // Those of the settings may be elsewhere for each node.
-        if place_of(self.cx.view(), bucket)?.0.is_memory() {
+        let (location, since) = place_of(self.cx.view(), bucket)?;
+        if location.is_memory() {
             return Err(Error::NotForObjects);
         }
+        let origin = (address_of(self.cx.view(), bucket), since);
         let (store, name, id) = (self.clone(), name.to_owned(), self.cx.draw_id());
         let bucket = self.inventory.buckets.bucket_to_fill(bucket).await?;
         let (piece, hashes) = (BytesMut::new(), Vec::new());
-        Ok(BlobWriter { store, place, name, bucket, id, piece, hashes })
+        Ok(BlobWriter { store, place, name, bucket, origin, id, piece, hashes })
     }
 
     pub(crate) async fn drop_blob(

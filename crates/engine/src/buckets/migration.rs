@@ -22,7 +22,7 @@ use crate::files::copies::read_file;
 use crate::files::inventory::FileInventory;
 use crate::files::pending_moves::PendingMoves;
 use crate::log::proposer::Proposer;
-use crate::store::bucket_registry::check_whole;
+use crate::store::bucket_registry::{address_of, check_whole};
 
 /// How often files that came meanwhile are copied before the dataset counts as too busy.
 const TRIES_MAX: u32 = 100;
@@ -50,12 +50,7 @@ impl Migrator {
             return Ok(Written { index: self.cx.applied(), count: 0 });
         }
         let dataset = record.dataset;
-        if catalog::kept(self.cx.view(), dataset)?.leaves.is_some() {
-            return Err(Error::Rejected(Rejection::NotMovable { reason: MoveFault::Leaving }));
-        }
-        if catalog::shares_files(self.cx.view(), dataset)? {
-            return Err(Error::Rejected(Rejection::NotMovable { reason: MoveFault::Shared }));
-        }
+        self.check_movable(dataset)?;
         let (caller, moves) = (Caller { session: None, ..caller.clone() }, &self.moves);
         let mut tries = 0;
         loop {
@@ -69,10 +64,19 @@ impl Migrator {
                 ended.await.ok_or(alluvium_raft::Error::Shutdown)?;
                 continue;
             };
+            let address = address_of(self.cx.view(), bucket);
+            if !moves.confirm_address((dataset, bucket), &address) {
+                continue;
+            }
             let target = self.inventory.buckets.bucket_to_fill(&copied.home).await?;
             // Before the files are listed: one that comes meanwhile is not among the copies.
             let files = catalog::files_hash(self.cx.view(), dataset)?;
             Box::pin(self.copy_files((dataset, bucket), &target, &mut copied.files)).await?;
+            // Nothing keeps an unused bucket from being replaced while the files are copied.
+            self.proposer.linearizable().await?;
+            if address != address_of(self.cx.view(), bucket) {
+                continue;
+            }
             // Before the entry: what is given up behind it may have readers in the new home, and is the sweep's.
             let is_gone = |file| {
                 matches!(catalog::file(self.cx.view(), dataset, file, LogIndex::MAX), Ok(None))
@@ -99,6 +103,16 @@ impl Migrator {
                 }
             }
         }
+    }
+
+    fn check_movable(&self, dataset: DatasetKey) -> Result<(), Error> {
+        if catalog::kept(self.cx.view(), dataset)?.leaves.is_some() {
+            return Err(Error::Rejected(Rejection::NotMovable { reason: MoveFault::Leaving }));
+        }
+        if catalog::shares_files(self.cx.view(), dataset)? {
+            return Err(Error::Rejected(Rejection::NotMovable { reason: MoveFault::Shared }));
+        }
+        Ok(())
     }
 
     /// Deletes copies of files that were replaced and given up before the dataset was moved: no sweep knows that they are there.

@@ -30,6 +30,8 @@ pub(crate) struct Copied {
     pub(crate) home: String,
     /// The files that are there, and the key of each.
     pub(crate) files: BTreeMap<FileId, Path>,
+    /// The address that the bucket had when they were begun.
+    address: Option<String>,
     newest_ms: u64,
     /// Whether an entry may be on its way that names the home: nobody else goes on with them then.
     is_proposed: bool,
@@ -91,9 +93,21 @@ impl PendingMoves {
             false => bucket.to_owned(),
         };
         let (files, newest_ms, is_proposed) = (BTreeMap::new(), now_ms, false);
-        let copied = Copied { number, home, files, newest_ms, is_proposed };
+        let copied = Copied { number, home, files, address: None, newest_ms, is_proposed };
         known.copied.insert(place, copied.clone());
         Some(copied)
+    }
+
+    /// Returns whether the copies are at the bucket's present address. Otherwise they are forgotten:
+    /// they are in another bucket, which had the same name.
+    pub(crate) fn confirm_address(&self, place: (DatasetKey, &str), address: &str) -> bool {
+        let (mut known, place) = (self.known(), (place.0, place.1.to_owned()));
+        let Some(copied) = known.copied.get_mut(&place) else { return false };
+        let is_same = copied.address.get_or_insert_with(|| address.to_owned()) == address;
+        if !is_same {
+            known.copied.remove(&place);
+        }
+        is_same
     }
 
     /// Takes note of a copy that was made.
@@ -191,6 +205,17 @@ mod tests {
         assert_eq!(begin(9).home, last.home, "it was refused");
         moves.end(T, "lake");
         assert_ne!(begin(9).home, last.home, "it moves there again");
+    }
+
+    #[test]
+    fn copies_in_a_former_bucket_of_the_same_name_are_forgotten() {
+        let (moves, place) = (PendingMoves::default(), (T, "lake"));
+        moves.begin(place, 5, 1).expect("begins");
+        assert!(moves.confirm_address(place, "file:///old"));
+        moves.record_copy(place, (FileId(1), &Path::from("x")), 6);
+        assert!(moves.confirm_address(place, "file:///old"));
+        assert!(!moves.confirm_address(place, "file:///new"));
+        assert_eq!(moves.begin(place, 7, 2).expect("begins").files.len(), 0);
     }
 
     #[test]

@@ -146,6 +146,18 @@ impl BucketRegistry {
         self.given.keys().map(String::as_str)
     }
 
+    /// Returns the names of all buckets that exist now.
+    pub(crate) fn names(&self) -> Result<BTreeSet<String>, Error> {
+        let known = catalog::buckets(self.store.as_ref())?.into_iter();
+        let added = known.filter(|(_, it)| it.place.is_some()).map(|(name, _)| name.to_string());
+        Ok(added.chain(self.given.keys().cloned()).collect())
+    }
+
+    /// Returns all buckets, and the directories in them that tables were moved to.
+    pub(crate) fn locations(&self) -> Result<BTreeSet<String>, Error> {
+        Ok(self.names()?.into_iter().chain(catalog::homes(self.store.as_ref())?).collect())
+    }
+
     /// Returns the bucket, or the home within one, that a name stands for.
     fn find(&self, name: &str) -> Result<OpenBucket, Error> {
         let (changed_at, bucket) = self.find_whole(bucket_of(name))?;
@@ -342,6 +354,17 @@ pub(crate) fn place_of(view: &dyn View, name: &str) -> Result<(BucketPlace, LogI
     let found = catalog::bucket(view, name)?;
     let found = found.and_then(|record| Some((record.place?, record.changed_at)));
     found.ok_or_else(|| Error::BucketNotFound { name: name.to_owned() })
+}
+
+/// Returns what tells a bucket from another one that had or gets its name. It is empty for a bucket
+/// that the log does not have.
+pub(crate) fn address_of(view: &dyn View, name: &str) -> String {
+    place_of(view, bucket_of(name)).map_or(
+        String::new(),
+        |(BucketPlace { url, endpoint, .. }, _)| {
+            format!("{} {}", url.trim_end_matches('/'), endpoint.as_deref().unwrap_or(""))
+        },
+    )
 }
 
 /// A bucket that holds files has a marker: one without was emptied, or is another one.
