@@ -108,6 +108,35 @@ fn pylance_and_lancedb_read_the_live_rows_until_lance_is_turned_off() {
     assert_eq!(objects(Path::new(&location)), Vec::<std::path::PathBuf>::new());
 }
 
+#[test]
+fn a_renamed_table_takes_its_twins_and_indexes_to_the_new_name() {
+    let (lake, mut reader) = (Lake::embedded(), Reader::start(|_| {}));
+    for statement in [CREATE, INSERT, "CREATE INDEX by_body ON docs (body)"] {
+        lake.json(&["sql", statement]);
+    }
+    lake.json(&["optimize", "docs"]);
+    let location = || {
+        let rows = lake.rows("SELECT lance_location FROM system.datasets");
+        rows[0]["lance_location"].as_str().expect("a path").to_owned()
+    };
+    let files = |location: &str| -> Vec<_> {
+        let parts = ["data", "_indices"].map(|part| objects(&Path::new(location).join(part)));
+        parts
+            .iter()
+            .flatten()
+            .map(|it| it.strip_prefix(location).expect("below").to_owned())
+            .collect()
+    };
+    let (old, rows) = (location(), lake.rows(ALL));
+    let before = files(&old);
+    lake.json(&["sql", "ALTER TABLE docs RENAME TO papers"]);
+    let new = location();
+    assert_eq!(new, old.replace("docs.lance", "papers.lance"));
+    assert_eq!((files(&new), Path::new(&old).exists()), (before, false));
+    assert_eq!(reader.read(&new)["rows"], rows);
+    assert_eq!(lake.json(&["verify"])["damage"], json!([]));
+}
+
 /// Returns the files below a directory, which need not exist.
 pub(crate) fn objects(directory: &Path) -> Vec<std::path::PathBuf> {
     let paths = std::fs::read_dir(directory).into_iter().flatten().flatten().map(|it| it.path());

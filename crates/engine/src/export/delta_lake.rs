@@ -10,13 +10,13 @@ use std::time::Duration;
 use alluvium_materialize::{DeletedRows, DeltaLakeFormat, delete_delta_lake};
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::DatasetRecord;
-use alluvium_storage::layout::outside::{listed_manifest, manifest_key, manifests};
+use alluvium_storage::layout::outside::OutsideKey;
 use alluvium_types::{DatasetKey, FileId, LogIndex};
 
-use crate::api::DEFAULT_BUCKET;
 use crate::config::DeltaLake;
 use crate::context::Context;
 use crate::error::{Error, error_chain};
+use crate::export::delta_cleanup::{Cleanup, Manifests};
 use crate::export::delta_table::TableExport;
 use crate::export::pacing::{Budget, nanos, pause_after};
 use crate::files::external_holds::ExternalHolds;
@@ -52,9 +52,7 @@ pub(super) enum Repair {
 #[derive(Debug, Default)]
 struct Writer {
     tables: BTreeMap<DatasetKey, TableExport>,
-    is_tidy: bool,
-    /// Buckets that datasets were dropped from.
-    dropped_in: BTreeSet<String>,
+    cleanup: Cleanup,
     /// When buckets may be tidied again, by the monotonic clock.
     tidies_from_ns: u64,
 }
@@ -72,13 +70,13 @@ impl Writer {
 
     /// Looks at all datasets; returns how long the writing of tables took.
     async fn export_all(&mut self, exporter: &DeltaExporter, datasets: &[DatasetRecord]) -> u64 {
-        let mut wrote_ns = 0_u64;
-        for dataset in datasets {
+        let (mut wrote_ns, manifests) = (0_u64, Manifests::of(datasets));
+        for (manifest, dataset) in manifests.tables().collect::<Vec<_>>() {
             if exporter.cx.is_stopping() {
                 return wrote_ns;
             }
             if exporter.holds.is_exported(&dataset.bucket) {
-                let took = self.export(exporter, dataset).await;
+                let took = self.export(exporter, (dataset, manifest)).await;
                 wrote_ns = wrote_ns.saturating_add(took);
             } else {
                 // Another node writes it now, and what was known of it is of the past.
@@ -88,24 +86,35 @@ impl Writer {
             }
         }
         let now = exporter.cx.clock.monotonic_ns();
-        if self.tidies_from_ns <= now && !self.tidy(exporter, datasets).await {
+        let live: BTreeSet<DatasetKey> = datasets.iter().map(|dataset| dataset.dataset).collect();
+        for (_, table) in self.tables.iter_mut().filter(|(key, _)| !live.contains(key)) {
+            // Its manifest is deleted below, and an undrop may come before it is forgotten.
+            table.repair(Repair::LastCheckpoint);
+        }
+        if self.tidies_from_ns <= now && !self.hide_dropped(exporter, &live).await {
             self.tidies_from_ns = now.saturating_add(nanos(TIDY_AGAIN));
+        }
+        if let Err(error) = Box::pin(self.cleanup.run(exporter, &manifests)).await {
+            tracing::info!(error = error_chain(&error), "could not list the buckets");
         }
         exporter.holds.wake_if_over();
         wrote_ns
     }
 
-    async fn export(&mut self, exporter: &DeltaExporter, dataset: &DatasetRecord) -> u64 {
+    async fn export(
+        &mut self,
+        exporter: &DeltaExporter,
+        (dataset, manifest): (&DatasetRecord, &OutsideKey),
+    ) -> u64 {
         let key = dataset.dataset;
         if self.tables.get(&key).is_some_and(|table| table.bucket != dataset.bucket) {
-            // It was moved: the table before goes with the files before, and its manifest is tidied.
-            let before = self.tables.remove(&key).map(|table| table.bucket);
-            self.dropped_in.extend(before);
-            self.is_tidy = false;
+            // It was moved. The old Delta log is deleted with the old files.
+            self.tables.remove(&key);
             exporter.forget_log(key);
         }
         let new = || TableExport::new(&dataset.bucket, exporter.cx.config.delta_lake.format());
         let table = self.tables.entry(key).or_insert_with(new);
+        table.set_manifest(manifest);
         if let Some(repair) = exporter.logs().repairs.remove(&key) {
             table.repair(repair);
         }
@@ -118,27 +127,18 @@ impl Writer {
         table.pacing.record(&exporter.cx, (key, BUDGET), began, tried.as_ref().copied())
     }
 
-    /// Deletes what is left of datasets that are no more; says whether all buckets let it go.
-    async fn tidy(&mut self, exporter: &DeltaExporter, datasets: &[DatasetRecord]) -> bool {
-        let are_hidden = self.hide_dropped(exporter, datasets).await;
-        if !self.is_tidy {
-            self.is_tidy = exporter.tidy_manifests(datasets, &self.dropped_in).await;
-        }
-        if self.is_tidy {
-            self.dropped_in.clear();
-        }
-        are_hidden && self.is_tidy
-    }
-
-    async fn hide_dropped(&mut self, exporter: &DeltaExporter, datasets: &[DatasetRecord]) -> bool {
+    /// Deletes the Delta logs of the tables that this job saw go. Returns whether all are gone.
+    async fn hide_dropped(
+        &mut self,
+        exporter: &DeltaExporter,
+        live: &BTreeSet<DatasetKey>,
+    ) -> bool {
         let mut are_all = true;
-        let live: BTreeSet<DatasetKey> = datasets.iter().map(|dataset| dataset.dataset).collect();
         let written = self.tables.iter().map(|(key, table)| (*key, table.bucket.clone()));
         let mut gone: BTreeMap<DatasetKey, String> = written.collect();
         gone.extend(exporter.holds.held());
         gone.retain(|key, bucket| !live.contains(key) && exporter.holds.is_exported(bucket));
         for (key, bucket) in gone {
-            self.dropped_in.insert(bucket.clone());
             let hidden = async {
                 match exporter.inventory.buckets.bucket_in_use(&bucket).await {
                     Err(error) if is_without_tables(&error) => Ok(()),
@@ -156,7 +156,6 @@ impl Writer {
             }
             self.tables.remove(&key);
             exporter.forget_log(key);
-            self.is_tidy = false;
             exporter.holds.note_listed(key, BTreeSet::new());
         }
         are_all
@@ -244,52 +243,6 @@ impl DeltaExporter {
             let wanted = tokio::time::timeout(pause_after(looked), wanted);
             self.cx.lifecycle.until_stopped(wanted).await;
         }
-    }
-
-    /// Deletes manifests of datasets that are no more; says whether all buckets could be looked at.
-    async fn tidy_manifests(
-        &self,
-        datasets: &[DatasetRecord],
-        dropped_in: &BTreeSet<String>,
-    ) -> bool {
-        let mut buckets: Vec<&str> = datasets.iter().map(|one| one.bucket.as_str()).collect();
-        buckets.push(DEFAULT_BUCKET);
-        buckets.extend(dropped_in.iter().map(String::as_str));
-        buckets.sort_unstable();
-        buckets.dedup();
-        let mut is_done = true;
-        for name in buckets.into_iter().filter(|name| self.holds.is_exported(name)) {
-            let its = datasets.iter().filter(|dataset| dataset.bucket == name);
-            let tidied = self.tidy_manifests_in(name, its).await;
-            is_done &= tidied.is_ok();
-            if let Err(error) = tidied {
-                tracing::info!(
-                    bucket = name,
-                    error = error_chain(&error),
-                    "could not delete old manifests"
-                );
-            }
-        }
-        is_done
-    }
-
-    async fn tidy_manifests_in(
-        &self,
-        name: &str,
-        datasets: impl Iterator<Item = &DatasetRecord>,
-    ) -> Result<(), Error> {
-        let key = |one: &DatasetRecord| manifest_key(one.name.as_str(), one.dataset.id.uuid());
-        let live: BTreeSet<_> = datasets.map(key).collect();
-        // By its marker: what another cluster has there is none of ours.
-        let bucket = match self.inventory.buckets.bucket_in_use(name).await {
-            Err(error) if is_without_tables(&error) => return Ok(()),
-            bucket => bucket?,
-        };
-        let listed = self.cx.unless_stopping(bucket.list_outside(&manifests())).await?;
-        for old in listed.iter().filter_map(listed_manifest).filter(|key| !live.contains(key)) {
-            self.cx.unless_stopping(bucket.delete(old.path())).await?;
-        }
-        Ok(())
     }
 }
 

@@ -9,7 +9,8 @@ use std::time::Duration;
 use alluvium_materialize::{DeltaLakeFormat, DeltaLakeTable, DeltaLakeWriter, delta_lake_versions};
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::{DatasetRecord, FileContent, FileRecord, FileState};
-use alluvium_types::{Command, Compact, FileId, LogIndex, SchemaVersion};
+use alluvium_storage::layout::outside::OutsideKey;
+use alluvium_types::{Command, Compact, DatasetName, FileId, LogIndex, SchemaVersion};
 
 use crate::config::DeltaLake;
 use crate::error::Error;
@@ -24,6 +25,7 @@ const COMPACT_DOUBLINGS: u32 = 7;
 /// What a table shows.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Contents {
+    name: DatasetName,
     schema_version: SchemaVersion,
     files: BTreeSet<FileId>,
     /// Keys ever hidden, when the rows were last all in files: a deletion alone makes no file.
@@ -36,6 +38,7 @@ struct Contents {
 #[derive(Debug)]
 pub(super) struct TableExport {
     pub(super) bucket: String,
+    manifest: Option<OutsideKey>,
     shows: Option<Contents>,
     writer: DeltaLakeWriter,
     pub(super) pacing: Pacing,
@@ -49,12 +52,22 @@ impl TableExport {
     pub(super) fn new(bucket: &str, format: DeltaLakeFormat) -> Self {
         Self {
             bucket: bucket.to_owned(),
+            manifest: None,
             shows: None,
             writer: DeltaLakeWriter::new(format),
             pacing: Pacing::default(),
             seals: SealRequests::default(),
             compacts_from_ns: 0,
             asked: Default::default(),
+        }
+    }
+
+    /// Sets the key of the manifest. A new key has the table written again at once.
+    pub(super) fn set_manifest(&mut self, key: &OutsideKey) {
+        if self.manifest.as_ref() != Some(key) {
+            self.manifest = Some(key.clone());
+            self.writer.set_manifest(key.clone());
+            self.repair(Repair::LastCheckpoint);
         }
     }
 
@@ -82,13 +95,15 @@ impl DeltaExporter {
             return Ok(false);
         }
         let files = catalog::current_files(self.cx.view(), key, applied)?;
-        let live = files.iter().filter(|file| file.is_live()).map(|file| file.file);
-        let shown_keys = table.shows.as_ref().map_or(0, |shows| shows.keys_hidden);
         let is_sealed = counters.unsealed_deltas == 0;
-        let keys_hidden = if is_sealed { counters.keys_hidden } else { shown_keys };
-        let (schema_version, files_live) = (dataset.schema_version, live.collect());
-        let rewritten_at = catalog::rewritten_at(self.cx.view(), key)?.min(applied);
-        let shows = Contents { schema_version, files: files_live, keys_hidden, rewritten_at };
+        let shown_keys = table.shows.as_ref().map_or(0, |shows| shows.keys_hidden);
+        let shows = Contents {
+            name: dataset.name.clone(),
+            schema_version: dataset.schema_version,
+            files: files.iter().filter(|file| file.is_live()).map(|file| file.file).collect(),
+            keys_hidden: if is_sealed { counters.keys_hidden } else { shown_keys },
+            rewritten_at: catalog::rewritten_at(self.cx.view(), key)?.min(applied),
+        };
         let is_own = self.cx.is_clustered() && !is_shared(self.cx.view(), &dataset.bucket);
         let is_here = |file: &FileId| !is_own || self.inventory.local.is_ready((key, *file));
         if table.shows.as_ref() == Some(&shows) || !shows.files.iter().all(is_here) {

@@ -1,5 +1,6 @@
 //! Delta Lake and Lance tables, which let other engines read a table in its bucket.
 
+pub(crate) mod delta_cleanup;
 pub(crate) mod delta_lake;
 pub(crate) mod delta_table;
 pub(crate) mod delta_verification;

@@ -142,6 +142,50 @@ async fn polars_deltalake_and_duckdb_read_the_rows_of_an_index_where_they_lie() 
     panic!("a dropped dataset is still shown");
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn manifests_follow_renames_and_a_drop_that_the_job_missed_is_cleaned_up() {
+    let lake = lake(DeltaLake::Vectors).await;
+    let run = async |lake: &Lake, script: &str| {
+        for text in script.split(';') {
+            lake.node.execute(&caller(), text).await.expect(text);
+        }
+    };
+    let root = lake.dir().join("buckets/local/_catalog/manifests");
+    let has = async |names: &[&str]| {
+        let are_there = || ["t", "u", "v"].map(|it| root.join(format!("{it}.parquet")).exists());
+        let expected = ["t", "u", "v"].map(|it| names.contains(&it));
+        until("the manifests have followed", || async { are_there() == expected }).await;
+    };
+    lake.append(&[("a", 1)]).await;
+    lake.node.seal(&caller(), "t").await.expect("seals");
+    let directory = directory(&lake).await;
+    has(&["t"]).await;
+    // The table that takes the name has no files, and so no manifest.
+    run(&lake, "CREATE TABLE v (n INT); ALTER TABLE t RENAME TO u; ALTER TABLE v RENAME TO t")
+        .await;
+    has(&["u"]).await;
+    shown(&directory, 1, |text| text.contains(r#""name":"u""#)).await;
+
+    let lake = reopened(lake, DeltaLake::Off).await;
+    run(&lake, "DROP TABLE u").await;
+    let lake = reopened(lake, DeltaLake::Vectors).await;
+    has(&[]).await;
+    until("the log is deleted", || async { versions(&directory).is_empty() }).await;
+    run(&lake, "UNDROP TABLE u; ALTER TABLE u RENAME TO v").await;
+    has(&["v"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_object_that_was_written_to_a_former_bucket_of_the_name_is_refused() {
+    let lake = lake(DeltaLake::Off).await;
+    add(&lake, "lake", &lake.root.path().join("old")).await;
+    let writer = lake.node.begin_blob(("lake", "object")).await.expect("begins");
+    lake.node.drop_bucket(&caller(), "lake").await.expect("nothing is in it");
+    add(&lake, "lake", &lake.root.path().join("new")).await;
+    let refused = writer.finish(&caller()).await.expect_err("it is not in the new bucket");
+    assert_eq!(refused.kind(), alluvium_types::ErrorKind::Precondition, "{refused}");
+}
+
 /// Makes a directory a bucket that all members see.
 async fn add(lake: &Lake, name: &str, directory: &Path) {
     std::fs::create_dir_all(directory).expect("makes it");

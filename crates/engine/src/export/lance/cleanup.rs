@@ -3,10 +3,9 @@
 //! One that the job saw go is deleted at once. A scan of the buckets finds those that went while no
 //! node could delete them. Neither needs a Lance backend.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::DatasetRecord;
 use alluvium_storage::Bucket;
 use alluvium_storage::layout::lance::{lance_directory, lance_directory_of, lance_root};
@@ -14,12 +13,11 @@ use alluvium_types::{ErrorKind, LogIndex, bucket_of};
 use object_store::path::Path;
 
 use crate::api::DEFAULT_BUCKET;
-use crate::buckets::blobs::places;
 use crate::error::{Error, error_chain};
 use crate::export::delta_lake::is_without_tables;
 use crate::export::lance::exporter::LanceExporter;
 use crate::export::pacing::nanos;
-use crate::store::bucket_registry::is_shared;
+use crate::store::bucket_registry::{address_of, is_shared};
 
 /// How long a node leads before it scans the shared buckets: a short command does not wait for it.
 const FIRST_SHARED_SCAN: Duration = Duration::from_secs(5);
@@ -32,6 +30,9 @@ const BUCKET_TIMEOUT: Duration = Duration::from_secs(10);
 /// A bucket's name, and a directory in it that holds the Lance table of one table.
 type Location = (String, Path);
 
+/// An open bucket with its address, which another bucket of the same name does not have.
+type Opened = Option<(Bucket, String)>;
+
 fn location_of(dataset: &DatasetRecord) -> Location {
     let key = dataset.dataset;
     (dataset.bucket.clone(), lance_directory(key.id.uuid(), key.incarnation.0))
@@ -42,8 +43,8 @@ fn location_of(dataset: &DatasetRecord) -> Location {
 pub(super) struct Cleanup {
     /// The locations that were in use at the last run, each with its bucket if that could be opened.
     /// A bucket may be removed right after its last table is dropped.
-    known: BTreeMap<Location, Option<Bucket>>,
-    obsolete: BTreeMap<Location, Option<Bucket>>,
+    known: BTreeMap<Location, Opened>,
+    obsolete: BTreeMap<Location, Opened>,
     next_delete_ns: u64,
     /// Why the last deletion failed.
     pub(super) failure: Option<String>,
@@ -60,7 +61,9 @@ impl Cleanup {
         enabled: &[(DatasetRecord, LogIndex)],
     ) {
         let entry = |(dataset, _): &(DatasetRecord, LogIndex)| {
-            (location_of(dataset), exporter.inventory.buckets.get(&dataset.bucket).ok())
+            let address = address_of(exporter.cx.view(), &dataset.bucket);
+            let bucket = exporter.inventory.buckets.get(&dataset.bucket).ok();
+            (location_of(dataset), bucket.map(|bucket| (bucket, address)))
         };
         let before = std::mem::replace(&mut self.known, enabled.iter().map(entry).collect());
         self.obsolete.extend(before);
@@ -80,8 +83,11 @@ impl Cleanup {
             _ if !exporter.cx.leads() => None,
             None => Some(after(FIRST_SHARED_SCAN)),
             Some(due_ns) if now_ns < due_ns => Some(due_ns),
-            Some(_) => match shared_buckets(exporter) {
-                Ok(buckets) => Some(after(self.scan(exporter, buckets).await)),
+            Some(_) => match exporter.inventory.buckets.locations() {
+                Ok(mut buckets) => {
+                    buckets.retain(|name| is_shared(exporter.cx.view(), name));
+                    Some(after(self.scan(exporter, buckets).await))
+                }
                 // Unreadable metadata fails the job itself, which reports it.
                 Err(_) => Some(after(SCAN_RETRY)),
             },
@@ -149,7 +155,7 @@ impl Cleanup {
 async fn delete_unused(
     exporter: &LanceExporter,
     location: &Location,
-    opened: Option<Bucket>,
+    opened: Opened,
 ) -> Result<(), Error> {
     let (name, directory) = location;
     if is_shared(exporter.cx.view(), name) {
@@ -161,32 +167,20 @@ async fn delete_unused(
     if is_used || !exporter.cx.writes_to(name) {
         return Ok(());
     }
-    match (exporter.inventory.buckets.bucket_in_use(name).await, opened) {
-        (Ok(bucket), _) => Ok(bucket.clear(directory).await?),
-        (Err(Error::BucketNotFound { .. }), Some(removed)) => {
-            // One attempt only: the bucket may have been removed because it is lost.
-            let cleared = async { Ok::<_, Error>(removed.clear(directory).await?) };
-            if let Ok(Err(error)) = tokio::time::timeout(BUCKET_TIMEOUT / 2, cleared).await {
-                tracing::info!(
-                    error = error_chain(&error),
-                    "could not delete a Lance table from a removed bucket"
-                );
-            }
-            Ok(())
+    if let Some((removed, _)) = opened.filter(|it| it.1 != address_of(exporter.cx.view(), name)) {
+        // One attempt only: the bucket may have been removed because it is lost.
+        let cleared = async { Ok::<_, Error>(removed.clear(directory).await?) };
+        if let Ok(Err(error)) = tokio::time::timeout(BUCKET_TIMEOUT / 2, cleared).await {
+            let error = error_chain(&error);
+            tracing::info!(error, "could not delete a Lance table from a removed bucket");
         }
-        (Err(error), _) if is_without_tables(&error) => Ok(()),
-        (Err(error), _) => Err(error),
+        return Ok(());
     }
-}
-
-/// Returns the shared buckets, and the directories in them that tables were moved to.
-fn shared_buckets(exporter: &LanceExporter) -> Result<BTreeSet<String>, Error> {
-    let view = exporter.cx.view();
-    let mut names = catalog::homes(view)?;
-    names.extend(exporter.inventory.buckets.given().map(str::to_owned));
-    names.extend(places(view)?.into_iter().map(|(name, _)| name));
-    names.retain(|name| is_shared(view, name));
-    Ok(names)
+    match exporter.inventory.buckets.bucket_in_use(name).await {
+        Ok(bucket) => Ok(bucket.clear(directory).await?),
+        Err(error) if is_without_tables(&error) => Ok(()),
+        Err(error) => Err(error),
+    }
 }
 
 async fn in_time<T>(work: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {

@@ -12,7 +12,9 @@ use alluvium_materialize::lance::{LanceBackend, table_name};
 use alluvium_metastore::RocksStore;
 use alluvium_state_machine::record::DatasetRecord;
 use alluvium_state_machine::{MetaStore as _, catalog};
+use alluvium_storage::Bucket;
 use alluvium_storage::layout::key_in_bucket;
+use alluvium_storage::layout::lance::LanceTableName;
 use alluvium_types::{DatasetKey, LogIndex, bucket_of};
 
 use crate::api::DEFAULT_BUCKET;
@@ -49,6 +51,8 @@ struct OpenTable {
     bucket: String,
     /// The entry that defined the bucket. A new definition has a new client.
     bucket_since: Option<LogIndex>,
+    /// After a rename, it stays the former name until the `lance` job has moved the table.
+    name: LanceTableName,
     handle: Arc<dyn Handle>,
     index: Option<LogIndex>,
 }
@@ -91,14 +95,20 @@ impl LanceDirectory {
             return Ok(None);
         }
         let dataset = catalog::dataset(view, key, LogIndex::MAX)?;
-        let describe = |dataset: DatasetRecord| LanceTable {
-            location: self.location(&dataset).filter(|_| self.has_backend()),
-            index: self.index(&dataset),
+        let describe = |dataset: DatasetRecord| {
+            let tables = self.tables();
+            let open = tables.get(&key).filter(|open| open.bucket == dataset.bucket);
+            let shown = open.and_then(|open| Some((open.name.clone(), open.index?)));
+            drop(tables);
+            let (name, index) = shown.unzip();
+            let name = name.unwrap_or_else(|| table_name(&dataset));
+            let location = self.location(&dataset, &name).filter(|_| self.has_backend());
+            LanceTable { location, index }
         };
         Ok(dataset.map(describe))
     }
 
-    fn location(&self, dataset: &DatasetRecord) -> Option<String> {
+    fn location(&self, dataset: &DatasetRecord, table: &LanceTableName) -> Option<String> {
         let name = bucket_of(&dataset.bucket);
         let root = if name == DEFAULT_BUCKET {
             self.local_root.to_str()?.to_owned()
@@ -108,29 +118,68 @@ impl LanceDirectory {
             let (place, _) = place_of(self.store.as_ref(), name).ok()?;
             Some(place).filter(|place| !place.is_memory())?.url
         };
-        let key = key_in_bucket(&dataset.bucket, &table_name(dataset).directory());
+        let key = key_in_bucket(&dataset.bucket, &table.directory());
         Some(format!("{}/{key}", root.trim_end_matches('/')))
     }
 
     /// Returns the one handle to a table in its current bucket.
     pub(crate) fn handle(&self, dataset: &DatasetRecord) -> Result<Arc<dyn Handle>, Error> {
+        let bucket_since = self.bucket_since(dataset);
+        let is_current =
+            |open: &&OpenTable| open.bucket == dataset.bucket && open.bucket_since == bucket_since;
+        if let Some(open) = self.tables().get(&dataset.dataset).filter(is_current) {
+            return Ok(Arc::clone(&open.handle));
+        }
+        let (new, mut tables) = (self.open(dataset)?, self.tables());
+        // Another task may have opened it meanwhile.
+        if tables.get(&dataset.dataset).filter(is_current).is_none() {
+            tables.insert(dataset.dataset, new);
+        }
+        Ok(Arc::clone(&tables[&dataset.dataset].handle))
+    }
+
+    fn bucket_since(&self, dataset: &DatasetRecord) -> Option<LogIndex> {
+        place_of(self.store.as_ref(), bucket_of(&dataset.bucket)).ok().map(|(_, since)| since)
+    }
+
+    fn open(&self, dataset: &DatasetRecord) -> Result<OpenTable, Error> {
         let Some(backend) = &self.backend else {
             let reason = "this node was opened without a Lance backend".to_owned();
             return Err(Error::LanceBehind { table: dataset.name.to_string(), reason });
         };
-        let place = place_of(self.store.as_ref(), bucket_of(&dataset.bucket));
-        let bucket_since = place.ok().map(|(_, since)| since);
-        let bucket = self.buckets.get(&dataset.bucket)?;
-        let mut tables = self.tables();
-        let open = tables.get(&dataset.dataset).filter(|open| open.bucket == dataset.bucket);
-        if let Some(open) = open.filter(|open| open.bucket_since == bucket_since) {
-            return Ok(Arc::clone(&open.handle));
+        let (bucket_since, name) = (self.bucket_since(dataset), table_name(dataset));
+        let handle = backend.table(self.buckets.get(&dataset.bucket)?, name.clone());
+        Ok(OpenTable { bucket: dataset.bucket.clone(), bucket_since, name, handle, index: None })
+    }
+
+    /// Returns a separate handle for reading any Lance table; `None` without a backend.
+    pub(crate) fn reader(&self, bucket: Bucket, name: LanceTableName) -> Option<Arc<dyn Handle>> {
+        Some(self.backend.as_ref()?.table(bucket, name))
+    }
+
+    /// Returns whether `handle` is still the one handle to a table.
+    pub(crate) fn is_open(&self, key: DatasetKey, handle: &Arc<dyn Handle>) -> bool {
+        self.tables().get(&key).is_some_and(|open| Arc::ptr_eq(&open.handle, handle))
+    }
+
+    /// Returns whether the handle to a table has another name than `dataset`.
+    pub(super) fn is_renamed(&self, dataset: &DatasetRecord) -> bool {
+        self.tables().get(&dataset.dataset).is_some_and(|open| open.name != table_name(dataset))
+    }
+
+    /// Opens a table under the name of `dataset`, if `accepts` the log index that it has there.
+    pub(super) async fn reopen(
+        &self,
+        dataset: &DatasetRecord,
+        accepts: impl FnOnce(Option<LogIndex>) -> bool,
+    ) -> Result<(), Error> {
+        let open = self.open(dataset)?;
+        let state = open.handle.state().await.map_err(alluvium_materialize::Error::from)?;
+        let index = state.version.map(|version| version.log_index);
+        if accepts(index) {
+            self.tables().insert(dataset.dataset, OpenTable { index, ..open });
         }
-        let handle = backend.table(bucket, table_name(dataset));
-        let (bucket, kept) = (dataset.bucket.clone(), Arc::clone(&handle));
-        tables
-            .insert(dataset.dataset, OpenTable { bucket, bucket_since, handle: kept, index: None });
-        Ok(handle)
+        Ok(())
     }
 
     pub(super) fn index(&self, dataset: &DatasetRecord) -> Option<LogIndex> {

@@ -256,10 +256,12 @@ impl Indexer {
             false => now.params.method == new.method,
         };
         let job = if is_trial { Job::Autotune } else { Job::Index };
+        let handle = directory.handle(&table.record)?;
         let is_needed = || {
             let version = directory.indexed_version(&table.record);
             self.options_now(table, index).is_some_and(is_wanted)
                 && version.is_some_and(|it| it.version().files.contains_key(&new.file))
+                && directory.is_open(table.record.dataset, &handle)
                 && cx.writes_to(&table.record.bucket)
                 && !catalog::is_paused(cx.view(), job.name()).is_ok_and(|is_paused| is_paused)
         };
@@ -268,7 +270,7 @@ impl Indexer {
                 tokio::time::sleep(RECHECK_EVERY).await;
             }
         };
-        let handle = directory.handle(&table.record)?;
+        let handle = Arc::clone(&handle);
         let (segment, replaced, now_ms) = (new.clone(), replaced.to_vec(), cx.clock.wall_ms());
         // Lance trains a quantizer without yielding.
         let build = detachable(async move {

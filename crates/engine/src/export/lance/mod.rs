@@ -10,5 +10,6 @@ pub(crate) mod exporter;
 mod index_plan;
 pub(crate) mod indexer;
 mod recall;
+mod rename;
 mod table;
 mod verification;

@@ -26,7 +26,7 @@ const LIST_SHARED_EVERY: Duration = Duration::from_secs(60);
 /// The first pause between two looks of a follower at a shared table that has changed. It doubles.
 const FOLLOW_MIN: Duration = Duration::from_millis(500);
 /// How long the twins of one table are written before the other tables get a turn.
-const TIME_SLICE: Duration = Duration::from_secs(1);
+pub(super) const TIME_SLICE: Duration = Duration::from_secs(1);
 /// Free space that twins leave besides two log segments: three times what writes need.
 const DISK_RESERVE_BYTES: u64 = 192 * 1024 * 1024;
 
@@ -65,6 +65,8 @@ pub(super) struct TableJob {
     seen: Option<Inputs>,
     /// When the bucket is looked at although the inputs are the same, by the monotonic clock.
     next_look_ns: u64,
+    /// When the directories of former names are looked for, by the same clock.
+    next_tidy_ns: u64,
     follow_pause: Duration,
     seals: SealRequests,
     pub(super) pacing: Pacing,
@@ -73,7 +75,7 @@ pub(super) struct TableJob {
 impl TableJob {
     /// Makes the next poll look at the bucket at once.
     pub(super) fn hurry(&mut self) {
-        (self.next_look_ns, self.pacing.rests_until_ns) = (0, 0);
+        (self.next_look_ns, self.next_tidy_ns, self.pacing.rests_until_ns) = (0, 0, 0);
     }
 
     fn writer(&mut self, handle: Arc<dyn LanceTable>) -> &mut LanceWriter {
@@ -92,12 +94,19 @@ impl LanceExporter {
         job: &mut TableJob,
         repair: Option<&LanceReport>,
     ) -> Result<Step, Error> {
-        let handle = self.directory.handle(dataset)?;
+        // This fails without a backend, and replaces the handle after a move.
+        self.directory.handle(dataset)?;
         let inputs = self.inputs(dataset, since)?;
         if !self.cx.writes_to(&dataset.bucket) {
-            job.writer = None;
+            (job.writer, job.next_tidy_ns) = (None, 0);
             return self.follow(dataset, job, inputs).await.map(|()| Step::Unchanged);
         }
+        let is_shared = is_shared(self.cx.view(), &dataset.bucket);
+        let every = if is_shared { LIST_SHARED_EVERY } else { LIST_OWN_EVERY };
+        if !self.follow_name(dataset, (&mut job.next_tidy_ns, every)).await? {
+            return Ok(Step::Writing { done: 0, total: inputs.map_or(0, |it| it.files.len()) });
+        }
+        let handle = self.directory.handle(dataset)?;
         let writer = job.writer(Arc::clone(&handle));
         if let Some(report) = repair {
             writer.request_repair(report);
@@ -108,7 +117,6 @@ impl LanceExporter {
         if job.seen.as_ref() == Some(&inputs) && now_ns < job.next_look_ns {
             return Ok(Step::Unchanged);
         }
-        let is_shared = is_shared(self.cx.view(), &dataset.bucket);
         let is_here = |file: &FileId| self.inventory.local.is_ready((dataset.dataset, *file));
         if self.cx.is_clustered() && !is_shared && !inputs.files.iter().all(is_here) {
             return Ok(Step::Waiting);
@@ -126,7 +134,6 @@ impl LanceExporter {
                 return Ok(Step::Waiting);
             }
         };
-        let every = if is_shared { LIST_SHARED_EVERY } else { LIST_OWN_EVERY };
         (job.seen, job.next_look_ns) = (Some(inputs), now_ns.saturating_add(nanos(every)));
         job.seals.satisfied();
         Ok(step)
@@ -163,6 +170,13 @@ impl LanceExporter {
         job: &mut TableJob,
         inputs: Option<Inputs>,
     ) -> Result<(), Error> {
+        if self.directory.is_renamed(dataset) {
+            let had_none = self.directory.index(dataset).is_none();
+            self.directory.reopen(dataset, |index| had_none || index.is_some()).await?;
+            if !self.directory.is_renamed(dataset) {
+                job.seen = None;
+            }
+        }
         let now_ns = self.cx.clock.monotonic_ns();
         if job.seen != inputs {
             (job.seen, job.follow_pause) = (inputs, FOLLOW_MIN);

@@ -1,7 +1,7 @@
 //! Verification of the Lance tables that this node writes.
 //!
-//! It only reads, and leaves the repair to the job. A table that is dropped, moved, turned off or
-//! taken over by another leader during the check causes no finding.
+//! It only reads, and leaves the repair to the job. A table that is dropped, moved, renamed, turned
+//! off or taken over by another leader during the check causes no finding.
 
 use alluvium_materialize::lance::{LanceReport, verify_lance};
 use alluvium_state_machine::catalog;
@@ -20,16 +20,18 @@ impl LanceExporter {
         throttle: &mut (impl FnMut(u64) -> F + Send),
     ) -> Result<Option<LanceReport>, Error> {
         let Some((dataset, since)) = self.written_here(key)? else { return Ok(None) };
+        let handle = self.directory.handle(&dataset)?;
         let checked = async {
-            let (handle, context) =
-                (self.directory.handle(&dataset)?, self.inventory.file_context(key)?);
+            let context = self.inventory.file_context(key)?;
             let (published, applied) = (self.directory.index(&dataset), || self.cx.applied());
             let checked = verify_lance(&context, handle.as_ref(), (published, &applied), throttle);
             Ok::<_, Error>(checked.await?)
         };
         let checked = Box::pin(checked).await;
         let now = self.written_here(key)?;
-        if now.is_none_or(|now| now.0.bucket != dataset.bucket || now.1 != since) {
+        if now.is_none_or(|now| now.0.bucket != dataset.bucket || now.1 != since)
+            || !self.directory.is_open(key, &handle)
+        {
             return Ok(None);
         }
         let report = checked?;
