@@ -7,6 +7,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 
 use crate::cluster::{Dev, send};
+use crate::lance::{eventually, objects};
 use crate::support::{Lake, index_of};
 
 /// Returns 48 characters that do not repeat, so that LZ4 stores them as they are.
@@ -176,6 +177,95 @@ fn a_check_finds_a_file_that_came_back_and_a_receipt_that_was_changed() {
     receipt["actor"] = json!("another");
     let failed = lake.run(&["erase", "verify", &lake.file("receipt.json", receipt.to_string())]);
     assert!(failed.code != Some(0) && failed.err.contains("differs"), "{failed:?}");
+}
+
+/// Returns a function that writes the files below a directory to another one.
+#[expect(clippy::disallowed_methods, reason = "the test puts files back")]
+fn saved(directory: &Path) -> impl Fn(&Path) + use<> {
+    let read = |path: &Path| {
+        let within = path.strip_prefix(directory).expect("below").to_owned();
+        (within, std::fs::read(path).expect("reads"))
+    };
+    let files: Vec<_> = objects(directory).iter().map(|path| read(path)).collect();
+    move |target| {
+        for (within, bytes) in &files {
+            let path = target.join(within);
+            std::fs::create_dir_all(path.parent().expect("in a directory")).expect("creates");
+            std::fs::write(path, bytes).expect("writes");
+        }
+    }
+}
+
+#[test]
+fn a_check_finds_copies_wherever_they_are_and_the_next_erasure_deletes_them() {
+    let ((lake, _), secret) = (Lake::served().with_cities(), [planted("city")]);
+    let sql = |text: &str| lake.json(&["sql", text]);
+    sql(&format!("UPDATE cities SET name = '{}' WHERE id = 2", secret[0]));
+    sql("ALTER TABLE cities SET (lance = 'on')");
+    lake.json(&["optimize", "cities"]);
+    let row = lake.rows("SELECT directory, lance_location FROM system.datasets")[0].clone();
+    let [directory, lance] =
+        ["directory", "lance_location"].map(|it| row[it].as_str().expect("text"));
+    let bucket = Path::new(&lake.dir()).join("buckets/local");
+    let (data, twins) = (saved(&bucket.join(directory)), saved(Path::new(lance)));
+    sql("ALTER TABLE cities RENAME TO towns");
+    let id = lake.json(&["erase", "towns", "--key", "2"])["id"].to_string();
+    assert_eq!(hits(&bucket, &secret), BTreeSet::new());
+
+    // Clean leftovers are no problem.
+    sql("ALTER TABLE towns RENAME TO places; ALTER SYSTEM PAUSE JOB lance");
+    assert_eq!(lake.json(&["erase", "verify", &id])["problems"], json!([]));
+    twins(Path::new(lance));
+    data(&bucket.join("moved/0000000000000abc").join(directory));
+    let failed = lake.run(&["erase", "verify", &id, "-o", "json"]);
+    let is_named = ["cities.lance/data/", "moved/"].iter().all(|it| failed.out.contains(it));
+    assert!(failed.code != Some(0) && is_named, "{failed:?}");
+    sql("ALTER SYSTEM RESUME JOB lance");
+    lake.json(&["erase", "places", "--key", "2"]);
+    assert_eq!(hits(&bucket, &secret), BTreeSet::new());
+    assert_eq!(lake.json(&["erase", "verify", &id])["problems"], json!([]));
+}
+
+#[test]
+fn a_receipt_is_checked_after_its_bucket_is_gone() {
+    let lake = Lake::served();
+    let [first, second] = ["first", "second"].map(|name| {
+        std::fs::create_dir(lake.root().join(name)).expect("creates");
+        format!("file://{}", lake.root().join(name).display())
+    });
+    lake.json(&["bucket", "add", "shared", &first]);
+    let columns = ["--column", "id:int32", "--key", "id"];
+    lake.json(&[&["dataset", "register", "t", "--files-in", "shared"][..], &columns].concat());
+    lake.json(&["sql", "INSERT INTO t VALUES (1), (2), (3)"]);
+    let id = lake.json(&["erase", "t", "--key", "1"])["id"].to_string();
+    lake.json(&["bucket", "move", "t", "local"]);
+    // It is in use until the old files are deleted.
+    eventually(|| {
+        let removed = lake.run(&["bucket", "remove", "shared"]);
+        if removed.code == Some(0) { Ok(()) } else { Err(removed.err) }
+    });
+    assert_eq!(lake.json(&["erase", "verify", &id])["problems"], json!([]));
+    lake.json(&["bucket", "add", "shared", &second]);
+    assert_eq!(lake.json(&["erase", "verify", &id])["problems"], json!([]));
+    assert_eq!(lake.json(&["erase", "t", "--key", "2"])["state"], "complete");
+}
+
+#[test]
+fn exports_that_an_erasure_has_yet_to_refresh_are_not_corrupt() {
+    let (mut lake, _) = Lake::served().with_cities();
+    lake.json(&["sql", "ALTER TABLE cities SET (lance = 'on')"]);
+    lake.json(&["optimize", "cities"]);
+    let manifest = Path::new(&lake.dir()).join("buckets/local/_catalog/manifests/cities.parquet");
+    eventually(|| manifest.exists().then_some(()).ok_or_else(|| "no Delta version".to_owned()));
+    lake.json(&["sql", "ALTER SYSTEM PAUSE JOB delta; ALTER SYSTEM PAUSE JOB lance"]);
+    lake.json(&["erase", "cities", "--key", "2", "--no-wait"]);
+    eventually(|| match lake.rows("SELECT state FROM system.erasures") {
+        rows if rows[0]["state"] == "deleting" => Ok(()),
+        rows => Err(rows.to_string()),
+    });
+    assert_eq!(lake.json(&["verify"])["damage"], json!([]));
+    lake.server().kill();
+    assert_eq!(lake.json(&["verify"])["damage"], json!([]));
 }
 
 mod slow {

@@ -202,15 +202,6 @@ impl Mirror {
         }
     }
 
-    /// Deletes the copies that nothing needs any more, now.
-    pub(crate) async fn prune(&self) -> Result<(), Error> {
-        let Some((_, rescue)) = self.inventory.buckets.rescue()? else { return Ok(()) };
-        match self.list(&rescue).await {
-            Err(error) if error.is_marker_missing() => Ok(()),
-            listed => listed.map(drop),
-        }
-    }
-
     /// Lists the copies. A leader deletes those that nothing needs any more.
     async fn list(&self, rescue: &Rescue) -> Result<BTreeMap<Path, u64>, Error> {
         let name = rescue.bucket().name();

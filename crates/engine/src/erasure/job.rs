@@ -119,7 +119,7 @@ impl Eraser {
             ))));
         }
         if open.record.stage == ErasureStage::Checking {
-            return self.check(open).await;
+            return Box::pin(self.check(open)).await;
         }
         // Also before the purge, for a member that has joined or fetched an old file since.
         self.delete_objects(open, Buckets::Own).await?;
@@ -134,8 +134,11 @@ impl Eraser {
         let (view, since) = (self.cx.store.as_ref(), open.record.stage_since);
         // A file that expired before the scan was not rewritten, and a move leaves copies behind.
         let is_covered = |key| open.tables.iter().any(|table| table.dataset == key);
-        let has_garbage = catalog::sweepable(view)?.iter().any(|(.., it)| it.since <= since)
-            || catalog::leaving(view)?.iter().any(|(key, _)| is_covered(*key));
+        let mut has_garbage = catalog::leaving(view)?.iter().any(|(key, _)| is_covered(*key));
+        for (owner, ..) in catalog::sweepable(view)?.into_iter().filter(|it| it.2.since <= since) {
+            // The state no longer tells whether a purged table had the name or was a relative.
+            has_garbage |= is_covered(owner) || self.purged_at(owner)?.is_some();
+        }
         if has_garbage {
             self.inventory.jobs.wake();
             self.wait_for("the garbage collection of earlier files").await;
@@ -147,7 +150,6 @@ impl Eraser {
             return Ok(false);
         }
         self.delete_objects(open, Buckets::Shared).await?;
-        self.mirror().prune().await?;
         self.delete_unfinished(open).await?;
         // Another leader does all of this again.
         Ok(self.cx.leads())

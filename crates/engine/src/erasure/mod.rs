@@ -6,6 +6,8 @@
 
 mod check;
 pub(crate) mod job;
+mod leftovers;
+mod listing;
 mod objects;
 mod purge;
 mod receipt;
@@ -15,6 +17,8 @@ use std::sync::Arc;
 
 use alluvium_query::QueryEngine;
 use alluvium_rows::KeyEncoder;
+use alluvium_state_machine::catalog::{self, ErasureScope};
+use alluvium_state_machine::record::DatasetRecord;
 use alluvium_types::limits::ERASURE_KEYS_MAX;
 use alluvium_types::{Command, ErasureChange, LogIndex, Outcome, Rejection, Role};
 
@@ -63,13 +67,10 @@ impl Eraser {
             return self.receipt(first.index).await;
         }
         let table = self.proposer.target(name).await?;
-        let dataset = table.record.dataset;
         if table.schema.key_columns.is_empty() {
             return Err(Error::Rejected(Rejection::Keyless));
         }
-        // Lost rows could never be sealed, and so never be rewritten.
-        self.proposer.check_none_lost(dataset)?;
-        let command = Command::Erasure(ErasureChange::Begin { dataset, salt: random_bytes() });
+        let command = Command::Erasure(self.first_step(&table.record).await?);
         let refused = |reason: &str| {
             Error::Rejected(Rejection::Illegal {
                 command: command.kind(),
@@ -91,6 +92,23 @@ impl Eraser {
         };
         let id = self.proposer.propose(caller, command, body).await?.index;
         self.receipt(id).await.map_err(Error::after_an_entry)
+    }
+
+    /// Returns the command that begins an erasure in a table.
+    async fn first_step(&self, table: &DatasetRecord) -> Result<ErasureChange, Error> {
+        let is_current = self.proposer.can_erase_across_renames().await?;
+        let (view, dataset, salt) = (self.cx.view(), table.dataset, random_bytes());
+        let roots = catalog::erasure_roots(view, table, ErasureScope::AcrossRenames)?;
+        for covered in catalog::families(view, &roots)? {
+            // Lost rows could never be sealed, and so never be rewritten.
+            self.proposer.check_none_lost(covered.dataset)?;
+        }
+        // During an upgrade the older command will do if it covers the same tables. Otherwise the
+        // newer one is refused, with the members that cannot read it.
+        if !is_current && roots == catalog::erasure_roots(view, table, ErasureScope::PresentName)? {
+            return Ok(ErasureChange::Begin { dataset, salt });
+        }
+        Ok(ErasureChange::BeginAcrossRenames { dataset, salt })
     }
 
     /// Has every member check a completed erasure again.

@@ -1,25 +1,21 @@
-//! Deletes the objects that may have erased rows: replaced data files, and older Lance versions.
+//! Deletes the objects that may have erased rows: every copy of a replaced data file, and every
+//! Lance object that the newest version does not need.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 
 use alluvium_materialize::lance::LanceWriter;
-use alluvium_materialize::{file_key, object_key};
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::DatasetRecord;
 use alluvium_stdx::durable;
-use alluvium_storage::DataFileName;
-use alluvium_storage::layout::damaged_directory;
 use alluvium_storage::layout::lance::lance_directory;
-use alluvium_storage::layout::outside::DeltaLakeName;
+use alluvium_storage::layout::table_object::ObjectKind;
 use alluvium_storage::place::temporary_directory;
 use alluvium_types::{DatasetKey, LogIndex, bucket_of};
-use object_store::path::Path;
 
 use super::Eraser;
 use super::job::Open;
-use crate::buckets::mirror::Mirror;
+use super::listing::Listed;
 use crate::error::Error;
 use crate::store::bucket_registry::{is_shared, place_of};
 use crate::store::data_dir::unusable;
@@ -35,16 +31,6 @@ pub(super) enum Buckets {
 }
 
 impl Eraser {
-    pub(super) fn mirror(&self) -> Mirror {
-        let Self { proposer, runner, inventory, cx, .. } = self;
-        Mirror {
-            proposer: proposer.clone(),
-            runner: runner.clone(),
-            inventory: Arc::clone(inventory),
-            cx: Arc::clone(cx),
-        }
-    }
-
     pub(super) async fn delete_objects(&self, open: &Open, buckets: Buckets) -> Result<(), Error> {
         let view = self.cx.store.as_ref();
         let is_meant = |bucket: &str| is_shared(view, bucket) == (buckets == Buckets::Shared);
@@ -58,13 +44,13 @@ impl Eraser {
         }
         self.query.clear_caches()?;
         for table in open.tables.iter().filter(|table| is_meant(&table.bucket)) {
-            self.refresh_exports(open.id, table).await?;
+            self.refresh_delta_lake(open.id, table).await?;
+            while !self.purge_lance(table).await? {
+                self.wait_for("the Lance table to follow a rename").await;
+            }
         }
-        let files = catalog::erased_files(view, open.id)?.into_iter();
-        let mut directories: BTreeSet<_> = files.map(|it| (it.owner, it.bucket)).collect();
-        directories.extend(open.tables.iter().map(|it| (it.dataset, it.bucket.clone())));
-        for (dataset, bucket) in directories.iter().filter(|(_, bucket)| is_meant(bucket)) {
-            self.delete_unreferenced(open, *dataset, bucket).await?;
+        for bucket in self.inventory.buckets.names()?.iter().filter(|bucket| is_meant(bucket)) {
+            self.delete_leftovers(open, bucket).await?;
         }
         Ok(())
     }
@@ -100,54 +86,67 @@ impl Eraser {
             && self.inventory.missing(LogIndex::MAX)?.iter().any(|(_, file)| file.is_rewritten()))
     }
 
-    async fn refresh_exports(&self, id: LogIndex, table: &DatasetRecord) -> Result<(), Error> {
-        let (view, key) = (self.cx.store.as_ref(), table.dataset);
-        if id < catalog::rewritten_at(view, key)? {
+    async fn refresh_delta_lake(&self, id: LogIndex, table: &DatasetRecord) -> Result<(), Error> {
+        if id < catalog::rewritten_at(self.cx.view(), table.dataset)? {
             let is_written = self.delta.refresh(table);
             while !is_written() {
                 self.wait_for("a new Delta Lake version").await;
             }
         }
-        if catalog::lance(view, key)?.is_none() || !self.lance.directory.has_backend() {
-            let directory = lance_directory(key.id.uuid(), key.incarnation.0);
-            if let Some(bucket) = self.inventory.buckets.bucket_to_empty(&table.bucket).await? {
-                bucket.clear(&directory).await?;
-            }
-            return Ok(());
-        }
-        self.lance.sync(Some(key)).await?;
-        // A build of an index from an old twin would write its values again.
-        self.indexer.sync(key).await?;
-        let handle = self.lance.directory.handle(table)?;
-        while self.cx.writes_to(&table.bucket) && !LanceWriter::purge(handle.as_ref()).await? {
-            self.wait_for("the readers of earlier Lance versions").await;
-        }
         Ok(())
     }
 
-    /// Deletes the earlier data files in a table's directory that no record names. That includes
-    /// what an interrupted rewrite has left.
-    async fn delete_unreferenced(
-        &self,
-        open: &Open,
-        dataset: DatasetKey,
-        home: &str,
-    ) -> Result<(), Error> {
-        let (view, since) = (self.cx.store.as_ref(), open.record.stage_since);
-        let Some(bucket) = self.inventory.buckets.bucket_to_empty(home).await? else {
-            return Ok(());
+    /// Returns a table as it is now, if it has a Lance table in this location.
+    fn with_lance(&self, key: DatasetKey, location: &str) -> Result<Option<DatasetRecord>, Error> {
+        let is_on = catalog::lance(self.cx.view(), key)?.is_some();
+        let table = catalog::dataset(self.cx.view(), key, LogIndex::MAX)?;
+        Ok(table.filter(|table| is_on && table.bucket == location))
+    }
+
+    /// Leaves only a Lance version that was written from the rewritten files. Returns `false` if it
+    /// must be called again, because the table was changed meanwhile.
+    async fn purge_lance(&self, listed: &DatasetRecord) -> Result<bool, Error> {
+        let (key, location, directory) = (listed.dataset, &listed.bucket, &self.lance.directory);
+        let Some(table) = self.with_lance(key, location)?.filter(|_| directory.has_backend())
+        else {
+            if let Some(bucket) = self.inventory.buckets.bucket_to_empty(location).await? {
+                bucket.clear(&lance_directory(key.id.uuid(), key.incarnation.0)).await?;
+            }
+            return Ok(true);
         };
-        let (id, incarnation) = (dataset.id.uuid(), dataset.incarnation.0);
-        let mut listed =
-            bucket.list_outside(&DeltaLakeName { dataset: id, incarnation }.directory()).await?;
-        // The state must be at least as new as the listing.
-        self.proposer.linearizable().await?;
-        let referenced = self.referenced(open)?;
-        let is_earlier =
-            |key: &Path| DataFileName::parse(key).is_ok_and(|name| name.file <= since.0);
-        listed.retain(|key| is_earlier(key) && !referenced.contains(key));
-        while !listed.is_empty()
-            && is_shared(view, home)
+        let is_unchanged = || {
+            Ok::<_, Error>(self.with_lance(key, location)?.is_some_and(|it| it.name == table.name))
+        };
+        self.lance.sync(Some(key)).await?;
+        // A build of an index from an old twin would write its values again.
+        self.indexer.sync(key).await?;
+        while is_unchanged()? && self.cx.writes_to(location) {
+            if LanceWriter::purge(directory.handle(&table)?.as_ref()).await? {
+                // A rename may have copied the old twins before they were deleted.
+                let has_former =
+                    self.lance.directories(&table).await?.is_some_and(|it| it.has_former());
+                return Ok(!has_former && is_unchanged()?);
+            }
+            self.wait_for("the readers of earlier Lance versions").await;
+        }
+        is_unchanged()
+    }
+
+    /// Deletes what a bucket has of the tables and nothing needs. That includes what an interrupted
+    /// rewrite or a failed move has left.
+    async fn delete_leftovers(&self, open: &Open, bucket: &str) -> Result<(), Error> {
+        let (since, mut leftovers) = (open.record.stage_since, Vec::<Listed>::new());
+        for listed in self.list(open, bucket).await? {
+            let is_left = match listed.object.kind {
+                ObjectKind::DataFile(name) => name.file <= since.0,
+                ObjectKind::Lance => self.with_lance(listed.table, &listed.location())?.is_none(),
+                ObjectKind::Foreign => true,
+                ObjectKind::DeltaLake => false,
+            };
+            leftovers.extend(is_left.then_some(listed));
+        }
+        while !leftovers.is_empty()
+            && is_shared(self.cx.view(), bucket)
             && !self.collector.may_delete_for_all(since)
         {
             if !self.cx.leads() {
@@ -155,30 +154,9 @@ impl Eraser {
             }
             self.wait_for("a comparison of the replicas").await;
         }
-        for key in listed {
-            bucket.delete(&key).await?;
+        for Listed { bucket, meta, .. } in leftovers {
+            bucket.delete_listed(&meta.location).await?;
         }
-        Ok(bucket.clear(&damaged_directory(id, incarnation)).await?)
-    }
-
-    /// Returns the objects that the tables have, or that garbage collection is responsible for.
-    fn referenced(&self, open: &Open) -> Result<BTreeSet<Path>, Error> {
-        let (view, mut keys) = (self.cx.view(), BTreeSet::new());
-        let mut read = BTreeSet::new();
-        // A clone may be created, and its source purged, between two of these reads.
-        loop {
-            let mut tables = catalog::families(view, &open.record.roots)?;
-            tables.retain(|table| read.insert(table.dataset));
-            if tables.is_empty() {
-                break;
-            }
-            for DatasetRecord { dataset, .. } in tables {
-                let files = catalog::files(view, dataset, LogIndex::MAX)?;
-                keys.extend(files.iter().map(|file| file_key(dataset, file)));
-            }
-        }
-        let released = catalog::sweepable(view)?.into_iter();
-        keys.extend(released.map(|(owner, file, it)| object_key(owner, file, it.generation)));
-        Ok(keys)
+        Ok(())
     }
 }

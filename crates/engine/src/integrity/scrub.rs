@@ -152,6 +152,10 @@ where
             context => context?,
         };
         let at = integrity.cx.applied();
+        if LogIndex(0) < catalog::rewritten_at(integrity.cx.view(), record.dataset)? {
+            // This member may still be writing its copies of what an erasure has rewritten.
+            integrity.await_files(at).await?;
+        }
         for report in alluvium_materialize::scrub(&context, at, &mut *throttle).await? {
             let Some(fault) = report.fault else { continue };
             // A file that was replaced meanwhile may be deleted: that is no damage.

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use alluvium_materialize::Damage;
+use alluvium_materialize::{Damage, DatasetReport};
 use alluvium_state_machine::{StoreError, catalog};
 use alluvium_types::{DatasetKey, LogIndex, Rejection};
 
@@ -31,17 +31,13 @@ impl Integrity {
         for what in damage {
             self.add_finding(&mut report, Corrupt::Log, what);
         }
-        // A member may still be writing files that are attested already. Those that it does not have
-        // in time are reported as missing.
-        let files = self.inventory.await_files(report.index, true);
-        tokio::time::timeout(FILES_WAIT_MAX, files).await.unwrap_or(Ok(()))?;
+        self.await_files(report.index).await?;
         for record in catalog::live(self.cx.view(), report.index)? {
-            let context = match self.inventory.file_context(record.dataset) {
+            let found = match self.verify_table(record.dataset, report.index).await {
                 // Dropped since.
                 Err(Error::Rejected(Rejection::DatasetNotFound { .. })) => continue,
-                context => context?,
+                found => found?,
             };
-            let found = alluvium_materialize::verify_dataset(&context, report.index).await?;
             report.files += found.files;
             report.rows += found.rows;
             for damage in &found.damage {
@@ -55,6 +51,33 @@ impl Integrity {
         let lance_tables = self.verify_lance(&mut report).await?;
         self.clear_verified(began_ns);
         Ok(DetailedVerifyReport { report, lance_tables })
+    }
+
+    /// A member may still be writing files that are attested already. Those that it does not have in
+    /// time are reported as missing.
+    pub(super) async fn await_files(&self, at: LogIndex) -> Result<(), Error> {
+        let files = self.inventory.await_files(at, true);
+        tokio::time::timeout(FILES_WAIT_MAX, files).await.unwrap_or(Ok(()))
+    }
+
+    /// Reads a table as of `at`. An erasure changes the past, so what is found while one rewrites
+    /// the table counts only if it is found again.
+    async fn verify_table(
+        &self,
+        table: DatasetKey,
+        mut at: LogIndex,
+    ) -> Result<DatasetReport, Error> {
+        loop {
+            let context = self.inventory.file_context(table)?;
+            let found = alluvium_materialize::verify_dataset(&context, at).await?;
+            let rewritten_at = catalog::rewritten_at(self.cx.view(), table)?;
+            if found.damage.is_empty() || rewritten_at <= at {
+                return Ok(found);
+            }
+            self.cx.wait_applied(rewritten_at).await?;
+            at = self.cx.applied();
+            self.await_files(at).await?;
+        }
     }
 
     fn add_finding(&self, report: &mut VerifyReport, object: Corrupt, what: String) {

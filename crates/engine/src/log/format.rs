@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use alluvium_state_machine::catalog;
 use alluvium_types::codec::{
-    BASE_FORMAT, CLONE_FORMAT, FORMAT_VERSION, KEYED_FORMAT, LINEAGE_FORMAT,
+    BASE_FORMAT, CLONE_FORMAT, FORMAT_VERSION, IDENTITY_FORMAT, KEYED_FORMAT, LINEAGE_FORMAT,
 };
 use alluvium_types::{Command, Maintenance, Recipe};
 use futures::future::join_all;
@@ -80,6 +80,11 @@ impl Proposer {
 
     pub(crate) fn can_erase(&self) -> Result<bool, Error> {
         Ok(CLONE_FORMAT <= self.usable_format()?)
+    }
+
+    pub(crate) async fn can_erase_across_renames(&self) -> Result<bool, Error> {
+        Box::pin(self.refresh_format()).await?;
+        Ok(IDENTITY_FORMAT <= self.usable_format()?)
     }
 
     /// Returns whether writes may name their keys. An ordinary write must not end a single node's

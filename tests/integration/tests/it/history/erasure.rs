@@ -129,3 +129,37 @@ async fn a_rewrite_through_a_clone_or_of_all_rows_keeps_the_other_changes() {
     let changes = rows(node, "SELECT _change, key FROM changes('t', 0)").await;
     assert_eq!(changes, ["create,", "insert,b", "delete,b", "erase,"]);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_erasure_covers_the_tables_that_had_the_name_and_have_the_key() {
+    let lake = Lake::new().await;
+    let node: &Node = &lake.node;
+    // Each of these is `t` for a while, and then gets its own name.
+    let cases = [
+        ("same", "id BIGINT PRIMARY KEY", None, true),
+        ("narrower", "id INT PRIMARY KEY", None, true),
+        ("renamed_key", "id INT PRIMARY KEY", Some("RENAME COLUMN id TO number"), true),
+        ("other_column", "order_id BIGINT PRIMARY KEY", None, false),
+        ("other_type", "id TEXT PRIMARY KEY", None, false),
+        ("keyless", "id BIGINT", None, false),
+    ];
+    for (name, columns, change, _) in cases {
+        run(node, &format!("CREATE TABLE new ({columns}); ALTER TABLE new RENAME TO t")).await;
+        run(node, "INSERT INTO t VALUES ('7'), ('8')").await;
+        if let Some(change) = change {
+            run(node, &format!("ALTER TABLE t {change}")).await;
+        }
+        run(node, &format!("ALTER TABLE t RENAME TO {name}")).await;
+    }
+    run(node, "CREATE TABLE copy CLONE same; DROP TABLE narrower").await;
+    run(node, "CREATE TABLE never (id BIGINT PRIMARY KEY); INSERT INTO never VALUES (7), (8)")
+        .await;
+    run(node, "CREATE TABLE t (id BIGINT PRIMARY KEY)").await;
+    erased(node, "t", "7").await;
+    run(node, "UNDROP TABLE narrower").await;
+    let others = [("copy", true), ("never", false)];
+    for (name, is_covered) in cases.map(|case| (case.0, case.3)).into_iter().chain(others) {
+        let expected: &[&str] = if is_covered { &["8"] } else { &["7", "8"] };
+        assert_eq!(table(node, name).await, expected, "{name}");
+    }
+}

@@ -1,0 +1,227 @@
+//! The part of a check that searches the buckets: it reads the objects that no record vouches for.
+//!
+//! Such objects are normal for a while after any compaction, rename or drop. So one counts only if
+//! it has an erased key, or if that cannot be ruled out.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use alluvium_materialize::lance::backend::Twin;
+use alluvium_materialize::lance::count_twin_keys;
+use alluvium_materialize::{has_key_before, object_key};
+use alluvium_state_machine::catalog;
+use alluvium_state_machine::record::ErasedFile;
+use alluvium_storage::DataFileName;
+use alluvium_storage::layout::lance::{LanceTableName, TwinName};
+use alluvium_storage::layout::table_object::ObjectKind;
+use alluvium_types::{DatasetKey, FileId, LogIndex, Schema, SchemaVersion};
+use bytes::Bytes;
+use uuid::Uuid;
+
+use super::Eraser;
+use super::check::{Matches, PROBLEMS_MAX};
+use super::job::Open;
+use super::listing::Listed;
+use crate::error::{Error, error_chain};
+use crate::store::bucket_registry::within;
+
+/// How long an object that is being written or deleted may be unreadable.
+const SETTLED_AFTER: Duration = Duration::from_secs(1);
+/// The assumed size of a twin's rows, from which its reader derives the size of a batch.
+const ROW_BYTES: u64 = 1_024;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Verdict {
+    Clean,
+    HasRows,
+    /// It cannot be read, or is none of ours.
+    Unknown,
+}
+
+/// The search of one check.
+struct Search<'a> {
+    eraser: &'a Eraser,
+    open: &'a Open,
+    matches: Matches<'a>,
+    erased: Vec<ErasedFile>,
+    /// The manifests of each Lance table, by its location and name.
+    manifests: BTreeMap<(String, LanceTableName), Vec<Bytes>>,
+}
+
+impl Eraser {
+    /// Returns a problem for each object with erased rows in the buckets that this node writes to.
+    pub(super) async fn find_leftovers(
+        &self,
+        open: &Open,
+        matches: Matches<'_>,
+    ) -> Result<Vec<String>, Error> {
+        let erased = catalog::erased_files(self.cx.view(), open.id)?;
+        let mut search = Search { eraser: self, open, matches, erased, manifests: BTreeMap::new() };
+        let mut problems = Vec::new();
+        for bucket in self.inventory.buckets.names()?.iter().filter(|it| self.cx.writes_to(it)) {
+            match search.bucket(bucket, &mut problems).await {
+                // To try again would hold up every later erasure.
+                Err(error @ (Error::Storage(_) | Error::BucketNotFound { .. })) => {
+                    problems
+                        .push(format!("cannot search bucket {bucket}: {}", error_chain(&error)));
+                }
+                searched => searched?,
+            }
+        }
+        Ok(problems)
+    }
+}
+
+impl Search<'_> {
+    async fn bucket(&mut self, name: &str, problems: &mut Vec<String>) -> Result<(), Error> {
+        for listed in self.eraser.list(self.open, name).await? {
+            if PROBLEMS_MAX <= problems.len() {
+                break;
+            }
+            let (key, mut verdict) = (&listed.meta.location, self.judge(&listed).await?);
+            if verdict == Verdict::Unknown {
+                tokio::time::sleep(SETTLED_AFTER).await;
+                self.manifests.clear();
+                // The key of a foreign object may be one that no other request accepts.
+                let is_gone = listed.object.kind != ObjectKind::Foreign
+                    && matches!(listed.bucket.head(key).await, Ok(None));
+                verdict = if is_gone { Verdict::Clean } else { self.judge(&listed).await? };
+            }
+            match verdict {
+                Verdict::Clean => {}
+                Verdict::HasRows => {
+                    problems.push(format!("{key} in bucket {name} has erased rows"))
+                }
+                Verdict::Unknown => {
+                    problems.push(format!("{key} in bucket {name} may have erased rows"));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn judge(&mut self, listed: &Listed) -> Result<Verdict, Error> {
+        let is_replaced = |name: DataFileName| {
+            self.erased.iter().any(|it| object_key(it.owner, it.file, it.generation) == name.key())
+        };
+        let purged_at = self.eraser.purged_at(listed.table)?;
+        Ok(match (listed.object.kind, purged_at) {
+            (ObjectKind::DataFile(name), _) if is_replaced(name) => Verdict::HasRows,
+            (ObjectKind::DataFile(_), None) => {
+                self.data_file(listed, &[listed.table]).await?.unwrap_or(Verdict::Unknown)
+            }
+            (ObjectKind::DeltaLake, _) => Verdict::Clean,
+            (_, Some(purged_at)) if self.open.id < purged_at => Verdict::Clean,
+            // It has no schema any more. If no other one fits, it had another key.
+            (ObjectKind::DataFile(_), Some(_)) => {
+                let tables = Vec::from_iter(self.open.tables.iter().map(|table| table.dataset));
+                self.data_file(listed, &tables).await?.unwrap_or(Verdict::Clean)
+            }
+            (ObjectKind::Lance, None) => self.lance_object(listed).await?,
+            (ObjectKind::Lance, Some(_)) | (ObjectKind::Foreign, _) => Verdict::Unknown,
+        })
+    }
+
+    fn schema(&self, table: DatasetKey, version: u32) -> Option<Schema> {
+        catalog::schema(self.eraser.cx.view(), table, SchemaVersion(version), LogIndex::MAX).ok()
+    }
+
+    /// Reads a data file with every key that one of `tables` has had; `None` if none fits.
+    async fn data_file(
+        &self,
+        listed: &Listed,
+        tables: &[DatasetKey],
+    ) -> Result<Option<Verdict>, Error> {
+        let Some(bytes) = listed.bucket.get(&listed.meta.location).await? else {
+            return Ok(Some(Verdict::Clean));
+        };
+        let (mut verdict, mut tried) = (None, Vec::new());
+        for table in tables {
+            for schema in (1..).map_while(|version| self.schema(*table, version)) {
+                let key: Vec<_> = schema.key_fields().into_iter().cloned().collect();
+                if tried.contains(&key) {
+                    continue;
+                }
+                tried.push(key);
+                match has_key_before(bytes.clone(), &schema, self.open.id, self.matches) {
+                    Some(true) => return Ok(Some(Verdict::HasRows)),
+                    Some(false) => verdict = Some(Verdict::Clean),
+                    None => {}
+                }
+            }
+        }
+        Ok(verdict)
+    }
+
+    async fn lance_object(&mut self, listed: &Listed) -> Result<Verdict, Error> {
+        let key = &listed.object.key;
+        let Some(table) = LanceTableName::of(key) else { return Ok(Verdict::Unknown) };
+        match (table.twin_of(key), table.segment_of(key)) {
+            (Some(twin), _) => self.twin(listed, table, twin).await,
+            (None, Some(segment)) => self.index_file(listed, table, segment).await,
+            // Manifests, deleted positions and digests have no values.
+            (None, None) => Ok(Verdict::Clean),
+        }
+    }
+
+    /// Reads a twin if its data file had erased rows, or expired without being searched for them.
+    async fn twin(
+        &self,
+        listed: &Listed,
+        table: LanceTableName,
+        name: TwinName,
+    ) -> Result<Verdict, Error> {
+        let file = FileId(name.file);
+        let record = catalog::file(self.eraser.cx.view(), listed.table, file, LogIndex::MAX)?;
+        let is_expired = record.is_none() && file.0 <= self.open.id.0;
+        if !is_expired && self.erased.iter().all(|erased| erased.file != file) {
+            return Ok(Verdict::Clean);
+        }
+        let bucket = within(listed.bucket.clone(), &listed.location())?;
+        let reader = self.eraser.lance.directory.reader(bucket, table);
+        let Some((reader, schema)) = reader.zip(self.schema(listed.table, name.schema_version))
+        else {
+            return Ok(Verdict::Unknown);
+        };
+        let (schema_version, bytes) = (SchemaVersion(name.schema_version), listed.meta.size);
+        let twin = Twin { file, schema_version, nonce: name.nonce, rows: bytes / ROW_BYTES, bytes };
+        let rows_now = record.and_then(|record| Some(record.attested()?.rows));
+        Ok(match count_twin_keys(reader.as_ref(), (&twin, &schema), self.matches).await {
+            // A file that was planned after the request may have later rows with those keys.
+            Ok((rows, matching)) if matching == 0 || Some(rows) == rows_now => Verdict::Clean,
+            Ok(_) => Verdict::HasRows,
+            Err(_) => Verdict::Unknown,
+        })
+    }
+
+    /// A segment in a version is as clean as its twin. One that is in no version cannot be traced to
+    /// its rows, and should have been deleted if it is older than the erasure.
+    async fn index_file(
+        &mut self,
+        listed: &Listed,
+        table: LanceTableName,
+        segment: Uuid,
+    ) -> Result<Verdict, Error> {
+        let written_ms = u64::try_from(listed.meta.last_modified.timestamp_millis()).unwrap_or(0);
+        if self.open.record.requested_at_ms < written_ms {
+            return Ok(Verdict::Clean);
+        }
+        let place = (listed.location(), table);
+        if !self.manifests.contains_key(&place) {
+            let (bucket, mut manifests) = (within(listed.bucket.clone(), &place.0)?, Vec::new());
+            for key in bucket.list_outside(&place.1.directory()).await? {
+                if place.1.version_of(&key).is_some() {
+                    manifests.extend(bucket.get(&key).await?);
+                }
+            }
+            self.manifests.insert(place.clone(), manifests);
+        }
+        // A manifest has the bytes of the UUIDs of its segments.
+        let names_it = |manifest: &Bytes| manifest.windows(16).any(|it| it == segment.as_bytes());
+        Ok(if self.manifests[&place].iter().any(names_it) {
+            Verdict::Clean
+        } else {
+            Verdict::Unknown
+        })
+    }
+}

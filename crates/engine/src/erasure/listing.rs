@@ -1,0 +1,130 @@
+//! What the buckets hold of the tables of an erasure.
+//!
+//! Every bucket that exists now is listed. The state does not tell where a failed move, a former
+//! rescue bucket or a former name has left copies, and a bucket that it names may be gone.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use alluvium_materialize::{file_key, object_key};
+use alluvium_state_machine::catalog;
+use alluvium_storage::Bucket;
+use alluvium_storage::layout::table_object::{ObjectKind, TableObject, table_roots};
+use alluvium_types::{DatasetKey, LogIndex, bucket_of};
+use object_store::ObjectMeta;
+use object_store::path::Path;
+
+use super::Eraser;
+use super::job::Open;
+use crate::error::{Error, error_chain};
+use crate::export::delta_cleanup::table_of;
+
+/// How long a bucket that the erasure does not depend on may take to be listed.
+const OTHER_BUCKET_MAX: Duration = Duration::from_secs(10);
+
+/// An object that may have erased rows, judging by its key.
+#[derive(Debug)]
+pub(super) struct Listed {
+    pub(super) bucket: Bucket,
+    pub(super) meta: ObjectMeta,
+    pub(super) object: TableObject,
+    pub(super) table: DatasetKey,
+}
+
+impl Listed {
+    /// Returns its bucket, and the directory of a move in it, as the state names them.
+    pub(super) fn location(&self) -> String {
+        let name = self.bucket.name();
+        self.object.home.as_ref().map_or_else(|| name.to_owned(), |home| format!("{name}/{home}"))
+    }
+}
+
+impl Eraser {
+    /// Returns when a table was purged, if it was.
+    pub(super) fn purged_at(&self, table: DatasetKey) -> Result<Option<LogIndex>, Error> {
+        let view = self.cx.view();
+        let Some(table) = catalog::dataset(view, table, LogIndex::MAX)? else { return Ok(None) };
+        Ok(catalog::is_purged(view, &table)?.then_some(table.floor))
+    }
+
+    /// Lists the objects in a bucket that belong to the tables of an erasure or to purged tables.
+    /// It leaves out Delta logs, and the data files that the state refers to.
+    ///
+    /// Only the buckets of the tables and the rescue bucket must respond.
+    pub(super) async fn list(&self, open: &Open, name: &str) -> Result<Vec<Listed>, Error> {
+        let is_needed = open.tables.iter().any(|table| bucket_of(&table.bucket) == name)
+            || catalog::rescue(self.cx.view())?.is_some_and(|rescue| rescue.as_str() == name);
+        if is_needed {
+            return self.list_bucket(open, name).await;
+        }
+        let error = match tokio::time::timeout(OTHER_BUCKET_MAX, self.list_bucket(open, name)).await
+        {
+            Ok(Ok(listed)) => return Ok(listed),
+            Ok(Err(error @ (Error::Storage(_) | Error::BucketNotFound { .. }))) => {
+                error_chain(&error)
+            }
+            Ok(Err(error)) => return Err(error),
+            Err(elapsed) => elapsed.to_string(),
+        };
+        tracing::warn!(bucket = name, error, "could not search a bucket for copies of erased rows");
+        Ok(Vec::new())
+    }
+
+    async fn list_bucket(&self, open: &Open, name: &str) -> Result<Vec<Listed>, Error> {
+        let Some(bucket) = self.inventory.buckets.bucket_to_empty(name).await? else {
+            return Ok(Vec::new());
+        };
+        let covered = BTreeSet::from_iter(open.tables.iter().map(|table| table.dataset));
+        let (mut found, mut purges) = (Vec::new(), BTreeMap::new());
+        for root in table_roots() {
+            for meta in bucket.list_objects(&root).await? {
+                let Some(object) = TableObject::parse(&meta.location) else { continue };
+                let table = table_of(&object);
+                let purged_at = match purges.get(&table) {
+                    Some(known) => *known,
+                    None => *purges.entry(table).or_insert(self.purged_at(table)?),
+                };
+                let is_suspect = match object.kind {
+                    ObjectKind::DeltaLake => false,
+                    ObjectKind::Foreign => covered.contains(&table),
+                    ObjectKind::DataFile(_) | ObjectKind::Lance => {
+                        covered.contains(&table) || purged_at.is_some()
+                    }
+                };
+                if is_suspect {
+                    found.push(Listed { bucket: bucket.clone(), meta, object, table });
+                }
+            }
+        }
+        if !found.is_empty() {
+            // The state must be at least as new as the listing.
+            self.proposer.linearizable().await?;
+            let referenced = self.referenced()?;
+            found.retain(|it| {
+                !matches!(it.object.kind, ObjectKind::DataFile(name) if referenced.contains(&name.key()))
+            });
+        }
+        Ok(found)
+    }
+
+    /// Returns the data files that a table has, or that garbage collection is responsible for.
+    fn referenced(&self) -> Result<BTreeSet<Path>, Error> {
+        let (view, mut keys) = (self.cx.view(), BTreeSet::new());
+        let mut read = BTreeSet::new();
+        // A clone may be created, and its source purged, between two of these reads.
+        loop {
+            let mut tables = catalog::stored(view)?;
+            tables.retain(|table| read.insert(table.dataset));
+            if tables.is_empty() {
+                break;
+            }
+            for dataset in tables.iter().map(|table| table.dataset) {
+                let files = catalog::files(view, dataset, LogIndex::MAX)?;
+                keys.extend(files.iter().map(|file| file_key(dataset, file)));
+            }
+        }
+        let released = catalog::sweepable(view)?.into_iter();
+        keys.extend(released.map(|(owner, file, it)| object_key(owner, file, it.generation)));
+        Ok(keys)
+    }
+}
