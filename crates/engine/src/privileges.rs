@@ -114,7 +114,7 @@ impl Identity {
             },
             Command::Transaction(transaction) => {
                 transaction.steps.iter().try_for_each(|step| match step {
-                    Step::Unchanged { .. } | Step::NotErased { .. } | Step::Report(_) => Ok(()),
+                    Step::Unchanged { .. } | Step::AllUnchanged(_) | Step::NotErased { .. } | Step::Report(_) => Ok(()),
                     Step::Define(Definition::EnforceKeysByDefault(_)) => self.check_role(Role::Admin),
                     Step::Create(_)
                     | Step::CreateWith(_)

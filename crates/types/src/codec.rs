@@ -339,6 +339,7 @@ fn version_of_step(step: &Step) -> u16 {
         Step::Create(register) => version_of_register(register),
         Step::CreateWith(with) => version_of_register(&with.register).max(9),
         Step::CreateIndex(..) => 9,
+        Step::AllUnchanged(_) => IDENTITY_FORMAT,
         Step::Define(_) | Step::RemoveFiles(..) | Step::Report(_) => DEFINITION_FORMAT,
         // An older binary would not find the table of an earlier step.
         Step::Evolve(Evolve { dataset, .. }) | Step::Drop(Drop { dataset })

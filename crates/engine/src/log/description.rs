@@ -85,7 +85,7 @@ pub(crate) fn table_names(command: &Command, name_of: TableNames<'_>) -> Vec<Str
             Definition::Rename(Object::Dataset(dataset), _)
             | Definition::SetProperty(Object::Dataset(dataset), _),
         ) => known(*dataset),
-        Step::Unchanged { .. } | Step::Define(_) | Step::Report(_) => None,
+        Step::Unchanged { .. } | Step::AllUnchanged(_) | Step::Define(_) | Step::Report(_) => None,
         Step::Create(register) | Step::CreateWith(RegisterWith { register, .. }) => {
             Some(register.name.to_string())
         }
@@ -304,6 +304,7 @@ fn steps(steps: &[Step], name_of: TableNames<'_>) -> String {
         Step::Unchanged { dataset, changed_at } => {
             format!("require {} unchanged since index {changed_at}", name_of(*dataset))
         }
+        Step::AllUnchanged(tables) => format!("require {} tables unchanged", tables.len()),
         Step::Create(register) => format!("register {}", register.name),
         Step::CreateWith(RegisterWith { register, settings }) => {
             format!("register {} with ({})", register.name, listed(settings))

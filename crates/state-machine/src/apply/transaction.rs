@@ -28,6 +28,9 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Transaction) -> Result<Outc
     for step in &command.steps {
         match step {
             Step::Unchanged { dataset, changed_at } => unchanged(draft, *dataset, *changed_at),
+            Step::AllUnchanged(tables) => {
+                tables.iter().try_for_each(|&(dataset, at)| unchanged(draft, dataset, at))
+            }
             Step::Create(command) => {
                 check_absent(draft, command, None)?;
                 register::apply(draft, command, None).map(drop)
@@ -103,6 +106,7 @@ fn check(draft: &Draft<'_>, steps: &[Step]) -> Result<(), Stop> {
             !filled.contains(dataset) && !hidden.contains(dataset)
         }
         Step::Unchanged { .. }
+        | Step::AllUnchanged(_)
         | Step::Define(_)
         | Step::Report(_)
         | Step::NotErased { .. }

@@ -64,4 +64,6 @@ pub enum Step {
     /// Makes the outcome [`crate::Outcome::Upserted`] with the row count of a statement. A conflict
     /// then does not use up the sequence number, because the proposer runs the statement again.
     Report(u64),
+    /// [`Step::Unchanged`] for several datasets, which counts as one step.
+    AllUnchanged(Vec<(DatasetKey, LogIndex)>),
 }
