@@ -270,7 +270,7 @@ impl Session {
 
     /// Writes what a transaction did. What was set in it holds on, unless it comes to nothing.
     async fn end_transaction(&mut self, open: Open) -> Result<(), Failure> {
-        let committed = open.transaction.commit().await;
+        let committed = open.transaction.implicit(open.is_implicit).commit().await;
         match committed {
             Ok(_) => self.settings.end_local(),
             Err(error) => {

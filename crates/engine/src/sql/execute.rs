@@ -108,10 +108,7 @@ impl SqlExecutor {
                 Ok(Executed::of("ALTER TABLE", &self.alter(caller, &name, steps).await?))
             }
             Change::Alter { name: None, .. } => unchanged("ALTER TABLE"),
-            Change::Insert(rows) => {
-                let added = self.insert(caller, &rows, at).await?;
-                Ok(Executed::of("INSERT", &added))
-            }
+            Change::Insert(rows) => self.execute_insert(caller, text, rows, at).await,
             Change::Delete { name, predicate, .. } => {
                 let hidden =
                     self.tables.tombstone_predicate(caller, &name, &predicate, true).await?;
@@ -240,11 +237,32 @@ impl SqlExecutor {
         }
     }
 
-    async fn insert(&self, caller: &Caller, new: &NewRows, at: LogIndex) -> Result<Written, Error> {
+    async fn execute_insert(
+        &self,
+        caller: &Caller,
+        text: &str,
+        new: NewRows,
+        at: LogIndex,
+    ) -> Result<Executed, Error> {
+        if let Some(added) = self.insert(caller, &new, at).await? {
+            return Ok(Executed::of("INSERT", &added));
+        }
+        let alone = Alone::of(text, &Change::Insert(new));
+        Box::pin(self.execute_alone(caller, &alone, &|_rows| Ok(()))).await
+    }
+
+    /// Returns `None`, with nothing changed, for an upsert that reads its own table. That must run as
+    /// a transaction, or it could overwrite a concurrent update.
+    async fn insert(
+        &self,
+        caller: &Caller,
+        new: &NewRows,
+        at: LogIndex,
+    ) -> Result<Option<Written>, Error> {
         if !new.is_literal
             && let Some(written) = self.written_before(caller).await?
         {
-            return Ok(written);
+            return Ok(Some(written));
         }
         let pending = self.pending();
         let mut output = self.sql_over(&new.rows, SqlOptions::default(), &pending).await?;
@@ -253,8 +271,11 @@ impl SqlExecutor {
             return Err(StatementFault::ColumnCount { found, expected }.into());
         }
         let mut appender = self.tables.appender(caller.clone(), &new.name, new.replaces);
-        let intake =
-            Intake::new(appender.target().await?, &new.columns, (self.cx.view(), &pending))?;
+        let target = appender.target().await?;
+        if new.replaces && output.datasets().contains(&target.record.dataset) {
+            return Ok(None);
+        }
+        let intake = Intake::new(target, &new.columns, (self.cx.view(), &pending))?;
         let mut count = 0;
         while let Some(batch) = output.next().await {
             let batch = Box::pin(self.complete_rows(&intake, &batch?)).await?;
@@ -265,9 +286,9 @@ impl SqlExecutor {
             0 => {
                 let target = self.proposer.target(&new.name).await?;
                 self.proposer.check_unchanged(caller, target.record.dataset)?;
-                Ok(Written { index: at, count: 0 })
+                Ok(Some(Written { index: at, count: 0 }))
             }
-            _ => appender.finish().await,
+            _ => appender.finish().await.map(Some),
         }
     }
 

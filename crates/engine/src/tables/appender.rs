@@ -29,7 +29,7 @@ const PART_BYTES: u64 = BODY_BYTES_MAX as u64 / 2;
 /// What frame and header add to the body of an entry with rows.
 const ENVELOPE_BYTES_MAX: u64 = 512;
 /// Arrow bytes that one upsert may have: its rows are sorted by key in memory before they are proposed.
-const UPSERT_BYTES_MAX: u64 = 2 * 1024 * 1024 * 1024;
+pub(crate) const UPSERT_BYTES_MAX: u64 = 2 * 1024 * 1024 * 1024;
 
 /// Collects batches that become visible atomically. Dropping it unfinished discards them and
 /// releases their space.

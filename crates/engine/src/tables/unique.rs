@@ -24,6 +24,12 @@ impl Target {
         format!("public.\"{}\"", self.record.name)
     }
 
+    /// Returns its key columns as a select list.
+    pub(crate) fn sql_key(&self) -> String {
+        let quoted = |name: &String| format!("\"{}\"", name.replace('"', "\"\""));
+        Vec::from_iter(self.schema.key_columns.iter().map(quoted)).join(", ")
+    }
+
     /// Sorts encoded keys, and refuses one that occurs twice.
     pub(crate) fn sort_distinct(&self, keys: &mut [Vec<u8>]) -> Result<(), Error> {
         keys.sort_unstable();
@@ -48,12 +54,10 @@ impl Tables {
         keys: &[Vec<u8>],
         (at, pending): (LogIndex, &Pending),
     ) -> Result<(), Error> {
-        let quoted = |name: &String| format!("\"{}\"", name.replace('"', "\"\""));
-        let columns = Vec::from_iter(target.schema.key_columns.iter().map(quoted)).join(", ");
         let pending = Arc::new(pending.restricted(target.record.dataset, Part::keys(keys)));
         let request = QueryRequest { pending, ..QueryRequest::at(at) };
         let failed = |error| Error::from(error).overtaken_at(at);
-        let text = format!("SELECT {columns} FROM {}", target.sql_name());
+        let text = format!("SELECT {} FROM {}", target.sql_key(), target.sql_name());
         let mut rows = self.query.run(&text, request).await.map_err(failed)?;
         let (encoder, mut found) = (KeyEncoder::new(&target.schema)?, None);
         while let (None, Some(batch)) = (found, rows.next().await) {

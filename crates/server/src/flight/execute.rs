@@ -100,7 +100,7 @@ impl Flight {
                     let isolation = alluvium_engine::Isolation::Snapshot;
                     let caller = Caller::named(ACTOR);
                     let mut transaction =
-                        self.node.begin(caller, isolation).await?.naming_conflicts();
+                        self.node.begin(caller, isolation).await?.naming_conflicts().implicit(true);
                     let mut count = 0;
                     for values in rows {
                         let text = bind(text, values)?;

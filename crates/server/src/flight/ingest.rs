@@ -103,7 +103,7 @@ async fn make(
 ) -> Result<u64, Status> {
     let failed = |error: Error| engine_status(node, &error);
     let begun = node.begin(Caller::named(ACTOR), Isolation::Snapshot).await;
-    let mut transaction = begun.map_err(failed)?;
+    let mut transaction = begun.map_err(failed)?.implicit(true);
     if replaces {
         let drop = format!("DROP TABLE {}", quoted(name));
         transaction.execute(&drop).await.map_err(failed)?;

@@ -140,3 +140,125 @@ async fn a_transaction_is_refused_when_rows_changed_that_it_decided_by() {
     run(&lake, "CREATE TABLE c (id INT)").await;
     assert_changed(taken.commit().await);
 }
+
+/// Runs the statements of a transaction, then a concurrent write, and returns whether the
+/// transaction commits. Before each case, `t` has the rows (1, 1) and (2, 2).
+async fn commits(lake: &Lake, key: &str, (own, concurrent): (&str, &str), implicit: bool) -> bool {
+    run(lake, "DROP SCHEMA IF EXISTS s CASCADE").await;
+    run(lake, "CREATE SCHEMA s").await;
+    run(lake, &format!("CREATE TABLE s.t (k INT, v INT{key})")).await;
+    run(lake, "INSERT INTO s.t VALUES (1, 1), (2, 2)").await;
+    let written = |text: &str| {
+        let many =
+            |from: u32, to: u32| format!("SELECT n, 0 FROM generate_series({from}, {to}) AS g(n)");
+        text.replace("$replace", "ON CONFLICT (k) DO UPDATE SET v = excluded.v")
+            .replace("$low", &many(3, 17_000))
+            .replace("$next", &many(17_000, 17_300))
+            .replace("$high", &many(20_000, 20_300))
+    };
+    let mut transaction = begin(lake, Isolation::Snapshot).await.implicit(implicit);
+    for text in written(own).split("; ") {
+        transaction.execute(text).await.expect(text);
+    }
+    for text in written(concurrent).split("; ") {
+        run(lake, text).await;
+    }
+    let outcome = transaction.commit().await;
+    let has_committed = outcome.is_ok();
+    if !has_committed {
+        assert_changed(outcome);
+    }
+    has_committed
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn writes_of_one_key_conflict_and_those_of_different_keys_do_not() {
+    let lake = Lake::new().await;
+    let upsert = "INSERT INTO s.t VALUES (1, 5) $replace";
+    let (insert, many) = ("INSERT INTO s.t VALUES (3, 0)", "INSERT INTO s.t $low $replace");
+    let after_update = "UPDATE s.t SET v = 0 WHERE k = 3; INSERT INTO s.t VALUES (3, 3)";
+    let after_delete = "DELETE FROM s.t WHERE k IN (SELECT 3); INSERT INTO s.t VALUES (3, 3)";
+    for (own, concurrent, expected) in [
+        (upsert, upsert, false),
+        (upsert, "DELETE FROM s.t WHERE k = 1", false),
+        (upsert, "TRUNCATE s.t", false),
+        (upsert, "INSERT INTO s.t $high; UPDATE s.t SET v = v", false),
+        (upsert, "UPDATE s.t SET v = 0 WHERE k = 2", true),
+        (upsert, "INSERT INTO s.t $high", true),
+        ("INSERT INTO s.t VALUES (3, 3) ON CONFLICT DO NOTHING", insert, false),
+        (after_update, insert, false),
+        (after_delete, insert, false),
+        (after_delete, "INSERT INTO s.t VALUES (4, 0)", true),
+        (insert, insert, true),
+        (many, insert, false),
+        (many, "INSERT INTO s.t $next $replace", false),
+        (many, "INSERT INTO s.t $high $replace; DELETE FROM s.t WHERE k = 1", true),
+    ] {
+        let found = commits(&lake, ", PRIMARY KEY (k)", (own, concurrent), false).await;
+        assert_eq!(found, expected, "{own} beside {concurrent}");
+    }
+    assert!(!commits(&lake, ", PRIMARY KEY (k) ENFORCED", (upsert, upsert), false).await);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn removing_or_replacing_a_table_conflicts_with_a_write_to_it() {
+    let lake = Lake::new().await;
+    let insert = "INSERT INTO s.t VALUES (3, 0)";
+    let swap =
+        "CREATE TABLE s.n (k INT, v INT); ALTER TABLE s.t RENAME TO o; ALTER TABLE s.n RENAME TO t";
+    for (own, concurrent, expected) in [
+        ("TRUNCATE s.t", insert, false),
+        ("DROP TABLE s.t", insert, false),
+        ("DROP SCHEMA s CASCADE", insert, false),
+        ("ALTER TABLE s.t RENAME TO o; DROP TABLE s.o", insert, false),
+        ("ALTER TABLE s.t RENAME TO o; CREATE TABLE s.t AS SELECT * FROM s.o", insert, false),
+        (swap, insert, false),
+        (insert, swap, false),
+        ("ALTER TABLE s.t RENAME TO o; CREATE TABLE s.t (k INT)", insert, true),
+        (insert, "ALTER TABLE s.t RENAME TO o", true),
+        (insert, "TRUNCATE s.t", true),
+    ] {
+        for key in ["", ", PRIMARY KEY (k)"] {
+            let found = commits(&lake, key, (own, concurrent), false).await;
+            assert_eq!(found, expected, "{own} beside {concurrent}{key}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_implicit_transaction_conflicts_only_where_it_could_lose_a_write() {
+    let lake = Lake::new().await;
+    for (own, expected) in [
+        ("INSERT INTO s.t VALUES (1, 5) $replace; INSERT INTO s.t VALUES (2, 5) $replace", true),
+        ("INSERT INTO s.t SELECT k, v + 1 FROM s.t $replace", false),
+        ("TRUNCATE s.t", true),
+        ("CREATE TABLE s.o AS SELECT * FROM s.t; TRUNCATE s.t", false),
+    ] {
+        let case = (own, "UPDATE s.t SET v = 0 WHERE k = 1");
+        assert_eq!(commits(&lake, ", PRIMARY KEY (k)", case, true).await, expected, "{own}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn single_upserts_that_read_their_table_lose_no_update() {
+    let lake = Lake::new().await;
+    run(&lake, "CREATE TABLE t (k INT PRIMARY KEY, v INT)").await;
+    run(&lake, "INSERT INTO t VALUES (1, 0)").await;
+    let add = "INSERT INTO t SELECT k, v + 1 FROM t ON CONFLICT (k) DO UPDATE SET v = excluded.v";
+    futures::future::join_all((0..8).map(|_| run(&lake, add))).await;
+    assert!(outside(&lake, "SELECT v FROM t").await.contains("| 8 "));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn conditions_on_many_tables_count_as_one_step() {
+    let lake = Lake::new().await;
+    let names = Vec::from_iter((0..130).map(|nth| format!("t{nth}")));
+    let mut transaction = begin(&lake, Isolation::Snapshot).await;
+    for name in &names {
+        transaction.execute(&format!("CREATE TABLE {name} (k INT)")).await.expect("creates");
+    }
+    transaction.commit().await.expect("commits");
+    let mut transaction = begin(&lake, Isolation::Snapshot).await;
+    transaction.execute(&format!("TRUNCATE {}", names.join(", "))).await.expect("truncates");
+    transaction.commit().await.expect("commits");
+}

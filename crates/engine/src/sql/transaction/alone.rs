@@ -8,13 +8,14 @@ use alluvium_types::{DatasetKey, Outcome, Rejection, StageContent};
 use arrow::record_batch::RecordBatch;
 
 use super::returning::Returned;
-use super::{Isolation, Transaction, is_new};
+use super::{BYTES_MAX, Isolation, Transaction, is_new};
 use crate::api::{Caller, Written};
 use crate::error::Error;
 use crate::log::targets::Target;
 use crate::sql::execute::Executed;
 use crate::sql::intake::is_temporary;
 use crate::sql::query::SqlExecutor;
+use crate::tables::appender::UPSERT_BYTES_MAX;
 use crate::tables::upload::Upload;
 
 /// How often the statement runs, because what it has read was changed before its commit.
@@ -33,6 +34,8 @@ pub(crate) struct Alone<'a> {
     has_returning: bool,
     /// Whether it conflicts with every write to what it has read of that table.
     is_serializable: bool,
+    /// The bytes of rows that it may hold in memory.
+    bytes_max: u64,
     pub(crate) needs_transaction: bool,
     pub(crate) is_general: bool,
 }
@@ -80,6 +83,10 @@ impl<'a> Alone<'a> {
             table: table.filter(|_| has_rows).cloned(),
             has_returning,
             is_serializable: matches!(change, Change::Update { .. } | Change::Delete { .. }),
+            bytes_max: match change {
+                Change::Insert(new) if new.replaces && !is_temporary(&new.name) => UPSERT_BYTES_MAX,
+                _ => BYTES_MAX,
+            },
             is_general: false,
         }
     }
@@ -108,7 +115,8 @@ impl SqlExecutor {
         let (mut conflicts, mut seals, mut _turn) = (0, 0, None);
         while conflicts < TRIES_MAX {
             let anytime = Caller { expected_index: None, ..caller.clone() };
-            let mut transaction = self.begin(anytime, Isolation::Snapshot).await?;
+            let mut transaction = self.begin(anytime, Isolation::Snapshot).await?.implicit(true);
+            transaction.bytes_max = alone.bytes_max;
             transaction.alone = Some(Overflow {
                 may_seal: seals < SEALS_MAX,
                 has_conflicted: 0 < conflicts,

@@ -9,23 +9,23 @@ use alluvium_query::{ChangedRows, Pending};
 use alluvium_rows::{KeyEncoder, slice_bytes, split};
 use alluvium_state_machine::Preview;
 use alluvium_state_machine::record::DatasetRecord;
-use alluvium_types::limits::{TRANSACTION_STEPS_MAX, WRITTEN_KEYS_MAX};
+use alluvium_types::limits::WRITTEN_KEYS_MAX;
 use alluvium_types::{
-    Append, CatalogChange, DatasetKey, KeyBlock, KeySet, LogIndex, RowSource, RowWrite, Schema,
-    Step, Tombstone, TombstoneSource, Transaction as Steps, Upsert,
+    Append, DatasetKey, KeyBlock, KeySet, LogIndex, RowSource, RowWrite, Schema, Step, Tombstone,
+    TombstoneSource, Transaction as Steps, Upsert,
 };
 use arrow::record_batch::RecordBatch;
 use bytes::Bytes;
 
 use super::alone::{self, Overflow};
-use super::define::table_of;
+use super::define::dropped_table;
 use super::{Transaction, is_changed, is_new};
 use crate::api::Caller;
 use crate::error::Error;
 use crate::log::targets::Target;
 use crate::sql::clones::{fill_of, stage_for_fill};
 use crate::sql::session::Temporary;
-use crate::tables::conflicts::{Unchanged, written_keys};
+use crate::tables::conflicts::written_keys;
 use crate::tables::keys;
 use crate::tables::upload::Upload;
 
@@ -52,6 +52,7 @@ impl Transaction {
 
     async fn propose(&mut self) -> Result<LogIndex, Error> {
         self.check_appended().await?;
+        self.depend_on_changes()?;
         let Overflow { upload: mut overflow, count, .. } = self.alone.take().unwrap_or_default();
         let is_written = |(dataset, changed): &(DatasetKey, &ChangedRows)| {
             let is_staged = overflow.as_ref().is_some_and(|(table, _)| table == dataset);
@@ -64,16 +65,16 @@ impl Transaction {
         if changes.is_empty() && !self.changes_catalog() {
             return Ok(self.at);
         }
-        let (tables, unchanged) = (&self.executor.tables, self.key_conditions()?);
+        // Before anything is staged in vain.
+        self.validate().await?;
         let is_small = overflow.is_none() && !self.changes_catalog();
         let written =
             changes.iter().filter_map(|(dataset, changed)| self.written(*dataset, changed));
         let written = written.filter(|_| is_small).collect();
         if let ([(dataset, changed)], true, None) = (changes.as_slice(), is_small, count)
-            && let Some((caller, write, body)) = self.as_single_command(*dataset, changed)?
+            && let Some((write, body)) = self.as_single_command(*dataset, changed)?
         {
-            let command = tables.command_of(write, unchanged, written)?;
-            return Ok(self.executor.proposer.propose(&caller, command, &body).await?.index);
+            return self.propose_validated((write, &body), &mut [], written).await;
         }
         let (mut steps, mut uploads) = (self.catalog_steps(), Vec::new());
         for (dataset, changed) in changes {
@@ -81,7 +82,7 @@ impl Transaction {
             self.row_steps((dataset, &changed, begun), (&mut steps, &mut uploads)).await?;
         }
         steps.extend(count.map(Step::Report));
-        self.propose_steps((steps, uploads), (unchanged, written)).await
+        self.propose_steps((steps, uploads), written).await
     }
 
     /// Gives the session its temporary tables as the transaction has left them.
@@ -107,24 +108,14 @@ impl Transaction {
 
     /// Proposes the entry of several steps, whose rows and keys are in the uploads.
     pub(super) async fn propose_steps(
-        &self,
+        &mut self,
         (steps, mut uploads): (Vec<Step>, Vec<Upload>),
-        (unchanged, written): (Unchanged, Vec<KeySet>),
+        written: Vec<KeySet>,
     ) -> Result<LogIndex, Error> {
-        let (value, limit) = (steps.len() as u64, TRANSACTION_STEPS_MAX as u64);
-        if limit < value {
-            return Err(Error::TooLarge { what: "transaction (in steps)", value, limit });
-        }
-        let tables = &self.executor.tables;
-        let is_drop = |step: &&Step| {
-            matches!(step, Step::Drop(_) | Step::Catalog(CatalogChange::Trash { .. }))
-        };
-        let dropped = Vec::from_iter(steps.iter().filter(is_drop).filter_map(table_of));
-        let command =
-            tables.command_of(RowWrite::Transaction(Steps { steps }), unchanged, written)?;
-        let proposal = self.executor.proposer.propose(&self.caller, command, &[]);
-        let index = Upload::commit(&mut uploads, proposal).await?.index;
-        tables.prune_purged(&self.caller, &dropped).await?;
+        let dropped = Vec::from_iter(steps.iter().filter_map(dropped_table));
+        let write = RowWrite::Transaction(Steps { steps });
+        let index = self.propose_validated((write, &[]), &mut uploads, written).await?;
+        self.executor.tables.prune_purged(&self.caller, &dropped).await?;
         Ok(index)
     }
 
@@ -147,15 +138,13 @@ impl Transaction {
         &self,
         dataset: DatasetKey,
         changed: &ChangedRows,
-    ) -> Result<Option<(Caller, RowWrite, Bytes)>, Error> {
+    ) -> Result<Option<(RowWrite, Bytes)>, Error> {
         let loses_files = changed.is_all || !self.pending.removed_files(dataset).is_empty();
-        if loses_files || self.unchanged.keys().any(|other| *other != dataset) {
+        if loses_files || self.guarded_tables()?.iter().any(|other| *other != dataset) {
             return Ok(None);
         }
         let Target { schema, record: DatasetRecord { schema_version, .. } } =
             self.table(dataset)?;
-        let mut caller = self.caller.clone();
-        caller.expected_index = self.unchanged.get(&dataset).copied();
         let Some(rows) = joined(&changed.rows)? else {
             let blocks = keys::blocks_of(changed.hidden.iter().cloned().collect())?;
             let [block] = blocks.as_slice() else { return Ok(None) };
@@ -163,7 +152,7 @@ impl Transaction {
             let is_kept = |text: &String| text.len() <= PREDICATE_BYTES_MAX;
             let predicate = changed.predicate.clone().filter(is_kept);
             let command = RowWrite::Tombstone(Tombstone { dataset, source, predicate });
-            return Ok(Some((caller, command, block.as_bytes().clone())));
+            return Ok(Some((command, block.as_bytes().clone())));
         };
         let encoder = match changed.hidden.is_empty() {
             true => None,
@@ -180,16 +169,13 @@ impl Transaction {
             Some(_) => RowWrite::Upsert(Upsert { dataset, schema_version, source }),
             None => RowWrite::Append(Append { dataset, schema_version, source }),
         };
-        Ok(Some((caller, command, piece.body)))
+        Ok(Some((command, piece.body)))
     }
 
-    /// Returns the conditions on whole tables, and the DDL.
+    /// Returns the DDL.
     pub(super) fn catalog_steps(&self) -> Vec<Step> {
-        let unchanged = self.unchanged.iter();
-        let unchanged =
-            unchanged.map(|(&dataset, &changed_at)| Step::Unchanged { dataset, changed_at });
         let stored = self.steps.iter().filter(|step| !step.is_temporary);
-        unchanged.chain(stored.map(|it| it.step.clone())).collect()
+        stored.map(|it| it.step.clone()).collect()
     }
 
     /// Stages the changes of a table's rows, after those in `begun`, and adds their steps.

@@ -1,14 +1,37 @@
 //! What a transaction depends on, and its error if that conflicts with a concurrent write.
 //!
+//! Statements record what they have read. What the transaction overwrites or removes is taken from
+//! its changes at the commit, so that no kind of statement can omit it.
+//!
 //! A rejection is a stored format and has no table in it, so the table is looked up afterwards.
 
-use alluvium_state_machine::catalog::{self, KeyCheck};
-use alluvium_types::limits::UNCHANGED_KEYS_MAX;
-use alluvium_types::{DatasetKey, Incarnation, KeySet, LogIndex, RegisterWith, Rejection, Step};
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use super::{Isolation, Transaction};
+use alluvium_query::ChangedRows;
+use alluvium_state_machine::catalog;
+use alluvium_types::{
+    DatasetKey, DatasetName, Definition, KeySet, LogIndex, Object, RegisterWith, Rejection, Step,
+};
+
+use super::define::{dropped_table, table_of};
+use super::validation::{KeyDependency, Overlap};
+use super::{Isolation, Transaction, is_changed, is_new};
 use crate::error::Error;
-use crate::tables::conflicts::Unchanged;
+use crate::tables::conflicts::keys_of;
+
+/// How a transaction has used its tables. A rollback to a savepoint does not undo it.
+#[derive(Debug, Default)]
+pub(super) struct Usage {
+    /// The tables that it has read.
+    read: BTreeSet<DatasetKey>,
+    /// The tables with a key in which it has looked for rows to change, whether it found any or not.
+    pub(super) searched: BTreeSet<DatasetKey>,
+    /// The number of statements that may have changed something.
+    pub(super) statements: usize,
+    /// See [`Transaction::implicit`].
+    is_implicit: bool,
+}
 
 impl Transaction {
     /// Makes the transaction report a conflict as [`Error::WriteConflict`], which names the table,
@@ -18,12 +41,22 @@ impl Transaction {
         Self { names_conflicts: true, ..self }
     }
 
+    /// Declares whether the transaction only makes one request atomic, and its client has not asked
+    /// for a snapshot. Its upserts into a table that it has not read then never conflict, and nor
+    /// does a `TRUNCATE` or `DROP` that is its only statement.
+    #[must_use]
+    pub fn implicit(mut self, is_implicit: bool) -> Self {
+        self.usage.is_implicit = is_implicit;
+        self
+    }
+
     /// Records a read of some keys, or of the whole table, if the isolation level checks reads.
     pub(super) fn depend_on_read(
         &mut self,
         dataset: DatasetKey,
         keys: Option<Vec<Vec<u8>>>,
     ) -> Result<(), Error> {
+        self.usage.read.insert(dataset);
         if self.isolation == Isolation::Snapshot && self.serializable_table != Some(dataset) {
             return Ok(());
         }
@@ -33,8 +66,8 @@ impl Transaction {
         }
     }
 
-    /// Fails if one of the keys has changed since the transaction began, and makes the commit fail
-    /// if one changes until then.
+    /// Makes the commit fail if one of the keys has changed since the transaction began. Fails at
+    /// once if that is known already.
     pub(super) fn depend_on_keys(
         &mut self,
         dataset: DatasetKey,
@@ -43,14 +76,22 @@ impl Transaction {
         if keys.is_empty() || self.is_covered(dataset) {
             return Ok(());
         }
-        let known: usize = self.unchanged_keys.values().map(|set| set.hashes.len()).sum();
-        if UNCHANGED_KEYS_MAX < known + keys.len() || !self.executor.proposer.can_write_by_key()? {
-            return self.depend_on(dataset);
+        if let Overlap::Certain(actual) = self.overlap(&KeySet::of(dataset, keys), self.at)? {
+            return Err(self.conflict_in(dataset, actual));
         }
-        self.check_keys(&KeySet::of(dataset, keys))?;
-        let empty = || KeySet { dataset, hashes: Vec::new() };
-        self.unchanged_keys.entry(dataset).or_insert_with(empty).extend(keys);
+        self.add_keys(dataset, keys.iter());
         Ok(())
+    }
+
+    fn add_keys<'a>(
+        &mut self,
+        dataset: DatasetKey,
+        keys: impl ExactSizeIterator<Item = &'a Vec<u8>> + Clone,
+    ) {
+        if 0 < keys.len() && !self.is_covered(dataset) {
+            let empty = || KeyDependency::new(dataset);
+            self.unchanged_keys.entry(dataset).or_insert_with(empty).extend(keys, self.at);
+        }
     }
 
     /// The same for a whole table.
@@ -60,7 +101,7 @@ impl Transaction {
         }
         let actual = catalog::counters(self.executor.cx.view(), dataset)?.changed_at;
         if self.at < actual {
-            return Err(self.conflict(Some(self.executor.cx.name_of(dataset)), self.at, actual));
+            return Err(self.conflict_in(dataset, actual));
         }
         self.unchanged.insert(dataset, actual);
         self.unchanged_keys.remove(&dataset);
@@ -69,26 +110,76 @@ impl Transaction {
 
     /// Returns whether no concurrent change of a table can go unnoticed.
     fn is_covered(&self, dataset: DatasetKey) -> bool {
-        dataset.incarnation == Incarnation::UNMADE || self.unchanged.contains_key(&dataset)
+        is_new(dataset) || self.unchanged.contains_key(&dataset)
     }
 
-    /// Returns the index up to which the keys are unchanged.
-    fn check_keys(&self, keys: &KeySet) -> Result<LogIndex, Error> {
-        match catalog::check_keys(self.executor.cx.view(), keys, self.at)? {
-            KeyCheck::UnchangedUntil(index) => Ok(index),
-            KeyCheck::ChangedAt(actual) => {
-                Err(self.conflict(Some(self.executor.cx.name_of(keys.dataset)), self.at, actual))
+    /// Adds the dependencies without which the commit would undo a concurrent write.
+    pub(super) fn depend_on_changes(&mut self) -> Result<(), Error> {
+        let (pending, mut removed) = (Arc::clone(&self.pending), Vec::new());
+        let is_written = |(dataset, changed): &(DatasetKey, &ChangedRows)| {
+            !is_new(*dataset)
+                && (is_changed(changed) || !pending.removed_files(*dataset).is_empty())
+        };
+        for (dataset, changed) in pending.changes().filter(is_written) {
+            self.check_not_replaced(dataset)?;
+            removed.extend(changed.is_all.then_some(dataset));
+            if !self.is_blind(dataset) {
+                self.add_keys(dataset, changed.hidden.iter());
             }
+            // A new row may stand in for one that an `UPDATE` or `DELETE` did not find.
+            if self.usage.searched.contains(&dataset) && !changed.rows.is_empty() {
+                let keys = keys_of(&self.table(dataset)?.schema, &changed.rows)?;
+                self.add_keys(dataset, keys.iter());
+            }
+        }
+        for step in self.steps.iter().map(|it| &it.step) {
+            table_of(step).map_or(Ok(()), |dataset| self.check_not_replaced(dataset))?;
+            removed.extend(dropped_table(step));
+            if let Step::Define(Definition::Rename(Object::Dataset(dataset), _)) = step {
+                removed.extend(self.is_superseded(*dataset).then_some(*dataset));
+            }
+        }
+        removed.retain(|dataset| !self.is_blind(*dataset) || 1 < self.usage.statements);
+        removed.into_iter().try_for_each(|dataset| self.depend_on(dataset))
+    }
+
+    /// Returns whether a write of a table owes nothing to the snapshot, and so can count as later
+    /// than all concurrent ones.
+    fn is_blind(&self, dataset: DatasetKey) -> bool {
+        self.usage.is_implicit && !self.usage.read.contains(&dataset)
+    }
+
+    /// Returns whether a table that the transaction renames may have been copied, or has another
+    /// renamed into its place. dbt drops such a table after the commit.
+    fn is_superseded(&self, dataset: DatasetKey) -> bool {
+        let name = self.first_name(dataset);
+        let takes_name = |step: &Step| matches!(step, Step::Define(Definition::Rename(_, to)) if Some(to) == name.as_ref());
+        self.usage.read.contains(&dataset) || self.steps.iter().any(|it| takes_name(&it.step))
+    }
+
+    /// Returns the name that a table had when the transaction began.
+    fn first_name(&self, dataset: DatasetKey) -> Option<DatasetName> {
+        let record = |at| catalog::dataset(self.executor.cx.view(), dataset, at).ok().flatten();
+        // A purge leaves only the last record.
+        Some(record(self.at).or_else(|| record(LogIndex::MAX))?.name)
+    }
+
+    /// Fails if another table has taken the name of one, because it would lack the changes.
+    fn check_not_replaced(&self, dataset: DatasetKey) -> Result<(), Error> {
+        let Some(name) = self.first_name(dataset) else { return Ok(()) };
+        let view = self.executor.proposer.names();
+        match catalog::key_of(view, &name, LogIndex::MAX)? {
+            Some(other) if other != dataset => {
+                let actual = catalog::counters(view, other)?.changed_at;
+                Err(self.conflict(Some(name.to_string()), self.at, actual))
+            }
+            Some(_) | None => Ok(()),
         }
     }
 
-    /// Returns the commit's conditions on keys. What is applied here is checked now, which leaves
-    /// only the entries in flight to the state machine.
-    pub(super) fn key_conditions(&self) -> Result<Unchanged, Error> {
-        self.unchanged_keys
-            .values()
-            .map(|keys| Ok((keys.clone(), self.check_keys(keys)?)))
-            .collect()
+    /// Returns the error for a change of a table at the index `actual`.
+    pub(super) fn conflict_in(&self, dataset: DatasetKey, actual: LogIndex) -> Error {
+        self.conflict(Some(self.executor.cx.name_of(dataset)), self.at, actual)
     }
 
     fn conflict(&self, table: Option<String>, expected: LogIndex, actual: LogIndex) -> Error {
@@ -130,8 +221,10 @@ impl Transaction {
         };
         let mut conditions = self.unchanged.iter();
         let failed = conditions.find(|(dataset, at)| **at == expected && has_changed(**dataset));
-        let by_key = || self.unchanged_keys.values().find(|keys| self.check_keys(keys).is_err());
-        let failed = failed.map(|(dataset, _)| *dataset).or_else(|| Some(by_key()?.dataset));
-        failed.map(|dataset| cx.name_of(dataset))
+        let is_stale = |(dataset, keys): &(&DatasetKey, &KeyDependency)| {
+            catalog::counters(view, **dataset).is_ok_and(|now| keys.checked < now.changed_at)
+        };
+        let by_key = || self.unchanged_keys.iter().find(is_stale).map(|(dataset, _)| dataset);
+        failed.map(|(dataset, _)| dataset).or_else(by_key).map(|dataset| cx.name_of(*dataset))
     }
 }

@@ -8,8 +8,8 @@ use alluvium_query::{
 };
 use alluvium_state_machine::{Preview, catalog};
 use alluvium_types::{
-    DatasetId, DatasetKey, DatasetName, Definition, Drop, Evolve, Incarnation, LogIndex, Object,
-    Property, PutView, RegisterWith, Role, SchemaChange, Step, TEMPORARY_SCHEMA,
+    CatalogChange, DatasetId, DatasetKey, DatasetName, Definition, Drop, Evolve, Incarnation,
+    LogIndex, Object, Property, PutView, RegisterWith, Role, SchemaChange, Step, TEMPORARY_SCHEMA,
 };
 use arrow::array::{RecordBatch, RecordBatchOptions};
 use arrow::datatypes::Schema;
@@ -51,6 +51,12 @@ pub(super) fn table_of(step: &Step) -> Option<DatasetKey> {
         Step::Catalog(change) => change.dataset(),
         _ => None,
     }
+}
+
+/// Returns the table that a step drops.
+pub(super) fn dropped_table(step: &Step) -> Option<DatasetKey> {
+    let is_drop = matches!(step, Step::Drop(_) | Step::Catalog(CatalogChange::Trash { .. }));
+    table_of(step).filter(|_| is_drop)
 }
 
 /// Returns the name of the temporary view that a step is about.

@@ -111,7 +111,7 @@ impl Transaction {
         let (name, unchanged_since) = (branch.to_owned(), Some(self.at));
         steps.push(Step::Catalog(CatalogChange::DropBranch { name, unchanged_since }));
         steps.extend(plan.last_steps);
-        self.propose_steps((steps, uploads), (self.key_conditions()?, Vec::new())).await
+        self.propose_steps((steps, uploads), Vec::new()).await
     }
 
     async fn stage(

@@ -11,7 +11,7 @@ use alluvium_query::{Change, ChangedRows, NewRows, NewTable, Pending};
 use alluvium_rows::{KeyEncoder, slice_bytes};
 use alluvium_state_machine::record::DatasetRecord;
 use alluvium_state_machine::{Preview, Previewed, View, catalog};
-use alluvium_types::{DatasetKey, Incarnation, KeySet, LogIndex, Rejection, Role};
+use alluvium_types::{DatasetKey, Incarnation, LogIndex, Rejection, Role};
 use arrow::datatypes::SchemaRef;
 use arrow::record_batch::RecordBatch;
 use futures::StreamExt as _;
@@ -28,7 +28,9 @@ use crate::sql::transaction::returning::Returned;
 use crate::tables::conflicts::keys_of;
 use crate::tables::keys;
 use alone::Overflow;
+use conflict::Usage;
 use define::CatalogStep;
+use validation::KeyDependency;
 
 /// Bytes of rows that a transaction may add: they are in memory until it ends.
 const BYTES_MAX: u64 = 256 * 1024 * 1024;
@@ -39,8 +41,8 @@ type StatementOutput = (u64, Option<Returned>);
 /// The isolation level of a transaction.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Isolation {
-    /// Snapshot isolation: the commit fails if a key that the transaction updated or deleted was
-    /// written concurrently.
+    /// Snapshot isolation: the commit fails if a key that the transaction updated, upserted or
+    /// deleted, or a table that it truncated or dropped, was written concurrently.
     #[default]
     Snapshot,
     /// Serializable: the commit also fails if a key that the transaction looked up, or a table that
@@ -61,7 +63,8 @@ pub struct Transaction {
     /// When datasets had last changed that must not change before the end.
     unchanged: BTreeMap<DatasetKey, LogIndex>,
     /// Keys that must not change between `at` and the end.
-    unchanged_keys: BTreeMap<DatasetKey, KeySet>,
+    unchanged_keys: BTreeMap<DatasetKey, KeyDependency>,
+    usage: Usage,
     /// A table whose reads are checked at every isolation level.
     serializable_table: Option<DatasetKey>,
     /// Its DDL, in order, after that of the session's temporary tables.
@@ -69,6 +72,7 @@ pub struct Transaction {
     /// Tables with an enforced key to which rows were appended without a check.
     unchecked: BTreeSet<DatasetKey>,
     bytes: u64,
+    bytes_max: u64,
     /// Set if it runs one statement, whose new rows can then be staged as they are computed.
     alone: Option<Overflow>,
     names_conflicts: bool,
@@ -142,6 +146,7 @@ impl Transaction {
     /// # Errors
     /// As [`Node::execute`](crate::Node::execute); the transaction is then unchanged.
     pub async fn execute(&mut self, text: &str) -> Result<Executed, Error> {
+        self.usage.statements += 1;
         self.execute_as(text, false).await
     }
 
@@ -339,8 +344,10 @@ impl Transaction {
         Ok(target)
     }
 
-    fn keyed_target(&self, name: &str) -> Result<Target, Error> {
+    /// Finds a table in which an `UPDATE` or `DELETE` looks for keys.
+    fn keyed_target(&mut self, name: &str) -> Result<Target, Error> {
         let target = self.writable(name)?;
+        self.usage.searched.insert(target.record.dataset);
         match target.schema.key_columns.is_empty() {
             true => Err(Error::Rejected(Rejection::Keyless)),
             false => Ok(target),
@@ -366,7 +373,7 @@ impl Transaction {
             let batch = alluvium_rows::conform(&batch, &target.schema);
             let batch = batch.map_err(|error| error.moved_by(rows))?;
             rows += batch.num_rows();
-            bytes = check_bytes(bytes.saturating_add(slice_bytes(&batch)))?;
+            bytes = check_limit(bytes.saturating_add(slice_bytes(&batch)), self.bytes_max)?;
             batches.push(batch);
         }
         Ok(batches)
@@ -374,7 +381,7 @@ impl Transaction {
 
     fn add(&mut self, target: &Target, batches: Vec<RecordBatch>) -> Result<(), Error> {
         let added = batches.iter().map(slice_bytes).fold(0, u64::saturating_add);
-        self.bytes = check_bytes(self.bytes.saturating_add(added))?;
+        self.bytes = check_limit(self.bytes.saturating_add(added), self.bytes_max)?;
         let pending = Arc::make_mut(&mut self.pending);
         batches.into_iter().for_each(|batch| pending.add(target.record.dataset, batch));
         Ok(())
@@ -412,6 +419,7 @@ pub(crate) mod merge;
 mod modify;
 pub(crate) mod returning;
 mod unique;
+mod validation;
 
 impl SqlExecutor {
     pub(crate) async fn begin(
@@ -437,10 +445,12 @@ impl SqlExecutor {
             pending,
             unchanged: BTreeMap::new(),
             unchanged_keys: BTreeMap::new(),
+            usage: Usage::default(),
             serializable_table: None,
             steps: steps.collect(),
             unchecked: BTreeSet::new(),
             bytes: temporary.bytes,
+            bytes_max: BYTES_MAX,
             alone: None,
             names_conflicts: false,
         })
@@ -452,9 +462,13 @@ fn count(batches: &[RecordBatch]) -> u64 {
 }
 
 fn check_bytes(value: u64) -> Result<u64, Error> {
-    match value <= BYTES_MAX {
+    check_limit(value, BYTES_MAX)
+}
+
+fn check_limit(value: u64, limit: u64) -> Result<u64, Error> {
+    match value <= limit {
         true => Ok(value),
-        false => Err(Error::TooLarge { what: "transaction (in bytes)", value, limit: BYTES_MAX }),
+        false => Err(Error::TooLarge { what: "transaction (in bytes)", value, limit }),
     }
 }
 

@@ -58,6 +58,7 @@ impl Transaction {
         if target.schema.key_columns.is_empty() {
             return self.modify_keyless(&target, change, (seen, changes)).await;
         }
+        self.usage.searched.insert(target.record.dataset);
         self.evaluate((&target, change), &seen, &mut changes).await?;
         let keys = Vec::from_iter(std::mem::take(&mut changes.keys));
         let mut kept = Vec::new();
