@@ -1,4 +1,7 @@
-"""Imports from real databases. Usage: ALLUVIUM_BINARY=PATH python checks.py [CLASS[.TEST]]"""
+"""Imports from real databases. Usage: ALLUVIUM_BINARY=PATH python checks.py [CLASS[.TEST]]
+
+PG_BIN names the programs of another PostgreSQL than the newest of the system.
+"""
 
 import json
 import os
@@ -251,6 +254,83 @@ class FromPostgres(Checks, unittest.TestCase):
         self.await_equal()
         self.assertEqual(self.copies(), 1)
 
+    def leftovers(self):
+        slots = "SELECT slot_name FROM pg_replication_slots"
+        return self.execute(f"{slots} UNION SELECT pubname FROM pg_publication")
+
+    def assert_refused(self, reason):
+        self.assertIn(reason, self.node.failure(*self.words, "--follow"))
+        self.assertEqual((self.leftovers(), self.has_table()), ([], False))
+
+    def set_standbys(self, names):
+        self.execute(f"ALTER SYSTEM SET synchronous_standby_names = '{names}'")
+        self.execute("SELECT pg_reload_conf()")
+        wait_for(lambda: self.execute("SHOW synchronous_standby_names"), [(names,)])
+
+    def test_a_table_whose_updates_would_fail_is_refused(self):
+        plain = "CREATE TABLE $t (id int PRIMARY KEY, n int NOT NULL)"
+        leaf = "CREATE TABLE $t_leaf PARTITION OF $t DEFAULT"
+        parted = [f"{plain} PARTITION BY RANGE (id)", leaf]
+        generated = "ALTER TABLE $t ADD g int GENERATED ALWAYS AS (n * 2) STORED"
+        full = "ALTER TABLE $t_leaf REPLICA IDENTITY FULL"
+        dropped_index = [
+            "CREATE UNIQUE INDEX $t_n ON $t_leaf (n)",
+            "ALTER TABLE $t_leaf REPLICA IDENTITY USING INDEX $t_n",
+            "DROP INDEX $t_n",
+        ]
+        unkeyed = parted[0].replace("PRIMARY KEY", "NOT NULL")
+        rekeyed = "ALTER TABLE $t DROP CONSTRAINT $t_pkey, ADD PRIMARY KEY"
+        cases = [
+            ("replica identity", [plain, "ALTER TABLE $t REPLICA IDENTITY NOTHING"]),
+            ("deferrable", [plain, f"{rekeyed} (id) DEFERRABLE"]),
+            ("generated column", [plain, generated, f"{rekeyed} (id, g)"]),
+            ("inherit", [plain, "CREATE TABLE $t_child () INHERITS ($t)"]),
+            ("_leaf: its replica", [*parted, "ALTER TABLE $t_leaf REPLICA IDENTITY NOTHING"]),
+            ("_leaf: its replica", [*parted, *dropped_index]),
+            ("no primary key", [unkeyed, leaf, "ALTER TABLE ONLY $t ADD PRIMARY KEY (id)"]),
+        ]
+        if self.execute("SELECT current_setting('server_version_num')::int >= 180000")[0][0]:
+            cases += [
+                ("IDENTITY FULL", [plain, generated, full.replace("_leaf", "")]),
+                ("IDENTITY FULL", [*parted, generated, full]),
+            ]
+        for reason, statements in cases:
+            with self.subTest(statements):
+                self.execute("DROP TABLE IF EXISTS $t CASCADE", *statements)
+                self.assert_refused(reason)
+
+    def test_a_paused_connector_leaves_nothing_at_the_source(self):
+        self.follow()
+        self.execute("ALTER TABLE $t REPLICA IDENTITY NOTHING")
+        wait_for(self.leftovers, [])
+        self.assertIn("replica identity", self.pause_reason())
+        self.execute("UPDATE $t SET note = 'free'", "ALTER TABLE $t REPLICA IDENTITY DEFAULT")
+        self.node.cli("connector", "resume", self.t)
+        self.await_equal()
+
+    def test_a_connector_is_never_a_synchronous_standby(self):
+        self.create()
+        # Otherwise each commit would wait for a standby that does not exist.
+        self.execute("ALTER ROLE tester SET synchronous_commit = local")
+        self.addCleanup(self.set_standbys, "")
+        for names in ["*", 'ANY 1 (other, "Alluvium")']:
+            self.set_standbys(names)
+            self.assert_refused("synchronous_standby_names")
+        self.set_standbys("FIRST 1 (other, alluvium_2)")
+        self.node.cli(*self.words, "--follow")
+        [(lsn,)] = self.execute("DELETE FROM $t WHERE id = 1", "SELECT pg_current_wal_lsn()::text")
+        advanced = f"SELECT '{lsn}' <= confirmed_flush_lsn FROM pg_replication_slots"
+        wait_for(lambda: self.execute(advanced), [(True,)])
+        self.set_standbys("*")
+
+        def has_left():
+            counted = "SELECT sync_state FROM pg_stat_replication WHERE sync_state <> 'async'"
+            self.assertEqual(self.execute(counted), [])
+            return self.leftovers() == []
+
+        wait_for(has_left)
+        self.assertIn("synchronous_standby_names", self.pause_reason())
+
 
 class FromMariadb(Checks, unittest.TestCase):
     database, columns, losses, route = Mariadb, columns.MARIADB, 1, "/ingest/mysql"
@@ -270,6 +350,15 @@ class FromMariadb(Checks, unittest.TestCase):
         self.node.start()
         self.await_equal()
         self.assertEqual(self.copies(), 3)
+
+    def test_a_connector_is_no_semi_synchronous_replica(self):
+        self.execute("SET GLOBAL rpl_semi_sync_master_wait_no_slave = OFF")
+        self.execute("SET GLOBAL rpl_semi_sync_master_enabled = ON")
+        self.addCleanup(self.execute, "SET GLOBAL rpl_semi_sync_master_enabled = OFF")
+        self.follow()
+        self.execute("DELETE FROM $t WHERE id = 1")
+        self.await_equal()
+        self.assertEqual(self.execute("SHOW STATUS LIKE 'Rpl_semi_sync_master_clients'")[0][1], "0")
 
     def test_xa_transactions_are_not_missed(self):
         self.create()

@@ -122,7 +122,8 @@ class Postgres(Database):
 
     def create(self):
         found = Path("/usr/lib/postgresql").glob("*/bin/initdb")
-        self.programs = max(found, key=lambda path: float(path.parts[-3])).parent
+        newest = max(found, key=lambda path: float(path.parts[-3])).parent
+        self.programs = Path(os.environ.get("PG_BIN", newest))
         if os.geteuid() == 0:
             # PostgreSQL refuses to run as root.
             user = pwd.getpwnam("nobody")

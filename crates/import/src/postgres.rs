@@ -15,6 +15,7 @@ mod catalog;
 mod connection;
 mod copy;
 mod replication;
+mod standby;
 mod tls;
 
 pub(crate) use array::parse_array;
@@ -77,7 +78,7 @@ pub(crate) async fn snapshot_to_follow(
     let (slot, name) = (format!("{owner}_{serial:08x}"), &relation.name);
     let options = "publish_via_partition_root = true";
     connection
-        .query(&format!("CREATE PUBLICATION {slot} FOR TABLE {name} WITH ({options})"))
+        .query(&format!("CREATE PUBLICATION {slot} FOR TABLE ONLY {name} WITH ({options})"))
         .await?;
     // The stream ignores row security, so a copy that it would restrict must fail.
     connection.query("SET row_security = off").await?;
@@ -102,11 +103,14 @@ pub(crate) async fn check(
     let relation = Relation::find(&mut connection, table).await?;
     let (lsn, slot) = parts_of(position);
     let (lsn, slot, oid) = (literal(lsn), literal(slot), relation.oid);
-    // The server would silently start after a position that is below the confirmed one.
+    // The server would silently start after a position that is below the confirmed one. A row filter
+    // or column list, which older versions lack, hides changes and can make the source's fail.
     let has_changes = format!(
         "SELECT 1 FROM pg_replication_slots, pg_publication p, pg_publication_rel r \
          WHERE slot_name = {slot} AND wal_status <> 'lost' AND confirmed_flush_lsn <= {lsn} \
-         AND p.pubname = {slot} AND r.prpubid = p.oid AND r.prrelid = {oid}"
+         AND p.pubname = {slot} AND r.prpubid = p.oid AND r.prrelid = {oid} \
+         AND pubinsert AND pubupdate AND pubdelete AND pubtruncate \
+         AND coalesce(to_jsonb(r) ->> 'prqual', to_jsonb(r) ->> 'prattrs') IS NULL"
     );
     match connection.value(&has_changes).await? {
         Some(_) => Ok(Some(relation.followed(&mut connection).await?.description)),

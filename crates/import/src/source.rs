@@ -54,7 +54,8 @@ pub trait ChangeStream: Send {
     fn next(&mut self) -> Pending<'_, Event>;
 
     /// Lets the source discard its log up to a position that is durable here. It must be called
-    /// every few seconds, or the source closes the connection.
+    /// every few seconds, or the source closes the connection. A new position should directly follow
+    /// a [`Source::check`], which fails if the source would take it for that of a synchronous standby.
     fn acknowledge<'a>(&'a mut self, position: &'a str) -> Pending<'a, ()>;
 }
 

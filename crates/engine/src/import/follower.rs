@@ -1,4 +1,4 @@
-//! A follower: runs one connector while this node leads.
+//! A follower: runs one connector while this node leads, or cleans up after a paused one.
 //!
 //! All its state is the connector's record, which it reads again after any failure. Each of its
 //! entries names the record that it started from, so none can take effect twice.
@@ -84,11 +84,13 @@ impl Follower {
         let own = || {
             Ok::<_, Error>(catalog::connector(cx.view(), dataset)?.filter(|it| it.since == since))
         };
+        let paused_at = |record: &ConnectorRecord| record.pause.as_ref().map(|_| record.changed_at);
+        let pause = paused_at(&self.record);
         let dismissed = async {
             let is_wanted = || {
                 let is_paused = catalog::is_paused(cx.view(), Job::Import.name()).unwrap_or(true);
-                let is_active = matches!(own(), Ok(Some(record)) if record.pause.is_none());
-                is_active && !is_paused && cx.leads() && !cx.raft.is_quarantined()
+                let is_same = matches!(own(), Ok(Some(record)) if paused_at(&record) == pause);
+                is_same && !is_paused && cx.leads() && !cx.raft.is_quarantined()
             };
             while is_wanted() {
                 tokio::time::sleep(CHECK_EVERY).await;
@@ -107,8 +109,40 @@ impl Follower {
         cx.lifecycle.until_stopped(work).await;
     }
 
+    /// Drops the slot and the publication of a paused connector, and then idles. A resumed one has
+    /// new ones, and these may be what keeps the source from updating its table.
+    async fn stay_paused(&self) {
+        let mut has_warned = false;
+        while let Err(error) = self.release_if_paused().await {
+            if !std::mem::replace(&mut has_warned, true) {
+                let (table, error) =
+                    (self.importer.executor.cx.name_of(self.dataset), error_chain(&error));
+                tracing::warn!(
+                    table,
+                    error,
+                    "cannot drop the slot of a paused connector, will try again"
+                );
+            }
+            tokio::time::sleep(BACKOFF.1).await;
+        }
+        std::future::pending().await
+    }
+
+    async fn release_if_paused(&self) -> Result<(), Error> {
+        // Another leader may have resumed it.
+        self.importer.executor.proposer.linearizable().await?;
+        let record = catalog::connector(self.importer.executor.cx.view(), self.dataset)?;
+        match record.filter(|record| record.pause.is_some()) {
+            Some(record) => self.importer.release(&record).await,
+            None => Ok(()),
+        }
+    }
+
     /// Makes attempts until the connector is paused or gone.
     async fn retry(&mut self) {
+        if self.record.pause.is_some() {
+            return Box::pin(self.stay_paused()).await;
+        }
         while let Err(failure) = Box::pin(self.attempt()).await {
             let (message, is_final) = self.classify(&failure);
             let table = self.importer.executor.cx.name_of(self.dataset);

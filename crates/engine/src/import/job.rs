@@ -44,10 +44,7 @@ impl Periodic for ImportJob {
         let (mut progress, mut failures) = (Vec::new(), Vec::new());
         for (dataset, record) in catalog::connectors(cx.view())? {
             let table = cx.name_of(dataset);
-            if record.pause.is_some() {
-                progress.push(format!("table {table}: paused"));
-                continue;
-            }
+            let is_paused = record.pause.is_some();
             let status = self.followers.entry(dataset).or_insert_with(|| {
                 let (status, receiver) = watch::channel(Status::Connecting);
                 let follower = Follower::new(importer.clone(), dataset, record, status);
@@ -55,6 +52,7 @@ impl Periodic for ImportJob {
                 receiver
             });
             let state = match &*status.borrow() {
+                _ if is_paused => "paused".to_owned(),
                 Status::Connecting => "connecting".to_owned(),
                 Status::Copying => "copying".to_owned(),
                 Status::Following { lag_ms } => format!("lag {lag_ms} ms"),

@@ -3,7 +3,7 @@
 use alluvium_types::{DataType, Field, FieldId, TimeUnit};
 
 use super::connection::Connection;
-use super::{identifier, literal};
+use super::{identifier, literal, standby};
 use crate::description::decimal;
 use crate::{Column, Description, Error};
 
@@ -83,25 +83,46 @@ impl Relation {
         }
         let description = Description { columns, key: self.key(connection).await?, losses };
         description.check_keyed()?;
+        standby::check_unlisted(connection).await?;
         Ok(Followed { oid: self.oid, description, types })
     }
 
+    /// Refuses a table whose changes cannot be streamed, or whose `UPDATE` and `DELETE` would fail
+    /// once it is published. PostgreSQL goes by the replica identity of the partition with the row.
     async fn check_replicable(&self, connection: &mut Connection) -> Result<(), Error> {
-        let obstacle = format!(
-            "SELECT CASE \
+        let server = "SELECT CASE \
              WHEN current_setting('server_version_num')::int < 130000 THEN 'it needs PostgreSQL 13 or later' \
-             WHEN current_setting('wal_level') <> 'logical' THEN 'the server needs wal_level = logical' \
+             WHEN current_setting('wal_level') <> 'logical' THEN 'the server needs wal_level = logical' END";
+        if let Some(obstacle) = connection.value(server).await? {
+            return Err(Error::cannot_follow(obstacle));
+        }
+        // Not `pg_partition_tree`, which would wait for a lock on each partition.
+        let table = format!(
+            "WITH RECURSIVE tree(member) AS (SELECT {oid}::oid UNION \
+               SELECT inhrelid FROM pg_inherits, tree WHERE inhparent = member) \
+             SELECT CASE WHEN c.oid = {oid} THEN '' ELSE format('partition %s: ', c.oid::regclass) END \
+             || CASE \
              WHEN relkind NOT IN ('r', 'p') OR relpersistence <> 'p' THEN 'it is not an ordinary table' \
              WHEN relkind = 'r' AND EXISTS (SELECT FROM pg_inherits WHERE inhparent = c.oid) \
                THEN 'other tables inherit from it' \
-             WHEN indexrelid IS NULL THEN 'it has no primary key' \
+             WHEN indexrelid IS NULL OR NOT indisvalid THEN 'it has no primary key' \
              WHEN NOT indimmediate THEN 'its primary key is deferrable' \
-             WHEN relreplident NOT IN ('d', 'f') AND NOT indisreplident \
-               THEN 'its replica identity is not DEFAULT or FULL' END \
-             FROM pg_class c LEFT JOIN pg_index ON indrelid = c.oid AND indisprimary WHERE c.oid = {}",
-            self.oid
+             WHEN relreplident <> 'd' AND relreplident <> 'f' AND NOT (relreplident = 'i' AND indisreplident) \
+               THEN 'its replica identity is not DEFAULT or FULL' \
+             WHEN generated && (indkey::int2[])[0:indnkeyatts - 1] \
+               THEN 'its primary key has a generated column' \
+             WHEN relkind = 'r' AND relreplident = 'f' AND generated IS NOT NULL \
+               AND 180000 <= current_setting('server_version_num')::int \
+               THEN 'with a generated column and REPLICA IDENTITY FULL, publishing it would make its \
+                 updates and deletes fail; set REPLICA IDENTITY DEFAULT' END \
+             FROM tree JOIN pg_class c ON c.oid = member \
+             LEFT JOIN pg_index ON indrelid = c.oid AND indisprimary, \
+             LATERAL (SELECT array_agg(attnum) AS generated FROM pg_attribute \
+               WHERE attrelid = c.oid AND attgenerated <> '' AND NOT attisdropped) g \
+             WHERE c.oid = {oid} OR relkind <> 'p' ORDER BY c.oid = {oid}, c.oid DESC",
+            oid = self.oid
         );
-        connection.value(&obstacle).await?.map_or(Ok(()), |it| Err(Error::cannot_follow(it)))
+        connection.value(&table).await?.map_or(Ok(()), |it| Err(Error::cannot_follow(it)))
     }
 }
 

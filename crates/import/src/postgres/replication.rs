@@ -1,6 +1,9 @@
 //! A logical replication stream, with the messages of `pgoutput` version 1.
+//!
+//! PostgreSQL takes a stream for a synchronous standby only while it reports a flush position. That
+//! is also what advances the slot, so a position is reported once, and withdrawn in the same write.
 
-use bytes::{Buf as _, BufMut as _, Bytes, TryGetError};
+use bytes::{Buf as _, BufMut as _, Bytes, BytesMut, TryGetError};
 use postgres_protocol::message::backend::Message;
 use postgres_protocol::message::frontend;
 
@@ -21,6 +24,8 @@ pub(super) struct Replication {
     slot: String,
     /// Every transaction that commits below this has been reported.
     lsn: u64,
+    /// The last position that was acknowledged, or else the first.
+    acknowledged: u64,
     /// The transaction that is being received.
     open: Option<Commit>,
     /// Whether the next changes are of this table. Those of its partitions are announced too.
@@ -57,7 +62,16 @@ impl Replication {
         connection.send(|out| frontend::query(&start, out)).await?;
         let (key_positions, slot) = (table.description.key_positions(), slot.to_owned());
         let lsn = lsn_of(position);
-        Ok(Self { connection, table, key_positions, slot, lsn, open: None, is_announced: false })
+        Ok(Self {
+            connection,
+            table,
+            key_positions,
+            slot,
+            lsn,
+            acknowledged: lsn,
+            open: None,
+            is_announced: false,
+        })
     }
 
     fn advance(&mut self, lsn: u64) -> String {
@@ -175,13 +189,27 @@ impl ChangeStream for Replication {
     }
 
     fn acknowledge<'a>(&'a mut self, position: &'a str) -> Pending<'a, ()> {
-        let mut status = vec![b'r'];
-        // Written, flushed and applied; then no time, and a request for a keepalive.
-        status.extend(lsn_of(position).to_be_bytes().repeat(3));
-        status.put_u64(0);
-        status.put_u8(1);
+        let (received, flushed) = (self.lsn, lsn_of(position));
+        let is_new = std::mem::replace(&mut self.acknowledged, flushed) < flushed;
         Box::pin(self.connection.send(move |out| {
-            frontend::CopyData::new(status.as_slice()).map(|message| message.write(out))
+            if is_new {
+                put_status(out, (0, flushed), false)?;
+            }
+            // A server that shuts down waits until all that it has sent is received.
+            put_status(out, (received, 0), true)
         }))
     }
+}
+
+/// Writes a standby status update, in which zero stands for no position.
+fn put_status(
+    out: &mut BytesMut,
+    (received, flushed): (u64, u64),
+    wants_keepalive: bool,
+) -> std::io::Result<()> {
+    let mut status = vec![b'r'];
+    // Nothing is applied, and there is no time.
+    [received, flushed, 0, 0].into_iter().for_each(|field| status.put_u64(field));
+    status.put_u8(wants_keepalive.into());
+    frontend::CopyData::new(status.as_slice()).map(|message| message.write(out))
 }

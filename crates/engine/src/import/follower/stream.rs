@@ -1,6 +1,7 @@
 //! Applies the change stream of a source, several whole transactions in each entry.
 //!
-//! Invariant: the source is told to discard its log only up to a position that has committed here.
+//! Invariant: the source is told to discard its log only up to a position that has committed here,
+//! and only right after a check that it does not take the connector for a synchronous standby.
 
 use std::time::Duration;
 
@@ -52,6 +53,7 @@ impl Follower {
             return Ok("the definition of the table has changed");
         }
         let (mut heard_at, mut checked_at) = (self.now(), self.now());
+        let mut acknowledged = position.clone();
         loop {
             let Window { changes, position: reached, oldest_ms, reload } =
                 self.gather(stream.as_mut()).await?;
@@ -79,14 +81,15 @@ impl Follower {
             if let Some(reason) = reload {
                 return Ok(reason);
             }
-            stream.acknowledge(&position).await?;
             if is_due {
                 // A change of the definition shows in PostgreSQL's stream only with the next row.
                 if let Some(reason) = self.check(source, &position).await? {
                     return Ok(reason);
                 }
                 (checked_at, self.backoff) = (self.now(), BACKOFF.0);
+                acknowledged.clone_from(&position);
             }
+            stream.acknowledge(&acknowledged).await?;
         }
     }
 
