@@ -91,7 +91,7 @@ impl Plan {
     }
 
     async fn read(executor: &SqlExecutor, branch: &str, at: LogIndex) -> Result<Self, Error> {
-        let view = executor.cx.view();
+        let view = executor.cx.store.as_ref();
         let Some(start) = catalog::branch(view, branch)?.filter(|it| it.index <= at) else {
             let fault = CatalogFault::BranchNotFound(branch.to_owned());
             return Err(Error::Rejected(Rejection::Catalog(fault)));
