@@ -18,6 +18,7 @@ mod faults;
 mod formats;
 mod health;
 mod history;
+mod history_model;
 mod imports;
 mod indexes;
 mod installed;

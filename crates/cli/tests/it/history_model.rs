@@ -1,0 +1,27 @@
+//! Random steps of the history features, compared with a model (`tests/history`).
+
+use std::path::Path;
+use std::process::Command;
+
+use crate::support::Ran;
+
+fn check(options: &str) {
+    let python = std::env::var("ALLUVIUM_PYTHON").unwrap_or_else(|_| "python3".to_owned());
+    let mut command = Command::new(python);
+    command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/history/run.py"));
+    command.args(["--binary", env!("CARGO_BIN_EXE_alluvium")]).args(options.split(' '));
+    Ran::of(command.env("PYTHONDONTWRITEBYTECODE", "1").output().expect("starts")).ok();
+}
+
+#[test]
+fn a_lake_equals_its_model_after_random_steps() {
+    check("--seed 1 --seeds 5 --jobs 3");
+}
+
+mod slow {
+    #[test]
+    fn a_lake_equals_its_model_with_more_seeds_and_on_three_nodes() {
+        super::check("--seed 10 --seeds 18 --jobs 4");
+        super::check("--seed 30 --seeds 3 --jobs 2 --nodes 3");
+    }
+}

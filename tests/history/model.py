@@ -1,0 +1,261 @@
+"""The model: what the lake must hold, as plain values.
+
+Tables, columns, views and users have IDs that are never reused, and refer to each other by them.
+"""
+
+from collections import Counter
+from collections.abc import Iterable
+from dataclasses import dataclass, field, replace
+
+MAIN = "main"
+# The ID of a table's first column, which is its key if it has one.
+KEY = 0
+
+# Values by column ID, without NULLs. A row is never changed in place.
+Row = dict[int, int | str]
+
+
+@dataclass(frozen=True)
+class Column:
+    id: int
+    name: str
+    type: str
+    default: int | str | None = None
+    comment: str | None = None
+
+
+def bag(rows: Iterable[Row], columns: Iterable[Column]) -> Counter:
+    return Counter(tuple(row.get(column.id) for column in columns) for row in rows)
+
+
+def project(row: Row, columns: Iterable[Column]) -> Row:
+    return {it.id: row[it.id] for it in columns if row.get(it.id) is not None}
+
+
+@dataclass(frozen=True)
+class State:
+    """A table at one time."""
+
+    name: str
+    columns: tuple[Column, ...]
+    rows: tuple[Row, ...] = ()
+    comment: str | None = None
+    is_dropped: bool = False
+
+    @property
+    def key(self) -> Column:
+        return self.columns[0]
+
+    @property
+    def is_annotated(self) -> bool:
+        return bool(self.comment or any(it.default or it.comment for it in self.columns))
+
+    def column(self, name: str) -> Column | None:
+        return next((it for it in self.columns if it.name == name), None)
+
+    def with_rows(self, rows: Iterable[Row]) -> "State":
+        return replace(self, rows=tuple(project(row, self.columns) for row in rows))
+
+    def with_columns(self, columns: Iterable[Column]) -> "State":
+        return replace(self, columns=tuple(columns)).with_rows(self.rows)
+
+    def with_column(self, column: Column) -> "State":
+        return self.with_columns(column if it.id == column.id else it for it in self.columns)
+
+    def without(self, keys: Iterable[int]) -> "State":
+        return replace(self, rows=tuple(row for row in self.rows if row[KEY] not in keys))
+
+
+@dataclass(eq=False)
+class Table:
+    id: int
+    branch: str
+    # None, "plain" or "enforced".
+    key: str | None
+    now: State
+    # The ID of the ancestor that it has in common with its clones.
+    family: int
+    # For a table that its branch started with, the table of main.
+    origin: "Table | None" = None
+    # The number of statements that have written to it, with or without an effect.
+    writes: int = 0
+    writes_of_origin: int = 0
+    # Each state, with the index of the point at which it began.
+    history: list[tuple[int, State]] = field(default_factory=list)
+    floor: int = 0
+    # The number of the step that last dropped it.
+    dropped_in: int = 0
+    is_purged: bool = False
+    has_lance: bool = False
+    has_retention: bool = False
+
+    @property
+    def name(self) -> str:
+        return self.now.name
+
+    @property
+    def created(self) -> int:
+        return self.history[0][0]
+
+    @property
+    def is_live(self) -> bool:
+        return not self.now.is_dropped
+
+    @property
+    def is_clone(self) -> bool:
+        return self.family != self.id
+
+    def at(self, index: int) -> State | None:
+        return next((state for since, state in reversed(self.history) if since <= index), None)
+
+    def write(self, state: State) -> None:
+        self.now, self.writes = state, self.writes + 1
+
+    def change(self, **fields) -> None:
+        self.write(replace(self.now, **fields))
+
+
+@dataclass(eq=False)
+class User:
+    name: str
+    password: str
+    # The global role.
+    role: str | None
+    # Roles by the ID of a table or view.
+    grants: dict[int, str] = field(default_factory=dict)
+
+    def can_read(self, target: "Table | View", branch: str) -> bool:
+        return self.role is not None or (branch == MAIN and target.id in self.grants)
+
+    def can_write(self, table: Table) -> bool:
+        return "writer" in (self.role, self.grants.get(table.id))
+
+
+@dataclass(eq=False)
+class View:
+    id: int
+    name: str
+    # "simple", "query" or "changes".
+    kind: str
+    table: Table
+    columns: tuple[Column, ...]
+    # None for the administrator.
+    owner: User | None
+    # The index after which a view over `changes` begins.
+    after: int
+
+
+@dataclass(eq=False)
+class Consumer:
+    """A client of the change feed, which builds a copy of a table."""
+
+    branch: str
+    # The name that it requests, which stays when the table is renamed.
+    name: str
+    # None until its first change, if that must be `create`.
+    table: Table | None
+    cursor: str
+    # It has all changes up to this index or, if `is_within_write`, some of those at it.
+    index: int
+    rows: list[Row]
+    is_within_write: bool = False
+
+
+@dataclass
+class Branch:
+    schemas_at_start: frozenset[str] = frozenset()
+    # Each schema that it has or had, and whether that exists. For any other name, main decides.
+    schemas: dict[str, bool] = field(default_factory=dict)
+
+
+@dataclass(frozen=True)
+class Point:
+    """The end of a step. The model knows the state only there, not within a step."""
+
+    index: int
+    time: str
+
+
+@dataclass(frozen=True)
+class Erasure:
+    id: int
+    keys: frozenset[int]
+    tables: frozenset[int]
+
+
+class Model:
+    def __init__(self):
+        self.last_id = KEY
+        # Also those that were dropped or purged.
+        self.tables: list[Table] = []
+        self.branches = {MAIN: Branch()}
+        self.views: dict[str, View] = {}
+        self.users: dict[str, User] = {}
+        self.consumers: dict[int, Consumer] = {}
+        self.tags: dict[str, int] = {}
+        self.erasures: list[Erasure] = []
+        # By step number.
+        self.points: dict[int, Point] = {}
+
+    @property
+    def index(self) -> int:
+        return next(reversed(self.points.values())).index
+
+    def new_id(self) -> int:
+        self.last_id += 1
+        return self.last_id
+
+    def live(self, branch: str) -> dict[str, Table]:
+        return {it.name: it for it in self.tables if it.branch == branch and it.is_live}
+
+    def stored(self) -> list[Table]:
+        return [it for it in self.tables if not it.is_purged]
+
+    def dropped(self, name: str) -> list[Table]:
+        """Returns the tables of a name that can be undropped, in the order of their drops."""
+        found = (it for it in self.stored() if it.name == name and not it.is_live)
+        return sorted(found, key=lambda it: it.dropped_in)
+
+    def named_at(self, branch: str, name: str, index: int) -> Table | None:
+        for table in self.tables:
+            then = table.at(index) if table.branch == branch else None
+            if then and then.name == name and not then.is_dropped:
+                return table
+        return None
+
+    def counterpart(self, table: Table, branch: str) -> Table | None:
+        """Returns the live table that stands for a table of main on a branch."""
+        return next((it for it in self.live(branch).values() if table in (it, it.origin)), None)
+
+    def views_of(self, table: Table) -> list[View]:
+        return [it for it in self.views.values() if it.table in (table, table.origin)]
+
+    def breaks_view(self, table: Table, before: State, after: State) -> bool:
+        """Returns whether a change drops or renames a column that a view uses."""
+        used = {it.id for view in self.views_of(table) for it in view.columns}
+        names = {it.id: it.name for it in after.columns}
+        return any(it.id in used and names.get(it.id) != it.name for it in before.columns)
+
+    def schemas(self, branch: str) -> set[str]:
+        known = self.branches[MAIN].schemas | self.branches[branch].schemas
+        return {name for name, exists in known.items() if exists}
+
+    def create(self, branch: str, key: str | None, state: State) -> Table:
+        table_id = self.new_id()
+        self.tables.append(Table(table_id, branch, key, state, family=table_id))
+        return self.tables[-1]
+
+    def clone(self, source: Table, branch: str, state: State) -> Table:
+        clone = self.create(branch, source.key, state)
+        clone.family, clone.has_retention = source.family, source.has_retention
+        return clone
+
+    def drop(self, table: Table, step_number: int, purges: bool = False) -> None:
+        table.change(is_dropped=True)
+        table.dropped_in, table.is_purged = step_number, purges or table.branch != MAIN
+
+    def record(self, step_number: int, point: Point) -> None:
+        self.points[step_number] = point
+        for table in self.tables:
+            if not table.history or table.history[-1][1] != table.now:
+                table.history.append((point.index, table.now))

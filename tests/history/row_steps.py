@@ -1,0 +1,221 @@
+"""Steps that change the rows or the definition of a table, alone or in a transaction.
+
+A statement is a function from a table's state to its SQL and the state after it.
+"""
+
+import json
+from collections.abc import Iterable
+from dataclasses import replace
+from functools import wraps
+from random import Random
+
+from model import KEY, Column, Row, State, Table
+from steps import COLUMNS, KEY_COLUMNS, KEYS, Inapplicable, Step, need, step
+from trial import Trial
+
+STATEMENTS = []
+
+
+def statement(weight: float, *topics: str):
+    """Registers a statement as a kind of step, and as a possible part of a transaction."""
+
+    def register(function):
+        @wraps(function)
+        def run(trial: Trial, s: Step):
+            table = trial.table(s)
+            text, state = function(trial, table, table.now, s)
+            if trial.execute(s.branch, text, is_allowed(trial, table, table.now, state)):
+                table.write(state)
+
+        STATEMENTS.append(function)
+        step(weight, *topics)(run)
+        return function
+
+    return register
+
+
+def is_allowed(trial: Trial, table: Table, before: State, after: State) -> bool:
+    if table.key == "enforced" and len({row[KEY] for row in after.rows}) < len(after.rows):
+        return False
+    return not trial.model.breaks_view(table, before, after)
+
+
+def literal(value: int | str | None) -> str:
+    return "NULL" if value is None else repr(value)
+
+
+def value_of(column: Column, number: int) -> int | str | None:
+    if number % 7 == 0:
+        return None
+    return f"v{number}" if column.type == "TEXT" else number
+
+
+def new_rows(state: State, s: Step, keys: Iterable[int]) -> list[Row]:
+    """Each value tells the step that wrote it."""
+    return [
+        {it.id: value_of(it, s.number * 100 + row * 10 + n) for n, it in enumerate(state.columns)}
+        | {KEY: key}
+        for row, key in enumerate(keys)
+    ]
+
+
+def values(state: State, rows: list[Row]) -> str:
+    lists = (", ".join(literal(row[it.id]) for it in state.columns) for row in rows)
+    return ", ".join(f"({it})" for it in lists)
+
+
+def default_row(state: State, key: int) -> Row:
+    return {it.id: it.default for it in state.columns} | {KEY: key}
+
+
+def condition(state: State, s: Step) -> tuple[str, list[int]]:
+    """Returns a scan or a key lookup, and the keys that it matches."""
+    if s.flag:
+        remainder = s.keys[0] % 3
+        return f"{state.key.name} % 3 = {remainder}", [it for it in KEYS if it % 3 == remainder]
+    return f"{state.key.name} IN ({', '.join(map(str, s.keys))})", s.keys
+
+
+@statement(8)
+def insert(_trial: Trial, _table: Table, state: State, s: Step):
+    rows = new_rows(state, s, s.keys)
+    text = f"INSERT INTO {state.name} VALUES {values(state, rows)}"
+    return text, state.with_rows([*state.rows, *rows])
+
+
+@statement(1, "columns")
+def insert_defaults(_trial: Trial, _table: Table, state: State, s: Step):
+    text = f"INSERT INTO {state.name} ({state.key.name}) VALUES ({s.keys[0]})"
+    return text, state.with_rows([*state.rows, default_row(state, s.keys[0])])
+
+
+@statement(3)
+def upsert(_trial: Trial, table: Table, state: State, s: Step):
+    need(table.key and state.columns[1:])
+    rows = new_rows(state, s, sorted(set(s.keys)))
+    updates = ", ".join(f"{it.name} = EXCLUDED.{it.name}" for it in state.columns[1:])
+    text = f"INSERT INTO {state.name} VALUES {values(state, rows)}"
+    text += f" ON CONFLICT ({state.key.name}) DO UPDATE SET {updates}"
+    return text, state.with_rows([*state.without(s.keys).rows, *rows])
+
+
+@statement(4)
+def update(_trial: Trial, _table: Table, state: State, s: Step):
+    (where, keys), column = condition(state, s), s.choose(state.columns[1:])
+    value = value_of(column, s.number * 100 + 99)
+    rows = (row | {column.id: value} if row[KEY] in keys else row for row in state.rows)
+    text = f"UPDATE {state.name} SET {column.name} = {literal(value)} WHERE {where}"
+    return text, state.with_rows(rows)
+
+
+@statement(3)
+def delete(_trial: Trial, _table: Table, state: State, s: Step):
+    where, keys = condition(state, s)
+    return f"DELETE FROM {state.name} WHERE {where}", state.without(keys)
+
+
+@statement(1)
+def merge_into(_trial: Trial, _table: Table, state: State, s: Step):
+    keys, key = sorted(set(s.keys)), state.key.name
+    absent = [it for it in keys if all(row[KEY] != it for row in state.rows)]
+    text = f"MERGE INTO {state.name} AS t USING (VALUES {', '.join(f'({it})' for it in keys)})"
+    text += f" AS n (k) ON t.{key} = n.k WHEN MATCHED THEN DELETE"
+    text += f" WHEN NOT MATCHED THEN INSERT ({key}) VALUES (n.k)"
+    rows = [*state.without(keys).rows, *(default_row(state, it) for it in absent)]
+    return text, state.with_rows(rows)
+
+
+@statement(0.5)
+def truncate(_trial: Trial, _table: Table, state: State, _s: Step):
+    return f"TRUNCATE {state.name}", state.with_rows([])
+
+
+@statement(1.5, "columns")
+def add_column(trial: Trial, _table: Table, state: State, s: Step):
+    need(not state.column(s.column))
+    column = Column(trial.model.new_id(), s.column, s.choose(["INT", "TEXT"]))
+    text = f"ALTER TABLE {state.name} ADD COLUMN {column.name} {column.type}"
+    if s.flag:
+        column = replace(column, default=value_of(column, s.number * 7 + 1))
+        text += f" DEFAULT {literal(column.default)}"
+    rows = [row | {column.id: column.default} for row in state.rows]
+    return text, state.with_columns([*state.columns, column]).with_rows(rows)
+
+
+@statement(1, "columns")
+def drop_column(_trial: Trial, _table: Table, state: State, s: Step):
+    column = need(state.column(s.column))
+    text = f"ALTER TABLE {state.name} DROP COLUMN {column.name}"
+    return text, state.with_columns(it for it in state.columns if it != column)
+
+
+@statement(1, "columns", "views")
+def rename_column(_trial: Trial, _table: Table, state: State, s: Step):
+    is_key = s.one_in(5, "key")
+    column = state.key if is_key else need(state.column(s.column))
+    name = s.choose([it for it in (KEY_COLUMNS if is_key else COLUMNS) if not state.column(it)])
+    text = f"ALTER TABLE {state.name} RENAME COLUMN {column.name} TO {name}"
+    return text, state.with_column(replace(column, name=name))
+
+
+@statement(0.5, "columns")
+def widen_column(_trial: Trial, _table: Table, state: State, s: Step):
+    column = s.choose([it for it in state.columns if it.type == "INT"])
+    text = f"ALTER TABLE {state.name} ALTER COLUMN {column.name} TYPE BIGINT"
+    return text, state.with_column(replace(column, type="BIGINT"))
+
+
+@statement(0.7, "columns", "branches")
+def set_default(_trial: Trial, _table: Table, state: State, s: Step):
+    column = need(state.column(s.column))
+    default = None if column.default and s.flag else value_of(column, s.number * 7 + 1)
+    action = "DROP DEFAULT" if default is None else f"SET DEFAULT {literal(default)}"
+    text = f"ALTER TABLE {state.name} ALTER COLUMN {column.name} {action}"
+    return text, state.with_column(replace(column, default=default))
+
+
+@statement(0.7, "columns", "branches")
+def comment(_trial: Trial, _table: Table, state: State, s: Step):
+    text = None if s.one_in(5, "remove") else f"note {s.number}"
+    if s.flag:
+        return f"COMMENT ON TABLE {state.name} IS {literal(text)}", replace(state, comment=text)
+    column = need(state.column(s.column))
+    after = state.with_column(replace(column, comment=text))
+    return f"COMMENT ON COLUMN {state.name}.{column.name} IS {literal(text)}", after
+
+
+@step(3)
+def transaction(trial: Trial, s: Step):
+    random, tables = Random(s.pick), [trial.table(s), trial.tables(s).get(s.other)]
+    states, texts = {it: it.now for it in tables if it}, []
+    for _ in range(4):
+        table = random.choice(list(states))
+        keys, column = random.sample(KEYS, 2), random.choice(COLUMNS)
+        part = replace(s, keys=keys, column=column, pick=random.randrange(10**6))
+        function = random.choice([*STATEMENTS, insert, insert, update, delete])
+        try:
+            text, state = function(trial, table, states[table], part)
+            need(is_allowed(trial, table, states[table], state))
+        except Inapplicable:
+            continue
+        states[table] = state
+        texts.append(text)
+    commits = not s.one_in(5, "rollback")
+    trial.transact(s.branch, need(texts), "COMMIT" if commits else "ROLLBACK")
+    for table, state in states.items() if commits else []:
+        table.write(state)
+
+
+@step(1)
+def load(trial: Trial, s: Step):
+    table = trial.table(s)
+    mode = s.choose(["append", "replace", "upsert"] if table.key else ["append", "replace"])
+    rows = new_rows(table.now, s, sorted(set(s.keys)) if mode == "upsert" else s.keys)
+    kept = {"append": table.now.rows, "replace": [], "upsert": table.now.without(s.keys).rows}
+    state, path = table.now.with_rows([*kept[mode], *rows]), trial.directory / "rows.jsonl"
+    lines = (json.dumps({it.name: row[it.id] for it in state.columns}) + "\n" for row in rows)
+    path.write_text("".join(lines))
+    words = ["load", table.name, path, "--mode", mode, "--branch", s.branch]
+    words += ["--connect", trial.lake.node.url]
+    if trial.expect(is_allowed(trial, table, table.now, state), lambda: trial.lake.command(*words)):
+        table.write(state)
