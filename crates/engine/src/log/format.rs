@@ -75,7 +75,7 @@ impl Proposer {
     /// Returns whether a branch can record its base, and a merge can expect definitions.
     pub(crate) async fn can_record_base(&self) -> Result<bool, Error> {
         Box::pin(self.refresh_format()).await?;
-        Ok(alluvium_types::codec::IDENTITY_FORMAT <= self.usable_format()?)
+        Ok(IDENTITY_FORMAT <= self.usable_format()?)
     }
 
     pub(crate) fn can_erase(&self) -> Result<bool, Error> {

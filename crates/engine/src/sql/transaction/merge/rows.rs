@@ -230,7 +230,8 @@ impl Comparison<'_> {
     ) -> Result<(), Error> {
         let (table, base) = (table_reference(self.branch), self.base);
         let text = format!(
-            "SELECT * FROM changes('{table}', {base}) WHERE {CHANGE_COLUMN} IN ('insert', 'delete')"
+            "SELECT * FROM changes('\"{table}\"', {base}) \
+             WHERE {CHANGE_COLUMN} IN ('insert', 'delete')"
         );
         self.read(Side::Branch, &text, each).await
     }
