@@ -74,9 +74,8 @@ class Execution:
             except Refused as refusal:
                 self.failure_kind, self.failure = "wrongly refused", f"wrongly refused: {refusal}"
             except Exception as error:  # noqa: BLE001 - a crash, a hang, or a bug of the test
-                logs = "".join(node.log.read_text()[-1000:] for node in lake.nodes)
                 self.failure_kind = type(error).__name__
-                self.failure = f"{traceback.format_exc()}The servers' logs end with:\n{logs}"
+                self.failure = traceback.format_exc(limit=-4) + lake.describe_nodes()
             finally:
                 close_streams(trial)
         return self

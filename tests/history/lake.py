@@ -156,6 +156,13 @@ class Lake(ExitStack):
             if panicked:
                 raise Mismatch("panic", rest[:1000])
 
+    def describe_nodes(self) -> str:
+        def describe(node: Node) -> str:
+            lines = [it for it in node.log.read_text().splitlines() if "alluvium::audit" not in it]
+            return "\n".join([f"node with exit code {node.process.poll()}:", *lines[-8:]])
+
+        return "\n".join(map(describe, self.nodes))
+
     def headers(self, branch: str, user: User | None) -> dict[str, str]:
         token = f"{user.name}.{user.password}" if user else self.token
         return {"Authorization": f"Bearer {token}", "Alluvium-Branch": branch}
@@ -171,6 +178,8 @@ class Lake(ExitStack):
             document = json.loads(response.read())
             if response.status < 300:
                 return [document]
+            # A server that refuses a request before it has read the body closes the connection.
+            connection.close()
             if document["kind"] == "UNAVAILABLE" and "retry_after_ms" in document:
                 return None
             raise error_of(document)
