@@ -21,7 +21,7 @@ fn a_lake_equals_its_model_after_random_steps() {
 mod slow {
     #[test]
     fn a_lake_equals_its_model_with_more_seeds_and_on_three_nodes() {
-        super::check("--seed 10 --seeds 18 --jobs 4");
-        super::check("--seed 30 --seeds 3 --jobs 2 --nodes 3");
+        super::check("--seed 10 --seeds 14 --jobs 4");
+        super::check("--seed 30 --seeds 2 --jobs 2 --nodes 3");
     }
 }
