@@ -110,11 +110,13 @@ fn pylance_and_lancedb_read_the_live_rows_until_lance_is_turned_off() {
 
 #[test]
 fn a_renamed_table_takes_its_twins_and_indexes_to_the_new_name() {
-    let (lake, mut reader) = (Lake::embedded(), Reader::start(|_| {}));
+    let (mut lake, mut reader) = (Lake::served(), Reader::start(|_| {}));
     for statement in [CREATE, INSERT, "CREATE INDEX by_body ON docs (body)"] {
         lake.json(&["sql", statement]);
     }
     lake.json(&["optimize", "docs"]);
+    // Without a server, each command leaves the table up to date.
+    assert_eq!(lake.server().terminate().0, Some(0));
     let location = || {
         let rows = lake.rows("SELECT lance_location FROM system.datasets");
         rows[0]["lance_location"].as_str().expect("a path").to_owned()
