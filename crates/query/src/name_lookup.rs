@@ -48,7 +48,11 @@ fn resolve_name(relation: &Relation, scope: &QueryScope, names: &mut Names) -> R
                 Ok(())
             })?;
             record.view.columns.iter().for_each(|field| add_field(names, field));
-            (name.to_string(), scope.read_index(versioned.version.as_ref())?)
+            let at = match versioned.version {
+                Some(Version::Time(time_ms)) => index_of_all_at_time(&name, time_ms, scope)?,
+                ref version => scope.read_index(version.as_ref())?,
+            };
+            (name.to_string(), at)
         }
         None => {
             let at = read_index(&versioned, is_quoted, scope)?;
@@ -214,6 +218,32 @@ fn index_at_time(table: &TableOrView, time_ms: i64, scope: &QueryScope) -> Resul
         None => "none of its changes has a recorded time; use a log index".to_owned(),
     };
     Err(Error::BeforeHistory { table: table.name().to_owned(), reason })
+}
+
+/// Returns an index at which every table was as at a time, for a view that may read any of them.
+fn index_of_all_at_time(
+    view: &DatasetName,
+    time_ms: i64,
+    scope: &QueryScope,
+) -> Result<LogIndex, Error> {
+    let (metadata, time_ms) = (scope.sources.view.as_ref(), u64::try_from(time_ms).unwrap_or(0));
+    let (mut at, mut is_recorded) = (scope.at, false);
+    for (_, table) in metadata_catalog::names(metadata, scope.names_at)? {
+        let next = metadata_catalog::change_times(metadata, table, time_ms.saturating_add(1), 1)?;
+        at = next.first().map_or(at, |(_, index)| at.min(LogIndex(index.0 - 1)));
+        is_recorded =
+            is_recorded || metadata_catalog::index_at_time(metadata, table, time_ms)?.is_some();
+    }
+    if !is_recorded {
+        let reason = "the recorded history begins later".to_owned();
+        return Err(Error::BeforeHistory { table: view.to_string(), reason });
+    }
+    if at == scope.at && scope.pending.changes().next().is_some() {
+        return Err(unsupported(format!(
+            "reading view \"{view}\" AS OF its newest state in a transaction that has changed rows"
+        )));
+    }
+    Ok(at)
 }
 
 pub(crate) fn table_not_found(

@@ -100,6 +100,9 @@ async fn a_view_reads_its_own_table_at_every_index_and_on_every_branch() {
         assert_eq!(at(&ada, index, &text).await, Ok(all[then.clone()].to_vec()), "{view}");
         assert_eq!(table(&ada, &format!("{view} AS OF {index}")).await, all[then], "{view}");
         assert_eq!(table(&ada, &format!("{view} AS OF {later}")).await, all[now.clone()], "{view}");
+        assert_eq!(table(&ada, &format!("{view} AS OF '2999-01-01'")).await, all[now.clone()]);
+        let early = refusal(&ada, &format!("SELECT * FROM {view} AS OF '2001-01-01'")).await;
+        assert_eq!(early.kind(), ErrorKind::OutOfRange, "{view}: {early}");
         // The feed of a branch's table begins with the branch.
         if view != "feed" {
             assert_eq!(rows(&branch, &text).await, all[now], "{view}");
