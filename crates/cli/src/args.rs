@@ -199,8 +199,8 @@ pub(crate) enum Command {
     Tombstone(Tombstone),
     /// Erase rows by key from all history and all files of every member, and print a receipt
     ///
-    /// It cannot be undone. It also covers the table's clones, its source, its branches and the
-    /// dropped tables of its name, but no backup.
+    /// It cannot be undone. It also covers every table that ever had this name and has the same
+    /// key, even if renamed, dropped or on a branch, and their clones and sources, but no backup.
     #[command(verbatim_doc_comment, after_help = examples!(
         "alluvium erase people --key 42 -o json",
         "alluvium erase people --keys-from requests.csv --no-wait",

@@ -61,6 +61,7 @@ pub(crate) fn is_kept(table: Table) -> bool {
         | Table::Branch
         | Table::BranchOf
         | Table::BranchBase
+        | Table::FormerName
         | Table::SessionResult
         | Table::SessionByActivity
         | Table::Upload

@@ -55,6 +55,7 @@ pub use erasure::{
 };
 pub use erasure_scope::{ErasureScope, erasure_roots};
 pub use history::{change_times, holding_tag, index_at_time, tag, tags};
+pub(crate) use identity::bearers_at;
 pub use identity::{bearers, counterpart, key_as_of, mentions_user, table_at, view_source};
 pub use lineage::{connector, connectors, lineage, personal_columns, redacting_view};
 pub use maintenance::{format, is_paused, lance, lance_tables, load, policies, policy, uploads};

@@ -123,11 +123,13 @@ pub enum Table {
     BranchNamespace = 54,
     /// [`crate::record::BaseRecord`] by branch and table of the main branch. Latest only.
     BranchBase = 55,
+    /// The names that tables had on a merged branch, by root and name. Latest only; empty values.
+    FormerName = 56,
 }
 
 impl Table {
     /// All tables, in the order of their bytes.
-    pub const ALL: [Self; 55] = [
+    pub const ALL: [Self; 56] = [
         Self::Clock,
         Self::Session,
         Self::SessionResult,
@@ -183,6 +185,7 @@ impl Table {
         Self::EnforceKeys,
         Self::BranchNamespace,
         Self::BranchBase,
+        Self::FormerName,
     ];
 
     /// Returns the byte that stands for the table in stored keys.
@@ -306,6 +309,12 @@ impl Key {
     pub fn branch_name(branch: &str, name: &str) -> Self {
         // No branch's name has a zero byte.
         Self::branch(branch).then(&[0]).then(name.as_bytes())
+    }
+
+    /// A key of [`Table::FormerName`].
+    #[must_use]
+    pub fn former_name(name: &[u8], root: DatasetKey) -> Self {
+        Self::dataset(root).then(name)
     }
 
     /// A key of [`Table::BranchBase`].
@@ -470,7 +479,7 @@ mod tests {
             assert_eq!(Table::from_byte(table.byte()), Some(table));
         }
         assert_eq!(Table::from_byte(0), None);
-        assert_eq!(Table::from_byte(56), None);
+        assert_eq!(Table::from_byte(57), None);
     }
 
     #[test]

@@ -110,6 +110,26 @@ pub(super) fn expect_definitions(
     }
 }
 
+/// Records the names that the tables of a merged branch had there. Main learns only their last ones,
+/// and an erasure goes by all.
+fn keep_former_names(
+    draft: &mut Draft<'_>,
+    branch: &str,
+    tables: &[DatasetRecord],
+) -> Result<(), Stop> {
+    let prefix = Key::branch_name(branch, "");
+    for key in catalog::keys(draft.view(), Table::BranchName, &prefix)? {
+        let name = &key.0[prefix.0.len()..];
+        for held in catalog::bearers_at(draft.view(), (Table::BranchName, &key))? {
+            if tables.iter().any(|it| it.dataset == held && it.name.as_str().as_bytes() != name) {
+                let former = Key::former_name(name, catalog::root_of(draft.view(), held)?);
+                draft.put_bytes(Table::FormerName, former, Vec::new());
+            }
+        }
+    }
+    Ok(())
+}
+
 pub(super) fn delete(
     draft: &mut Draft<'_>,
     name: &str,
@@ -126,6 +146,9 @@ pub(super) fn delete(
         }
         if is_changed {
             return Err(refused(CatalogFault::BranchChanged, name));
+        }
+        if IDENTITY_FORMAT <= catalog::format(draft.view())? {
+            keep_former_names(draft, name, &tables)?;
         }
     }
     for table in tables {

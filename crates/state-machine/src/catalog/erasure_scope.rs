@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use alluvium_types::{DataType, DatasetId, DatasetKey, DatasetName, LogIndex, Schema};
 
-use super::{branches, name_key, root_of, stored};
-use crate::record::{DatasetRecord, NameRecord};
+use super::{bearers, branches, root_of, stored};
+use crate::record::DatasetRecord;
 use crate::view::{View, ViewError, decode_record};
-use crate::{Key, Table};
+use crate::{Key, OnBranch, Table};
 
 /// How an erasure finds other tables from the one that it names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,33 +31,33 @@ pub fn erasure_roots(
     let (wanted, mut roots) = (KeyColumns::of(view, named)?, BTreeSet::new());
     let (holders, id) = (holders_of(view, &named.name)?, DatasetId::of(&named.name));
     for table in stored(view)? {
+        let root = root_of(view, table.dataset)?;
         let is_covered = match scope {
             ErasureScope::PresentName => {
                 table.name == named.name && KeyColumns::of(view, &table)?.types == wanted.types
             }
             // The id tells the first name, even if the entry that created the table renamed it.
             ErasureScope::AcrossRenames => {
+                let former = Key::former_name(named.name.as_str().as_bytes(), root);
                 (table.name == named.name
                     || table.dataset.id == id
-                    || holders.contains(&table.dataset))
+                    || holders.contains(&table.dataset)
+                    || view.get(Table::FormerName, &former)?.is_some())
                     && KeyColumns::of(view, &table)?.matches(&wanted)
             }
         };
         if is_covered {
-            roots.insert(root_of(view, table.dataset)?);
+            roots.insert(root);
         }
     }
     Ok(roots.into_iter().collect())
 }
 
-/// Returns the tables that ever had a name on any branch. The records of names are never pruned.
+/// Returns the tables that ever had a name on any branch.
 fn holders_of(view: &dyn View, name: &DatasetName) -> Result<BTreeSet<DatasetKey>, ViewError> {
     let (others, mut holders) = (branches(view)?, BTreeSet::new());
     for branch in others.iter().map(|(branch, _)| Some(branch.as_str())).chain([None]) {
-        let (table, key) = name_key(branch, name);
-        for value in view.versions(table, &key)?.into_iter().filter_map(|version| version.value) {
-            holders.insert(decode_record::<NameRecord>(table, &value)?.dataset);
-        }
+        holders.extend(bearers(&OnBranch::new(view, branch), name)?);
     }
     Ok(holders)
 }

@@ -6,7 +6,7 @@ use super::names::name_key;
 use super::{branch, clone_of, dataset, key_of, names, query_views, trash};
 use crate::record::{DatasetRecord, NameRecord};
 use crate::view::{View, ViewError, decode_record};
-use crate::{OnBranch, Table};
+use crate::{Key, OnBranch, Table};
 
 /// Returns the table that a name means in a read of index `at`: the one that has the name at `now`,
 /// if it had been created by then, and otherwise the one that had the name at `at`.
@@ -55,9 +55,18 @@ pub fn table_at(
 /// # Errors
 /// A local fault.
 pub fn bearers(view: &dyn View, name: &DatasetName) -> Result<Vec<DatasetKey>, ViewError> {
-    let ((table, key), mut all) = (name_key(view.branch(), name), Vec::new());
-    for value in view.versions(table, &key)?.into_iter().filter_map(|version| version.value) {
-        all.push(decode_record::<NameRecord>(Table::Name, &value)?.dataset);
+    let (table, key) = name_key(view.branch(), name);
+    bearers_at(view, (table, &key))
+}
+
+/// As [`bearers`], by the record of the name. Such records are never pruned.
+pub(crate) fn bearers_at(
+    view: &dyn View,
+    (table, key): (Table, &Key),
+) -> Result<Vec<DatasetKey>, ViewError> {
+    let mut all = Vec::new();
+    for value in view.versions(table, key)?.into_iter().filter_map(|version| version.value) {
+        all.push(decode_record::<NameRecord>(table, &value)?.dataset);
     }
     all.dedup();
     Ok(all)
@@ -72,11 +81,16 @@ pub fn bearers(view: &dyn View, name: &DatasetName) -> Result<Vec<DatasetKey>, V
 /// A local fault.
 pub fn view_source(view: &dyn View, name: &DatasetName) -> Result<Option<DatasetKey>, ViewError> {
     let on_main = key_of(&OnBranch::new(view, None), name, LogIndex::MAX)?;
-    match on_main.map(|key| counterpart(view, key)).transpose()?.flatten() {
-        Some(key) => Ok(Some(key)),
-        // The table on main is newer than the branch.
-        None => key_of(view, name, LogIndex::MAX),
+    if let Some(key) = on_main.map(|key| counterpart(view, key)).transpose()?.flatten() {
+        return Ok(Some(key));
     }
+    // The table on main is newer than the branch. The branch's table of that name stands in for it,
+    // unless it stands for another one that main still has.
+    let Some(own) = key_of(view, name, LogIndex::MAX)? else { return Ok(None) };
+    let Some(source) = clone_of(view, own)?.map(|clone| clone.source) else { return Ok(Some(own)) };
+    let is_taken = counterpart(view, source)? == Some(own)
+        && dataset(view, source, LogIndex::MAX)?.is_some_and(|table| !table.dropped);
+    Ok((!is_taken).then_some(own))
 }
 
 /// Returns the table that stands for one of main on the view's branch.

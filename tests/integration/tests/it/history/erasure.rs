@@ -163,3 +163,16 @@ async fn an_erasure_covers_the_tables_that_had_the_name_and_have_the_key() {
         assert_eq!(table(node, name).await, expected, "{name}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_name_that_a_table_had_on_a_merged_branch_counts() {
+    let lake = Lake::new().await;
+    let node: &Node = &lake.node;
+    run(node, "CREATE BRANCH b").await;
+    let script = "CREATE TABLE t (key TEXT PRIMARY KEY); INSERT INTO t VALUES ('a'), ('b'); \
+                  ALTER TABLE t RENAME TO old; CREATE TABLE t (key TEXT PRIMARY KEY)";
+    run(&node.on_branch("b").await.expect("exists"), script).await;
+    run(node, "MERGE BRANCH b").await;
+    erased(node, "t", "a").await;
+    assert_eq!(table(node, "old").await, ["b"]);
+}

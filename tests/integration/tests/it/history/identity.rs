@@ -12,7 +12,7 @@ const SWAP: &str =
 
 /// Returns a lake with the tables `a` and `b`, each with its own name as a row, and their index.
 async fn two_tables() -> (Lake, u64) {
-    let lake = Lake::open().await;
+    let lake = Lake::new().await;
     let script = "CREATE TABLE a (v TEXT); CREATE TABLE b (v TEXT); \
                   INSERT INTO a VALUES ('a'); INSERT INTO b VALUES ('b')";
     let index = run(&lake.node, script).await;
