@@ -27,6 +27,26 @@ fn version_of(key: &Path) -> Option<u64> {
     LanceTableName::of(key)?.version_of(key)
 }
 
+fn is_own(key: &Path) -> bool {
+    LanceTableName::of(key).is_some_and(|table| table.is_own(key))
+}
+
+/// Keeps the objects of the tables that a node wrote. LanceDB connects to the same directory, so a
+/// user may have created others there. A table without rows has only manifests.
+fn of_own_tables(objects: Vec<ObjectMeta>) -> Vec<ObjectMeta> {
+    let mut tables: BTreeMap<LanceTableName, Vec<ObjectMeta>> = BTreeMap::new();
+    for object in objects {
+        if let Some(table) = LanceTableName::of(&object.location) {
+            tables.entry(table).or_default().push(object);
+        }
+    }
+    let is_ours = |objects: &Vec<ObjectMeta>| {
+        objects.iter().any(|it| is_own(&it.location))
+            || objects.iter().all(|it| version_of(&it.location).is_some())
+    };
+    tables.into_values().filter(is_ours).flatten().collect()
+}
+
 impl LanceDirectories {
     /// Lists the directories of the table that has `name` now.
     ///
@@ -37,7 +57,7 @@ impl LanceDirectories {
         let (present, former): (Vec<_>, _) =
             listed.into_iter().partition(|object| object.location.prefix_matches(&directory));
         let present = present.into_iter().map(|object| (object.location, object.size)).collect();
-        Ok(Self { bucket, name, present, former })
+        Ok(Self { bucket, name, present, former: of_own_tables(former) })
     }
 
     /// Returns whether there are objects under a former name.
@@ -97,11 +117,36 @@ impl LanceDirectories {
     /// # Errors
     /// The bucket failed; a call on a new listing continues.
     pub async fn delete_former(mut self) -> Result<(), Error> {
-        // Manifests first, from the oldest on, so that what an interruption leaves is intact.
-        self.former.sort_by_cached_key(|it| Reverse(version_of(&it.location).map(Reverse)));
+        // Manifests first, from the oldest on, so that what an interruption leaves is intact. What
+        // shows the table to be ours goes last.
+        self.former.sort_by_cached_key(|it| {
+            (is_own(&it.location), Reverse(version_of(&it.location).map(Reverse)))
+        });
         for object in &self.former {
             self.bucket.delete_listed(&object.location).await?;
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_table_of_another_program_is_not_one_under_a_former_name() {
+        let table = |name| LanceTableName::new(Default::default(), 7, name);
+        let (old, empty, foreign) = (table("old"), table("empty"), table("mine"));
+        let ours = [empty.manifest(1), old.manifest(1), old.digest(&old.manifest(1))];
+        let others = [foreign.manifest(1), foreign.directory().join("data").join("a.lance")];
+        let listed = ours.iter().chain(&others).map(|location| ObjectMeta {
+            location: location.clone(),
+            last_modified: Default::default(),
+            size: 1,
+            e_tag: None,
+            version: None,
+        });
+        let kept = of_own_tables(listed.collect()).into_iter().map(|object| object.location);
+        assert_eq!(Vec::from_iter(kept), ours);
     }
 }

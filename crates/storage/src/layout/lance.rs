@@ -29,7 +29,7 @@ pub fn lance_root() -> Path {
     Path::from(ROOT_DIR)
 }
 
-/// Returns the directory that holds one dataset's Lance table and nothing else.
+/// Returns the directory that holds one dataset's Lance table.
 #[must_use]
 pub fn lance_directory(dataset: Uuid, incarnation: u64) -> Path {
     Path::from(format!("{ROOT_DIR}/{}/{incarnation}", dataset.as_hyphenated()))
@@ -174,6 +174,12 @@ impl LanceTableName {
     pub fn segment_of(&self, key: &Path) -> Option<Uuid> {
         let segment = key.prefix_match(&self.directory().join(INDEXES_DIR))?.next()?;
         Uuid::try_parse(segment.as_ref()).ok()
+    }
+
+    /// Returns whether `key` is that of a twin or of block digests, which no other program writes.
+    #[must_use]
+    pub fn is_own(&self, key: &Path) -> bool {
+        self.twin_of(key).is_some() || key.prefix_matches(&self.directory().join(DIGESTS_DIR))
     }
 
     /// Returns the key of the block digests of an object of the table.
