@@ -132,8 +132,8 @@ pub use {
     },
     alluvium_query::{
         Control, Copy, CopyFormat, CopyRows, Described, IndexInfo, Literal, Modes, NewView,
-        ParameterPlaces, Setting, Spoken, bind, is_change, is_transactional, list_of, parameters,
-        reads_only_catalog, settings_within, statements,
+        ParameterPlaces, Setting, Spoken, bind, discarded, is_change, is_transactional, list_of,
+        parameters, reads_only_catalog, settings_within, statements,
     },
     alluvium_rows::cast::{ArrayLiteral, cast, plain_decimal},
     alluvium_rows::formatted::canonical_text,

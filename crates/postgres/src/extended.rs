@@ -41,6 +41,8 @@ pub(crate) struct Prepared {
     /// Nothing for a text without a statement.
     what: Option<Control>,
     parameters: Vec<Type>,
+    /// The parameters that were declared with an unknown OID. Their types are inferred instead.
+    unknown_types: Vec<(usize, u32)>,
     columns: Option<SchemaRef>,
 }
 
@@ -95,10 +97,7 @@ impl Session {
         let (text, declared): (String, Vec<Option<Type>>) = match introspection::replacement(&text)
         {
             Some((lookup, parameter)) => (lookup, vec![Some(parameter)]),
-            None => (
-                text,
-                parse.type_oids.iter().map(|oid| declared_type(*oid)).collect::<Result<_, _>>()?,
-            ),
+            None => (text, parse.type_oids.iter().map(|oid| types::from_oid(*oid)).collect()),
         };
         let spoken = statements(&text).map_err(|error| Failure::of_text(&error.into(), &text))?;
         let prepared = match spoken.as_slice() {
@@ -110,7 +109,10 @@ impl Session {
             }
         };
         self.check_room(&prepared.text)?;
-        self.prepared.insert(name, prepared);
+        let is_unknown = |nth: &usize| declared.get(*nth).is_some_and(Option::is_none);
+        let mut unknown_types = Vec::from_iter(parse.type_oids.iter().copied().enumerate());
+        unknown_types.retain(|(nth, oid)| *oid != 0 && is_unknown(nth));
+        self.prepared.insert(name, Prepared { unknown_types, ..prepared });
         Ok(self.feed(PgWireBackendMessage::ParseComplete(ParseComplete::new())).await?)
     }
 
@@ -122,6 +124,7 @@ impl Session {
         declared: &[Option<Type>],
     ) -> Result<Prepared, Stop> {
         let prepared = |parameters, columns| Prepared {
+            unknown_types: Vec::new(),
             text: text.to_owned(),
             what: Some(what.clone()),
             parameters,
@@ -171,6 +174,14 @@ impl Session {
         })?;
         let stored = StoredStatement::new(String::new(), (), Vec::new());
         let portal = Bound::try_new(bound, std::sync::Arc::new(stored)).map_err(Failure::from)?;
+        let is_binary = |nth: usize| match &portal.parameter_format {
+            Format::Individual(codes) => codes.get(nth) == Some(&1),
+            unified @ (Format::UnifiedText | Format::UnifiedBinary) => unified.is_binary(nth),
+        };
+        if let Some((_, oid)) = prepared.unknown_types.iter().find(|(nth, _)| is_binary(*nth)) {
+            let message = format!("binary parameters of the type with OID {oid} are not supported");
+            return Err(Failure::new(state::NOT_SUPPORTED, message).into());
+        }
         let text =
             parameters::bound((&prepared.text, &prepared.places), &portal, &prepared.parameters)?;
         let (format, progress) = (portal.result_column_format.clone(), Progress::Bound);
@@ -343,18 +354,6 @@ impl Session {
             _ => drop(self.portals.remove(&name)),
         }
         Ok(self.feed(PgWireBackendMessage::CloseComplete(CloseComplete::new())).await?)
-    }
-}
-
-/// Returns the type that a client declares for a parameter; zero leaves it to be inferred.
-fn declared_type(oid: u32) -> Result<Option<Type>, Failure> {
-    match types::from_oid(oid) {
-        // Its bytes must not be read as those of an inferred type.
-        None if oid != 0 => {
-            let message = format!("parameters of the type with OID {oid} are not supported");
-            Err(Failure::new(state::NOT_SUPPORTED, message))
-        }
-        found => Ok(found),
     }
 }
 

@@ -61,16 +61,26 @@ impl Session {
         done("RESET")
     }
 
-    /// Returns the session to its state after startup.
-    pub(crate) fn discard_all(&mut self) -> Result<Outcome, Stop> {
+    /// Runs `DISCARD`, which with `ALL` returns the session to its state after startup.
+    pub(crate) fn discard(&mut self, text: &str) -> Result<Outcome, Stop> {
+        let target = alluvium_engine::discarded(text);
+        let target =
+            target.as_deref().map_or("ALL", |it| if it == "TEMPORARY" { "TEMP" } else { it });
+        let tag = format!("DISCARD {target}");
+        // A session caches neither plans nor sequences.
+        if !matches!(target, "ALL" | "TEMP") {
+            return done(&tag);
+        }
         if matches!(&self.block, Block::Open(open) if !open.is_implicit) {
-            let message = "DISCARD ALL cannot run inside a transaction block";
+            let message = format!("{tag} cannot run inside a transaction block");
             return Err(Failure::new(state::ACTIVE_TRANSACTION, message).into());
         }
-        self.prepared.clear();
         self.node.drop_temporary_tables();
-        self.settings.reset();
-        done("DISCARD ALL")
+        if target == "ALL" {
+            self.prepared.clear();
+            self.settings.reset();
+        }
+        done(&tag)
     }
 
     /// Says what the open transaction is like, or all that follow.

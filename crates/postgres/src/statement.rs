@@ -88,12 +88,7 @@ impl Session {
                 self.prepared.clear();
                 done("DEALLOCATE ALL")
             }
-            Control::Discard => self.discard_all(),
-            Control::DiscardTemporary => {
-                self.node.drop_temporary_tables();
-                done("DISCARD TEMP")
-            }
-            Control::DiscardCache { tag } => done(tag),
+            Control::Discard => self.discard(text),
             Control::ResetAll => self.reset_all(),
             Control::Unlisten => done("UNLISTEN"),
         }

@@ -117,8 +117,8 @@ pub use catalog::postgres::reads_only_catalog;
 pub use changes::cursor::FeedCursor;
 pub use changes::{CHANGE_COLUMN, CHANGE_INDEX_COLUMN};
 pub use control::{
-    Control, Copy, CopyFormat, CopyRows, Modes, Setting, Spoken, is_transactional, settings_within,
-    statements,
+    Control, Copy, CopyFormat, CopyRows, Modes, Setting, Spoken, discarded, is_transactional,
+    settings_within, statements,
 };
 pub use engine::activity::QueryReport;
 pub use engine::{QueryConfig, QueryEngine};

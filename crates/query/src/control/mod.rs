@@ -3,8 +3,8 @@
 //! The connection that holds the session executes them.
 
 use datafusion::sql::sqlparser::ast::{
-    CloseCursor, ContextModifier, Declare, DiscardObject, Expr, FetchDirection, Ident, Reset, Set,
-    Statement, TransactionAccessMode, TransactionIsolationLevel, TransactionMode, Value,
+    CloseCursor, ContextModifier, Declare, Expr, FetchDirection, Ident, Reset, Set, Statement,
+    TransactionAccessMode, TransactionIsolationLevel, TransactionMode, Value,
 };
 use datafusion::sql::sqlparser::keywords::Keyword;
 use datafusion::sql::sqlparser::parser::Parser;
@@ -96,7 +96,7 @@ pub enum Control {
     Copy(Copy),
     /// `DEALLOCATE` of a prepared statement; of all without a name.
     Deallocate(Option<String>),
-    /// `DISCARD ALL`.
+    /// `DISCARD`; [`discarded`] tells of what.
     Discard,
     /// `RESET ALL`.
     ResetAll,
@@ -104,13 +104,6 @@ pub enum Control {
     Unlisten,
     /// `LOCK .. IN ACCESS SHARE MODE`. A transaction's snapshot already keeps what it reads.
     LockShared,
-    /// `DISCARD TEMP`.
-    DiscardTemporary,
-    /// `DISCARD PLANS` and `DISCARD SEQUENCES`. A session caches neither.
-    DiscardCache {
-        /// The command tag.
-        tag: &'static str,
-    },
 }
 
 /// What a transaction shall be like, where it was said.
@@ -144,6 +137,13 @@ pub fn is_transactional(sql: &str) -> bool {
     (words.is(0, "MERGE") && !words.is(1, "BRANCH"))
         || (is_any(0, &["CREATE", "DROP"]) && is_any(1, &objects) && !is_clone)
         || (words.is(0, "CREATE") && is_any(1, &["EXTENSION", "INDEX"]))
+}
+
+/// Returns the word after `DISCARD`, in uppercase.
+#[must_use]
+pub fn discarded(text: &str) -> Option<String> {
+    let words = crate::parse::cursor::words(text).ok()?;
+    Some(words.get(1)?.to_string().to_uppercase())
 }
 
 /// Cuts a text into its statements.
@@ -265,12 +265,7 @@ fn of_statement(text: &str, statement: Statement) -> Result<Control, Error> {
             let is_all = name.quote_style.is_none() && name.value.eq_ignore_ascii_case("all");
             Ok(Control::Deallocate((!is_all).then_some(name.value)))
         }
-        Statement::Discard { object_type } => Ok(match object_type {
-            DiscardObject::ALL => Control::Discard,
-            DiscardObject::TEMP => Control::DiscardTemporary,
-            DiscardObject::PLANS => Control::DiscardCache { tag: "DISCARD PLANS" },
-            DiscardObject::SEQUENCES => Control::DiscardCache { tag: "DISCARD SEQUENCES" },
-        }),
+        Statement::Discard { .. } => Ok(Control::Discard),
         Statement::UNLISTEN { .. } => Ok(Control::Unlisten),
         Statement::Copy { source, to, target, options, legacy_options, .. } => {
             copy(source, to, &target, format(&options, &legacy_options)?)

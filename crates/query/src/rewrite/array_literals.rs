@@ -39,6 +39,8 @@ impl VisitorMut for Lists {
                 }
                 None
             }
+            // An array of arrays that is written out is compared with an array.
+            Expr::AnyOp { right, .. } | Expr::AllOp { right, .. } if 1 < dimensions(right) => None,
             Expr::AnyOp { left, compare_op, right, .. } => {
                 expand_literal(right)?;
                 quantified(left, compare_op, right, false)
@@ -163,10 +165,16 @@ fn compare_each(
     join: &BinaryOperator,
 ) -> Option<Expr> {
     const VALUES_MAX: usize = 32;
+    const VOLATILE: [&str; 2] = ["random", "uuid"];
     let is_nested = left.any_expr(|part| {
         matches!(part, Expr::BinaryOp { op: BinaryOperator::And | BinaryOperator::Or, .. })
     });
-    if list.len() > VALUES_MAX || is_nested {
+    // It would be evaluated once for each element.
+    let is_volatile = left.any_expr(|part| {
+        matches!(part, Expr::Function(call)
+            if VOLATILE.iter().any(|name| call.name.to_string().ends_with(name)))
+    });
+    if list.len() > VALUES_MAX || is_nested || is_volatile {
         return None;
     }
     let binary = |left, op: &BinaryOperator, right| Expr::BinaryOp {

@@ -135,8 +135,8 @@ impl Transaction {
         let target = Target { record, schema };
         let _lease = tables.inventory.leases.take(upto);
         tables.inventory.await_files(upto, false).await?;
-        let (columns, name) = (target.sql_key(), target.sql_name());
-        let text = format!("SELECT {CHANGE_COLUMN}, {columns} FROM changes('{name}', {since})");
+        let (columns, name) = (target.sql_key(), alluvium_query::table_reference(dataset));
+        let text = format!("SELECT {CHANGE_COLUMN}, {columns} FROM changes('\"{name}\"', {since})");
         let mut changes = tables.query.run(&text, QueryRequest::at(upto)).await?;
         let (encoder, mut hashes) = (KeyEncoder::new(&target.schema)?, keys.hashes.clone());
         hashes.sort_unstable();

@@ -122,6 +122,9 @@ impl VisitorMut for Simplify<'_> {
 
     fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
         let written = match &*expr {
+            whole @ (Expr::AnyOp { right, .. } | Expr::AllOp { right, .. }) if matches!(&**right, Expr::Subquery(query) if self.has_no_rows(query)) => {
+                Some(Expr::value(Value::Boolean(matches!(whole, Expr::AllOp { .. }))))
+            }
             Expr::Subquery(query) if self.has_no_rows(query) => Some(Expr::value(Value::Null)),
             Expr::Function(function) => match &function.args {
                 FunctionArguments::Subquery(query) => {
