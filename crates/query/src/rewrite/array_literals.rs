@@ -13,7 +13,7 @@ use datafusion::sql::sqlparser::ast::{
 use alluvium_rows::cast::ArrayLiteral;
 
 use super::library::cast;
-use super::syntax::call;
+use super::syntax::{call, template};
 use crate::error::{Error, invalid};
 use crate::parse::walk::{Walk as _, WalkMut as _};
 use crate::semantics::ANY_OF;
@@ -126,14 +126,29 @@ fn elements(array: &Expr) -> Option<Vec<Expr>> {
     }
 }
 
+/// Returns the value that an expression is, whatever it is cast to.
+fn constant(expr: &Expr) -> Option<&Value> {
+    match expr {
+        Expr::Value(value) => Some(&value.value),
+        Expr::Cast { expr, .. } | Expr::Nested(expr) => constant(expr),
+        _ => None,
+    }
+}
+
 /// Writes `ANY` or `ALL` over an array that is written out as comparisons with its elements.
 ///
 /// DataFusion would give the elements a common type first, and compare with the least or greatest.
 fn quantified(left: &Expr, op: &BinaryOperator, array: &Expr, is_all: bool) -> Option<Expr> {
-    if matches!(array, Expr::Value(value) if value.value == Value::Null) {
-        return Some(cast(array.clone(), DataType::Boolean));
-    }
-    let list = elements(array)?;
+    let list = match constant(array) {
+        Some(Value::Null) => return Some(cast(Expr::value(Value::Null), DataType::Boolean)),
+        // The statement is only described, so one element of the parameter stands for all.
+        Some(Value::Placeholder(_))
+            if matches!(array, Expr::Cast { data_type: DataType::Array(_), .. }) =>
+        {
+            vec![template("array_element($1, 1)", array)]
+        }
+        _ => elements(array)?,
+    };
     match (op, is_all) {
         _ if list.is_empty() => Some(Expr::value(Value::Boolean(is_all))),
         (BinaryOperator::Eq, false) | (BinaryOperator::NotEq, true) => {

@@ -98,21 +98,21 @@ fn of_call(function: &Function) -> Option<Expr> {
             Some(call("current_database", Vec::new()))
         }
         "_pg_expandarray" => Some(call("unnest", vec![call("pg_places", arguments(function)?)])),
-        "generate_subscripts" => Some(subscripts(&subscripted(function)?, 1)),
+        "generate_subscripts" => Some(subscripts(subscripted(function)?, 1)),
         _ => None,
     }
 }
 
-/// Returns the array in `generate_subscripts(array, 1)`.
-pub(crate) fn subscripted(function: &Function) -> Option<Expr> {
+/// Returns the arguments of `generate_subscripts(array, dimension)`.
+pub(crate) fn subscripted(function: &Function) -> Option<[Expr; 2]> {
     if function.name.to_string() != "generate_subscripts" {
         return None;
     }
-    let [array, dimension]: [Expr; 2] = arguments(function)?.try_into().ok()?;
-    (dimension.to_string() == "1").then_some(array)
+    arguments(function)?.try_into().ok()
 }
 
-/// Returns the subscripts of an array that begins at `first`, a row each.
-pub(crate) fn subscripts(array: &Expr, first: u8) -> Expr {
-    template(&format!("unnest(range({first}, CAST(array_length($1) AS BIGINT) + {first}))"), array)
+/// Returns the subscripts of one dimension of an array that begins at `first`, a row each.
+pub(crate) fn subscripts([array, dimension]: [Expr; 2], first: u8) -> Expr {
+    let length = call("array_length", vec![array, template("CAST($1 AS BIGINT)", &dimension)]);
+    template(&format!("unnest(range({first}, CAST($1 AS BIGINT) + {first}))"), &length)
 }

@@ -185,7 +185,8 @@ impl VisitorMut for WithoutCasts {
             Expr::TypedString(typed) => Expr::Value(typed.value.clone()),
             // A subquery has the name of its column, and `count(*)` has the same one in any table.
             Expr::Subquery(query) => match query.body.as_select().map(|it| &it.projection[..]) {
-                Some([SelectItem::UnnamedExpr(item)]) if !item.any_expr(is_plain) => item.clone(),
+                Some([SelectItem::UnnamedExpr(item)]) => column(item)
+                    .map_or_else(|| item.clone(), |name| Expr::Identifier(Ident::new(name))),
                 _ => return ControlFlow::Continue(()),
             },
             _ => return ControlFlow::Continue(()),

@@ -41,6 +41,8 @@ pub(crate) fn statement(statement: &mut Statement) -> Result<Literals, Error> {
     duplicate_columns::rename_duplicates(statement);
     oid_aliases::expand(statement);
     expressions(statement)?;
+    // Different expressions may have become the same constant.
+    duplicate_columns::rename_duplicates(statement);
     Literals::of(statement)
 }
 

@@ -200,6 +200,9 @@ fn stored_type(data_type: &DataType) -> DataType {
     match data_type {
         DataType::Null => DataType::Utf8,
         DataType::Interval(_) => DataType::Duration(TimeUnit::Microsecond),
+        DataType::List(element) if matches!(element.data_type(), DataType::Interval(_)) => {
+            DataType::new_list(stored_type(element.data_type()), true)
+        }
         other => other.clone(),
     }
 }

@@ -15,7 +15,7 @@ const OTHER_TABLES: [&str; 4] = ["pg_indexes", "pg_seclabels", "pg_transform", "
 /// Table functions that read no table, besides those that begin with `pg_`.
 const FUNCTIONS: [&str; 2] = ["generate_series", "unnest"];
 /// Keywords after which a comma no longer separates tables.
-const AFTER_FROM: [&str; 5] = ["GROUP", "ORDER", "SELECT", "VALUES", "WHERE"];
+const AFTER_FROM: [&str; 6] = ["GROUP", "ORDER", "RECURSIVE", "SELECT", "VALUES", "WHERE"];
 /// Keywords with which a query writes, or names a table outside `FROM`.
 const OTHER_ACCESS: [&str; 4] = ["DELETE", "INTO", "TABLE", "UPDATE"];
 
@@ -30,16 +30,16 @@ pub(super) fn is_catalog_table(name: &str) -> bool {
 pub fn reads_only_catalog(sql: &str) -> bool {
     let Ok(tokens) = words(sql) else { return false };
     let mut words = Cursor::new(&tokens);
-    // Only the name of a recursive query cannot also mean a table.
-    let recursive = match words.take("WITH") && words.take("RECURSIVE") {
-        true => words.ident().ok().map(|name| normalized(&name)),
-        false if words.is(0, "SELECT") => None,
-        false => return false,
-    };
+    if !words.is(0, "SELECT") && !words.is(1, "RECURSIVE") {
+        return false;
+    }
+    // The recursive queries in scope, with their levels. Another `WITH` name may also mean a table.
+    let mut recursive: Vec<(usize, String)> = Vec::new();
     // For each level of parentheses, whether it is within a `FROM` clause.
     let (mut in_from, mut is_table) = (vec![false], false);
     while let Some(token) = words.next().cloned() {
-        let at = words.at;
+        let (at, depth) = (words.at, in_from.len());
+        recursive.retain(|(level, _)| *level <= depth);
         let is_any = |keywords: &[&str]| keywords.iter().any(|keyword| words.is(at, keyword));
         let Some(level) = in_from.last_mut() else { return false };
         match token {
@@ -47,13 +47,16 @@ pub fn reads_only_catalog(sql: &str) -> bool {
             Token::SemiColon => return false,
             Token::LParen => in_from.push(is_table),
             Token::RParen => drop(in_from.pop()),
+            Token::Word(name) if 0 < at && words.is(at - 1, "RECURSIVE") => {
+                recursive.push((depth, name.value));
+            }
             Token::Comma => is_table = *level,
             _ if is_any(&AFTER_FROM) => (*level, is_table) = (false, false),
             _ if is_any(&["FROM", "JOIN"]) && !words.is(at - 1, "DISTINCT") => {
                 (*level, is_table) = (true, true);
             }
             _ if is_table && !is_any(&["LATERAL", "ONLY"]) => {
-                if !takes_catalog(&mut words, recursive.as_deref()) {
+                if !takes_catalog(&mut words, &recursive) {
                     return false;
                 }
                 is_table = false;
@@ -67,13 +70,13 @@ pub fn reads_only_catalog(sql: &str) -> bool {
 }
 
 /// Reads the name of an item of `FROM`, and returns whether it holds no user data.
-fn takes_catalog(words: &mut Cursor<'_>, recursive: Option<&str>) -> bool {
+fn takes_catalog(words: &mut Cursor<'_>, recursive: &[(usize, String)]) -> bool {
     let Ok(parts) = words.name() else { return false };
     let is_call = words.next() == Some(&Token::LParen);
     match Vec::from_iter(parts.iter().map(normalized)).as_slice() {
         [.., name] if is_call => name.starts_with("pg_") || FUNCTIONS.contains(&name.as_str()),
         [schema, _] => schema == PG_CATALOG,
-        [name] => is_catalog_table(name) || Some(name.as_str()) == recursive,
+        [name] => is_catalog_table(name) || recursive.iter().any(|(_, query)| query == name),
         _ => false,
     }
 }
@@ -88,6 +91,7 @@ mod tests {
             "SELECT a, b FROM pg_class c, pg_catalog.pg_type t WHERE a IS DISTINCT FROM b ORDER BY a, b;",
             "SELECT 'FROM t' FROM unnest('{1}'::oid[]) s (n) JOIN (SELECT a, b FROM pg_am) m ON f(a, b)",
             "WITH RECURSIVE w AS (SELECT oid FROM pg_depend UNION SELECT oid FROM w) SELECT * FROM w",
+            "SELECT (WITH RECURSIVE w (n) AS (SELECT 1 FROM w) SELECT n FROM w) FROM pg_type",
         ] {
             assert!(reads_only_catalog(sql), "{sql}");
         }
@@ -101,6 +105,7 @@ mod tests {
             "SELECT 1 FROM pg_class; SELECT 2",
             "WITH pg_class AS (SELECT 1) SELECT * FROM pg_class",
             "WITH RECURSIVE w AS (SELECT 1) UPDATE t SET a = 1",
+            "SELECT (WITH RECURSIVE t AS (SELECT 1) SELECT 1) FROM t",
             "INSERT INTO t SELECT oid FROM pg_class",
         ] {
             assert!(!reads_only_catalog(sql), "{sql}");

@@ -132,8 +132,8 @@ impl VisitorMut for Simplify<'_> {
                     (is_array && self.has_no_rows(query)).then(|| call("make_array", Vec::new()))
                 }
                 _ => subscripted(function)
-                    .filter(|array| self.sources.is_column(array, "pg_index", &INDEX_VECTORS))
-                    .map(|array| subscripts(&array, 0)),
+                    .filter(|[array, _]| self.sources.is_column(array, "pg_index", &INDEX_VECTORS))
+                    .map(|arguments| subscripts(arguments, 0)),
             },
             Expr::BinaryOp {
                 left,
