@@ -60,7 +60,7 @@ fn from_format_14_a_new_user_closes_the_sessions_of_the_last_one_of_its_name() {
         machine.run(Command::Maintenance(alluvium_types::Maintenance::RaiseFormat { format }));
         let sessions = ["ada", "bo"].map(|name| {
             assert_eq!(machine.create(name, None), CHANGED);
-            let open = alluvium_types::OpenSessionOf { user: user(name), ttl_ms: 0 };
+            let open = OpenSessionOf { user: user(name), ttl_ms: 0 };
             machine.run(Command::OpenSessionOf(open));
             SessionId(machine.last().0)
         });
