@@ -137,6 +137,7 @@ def check_view(result: tuple, view: View, found: Found) -> None:
 def view_of(trial: Trial, s: Step, past: Past | None) -> tuple[View, Found | None]:
     need(s.branch in trial.model.branches)
     view = need(trial.model.views.get(s.view))
+    need(not trial.model.stands_in(s.branch, view.table.name))
     found = read_view(trial.model, s.branch, view, past)
     return view, if_permitted(found, trial.user(s), s.branch, view)
 

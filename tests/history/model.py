@@ -231,10 +231,21 @@ class Model:
         return [it for it in self.views.values() if it.table in (table, table.origin)]
 
     def breaks_view(self, table: Table, before: State, after: State) -> bool:
-        """Returns whether a change drops or renames a column that a view uses."""
-        used = {it.id for view in self.views_of(table) for it in view.columns}
-        names = {it.id: it.name for it in after.columns}
-        return any(it.id in used and names.get(it.id) != it.name for it in before.columns)
+        """Returns whether a change takes a column from a view. A simple one allows widening."""
+        old, new = ({it.id: it for it in state.columns} for state in (before, after))
+        for view in self.views_of(table):
+            for used in (old[it.id] for it in view.columns if it.id in old):
+                kept = new.get(used.id)
+                if not kept or kept.name != used.name:
+                    return True
+                if view.kind != "simple" and kept.type != used.type:
+                    return True
+        return False
+
+    def stands_in(self, branch: str, name: str) -> bool:
+        """Returns whether views read a branch's table of this name for one that it lacks."""
+        absent = (it.table for it in self.views.values() if not self.counterpart(it.table, branch))
+        return name in self.live(branch) and any(table.name == name for table in absent)
 
     def schemas(self, branch: str) -> set[str]:
         known = self.branches[MAIN].schemas | self.branches[branch].schemas

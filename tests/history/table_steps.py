@@ -88,6 +88,7 @@ def rename(trial: Trial, s: Step):
 def exchange_names(trial: Trial, s: Step):
     one, other = trial.table(s), need(trial.tables(s).get(s.other))
     need(one is not other and is_in_public(s.table, s.other))
+    need(not trial.model.stands_in(s.branch, s.other))
     trial.transact(s.branch, renames((s.table, "tmp"), (s.other, s.table), ("tmp", s.other)))
     one.change(name=s.other)
     other.change(name=s.table)

@@ -63,6 +63,8 @@ class Trial:
         return self.model.live(step.branch)
 
     def table(self, step: Step) -> Table:
+        # The model has no rules for the columns of a table that stands in for another.
+        need(not self.model.stands_in(step.branch, step.table))
         return need(self.tables(step).get(step.table))
 
     def user(self, step: Step) -> User | None:
