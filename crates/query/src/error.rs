@@ -155,8 +155,8 @@ pub enum Error {
     },
     /// A cursor of the change feed that belongs to another table than the one that has the name.
     #[error(
-        "the name {table:?} meant another table at index {at}; follow that table by its present \
-         name, or copy this one again and follow it from there"
+        "the cursor at index {at} may be of another table than the present {table:?}; copy the \
+         table again, and follow it from there"
     )]
     OtherTable {
         /// The name.

@@ -137,13 +137,18 @@ pub(crate) fn followed(
         return Ok(name.to_owned());
     };
     let present = TableOrView::by_name(name, scope.at, scope)?.map(|found| found.dataset());
+    let refused = || Err(Error::OtherTable { table: name.to_owned(), at: cursor.index });
     if cursor.names_table() && present.is_none_or(|present| cursor.is_of_other(present)) {
-        let own = catalog::bearers(metadata, &parsed)?;
-        if let Some(own) = own.into_iter().find(|key| !cursor.is_of_other(*key))
-            && scope.can_read(own)
-            && is_live(own, scope)?
-        {
-            return Ok(table_reference(own));
+        let bearers = catalog::bearers(metadata, &parsed)?;
+        match bearers.into_iter().find(|key| !cursor.is_of_other(*key)) {
+            Some(own) if scope.can_read(own) && is_live(own, scope)? => {
+                return Ok(table_reference(own));
+            }
+            // The table never had this name. That of a view says nothing about its table.
+            None if present.is_some() && catalog::view_named(metadata, &parsed)?.is_none() => {
+                return refused();
+            }
+            Some(_) | None => {}
         }
     }
     // The feed of a newer table begins with its `create`, which tells the consumer to start again.
@@ -153,10 +158,7 @@ pub(crate) fn followed(
         true => cursor.is_of_other(present),
         false => catalog::key_of(metadata, &parsed, cursor.index)?.is_some_and(|it| it != present),
     };
-    match is_other {
-        true => Err(Error::OtherTable { table: name.to_owned(), at: cursor.index }),
-        false => Ok(name.to_owned()),
-    }
+    if is_other { refused() } else { Ok(name.to_owned()) }
 }
 
 #[cfg(test)]

@@ -151,6 +151,9 @@ async fn a_cursor_continues_in_its_own_table() {
     let (lake, index) = two_tables().await;
     let node: &Node = &lake.node;
     let (cursor, _) = follow(node, "a", FeedCursor::default()).await;
+    run(node, "CREATE TABLE newer (v TEXT)").await;
+    let refused = refusal(node, &format!("SELECT * FROM changes('newer', '{cursor}')")).await;
+    assert_eq!(refused.kind(), ErrorKind::Precondition, "{refused}");
     run(node, &format!("{SWAP}; INSERT INTO a VALUES ('b2'); INSERT INTO b VALUES ('a2')")).await;
     let text = format!("SELECT v FROM changes('a', '{cursor}')");
     assert_eq!(rows(node, &text).await, ["a2"]);
