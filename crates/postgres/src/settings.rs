@@ -49,7 +49,7 @@ const REPEATABLE_READ: &str = "repeatable read";
 const SERIALIZABLE: &str = "serializable";
 
 /// Settings: their names, what they begin with, and what they take.
-const KNOWN: [(&str, &str, Accepts); 37] = [
+const KNOWN: [(&str, &str, Accepts); 39] = [
     (BRANCH, "main", Accepts::Nothing),
     ("application_name", "", Accepts::Any),
     ("bytea_output", "hex", Accepts::One(&["hex"])),
@@ -57,6 +57,7 @@ const KNOWN: [(&str, &str, Accepts); 37] = [
     ("client_encoding", "UTF8", Accepts::One(&["utf8", "utf-8", "unicode"])),
     ("client_min_messages", "notice", Accepts::Any),
     ("datestyle", "ISO, MDY", Accepts::One(&["iso", "iso, mdy", "iso, ymd", "iso, dmy"])),
+    ("default_tablespace", "", Accepts::Nothing),
     (DEFAULT_ISOLATION, REPEATABLE_READ, Accepts::Isolation),
     (DEFAULT_READ_ONLY, "off", Accepts::Switch),
     ("enable_indexscan", "on", Accepts::Switch),
@@ -88,6 +89,7 @@ const KNOWN: [(&str, &str, Accepts); 37] = [
     ("timezone", "UTC", Accepts::One(&["utc", "etc/utc", "gmt", "0"])),
     ("transaction_isolation", "repeatable read", Accepts::Nothing),
     ("transaction_read_only", "off", Accepts::Nothing),
+    ("xmloption", "content", Accepts::Nothing),
 ];
 
 /// Settings that the planner reads.

@@ -122,13 +122,13 @@ def an_array_parameter_matches_the_values_in_it(connection):
     for name, value in (SAMPLES | {"uuid": uuid.UUID(int=0xAB)}).items():
         connection.execute(f"CREATE TABLE of_{name} AS SELECT %s::{name} AS v", [value])
         for mark in ("%t", "%b"):
-            query = f"SELECT v = ANY({mark}), v <> ALL({mark}), v >= ALL({mark}) FROM of_{name}"
-            for values, results in [
-                ([value], (True, False, True)),
-                ([value, None], (True, False, None)),
-            ]:
-                found = connection.execute(query, [values] * 3).fetchone()
-                expect((name, mark, found), (name, mark, results))
+            query = (
+                f"SELECT v = ANY({mark}), v <> ALL({mark}) FROM of_{name}"
+                f" WHERE (v >= ALL({mark})) IS NOT DISTINCT FROM %s"
+            )
+            for values, is_greatest in [([value], True), ([value, None], None)]:
+                found = connection.execute(query, [values] * 3 + [is_greatest]).fetchall()
+                expect((name, mark, found), (name, mark, [(True, False)]))
 
 
 def copy_reads_the_arrays_that_it_writes(connection):

@@ -16,7 +16,7 @@ use datafusion_pg_catalog::pg_catalog::format_type::create_format_type_udf;
 use super::functions::OWNER_NUMBER;
 use super::relations::MAIN_OID;
 use super::tables::{Columns, fill, numbers, texts};
-use super::types::{VECTOR, VECTOR_ARRAY};
+use super::types::{INTERVAL_ARRAY, VECTOR, VECTOR_ARRAY};
 
 const EXTENSION_OID: i32 = 14_002;
 /// The version of pgvector whose `vector` type this one follows.
@@ -115,6 +115,8 @@ impl ScalarUDFImpl for FormatType {
             let brackets = match oid.and_then(|oid| i32::try_from(oid).ok()) {
                 Some(VECTOR) => "",
                 Some(VECTOR_ARRAY) => "[]",
+                // The library has no name for it.
+                Some(INTERVAL_ARRAY) => return Some("interval[]".to_owned()),
                 _ => return builtin.map(str::to_owned),
             };
             Some(match typmod {

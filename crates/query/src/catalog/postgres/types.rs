@@ -10,6 +10,7 @@ use super::PG_CATALOG;
 use crate::parse::MAIN;
 use crate::vector;
 
+pub(super) const INTERVAL_ARRAY: i32 = 1_187;
 pub(super) const VECTOR: i32 = vector::OID.cast_signed();
 pub(super) const VECTOR_ARRAY: i32 = vector::ARRAY_OID.cast_signed();
 
