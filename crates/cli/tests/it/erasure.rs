@@ -213,7 +213,8 @@ fn a_check_finds_copies_wherever_they_are_and_the_next_erasure_deletes_them() {
     assert_eq!(hits(&bucket, &secret), BTreeSet::new());
 
     // Clean leftovers are no problem.
-    sql("ALTER TABLE towns RENAME TO places; ALTER SYSTEM PAUSE JOB lance");
+    sql("ALTER TABLE towns RENAME TO places");
+    sql("ALTER SYSTEM PAUSE JOB lance");
     assert_eq!(lake.json(&["erase", "verify", &id])["problems"], json!([]));
     twins(Path::new(lance));
     data(&bucket.join("moved/0000000000000abc").join(directory));
@@ -257,7 +258,8 @@ fn exports_that_an_erasure_has_yet_to_refresh_are_not_corrupt() {
     lake.json(&["optimize", "cities"]);
     let manifest = Path::new(&lake.dir()).join("buckets/local/_catalog/manifests/cities.parquet");
     eventually(|| manifest.exists().then_some(()).ok_or_else(|| "no Delta version".to_owned()));
-    lake.json(&["sql", "ALTER SYSTEM PAUSE JOB delta; ALTER SYSTEM PAUSE JOB lance"]);
+    lake.json(&["sql", "ALTER SYSTEM PAUSE JOB delta"]);
+    lake.json(&["sql", "ALTER SYSTEM PAUSE JOB lance"]);
     lake.json(&["erase", "cities", "--key", "2", "--no-wait"]);
     eventually(|| match lake.rows("SELECT state FROM system.erasures") {
         rows if rows[0]["state"] == "deleting" => Ok(()),
