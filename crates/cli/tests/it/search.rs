@@ -167,3 +167,17 @@ async fn grpc_fetches_a_document_or_reports_that_there_is_none() {
     let Err(AttemptError::Status(status)) = fetch("300").await else { panic!("it has no row") };
     assert_eq!(status.code(), tonic::Code::NotFound);
 }
+
+#[test]
+fn a_view_over_a_search_keeps_its_table_and_hides_later_columns() {
+    let lake = Lake::served();
+    let script = "CREATE TABLE notes (v TEXT); INSERT INTO notes VALUES ('public river'); \
+        CREATE VIEW found AS SELECT * FROM text_search('notes', 'v', 'river'); \
+        ALTER TABLE notes ADD COLUMN secret TEXT DEFAULT 'hidden'; \
+        ALTER TABLE notes RENAME TO old; CREATE TABLE notes AS SELECT 'secret river' AS v";
+    lake.run(&["sql", script]).ok();
+    let rows = lake.rows("SELECT v, _score > 0 AS is_scored FROM found");
+    assert_eq!(rows, json!([{"v": "public river", "is_scored": true}]));
+    let refused = lake.run(&["sql", "ALTER TABLE old RENAME COLUMN v TO w"]);
+    assert!(refused.err.contains("found"), "{refused:?}");
+}

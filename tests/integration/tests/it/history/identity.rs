@@ -83,7 +83,6 @@ async fn a_view_reads_its_own_table_at_every_index_and_on_every_branch() {
         ("grouped", "SELECT DISTINCT v FROM a"),
         ("shadowed", "WITH a AS (SELECT v FROM a) SELECT v FROM a"),
         ("feed", "SELECT v FROM changes('a', 0) WHERE _change = 'insert'"),
-        ("found", "SELECT v FROM text_search('a', 'v', 'river')"),
     ];
     let later = run(node, "INSERT INTO a VALUES ('river'); CREATE BRANCH x").await;
     let ada = user(node, "ada", None, "CREATE TABLE unrelated (n INT)").await;
@@ -93,22 +92,22 @@ async fn a_view_reads_its_own_table_at_every_index_and_on_every_branch() {
     run(node, &format!("{SWAP}; INSERT INTO a VALUES ('secret river')")).await;
     let (ada, branch) = (signed_in(&ada, "ada").await, node.on_branch("x").await.expect("exists"));
     for (view, _) in views {
-        let (text, is_search) = (format!("SELECT * FROM {view} ORDER BY v"), view == "found");
-        let (then, now) = if is_search { (0..0, 1..2) } else { (0..1, 0..2) };
-        let all = ["a", "river"].map(str::to_owned);
-        assert_eq!(rows(&ada, &text).await, all[now.clone()], "{view}");
-        assert_eq!(at(&ada, index, &text).await, Ok(all[then.clone()].to_vec()), "{view}");
-        assert_eq!(table(&ada, &format!("{view} AS OF {index}")).await, all[then], "{view}");
-        assert_eq!(table(&ada, &format!("{view} AS OF {later}")).await, all[now.clone()], "{view}");
-        assert_eq!(table(&ada, &format!("{view} AS OF '2999-01-01'")).await, all[now.clone()]);
+        let text = format!("SELECT * FROM {view} ORDER BY v");
+        assert_eq!(rows(&ada, &text).await, ["a", "river"], "{view}");
+        assert_eq!(at(&ada, index, &text).await, Ok(vec!["a".to_owned()]), "{view}");
+        assert_eq!(table(&ada, &format!("{view} AS OF {index}")).await, ["a"], "{view}");
+        for point in [later.to_string(), "'2999-01-01'".to_owned()] {
+            assert_eq!(table(&ada, &format!("{view} AS OF {point}")).await, ["a", "river"]);
+        }
         let early = refusal(&ada, &format!("SELECT * FROM {view} AS OF '2001-01-01'")).await;
         assert_eq!(early.kind(), ErrorKind::OutOfRange, "{view}: {early}");
         // The feed of a branch's table begins with the branch.
         if view != "feed" {
-            assert_eq!(rows(&branch, &text).await, all[now], "{view}");
+            assert_eq!(rows(&branch, &text).await, ["a", "river"], "{view}");
         }
     }
-    assert_eq!(refusal(node, "DROP TABLE b").await.to_string().matches(", ").count(), 4);
+    let refused = refusal(node, "DROP TABLE b").await.to_string();
+    assert!(views.iter().all(|(view, _)| refused.contains(view)), "{refused}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -135,6 +134,7 @@ async fn a_new_user_of_an_old_name_has_nothing() {
     let node: &Node = &lake.node;
     let sam = user(node, "sam", Some(Role::Writer), "GRANT ALL ON a TO sam").await;
     run(&sam, "CREATE VIEW own AS SELECT max(v) FROM b").await;
+    drop(sam);
     run(node, &format!("DROP TABLE a; DROP USER sam; CREATE USER sam WITH PASSWORD '{SECRET}'"))
         .await;
     let lake = lake.restart().await;
