@@ -87,6 +87,8 @@ class Table:
     dropped_in: int = 0
     is_purged: bool = False
     has_lance: bool = False
+    # The columns that have an index, by id.
+    indexed: tuple[int, ...] = ()
     has_retention: bool = False
 
     @property

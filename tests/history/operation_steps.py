@@ -47,9 +47,10 @@ def set_retention(trial: Trial, s: Step):
 def set_lance(trial: Trial, s: Step):
     table = need(trial.model.live(MAIN).get(s.table))
     need(not table.has_lance or s.one_in(4, "off"))
-    table.has_lance = not table.has_lance
-    setting = "on" if table.has_lance else "off"
-    trial.execute(MAIN, f"ALTER TABLE {table.name} SET (lance = '{setting}')")
+    setting = "off" if table.has_lance else "on"
+    has_index = any(it.id in table.indexed for it in table.now.columns)
+    if trial.execute(MAIN, f"ALTER TABLE {table.name} SET (lance = '{setting}')", not has_index):
+        table.has_lance = not table.has_lance
 
 
 @step(0.3, "files")
@@ -60,6 +61,7 @@ def create_index(trial: Trial, s: Step):
     trial.execute(MAIN, f"CREATE INDEX i{s.number} ON {table.name} USING {method} ({column.name})")
     # An index is kept in the Lance table.
     table.has_lance = True
+    table.indexed += (column.id,)
 
 
 @step(0.6, "erasure", "files")

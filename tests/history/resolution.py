@@ -67,11 +67,10 @@ def read_view(model: Model, branch: str, view: View, past: Past | None) -> Found
         if start is None or (past and past.index < view.after and past.form != "timestamp"):
             return None
         is_optional |= start.is_optional or bool(past and past.form == "timestamp")
-    # It need not be readable where a column did not exist yet, or its name meant another one.
-    ids = {it.id for it in found.state.columns}
+    # It need not be readable where a column did not exist yet, or had another name.
     for column in view.columns:
-        namesake = found.state.column(column.name) or column
-        is_optional |= column.id not in ids or namesake.id != column.id
+        namesake = found.state.column(column.name)
+        is_optional |= namesake is None or namesake.id != column.id
     return Found(found.table, found.state, is_optional)
 
 
