@@ -68,7 +68,7 @@ async fn an_upgrade_from_the_first_release_under_load_fails_no_call() {
         cluster.lead_by(2).await;
         cluster.exercise(written, 4).await;
         cluster.restart(2).await;
-        while cluster.run(0, &["status"]).json()["cluster_format"] != 13 {
+        while cluster.run(0, &["status"]).json()["cluster_format"] != 14 {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
         cluster.run(0, &["sql", SET_POLICY]).ok();
