@@ -80,7 +80,9 @@ impl Replica {
                 }
             }
             self.cursor = cursor;
-            if let Some(index) = self.cursor.parse().ok().filter(|index| newest <= *index) {
+            // At the end of a write, a cursor is its index, `:0@` and the stamp of its table.
+            let index = self.cursor.split_once(":0@").map_or(&*self.cursor, |(index, _)| index);
+            if let Some(index) = index.parse().ok().filter(|index| newest <= *index) {
                 return Ok(index);
             }
         }
