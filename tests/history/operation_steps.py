@@ -1,6 +1,7 @@
 """Steps of an operator: maintenance, restarts, backups and verification."""
 
 import pickle
+import re
 from pathlib import Path
 
 from comparisons import compare_all
@@ -74,7 +75,13 @@ def restart(trial: Trial, s: Step):
         node.kill()
     else:
         node.stop()
-    trial.lake.command("verify", "--data-dir", node.data)
+    try:
+        trial.lake.command("verify", "--data-dir", node.data)
+    except Mismatch as mismatch:
+        # A file is attested once a majority has it, so a member may have stopped before writing it.
+        only_missing = r'"damage":\[("[^"]*: data file \d+: [^"]* is missing",?)+\]'
+        if len(trial.lake.nodes) == 1 or not re.search(only_missing, str(mismatch)):
+            raise
     node.start()
     trial.lake.wait_until_ready()
     trial.affects_all = True
