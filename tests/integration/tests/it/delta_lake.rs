@@ -91,8 +91,8 @@ async fn polars_deltalake_and_duckdb_read_the_rows_of_an_index_where_they_lie() 
     expect(&lake, &directory, first, false).await;
 
     lake.node.compact(&caller(), "t").await.expect("compacts");
-    // It is in the log alone when the old files are to go: the table without them needs it in a file.
-    lake.append(&[("e", 5)]).await;
+    // It is in the log alone when the old files are to go: a later version needs it in a file.
+    let appended = lake.append(&[("e", 5)]).await;
     lake.node.expire(&caller(), "t", None).await.expect("expires");
     let newest = versions(&directory).pop().expect("one");
     let commit = std::fs::read_to_string(directory.join(format!("_delta_log/{newest:020}.json")));
@@ -104,9 +104,14 @@ async fn polars_deltalake_and_duckdb_read_the_rows_of_an_index_where_they_lie() 
             action["add"]["path"].as_str().map(str::to_owned)
         })
         .collect();
-    assert_eq!(listed.len(), 2, "{listed:?}");
+    // The exporter may also have published the compaction before the append.
+    let files = if appended <= newest { 2 } else { 1 };
+    assert_eq!(listed.len(), files, "{listed:?}");
     assert!(listed.iter().all(|file| directory.join(file).exists()), "{listed:?}");
-    assert_eq!(std::fs::read_dir(&directory).expect("reads").count(), 3, "and the log");
+    assert_eq!(std::fs::read_dir(&directory).expect("reads").count(), files + 1, "and the log");
+    if newest < appended {
+        lake.node.seal(&caller(), "t").await.expect("seals");
+    }
     let third = shown(&directory, second, |text| text.matches("\"add\"").count() == 2).await;
     let rows = lake.rows().await;
     assert_eq!(rows.len(), 4);
