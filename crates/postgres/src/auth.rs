@@ -11,16 +11,17 @@ use pgwire::messages::{PgWireBackendMessage, PgWireFrontendMessage};
 use crate::failure::{Failure, Stop, state};
 use crate::session::{Block, Session};
 
-/// The one way that is offered.
+/// The only SASL mechanism that the server offers.
 const METHOD: &str = "SCRAM-SHA-256";
 
-/// Returns whom a client says to be.
+/// Returns the user name of the startup message, by default `postgres`.
 pub(crate) fn user_of(startup: &Startup) -> &str {
     startup.parameters.get("user").map_or("postgres", String::as_str)
 }
 
 impl Session {
-    /// Lets a client prove who it is; from then on the session does what that user may have done.
+    /// Runs the SASL exchange. On success, the session has the privileges of the authenticated
+    /// user.
     pub(crate) async fn authenticate(&mut self, startup: &Startup) -> Result<(), Stop> {
         let user = user_of(startup);
         let wrong = || {
@@ -64,10 +65,10 @@ impl Session {
         }
     }
 
-    /// Goes by what the user may have done now: it may have changed since the last message.
+    /// Reloads the user's privileges, which may have changed since the last message.
     ///
     /// # Errors
-    /// When the user is gone, or the secret with which the session began: it ends then.
+    /// If the user was dropped or the session's credentials were revoked. The session then ends.
     pub(crate) fn refresh_privileges(&mut self) -> Result<(), Failure> {
         let Some(proved) = &self.proved else { return Ok(()) };
         let gone =
@@ -75,7 +76,7 @@ impl Session {
         let who = self.node.identity_of(proved)?.ok_or_else(gone)?;
         if who != *self.node.who() {
             self.node = self.node.acting_for(who);
-            // They were planned with the rights of before.
+            // Running portals were planned with the previous privileges.
             self.portals.retain(|_, portal| !portal.is_running());
             if let Block::Open(open) | Block::Failed(open) = &mut self.block {
                 open.transaction.act_as(&self.node);
@@ -89,7 +90,7 @@ fn no_proof() -> Failure {
     Failure::new(state::PROTOCOL, "expected a SCRAM-SHA-256 authentication message")
 }
 
-/// Reads a client's first words: a method, and what that begins with.
+/// Parses the body of a `SASLInitialResponse` into the mechanism name and the initial response.
 pub(crate) fn initial(said: &Bytes) -> Option<(&str, Bytes)> {
     let end = said.iter().position(|byte| *byte == 0)?;
     let method = std::str::from_utf8(&said[..end]).ok()?;

@@ -8,10 +8,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use tokio::sync::watch;
 
-/// The sessions of a port that can be cancelled.
+/// The sessions of one listener, which a `CancelRequest` can target.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Sessions {
-    // Held for one look or change.
+    // Locked only for a single lookup or update.
     open: Arc<Mutex<Open>>,
 }
 
@@ -25,15 +25,15 @@ struct Open {
 #[derive(Debug)]
 pub(crate) struct CancelKey {
     sessions: Sessions,
-    /// Its number, which others may know.
+    /// The process ID, which is not secret.
     pub(crate) number: i32,
-    /// What only its client knows.
+    /// The secret key, which only the session's client knows.
     pub(crate) secret: i32,
     cancelled: watch::Receiver<u64>,
 }
 
 impl Sessions {
-    /// Adds a session.
+    /// Registers a session and assigns its process ID.
     pub(crate) fn enter(&self, secret: i32) -> CancelKey {
         let (sender, cancelled) = watch::channel(0);
         let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
@@ -43,7 +43,7 @@ impl Sessions {
         CancelKey { sessions: self.clone(), number, secret, cancelled }
     }
 
-    /// Cancels what a session does, for one who knows its secret.
+    /// Cancels the running statement of a session, if the secret key matches.
     pub(crate) fn cancel(&self, number: i32, secret: i32) {
         let open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((own, sender)) = open.sessions.get(&number)
@@ -55,7 +55,7 @@ impl Sessions {
 }
 
 impl CancelKey {
-    /// Returns what ends when the statement that begins now is cancelled.
+    /// Returns the cancellation signal for a statement that starts now.
     pub(crate) fn statement(&self) -> Cancelled {
         let mut cancelled = self.cancelled.clone();
         cancelled.mark_unchanged();
@@ -70,20 +70,20 @@ impl Drop for CancelKey {
     }
 }
 
-/// The end of a statement before its time.
+/// The cancellation signal of one statement.
 #[derive(Debug, Clone)]
 pub(crate) struct Cancelled(watch::Receiver<u64>);
 
 impl Cancelled {
-    /// Returns what never ends: nobody can give up what is done.
+    /// Returns a signal that never fires, for work that can no longer be cancelled.
     pub(crate) fn never() -> Self {
         Self(watch::channel(0).1)
     }
 
-    /// Waits until somebody cancels the statement.
+    /// Waits until the statement is cancelled.
     pub(crate) async fn wait(&mut self) {
         if self.0.changed().await.is_err() {
-            // The session is over, and nobody is left who could.
+            // The sender is gone, as when the session has ended, so no cancellation can arrive.
             std::future::pending::<()>().await;
         }
     }

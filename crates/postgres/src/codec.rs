@@ -1,7 +1,8 @@
-//! Messages on the connection.
+//! The codec that decodes frontend messages and encodes backend messages.
 //!
-//! It must not wait for a message that is too long to be taken. Invariant: what a length says is looked at before its bytes
-//! are kept, and the parser sees one whole message and nothing of the next.
+//! An oversized message is rejected without waiting for its body. Invariant: a message's length is
+//! checked before its body is buffered, and the parser sees one whole message and nothing of the
+//! next.
 
 use bytes::BytesMut;
 use pgwire::error::PgWireError;
@@ -12,14 +13,16 @@ use tokio_util::codec::{Decoder, Encoder};
 
 use crate::framing::is_whole;
 
-/// Bytes of one message: a statement with its values, or copied rows.
+/// The maximum size of a message, such as a statement with its parameter values, or `CopyData`.
 const MESSAGE_BYTES_MAX: usize = 64 * 1024 * 1024;
-/// Bytes of one message of somebody who has not said who they are: a name and a proof.
+/// The maximum size of a message before authentication, which needs only a user name and a SCRAM
+/// proof.
 const UNAUTHENTICATED_BYTES_MAX: usize = 10_000;
-/// Bytes before the length of a message that is not the first.
+/// The size of the message type byte, which precedes the length except in the startup packets.
 const KIND_BYTES: usize = 1;
 
-/// Where a connection is in its life, as far as it changes what bytes mean.
+/// The message codec. It tracks the phase of the connection, which determines how bytes are
+/// decoded.
 #[derive(Debug)]
 pub(crate) struct Codec {
     context: DecodeContext,
@@ -34,17 +37,18 @@ impl Default for Codec {
 }
 
 impl Codec {
-    /// Says that encryption was talked about, and the session comes next.
+    /// Ends encryption negotiation. The startup message comes next.
     pub(crate) fn expect_startup(&mut self) {
         self.context.awaiting_frontend_ssl = false;
     }
 
-    /// Says that the session has begun; who the client is may have to be proved.
+    /// Records that the startup message has arrived. Authentication messages may follow.
     pub(crate) fn expect_proof(&mut self) {
         self.context.awaiting_frontend_startup = false;
     }
 
-    /// Says that the client is known, or that nobody asks.
+    /// Raises the message size limit, once the client has authenticated or if authentication is
+    /// off.
     pub(crate) fn expect_statements(&mut self) {
         self.bytes_max = MESSAGE_BYTES_MAX;
     }
@@ -63,7 +67,8 @@ impl Decoder for Codec {
             return Err(PgWireError::MessageTooLarge(self.bytes_max, length));
         }
         if self.context.awaiting_frontend_ssl {
-            // Whatever is no word about encryption stays where it is, and is read again as what it is.
+            // Anything but an encryption request stays in the buffer, and is decoded again in the
+            // next phase.
             return PgWireFrontendMessage::decode(bytes, &self.context);
         }
         if bytes.len() < start + length {
@@ -145,7 +150,7 @@ mod tests {
         let mut codec = Codec::default();
         codec.expect_startup();
         codec.expect_proof();
-        // The beginning of a statement of a mebibyte.
+        // The start of a 1 MiB `Query` message.
         let mut begun = BytesMut::from(&b"Q\0\x10\0\0SELECT"[..]);
         let refused = codec.decode(&mut begun.clone());
         assert!(matches!(refused, Err(PgWireError::MessageTooLarge(10_000, 1_048_576))));
@@ -159,7 +164,8 @@ mod tests {
         let mut codec = Codec::default();
         codec.expect_startup();
         codec.expect_proof();
-        // A proof that is shorter than its own length, and values that are not there.
+        // A SASL message whose length is too small to cover the length field, and two messages with
+        // missing fields.
         for lie in [&b"p\0\0\0\0abcd"[..], b"B\0\0\0\x08\0\0\xff\xff", b"E\0\0\0\x05\0"] {
             let mut bytes = BytesMut::from(&[lie, b"S\0\0\0\x04"].concat()[..]);
             let refused = codec.decode(&mut bytes);

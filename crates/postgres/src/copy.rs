@@ -24,19 +24,20 @@ mod text;
 
 use text::{Cells, write_row};
 
-/// Rows that are made into columns at once.
+/// The number of rows that are converted to one record batch.
 const BATCH_ROWS: usize = 8_192;
-/// Bytes of values at which fewer rows are made into columns.
+/// The size of buffered rows at which a batch is converted before it has `BATCH_ROWS` rows.
 const BATCH_BYTES: usize = 8 * 1024 * 1024;
-/// Bytes of a message that are read at once: rows that are read take more memory than their bytes.
+/// The number of bytes of a `CopyData` message that are parsed at once. Parsed rows take more
+/// memory than their encoding.
 const CHUNK_BYTES: usize = 64 * 1024;
-/// Bytes of one row: a quote that is never closed must not take all memory.
+/// The maximum size of a row, so that an unterminated quote cannot exhaust memory.
 const ROW_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// The values of a row as text.
 type Row = Vec<Option<String>>;
 
-/// Rows that were read and are not yet made into columns.
+/// Parsed rows that have not been converted to a record batch yet.
 #[derive(Debug, Default)]
 struct RowBuffer {
     rows: Vec<Row>,
@@ -45,13 +46,13 @@ struct RowBuffer {
 
 impl RowBuffer {
     fn add(&mut self, row: Row) {
-        // NULL takes its place in memory, too.
+        // A NULL also occupies memory.
         let texts: usize = row.iter().flatten().map(String::len).sum();
         self.bytes += texts + size_of_val(row.as_slice());
         self.rows.push(row);
     }
 
-    /// Returns them when they are enough for a batch; at the end, when there are any.
+    /// Takes the rows if they fill a batch, or at the end of the input if there are any.
     fn take(&mut self, is_end: bool) -> Option<Vec<Row>> {
         let is_enough = BATCH_ROWS <= self.rows.len() || BATCH_BYTES <= self.bytes;
         let is_due = is_enough || (is_end && !self.rows.is_empty());
@@ -59,7 +60,7 @@ impl RowBuffer {
     }
 }
 
-/// What makes rows of the bytes that a client sends.
+/// The parser for the `CopyData` stream of a client.
 #[derive(Debug)]
 enum Reader {
     Text(text::Reader),
@@ -96,7 +97,8 @@ impl Reader {
     }
 }
 
-/// Returns what a client is told of the values: whether they are bytes, how many a row has, and whether each is.
+/// Returns the fields of a `CopyInResponse` or `CopyOutResponse`: the overall format (text or
+/// binary), the number of columns, and the format code of each column.
 fn told(format: Option<&CopyFormat>, columns: usize) -> (i8, i16, Vec<i16>) {
     let is_binary = format.is_none();
     let columns_told = i16::try_from(columns).unwrap_or(i16::MAX);
@@ -140,7 +142,8 @@ impl Session {
         Ok(())
     }
 
-    /// The beginning goes with the first row, and the end alone, as Postgres has it: drivers take each message for a row.
+    /// Sends rows in the binary format. As in PostgreSQL, the header shares a message with the
+    /// first row and the trailer has its own, because drivers treat each `CopyData` as one row.
     async fn send_bytes(&mut self, rows: &mut Rows) -> Result<(), Stop> {
         let mut bytes = BytesMut::from(binary::HEADER);
         while let Some(row) = rows.next().await? {
@@ -175,7 +178,8 @@ impl Session {
         let (mut is_sending, mut cancellation) = (true, self.cancel_key.statement());
         let taking = Box::pin(self.take_rows(&intake, reader, (&mut appender, &mut is_sending)));
         let taken = waited(taking, over.as_mut(), &mut cancellation).await;
-        // Nobody sees a part of the rows. The client, which may send for long, is told at once: what still comes is passed over.
+        // A partial load is never visible. A cancellation or timeout is reported at once, since the
+        // client may keep sending for a long time; its remaining `CopyData` is ignored.
         let taken = taken.map_err(|why| Failure::new(state::CANCELLED, why))?;
         if let Err(Stop::Failed(_)) = &taken
             && is_sending
@@ -191,7 +195,8 @@ impl Session {
         Ok(count)
     }
 
-    /// Takes the rows that a client sends, up to their end; notes when the client has said that it sends no more.
+    /// Receives rows until `CopyDone`. Clears `is_sending` once the client has stopped sending
+    /// data.
     async fn take_rows(
         &mut self,
         intake: &Intake,
@@ -224,7 +229,7 @@ impl Session {
                     let message = format!("COPY was aborted by the client: {}", fail.message);
                     return Err(Failure::new(state::CANCELLED, message).into());
                 }
-                // These two change nothing while rows are copied.
+                // The protocol ignores `Flush` and `Sync` in copy-in mode.
                 Some(PgWireFrontendMessage::Flush(_) | PgWireFrontendMessage::Sync(_)) => {}
                 Some(_) => {
                     let message = "unexpected message during COPY FROM STDIN";
@@ -239,7 +244,7 @@ impl Session {
         }
     }
 
-    /// Adds rows to where they go, if there are any now; returns how many.
+    /// Appends the rows, if any, to the appender or the open transaction. Returns their number.
     async fn add(
         &mut self,
         intake: &Intake,
@@ -258,7 +263,8 @@ impl Session {
         Ok(rows.len() as u64)
     }
 
-    /// Reads away the rows of a copy that failed: the client sends them all before it listens.
+    /// Discards the remaining `CopyData` of a failed `COPY`: the client sends all of it before it
+    /// reads the response.
     async fn skip_rows(&mut self) -> Result<(), Stop> {
         while let Some(message) = self.socket.next().await.transpose()? {
             if !matches!(message, PgWireFrontendMessage::CopyData(_)) {
@@ -269,7 +275,7 @@ impl Session {
     }
 }
 
-/// Returns rows of texts as columns.
+/// Converts rows to a record batch of text columns.
 fn texts(rows: &[Row], names: &[String]) -> RecordBatch {
     let column = |place: usize| {
         let mut values = StringBuilder::with_capacity(rows.len(), 0);

@@ -11,19 +11,20 @@ use arrow::temporal_conversions::timestamp_s_to_datetime;
 
 use crate::failure::{Failure, state};
 
-/// Seconds of a day.
+/// Seconds per day.
 const DAY: i64 = 24 * 60 * 60;
 
-/// Refuses values of which one has no place in the calendar, also within lists and structs.
+/// Fails if a date or timestamp is outside the calendar's range, including within lists and
+/// structs.
 #[expect(clippy::wildcard_enum_match_arm, reason = "nothing else has a place there")]
 pub(crate) fn check(values: &ArrayRef) -> Result<(), Failure> {
-    // Seconds of one, or how many of them a second has.
+    // Seconds per unit, and units per second.
     let (seconds, per_second) = match values.data_type() {
         DataType::Date32 => (DAY, 1),
         DataType::Timestamp(TimeUnit::Second, _) => (1, 1),
         DataType::Timestamp(TimeUnit::Millisecond, _) => (1, 1_000),
         DataType::Timestamp(TimeUnit::Microsecond, _) => (1, 1_000_000),
-        // These do not reach beyond the year 2262.
+        // Nanosecond timestamps end in the year 2262, so they are always in range.
         DataType::Timestamp(TimeUnit::Nanosecond, _) => return Ok(()),
         DataType::List(_) => return check(values.as_list::<i32>().values()),
         DataType::LargeList(_) => return check(values.as_list::<i64>().values()),
@@ -36,7 +37,7 @@ pub(crate) fn check(values: &ArrayRef) -> Result<(), Failure> {
         let second = number.div_euclid(per_second).checked_mul(seconds);
         second.and_then(timestamp_s_to_datetime).is_some()
     };
-    // The calendar has no gaps.
+    // The range is contiguous, so checking the minimum and the maximum is enough.
     match min(numbers).into_iter().chain(max(numbers)).all(has_place) {
         true => Ok(()),
         false => {
@@ -73,7 +74,7 @@ mod tests {
         let seconds = |value| -> ArrayRef { Arc::new(TimestampSecondArray::from(vec![value])) };
         let days = |value| -> ArrayRef { Arc::new(Date32Array::from(vec![Some(value), None])) };
         let nanos: ArrayRef = Arc::new(TimestampNanosecondArray::from(vec![i64::MIN, i64::MAX]));
-        // The year 200000 has a place, as before the year 1.
+        // The year 200000 is in range, and so are years before 1.
         let far = 6_250_000_000_000;
         let good = [micros(1), micros(far * 1_000_000), seconds(-far), days(-73_000_000), nanos];
         for values in good {

@@ -50,7 +50,7 @@ fn is_null(values: &dyn Array, row: usize) -> bool {
     values.data_type().is_null() || values.is_null(row)
 }
 
-/// Converts a length to the integer type that the protocol has for it.
+/// Converts a length to the integer type of its protocol field.
 pub(crate) fn fitting<T: TryFrom<usize>>(length: usize) -> Result<T, Failure> {
     T::try_from(length).map_err(|_too_long| {
         Failure::new(state::TOO_LARGE, format!("a length of {length} exceeds the protocol's limit"))
@@ -66,7 +66,7 @@ struct Encoder<'a> {
 }
 
 impl Encoder<'_> {
-    /// Writes a value, which may be NULL, after its length.
+    /// Writes a length-prefixed value, which may be NULL.
     fn with_length(
         self,
         values: &dyn Array,

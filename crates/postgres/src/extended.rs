@@ -1,7 +1,7 @@
-//! Prepared statements: parsed once, bound to values, and read as far as the client wants.
+//! The extended query protocol: prepared statements, and portals that return their rows on demand.
 //!
-//! It must not answer with other columns than it described. Invariant: a failure ends what was asked for together, up to the
-//! client's next `Sync`.
+//! A result must have the columns that were described. Invariant: after an error, messages are
+//! discarded until the client's next `Sync`.
 
 use alluvium_engine::{Control, Literal, Modes, bind, is_transactional, statements};
 use arrow::datatypes::SchemaRef;
@@ -23,22 +23,23 @@ use crate::session::{Block, Session};
 use crate::statement::{Outcome, failed_transaction, no_transaction};
 use crate::{introspection, types};
 
-/// Prepared statements and portals of one session.
+/// The maximum number of prepared statements in a session, and likewise of portals.
 const NAMES_MAX: usize = 4_096;
-/// Bytes of their texts together, with the values in them.
+/// The maximum total size of their SQL text, including bound parameter values.
 const TEXT_BYTES_MAX: usize = 16 * 1024 * 1024;
-/// What `Describe` and `Close` are of.
+/// The byte with which `Describe` and `Close` select a prepared statement instead of a portal.
 const STATEMENT: u8 = b'S';
-/// What a `Sync` begins with.
+/// The message type byte of `Sync`.
 const SYNC: u8 = b'S';
 
-/// A statement that is there to be bound.
+/// A prepared statement.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Prepared {
     text: String,
-    /// Found by the first `Bind`, and shared by all clones.
+    /// The positions of the parameters in the text: found by the first `Bind`, and shared by all
+    /// clones.
     places: std::sync::Arc<std::sync::OnceLock<alluvium_engine::ParameterPlaces>>,
-    /// Nothing for a text without a statement.
+    /// The kind of statement, or `None` for an empty query string.
     what: Option<Control>,
     parameters: Vec<Type>,
     /// The parameters that were declared with an unknown OID. Their types are inferred instead.
@@ -46,17 +47,17 @@ pub(crate) struct Prepared {
     columns: Option<SchemaRef>,
 }
 
-/// A statement with its values.
+/// A portal: a prepared statement with its parameter values bound.
 pub(crate) struct Portal {
     prepared: Prepared,
-    /// Its text with the values in it.
+    /// The SQL text with the parameter values substituted.
     text: String,
     format: Format,
     progress: Progress,
 }
 
 impl Portal {
-    /// Says whether rows can be read from it.
+    /// Returns whether execution has started and rows can still be fetched.
     pub(crate) fn is_running(&self) -> bool {
         matches!(self.progress, Progress::Running { .. })
     }
@@ -69,7 +70,7 @@ enum Progress {
 }
 
 impl Session {
-    /// Does what one message of the extended protocol asks for.
+    /// Handles one message of the extended query protocol.
     #[expect(clippy::wildcard_enum_match_arm, reason = "few messages have a place here")]
     pub(crate) async fn extended(&mut self, message: PgWireFrontendMessage) -> Result<(), Stop> {
         match message {
@@ -79,7 +80,7 @@ impl Session {
             PgWireFrontendMessage::Execute(execute) => self.execute(&execute).await,
             PgWireFrontendMessage::Close(close) => self.close(&close).await,
             PgWireFrontendMessage::Flush(_) => Ok(futures::SinkExt::flush(&mut self.socket).await?),
-            // Those of a copy that has ended already.
+            // Left over from a `COPY` that has already ended.
             PgWireFrontendMessage::CopyData(_)
             | PgWireFrontendMessage::CopyDone(_)
             | PgWireFrontendMessage::CopyFail(_) => Ok(()),
@@ -195,7 +196,8 @@ impl Session {
         Ok(self.feed(PgWireBackendMessage::BindComplete(BindComplete::new())).await?)
     }
 
-    /// Refuses a text that is too much with those that the session keeps.
+    /// Fails if storing `text` would take the session's prepared statements and portals over
+    /// `TEXT_BYTES_MAX`.
     fn check_room(&self, text: &str) -> Result<(), Failure> {
         let prepared = self.prepared.values().map(|prepared| prepared.text.len());
         let portals = self.portals.values();
@@ -213,7 +215,7 @@ impl Session {
         }
     }
 
-    /// Opens a cursor: a portal that SQL reads from.
+    /// Runs `DECLARE`. A cursor is a portal that is read with SQL statements.
     pub(crate) async fn declare(
         &mut self,
         name: &str,
@@ -234,7 +236,7 @@ impl Session {
         Ok(Outcome::Done("DECLARE CURSOR".to_owned()))
     }
 
-    /// Reads on from a cursor.
+    /// Runs `FETCH`: returns the next `count` rows of a cursor, or all that remain.
     pub(crate) async fn fetch(&mut self, name: &str, count: Option<u64>) -> Result<Outcome, Stop> {
         let portal = self.portals.get_mut(name).ok_or_else(|| no_portal(name))?;
         let Progress::Running { rows, tag } = &mut portal.progress else {
@@ -327,13 +329,13 @@ impl Session {
         Ok(())
     }
 
-    /// Says whether what is asked for ends here: then a change needs no transaction around it. The next message may not have
-    /// come yet, which makes one that was not needed.
+    /// Returns whether the next buffered message is `Sync`, in which case a write needs no implicit
+    /// transaction. If the `Sync` has not arrived yet, an unnecessary transaction is started.
     fn is_synced(&self) -> bool {
         self.socket.read_buffer().first() == Some(&SYNC)
     }
 
-    /// Sends rows; says whether there may be more.
+    /// Sends rows, up to the limit `most`. Returns whether more may remain.
     async fn send(&mut self, rows: &mut Rows, most: Option<u64>) -> Result<bool, Stop> {
         let end = most.map_or(u64::MAX, |most| rows.sent.saturating_add(most));
         while rows.sent < end {

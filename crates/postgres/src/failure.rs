@@ -1,14 +1,14 @@
-//! Errors as Postgres tells them: a state of five letters, a message, a hint, a place.
+//! Errors in the form of an `ErrorResponse`: SQLSTATE code, message, hint and position.
 //!
-//! It must not look at texts. Invariant: an error of the node has the state that `docs/reference/errors.md` gives its kind, or a finer
-//! one of the same meaning.
+//! The code is never derived from message text. Invariant: a node error has the SQLSTATE that
+//! `docs/reference/errors.md` lists for its kind, or a more specific one with the same meaning.
 
 use alluvium_engine::Error;
 use alluvium_server::failures::{chain, row_of};
 use alluvium_types::ErrorKind;
 use pgwire::error::{ErrorInfo, PgWireError};
 
-/// States that this protocol has besides those of the node's errors.
+/// The SQLSTATE codes that this crate uses in addition to those of node errors.
 pub(crate) mod state {
     pub(crate) const PROTOCOL: &str = "08P01";
     pub(crate) const NOT_SUPPORTED: &str = "0A000";
@@ -37,7 +37,7 @@ pub(crate) mod state {
     pub(crate) const INTERNAL: &str = "XX000";
 }
 
-/// What a client is told of a statement that failed.
+/// The error that a client receives for a failed statement.
 #[derive(Debug)]
 pub(crate) struct Failure(Box<ErrorInfo>);
 
@@ -49,7 +49,7 @@ impl Failure {
         Self(Box::new(told))
     }
 
-    /// Makes it the last thing that is said.
+    /// Sets the severity to `FATAL`, for the last message before the connection closes.
     pub(crate) fn fatal(mut self) -> Self {
         "FATAL".clone_into(&mut self.0.severity);
         self.0.severity_nonlocalized = Some("FATAL".to_owned());
@@ -61,12 +61,13 @@ impl Failure {
         self
     }
 
-    /// Tells of a write that failed. Clients take the usual states of a lost leader or a passed deadline for a write that did not
-    /// happen, and do it again by themselves: where nobody knows, another one says so.
+    /// Converts the error of a failed write. Clients take the usual SQLSTATE codes for a lost
+    /// leader or a timeout to mean that the write did not happen, and retry automatically. If the
+    /// outcome is unknown, the code is therefore 40003 (`statement_completion_unknown`).
     pub(crate) fn of_write(error: &Error) -> Self {
         let kind = error.kind();
         let is_retried = matches!(kind, ErrorKind::Unavailable | ErrorKind::DeadlineExceeded);
-        // A question fails before anything is written.
+        // A query error occurs before anything is written.
         if !is_retried || error.is_before_the_log() || question(error).is_some() {
             return Self::from(error);
         }
@@ -74,7 +75,7 @@ impl Failure {
         Self::new(state::UNKNOWN_OUTCOME, chain(error)).with_hint(hint)
     }
 
-    /// Says where in a statement the fault is, if the error knows it.
+    /// Converts an error, and sets its position within `text` if that is known.
     pub(crate) fn of_text(error: &Error, text: &str) -> Self {
         let mut failure = Self::from(error);
         failure.0.position = place(error).map(|(line, column)| {
@@ -92,12 +93,12 @@ impl Failure {
     }
 }
 
-/// Returns the line and column of the fault in a statement, both from one.
+/// Returns the line and column of an error in its statement, both counted from 1.
 fn place(error: &Error) -> Option<(u64, u64)> {
     question(error).and_then(alluvium_engine::QueryError::place)
 }
 
-/// Returns what is wrong with a question, if that is it.
+/// Returns the inner query error, if there is one.
 fn question(error: &Error) -> Option<&alluvium_engine::QueryError> {
     let Error::Query(error) = error else { return None };
     Some(error)
@@ -127,12 +128,12 @@ impl From<PgWireError> for Failure {
     }
 }
 
-/// Why a session does not go on as it was.
+/// The reason why the processing of a message stopped.
 #[derive(Debug)]
 pub(crate) enum Stop {
-    /// The statement failed; the session goes on.
+    /// The statement failed; the session continues.
     Failed(Failure),
-    /// The connection is gone, or says what is no message.
+    /// The connection was lost, or the client sent a malformed message.
     Broken(PgWireError),
 }
 
@@ -148,7 +149,7 @@ impl From<Error> for Stop {
     }
 }
 
-/// What the connection does fails only when it is gone.
+/// A transport error means that the connection is lost.
 impl From<PgWireError> for Stop {
     fn from(error: PgWireError) -> Self {
         Self::Broken(error)

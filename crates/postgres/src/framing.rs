@@ -2,30 +2,30 @@
 //!
 //! The `pgwire` parser trusts them, and would panic on one that points past the end of the message.
 
-/// What stands in the place of the length of NULL.
+/// The length that stands for NULL.
 const NULL: i32 = -1;
 
-/// Says whether the body of a message of this kind ends where its parts do.
+/// Returns whether the fields of a message of type `kind` fill its body exactly.
 pub(crate) fn is_whole(kind: u8, mut body: &[u8]) -> bool {
     let rest = &mut body;
     let has_parts = match kind {
-        // Parse: a name, a statement, types.
+        // Parse: statement name, query string, parameter type OIDs.
         b'P' => text(rest) && text(rest) && counted(rest, size_of::<u32>()),
-        // Bind: two names, formats, values, formats.
+        // Bind: portal and statement names, parameter formats, parameter values, result formats.
         b'B' => {
             let is_named = text(rest) && text(rest);
             let format = size_of::<u16>();
             is_named && counted(rest, format) && values(rest) && counted(rest, format)
         }
-        // Close, Describe: of what, and its name.
+        // Close, Describe: a byte for statement or portal, and its name.
         b'C' | b'D' => skip(rest, 1) && text(rest),
-        // Execute: a name, how many rows.
+        // Execute: portal name, maximum number of rows.
         b'E' => text(rest) && skip(rest, size_of::<u32>()),
         // Query, CopyFail.
         b'Q' | b'f' => text(rest),
         // Flush, Sync.
         b'H' | b'S' => true,
-        // Copied rows and proofs are bytes; nobody reads what an end has behind it.
+        // CopyData and SASL messages are opaque, and the body of CopyDone or Terminate is not read.
         _ => return true,
     };
     has_parts && rest.is_empty()
@@ -69,7 +69,7 @@ fn value(rest: &mut &[u8]) -> bool {
 mod tests {
     use super::is_whole;
 
-    /// One body of each kind that has parts, as drivers send them.
+    /// A valid body for each message type that is checked, as drivers send it.
     const WHOLE: [(u8, &[u8]); 9] = [
         (b'P', b"s\0SELECT $1\0\0\x01\0\0\0\x17"),
         (b'B', b"\0s\0\0\x01\0\x01\0\x02\0\0\0\x02ab\xff\xff\xff\xff\0\x01\0\x01"),

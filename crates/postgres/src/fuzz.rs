@@ -1,7 +1,7 @@
-//! What the fuzz targets call, and a test with a seed in every run: one function for each way in.
+//! Entry points for the fuzz targets and their seeded tests, one for each kind of client input.
 //!
-//! It must not be called in production: it panics when a promise is broken, which is how a search finds that. Invariant:
-//! each function says whether it took the bytes.
+//! They must not be called in production: they report a violated invariant to the fuzzer by
+//! panicking. Each returns whether the input was accepted.
 
 use bytes::{Bytes, BytesMut};
 use pgwire::api::Type;
@@ -15,7 +15,7 @@ use crate::codec::Codec;
 use crate::copy::fuzz::{lines, values};
 use crate::parameters::value;
 
-/// Types of parameters that are decoded, not only passed on.
+/// The parameter types to fuzz: those that are decoded instead of passed through.
 static TYPES: [Type; 20] = [
     Type::BOOL,
     Type::INT2,
@@ -39,11 +39,11 @@ static TYPES: [Type; 20] = [
     Type::TEXT,
 ];
 
-/// Reads bytes as the messages of a connection. The first one says where it is in its life: before a word about encryption,
-/// before the client says who it is, before it proves that, or behind all of these.
+/// Decodes bytes as frontend messages. The first byte selects the phase of the connection:
+/// encryption negotiation, startup, authentication or normal operation.
 ///
 /// # Panics
-/// When reading does, or takes a message from nowhere.
+/// If the decoder panics, or reads a message beyond its input.
 #[must_use]
 pub fn messages(bytes: &[u8]) -> bool {
     let Some((&stage, bytes)) = bytes.split_first() else { return false };
@@ -75,10 +75,10 @@ pub fn messages(bytes: &[u8]) -> bool {
     is_taken
 }
 
-/// Reads bytes as the value of a parameter: the first one says of which type, and whether as text.
+/// Decodes bytes as a parameter value. The first byte selects the type, and text or binary format.
 ///
 /// # Panics
-/// When reading does.
+/// If the decoder panics.
 #[must_use]
 pub fn parameter(bytes: &[u8]) -> bool {
     let Some((&how, bytes)) = bytes.split_first() else { return false };
@@ -90,19 +90,20 @@ pub fn parameter(bytes: &[u8]) -> bool {
     value(&portal, 0, data_type).is_ok()
 }
 
-/// Reads bytes as copied rows of text: lines with escapes, or CSV when the first byte is odd.
+/// Parses bytes as `COPY` data in the text format, or in CSV if the first byte is odd.
 ///
 /// # Panics
-/// When reading does; when pieces have other rows than the whole, or rows are others once they were written and read again.
+/// If the parser panics, if the rows depend on how the input is split into chunks, or if they
+/// change when they are written and parsed again.
 #[must_use]
 pub fn copied_text(bytes: &[u8]) -> bool {
     lines(bytes)
 }
 
-/// Reads bytes as a binary copy.
+/// Parses bytes as `COPY` data in the binary format.
 ///
 /// # Panics
-/// When reading does, or pieces have other rows than the whole.
+/// If the parser panics, or if the rows depend on how the input is split into chunks.
 #[must_use]
 pub fn copied_binary(bytes: &[u8]) -> bool {
     values(bytes)

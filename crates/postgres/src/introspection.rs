@@ -1,10 +1,11 @@
-//! The queries with which asyncpg looks up types, and pgcli functions.
+//! Replacements for the catalog queries with which asyncpg looks up types and pgcli lists
+//! functions.
 //!
-//! For a type that it has no codec for, such as `int4[]`, it resolves domains, ranges and composite
-//! types with correlated recursive subqueries, which DataFusion cannot plan. No parameter or column
-//! here has such a type, so a join of `pg_type` with itself gives the same information.
+//! For a type that asyncpg has no codec for, such as `int4[]`, it resolves domains, ranges and
+//! composite types with correlated recursive subqueries, which DataFusion cannot plan. No parameter
+//! or column here has such a type, so a join of `pg_type` with itself gives the same information.
 //!
-//! For `set_type_codec`, it finds a type by name, and needs `typtype` as bytes. That is how it
+//! For `set_type_codec`, asyncpg finds a type by name, and needs `typtype` as bytes. That is how it
 //! decodes PostgreSQL's `"char"`, but the column is text here.
 
 use alluvium_engine::reads_only_catalog;
@@ -38,9 +39,11 @@ pub(crate) fn replacement(text: &str) -> Option<(String, Type)> {
     is_lookup.then(|| (TYPE_LOOKUP.to_owned(), Type::OID_ARRAY))
 }
 
-/// Returns the replacement for pgcli's list of functions, which casts the text of `pg_proc` to arrays.
+/// Returns the replacement for pgcli's query for functions, which casts text columns of `pg_proc`
+/// to arrays.
 ///
-/// The list is empty: no function is defined by a user, and pgcli knows the common built-in ones.
+/// The result is empty: there are no user-defined functions, and pgcli knows the common built-in
+/// ones.
 pub(crate) fn without_parameters(text: &str) -> Option<String> {
     let is_list = text.trim_start().starts_with("SELECT n.nspname schema_name,")
         && text.contains("COALESCE(proallargtypes::regtype[], proargtypes::regtype[])")

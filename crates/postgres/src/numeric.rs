@@ -1,21 +1,22 @@
-//! Numbers with all their digits, as the protocol sends them in bytes.
+//! The binary format of `numeric`.
 //!
-//! It must not round, or spell out what no column holds: a few bytes can say a hundred thousand zeros. Invariant: every digit
-//! that was sent is in the text.
+//! Decoding never rounds, and rejects values that no column can hold: a few bytes could otherwise
+//! expand to a hundred thousand zeros. Invariant: the decoded text has every digit that was sent.
 
 use bytes::{BufMut as _, BytesMut};
 
-/// Digits of one group.
+/// Decimal digits per group. A group is one base-10,000 digit.
 const GROUP_DIGITS: usize = 4;
-/// The highest group.
+/// The largest value of a group.
 const GROUP_MAX: u16 = 9_999;
-/// The place of the first group of the largest 64-bit float: no column holds more.
+/// The weight of the largest 64-bit float. No column holds a larger value.
 const WEIGHT_MAX: i16 = 77;
-/// Digits behind the point of the 64-bit float that has most.
+/// The most digits that a 64-bit float can have after the decimal point.
 const SCALE_MAX: u16 = 1_074;
 
-/// Spells a number: how many groups of digits it has, which power of 10,000 the first one counts, its sign, how many digits
-/// stand behind the point, and the groups. Returns nothing for what is no number, or none that a column could hold.
+/// Decodes a binary `numeric` to text. Its fields are the number of groups, the weight (the power
+/// of 10,000 of the first group), the sign, the scale (digits after the decimal point) and the
+/// groups. Returns `None` if it is malformed, or if no column could hold it.
 pub(crate) fn spelled(bytes: &[u8]) -> Option<String> {
     let (pairs, []) = bytes.as_chunks::<2>() else { return None };
     let words: Vec<u16> = pairs.iter().map(|pair| u16::from_be_bytes(*pair)).collect();
@@ -34,7 +35,7 @@ pub(crate) fn spelled(bytes: &[u8]) -> Option<String> {
     if !is_whole || !is_held || groups.iter().any(|group| GROUP_MAX < *group) {
         return None;
     }
-    // Groups of zeros at either end are not sent.
+    // Leading and trailing zero groups are not sent.
     let digits = |place: i32| {
         let group = usize::try_from(place).ok().and_then(|place| groups.get(place));
         format!("{:04}", group.copied().unwrap_or_default())
@@ -69,7 +70,7 @@ pub(crate) fn write(text: &str, out: &mut BytesMut) {
     let whole = format!("{whole:0>width$}", width = whole.len().next_multiple_of(GROUP_DIGITS));
     let groups = [whole.as_bytes(), fraction.as_bytes()].map(|part| part.chunks(GROUP_DIGITS));
     let groups: Vec<u16> = groups.into_iter().flatten().map(value).collect();
-    // Groups of zeros at either end are not sent.
+    // Leading and trailing zero groups are not sent.
     let start = groups.iter().position(|group| *group != 0).unwrap_or(0);
     let end = groups.iter().rposition(|group| *group != 0).map_or(0, |last| last + 1);
     let short = |count: usize| i16::try_from(count).expect("the text is short enough");

@@ -21,9 +21,9 @@ use crate::types::JSONB_VERSION;
 use crate::vector::{self, VECTOR};
 use crate::{numeric, types};
 
-/// Microseconds of a day, which are those that a time of day can have.
+/// Microseconds per day: the exclusive upper bound of a time of day.
 const DAY_US: i64 = 86_400_000_000;
-/// Digits of the widest decimal.
+/// The precision of the widest decimal type.
 const DIGITS_MAX: usize = 76;
 
 /// Returns the SQL name of a type. Text has none: like a literal, it takes its type from context.
@@ -58,8 +58,8 @@ pub(crate) fn typed_parameter(index: usize, data_type: &Type) -> Option<Literal>
     Some(Literal::Parameter { number: index + 1, sql_type })
 }
 
-/// Returns a statement with the values of a portal in place of its parameters. `places` keeps
-/// where those are, for the next portal.
+/// Returns a statement with the values of a portal in place of its parameters. `places` caches the
+/// parameter positions for the next portal.
 pub(crate) fn bound(
     (text, places): (&str, &OnceLock<ParameterPlaces>),
     portal: &Portal<()>,
@@ -170,7 +170,7 @@ impl Decoder<'_> {
             Type::TIMESTAMP => time(self.parse(trimmed).map(|it: NaiveDateTime| it.to_string())),
             Type::TIMESTAMPTZ => time(self.parse(trimmed).map(in_utc)),
             _ if *self.data_type == *VECTOR => self.typed(text.to_owned()),
-            // It is compared as text, so every spelling must become the stored one.
+            // A UUID is compared as text, so it must be normalized to the stored form.
             Type::UUID => {
                 let uuid = canonical_text(text, TextFormat::Uuid);
                 Literal::Text(uuid.map_err(|_invalid| self.invalid(text))?)
@@ -325,7 +325,7 @@ fn in_utc(time: DateTime<FixedOffset>) -> String {
 struct BinaryArray<'a> {
     /// The type in which the values were sent.
     element: Type,
-    /// An empty array has none.
+    /// The length of each dimension. An empty array has none.
     dimensions: Vec<usize>,
     values: Vec<Option<&'a [u8]>>,
 }

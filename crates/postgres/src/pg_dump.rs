@@ -2,20 +2,20 @@
 //!
 //! `pg_dump` reads some fifty catalogs, with casts and subqueries that DataFusion cannot plan. A
 //! query is recognized by its first catalog, and keeps the names of its result columns, which
-//! differ between versions. A column that is not listed here is NULL, which `pg_dump` reads as zero,
-//! false or empty.
+//! differ between versions. A column that is not listed here is NULL, which `pg_dump` reads as
+//! zero, false or empty.
 
 use alluvium_engine::reads_only_catalog;
 
 /// The `application_name` of `pg_dump`.
 pub(crate) const APPLICATION: &str = "pg_dump";
-/// The version that it is told: it refuses a server that is newer than itself.
+/// The server version reported to `pg_dump`, which refuses a server that is newer than itself.
 pub(crate) const SERVER_VERSION: &str = "14.0";
 
-/// How a catalog is read.
+/// The replacement for queries on one catalog.
 struct Source {
     catalog: &'static str,
-    /// From `FROM` on. `{oids}` stands for the tables that the query asks about.
+    /// The query from `FROM` on. `{oids}` stands for the table OIDs in the original query.
     from: &'static str,
     /// The expression of each column, other than the columns of `x` itself.
     computed: &'static [(&'static str, &'static str)],
@@ -122,9 +122,9 @@ const SOURCES: [Source; 9] = [
     },
 ];
 
-/// Conditions with which it asks one of those catalogs for what no table has.
+/// Conditions with which `pg_dump` searches those catalogs for features that no table has.
 const ABSENT: [&str; 3] = ["'pg_extension'::regclass", "attacl IS NOT NULL", "relkind = 'm'"];
-/// The query without rows. `pg_dump` reads no column of an empty result.
+/// A query that returns no rows. `pg_dump` reads no column of an empty result.
 const NO_ROWS: &str = "SELECT 1 WHERE false";
 
 /// Returns the replacement for a statement of `pg_dump`, unless it can run as it is.
@@ -135,7 +135,7 @@ pub(crate) fn replacement(text: &str) -> Option<String> {
     if ABSENT.iter().any(|condition| text.contains(condition)) {
         return Some(NO_ROWS.to_owned());
     }
-    // It removes the last character of a view's query.
+    // `pg_dump` removes the last character of a view's query, expecting a semicolon.
     if let Some(call) = text.strip_suffix(" AS viewdef")
         && call.starts_with("SELECT pg_catalog.pg_get_viewdef(")
     {
@@ -168,7 +168,7 @@ pub(crate) fn replacement(text: &str) -> Option<String> {
     Some(format!("SELECT {columns} {}", source.from.replace("{oids}", oids)))
 }
 
-/// Returns the names of a select list, and what follows its `FROM`.
+/// Returns the column names of a select list, and the text after its `FROM`.
 fn split(text: &str) -> Option<(Vec<&str>, &str)> {
     let name = |end: usize| text[..end].trim_end().rsplit([' ', '\n', '.']).next();
     let (mut names, mut depth, mut is_quoted) = (Vec::new(), 0, false);

@@ -1,6 +1,7 @@
-//! The rows of an answer, as messages.
+//! Result sets, streamed as `DataRow` messages.
 //!
-//! It must not read ahead of the client by more than a batch. Invariant: rows have the columns that were described.
+//! At most one batch is read ahead of the client. Invariant: rows have the columns that were
+//! described.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -22,18 +23,18 @@ use crate::{datetime_range, encode};
 type Batches = Pin<Box<dyn Stream<Item = Result<RecordBatch, Error>> + Send>>;
 type Encoded = Box<dyn Iterator<Item = Result<DataRow, Failure>> + Send>;
 
-/// An answer that is being sent.
+/// A result set that is being sent.
 pub(crate) struct Rows {
     schema: SchemaRef,
     fields: Arc<Vec<FieldInfo>>,
     batches: Batches,
     current: Option<Encoded>,
     cancelled: Cancelled,
-    /// How many were sent.
+    /// The number of rows sent so far.
     pub(crate) sent: u64,
 }
 
-/// Returns the columns as Postgres has them.
+/// Returns the name, PostgreSQL type and format of each column.
 pub(crate) fn fields(schema: &SchemaRef, format: &Format) -> Result<Vec<FieldInfo>, Failure> {
     if let Format::Individual(codes) = format
         && codes.len() != schema.fields().len()
@@ -49,12 +50,12 @@ pub(crate) fn fields(schema: &SchemaRef, format: &Format) -> Result<Vec<FieldInf
     schema.fields().iter().enumerate().map(info).collect()
 }
 
-/// Returns the message that describes columns.
+/// Returns the `RowDescription` message for these columns.
 pub(crate) fn description(fields: &[FieldInfo]) -> RowDescription {
     RowDescription::new(fields.iter().map(Into::into).collect())
 }
 
-/// Returns the columns of an answer that is one text.
+/// Returns the schema of a result with a single text column.
 pub(crate) fn text_schema(name: &str) -> SchemaRef {
     Arc::new(Schema::new(vec![Field::new(name, DataType::Utf8, true)]))
 }
@@ -70,7 +71,7 @@ impl Rows {
         Ok(Self::new((answer.schema(), fields), answer.boxed(), cancelled))
     }
 
-    /// Returns the rows that a change answers with.
+    /// Returns the rows of a write's `RETURNING` clause.
     pub(crate) fn returned(
         rows: Returned,
         format: &Format,
@@ -82,7 +83,7 @@ impl Rows {
         Ok(Self::new((schema, fields), batches, cancelled))
     }
 
-    /// Returns the one row of an answer that is one text.
+    /// Returns a result with a single text value.
     pub(crate) fn text(
         name: &str,
         value: &str,
@@ -105,7 +106,7 @@ impl Rows {
         Self { schema, fields: Arc::new(fields), batches, current: None, cancelled, sent: 0 }
     }
 
-    /// Has rows sent with the columns that the client was told of when it prepared the statement.
+    /// Makes the rows use the columns that were described when the statement was prepared.
     pub(crate) fn described_as(
         mut self,
         told: &SchemaRef,
@@ -126,7 +127,7 @@ impl Rows {
         Ok(self)
     }
 
-    /// Reads some rows, for an answer of their own.
+    /// Reads up to `count` rows into a separate result set.
     pub(crate) async fn part(&mut self, count: u64) -> Result<Self, Failure> {
         let (end, mut rows) = (self.sent.saturating_add(count), Vec::new());
         while self.sent < end {
@@ -144,17 +145,17 @@ impl Rows {
         })
     }
 
-    /// Returns the message that describes the columns.
+    /// Returns the `RowDescription` message of the result.
     pub(crate) fn description(&self) -> RowDescription {
         description(&self.fields)
     }
 
-    /// Returns the columns.
+    /// Returns the Arrow schema of the result.
     pub(crate) fn schema(&self) -> SchemaRef {
         Arc::clone(&self.schema)
     }
 
-    /// Returns how many columns there are.
+    /// Returns the number of columns.
     pub(crate) fn columns(&self) -> usize {
         self.fields.len()
     }
@@ -180,13 +181,13 @@ impl Rows {
         }
     }
 
-    /// Returns the messages of some rows.
+    /// Encodes a batch as `DataRow` messages.
     fn encoded(&self, batch: &RecordBatch) -> Result<Encoded, Failure> {
         let prepare = |(values, described): (&ArrayRef, &FieldRef)| {
             datetime_range::check(values)?;
             let strict = CastOptions { safe: false, ..CastOptions::default() };
             let to = canonical(values.data_type());
-            // Arrow's cast of a time would also multiply what lies under a NULL.
+            // Arrow's cast of a time would also multiply the arbitrary values in NULL slots.
             let values = match matches!(to, DataType::Time64(_)) {
                 true => alluvium_engine::cast(values, &to),
                 false => cast_with_options(values, &to, &strict),
@@ -202,17 +203,18 @@ impl Rows {
     }
 }
 
-/// Says whether an answer can have the columns that the client was told of.
+/// Returns whether a result can be sent with the columns that were described to the client.
 fn can_be_told(now: &SchemaRef, told: &SchemaRef) -> bool {
     let fits = |(told, now): (&Arc<Field>, &Arc<Field>)| {
-        // The name of a column that was calculated from a value has the value in it.
+        // A column computed from a parameter is named after it, so binding changes the name.
         let is_named = told.name() == now.name() || told.name().contains('$');
         is_named && is_convertible(now.data_type(), told.data_type())
     };
     told.fields().len() == now.fields().len() && told.fields().iter().zip(now.fields()).all(fits)
 }
 
-/// Refuses rows that the client could not be told, before they are written: it makes the messages that are sent afterwards.
+/// Rejects `RETURNING` rows that cannot be sent, before the write commits. It does a trial encoding
+/// of the messages that are sent afterwards.
 #[expect(clippy::result_large_err, reason = "the engine takes its own error")]
 pub(crate) fn check_returned(
     rows: &Returned,
@@ -243,7 +245,7 @@ fn changed() -> Failure {
     Failure::new(state::NOT_SUPPORTED, message).with_hint("prepare the statement again")
 }
 
-/// What a client is told of a statement that it gave up.
+/// Returns the error for a statement that the client cancelled.
 pub(crate) fn cancelled() -> Failure {
     Failure::new(state::CANCELLED, "statement cancelled by user request")
 }
@@ -264,7 +266,7 @@ mod tests {
             let rows = Returned { schema: Arc::clone(&schema), batches: vec![batch.clone()] };
             let rows = Rows::returned(rows, &format, Cancelled::never()).expect("it has a type");
             let row = rows.encoded(&batch).expect("encodes").next().expect("a row");
-            // The length of what is NULL.
+            // A length of -1 stands for NULL.
             assert_eq!(row.expect("encodes").data.as_ref(), (-1_i32).to_be_bytes());
         }
     }

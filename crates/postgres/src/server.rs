@@ -15,12 +15,12 @@ use tokio::task::JoinSet;
 use crate::cancel::Sessions;
 use crate::session::{Admission, serve};
 
-/// Connections of clients at one time.
+/// The maximum number of concurrent client connections.
 const CONNECTIONS_MAX: usize = 1_024;
-/// Until a client has said who it is.
+/// The time that a client has to complete startup, including authentication.
 const OPENING_MAX: Duration = Duration::from_secs(5);
 
-/// A bound port that does not answer yet.
+/// A PostgreSQL listener that is bound, but serves no connections until it is run.
 #[derive(Debug)]
 pub struct Server {
     port: Port,
@@ -28,10 +28,10 @@ pub struct Server {
 }
 
 impl Server {
-    /// Takes the port.
+    /// Binds the listen address.
     ///
     /// # Errors
-    /// As [`ServeOptions::bind`].
+    /// The same as [`ServeOptions::bind`].
     pub fn bind(options: ServeOptions) -> Result<Self, Error> {
         let terms = Terms {
             connections_max: CONNECTIONS_MAX,
@@ -43,13 +43,14 @@ impl Server {
         Ok(Self { port: options.bind(terms)?, options })
     }
 
-    /// Returns the address with its real port.
+    /// Returns the bound address, with the actual port number.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.port.address()
     }
 
-    /// Serves sessions until `shutdown` ends; then lets running statements end within a grace period.
+    /// Serves sessions until `shutdown` completes, then gives running statements a grace period to
+    /// finish.
     pub async fn run(mut self, node: Node, shutdown: impl Future<Output = ()>) {
         let (end, ending) = watch::channel(false);
         let sessions = Sessions::default();

@@ -1,7 +1,7 @@
-//! One connection, from its first message to its last.
+//! The session of one connection: startup, the message loop and termination.
 //!
-//! It must not let one statement's failure end the session. Invariant: after everything that a client asks for comes
-//! `ReadyForQuery`, with what became of its transaction.
+//! A failed statement does not end the session. Invariant: every query cycle ends with
+//! `ReadyForQuery`, which reports the transaction status.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -30,23 +30,23 @@ use crate::extended::{Portal, Prepared};
 use crate::failure::{Failure, Stop, state};
 use crate::settings::{BRANCH, REPORTED, Settings, settings_in};
 
-/// Bytes that are collected before they are sent.
+/// The number of buffered output bytes that triggers a flush.
 const SEND_BYTES: usize = 64 * 1024;
 
 /// Protocol version 3.0, as `NegotiateProtocolVersion` carries it: major and minor in one number.
 const PROTOCOL_VERSION: i32 = 3 << 16;
 
-/// What a client and its session say to each other.
+/// A client connection, framed into protocol messages.
 type Socket = Framed<Secured, Codec>;
 
-/// A session.
+/// The state of one client session.
 pub(crate) struct Session {
     pub(crate) node: Node,
-    /// The database that the client named.
+    /// The `database` parameter of the startup message.
     pub(crate) database: Option<String>,
-    /// The setting as the node last got it.
+    /// The value of `search_path` that was last passed to the node.
     pub(crate) search_path: Option<String>,
-    /// How the client said who it is, where that is asked.
+    /// The credentials that the client authenticated with, if authentication is on.
     pub(crate) proved: Option<Proved>,
     pub(crate) socket: Socket,
     pub(crate) cancel_key: CancelKey,
@@ -55,18 +55,18 @@ pub(crate) struct Session {
     pub(crate) block: Block,
     pub(crate) prepared: BTreeMap<String, Prepared>,
     pub(crate) portals: BTreeMap<String, Portal>,
-    /// Whether messages are ignored until the client says that it begins anew.
+    /// Whether messages are discarded until the next `Sync`, after an extended-query error.
     pub(crate) skips: bool,
 }
 
-/// Whether a transaction is open.
+/// The transaction status of a session.
 #[derive(Debug)]
 pub(crate) enum Block {
-    /// Each statement is one.
+    /// Not in a transaction block: each statement is its own transaction.
     None,
-    /// It is.
+    /// In a transaction block.
     Open(Box<Open>),
-    /// A statement of it failed: it can only be ended, or go back to a savepoint.
+    /// In a failed transaction block, which can only be ended or rolled back to a savepoint.
     Failed(Box<Open>),
 }
 
@@ -75,26 +75,26 @@ pub(crate) enum Block {
 pub(crate) struct Open {
     pub(crate) transaction: Transaction,
     pub(crate) is_read_only: bool,
-    /// Whether nobody said BEGIN: it ends with what was asked for together.
+    /// Whether it began without `BEGIN`. It then ends with the query string or at the next `Sync`.
     pub(crate) is_implicit: bool,
-    /// Whether nothing was asked in it yet.
+    /// Whether no query or write has run in it yet.
     pub(crate) is_fresh: bool,
-    /// Where it can go back to, the newest last.
+    /// Its savepoints, the newest last.
     pub(crate) savepoints: Vec<(String, Savepoint, Settings)>,
-    /// What was set when it began, which holds again when it is rolled back.
+    /// The settings at its start, which a rollback restores.
     pub(crate) settings: Settings,
 }
 
-/// What a client must do to have a session.
+/// The requirements that a client must meet to start a session.
 #[derive(Debug, Clone)]
 pub(crate) struct Admission {
-    /// It proves who it is.
+    /// Whether the client must authenticate.
     pub(crate) auth: bool,
-    /// It encrypts what it says.
+    /// The TLS configuration. If there is one, the client must use TLS.
     pub(crate) encryption: Option<Encryption>,
 }
 
-/// Serves a connection until its client leaves, or the server ends.
+/// Serves a connection until the client disconnects or the server shuts down.
 pub(crate) async fn serve(
     connection: Connection,
     (node, Admission { auth, encryption }): (Node, Admission),
@@ -106,7 +106,7 @@ pub(crate) async fn serve(
         let opened = open(socket, encryption.as_ref(), &sessions).await?;
         let Some((startup, mut socket)) = opened else { return Ok(()) };
         socket.set_backpressure_boundary(SEND_BYTES);
-        // Until somebody has said who they are, the session acts for nobody.
+        // The session has no privileges until the client has authenticated.
         let node = if auth { node.acting_for(Identity::nobody()) } else { node };
         let mut session = Session::new(node, socket, &sessions, &startup);
         match session.greet(&startup, auth).await {
@@ -116,12 +116,13 @@ pub(crate) async fn serve(
         }
     };
     if let Err(error) = served.await {
-        // Clients come and go; what they say wrong is theirs to know.
+        // Disconnects are routine, and protocol violations are the client's concern.
         tracing::debug!(%error, "PostgreSQL connection closed with an error");
     }
 }
 
-/// Talks about encryption, and returns what the client begins its session with; nothing for a request to cancel.
+/// Negotiates encryption and returns the startup message. Returns `None` after a `CancelRequest`,
+/// or if the client disconnects or is rejected for not using TLS.
 #[expect(clippy::wildcard_enum_match_arm, reason = "few messages begin a session")]
 async fn open(
     mut socket: Socket,
@@ -172,11 +173,12 @@ async fn open(
     Ok(None)
 }
 
-/// Encrypts a connection from the next byte on.
+/// Switches a connection to TLS, starting with the next byte.
 fn encrypted(socket: Socket, encryption: &Encryption) -> Result<Socket, PgWireError> {
     let parts = socket.into_parts();
     if !parts.read_buf.is_empty() {
-        // Somebody on the way put in a word that would count as the client's (CVE-2021-23214).
+        // A man in the middle could have injected this plaintext, which would be taken for the
+        // client's (CVE-2021-23214).
         return Err(PgWireError::InvalidStartupMessage);
     }
     let mut socket = Framed::new(parts.io.encrypted(encryption), parts.codec);
@@ -184,7 +186,8 @@ fn encrypted(socket: Socket, encryption: &Encryption) -> Result<Socket, PgWireEr
     Ok(socket)
 }
 
-/// Returns the span of what is asked for together, of which a message is a part. `request` has it until the last of them.
+/// Returns the tracing span of the query cycle that a message belongs to. `request` keeps the span
+/// until the cycle's last message, a `Query` or a `Sync`.
 fn span_of(message: &PgWireFrontendMessage, request: &mut Option<Span>) -> Span {
     let span = request.take().unwrap_or_else(|| alluvium_trace::begun("postgres"));
     let is_last =
@@ -193,13 +196,13 @@ fn span_of(message: &PgWireFrontendMessage, request: &mut Option<Span>) -> Span 
     span
 }
 
-/// Waits until the server ends.
+/// Waits until the server shuts down.
 async fn ended(ending: &mut watch::Receiver<bool>) {
-    // An error means that it has ended already.
+    // An error means that the server has already stopped.
     drop(ending.wait_for(|ending| *ending).await);
 }
 
-/// Waits as long as something may take, if there is a limit.
+/// Waits until the timeout expires, or forever if there is none.
 pub(crate) async fn idle(most: Option<Duration>) {
     match most {
         Some(most) => tokio::time::sleep(most).await,
@@ -226,7 +229,8 @@ impl Session {
         }
     }
 
-    /// Tells the client who it is, and how the session begins.
+    /// Completes startup: authenticates the client, applies and reports the run-time parameters,
+    /// and sends `BackendKeyData` and `ReadyForQuery`.
     async fn greet(&mut self, startup: &Startup, auth: bool) -> Result<(), Stop> {
         if startup.protocol_number_major != 3 {
             let message = "unsupported protocol version: this server supports version 3";
@@ -246,10 +250,11 @@ impl Session {
         self.socket.get_ref().open();
         self.feed(PgWireBackendMessage::Authentication(Authentication::Ok)).await?;
         for (name, value) in &startup.parameters {
-            // What a driver proposes of itself is taken where it can be; what holds is said below.
+            // Drivers send parameters of their own accord, so unsupported ones are ignored.
+            // `ParameterStatus` below reports the values in effect.
             drop(self.set(&name.to_lowercase(), Some(value), false));
         }
-        // What its user says there is kept to, or refused.
+        // `options` comes from the user, so each setting in it is either applied or rejected.
         let options = startup.parameters.get("options").map_or("", String::as_str);
         let mut settings = settings_in(options)?;
         let branch = startup.parameters.iter().find(|(name, _)| name.eq_ignore_ascii_case(BRANCH));
@@ -278,7 +283,7 @@ impl Session {
             let idle_max = self.idle_max();
             let message = tokio::select! {
                 message = self.socket.next() => message.transpose()?,
-                // What ends it is the server, or its own end.
+                // The server is shutting down, or has already stopped.
                 () = ended(&mut ending) => {
                     let message = "the server is shutting down";
                     return self.end(Failure::new(state::SHUTDOWN, message)).await;
@@ -292,7 +297,8 @@ impl Session {
             if matches!(message, PgWireFrontendMessage::Terminate(_)) {
                 return Ok(());
             }
-            // A connection on which something runs, or waits in a transaction, keeps its place.
+            // Protects the connection from eviction while this message is processed, including any
+            // wait inside a transaction. The guard is not held between messages.
             let _call = self.socket.get_ref().call();
             if let Err(failure) = self.refresh_privileges() {
                 return self.end(failure).await;
@@ -314,7 +320,7 @@ impl Session {
                 self.fail(failure).await?;
             }
             if matches!(self.block, Block::None) {
-                // Without a transaction nothing that was opened outlives what was asked together.
+                // Outside a transaction block, no portal outlives the `Sync`.
                 self.portals.clear();
             }
             return Ok(self.ready().await?);
@@ -338,7 +344,8 @@ impl Session {
         heard
     }
 
-    /// Tells that a statement failed. A transaction that it was in can only be ended.
+    /// Sends an `ErrorResponse`. An explicit transaction block enters the failed state, and an
+    /// implicit one is rolled back.
     async fn fail(&mut self, failure: Failure) -> Result<(), PgWireError> {
         self.block = match std::mem::replace(&mut self.block, Block::None) {
             Block::None => Block::None,
@@ -352,14 +359,14 @@ impl Session {
         self.socket.send(PgWireBackendMessage::ErrorResponse(told)).await
     }
 
-    /// Tells why the connection ends.
+    /// Sends a `FATAL` error and closes the connection.
     async fn end(&mut self, failure: Failure) -> Result<(), PgWireError> {
         let told = ErrorResponse::from(failure.fatal().into_info());
         self.socket.send(PgWireBackendMessage::ErrorResponse(told)).await?;
         self.socket.close().await
     }
 
-    /// Tells something that is no failure.
+    /// Sends a `NoticeResponse` with severity `WARNING`.
     pub(crate) async fn warn(&mut self, state: &str, message: &str) -> Result<(), PgWireError> {
         self.notify("WARNING", state, message).await
     }
@@ -380,7 +387,7 @@ impl Session {
         self.socket.feed(message).await
     }
 
-    /// Returns how long the session may wait for its next statement, if something waits with it.
+    /// Returns how long the session may be idle. Only a transaction block has such a timeout.
     fn idle_max(&self) -> Option<Duration> {
         match self.block {
             Block::None => None,
@@ -397,7 +404,7 @@ impl Session {
         self.socket.send(PgWireBackendMessage::ReadyForQuery(ReadyForQuery::new(status))).await
     }
 
-    /// Returns how far transactions are kept apart.
+    /// Returns the isolation level that `modes` specifies, or else the session's default.
     pub(crate) fn isolation(&self, modes: &Modes) -> Isolation {
         match modes.is_serializable.unwrap_or_else(|| self.settings.is_serializable()) {
             true => Isolation::Serializable,

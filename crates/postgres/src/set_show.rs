@@ -13,11 +13,11 @@ use crate::session::{Block, Session};
 use crate::settings::{BRANCH, names};
 use crate::statement::{Outcome, done};
 
-/// What has settings in a question.
+/// The functions and the view through which a query accesses settings.
 const WITHIN: [&str; 3] = ["current_setting", "pg_settings", "set_config"];
 
 impl Session {
-    /// Changes a setting, whose name is in small letters.
+    /// Changes a setting. `name` must be lowercase.
     pub(crate) fn set(
         &mut self,
         name: &str,
@@ -26,7 +26,7 @@ impl Session {
     ) -> Result<(), Failure> {
         match name {
             BRANCH if value.is_none_or(|value| value == self.node.branch()) => Ok(()),
-            // A pool resets the settings of a connection, which must not move it to main.
+            // Connection pools reset settings, which must not switch the session to `main`.
             BRANCH => {
                 let message = "the branch of a session cannot be changed";
                 let hint = "connect with options='-c alluvium.branch=NAME'";
@@ -37,7 +37,7 @@ impl Session {
         }
     }
 
-    /// Gives the node the session's search path, if that has changed.
+    /// Passes the session's search path to the node, if it has changed.
     pub(crate) fn sync_names(&mut self) {
         let path = self.settings.get("search_path").expect("it is a setting");
         if self.search_path.as_deref() != Some(path) {
@@ -46,7 +46,7 @@ impl Session {
         }
     }
 
-    /// Ends what was set for a transaction where there is none, and says so.
+    /// Outside a transaction block, discards the value of a `SET LOCAL` and sends a warning.
     pub(crate) async fn warn_of_local(&mut self, is_local: bool) -> Result<(), PgWireError> {
         if !is_local || !matches!(self.block, Block::None) {
             return Ok(());
@@ -83,7 +83,7 @@ impl Session {
         done(&tag)
     }
 
-    /// Says what the open transaction is like, or all that follow.
+    /// Sets the modes of the current transaction, or with `is_for_all` the defaults for later ones.
     pub(crate) fn set_modes(&mut self, modes: &Modes, is_for_all: bool) -> Result<Outcome, Stop> {
         if is_for_all {
             self.settings.set_modes(modes)?;
@@ -105,7 +105,7 @@ impl Session {
         self.settings.get("application_name").is_ok_and(|name| name == pg_dump::APPLICATION)
     }
 
-    /// Returns the name of a setting, and its value.
+    /// Returns the name and value of a setting, as `SHOW` reports them.
     pub(crate) fn shown(&self, name: &str) -> Result<(String, String), Failure> {
         let name = match name {
             "transaction isolation level" => "transaction_isolation",
@@ -127,7 +127,8 @@ impl Session {
         Ok((name.to_owned(), value.to_owned()))
     }
 
-    /// Changes what a question says that it changes; returns the settings as it finds them, if it asks for them.
+    /// Applies the `set_config` calls of a query. Returns the settings from before those calls, if
+    /// the query or the planner needs them.
     pub(crate) fn set_within(
         &mut self,
         question: &str,

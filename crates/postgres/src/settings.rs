@@ -1,6 +1,7 @@
-//! Settings of a session: those that drivers and tools ask for and set.
+//! The run-time parameters (settings) of a session that drivers and tools read and set.
 //!
-//! It must not take a value that it does not keep to. Invariant: what `SHOW` says is how the session behaves.
+//! A value that the session would not honor is rejected. Invariant: `SHOW` reports how the session
+//! actually behaves.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,32 +10,32 @@ use alluvium_engine::Modes;
 
 use crate::failure::{Failure, state};
 
-/// What a session has set, over what every session begins with.
+/// The settings of a session that override the defaults.
 #[derive(Debug, Default, Clone)]
 pub(crate) struct Settings {
     /// What the client set when it connected, to which `RESET` returns.
     startup: BTreeMap<String, String>,
     changed: BTreeMap<String, String>,
-    /// What holds to the end of the transaction, over the others.
+    /// The values of `SET LOCAL`, which override the others until the transaction ends.
     local: BTreeMap<String, String>,
 }
 
-/// Which values a setting takes.
+/// The values that a setting accepts.
 #[derive(Debug, Clone, Copy)]
 enum Accepts {
-    /// Any: it changes nothing here.
+    /// Any value, without validation.
     Any,
-    /// One of these, however its letters are written.
+    /// One of these values, ignoring case.
     One(&'static [&'static str]),
-    /// A time; a number alone is in milliseconds.
+    /// A duration. A number without a unit is in milliseconds.
     Time,
     /// `on` or `off`.
     Switch,
     /// A transaction isolation level.
     Isolation,
-    /// A whole number up to this.
+    /// An integer from zero to this maximum.
     Number(u32),
-    /// None: it is as it is.
+    /// Only the default: the setting is read-only.
     Nothing,
 }
 
@@ -48,7 +49,7 @@ const DEFAULT_READ_ONLY: &str = "default_transaction_read_only";
 const REPEATABLE_READ: &str = "repeatable read";
 const SERIALIZABLE: &str = "serializable";
 
-/// Settings: their names, what they begin with, and what they take.
+/// The name, default and accepted values of each setting.
 const KNOWN: [(&str, &str, Accepts); 39] = [
     (BRANCH, "main", Accepts::Nothing),
     ("application_name", "", Accepts::Any),
@@ -95,7 +96,7 @@ const KNOWN: [(&str, &str, Accepts); 39] = [
 /// Settings that the planner reads.
 const OF_PLANNER: [&str; 3] = ["enable_indexscan", "hnsw.ef_search", "ivfpq.probes"];
 
-/// Settings that clients are told when they connect, as Postgres spells them.
+/// The settings that `ParameterStatus` reports at startup, in PostgreSQL's spelling.
 pub(crate) const REPORTED: [&str; 13] = [
     "application_name",
     "client_encoding",
@@ -124,7 +125,7 @@ pub(crate) fn names() -> impl Iterator<Item = &'static str> {
     KNOWN.iter().map(|(name, ..)| *name)
 }
 
-/// Checks a value of a setting, and returns it as `SHOW` spells it.
+/// Validates a value for a setting, and returns it in the form that `SHOW` displays.
 fn checked(name: &str, value: &str) -> Result<String, Failure> {
     let (name, default, takes) = known(name)?;
     let folded = value.to_lowercase();
@@ -180,7 +181,7 @@ impl Settings {
         Ok(())
     }
 
-    /// Changes a setting up to the end of the transaction.
+    /// Changes a setting until the end of the transaction.
     pub(crate) fn set_local(&mut self, name: &str, value: Option<&str>) -> Result<(), Failure> {
         let (name, default, _) = known(name)?;
         let startup = self.startup.get(*name).map_or(*default, String::as_str);
@@ -189,7 +190,7 @@ impl Settings {
         Ok(())
     }
 
-    /// Makes what was set so far the startup values.
+    /// Makes the values set so far the startup values.
     pub(crate) fn end_startup(&mut self) {
         self.startup = std::mem::take(&mut self.changed);
     }
@@ -204,7 +205,7 @@ impl Settings {
         self.get(DEFAULT_READ_ONLY).is_ok_and(|switch| switch == "on")
     }
 
-    /// Changes those defaults of transactions that `modes` specifies.
+    /// Sets the session's default for each transaction mode that `modes` specifies.
     pub(crate) fn set_modes(&mut self, modes: &Modes) -> Result<(), Failure> {
         if let Some(is_serializable) = modes.is_serializable {
             let level = if is_serializable { SERIALIZABLE } else { REPEATABLE_READ };
@@ -220,7 +221,7 @@ impl Settings {
         OF_PLANNER.iter().any(|name| layers.iter().any(|it| it.contains_key(*name)))
     }
 
-    /// Forgets what held for a transaction.
+    /// Discards the values of `SET LOCAL`.
     pub(crate) fn end_local(&mut self) {
         self.local.clear();
     }
@@ -230,12 +231,13 @@ impl Settings {
         (self.changed, self.local) = (BTreeMap::new(), BTreeMap::new());
     }
 
-    /// Returns how long a statement may take, if the session limits it.
+    /// Returns the session's `statement_timeout`, unless it is disabled.
     pub(crate) fn timeout(&self) -> Option<Duration> {
         self.limit("statement_timeout")
     }
 
-    /// Returns how long a transaction may wait for its next statement: it holds files that were replaced since it began.
+    /// Returns how long a transaction may be idle between statements. There is a limit because a
+    /// transaction retains the data files that were replaced since it began.
     pub(crate) fn idle_timeout(&self) -> Option<Duration> {
         self.limit("idle_in_transaction_session_timeout")
     }
@@ -246,7 +248,7 @@ impl Settings {
     }
 }
 
-/// Returns the names and values that the `options` of a connection say, as `-c name=value` or `--name=value`.
+/// Parses the `options` startup parameter, whose settings are `-c name=value` or `--name=value`.
 pub(crate) fn settings_in(options: &str) -> Result<Vec<(String, String)>, Failure> {
     let mut words = words(options).into_iter();
     let mut found = Vec::new();
@@ -264,7 +266,7 @@ pub(crate) fn settings_in(options: &str) -> Result<Vec<(String, String)>, Failur
     Ok(found)
 }
 
-/// Cuts a text at its blanks, but for those behind a backslash.
+/// Splits text at whitespace that is not escaped with a backslash.
 fn words(text: &str) -> Vec<String> {
     let (mut words, mut letters) = (vec![String::new()], text.chars());
     while let Some(letter) = letters.next() {
@@ -279,7 +281,8 @@ fn words(text: &str) -> Vec<String> {
     words
 }
 
-/// Returns a time as Postgres writes it: a number with `ms`, `s`, `min`, `h` or `d`, or of milliseconds.
+/// Parses a duration in PostgreSQL's syntax: a number with the unit `ms` (the default), `s`, `min`,
+/// `h` or `d`.
 fn time(value: &str) -> Option<Duration> {
     let value = value.trim();
     let digits = value.find(|letter: char| !letter.is_ascii_digit()).unwrap_or(value.len());

@@ -1,7 +1,7 @@
-//! Texts of statements, answered one after the other.
+//! The simple query protocol: the statements of a `Query` message run in order.
 //!
-//! It must not leave a part of what was asked for in one text. Invariant: several statements that change something, in one
-//! text, are one transaction.
+//! Invariant: several writes in one query string form one transaction, so the string is not applied
+//! partially.
 
 use alluvium_engine::{Control, Modes, statements};
 use pgwire::api::portal::Format;
@@ -14,7 +14,7 @@ use crate::statement::Outcome;
 use crate::{introspection, pg_dump};
 
 impl Session {
-    /// Answers a text.
+    /// Runs the query string of a `Query` message and sends the results.
     pub(crate) async fn simple(&mut self, text: &str) -> Result<(), Stop> {
         let replaced = match self.is_pg_dump() {
             true => pg_dump::replacement(text),
@@ -49,7 +49,7 @@ impl Session {
             Outcome::Done(tag) => tag,
         };
         if is_last {
-            // What was asked for together is done when the last of it is said to be.
+            // The implicit transaction must commit before the last `CommandComplete` is sent.
             self.commit_together().await?;
         }
         Ok(self.feed(PgWireBackendMessage::CommandComplete(CommandComplete::new(tag))).await?)

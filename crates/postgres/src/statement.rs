@@ -1,6 +1,7 @@
-//! What each statement does.
+//! Statement execution and transaction control, for both query protocols.
 //!
-//! It must not say that something was done which was not. Invariant: in a transaction that failed, nothing runs but its end.
+//! Success is never reported for work that was not done. Invariant: a failed transaction block
+//! accepts only `COMMIT`, `ROLLBACK` and `ROLLBACK TO SAVEPOINT`.
 
 use alluvium_engine::{Control, Error, Executed, Modes, Returned, SqlOptions};
 use arrow::datatypes::SchemaRef;
@@ -11,16 +12,16 @@ use crate::failure::{Failure, Stop, state};
 use crate::rows::{Rows, cancelled, check_returned};
 use crate::session::{Block, Open, Session, idle};
 
-/// What a statement came to.
+/// The result of a statement.
 pub(crate) enum Outcome {
-    /// Rows, which are yet to be sent.
+    /// A result set that has not been sent yet.
     Rows {
-        /// Them.
+        /// The rows to send.
         rows: Rows,
-        /// What is said with their number in the end.
+        /// The command tag, to which the row count is appended for `CommandComplete`.
         tag: &'static str,
     },
-    /// It is done; this says what.
+    /// The command tag of a completed statement without a result set.
     Done(String),
 }
 
@@ -29,7 +30,8 @@ pub(crate) fn done(tag: &str) -> Result<Outcome, Stop> {
 }
 
 impl Session {
-    /// Runs a statement whose values are in its text. `told` are the columns that it was described to have.
+    /// Runs a statement whose parameter values are already substituted. `told` holds the result
+    /// columns that were described to the client.
     pub(crate) async fn run(
         &mut self,
         text: &str,
@@ -94,7 +96,7 @@ impl Session {
         }
     }
 
-    /// Sends the notices of a change, or discards them if it has failed.
+    /// Sends the notices of a write, or discards them if it has failed.
     async fn send_notices(&mut self, has_succeeded: bool) -> Result<(), Stop> {
         let is_quiet = matches!(
             self.settings.get("client_min_messages"),
@@ -106,9 +108,9 @@ impl Session {
         Ok(())
     }
 
-    /// Asks a question; its rows are read when they are sent.
+    /// Starts a query. Its rows are read as they are sent.
     pub(crate) async fn ask(&mut self, text: &str, format: &Format) -> Result<Rows, Stop> {
-        // A session may give itself less time than the node gives, and never more.
+        // A session can lower the node's statement timeout, but not raise it.
         let timeout = self.settings.timeout().map(|own| own.min(self.node.statement_timeout()));
         let settings = self.set_within(text)?;
         let row_limit = self.node.row_limit(None);
@@ -130,7 +132,7 @@ impl Session {
         Ok(Rows::of(answer, format, cancellation)?)
     }
 
-    /// Refuses to change anything where it was said that nothing changes.
+    /// Fails if the transaction is read-only.
     pub(crate) fn check_writes(&self) -> Result<(), Failure> {
         match self.is_read_only() {
             true => Err(Failure::new(state::READ_ONLY, "cannot write in a read-only transaction")),
@@ -156,7 +158,7 @@ impl Session {
             Block::Open(open) => {
                 open.is_fresh = false;
                 let changing = Box::pin(open.transaction.execute(text));
-                // The log was told nothing yet.
+                // Nothing has been proposed to the log yet, so a cancelled write has no effect.
                 let changed = waited(changing, over, &mut cancellation).await;
                 changed.map_err(|why| Failure::new(state::CANCELLED, why))?
             }
@@ -165,7 +167,7 @@ impl Session {
                 let accepts = |rows: &Returned| check_returned(rows, told, format);
                 let changing = Box::pin(self.node.execute_if(&self.caller, text, accepts));
                 let done = waited(changing, over, &mut cancellation).await.map_err(unknown)?;
-                // Only a question knows a place in the text.
+                // Only a query error has a position in the statement.
                 return match done {
                     Err(error @ Error::Query(_)) => Err(Failure::of_text(&error, text).into()),
                     done => Ok(done.map_err(|error| Failure::of_write(&error))?),
@@ -182,7 +184,8 @@ impl Session {
         };
         let cancellation = match &self.block {
             Block::Open(_) => self.cancel_key.statement(),
-            // The change is in the log: who gives up its rows cannot undo it, and must not be told so.
+            // The write has committed. A cancellation cannot undo it, and an error would tell the
+            // client that it had.
             Block::None | Block::Failed(_) => Cancelled::never(),
         };
         let rows = Rows::returned(rows, format, cancellation)?;
@@ -196,7 +199,7 @@ impl Session {
                 done("BEGIN")
             }
             Block::Open(ref mut open) if open.is_implicit => {
-                // What was asked for before it, together with it, is in it.
+                // The preceding statements of the implicit transaction join the explicit block.
                 open.is_implicit = false;
                 self.set_modes(modes, false)?;
                 done("BEGIN")
@@ -209,7 +212,7 @@ impl Session {
         }
     }
 
-    /// Begins a transaction; an implicit one is for what is asked for together.
+    /// Begins a transaction. An implicit one spans a query string, or the messages up to a `Sync`.
     pub(crate) async fn begin(&mut self, modes: &Modes, is_implicit: bool) -> Result<(), Stop> {
         let isolation = self.isolation(modes);
         let transaction = self.node.begin(self.caller.clone(), isolation).await?.naming_conflicts();
@@ -225,7 +228,7 @@ impl Session {
         Ok(())
     }
 
-    /// Ends a transaction that nobody began by name, if there is one.
+    /// Commits the implicit transaction, if there is one.
     pub(crate) async fn commit_together(&mut self) -> Result<(), Stop> {
         match std::mem::replace(&mut self.block, Block::None) {
             Block::Open(open) if open.is_implicit => self.end_transaction(*open).await?,
@@ -234,7 +237,7 @@ impl Session {
         Ok(())
     }
 
-    /// Ends a transaction, with everything that was done in it; one that failed is rolled back, and says so.
+    /// Runs `COMMIT`. A failed transaction is rolled back instead, with the command tag `ROLLBACK`.
     pub(crate) async fn commit(&mut self) -> Result<Outcome, Stop> {
         self.portals.clear();
         match std::mem::replace(&mut self.block, Block::None) {
@@ -253,7 +256,7 @@ impl Session {
         }
     }
 
-    /// Ends a transaction, and what was set in it.
+    /// Runs `ROLLBACK`, which also reverts the settings that the transaction changed.
     fn roll_back(&mut self) -> Result<Outcome, Stop> {
         let ended = std::mem::replace(&mut self.block, Block::None);
         if let Block::Open(open) | Block::Failed(open) = ended {
@@ -263,7 +266,8 @@ impl Session {
         done("ROLLBACK")
     }
 
-    /// Writes what a transaction did. What was set in it holds on, unless it comes to nothing.
+    /// Commits a transaction. Its settings persist, except for those of `SET LOCAL`; a failed
+    /// commit reverts them all.
     async fn end_transaction(&mut self, open: Open) -> Result<(), Failure> {
         let committed = open.transaction.implicit(open.is_implicit).commit().await;
         match committed {
@@ -315,14 +319,14 @@ impl Session {
     }
 }
 
-/// Waits for a change until its time is over or its client gives it up, and says then which it was.
+/// Waits for a write. If it times out or is cancelled first, returns the matching error message.
 pub(crate) async fn waited<T>(
     changing: impl Future<Output = T>,
     over: impl Future<Output = ()>,
     cancellation: &mut Cancelled,
 ) -> Result<T, &'static str> {
     tokio::select! {
-        // What is done is done, whoever gives it up at that moment.
+        // A completed write takes precedence over a simultaneous cancellation or timeout.
         biased;
         done = changing => Ok(done),
         () = cancellation.wait() => Err("statement cancelled by user request"),
@@ -330,7 +334,7 @@ pub(crate) async fn waited<T>(
     }
 }
 
-/// Tells that a change was given up when the log may have had it.
+/// Returns the error for a write that was interrupted when it may already have reached the log.
 pub(crate) fn unknown(why: &'static str) -> Failure {
     let hint = "the write may have taken effect; check before you retry";
     Failure::new(state::UNKNOWN_OUTCOME, why).with_hint(hint)
@@ -349,7 +353,7 @@ pub(crate) fn failed_transaction() -> Failure {
         .with_hint("run ROLLBACK, or ROLLBACK TO SAVEPOINT")
 }
 
-/// Returns what is said of a change, before the number of its rows.
+/// Returns the command tag of a write, without the row count.
 fn tag_of(changed: &Executed) -> &'static str {
     match changed.statement {
         "INSERT" => "INSERT 0",
@@ -358,7 +362,7 @@ fn tag_of(changed: &Executed) -> &'static str {
     }
 }
 
-/// Adds the number of rows, where Postgres has one.
+/// Appends the row count to the command tags that have one in PostgreSQL.
 fn counted(tag: &str, count: u64) -> String {
     match tag {
         "INSERT 0" | "UPDATE" | "DELETE" | "MERGE" | "SELECT" => format!("{tag} {count}"),

@@ -17,7 +17,7 @@ use pgwire::api::Type;
 use crate::failure::{Failure, state};
 use crate::vector::{VECTOR, VECTOR_ARRAY};
 
-/// Returns the type that a client means by an OID.
+/// Returns the type with this OID, including the vector types.
 pub(crate) fn from_oid(oid: u32) -> Option<Type> {
     let own = || [&*VECTOR, &*VECTOR_ARRAY].into_iter().find(|own| own.oid() == oid).cloned();
     Type::from_oid(oid).or_else(own)
@@ -68,7 +68,7 @@ fn leaf(data_type: &DataType) -> &DataType {
     }
 }
 
-/// The byte before the text of a binary `jsonb`.
+/// The version byte that precedes the text of a binary `jsonb`.
 pub(crate) const JSONB_VERSION: u8 = 1;
 
 /// Returns the PostgreSQL type of a column, which for text depends on its format.
@@ -141,7 +141,7 @@ fn target(described: &DataType) -> DataType {
     }
 }
 
-/// Converts canonical values for the type that the client was given, or fails if that would
+/// Converts canonical values to the type that was described to the client, or fails if that would
 /// change one of them.
 pub(crate) fn as_described(values: ArrayRef, described: &FieldRef) -> Result<ArrayRef, Failure> {
     let (actual, to) = (values.data_type(), canonical(described.data_type()));

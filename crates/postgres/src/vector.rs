@@ -1,6 +1,7 @@
 //! pgvector's `vector` type on the wire.
 //!
-//! The binary format is the number of dimensions and a zero, in 16 bits each, and then the elements.
+//! The binary format is the number of dimensions and a zero, in 16 bits each, followed by the
+//! elements.
 
 use std::sync::LazyLock;
 
@@ -20,7 +21,7 @@ pub(crate) static VECTOR_ARRAY: LazyLock<Type> = LazyLock::new(|| {
     Type::new("_vector".to_owned(), ARRAY_OID, Kind::Array(VECTOR.clone()), "public".to_owned())
 });
 
-/// Writes the vector in a row that is not NULL.
+/// Writes the vector at `row`, which must not be NULL.
 pub(crate) fn write(
     values: &dyn Array,
     row: usize,

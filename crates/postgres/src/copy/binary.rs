@@ -1,6 +1,7 @@
 //! The binary format of `COPY`.
 //!
-//! The trailer is required and must come last, so that truncated input is rejected.
+//! Input that is truncated within a row is rejected. The trailer is optional, but nothing may
+//! follow it.
 
 use std::ops::Range;
 
@@ -17,51 +18,51 @@ use crate::failure::{Failure, state};
 use crate::parameters::value;
 use crate::types::column_type;
 
-/// What every copy begins with.
+/// The signature that starts the header.
 const SIGNATURE: &[u8] = b"PGCOPY\n\xff\r\n\0";
-/// The signature, no flags, and no extension.
+/// The header: the signature, no flags, and an empty header extension.
 pub(super) const HEADER: &[u8] = b"PGCOPY\n\xff\r\n\0\0\0\0\0\0\0\0\0";
-/// What stands in the place of a number of values behind the last row.
+/// The trailer, which follows the last row in place of a field count.
 pub(super) const TRAILER: &[u8] = &END.to_be_bytes();
 const END: i16 = -1;
-/// The length of NULL.
+/// The field length that stands for NULL.
 const NULL: i32 = -1;
-/// Flags that a reader may pass over.
+/// The number of low flag bits that a reader may ignore.
 const FLAG_BITS_FREE: u32 = 16;
 
-/// Writes a row of an answer: how many values it has, and each behind its length.
+/// Writes a result row: the field count, then each value prefixed with its length.
 pub(super) fn write_row(row: &DataRow, bytes: &mut BytesMut) {
     bytes.extend_from_slice(&row.field_count.to_be_bytes());
     bytes.extend_from_slice(&row.data);
 }
 
-/// Where the values of a row are; nowhere for NULL.
+/// The byte range of each field of a row, or `None` for NULL.
 type FieldRanges = Vec<Option<Range<usize>>>;
 
-/// What comes next.
+/// The part of the input that the parser expects next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Expects {
     Header,
-    /// So many bytes that no reader has to know.
+    /// The remaining bytes of the header extension, which a reader may skip.
     Extension(usize),
     Row,
     Nothing,
 }
 
-/// Makes rows of bytes that come in pieces.
+/// An incremental parser for the binary format.
 #[derive(Debug)]
 pub(super) struct Reader {
     columns: Vec<(String, Type)>,
-    /// What has come, and belongs to no row yet.
+    /// Input that has not been parsed into rows yet.
     bytes: BytesMut,
     expects: Expects,
     rows: RowBuffer,
-    /// Rows that were read.
+    /// The number of rows parsed so far.
     count: u64,
 }
 
 impl Reader {
-    /// Returns a reader of rows that have a value for each of these columns.
+    /// Returns a parser for rows with these columns.
     pub(super) fn new(columns: &[&Field]) -> Result<Self, Failure> {
         let typed = |field: &&Field| {
             let data_type = column_type(field)?;
@@ -81,7 +82,7 @@ impl Reader {
         Ok(Self { columns, bytes, expects, rows, count: 0 })
     }
 
-    /// Takes the next bytes.
+    /// Parses the next chunk of input.
     pub(super) fn read(&mut self, bytes: &[u8]) -> Result<(), Failure> {
         self.bytes.extend_from_slice(bytes);
         while self.step()? {}
@@ -91,7 +92,8 @@ impl Reader {
         }
     }
 
-    /// Checks that the data ends after a row. As in PostgreSQL, the trailer is optional: ADBC omits it.
+    /// Checks that the data ends after a row. As in PostgreSQL, the trailer is optional: ADBC omits
+    /// it.
     pub(super) fn end(&self) -> Result<(), Failure> {
         match matches!(self.expects, Expects::Nothing | Expects::Row) && self.bytes.is_empty() {
             true => Ok(()),
@@ -99,12 +101,12 @@ impl Reader {
         }
     }
 
-    /// Returns the rows that wait, when they are enough or the last.
+    /// Takes the buffered rows if they fill a batch or the input has ended.
     pub(super) fn take(&mut self, is_end: bool) -> Option<Vec<Row>> {
         self.rows.take(is_end)
     }
 
-    /// Takes the next part; says whether all of it had come.
+    /// Parses the next part of the input. Returns whether that part had arrived in full.
     fn step(&mut self) -> Result<bool, Failure> {
         match self.expects {
             Expects::Header => self.header(),
@@ -153,7 +155,7 @@ impl Reader {
         }
         let Some((places, length)) = self.places()? else { return Ok(false) };
         let row = self.bytes.split_to(length).freeze();
-        // Its values are read as those that are bound to a statement.
+        // Fields are decoded like the binary parameters of a `Bind`.
         let mut portal = Portal::<()>::default();
         portal.parameter_format = Format::UnifiedBinary;
         portal.parameters =
@@ -176,7 +178,8 @@ impl Reader {
         Ok(true)
     }
 
-    /// Finds the values of the first row, and its length; nothing when not all of it has come.
+    /// Returns the field ranges and the length of the first buffered row, or `None` if it is
+    /// incomplete.
     fn places(&self) -> Result<Option<(FieldRanges, usize)>, Failure> {
         let (mut places, mut at) = (Vec::with_capacity(self.columns.len()), size_of::<i16>());
         for _ in &self.columns {
@@ -207,7 +210,7 @@ impl Reader {
     }
 }
 
-/// Returns what stands for a value in a copy of text.
+/// Returns a value as text, in the form that a text `COPY` would supply.
 fn text_of(value: Literal) -> Option<String> {
     match value {
         Literal::Null => None,
@@ -231,7 +234,7 @@ mod tests {
 
     use super::*;
 
-    /// What psycopg sends of two rows, the second of NULL alone.
+    /// Two rows as psycopg sends them. The second has only NULLs.
     const SENT: &[u8] = b"PGCOPY\n\xff\r\n\0\0\0\0\0\0\0\0\0\
         \0\x0b\
         \0\0\0\x08\0\0\0\0\0\0\0\x01\

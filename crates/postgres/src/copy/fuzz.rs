@@ -7,10 +7,11 @@ use arrow::datatypes::{DataType, Field, TimeUnit};
 
 use super::{Reader, Row, binary, text};
 
-/// Bytes of a piece, where a stream comes in many.
+/// The chunk size for input that is split.
 const CHUNK_BYTES: usize = 7;
 
-/// Reads a stream as lines, or as CSV when the first byte is odd; the next bits say how many columns there are.
+/// Parses a stream in the text format, or in CSV if the first byte is odd. The next two bits of
+/// that byte select the number of columns.
 pub(crate) fn lines(stream: &[u8]) -> bool {
     let Some((&how, stream)) = stream.split_first() else { return false };
     let (is_csv, columns) = (how & 1 == 1, usize::from(how >> 1 & 3) + 1);
@@ -29,7 +30,7 @@ pub(crate) fn lines(stream: &[u8]) -> bool {
     true
 }
 
-/// Reads a stream of bytes, for a column of each kind that it can have.
+/// Parses a stream in the binary format, with one column of each supported kind of type.
 pub(crate) fn values(stream: &[u8]) -> bool {
     let types = [
         DataType::Int64,
@@ -50,7 +51,7 @@ pub(crate) fn values(stream: &[u8]) -> bool {
     rows_of(reader, stream).is_some()
 }
 
-/// Returns the rows of a stream, which are the same whether it comes in one piece or in many.
+/// Returns the rows of a stream, and asserts that they are the same when it is split into chunks.
 fn rows_of(reader: impl Fn() -> Reader, stream: &[u8]) -> Option<Vec<Row>> {
     let by_pieces = |bytes: usize| {
         let mut reader = reader();

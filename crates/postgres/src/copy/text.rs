@@ -8,7 +8,7 @@ use bytes::{Buf as _, Bytes, BytesMut};
 use super::{ROW_BYTES_MAX, Row, RowBuffer};
 use crate::failure::{Failure, state};
 
-/// The values of a row message, in their order.
+/// An iterator over the column values of a `DataRow` message.
 pub(super) struct Cells<'a>(&'a [u8]);
 
 impl<'a> Cells<'a> {
@@ -23,7 +23,7 @@ impl<'a> Iterator for Cells<'a> {
     fn next(&mut self) -> Option<Self::Item> {
         let (length, rest) = self.0.split_at_checked(size_of::<i32>())?;
         let length = i32::from_be_bytes(length.try_into().expect("four bytes"));
-        // Nothing has a length below zero.
+        // A negative length stands for NULL.
         let Ok(length) = usize::try_from(length) else {
             self.0 = rest;
             return Some(None);
@@ -34,7 +34,7 @@ impl<'a> Iterator for Cells<'a> {
     }
 }
 
-/// Returns a line.
+/// Encodes a row as a line of text or CSV.
 pub(super) fn write_row<'a>(
     cells: impl Iterator<Item = Option<&'a [u8]>>,
     format: &CopyFormat,
@@ -88,14 +88,14 @@ fn write_escaped(value: &[u8], format: &CopyFormat, line: &mut BytesMut) {
     }
 }
 
-/// Makes rows of text that comes in pieces.
+/// An incremental parser for the text and CSV formats.
 #[derive(Debug)]
 pub(super) struct Reader {
     format: CopyFormat,
     columns: usize,
-    /// What has come, and belongs to no row yet.
+    /// Input that has not been parsed into rows yet.
     bytes: BytesMut,
-    /// How much of it was looked at, and whether that ends within quotes.
+    /// How many of those bytes were scanned. `is_quoted` and `is_escaped` are the state there.
     seen: usize,
     is_quoted: bool,
     is_escaped: bool,
@@ -119,7 +119,7 @@ impl Reader {
         }
     }
 
-    /// Takes the next bytes.
+    /// Parses the next chunk of input.
     pub(super) fn read(&mut self, bytes: &[u8]) -> Result<(), Failure> {
         self.bytes.extend_from_slice(bytes);
         while let Some(end) = self.line_end() {
@@ -136,7 +136,7 @@ impl Reader {
         }
     }
 
-    /// Takes what has no end of its own.
+    /// Ends the input, and parses a last line that has no newline.
     pub(super) fn end(&mut self) -> Result<(), Failure> {
         if self.is_quoted {
             return Err(self.bad("unterminated quoted field"));
@@ -148,12 +148,12 @@ impl Reader {
         }
     }
 
-    /// Returns the rows that wait, when they are enough or the last.
+    /// Takes the buffered rows if they fill a batch or the input has ended.
     pub(super) fn take(&mut self, is_end: bool) -> Option<Vec<Row>> {
         self.rows.take(is_end)
     }
 
-    /// Finds the end of the first line, which is none within quotes.
+    /// Finds the end of the first line. A quoted or escaped newline does not end a line.
     fn line_end(&mut self) -> Option<usize> {
         let (quote, escape) = (byte(self.format.quote), byte(self.format.escape));
         while let Some(letter) = self.bytes.get(self.seen).copied() {
@@ -170,7 +170,7 @@ impl Reader {
             } else if self.is_escaped {
                 self.is_escaped = false;
             } else if letter == quote {
-                // Two quotes close and open again.
+                // A doubled quote closes the quoted section and reopens it.
                 self.is_quoted = !self.is_quoted;
             } else if letter == b'\n' && !self.is_quoted {
                 return Some(std::mem::take(&mut self.seen) - 1);
@@ -182,7 +182,7 @@ impl Reader {
     fn line(&mut self, line: &[u8]) -> Result<(), Failure> {
         self.lines += 1;
         let line = line.strip_suffix(b"\r").unwrap_or(line);
-        // Older clients end the rows like this.
+        // Older clients send this end-of-data marker.
         self.is_over |= line == b"\\.";
         let is_header = self.format.has_header && self.lines == 1;
         if self.is_over || is_header {

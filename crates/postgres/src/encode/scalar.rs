@@ -19,7 +19,7 @@ use pgwire::types::format::FormatOptions;
 
 use crate::failure::{Failure, state};
 
-/// Days from 1970-01-01 to 2000-01-01, where PostgreSQL counts from.
+/// Days from 1970-01-01 to PostgreSQL's epoch, 2000-01-01.
 const EPOCH_DAYS: i32 = 10_957;
 const SECOND_US: i64 = 1_000_000;
 const DAY_US: i64 = 86_400 * SECOND_US;
@@ -188,7 +188,7 @@ impl Interval {
         Self { months: value.months, days: value.days, micros: value.nanoseconds / 1_000 }
     }
 
-    /// Writes it in the `postgres` interval style.
+    /// Writes the interval in the `postgres` interval style.
     fn text(&self, out: &mut BytesMut) {
         let parts = [(self.months / 12, "year"), (self.months % 12, "mon"), (self.days, "day")];
         // A positive part gets a sign after a negative one.

@@ -1,8 +1,9 @@
-//! The fuzz targets' own functions, on kept inputs that a seed changed: in every run, within seconds.
+//! Tests that run the fuzz targets on seeded mutations of their corpus. They take seconds, and are
+//! part of every test run.
 
 use alluvium_stdx::mangle::{Corpus, Tried};
 
-/// Changed inputs of each target.
+/// The number of mutated inputs per target.
 const CHANGES: u64 = 10_000;
 
 fn check(target: &str, read: impl Fn(&[u8]) -> bool) {
