@@ -99,6 +99,8 @@ fn run(setup: &str, pages: &[&str]) -> String {
 fn the_readme_tour_runs() {
     let output = run("", &["README.md"]);
     assert!(2 <= output.matches("200000").count(), "appended, and visible at that index: {output}");
+    let first_index = output.split_whitespace().skip_while(|word| *word != "index").nth(1);
+    assert_eq!(first_index, Some("6"), "the log index that the README names: {output}");
     assert!(output.contains("(1 row)"), "psql prints a result: {output}");
     assert!(output.contains("\"rows\":[{"), "curl prints a result: {output}");
 }
