@@ -131,7 +131,7 @@ pub(crate) enum Command {
     /// Create, compare, merge and delete branches of all tables
     #[command(subcommand, after_help = examples!("alluvium branch create dev"))]
     Branch(Branch),
-    /// Create, list, alter and drop tables (datasets)
+    /// Create, list, alter and drop tables
     #[command(subcommand, after_help = examples!(
         "alluvium dataset register flights --schema-from flights.csv --key id",
     ))]
