@@ -39,7 +39,7 @@ pub(crate) enum Bucket {
         #[arg(value_name = "BUCKET")]
         to: String,
     },
-    /// Mirror all buckets to a rescue bucket, which is read when another bucket fails
+    /// Copy all buckets to a rescue bucket, which is read when another bucket fails
     #[command(after_help = examples!(
         "alluvium bucket rescue archive",
         "alluvium bucket rescue --none",
@@ -48,11 +48,11 @@ pub(crate) enum Bucket {
         /// Bucket that holds the copies
         #[arg(required_unless_present = "none")]
         name: Option<String>,
-        /// Stop mirroring; existing copies are kept
+        /// Stop copying; existing copies are kept
         #[arg(long, conflicts_with = "name")]
         none: bool,
     },
-    /// Show the progress of mirroring to the rescue bucket
+    /// Show the progress of copying to the rescue bucket
     ///
     /// Prints bucket, objects, bytes, missing, missing_bytes, behind_ms and problem, if a rescue
     /// bucket is set.

@@ -1,4 +1,4 @@
-//! Handlers and JSON types for buckets, mirroring and table moves.
+//! Handlers and JSON types for buckets, rescue copies and table moves.
 //!
 //! No response includes credentials.
 
@@ -263,20 +263,20 @@ pub(crate) struct Rescue {
     copies: Option<Copies>,
 }
 
-/// The progress of mirroring, as known to the responding node.
+/// The progress of copying, as known to the responding node.
 #[derive(Debug, Serialize, ToSchema)]
 pub(crate) struct Copies {
     /// The rescue bucket.
     bucket: String,
-    /// The number of objects to mirror.
+    /// The number of objects to copy.
     objects: u64,
     bytes: u64,
-    /// The number of objects not yet mirrored.
+    /// The number of objects not yet copied.
     missing: u64,
     missing_bytes: u64,
-    /// The time since the mirror was last complete.
+    /// The time since every object last had a copy.
     behind_ms: u64,
-    /// The error that blocks mirroring, if any.
+    /// The error that blocks copying, if any.
     problem: Option<String>,
 }
 
@@ -284,7 +284,7 @@ pub(crate) struct Copies {
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct SetRescue {
-    /// A shared bucket; null stops mirroring.
+    /// A shared bucket; null stops copying.
     #[serde(deserialize_with = "Option::deserialize")]
     #[schema(required)]
     bucket: Option<String>,

@@ -81,7 +81,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
     Operation {
         path: "/storage/rescue",
         name: "copies",
-        summary: "Reports the progress of mirroring to the rescue bucket.",
+        summary: "Reports the progress of copying to the rescue bucket.",
         gives: &[(200, &[json::<storage::Rescue>()])],
         call: |call| storage::copies(call).boxed(),
         ..READ
@@ -90,7 +90,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
         method: Method::Put,
         path: "/storage/rescue",
         name: "setRescue",
-        summary: "Sets the rescue bucket, which mirrors all other buckets.",
+        summary: "Sets the rescue bucket, which holds copies of all other buckets.",
         takes: &[json::<storage::SetRescue>()],
         gives: &[(200, &[json::<storage::BucketsChanged>()])],
         call: |call| storage::set_rescue(call).boxed(),
