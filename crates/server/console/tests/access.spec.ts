@@ -62,7 +62,7 @@ test("an administrator manages users and views, and a user sees only what is gra
   await expect(page.getByRole("button", { name: "Sign in" })).toBeVisible();
 });
 
-test("buckets are added, changed, mirrored and removed, and their failures are shown", async ({ cluster, ui, page }) => {
+test("buckets are added, changed, used for rescue and removed, and their failures are shown", async ({ cluster, ui, page }) => {
   await cluster.start(3);
   await ui.open(1, "storage");
   await expect(page.getByText("No request to a bucket has failed.")).toBeVisible();
@@ -74,7 +74,7 @@ test("buckets are added, changed, mirrored and removed, and their failures are s
   }
   await ui.ask(ui.row("Buckets", "lake"), "Change", { URL: `file://${path("moved")}` });
   await expect(ui.row("Buckets", "lake")).toContainText("moved");
-  await ui.ask(ui.row("Buckets", "spare"), "Mirror here");
+  await ui.ask(ui.row("Buckets", "spare"), "Use for rescue");
   await expect(ui.fact("Rescue bucket")).toHaveText("spare");
 
   renameSync(path("moved"), path("away"));
@@ -82,8 +82,8 @@ test("buckets are added, changed, mirrored and removed, and their failures are s
   await expect(ui.row("Buckets", "lake")).toContainText("failing");
   await ui.inspect("storage");
 
-  await ui.ask(ui.panel("Mirror"), "Stop mirroring", { "Type spare": "spare" });
-  await expect(ui.panel("Mirror")).toContainText("No rescue bucket is set");
+  await ui.ask(ui.panel("Rescue copies"), "Stop copying", { "Type spare": "spare" });
+  await expect(ui.panel("Rescue copies")).toContainText("No rescue bucket is set");
   await ui.ask(ui.row("Buckets", "spare"), "Remove", { "Type spare": "spare" });
   await ui.expectDone("Removed bucket spare.");
 });

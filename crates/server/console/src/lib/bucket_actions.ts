@@ -49,27 +49,27 @@ export function removeBucket(name: string): Action {
   };
 }
 
-export function startMirror(name: string): Action {
+export function setRescue(name: string): Action {
   return {
-    title: `Mirror to ${name}`,
+    title: `Use ${name} as the rescue bucket`,
     explanation: "It becomes the rescue bucket, with a copy of all other buckets that is read when they fail.",
-    verb: "Mirror",
+    verb: "Use",
     async run() {
       await lake.setRescue({ caller, name });
-      return `Mirroring to ${name}.`;
+      return `Copying to ${name}.`;
     },
   };
 }
 
-export function stopMirror(name: string): Action {
+export function unsetRescue(name: string): Action {
   return {
-    title: `Stop mirroring to ${name}`,
+    title: `Stop copying to ${name}`,
     explanation: "New files get no copy. The existing copies stay in the bucket, but are no longer read.",
     verb: "Stop",
     typedName: name,
     async run() {
       await lake.setRescue({ caller });
-      return "Stopped mirroring.";
+      return "Stopped copying.";
     },
   };
 }

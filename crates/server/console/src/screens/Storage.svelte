@@ -1,4 +1,4 @@
-<!-- The buckets, the lag of the mirror, and failed requests. -->
+<!-- The buckets, the lag of the rescue copies, and failed requests. -->
 <script lang="ts">
   import Ask from "../components/Ask.svelte";
   import Facts from "../components/Facts.svelte";
@@ -9,7 +9,7 @@
   import { Role } from "../generated/alluvium/v1/lake_pb";
   import { actions } from "../lib/actions.svelte";
   import { lake, runSql } from "../lib/api";
-  import { putBucket, removeBucket, startMirror, stopMirror } from "../lib/bucket_actions";
+  import { putBucket, removeBucket, setRescue, unsetRescue } from "../lib/bucket_actions";
   import { bytes, count, duration } from "../lib/format";
   import { live } from "../lib/live.svelte";
   import { Resource } from "../lib/resource.svelte";
@@ -44,7 +44,7 @@
         >
           {#snippet row(bucket)}
             {const { name, place, problem } = $derived(bucket)}
-            <th scope="row">{name} {#if name === copies?.bucket}<span class="badge accent">mirror</span>{/if}</th>
+            <th scope="row">{name} {#if name === copies?.bucket}<span class="badge accent">rescue</span>{/if}</th>
             <td class="detail">
               {#if place}
                 <code>{place.url}</code>
@@ -60,7 +60,7 @@
             <td class="actions">
               {#if place && live.can(Role.ADMIN)}
                 <Ask text="Change" action={putBucket(bucket)} />
-                {#if name !== copies?.bucket}<Ask text="Mirror here" action={startMirror(name)} />{/if}
+                {#if name !== copies?.bucket}<Ask text="Use for rescue" action={setRescue(name)} />{/if}
                 <Ask text="Remove" action={removeBucket(name)} />
               {/if}
             </td>
@@ -71,9 +71,9 @@
   </Panel>
 
   {#if buckets.value}
-    <Panel title="Mirror">
+    <Panel title="Rescue copies">
       {#snippet controls()}
-        {#if copies && live.can(Role.ADMIN)}<Ask text="Stop mirroring" action={stopMirror(copies.bucket)} />{/if}
+        {#if copies && live.can(Role.ADMIN)}<Ask text="Stop copying" action={unsetRescue(copies.bucket)} />{/if}
       {/snippet}
       {#if copies}
         <Facts
