@@ -48,6 +48,8 @@ pub(crate) enum Command {
     Measure(Params),
     /// The one who starts and compares them.
     Contest(Request),
+    /// The three-node benchmarks, with their unparsed arguments.
+    Cluster(Vec<String>),
 }
 
 /// What to run, and how.
@@ -64,6 +66,7 @@ impl Command {
     pub(crate) fn parse(words: &[String]) -> Result<Self> {
         match words.split_first() {
             Some((first, rest)) if first == "measure" => Ok(Self::Measure(Params::parse(rest)?)),
+            Some((first, rest)) if first == "cluster" => Ok(Self::Cluster(rest.to_vec())),
             Some(_) | None => Ok(Self::Contest(Request::parse(words)?)),
         }
     }

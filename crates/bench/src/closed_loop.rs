@@ -12,7 +12,7 @@ use futures::future::BoxFuture;
 use tokio::task::JoinSet;
 
 use crate::sample::Sample;
-use alluvium_bench_kit::stats::percentile;
+use crate::stats::percentile;
 
 /// One operation of one writer, again and again.
 pub(crate) type Work = Box<dyn FnMut() -> Result<()> + Send>;
@@ -49,8 +49,8 @@ struct Window {
 
 impl Window {
     /// Returns the window of `millis` that opens after a warm-up which begins now.
-    fn new(clock: &SystemClock, millis: u64) -> Self {
-        let warm_up = Duration::from_millis((millis / 5).max(20));
+    fn new(clock: &SystemClock, warm_up_ms: u64, millis: u64) -> Self {
+        let warm_up = Duration::from_millis(warm_up_ms.max(20));
         let begin_ns = clock.monotonic_ns() + nanos(warm_up);
         Self { begin_ns, end_ns: begin_ns + nanos(Duration::from_millis(millis)) }
     }
@@ -78,7 +78,7 @@ impl Window {
 /// Runs the works, each on a thread of its own, for `millis` after a warm-up.
 pub(crate) fn run(works: Vec<Work>, millis: u64) -> Result<Measured> {
     let clock = SystemClock::new();
-    let window = Window::new(&clock, millis);
+    let window = Window::new(&clock, millis / 5, millis);
     #[expect(clippy::disallowed_methods, reason = "all writers run at once, or the figure is none")]
     let results = std::thread::scope(|scope| {
         let start = |mut work: Work| {
@@ -114,8 +114,17 @@ fn repeat(
 
 /// Runs the works, each in a task of its own, for `millis` after a warm-up.
 pub(crate) async fn run_async(works: Vec<AsyncWork>, millis: u64) -> Result<Measured> {
+    run_async_after(works, millis / 5, millis).await
+}
+
+/// Like [`run_async`], with a warm-up of `warm_up_ms`.
+pub(crate) async fn run_async_after(
+    works: Vec<AsyncWork>,
+    warm_up_ms: u64,
+    millis: u64,
+) -> Result<Measured> {
     let clock = Arc::new(SystemClock::new());
-    let window = Window::new(&clock, millis);
+    let window = Window::new(&clock, warm_up_ms, millis);
     let mut clients = JoinSet::new();
     for work in works {
         #[expect(clippy::disallowed_methods, reason = "a benchmark is a program of its own")]

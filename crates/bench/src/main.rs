@@ -1,34 +1,45 @@
-//! Single-node benchmarks: Alluvium and its peers run in turn on one disk.
+//! The benchmarks: Alluvium and its peers run in turn on one disk.
 //!
 //! Absolute figures on a shared machine mean little, so the report compares contenders within a
-//! round. Each contender runs in its own process, so that its peak memory can be measured, and
-//! prints one result line.
+//! round. `benches` has the single-node benchmarks: each contender runs in its own process (`work`,
+//! or a script in `peers/`), so that its peak memory can be measured, and prints one result line.
+//! `cluster` has the three-node benchmarks.
 
 mod args;
 mod benches;
 mod closed_loop;
+mod cluster;
 mod contest;
+mod machine;
+mod page;
 mod plan;
 mod report;
+mod results;
 mod same;
 mod sample;
 mod scratch;
+mod stats;
+mod subprocess;
+mod ui;
 mod versions;
 mod work;
 
 use std::process::ExitCode;
 
-use alluvium_bench_kit::{machine, ui};
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result};
 
 use crate::args::Command;
 use crate::contest::Harness;
+use crate::machine::Machine;
+use crate::page::Conditions;
+use crate::report::Suite;
 
 fn main() -> ExitCode {
     let words: Vec<String> = std::env::args().skip(1).collect();
     let outcome = match Command::parse(&words) {
         Ok(Command::Measure(params)) => work::answer(&params),
         Ok(Command::Contest(request)) => contest(&request),
+        Ok(Command::Cluster(words)) => cluster::main(&words),
         Err(usage) => {
             ui::warn(&format!("error: {usage:#}\n\n{}", args::USAGE));
             return ExitCode::from(2);
@@ -47,19 +58,19 @@ fn main() -> ExitCode {
 fn contest(request: &args::Request) -> Result<()> {
     let harness = Harness::new(request).context("prepare the run")?;
     let machine =
-        machine::describe(harness.scratch.path(), harness.clock.as_ref(), &versions::versions());
+        Machine::describe(harness.scratch.path(), harness.clock.as_ref(), versions::of_node());
     let mut sections = Vec::new();
     for benchmark in &request.benchmarks {
         ui::warn(&format!("==> {}", benchmark.name()));
         let section = benchmark.run(&harness);
         let section = section.with_context(|| format!("benchmark `{}`", benchmark.name()))?;
-        ui::say(&section.render());
+        ui::say(&section.render(Suite::Node));
         sections.push(section);
     }
     if request.write {
-        report::write_page(&harness.root, &machine, &harness.plan, &sections)?;
+        let (rounds, quick) = (harness.plan.rounds, harness.plan.quick);
+        let run = Conditions { suite: Suite::Node, machine, rounds, quick, preface: None };
+        page::write(&run, &sections)?;
     }
-    let failures: Vec<String> = sections.iter().flat_map(report::Section::failures).collect();
-    ensure!(failures.is_empty(), "{} contenders failed: {}", failures.len(), failures.join("; "));
-    Ok(())
+    report::check(&sections)
 }

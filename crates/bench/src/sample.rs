@@ -104,14 +104,15 @@ impl Sample {
 
     /// Returns the line that [`Sample::parse`] reads, with this process's peak memory.
     pub(crate) fn line(self) -> Result<String> {
-        let sample = Self { rss_bytes: memory_bytes("VmHWM:")?, ..self };
+        let sample = Self { rss_bytes: memory_bytes("self", "VmHWM:")?, ..self };
         Ok(serde_json::to_string(&sample)?)
     }
 }
 
-/// Returns what the kernel says of this process's memory: `VmRSS:` is what is resident, `VmHWM:` the most that ever was.
-pub(crate) fn memory_bytes(which: &str) -> Result<u64> {
-    let status = std::fs::read_to_string("/proc/self/status").context("read /proc/self/status")?;
+/// Returns a field of `/proc/{pid}/status`: `VmRSS:` is the resident size, and `VmHWM:` its peak.
+pub(crate) fn memory_bytes(pid: &str, which: &str) -> Result<u64> {
+    let path = format!("/proc/{pid}/status");
+    let status = std::fs::read_to_string(&path).with_context(|| format!("read {path}"))?;
     let line = status.lines().find_map(|line| line.strip_prefix(which));
     let kib = line.and_then(|rest| rest.split_whitespace().next());
     let kib = kib.with_context(|| format!("no line `{which}`"))?;

@@ -8,6 +8,8 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result};
 use tempfile::TempDir;
 
+use crate::subprocess::own_path;
+
 /// The directory of one run.
 #[derive(Debug)]
 pub(crate) struct Scratch {
@@ -18,7 +20,7 @@ pub(crate) struct Scratch {
 impl Scratch {
     /// Makes the directory: in `parent`, else beside the target directory of this very program.
     pub(crate) fn new(parent: Option<&Path>) -> Result<Self> {
-        let program = std::env::current_exe().context("locate the benchmark binary")?;
+        let program = own_path()?;
         let beside = program.ancestors().nth(3).map(Path::to_path_buf);
         let parent = match parent {
             Some(parent) => parent.to_path_buf(),
@@ -41,4 +43,12 @@ impl Scratch {
         std::fs::create_dir(&path).with_context(|| format!("make {}", path.display()))?;
         Ok(path)
     }
+}
+
+/// Returns the root of the checkout. The environment takes precedence over the build, because
+/// checkouts that share a target directory share this executable.
+pub(crate) fn checkout() -> Result<PathBuf> {
+    let own = std::env::var_os("CARGO_MANIFEST_DIR");
+    let own = own.map_or_else(|| PathBuf::from(env!("CARGO_MANIFEST_DIR")), PathBuf::from);
+    own.ancestors().nth(2).map(Path::to_path_buf).context("the crate is not in crates/bench")
 }

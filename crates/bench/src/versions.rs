@@ -1,49 +1,27 @@
-//! Which contenders were measured, and how the run was scheduled.
-//!
-//! It must not fail: what cannot be told is called unknown.
+//! The versions of the compiler and the contenders. One that cannot be read is reported as unknown.
 
-use std::process::Command;
-
-use alluvium_bench_kit::machine::UNKNOWN;
-
-use crate::contest::python;
+use crate::machine::UNKNOWN;
+use crate::subprocess::{output, python};
 
 const LIBRARIES: [&str; 5] = ["deltalake", "duckdb", "polars", "pyarrow", "pylance"];
 
-/// Returns the priority of this process, and the versions of compiler and peers.
-pub(crate) fn versions() -> Vec<(&'static str, String)> {
-    let mut lines = vec![
-        ("priority", priority()),
-        ("rustc", output("rustc", &["--version"])),
-        ("raft-engine", locked("raft-engine")),
-    ];
-    let versions = libraries();
-    let unknown = || UNKNOWN.to_owned();
-    for library in LIBRARIES {
-        let prefix = format!("{library} ");
-        let version = versions.lines().find_map(|line| line.strip_prefix(prefix.as_str()));
-        lines.push((library, version.map_or_else(unknown, str::to_owned)));
-    }
-    lines
+/// Returns the versions for the single-node benchmarks.
+pub(crate) fn of_node() -> Vec<(&'static str, String)> {
+    let rustc = after(&output("rustc", &["--version"]), "rustc ");
+    let mut versions = vec![("rustc", rustc), ("raft-engine", locked("raft-engine"))];
+    let listed = libraries();
+    versions.extend(LIBRARIES.map(|library| (library, after(&listed, &format!("{library} ")))));
+    versions
 }
 
-/// Says how the run is scheduled: on a busy machine that is what the figures depend on.
-fn priority() -> String {
-    let status = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
-    // The name in parentheses may hold spaces; the fields behind it do not.
-    let fields: Vec<&str> = status.rsplit(") ").next().unwrap_or_default().split(' ').collect();
-    let field = |number: usize| fields.get(number - 3).copied().unwrap_or(UNKNOWN);
-    let (nice, policy) = (field(19), field(41));
-    match policy {
-        "0" => format!("nice {nice}"),
-        _ => format!("scheduling policy {policy}, before all ordinary work"),
-    }
+/// Returns the versions for the cluster benchmarks.
+pub(crate) fn of_cluster() -> Vec<(&'static str, String)> {
+    vec![("etcd", after(&output("etcd", &["--version"]), "etcd Version: "))]
 }
 
-fn output(program: &str, args: &[&str]) -> String {
-    let output = Command::new(program).args(args).output();
-    let text = output.map(|output| String::from_utf8_lossy(&output.stdout).trim().to_owned());
-    text.ok().filter(|text| !text.is_empty()).unwrap_or_else(|| UNKNOWN.to_owned())
+/// Returns the rest of the first line that starts with `prefix`.
+fn after(text: &str, prefix: &str) -> String {
+    text.lines().find_map(|line| line.strip_prefix(prefix)).unwrap_or(UNKNOWN).to_owned()
 }
 
 fn libraries() -> String {

@@ -111,32 +111,29 @@ pub(crate) fn bench(args: &[String]) -> Result<()> {
     for peer in BENCH_PEERS {
         child::run(&mut child::cargo(&["build", "--release", "--manifest-path", peer])?)?;
     }
-    // Together with the program, so that both are built with the same features: one release build.
-    child::run(&mut binary::release_cargo(&[binary::CLI, "alluvium-bench"])?)?;
-    let mut command = Command::new(child::target_dir()?.join("release/alluvium-bench"));
-    command.current_dir(child::root()?).env("ALLUVIUM_PYTHON", python);
+    child::run(bench_command()?.env("ALLUVIUM_PYTHON", python).args(args))
+}
+
+/// Runs the three-node benchmarks, with this checkout's binary unless `--binary` names another.
+pub(crate) fn bench_cluster(args: &[String]) -> Result<()> {
+    setup::bench_cluster_tools()?;
+    let mut command = bench_command()?;
+    command.arg("cluster");
+    if !args.iter().any(|arg| arg == "--binary" || arg.starts_with("--binary=")) {
+        command.arg("--binary").arg(child::target_dir()?.join("release/alluvium"));
+    }
     child::run(command.args(args))
 }
 
-/// Runs the benchmarks of three nodes, with the program of this checkout unless `--binary` names another one.
-pub(crate) fn bench_cluster(args: &[String]) -> Result<()> {
-    setup::bench_cluster_tools()?;
-    let is_given = args.iter().any(|arg| arg == "--binary" || arg.starts_with("--binary="));
-    let mut build = binary::release_cargo(&["alluvium-bench-cluster"])?;
-    if !is_given {
-        // Together, so that both are built with the same features.
-        build.args(["--package", binary::CLI]);
-    }
-    child::run(&mut build)?;
-    let release = child::target_dir()?.join("release");
-    let mut command = Command::new(release.join("alluvium-bench-cluster"));
-    command.current_dir(child::root()?);
-    // The page of this checkout is written, also where several share the target directory.
-    command.env("CARGO_MANIFEST_DIR", child::root()?.join("crates/bench-cluster"));
-    if !is_given {
-        command.arg("--binary").arg(release.join("alluvium"));
-    }
-    child::run(command.args(args))
+/// Builds the benchmarks and returns the command that starts them.
+fn bench_command() -> Result<Command> {
+    // Together with the binary, so that both have the same features and share one release build.
+    child::run(&mut binary::release_cargo(&[binary::CLI, "alluvium-bench"])?)?;
+    let root = child::root()?;
+    let mut command = Command::new(child::target_dir()?.join("release/alluvium-bench"));
+    // Selects this checkout's page, also where several checkouts share the target directory.
+    command.env("CARGO_MANIFEST_DIR", root.join("crates/bench")).current_dir(root);
+    Ok(command)
 }
 
 /// Regenerates the committed protobuf code.

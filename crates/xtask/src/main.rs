@@ -42,8 +42,8 @@ usage: cargo xtask <command>
   deny [args]                 run cargo-deny (default: bans, licenses, sources)
   fix                         format the code and refresh the hashes in docs/internals/formats
   dist                        build a tarball and a .deb of the release binary
-  bench [-- args]             run the single-node benchmarks (crates/bench)
-  bench-cluster [-- args]     run the three-node benchmarks against etcd (crates/bench-cluster)
+  bench [-- args]             run the single-node benchmarks
+  bench-cluster [-- args]     run the three-node benchmarks against etcd
   load [--minutes N]          write, snapshot and purge on three nodes (default: 5 minutes)
   fault [-- args]             run tests/fault with a kill at every point; takes hours
   sim [-- args]               run the simulator: --seed N, --iterations K --jobs J, or --self-proof

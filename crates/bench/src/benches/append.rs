@@ -1,8 +1,9 @@
 //! Appending rows durably through the embedded node.
 
 use super::{SAMPLE, SYNCED};
-use crate::contest::{Better, Case, Contender, Harness};
+use crate::contest::{Case, Contender, Harness};
 use crate::report::Section;
+use crate::results::Better;
 use crate::sample::Params;
 
 /// Rows of a batch and clients that append at once.

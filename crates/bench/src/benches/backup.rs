@@ -3,11 +3,11 @@
 use anyhow::Result;
 
 use super::SYNCED;
-use crate::contest::{Better, Case, Contender, Contested, Harness, Outcome, beside};
+use crate::contest::{Case, Contender, Harness};
 use crate::report::Section;
+use crate::results::{Better, Outcome};
 use crate::sample::Params;
-
-pub(crate) const TITLE: &str = "backup: backing up a running node, and restoring it";
+use crate::subprocess::beside;
 
 pub(super) fn run(harness: &Harness) -> Result<Section> {
     let (binary, rows) = (beside("alluvium")?, harness.plan.sql_rows / 2);
@@ -20,11 +20,11 @@ pub(super) fn run(harness: &Harness) -> Result<Section> {
         let case = Case { name: work.to_owned(), better: Better::Higher, contenders };
         match binary.exists() {
             true => harness.contest(case),
-            false => Contested::unmeasured(case, Outcome::Absent("alluvium".to_owned())),
+            false => case.unmeasured(Outcome::Absent("alluvium".to_owned())),
         }
     };
     Ok(Section {
-        title: TITLE,
+        title: "backup: backing up a running node, and restoring it",
         note: format!(
             "MB of data files per second, for {rows} rows of 1 KiB of random bytes. The location \
              is a new directory on the node's disk, and the page cache is warm. The time is that \

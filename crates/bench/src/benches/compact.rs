@@ -3,8 +3,9 @@
 use anyhow::Result;
 
 use super::{SAMPLE, SYNCED};
-use crate::contest::{Better, Case, Contender, Harness, Run};
+use crate::contest::{Case, Contender, Harness, Run};
 use crate::report::Section;
+use crate::results::Better;
 use crate::sample::Params;
 
 const PEERS: [(&str, &str, Option<f64>); 3] =

@@ -1,8 +1,9 @@
 //! What connections cost on which nothing is asked.
 
 use super::READS;
-use crate::contest::{Better, Case, Contender, Harness};
+use crate::contest::{Case, Contender, Harness};
 use crate::report::Section;
+use crate::results::Better;
 use crate::sample::Params;
 
 pub(super) fn run(harness: &Harness) -> Section {

@@ -3,11 +3,11 @@
 use anyhow::Result;
 
 use super::{READS, SAMPLE, SYNCED};
-use crate::contest::{Better, Case, Contender, Harness, Run, beside};
+use crate::contest::{Case, Contender, Harness, Run};
 use crate::report::Section;
+use crate::results::Better;
 use crate::sample::Params;
-
-pub(crate) const TITLE: &str = "history: clones, AS OF, the change feed and erasure";
+use crate::subprocess::beside;
 
 const QUERY: &str = "SELECT origin, count(*), sum(delay) FROM TABLE GROUP BY 1 ORDER BY 1";
 /// `changed` has the rows of the source at the tag, and others since.
@@ -60,7 +60,7 @@ pub(super) fn run(harness: &Harness) -> Result<Section> {
         cases.push(case("erase one key, three nodes".to_owned(), erasers));
     }
     Ok(Section {
-        title: TITLE,
+        title: "history: clones, AS OF, the change feed and erasure",
         note: format!(
             "All but the erasure run on an embedded node. The goal for a clone is under 100 ms; its limit links each \
              data file into a new directory and syncs that. The query is `{QUERY}`, over {rows} \

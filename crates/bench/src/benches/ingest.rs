@@ -3,11 +3,11 @@
 use anyhow::Result;
 
 use super::{SAMPLE, SYNCED};
-use crate::contest::{Better, Case, Contender, Contested, Harness, Outcome, beside};
+use crate::contest::{Case, Contender, Harness};
 use crate::report::Section;
+use crate::results::{Better, Outcome};
 use crate::sample::Params;
-
-pub(crate) const TITLE: &str = "ingest: loading a file, importing and following a database";
+use crate::subprocess::beside;
 
 /// The name of each source, its word for the script, and its dump and its replica.
 const SOURCES: [(&str, &str, &str, &str); 2] = [
@@ -48,10 +48,10 @@ pub(super) fn run(harness: &Harness) -> Result<Section> {
     }
     let contest = |case| match binary.exists() {
         true => harness.contest(case),
-        false => Contested::unmeasured(case, Outcome::Absent("alluvium".to_owned())),
+        false => case.unmeasured(Outcome::Absent("alluvium".to_owned())),
     };
     Ok(Section {
-        title: TITLE,
+        title: "ingest: loading a file, importing and following a database",
         note: format!(
             "The rows are flights with an id. Alluvium runs `load` and `seal` on a new data \
              directory, and infers the types from the whole file; DuckDB samples it, fills a new \

@@ -26,15 +26,6 @@ use anyhow::Result;
 use crate::contest::Harness;
 use crate::report::Section;
 
-/// The name and title of each benchmark that has a part of the page to itself.
-pub(crate) const OWN_PARTS: [(&str, &str); 5] = [
-    ("search", search::TITLE),
-    ("pgbench", pgbench::TITLE),
-    ("ingest", ingest::TITLE),
-    ("backup", backup::TITLE),
-    ("history", history::TITLE),
-];
-
 /// What an acknowledgement means when it comes after a sync.
 pub(crate) const SYNCED: &str = "yes";
 

@@ -3,11 +3,11 @@
 use anyhow::Result;
 
 use super::{READS, SYNCED};
-use crate::contest::{Better, Case, Contender, Contested, Harness, Outcome, beside};
+use crate::contest::{Case, Contender, Harness};
 use crate::report::Section;
+use crate::results::{Better, Outcome};
 use crate::sample::Params;
-
-pub(crate) const TITLE: &str = "pgbench: single-row statements against PostgreSQL";
+use crate::subprocess::beside;
 
 const PEER: &str = "pgbench.py";
 
@@ -57,10 +57,10 @@ pub(super) fn run(harness: &Harness) -> Result<Section> {
     };
     let contest = |case| match binary.exists() {
         true => harness.contest(case),
-        false => Contested::unmeasured(case, Outcome::Absent("alluvium".to_owned())),
+        false => case.unmeasured(Outcome::Absent("alluvium".to_owned())),
     };
     Ok(Section {
-        title: TITLE,
+        title: "pgbench: single-row statements against PostgreSQL",
         note: format!(
             "pgbench sends prepared statements over loopback for {seconds} s, after a warm-up of \
              1 s. Each run has new servers with default settings, except that Alluvium's result \

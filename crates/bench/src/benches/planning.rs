@@ -1,13 +1,14 @@
-//! Planning a query for one row when there are many datasets.
+//! Planning a query for one row when there are many tables.
 
 use anyhow::Result;
 
 use super::{READS, SAMPLE};
-use crate::contest::{Better, Case, Contender, Harness, Run};
+use crate::contest::{Case, Contender, Harness, Run};
 use crate::report::Section;
+use crate::results::Better;
 use crate::sample::Params;
 
-/// Datasets of the node that the other one is compared with.
+/// Tables of the node that the other one is compared with.
 const FEW: u64 = 10;
 
 pub(super) fn run(harness: &Harness) -> Result<Section> {
@@ -34,7 +35,7 @@ pub(super) fn run(harness: &Harness) -> Result<Section> {
     })
 }
 
-/// Makes a node with so many datasets; returns what a process needs to ask it.
+/// Makes a node with so many tables; returns what a process needs to ask it.
 fn fill(harness: &Harness, datasets: u64) -> Result<Params> {
     let directory = harness.scratch.fresh()?.join("node");
     let params = |work| {

@@ -3,8 +3,9 @@
 use anyhow::Result;
 
 use super::{READS, SAMPLE};
-use crate::contest::{Better, Case, Contender, Harness, Run};
+use crate::contest::{Case, Contender, Harness, Run};
 use crate::report::Section;
+use crate::results::{Better, Contested};
 use crate::sample::Params;
 
 /// Name, word, and the share of the embedded node's figure that is to be left: for a row by key, and for all rows. A
@@ -55,7 +56,7 @@ pub(super) fn run(harness: &Harness) -> Result<Section> {
     Ok(section(cases))
 }
 
-fn section(cases: Vec<crate::contest::Contested>) -> Section {
+fn section(cases: Vec<Contested>) -> Section {
     Section {
         title: "points: lookups and scans over the PostgreSQL protocol and Flight SQL",
         note: "Clients in a separate process query a node over loopback, with one connection \

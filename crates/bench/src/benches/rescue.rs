@@ -1,10 +1,11 @@
-//! What it costs to read copies while the bucket of a dataset is away.
+//! What it costs to read copies while the bucket of a table is away.
 
 use anyhow::Result;
 
 use super::{READS, SAMPLE};
-use crate::contest::{Better, Case, Contender, Harness, Run};
+use crate::contest::{Case, Contender, Harness, Run};
 use crate::report::Section;
+use crate::results::Better;
 use crate::sample::Params;
 
 const QUERIES: [(&str, &str); 2] = [

@@ -6,12 +6,12 @@
 use anyhow::Result;
 
 use super::{READS, SYNCED};
-use crate::contest::{Better, Case, Contender, Contested, Harness, Outcome, Run, beside};
+use crate::contest::{Case, Contender, Harness, Run};
 use crate::plan::{MIB, Plan};
 use crate::report::Section;
+use crate::results::{Better, Contested, Outcome};
 use crate::sample::Params;
-
-pub(crate) const TITLE: &str = "search: vector search against pylance";
+use crate::subprocess::beside;
 
 const ALLUVIUM: &str = "search_alluvium.py";
 const PYLANCE: &str = "search_lance.py";
@@ -56,11 +56,11 @@ pub(super) fn run(harness: &Harness) -> Result<Section> {
         Some("alluvium".to_owned())
     };
     let cases = match missing {
-        Some(missing) => vec![Contested::unmeasured(build(&step), Outcome::Absent(missing))],
+        Some(missing) => vec![build(&step).unmeasured(Outcome::Absent(missing))],
         None => measure(harness, &step)?,
     };
     Ok(Section {
-        title: TITLE,
+        title: "search: vector search against pylance",
         note: note(plan, threads),
         figure: "ms, s or MiB",
         extras: &[
@@ -82,7 +82,7 @@ fn measure(harness: &Harness, step: Step<'_>) -> Result<Vec<Contested>> {
     };
     prepare("fill", "loaded")?;
     let built = harness.contest(build(step));
-    if built.outcomes.iter().any(|outcome| !matches!(outcome, Outcome::Ran(_))) {
+    if built.contenders.iter().any(|row| row.samples().is_none()) {
         return Ok(vec![built]);
     }
     prepare("change", "changed")?;
@@ -124,12 +124,10 @@ fn pair(name: &str, [ours, theirs]: [&'static str; 2], params: &Params) -> Case 
 /// Returns a case that compares the peak memory of the runs of a pair.
 fn memory(name: &str, pair: &Contested) -> Contested {
     let mut memory = pair.clone();
-    name.clone_into(&mut memory.case.name);
-    for contender in &mut memory.case.contenders {
+    name.clone_into(&mut memory.name);
+    for contender in &mut memory.contenders {
         contender.goal = contender.goal.and(Some(WITHIN_A_HALF));
-    }
-    for outcome in &mut memory.outcomes {
-        let Outcome::Ran(samples) = outcome else { continue };
+        let Outcome::Ran(samples) = &mut contender.outcome else { continue };
         for sample in samples {
             sample.value = sample.rss_bytes as f64 / MIB as f64;
             sample.extra.clear();
@@ -181,10 +179,11 @@ mod tests {
             Outcome::Ran(vec![Sample { rss_bytes: mebibytes * MIB, ..Sample::of(value) }])
         };
         let case = pair("time", [READS; 2], &Params::new("search"));
-        let timed = Contested { case, outcomes: vec![ran(1.0, 400), ran(3.0, 200)] };
+        let mut timed = case.unmeasured(ran(1.0, 400));
+        timed.contenders[1].outcome = ran(3.0, 200);
         let weighed = memory("memory", &timed);
         assert_eq!((timed.ratio(1), weighed.ratio(1)), (Some(3.0), Some(0.5)));
-        let goals: Vec<_> = weighed.case.contenders.iter().map(|one| one.goal).collect();
+        let goals: Vec<_> = weighed.contenders.iter().map(|one| one.goal).collect();
         assert_eq!(goals, [None, Some(WITHIN_A_HALF)]);
     }
 }

@@ -1,10 +1,11 @@
-//! Aggregates over one dataset, with more and more tombstones.
+//! Aggregates over one table, with more and more tombstones.
 
 use anyhow::Result;
 
 use super::{READS, SAMPLE};
-use crate::contest::{Better, Case, Contender, Harness, Run};
+use crate::contest::{Case, Contender, Harness, Run};
 use crate::report::Section;
+use crate::results::{Better, Contested};
 use crate::sample::Params;
 
 const QUERIES: [&str; 3] = [
@@ -50,7 +51,7 @@ fn table_rows(harness: &Harness) -> u64 {
     3 * harness.plan.sql_rows
 }
 
-fn section(cases: Vec<crate::contest::Contested>) -> Section {
+fn section(cases: Vec<Contested>) -> Section {
     Section {
         title: "sql: aggregates over files, unsealed rows and tombstones",
         note: format!(
@@ -69,7 +70,7 @@ fn section(cases: Vec<crate::contest::Contested>) -> Section {
     }
 }
 
-/// Makes a dataset; returns what a process needs to query it.
+/// Makes a table; returns what a process needs to query it.
 fn fill(harness: &Harness, tombstones: u64, clean: &str) -> Result<Params> {
     let directory = harness.scratch.fresh()?.join("node");
     let params = |work| {

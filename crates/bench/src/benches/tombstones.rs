@@ -1,10 +1,11 @@
-//! Reading all rows of a dataset whose tombstones no compaction has folded away.
+//! Reading all rows of a table whose tombstones no compaction has folded away.
 
 use anyhow::Result;
 
 use super::{READS, SAMPLE};
-use crate::contest::{Better, Case, Contender, Harness, Run};
+use crate::contest::{Case, Contender, Harness, Run};
 use crate::report::Section;
+use crate::results::Better;
 use crate::sample::Params;
 
 pub(super) fn run(harness: &Harness) -> Result<Section> {
@@ -36,7 +37,7 @@ pub(super) fn run(harness: &Harness) -> Result<Section> {
     })
 }
 
-/// Makes a dataset; returns what a process needs to read it.
+/// Makes a table; returns what a process needs to read it.
 fn fill(harness: &Harness, tombstones: u64) -> Result<Params> {
     let directory = harness.scratch.fresh()?.join("node");
     let params = |work| {

@@ -3,8 +3,9 @@
 use anyhow::Result;
 
 use super::READS;
-use crate::contest::{Better, Case, Contender, Contested, Harness, Outcome, Run};
+use crate::contest::{Case, Contender, Harness, Run};
 use crate::report::Section;
+use crate::results::{Better, Outcome};
 use crate::sample::Params;
 
 const PEER: &str = "tpch.py";
@@ -40,8 +41,8 @@ pub(super) fn run(harness: &Harness, scale: Scale) -> Result<Section> {
         details: &QUERIES,
         cases: vec![match prepare(harness, &params) {
             Ok(None) => harness.contest(case),
-            Ok(Some(missing)) => Contested::unmeasured(case, Outcome::Absent(missing)),
-            Err(error) => Contested::unmeasured(case, Outcome::Failed(format!("{error:#}"))),
+            Ok(Some(missing)) => case.unmeasured(Outcome::Absent(missing)),
+            Err(error) => case.unmeasured(Outcome::Failed(format!("{error:#}"))),
         }],
     })
 }

@@ -1,9 +1,10 @@
 //! Durable log appends: the log alone, without Raft above it.
 
 use super::{RAFT_ENGINE, SYNCED};
-use crate::contest::{Better, Case, Contender, Harness};
+use crate::contest::{Case, Contender, Harness};
 use crate::plan::KIB;
 use crate::report::Section;
+use crate::results::Better;
 use crate::sample::Params;
 
 const WRITERS: [u64; 3] = [1, 16, 64];

@@ -21,7 +21,7 @@ mod tpch;
 use anyhow::{Result, bail};
 
 use crate::sample::{Params, Sample};
-use alluvium_bench_kit::ui;
+use crate::ui;
 
 /// Does the work and prints the answer.
 pub(crate) fn answer(params: &Params) -> Result<()> {

@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use alluvium_bench_kit::stats::{median, percentile};
 use alluvium_engine::{ChangeFeed, Node, RegisterOptions};
 use alluvium_stdx::{Clock as _, Prng, SystemClock};
 use anyhow::{Context as _, Result, ensure};
@@ -15,6 +14,7 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 
 use super::node::{DATASET, caller, copy_tree, flights, open, part, runtime, with_ids};
 use crate::sample::{Params, Sample};
+use crate::stats::{median, percentile};
 
 const CLONES: usize = 5;
 const WRITE_ROWS: usize = 50;

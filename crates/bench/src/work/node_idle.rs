@@ -13,7 +13,7 @@ use super::clients::connect_postgres;
 use super::node::{open, runtime};
 use super::served::{check_ended, clients, while_served};
 use crate::sample::{Params, Sample, memory_bytes};
-use alluvium_bench_kit::ui;
+use crate::ui;
 
 /// What the clients say when all connections are open; these end when their standard input does.
 const READY: &str = "ready";
@@ -56,7 +56,7 @@ fn resident_beside(command: &mut Command) -> Result<u64> {
     let mut line = String::new();
     let said = child.stdout.as_mut().context("it is piped")?;
     BufReader::new(said).read_line(&mut line).context("wait for the clients")?;
-    let resident = memory_bytes("VmRSS:")?;
+    let resident = memory_bytes("self", "VmRSS:")?;
     // This closes their standard input.
     check_ended(&child.wait_with_output().context("wait for the clients to end")?)?;
     ensure!(line.trim() == READY, "the clients printed `{}`, expected `{READY}`", line.trim());

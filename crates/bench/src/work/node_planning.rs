@@ -8,7 +8,7 @@ use futures::{TryStreamExt as _, stream};
 
 use super::node::{DATASET, caller, flights, open, runtime, with_ids};
 use crate::sample::{Params, Sample};
-use alluvium_bench_kit::stats::median;
+use crate::stats::median;
 
 /// Rows of the dataset that is asked.
 const ROWS: usize = 60_000;

@@ -16,7 +16,7 @@ use super::node::{DATASET, caller, flights, open, part, runtime, with_ids};
 use crate::closed_loop::{self, AsyncWork};
 use crate::plan::MIB;
 use crate::sample::{Params, Sample};
-use alluvium_bench_kit::stats::median;
+use crate::stats::median;
 
 /// Bytes of a flight as Arrow has it: four numbers, and two texts of three letters with an offset each.
 const ROW_BYTES: u64 = 4 * 8 + 2 * (3 + 4);

@@ -12,6 +12,7 @@ use tokio::sync::watch;
 
 use super::node::{open, runtime};
 use crate::sample::{Params, Sample};
+use crate::subprocess::{last_line, own_path};
 
 /// Where a node is served.
 #[derive(Debug, Clone, Copy)]
@@ -69,7 +70,7 @@ async fn until_dropped(mut stopped: watch::Receiver<()>) {
 
 /// Returns the command that starts the clients of a measuring process: its own words, and the port.
 pub(super) fn clients(params: &Params, port: u16) -> Result<Command> {
-    let mut command = Command::new(std::env::current_exe().context("locate the benchmark binary")?);
+    let mut command = Command::new(own_path()?);
     let params = params.clone().suffixed("clients").with("port", port);
     command.arg("measure").args(params.words()).stdin(Stdio::null());
     Ok(command)
@@ -87,8 +88,7 @@ async fn measured_by_clients(params: &Params, port: u16) -> Result<Sample> {
 
 /// Checks that clients ended well; else the error is the last that they said.
 pub(super) fn check_ended(output: &Output) -> Result<()> {
-    let told = String::from_utf8_lossy(&output.stderr);
-    let last = told.trim_end().lines().next_back().unwrap_or("the clients printed nothing");
+    let last = last_line(&output.stderr);
     ensure!(output.status.success(), "the clients failed ({}): {last}", output.status);
     Ok(())
 }

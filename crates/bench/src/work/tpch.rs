@@ -19,7 +19,7 @@ use serde::Deserialize;
 
 use super::node::{caller, open, runtime};
 use crate::sample::{Params, Sample};
-use alluvium_bench_kit::stats::median;
+use crate::stats::median;
 
 /// Between two looks at whether all rows are in files, and how often it is looked.
 const LOOK_AGAIN: Duration = Duration::from_millis(100);

@@ -10,6 +10,8 @@ mod closed_loop;
 mod same;
 #[path = "../../../src/sample.rs"]
 mod sample;
+#[path = "../../../src/stats.rs"]
+mod stats;
 
 use std::path::Path;
 use std::sync::Arc;

@@ -4,11 +4,14 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 
-use super::turn;
-use crate::alluvium::{self, Append, Level};
-use crate::args::Args;
-use crate::contest::{Better, Case, Contender, READS, Sample, Section};
-use crate::{closed_loop, etcd, limits, rows};
+use super::{throughput, turn};
+use crate::benches::READS;
+use crate::cluster::alluvium::{self, Append, Level};
+use crate::cluster::args::Args;
+use crate::cluster::{etcd, limits, rows};
+use crate::report::Section;
+use crate::results::{Better, Contested, Row};
+use crate::sample::Sample;
 
 const NAME: &str = "readings";
 const ROWS: usize = 10_000;
@@ -25,16 +28,16 @@ const LEVELS: [(&str, Level, bool); 3] = [
 ];
 
 pub(super) async fn run(args: &Args, scratch: &Path) -> Result<Section> {
-    let case = |(name, _, _): (&str, Level, bool)| Case {
+    let case = |(name, _, _): (&str, Level, bool)| Contested {
         name: name.to_owned(),
         better: Better::Higher,
         contenders: vec![
-            Contender::new("Alluvium, a count", READS, None),
-            Contender::new("Alluvium, an aggregate with a filter", READS, None),
-            Contender::new("etcd, one key", READS, None),
+            Row::new("Alluvium, a count", READS, None),
+            Row::new("Alluvium, an aggregate with a filter", READS, None),
+            Row::new("etcd, one key", READS, None),
         ],
     };
-    let mut cases: Vec<Case> = LEVELS.map(case).into();
+    let mut cases: Vec<Contested> = LEVELS.map(case).into();
     for round in 1..=args.rounds {
         for (case, (name, level, is_serializable)) in cases.iter_mut().zip(LEVELS) {
             let what = |who| format!("follower reads, {name}, {who}, round {round}");
@@ -58,7 +61,8 @@ pub(super) async fn run(args: &Args, scratch: &Path) -> Result<Section> {
              have no staleness bound."
         ),
         figure: "reads/s",
-        extras: &["p50 us", "p99 us"],
+        extras: &[("p50", "p50 us"), ("p99", "p99 us")],
+        details: &[],
         cases,
     })
 }
@@ -78,7 +82,7 @@ async fn alluvium_turn(
     let follower = (leader + 1) % limits::NODES;
     cluster.catch_up(leader, follower).await?;
     let works = cluster.queries(follower, CLIENTS, (sql, level)).await?;
-    closed_loop::run(works, args.millis).await?.sample(1.0)
+    throughput(works, args.millis, 1.0).await
 }
 
 async fn etcd_turn(args: &Args, directory: PathBuf, is_serializable: bool) -> Result<Sample> {
@@ -90,5 +94,5 @@ async fn etcd_turn(args: &Args, directory: PathBuf, is_serializable: bool) -> Re
     // A serializable read may come before the put: the follower is asked once through the leader.
     cluster.reads(follower, 1, false).await?[0]().await?;
     let works = cluster.reads(follower, CLIENTS, is_serializable).await?;
-    closed_loop::run(works, args.millis).await?.sample(1.0)
+    throughput(works, args.millis, 1.0).await
 }

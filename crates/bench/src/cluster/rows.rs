@@ -12,11 +12,11 @@ use arrow::datatypes::{DataType, Field, Schema};
 use arrow::ipc::writer::StreamWriter;
 use bytes::Bytes;
 
-use crate::limits;
+use crate::cluster::limits;
 
-/// The column of a dataset of values.
+/// The column of a table of values.
 pub(crate) const VALUE: [(&str, v1::Scalar); 1] = [("value", v1::Scalar::Binary)];
-/// The columns of a dataset of readings.
+/// The columns of a table of readings.
 pub(crate) const READING: [(&str, v1::Scalar); 4] = [
     ("at_us", v1::Scalar::Int64),
     ("device", v1::Scalar::Int64),

@@ -3,19 +3,21 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use alluvium_bench_kit::stats::percentile;
-use alluvium_bench_kit::ui;
 use anyhow::{Context as _, Result, ensure};
 use futures::future::join_all;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::turn;
-use crate::alluvium::{Append, Cluster, Level, ask};
-use crate::args::Args;
-use crate::closed_loop::Work;
-use crate::contest::{Better, Case, Contender, SYNCED, Sample, Section};
-use crate::{keyed, limits, rows};
+use super::{SYNCED, turn};
+use crate::closed_loop::AsyncWork;
+use crate::cluster::alluvium::{Append, Cluster, Level, ask};
+use crate::cluster::args::Args;
+use crate::cluster::{keyed, limits, rows};
+use crate::report::Section;
+use crate::results::{Better, Contested, Row};
+use crate::sample::Sample;
+use crate::stats::percentile;
+use crate::ui;
 
 const APPENDED: &str = "readings";
 const LOADED: &str = "loaded";
@@ -41,16 +43,24 @@ pub(super) async fn run(args: &Args, scratch: &Path) -> Result<Section> {
              50 ms between appends of 100 rows, 200 ms between deletes, 50 ms between reads by key and \
              a second between aggregates. The second part loads {} MiB in one append, and lasts until \
              that ends. The fourth kills and restarts a follower. Memory is the largest resident size of \
-             a node in that part. No call is retried, and a failed one fails the benchmark.",
+             a node in that part. No call is retried, and a failed one fails the benchmark. \
+             Half an hour does not fill the caches, so it does not show where memory levels off.",
             args.soak_seconds, args.load_mib
         ),
         figure: "read p50 ms",
-        extras: &["read p99 ms", "write p50 ms", "write p99 ms", "writes", "MiB"],
+        extras: &[
+            ("read_p99", "read p99 ms"),
+            ("write_p50", "write p50 ms"),
+            ("write_p99", "write p99 ms"),
+            ("writes", "writes"),
+            ("memory", "MiB"),
+        ],
+        details: &[],
         cases: turn(scratch, what, |directory| phases(args, directory)).await?,
     })
 }
 
-async fn phases(args: &Args, directory: PathBuf) -> Result<Vec<Case>> {
+async fn phases(args: &Args, directory: PathBuf) -> Result<Vec<Contested>> {
     let mut cluster = Cluster::start(&args.binary, &directory, &[]).await?;
     let leader = cluster.leader().await?;
     keyed::create(cluster.lake(leader).await?).await?;
@@ -59,10 +69,10 @@ async fn phases(args: &Args, directory: PathBuf) -> Result<Vec<Case>> {
     let mut cases = Vec::new();
     for (number, phase) in (1..).zip(PHASES) {
         let name = format!("{number}: {phase:?}").to_lowercase();
-        let mut contender = Contender::new("Alluvium", SYNCED, None);
+        let mut contender = Row::new("Alluvium", SYNCED, None);
         contender.take(measure(args, &mut cluster, phase).await);
-        ui::warn(&format!("    {name}: {:?} {:?}", contender.samples, contender.failed));
-        cases.push(Case { name, better: Better::Lower, contenders: vec![contender] });
+        ui::warn(&format!("    {name}: {:?}", contender.outcome));
+        cases.push(Contested { name, better: Better::Lower, contenders: vec![contender] });
     }
     Ok(cases)
 }
@@ -96,12 +106,20 @@ async fn measure(args: &Args, cluster: &mut Cluster, phase: Phase) -> Result<Sam
         percentile(sorted, per_mille).map(|ns| ns as f64 / 1e6).context("nothing was measured")
     };
     let (count, mebibytes) = (writes.len() as f64, peak_bytes? as f64 / f64::from(1 << 20));
-    let extras = vec![ms(&reads, 990)?, ms(&writes, 500)?, ms(&writes, 990)?, count, mebibytes];
-    Ok(Sample { value: ms(&reads, 500)?, extras })
+    Ok(Sample::of(ms(&reads, 500)?)
+        .and("read_p99", ms(&reads, 990)?)
+        .and("write_p50", ms(&writes, 500)?)
+        .and("write_p99", ms(&writes, 990)?)
+        .and("writes", count)
+        .and("memory", mebibytes))
 }
 
 /// Repeats a call with a pause until the part ends. Returns the latencies in nanoseconds.
-async fn paced(mut work: Work, pause_ms: u64, ended: &watch::Receiver<bool>) -> Result<Vec<u64>> {
+async fn paced(
+    mut work: AsyncWork,
+    pause_ms: u64,
+    ended: &watch::Receiver<bool>,
+) -> Result<Vec<u64>> {
     let mut latencies = Vec::new();
     while !*ended.borrow() {
         let begun = Instant::now();

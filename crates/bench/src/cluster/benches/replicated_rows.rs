@@ -7,12 +7,14 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
 
-use super::turn;
-use crate::alluvium::{self, Append};
-use crate::args::Args;
-use crate::closed_loop::{self, Work};
-use crate::contest::{Better, Case, Contender, SYNCED, Sample, Section};
-use crate::rows;
+use super::{SYNCED, throughput, turn};
+use crate::closed_loop::AsyncWork;
+use crate::cluster::alluvium::{self, Append};
+use crate::cluster::args::Args;
+use crate::cluster::rows;
+use crate::report::Section;
+use crate::results::{Better, Contested, Row};
+use crate::sample::Sample;
 
 const NAME: &str = "readings";
 /// Rows of a batch, and clients.
@@ -21,15 +23,15 @@ const SHAPES: [(usize, usize); 3] = [(1_000, 1), (1_000, 16), (100_000, 1)];
 const RECYCLED_BYTES: usize = 64 << 20;
 
 pub(super) async fn run(args: &Args, scratch: &Path) -> Result<Section> {
-    let case = |(rows, clients): (usize, usize)| Case {
+    let case = |(rows, clients): (usize, usize)| Contested {
         name: format!("{rows} rows, {clients} {}", if clients == 1 { "client" } else { "clients" }),
         better: Better::Higher,
         contenders: vec![
-            Contender::new("Alluvium", SYNCED, None),
-            Contender::new("limit: bare Arrow IPC, one node", "yes, on one disk", Some(0.5)),
+            Row::new("Alluvium", SYNCED, None),
+            Row::new("limit: bare Arrow IPC, one node", "yes, on one disk", Some(0.5)),
         ],
     };
-    let mut cases: Vec<Case> = SHAPES.map(case).into();
+    let mut cases: Vec<Contested> = SHAPES.map(case).into();
     for round in 1..=args.rounds {
         for (case, (rows, clients)) in cases.iter_mut().zip(SHAPES) {
             let what = |who| format!("{rows} rows, {clients} clients, {who}, round {round}");
@@ -49,7 +51,8 @@ pub(super) async fn run(args: &Args, scratch: &Path) -> Result<Section> {
                Arrow streams into its own recycled file and syncs it."
             .to_owned(),
         figure: "rows/s",
-        extras: &["p50 us", "p99 us"],
+        extras: &[("p50", "p50 us"), ("p99", "p99 us")],
+        details: &[],
         cases,
     })
 }
@@ -65,7 +68,7 @@ async fn replicated(
     cluster.register(NAME, &rows::READING).await?;
     let appends = [Append { name: NAME, streams: rows::readings(rows)? }];
     let works = cluster.appends(leader, clients, (&appends, true)).await?;
-    closed_loop::run(works, args.millis).await?.sample(rows as f64)
+    throughput(works, args.millis, rows as f64).await
 }
 
 async fn bare(args: &Args, directory: PathBuf, rows: usize, clients: usize) -> Result<Sample> {
@@ -74,11 +77,11 @@ async fn bare(args: &Args, directory: PathBuf, rows: usize, clients: usize) -> R
     for client in 0..clients {
         works.push(recycled(&directory.join(format!("recycled-{client}")), &bytes)?);
     }
-    closed_loop::run(works, args.millis).await?.sample(rows as f64)
+    throughput(works, args.millis, rows as f64).await
 }
 
 /// Returns a writer of a file that is written and synced beforehand. It blocks its thread: there is nothing else to do.
-fn recycled(path: &Path, bytes: &Arc<[u8]>) -> Result<Work> {
+fn recycled(path: &Path, bytes: &Arc<[u8]>) -> Result<AsyncWork> {
     let file = File::create(path).context("make a file")?;
     let length = RECYCLED_BYTES.max(2 * bytes.len());
     file.write_all_at(&vec![0; length], 0).context("fill a file")?;

@@ -6,7 +6,7 @@ use anyhow::{Context as _, Result};
 use tokio::time::Instant;
 use tonic::transport::{Channel, Endpoint};
 
-use crate::limits;
+use crate::cluster::limits;
 
 /// Connects to a node.
 pub(crate) async fn connect(url: &str) -> Result<Channel> {

@@ -6,9 +6,9 @@ use anyhow::{Context as _, Result};
 use futures::stream;
 use tonic::transport::Channel;
 
-use crate::alluvium::{Level, ask, caller};
-use crate::closed_loop::Work;
-use crate::rows;
+use crate::closed_loop::AsyncWork;
+use crate::cluster::alluvium::{Level, ask, caller};
+use crate::cluster::rows;
 
 const NAME: &str = "accounts";
 const KEYS: i64 = 1_000;
@@ -20,7 +20,7 @@ pub(crate) async fn create(mut lake: LakeClient<Channel>) -> Result<()> {
 }
 
 /// Returns a client that upserts one row per call, going through all keys from `first` on.
-pub(crate) fn upserts(lake: LakeClient<Channel>, first: i64) -> Work {
+pub(crate) fn upserts(lake: LakeClient<Channel>, first: i64) -> AsyncWork {
     use v1::append_request::Part;
     let mut count = first;
     Box::new(move || {
@@ -37,7 +37,7 @@ pub(crate) fn upserts(lake: LakeClient<Channel>, first: i64) -> Work {
 }
 
 /// Returns a client that deletes one key per call.
-pub(crate) fn deletes(lake: LakeClient<Channel>) -> Work {
+pub(crate) fn deletes(lake: LakeClient<Channel>) -> AsyncWork {
     use v1::tombstone_request::Part;
     let mut key = 0;
     Box::new(move || {
@@ -53,7 +53,7 @@ pub(crate) fn deletes(lake: LakeClient<Channel>) -> Work {
 }
 
 /// Returns a client that reads another key with each call, so that no result comes from a cache.
-pub(crate) fn reads(lake: LakeClient<Channel>) -> Work {
+pub(crate) fn reads(lake: LakeClient<Channel>) -> AsyncWork {
     let mut key = 0;
     Box::new(move || {
         key = (key + 1) % KEYS;

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Parser;
 
-use crate::benches::Benchmark;
+use crate::cluster::benches::Benchmark;
 
 /// Measures three nodes of Alluvium and of etcd in turn, on loopback and one disk.
 #[derive(Debug, Clone, Parser)]
@@ -42,7 +42,7 @@ pub(crate) struct Args {
     /// Data directory (default: next to the target directory)
     #[arg(long)]
     pub(crate) dir: Option<PathBuf>,
-    /// Write the cluster section of docs/internals/benchmarks.md (default when no benchmark is named)
+    /// Write the results to docs/internals/benchmarks.md (default when no benchmark is named)
     #[arg(long)]
     pub(crate) write: bool,
 }

@@ -1,30 +1,67 @@
-//! Says what the figures were measured on.
+//! The description of the machine that a run measures on.
 //!
-//! It must not fail: what cannot be read is called unknown. Invariant: no name of a host or a person.
+//! What cannot be read is reported as unknown. It never names a host or a person.
 
 use std::path::Path;
 
 use alluvium_stdx::Clock;
 
 /// What stands for what cannot be told.
-pub const UNKNOWN: &str = "unknown";
+pub(crate) const UNKNOWN: &str = "unknown";
 /// The load above which a machine is not quiet.
 const BUSY: f64 = 1.5;
 
-/// Returns a list in Markdown: when, on what, and the versions of the contenders.
-#[must_use]
-pub fn describe(data: &Path, clock: &dyn Clock, versions: &[(&str, String)]) -> String {
-    let (cpus, model) = processor();
-    let machine = [
-        ("date", date(clock.wall_ms())),
-        ("processor", format!("{model}, {cpus} logical")),
-        ("memory", memory()),
-        ("kernel", first_line("/proc/sys/kernel/osrelease")),
-        ("file system", file_system(data)),
-        ("load before the run", load()),
-    ];
-    let lines = machine.iter().chain(versions);
-    lines.map(|(name, value)| format!("- {name}: {value}\n")).collect()
+/// The machine at the start of a run, and the versions of the contenders.
+pub(crate) struct Machine {
+    /// In the order of the machine table's columns.
+    facts: [(&'static str, String); 7],
+    versions: Vec<(&'static str, String)>,
+}
+
+impl Machine {
+    pub(crate) fn describe(
+        data: &Path,
+        clock: &dyn Clock,
+        versions: Vec<(&'static str, String)>,
+    ) -> Self {
+        let (cpus, model) = processor();
+        let facts = [
+            ("date", date(clock.wall_ms())),
+            ("load", load()),
+            ("processor", format!("{model}, {cpus} logical")),
+            ("memory", memory()),
+            ("kernel", first_line("/proc/sys/kernel/osrelease")),
+            ("file system", file_system(data)),
+            ("priority", priority()),
+        ];
+        Self { facts, versions }
+    }
+
+    /// Returns a list for the terminal.
+    pub(crate) fn list(&self) -> String {
+        let lines = self.facts.iter().chain(&self.versions);
+        lines.map(|(name, value)| format!("- {name}: {value}\n")).collect()
+    }
+
+    /// Returns its cells in the machine table. The last one has all versions.
+    pub(crate) fn cells(&self) -> Vec<String> {
+        let versions = self.versions.iter().map(|(name, version)| format!("{name} {version}"));
+        let versions = versions.collect::<Vec<_>>().join(", ");
+        self.facts.iter().map(|(_, value)| value.clone()).chain([versions]).collect()
+    }
+}
+
+/// Returns the scheduling priority, on which the figures of a busy machine depend.
+fn priority() -> String {
+    let status = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
+    // The name in parentheses may hold spaces; the fields behind it do not.
+    let fields: Vec<&str> = status.rsplit(") ").next().unwrap_or_default().split(' ').collect();
+    let field = |number: usize| fields.get(number - 3).copied().unwrap_or(UNKNOWN);
+    let (nice, policy) = (field(19), field(41));
+    match policy {
+        "0" => format!("nice {nice}"),
+        _ => format!("scheduling policy {policy}, before all ordinary work"),
+    }
 }
 
 fn first_line(path: &str) -> String {
@@ -50,8 +87,7 @@ fn load() -> String {
     let line = first_line("/proc/loadavg");
     let minute = line.split(' ').next().unwrap_or(UNKNOWN);
     let is_busy = minute.parse::<f64>().is_ok_and(|load| BUSY < load);
-    let other = if is_busy { "; **other work ran then**, and may have gone on" } else { "" };
-    format!("{minute} (runnable tasks, mean of a minute; 0 is a quiet machine){other}")
+    if is_busy { format!("{minute} (**busy**)") } else { minute.to_owned() }
 }
 
 /// Returns the type of the file system that holds `data`: of the longest mount point above it.
@@ -111,11 +147,10 @@ mod tests {
 
     #[test]
     fn the_description_has_a_line_for_each_thing() {
-        let text =
-            describe(Path::new("/"), &ManualClock::starting_at(0), &[("etcd", "3".to_owned())]);
-        assert!(
-            text.starts_with("- date: 1970-01-01\n- processor: ") && text.ends_with("- etcd: 3\n")
-        );
-        assert_eq!(text.lines().count(), 7);
+        let versions = vec![("etcd", "3".to_owned())];
+        let text = Machine::describe(Path::new("/"), &ManualClock::starting_at(0), versions).list();
+        assert!(text.starts_with("- date: 1970-01-01\n- load: ") && text.ends_with("- etcd: 3\n"));
+        assert!(text.contains("\n- processor: "), "{text}");
+        assert_eq!(text.lines().count(), 8);
     }
 }

@@ -9,13 +9,15 @@ use anyhow::{Context as _, Result};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use super::turn;
-use crate::alluvium::{self, Append};
-use crate::args::Args;
-use crate::closed_loop::Work;
-use crate::contest::{Better, Case, Contender, SYNCED, Sample, Section};
-use crate::{etcd, limits, rows};
-use alluvium_bench_kit::stats::percentile;
+use super::{SYNCED, turn};
+use crate::closed_loop::AsyncWork;
+use crate::cluster::alluvium::{self, Append};
+use crate::cluster::args::Args;
+use crate::cluster::{etcd, limits, rows};
+use crate::report::Section;
+use crate::results::{Better, Contested, Row};
+use crate::sample::Sample;
+use crate::stats::percentile;
 
 const NAME: &str = "commands";
 const BYTES: usize = 256;
@@ -60,7 +62,7 @@ impl Watch {
         Ok(answered.context("no write succeeded after the kill")? - before)
     }
 
-    async fn probe(self: Arc<Self>, mut work: Work) {
+    async fn probe(self: Arc<Self>, mut work: AsyncWork) {
         while !self.is_over.load(Ordering::SeqCst) {
             let began = self.clock.monotonic_ns();
             if let Ok(Ok(())) = timeout(limits::PROBE_MAX, work()).await
@@ -74,7 +76,7 @@ impl Watch {
 }
 
 /// Starts the probers; they end with the set.
-fn start(watch: &Arc<Watch>, works: Vec<Work>) -> JoinSet<()> {
+fn start(watch: &Arc<Watch>, works: Vec<AsyncWork>) -> JoinSet<()> {
     let mut probers = JoinSet::new();
     for work in works {
         #[expect(clippy::disallowed_methods, reason = "a benchmark is a program of its own")]
@@ -110,18 +112,18 @@ pub(super) async fn run(args: &Args, scratch: &Path) -> Result<Section> {
 fn section(kills: u64, ours: &Result<Vec<u64>>, theirs: &Result<Vec<u64>>) -> Section {
     let case = |name: &str, per_mille| {
         let contender = |name, gaps: &Result<Vec<u64>>, goal| {
-            let mut contender = Contender::new(name, SYNCED, goal);
+            let mut contender = Row::new(name, SYNCED, goal);
             contender.take(sample(gaps, per_mille));
             contender
         };
         let contenders =
             vec![contender("Alluvium", ours, None), contender("etcd", theirs, Some(1.0))];
         let name = format!("{name} of {kills} kills");
-        Case { name, better: Better::Lower, contenders }
+        Contested { name, better: Better::Lower, contenders }
     };
     let mut cases = vec![case("median", 500), case("99th percentile", 990)];
-    let mut limit = Contender::new("limit: one second", "", Some(1.0));
-    limit.take(Ok(Sample { value: GOAL_MS, extras: Vec::new() }));
+    let mut limit = Row::new("limit: one second", "", Some(1.0));
+    limit.take(Ok(Sample::of(GOAL_MS)));
     cases[1].contenders.push(limit);
     Section {
         title: "failover: the write gap after kill -9 of the leader",
@@ -143,7 +145,8 @@ fn section(kills: u64, ours: &Result<Vec<u64>>, theirs: &Result<Vec<u64>>) -> Se
             limits::HEARTBEAT_ETCD_MS
         ),
         figure: "ms",
-        extras: &["smallest", "largest"],
+        extras: &[("smallest", "smallest"), ("largest", "largest")],
+        details: &[],
         cases,
     }
 }
@@ -155,7 +158,7 @@ fn sample(gaps: &Result<Vec<u64>>, per_mille: usize) -> Result<Sample> {
     let millis = |ns: Option<u64>| Ok::<_, anyhow::Error>(ns.context("no kills")? as f64 / 1e6);
     let (least, most) = (sorted.first().copied(), sorted.last().copied());
     let value = millis(percentile(&sorted, per_mille))?;
-    Ok(Sample { value, extras: vec![millis(least)?, millis(most)?] })
+    Ok(Sample::of(value).and("smallest", millis(least)?).and("largest", millis(most)?))
 }
 
 async fn alluvium_turn(args: &Args, directory: PathBuf, kills: u64) -> Result<Vec<u64>> {

@@ -8,13 +8,15 @@ use alluvium_stdx::{Clock as _, SystemClock};
 use anyhow::{Context as _, Result};
 use tokio::time::Instant;
 
-use super::turn;
-use crate::alluvium::{Append, Cluster};
-use crate::args::Args;
-use crate::closed_loop::Work;
-use crate::connect::until;
-use crate::contest::{Better, Case, Contender, SYNCED, Sample, Section};
-use crate::{limits, rows};
+use super::{SYNCED, turn};
+use crate::closed_loop::AsyncWork;
+use crate::cluster::alluvium::{Append, Cluster};
+use crate::cluster::args::Args;
+use crate::cluster::connect::until;
+use crate::cluster::{limits, rows};
+use crate::report::Section;
+use crate::results::{Better, Contested, Row};
+use crate::sample::Sample;
 
 const NAME: &str = "commands";
 const VALUE_BYTES: usize = 64 * 1024;
@@ -25,8 +27,8 @@ const OPTIONS: [&str; 4] = ["--log-bytes", "64MiB", "--segment-bytes", "8MiB"];
 const COPY_BUFFER_BYTES: usize = 1 << 20;
 
 pub(super) async fn run(args: &Args, scratch: &Path) -> Result<Section> {
-    let mut installs = Contender::new("Alluvium", SYNCED, None);
-    let mut copies = Contender::new("limit: file copy and fsync", "yes, on one disk", Some(0.6));
+    let mut installs = Row::new("Alluvium", SYNCED, None);
+    let mut copies = Row::new("limit: file copy and fsync", "yes, on one disk", Some(0.6));
     for round in 1..=args.rounds {
         let what = format!("snapshot install and file copy, round {round}");
         match turn(scratch, what, |directory| both(args, directory)).await {
@@ -48,8 +50,9 @@ pub(super) async fn run(args: &Args, scratch: &Path) -> Result<Section> {
             args.snapshot_mib
         ),
         figure: "MB/s",
-        extras: &["MB", "s"],
-        cases: vec![Case {
+        extras: &[("megabytes", "MB"), ("seconds", "s")],
+        details: &[],
+        cases: vec![Contested {
             name: format!("{} MiB of rows", args.snapshot_mib),
             better: Better::Higher,
             contenders: vec![installs, copies],
@@ -81,7 +84,7 @@ async fn both(args: &Args, directory: PathBuf) -> Result<(Sample, Sample)> {
 
 fn sample(bytes: u64, elapsed_ns: u64) -> Sample {
     let (megabytes, seconds) = (bytes as f64 / 1e6, elapsed_ns as f64 / 1e9);
-    Sample { value: megabytes / seconds, extras: vec![megabytes, seconds] }
+    Sample::of(megabytes / seconds).and("megabytes", megabytes).and("seconds", seconds)
 }
 
 /// Appends random bytes, no two rows alike: no encoding makes fewer of them.
@@ -99,7 +102,7 @@ async fn fill(cluster: &Cluster, leader: usize, mebibytes: u64) -> Result<()> {
 }
 
 /// Appends, again and again while the node asks for time to put rows into files.
-async fn patiently(work: &mut Work) -> Result<()> {
+async fn patiently(work: &mut AsyncWork) -> Result<()> {
     let end = Instant::now() + limits::READY_MAX;
     loop {
         match work().await {

@@ -17,9 +17,14 @@ use std::path::Path;
 use anyhow::{Context as _, Result};
 use clap::ValueEnum;
 
-use crate::args::Args;
-use crate::contest::Section;
-use alluvium_bench_kit::ui;
+use crate::closed_loop::{self, AsyncWork};
+use crate::cluster::args::Args;
+use crate::report::Section;
+use crate::sample::Sample;
+use crate::ui;
+
+/// The durability label of writes that a majority syncs before they are acknowledged.
+const SYNCED: &str = "yes, on a majority";
 
 /// One benchmark.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -56,6 +61,12 @@ impl Benchmark {
             Self::Soak => soak::run(args, scratch).await.map(one),
         }
     }
+}
+
+/// Runs clients for `millis`, after a warm-up of a quarter of that. Returns their rate times `weight`.
+async fn throughput(works: Vec<AsyncWork>, millis: u64, weight: f64) -> Result<Sample> {
+    let sample = closed_loop::run_async_after(works, millis / 4, millis).await?.sample(1)?;
+    Ok(Sample { value: sample.value * weight, ..sample })
 }
 
 /// Runs one turn of a contender in an empty directory, which is removed behind it.

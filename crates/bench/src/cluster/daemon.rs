@@ -9,6 +9,9 @@ use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context as _, Result, bail};
 
+use crate::sample::memory_bytes;
+use crate::subprocess::last_line;
+
 /// A running node and where its words go.
 #[derive(Debug)]
 pub(crate) struct Daemon {
@@ -39,8 +42,7 @@ impl Daemon {
     /// Fails when the process is over.
     pub(crate) fn check(&mut self) -> Result<()> {
         if let Some(status) = self.child.try_wait().context("poll a node")? {
-            let told = std::fs::read_to_string(&self.errors).unwrap_or_default();
-            let last = told.trim_end().lines().next_back().unwrap_or_default();
+            let last = last_line(self.errors().as_bytes());
             bail!("a node exited, {status}: {last}");
         }
         Ok(())
@@ -53,10 +55,7 @@ impl Daemon {
 
     /// Returns its resident memory.
     pub(crate) fn resident_bytes(&self) -> Result<u64> {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", self.child.id()))?;
-        let resident = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
-        let kibibytes = resident.context("a node has exited")?.trim().trim_end_matches(" kB");
-        Ok(kibibytes.parse::<u64>()? * 1024)
+        memory_bytes(&self.child.id().to_string(), "VmRSS:").context("a node has exited")
     }
 
     /// Ends it at once, as a crash does.

@@ -4,16 +4,14 @@
 //! median and percentile is one that was measured.
 
 /// Returns the median: of an even count, the lower one.
-#[must_use]
-pub fn median(values: &[f64]) -> Option<f64> {
+pub(crate) fn median(values: &[f64]) -> Option<f64> {
     let mut sorted = values.to_vec();
     sorted.sort_by(f64::total_cmp);
     sorted.get(sorted.len().saturating_sub(1) / 2).copied()
 }
 
 /// Returns the smallest and the largest.
-#[must_use]
-pub fn range(values: &[f64]) -> Option<(f64, f64)> {
+pub(crate) fn range(values: &[f64]) -> Option<(f64, f64)> {
     let smallest = values.iter().copied().min_by(f64::total_cmp)?;
     let largest = values.iter().copied().max_by(f64::total_cmp)?;
     Some((smallest, largest))
@@ -23,8 +21,7 @@ pub fn range(values: &[f64]) -> Option<(f64, f64)> {
 ///
 /// # Panics
 /// In builds with debug assertions, when it is not.
-#[must_use]
-pub fn percentile(sorted: &[u64], per_mille: usize) -> Option<u64> {
+pub(crate) fn percentile(sorted: &[u64], per_mille: usize) -> Option<u64> {
     debug_assert!(sorted.is_sorted(), "percentiles are read from sorted values");
     let position = (sorted.len() * per_mille).div_ceil(1000).saturating_sub(1);
     sorted.get(position).copied()

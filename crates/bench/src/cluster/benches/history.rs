@@ -2,24 +2,27 @@
 
 use std::path::{Path, PathBuf};
 
-use alluvium_bench_kit::stats::median;
 use anyhow::{Context as _, Result};
 use futures::future::try_join_all;
 use tokio::time::Instant;
 
 use super::turn;
-use crate::alluvium::Cluster;
-use crate::args::Args;
-use crate::contest::{Better, Case, Contender, READS, Sample, Section};
-use crate::keyed;
+use crate::benches::READS;
+use crate::cluster::alluvium::Cluster;
+use crate::cluster::args::Args;
+use crate::cluster::keyed;
+use crate::report::Section;
+use crate::results::{Better, Contested, Row};
+use crate::sample::Sample;
+use crate::stats::median;
 
 const WRITERS: i64 = 50;
 const READS_PER_SAMPLE: usize = 500;
 
 pub(super) async fn run(args: &Args, scratch: &Path) -> Result<Section> {
     let counts = if args.quick { [100, 2_000] } else { [10_000, 1_000_000] };
-    let mut long = Contender::new("Alluvium", READS, None);
-    let mut short = Contender::new("the same after 10,000 upserts", READS, Some(0.5));
+    let mut long = Row::new("Alluvium", READS, None);
+    let mut short = Row::new("the same after 10,000 upserts", READS, Some(0.5));
     for round in 1..=args.rounds {
         let what = format!("upserts and reads, round {round}");
         match turn(scratch, what, |directory| samples(args, directory, counts)).await {
@@ -39,7 +42,8 @@ pub(super) async fn run(args: &Args, scratch: &Path) -> Result<Section> {
         ),
         figure: "ms",
         extras: &[],
-        cases: vec![Case {
+        details: &[],
+        cases: vec![Contested {
             name: format!("{} upserts", counts[1]),
             better: Better::Lower,
             contenders: vec![long, short],
@@ -67,7 +71,7 @@ async fn samples(args: &Args, directory: PathBuf, [early, late]: [i64; 2]) -> Re
             read().await?;
             times.push(begun.elapsed().as_secs_f64() * 1e3);
         }
-        anyhow::Ok(Sample { value: median(&times).context("no read")?, extras: Vec::new() })
+        anyhow::Ok(Sample::of(median(&times).context("no read")?))
     };
     Ok([sample_after(early).await?, sample_after(late - early).await?])
 }

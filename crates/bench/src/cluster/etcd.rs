@@ -10,11 +10,11 @@ use anyhow::{Context as _, Result};
 use bytes::Bytes;
 use tonic::transport::Channel;
 
-use crate::closed_loop::Work;
-use crate::connect::{connect, connect_lazily, connections, until};
-use crate::daemon::Daemon;
-use crate::etcd_api::{self, PutRequest, RangeRequest, StatusResponse};
-use crate::limits;
+use crate::closed_loop::AsyncWork;
+use crate::cluster::connect::{connect, connect_lazily, connections, until};
+use crate::cluster::daemon::Daemon;
+use crate::cluster::etcd_api::{self, PutRequest, RangeRequest, StatusResponse};
+use crate::cluster::limits;
 
 /// Bytes that a database may have: above everything that is measured.
 const QUOTA_BYTES: u64 = 8 << 30;
@@ -132,14 +132,14 @@ impl Cluster {
         at: usize,
         clients: usize,
         values: &[Bytes],
-    ) -> Result<Vec<Work>> {
+    ) -> Result<Vec<AsyncWork>> {
         let channels = connections(self.url(at), clients).await?;
         let put = |client: usize| put(channels[client % channels.len()].clone(), client, values);
         Ok((0..clients).map(put).collect())
     }
 
     /// Returns a client whose connection is made anew when it broke.
-    pub(crate) fn prober(&self, at: usize, client: usize, values: &[Bytes]) -> Result<Work> {
+    pub(crate) fn prober(&self, at: usize, client: usize, values: &[Bytes]) -> Result<AsyncWork> {
         Ok(put(connect_lazily(self.url(at))?, client, values))
     }
 
@@ -149,14 +149,14 @@ impl Cluster {
         at: usize,
         clients: usize,
         serializable: bool,
-    ) -> Result<Vec<Work>> {
+    ) -> Result<Vec<AsyncWork>> {
         let channels = connections(self.url(at), clients).await?;
         let work = |client: usize| read(channels[client % channels.len()].clone(), serializable);
         Ok((0..clients).map(work).collect())
     }
 }
 
-fn put(channel: Channel, client: usize, values: &[Bytes]) -> Work {
+fn put(channel: Channel, client: usize, values: &[Bytes]) -> AsyncWork {
     let (mut number, values) = (0_usize, values.to_vec());
     Box::new(move || {
         number += 1;
@@ -166,7 +166,7 @@ fn put(channel: Channel, client: usize, values: &[Bytes]) -> Work {
     })
 }
 
-fn read(channel: Channel, serializable: bool) -> Work {
+fn read(channel: Channel, serializable: bool) -> AsyncWork {
     Box::new(move || {
         let (channel, request) = (channel.clone(), RangeRequest { key: key(0, 1), serializable });
         Box::pin(async move {

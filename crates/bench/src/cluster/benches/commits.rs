@@ -6,12 +6,14 @@ use alluvium_client::{Client, Options, Rows, WriteOptions};
 use anyhow::Result;
 use bytes::Bytes;
 
-use super::turn;
-use crate::alluvium::{self, Append};
-use crate::args::Args;
-use crate::closed_loop::Work;
-use crate::contest::{Better, Case, Contender, SYNCED, Sample, Section};
-use crate::{closed_loop, etcd, limits, rows};
+use super::{SYNCED, throughput, turn};
+use crate::closed_loop::AsyncWork;
+use crate::cluster::alluvium::{self, Append};
+use crate::cluster::args::Args;
+use crate::cluster::{etcd, limits, rows};
+use crate::report::Section;
+use crate::results::{Better, Contested, Row};
+use crate::sample::Sample;
 
 const NAME: &str = "commands";
 
@@ -63,14 +65,14 @@ pub(super) async fn run(args: &Args, scratch: &Path) -> Result<Vec<Section>> {
 }
 
 async fn contest(args: &Args, scratch: &Path, shape: &Shape) -> Result<Section> {
-    let case = |(clients, goal): &(usize, Option<f64>)| Case {
+    let case = |(clients, goal): &(usize, Option<f64>)| Contested {
         name: if *clients == 1 { "1 client".to_owned() } else { format!("{clients} clients") },
         better: Better::Higher,
         contenders: contenders(shape, *goal),
     };
     let is_wanted = |clients: usize| args.clients.is_none_or(|only| only == clients);
     let points: Vec<_> = shape.points.iter().filter(|(clients, _)| is_wanted(*clients)).collect();
-    let mut cases: Vec<Case> = points.iter().map(|point| case(point)).collect();
+    let mut cases: Vec<Contested> = points.iter().map(|point| case(point)).collect();
     for round in 1..=args.rounds {
         for (at, (clients, _)) in points.iter().enumerate() {
             let what = |who| format!("{}, {clients} clients, {who}, round {round}", shape.title);
@@ -100,14 +102,15 @@ async fn contest(args: &Args, scratch: &Path, shape: &Shape) -> Result<Section> 
                log entry of its own. The clients and the three nodes share two cores."
             .to_owned(),
         figure: shape.figure,
-        extras: &["p50 us", "p99 us"],
+        extras: &[("p50", "p50 us"), ("p99", "p99 us")],
+        details: &[],
         cases,
     })
 }
 
-fn contenders(shape: &Shape, goal: Option<f64>) -> Vec<Contender> {
-    let peers = [Contender::new("Alluvium", SYNCED, None), Contender::new("etcd", SYNCED, goal)];
-    let others = shape.others.iter().map(|(name, _)| Contender::new(name, SYNCED, None));
+fn contenders(shape: &Shape, goal: Option<f64>) -> Vec<Row> {
+    let peers = [Row::new("Alluvium", SYNCED, None), Row::new("etcd", SYNCED, goal)];
+    let others = shape.others.iter().map(|(name, _)| Row::new(name, SYNCED, None));
     peers.into_iter().chain(others).collect()
 }
 
@@ -129,16 +132,16 @@ async fn alluvium_turn(
             cluster.appends(leader, clients, (&appends, true)).await?
         }
     };
-    closed_loop::run(works, args.millis).await?.sample(shape.weight)
+    throughput(works, args.millis, shape.weight).await
 }
 
-fn client_appends(url: &str, clients: usize, values: &[Bytes]) -> Result<Vec<Work>> {
+fn client_appends(url: &str, clients: usize, values: &[Bytes]) -> Result<Vec<AsyncWork>> {
     let encode = |value| Ok(Rows::kept(&[rows::batch_of_value(value)?])?);
     let rows = values.iter().map(encode).collect::<Result<Vec<_>>>()?;
     let connect = |_| Client::connect([url], Options::named(alluvium::ACTOR));
     let connections = (0..clients.min(limits::CONNECTIONS_MAX)).map(connect);
     let connections = connections.collect::<Result<Vec<_>, _>>()?;
-    let work = |client: Client| -> Work {
+    let work = |client: Client| -> AsyncWork {
         let mut rows = rows.clone().into_iter().cycle();
         Box::new(move || {
             let (client, rows) = (client.clone(), rows.next().expect("it cycles"));
@@ -159,5 +162,5 @@ async fn etcd_turn(
     let mut cluster = etcd::Cluster::start(&directory).await?;
     let leader = cluster.leader().await?;
     let works = cluster.puts(leader, clients, &rows::values(shape.bytes, limits::PAYLOADS)).await?;
-    closed_loop::run(works, args.millis).await?.sample(shape.weight)
+    throughput(works, args.millis, shape.weight).await
 }

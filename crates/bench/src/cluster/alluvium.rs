@@ -14,10 +14,10 @@ use futures::stream;
 use serde_json::Value;
 use tonic::transport::Channel;
 
-use crate::closed_loop::Work;
-use crate::connect::{connect, connect_lazily, connections, until};
-use crate::daemon::Daemon;
-use crate::limits;
+use crate::closed_loop::AsyncWork;
+use crate::cluster::connect::{connect, connect_lazily, connections, until};
+use crate::cluster::daemon::Daemon;
+use crate::cluster::limits;
 
 pub(crate) const ACTOR: &str = "bench";
 
@@ -196,7 +196,7 @@ impl Cluster {
         .await
     }
 
-    /// Registers a dataset without a key.
+    /// Registers a table without a key.
     pub(crate) async fn register(&self, name: &str, columns: &[(&str, v1::Scalar)]) -> Result<()> {
         let column = |(name, scalar): &(&str, v1::Scalar)| {
             let kind = v1::data_type::Kind::Scalar((*scalar).into());
@@ -210,7 +210,7 @@ impl Cluster {
             ..v1::RegisterRequest::default()
         };
         let answer = self.lake(0).await?.register(message).await;
-        answer.context("register a dataset").map(drop)
+        answer.context("register a table").map(drop)
     }
 
     /// Returns clients that each append; if they are numbered, under a session of their own.
@@ -219,7 +219,7 @@ impl Cluster {
         at: usize,
         clients: usize,
         (appends, is_numbered): (&[Append], bool),
-    ) -> Result<Vec<Work>> {
+    ) -> Result<Vec<AsyncWork>> {
         let channels = connections(self.url(at), clients).await?;
         let mut works = Vec::new();
         for client in 0..clients {
@@ -234,7 +234,7 @@ impl Cluster {
     }
 
     /// Returns a client without a session, whose connection is made anew when it broke.
-    pub(crate) fn prober(&self, at: usize, appends: &[Append]) -> Result<Work> {
+    pub(crate) fn prober(&self, at: usize, appends: &[Append]) -> Result<AsyncWork> {
         Ok(append(LakeClient::new(connect_lazily(self.url(at))?), None, appends))
     }
 
@@ -244,7 +244,7 @@ impl Cluster {
         at: usize,
         clients: usize,
         (sql, level): (&'static str, Level),
-    ) -> Result<Vec<Work>> {
+    ) -> Result<Vec<AsyncWork>> {
         let channels = connections(self.url(at), clients).await?;
         let work = |client: usize| {
             ask(LakeClient::new(channels[client % channels.len()].clone()), sql, level)
@@ -259,7 +259,7 @@ async fn open_session(lake: &mut LakeClient<Channel>) -> Result<u64> {
     Ok(answer.into_inner().session_id)
 }
 
-pub(crate) fn ask(lake: LakeClient<Channel>, sql: &str, level: Level) -> Work {
+pub(crate) fn ask(lake: LakeClient<Channel>, sql: &str, level: Level) -> AsyncWork {
     let message = query_request(sql, level);
     Box::new(move || {
         let (mut lake, message) = (lake.clone(), message.clone());
@@ -290,7 +290,7 @@ pub(crate) struct Append {
     pub(crate) streams: Vec<Bytes>,
 }
 
-fn append(lake: LakeClient<Channel>, session: Option<u64>, appends: &[Append]) -> Work {
+fn append(lake: LakeClient<Channel>, session: Option<u64>, appends: &[Append]) -> AsyncWork {
     let (mut sequence, appends) = (0_u64, appends.to_vec());
     let mut turn = 0_usize;
     Box::new(move || {
