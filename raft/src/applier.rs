@@ -1,9 +1,9 @@
-//! openraft's state machine on a store of metadata: committed entries in, one commit per batch, answers out.
+//! openraft's state machine over the metadata store: one store commit per batch of entries.
 //!
-//! It runs where openraft calls it, on a runtime's worker. A batch is bounded in entries and bytes and takes
-//! milliseconds, and other tasks run between batches; moving it away with `block_in_place` would need a
-//! multi-threaded runtime, which the simulator is not. What takes longer (export, import) has its own thread.
-//! It must not skip an entry. Invariant: an answer is sent after its entry's commit, never before.
+//! It runs on the runtime worker that openraft calls it on. A batch is bounded in entries and
+//! bytes, takes milliseconds, and yields afterwards. `block_in_place` would need a multi-threaded
+//! runtime, which the simulator lacks. Export and import take longer and have their own threads. No
+//! entry is ever skipped, and a response is sent only after its entry's commit.
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -39,16 +39,16 @@ use crate::snapshots::{Current, SnapshotFile, Snapshots, SpaceLimit, open_state}
 use crate::thread::on_thread;
 use crate::type_config::{LogId, RaftEntry, SnapshotMeta, StoredMembership, TypeConfig};
 
-/// What was applied last.
+/// The last applied index and its digest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AppliedState {
     /// The last applied entry; zero before the first command.
     pub index: LogIndex,
-    /// The digest of the state there.
+    /// The digest of the state at that index.
     pub digest: StateDigest,
 }
 
-/// Where hints for the engine go. One that finds no room is dropped: the state tells it again.
+/// Sends effects to the engine. If the channel is full they are dropped; the state still has them.
 pub type EffectSender = mpsc::Sender<Vec<Effect>>;
 
 /// openraft's state machine.
@@ -83,29 +83,29 @@ impl Applier {
         (applier, end)
     }
 
-    /// Returns where it is told that nothing is applied for want of space.
+    /// Returns the flag that is set while a full disk pauses apply.
     pub(crate) fn shortage(&self) -> DiskFull {
         self.patience.shortage().clone()
     }
 
-    /// Returns what is known of checkpoints.
+    /// Returns the checkpoint tracker.
     pub(crate) fn checkpoints(&self) -> Checkpoints {
         self.checkpoints.clone()
     }
 
-    /// Returns where the applied index is published.
+    /// Returns a watch on the applied index.
     pub(crate) fn applied(&self) -> watch::Receiver<AppliedState> {
         self.applied.subscribe()
     }
 }
 
-/// Returns where a store stands.
+/// Returns a store's applied index and digest.
 pub(crate) fn state_of(store: &dyn MetaStore) -> AppliedState {
     let index = store.raft().applied.map_or(LogIndex(0), |applied| applied.index);
     AppliedState { index, digest: store.digest() }
 }
 
-/// Entries that are committed together, and those who wait for them.
+/// Entries that share one store commit, with their responders.
 #[derive(Default)]
 struct Batch {
     entries: Vec<RaftEntry>,
@@ -136,7 +136,7 @@ impl Batch {
     }
 }
 
-/// An entry with all that the state machine borrows of it.
+/// An entry with everything that the state machine borrows from it.
 struct Decoded {
     id: AppliedEntry,
     content: Content,
@@ -149,7 +149,7 @@ enum Content {
         payload_hash: u128,
     },
     Blank,
-    /// As it is set, until [`keep_memberships`] has encoded it with what came before.
+    /// `kept` is empty until [`keep_memberships`] has encoded `set` with the IDs used so far.
     Membership {
         set: StoredMembership,
         kept: Vec<u8>,
@@ -157,7 +157,7 @@ enum Content {
 }
 
 impl Decoded {
-    /// Fails closed: an entry that does not decode stops the node, since skipping it would be divergence.
+    /// Fails closed: an undecodable entry stops the node, since skipping it would diverge.
     fn new(entry: &RaftEntry) -> Result<Self, Fault> {
         let id = applied_of(&entry.log_id);
         let framed = entry.payload.entry();
@@ -205,10 +205,10 @@ impl Decoded {
 }
 
 impl Applier {
-    /// Commits a batch, and waits where the disk has no room for it: the log has the entries, and what a full disk refused
-    /// changed nothing. An invariant that does not hold ends the node with the batch's index.
+    /// Commits a batch, waiting if the disk is full: the log has the entries, and the failed commit
+    /// changed nothing. A violated invariant stops the node with the batch's index.
     ///
-    /// openraft does not notice a panic in its state machine's task: every proposal would wait for ever.
+    /// openraft does not notice a panic in its state machine task: every proposal would hang.
     async fn commit(&mut self, entries: &[RaftEntry]) -> io::Result<Outcome> {
         let index = LogIndex(entries.first().map_or(0, |entry| entry.log_id.index));
         let mut outcome = Outcome::default();
@@ -224,7 +224,7 @@ impl Applier {
         Ok(outcome)
     }
 
-    /// Tells everyone what became of a batch that is committed.
+    /// Publishes the applied index, the responses and the effects of a committed batch.
     fn tell(&self, batch: Batch, outcome: Outcome) {
         let applied = state_of(self.store.as_ref());
         assert_eq!(Some(applied.index), batch.last_index(), "the store took the whole batch");
@@ -242,13 +242,13 @@ impl Applier {
             return;
         }
         if let Err(error) = self.effects.try_send(effects) {
-            // The engine finds the work again in the state; here it costs time only.
+            // The engine finds the work again in the state, so this only delays it.
             tracing::debug!(%error, "could not pass apply effects to the engine");
         }
     }
 }
 
-/// Runs a step of apply; one that panicked ends with a fault, and what it leaves is not used again.
+/// Runs a step of apply, turning a panic into a fault. What it leaves behind is not used again.
 fn unless_panicked<T>(
     index: LogIndex,
     step: impl FnOnce() -> Result<T, Fault>,
@@ -257,15 +257,15 @@ fn unless_panicked<T>(
     applied.unwrap_or(Err(Fault::ApplyPanicked { index }))
 }
 
-/// What applying entries gave.
+/// The result of applying entries.
 #[derive(Default)]
 struct Outcome {
-    /// One for each entry that is committed.
+    /// One for each entry committed to the store.
     responses: Vec<Option<Response>>,
     effects: Vec<Effect>,
 }
 
-/// Applies entries with one commit, and one more after each checkpoint; those that have an outcome are committed already.
+/// Applies the entries that have no outcome yet: one commit, plus one after each checkpoint.
 fn commit_entries(
     store: &dyn MetaStore,
     entries: &[RaftEntry],
@@ -295,7 +295,7 @@ fn commit_entries(
     Ok(())
 }
 
-/// Encodes the memberships of a batch, each with the ids that were used before it.
+/// Encodes the memberships of a batch, each with the highest node ID used so far.
 fn keep_memberships(store: &dyn MetaStore, decoded: &mut [Decoded]) -> Result<(), Fault> {
     let mut current: Option<MembershipState> = None;
     for entry in decoded {
@@ -312,10 +312,10 @@ fn keep_memberships(store: &dyn MetaStore, decoded: &mut [Decoded]) -> Result<()
     Ok(())
 }
 
-/// Applies entry zero, if it is the first, and returns the others.
+/// Applies entry zero, if the batch starts with it, and returns the other entries.
 ///
-/// openraft numbers from zero, and its entry zero is the membership that made the cluster. For the state
-/// machine zero is before the first entry, so it never sees this one.
+/// openraft's entry zero is the initial membership. For the state machine, index zero precedes the
+/// first entry, so it never sees this one.
 fn commit_first_membership<'d>(
     store: &dyn MetaStore,
     decoded: &'d [Decoded],
@@ -335,7 +335,7 @@ fn commit_first_membership<'d>(
     Ok(rest)
 }
 
-/// Applies entries to a store that no node serves; the answers went out long ago.
+/// Replays entries into a store that no node serves. The responses were sent long ago.
 pub(crate) fn apply_again(store: &dyn MetaStore, entries: &[RaftEntry]) -> Result<(), Fault> {
     let index = LogIndex(entries.first().map_or(0, |entry| entry.log_id.index));
     let checkpoints = Checkpoints::new(Quarantine::default());
@@ -343,7 +343,7 @@ pub(crate) fn apply_again(store: &dyn MetaStore, entries: &[RaftEntry]) -> Resul
     unless_panicked(index, || commit_entries(store, entries, &checkpoints, &mut outcome))
 }
 
-/// Lets other tasks of this worker run.
+/// Yields to the other tasks of this worker.
 async fn yield_now() {
     let mut yielded = false;
     std::future::poll_fn(|context| {
@@ -412,8 +412,8 @@ impl RaftStateMachine<TypeConfig> for Applier {
         loop {
             let (store, current) = (Arc::clone(&self.store), current.clone());
             let import = move || import(store.as_ref(), &current);
-            // openraft counts on it from here on. A disk that was filled meanwhile keeps this node from applying, and the
-            // state stays what it was.
+            // openraft now relies on the snapshot. If the disk has filled up meanwhile, apply
+            // pauses and the state stays unchanged.
             match on_thread("snapshot-import", import).await {
                 Ok(()) => break,
                 Err(fault) => self.patience.after(fault).await?,
@@ -445,8 +445,8 @@ fn to_raft(current: &Current) -> Result<RaftSnapshot, Fault> {
 
 /// Makes a snapshot the current one. Its state is imported afterwards.
 ///
-/// In this order, so that a crash in between finds the snapshot ahead of the state and installs it again; the
-/// other order would leave a state that no file and no log explains.
+/// After a crash in between, the snapshot is ahead of the state and is installed again. The other
+/// order would leave a state that neither a snapshot nor the log accounts for.
 pub(crate) fn adopt(
     snapshots: &Snapshots,
     file: &SnapshotFile,
@@ -459,7 +459,7 @@ pub(crate) fn adopt(
     }
 }
 
-/// Replaces the state by a snapshot that is in place.
+/// Replaces the state with an adopted snapshot.
 pub(crate) fn import(store: &dyn MetaStore, current: &Current) -> Result<(), Fault> {
     let mut source = open_state(&current.file.path)?;
     let imported = store.import(&mut source).map_err(Fault::Store)?;
@@ -468,14 +468,13 @@ pub(crate) fn import(store: &dyn MetaStore, current: &Current) -> Result<(), Fau
     Ok(())
 }
 
-/// Gives openraft a snapshot. A node that runs writes its snapshots before openraft asks for them
-/// ([`crate::RaftNode::trigger_snapshot`]): openraft ends one whose snapshot failed, also for want of space.
+/// Provides snapshots to openraft. A running node builds them before openraft asks
+/// ([`crate::RaftNode::trigger_snapshot`]): openraft stops if a build fails, even on a full disk.
 #[derive(Debug)]
 pub(crate) enum SnapshotBuilder {
-    /// The one that there is.
+    /// The current snapshot.
     There(Box<Current>),
-    /// One that must be written, which openraft may ask for at a start only, and never does: what it looks for there, the
-    /// recovery before it has made.
+    /// Builds one. openraft may need that only at startup, and never does: recovery has built it.
     Make { store: Arc<dyn MetaStore>, snapshots: Snapshots, log: Reader, health: Health },
 }
 

@@ -1,8 +1,8 @@
-//! The digests of this replica's state at checkpoints, and what became of comparing them.
+//! This replica's state digests at checkpoints, and the results of comparing them.
 //!
-//! A point is an entry after which every replica notes its digest; a later entry says which digest a majority of the
-//! voters had there. It must not decide who is right: the log does. Invariant: a digest is noted only for a state that
-//! has exactly the entries up to its point, whatever batches they were applied in.
+//! A point is an entry after which every replica records its digest. A later entry states which
+//! digest a majority of the voters had there, so the log decides who is right. A digest is recorded
+//! only for the state with exactly the entries up to its point, however they were batched.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -15,21 +15,22 @@ use crate::applier::AppliedState;
 use crate::limits::CHECKPOINTS_KEPT;
 use crate::quarantine::Quarantine;
 
-/// This replica's state is not that of the majority, or nobody can tell whose is right.
+/// This replica's state differs from the majority's, or no majority agrees.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Divergence {
     /// The point, and the digest that this replica had there.
     pub own: AppliedState,
-    /// The digest of the majority; nothing when no majority had the same.
+    /// The majority's digest, or `None` if no majority agreed.
     pub agreed: Option<[u8; 32]>,
-    /// The entry that says so.
+    /// The entry that records the result.
     pub found_at: LogIndex,
 }
 
-/// What is known of checkpoints. Clones share it.
+/// The checkpoint tracker. Clones share it.
 #[derive(Debug, Clone)]
 pub(crate) struct Checkpoints {
-    // Written by apply, read by it and by the leader's comparison; held for a list operation only.
+    // Written by apply, read by apply and the leader's comparison. Locked only for a list
+    // operation.
     points: Arc<Mutex<VecDeque<AppliedState>>>,
     newest: watch::Sender<Option<AppliedState>>,
     agreed: watch::Sender<Option<LogIndex>>,
@@ -48,7 +49,7 @@ impl Checkpoints {
         }
     }
 
-    /// Takes note of a checkpoint that was applied last.
+    /// Records a checkpoint entry that was just applied.
     pub(crate) fn applied(&self, checkpoint: Checkpoint, index: LogIndex, digest: StateDigest) {
         let (point, agreed) = match checkpoint {
             Checkpoint::Point => return self.note(AppliedState { index, digest }),
@@ -56,7 +57,7 @@ impl Checkpoints {
             Checkpoint::Disputed { point } => (point, None),
         };
         let Some(own) = self.at(point) else {
-            // It started or was restored since: the next point is compared.
+            // The node started or was restored after that point. The next point is compared.
             return;
         };
         if agreed == Some(own.digest.to_bytes()) {
@@ -69,7 +70,7 @@ impl Checkpoints {
             own = %own.digest,
             "the state of this replica differs from that of the majority"
         );
-        // At once: no read may be answered from here on.
+        // Immediately: no read may be served from here on.
         self.quarantine.set();
         self.divergence.send_modify(|first| {
             first.get_or_insert(divergence);
@@ -91,23 +92,23 @@ impl Checkpoints {
         points.iter().find(|noted| noted.index == point).copied()
     }
 
-    /// Forgets what the state was: it is another one now.
+    /// Clears the recorded digests after the state was replaced.
     pub(crate) fn forget(&self) {
         self.points.lock().unwrap_or_else(PoisonError::into_inner).clear();
         self.newest.send_replace(None);
     }
 
-    /// Returns the digest at the newest point that was applied here.
+    /// Returns a watch on the digest at the newest point applied here.
     pub(crate) fn newest(&self) -> watch::Receiver<Option<AppliedState>> {
         self.newest.subscribe()
     }
 
-    /// Returns the newest point at which this replica had the digest of the majority.
+    /// Returns the newest point at which this replica matched the majority.
     pub(crate) fn agreed(&self) -> Option<LogIndex> {
         *self.agreed.borrow()
     }
 
-    /// Returns whether this replica was found to differ.
+    /// Returns a watch on whether this replica was found to differ.
     pub(crate) fn divergence(&self) -> watch::Receiver<Option<Divergence>> {
         self.divergence.subscribe()
     }

@@ -1,6 +1,6 @@
-//! How a Raft node is set up.
+//! The configuration of a Raft node.
 //!
-//! It must not read files or the environment. Invariant: timings that pass the check let a follower miss one
+//! It reads no files or environment variables. Timings that pass validation let a follower miss one
 //! heartbeat without an election.
 
 use std::path::PathBuf;
@@ -11,42 +11,44 @@ use openraft::{Config, SnapshotPolicy};
 use crate::error::Error;
 use crate::limits;
 
-/// What a node must know. There is no default: a wrong identity loses data.
+/// A node's configuration. There is no default: a wrong identity loses data.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RaftConfig {
-    /// The cluster, drawn once when it is made.
+    /// The cluster ID, generated once at bootstrap.
     pub cluster_id: u128,
-    /// This node. Never reused.
+    /// This node's ID. Never reused.
     pub node_id: u64,
-    /// Where peers reach this node; empty for a node without a network.
+    /// This node's peer address. Empty for a node without a network.
     pub address: String,
-    /// Where snapshots are kept.
+    /// The snapshot directory.
     pub snapshots_dir: PathBuf,
-    /// Bytes that a snapshot, of this node or another, leaves free there: what the log and the metadata may need.
+    /// Bytes that a built or received snapshot must leave free on its disk, for the log and the
+    /// metadata.
     pub snapshot_reserve_bytes: u64,
-    /// How fast failures are noticed.
+    /// The heartbeat interval and election timeouts.
     pub timings: Timings,
-    /// Entries that a purge leaves behind the snapshot.
+    /// Entries before the snapshot's last index that a purge keeps.
     pub purge_margin: u64,
-    /// The state is known to differ from that of the others: the node takes entries, and no part in deciding.
+    /// The state is known to differ from the other replicas': the node stores entries, but does not
+    /// vote or campaign.
     pub is_quarantined: bool,
 }
 
-/// Milliseconds between signs of life, and until an election.
+/// The heartbeat interval and election timeouts, in milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Timings {
-    /// Between two heartbeats of a leader.
+    /// The interval between a leader's heartbeats.
     pub heartbeat_ms: u64,
-    /// The shortest wait before an election.
+    /// The minimum election timeout.
     pub election_min_ms: u64,
-    /// The longest wait before an election.
+    /// The maximum election timeout.
     pub election_max_ms: u64,
 }
 
 impl Timings {
-    /// Returns the timings that go with a heartbeat. openraft lets a follower wait for the longest timeout, as the
-    /// leader's lease, and one that it draws behind that: a dead leader is replaced after the time of 7.5 to 10
-    /// heartbeats.
+    /// Derives the timings from a heartbeat interval. An openraft follower waits for the leader's
+    /// lease, which is the maximum election timeout, and then for a random election timeout. A dead
+    /// leader is therefore replaced after 7.5 to 10 heartbeat intervals.
     #[must_use]
     pub const fn of_heartbeat(heartbeat_ms: u64) -> Self {
         let election_max_ms = heartbeat_ms.saturating_mul(5);
@@ -86,13 +88,15 @@ impl RaftConfig {
             election_timeout_min: self.timings.election_min_ms,
             election_timeout_max: self.timings.election_max_ms,
             enable_pre_vote: Some(true),
-            // Snapshots and purges are ours to trigger: openraft would purge what an apply has yet to read.
+            // We trigger snapshots and purges: openraft would purge entries that an apply has yet
+            // to read.
             snapshot_policy: SnapshotPolicy::Never,
             max_in_snapshot_log_to_keep: u64::MAX,
-            // A node that comes back with a shorter log than it acknowledged must never be believed.
+            // Never trust a node that returns with a shorter log than it acknowledged.
             allow_log_reversion: Some(false),
-            // The committed index on disk may trail, so a restarted leader must be elected again to know it; one that went
-            // on would have its leadership before it has applied what it had acknowledged (`RaftNode::leadership`).
+            // The committed index on disk may lag, so a restarted leader must win a new election to
+            // learn it. Otherwise `RaftNode::leadership` would be available before the node has
+            // applied everything that it had acknowledged.
             enable_leader_restore: Some(false),
             ..Config::default()
         };

@@ -19,7 +19,7 @@ use crate::snapshots::{SnapshotFile, set_aside_if_damaged};
 use crate::thread::on_thread;
 use crate::type_config::TypeConfig;
 
-/// What readers have met.
+/// Corruption that readers have found.
 #[derive(Debug, Default)]
 pub(crate) struct CorruptionReports {
     log: OnceLock<Wal>,
@@ -28,15 +28,15 @@ pub(crate) struct CorruptionReports {
 }
 
 impl CorruptionReports {
-    /// Has the snapshots be read again.
+    /// Requests that the snapshots be verified again.
     pub(crate) fn doubt_snapshots(&self) {
         self.of_snapshots.notify_one();
     }
 }
 
 impl SnapshotFile {
-    /// Reads a snapshot that its receiver did not believe, and sets it aside if it is damaged here. Its node makes another one
-    /// when it misses it.
+    /// Verifies a snapshot that its receiver rejected, and moves it aside if it is corrupt here.
+    /// The node builds a new one when it finds the file missing.
     pub async fn doubt(&self) {
         let path = self.path.clone();
         if let Err(fault) = on_thread("snapshot-check", move || set_aside_if_damaged(&path)).await {
@@ -49,7 +49,8 @@ impl SnapshotFile {
 }
 
 impl Fault {
-    /// Says whether a node ended on damage of its log or its snapshot: other members have what its next start lacks.
+    /// Returns whether this is corruption of the log or a snapshot, which the next start can repair
+    /// from other members.
     #[must_use]
     #[expect(clippy::wildcard_enum_match_arm, reason = "few of many faults are damage")]
     pub fn is_repaired_by_peers(&self) -> bool {
@@ -67,7 +68,7 @@ impl Fault {
 }
 
 impl RaftNode {
-    /// Takes note of what a scrub, or a read, found in the log.
+    /// Records corruption that a scrub or a read found in the log.
     pub fn note_log_damage(&self, damage: &Wal) {
         let findings = self.health.findings();
         if matches!(damage, Wal::Corrupt { .. }) && findings.log.set(damage.clone()).is_ok() {
@@ -75,7 +76,8 @@ impl RaftNode {
         }
     }
 
-    /// Waits until the log is found damaged while the node goes on; returns the first finding.
+    /// Waits until corruption is found in the log of the running node, and returns the first
+    /// finding.
     pub async fn log_damage(&self) -> Wal {
         let findings = self.health.findings();
         loop {
@@ -87,13 +89,14 @@ impl RaftNode {
         }
     }
 
-    /// Has [`RaftNode::tend_snapshots`] read the snapshots again.
+    /// Makes [`RaftNode::tend_snapshots`] verify the snapshots again.
     pub fn doubt_snapshots(&self) {
         self.health.findings().doubt_snapshots();
     }
 
-    /// Sets snapshots aside that are found damaged, and makes the newest one anew, as long as it is polled. Where that had rows
-    /// which the log lacks, the node ends with a fault that [`Fault::is_repaired_by_peers`].
+    /// Moves corrupt snapshots aside and rebuilds the newest, as long as it is polled. If that one
+    /// had rows that the log lacks, the node stops with a fault that
+    /// [`Fault::is_repaired_by_peers`].
     pub async fn tend_snapshots(&self) -> Infallible {
         loop {
             self.health.findings().of_snapshots.notified().await;
@@ -105,7 +108,7 @@ impl RaftNode {
     }
 
     pub(crate) async fn replace_damaged_snapshots(&self) -> Result<(), Error> {
-        // Held by the work itself: a shutdown waits for it.
+        // The thread holds the permit, so that a shutdown waits for it.
         let turn = Arc::clone(&self.building).acquire_owned().await;
         self.check_running()?;
         let snapshots = self.snapshots.clone();
@@ -123,7 +126,7 @@ impl RaftNode {
         Ok(())
     }
 
-    /// Takes note of why an entry could not be read.
+    /// Records why an entry could not be read.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the others tell of no damage")]
     pub(crate) fn note_unread(&self, error: &Error) {
         match error {

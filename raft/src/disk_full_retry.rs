@@ -14,7 +14,7 @@ use crate::health::{Health, chain};
 use crate::limits;
 use crate::type_config::TypeConfig;
 
-/// Why nothing is applied at present, when the disk has no room for it. Clones share it.
+/// Why apply is paused, while the disk is full. Clones share it.
 #[derive(Debug, Clone)]
 pub(crate) struct DiskFull(watch::Sender<Option<Arc<str>>>);
 
@@ -23,7 +23,7 @@ impl DiskFull {
         self.0.borrow().clone()
     }
 
-    /// Remembers that there is no room, and tells it once.
+    /// Records that the disk is full, and logs it once.
     pub(crate) fn met(&self, fault: &Fault) {
         if self.0.borrow().is_none() {
             let error = chain(fault);
@@ -32,7 +32,7 @@ impl DiskFull {
         }
     }
 
-    /// Says that there is room.
+    /// Records that space is available again.
     pub(crate) fn over(&self) {
         if self.0.borrow().is_some() {
             tracing::info!("disk space is available again, resuming apply");
@@ -41,7 +41,7 @@ impl DiskFull {
     }
 }
 
-/// The end of the node, told by its last handle.
+/// The node's shutdown signal. Dropping the last handle also sends it.
 #[derive(Debug, Clone)]
 pub(crate) struct End(Arc<watch::Sender<bool>>);
 
@@ -50,13 +50,13 @@ impl End {
         self.0.send_replace(true);
     }
 
-    /// Waits until openraft has let go of the state machine, which it does a while after it stopped.
+    /// Waits until openraft has dropped the state machine, some time after it stopped.
     pub(crate) async fn reached(&self) {
         self.0.closed().await;
     }
 }
 
-/// Waits for room.
+/// Waits for free disk space.
 #[derive(Debug)]
 pub(crate) struct DiskFullRetry {
     health: Health,
@@ -75,10 +75,10 @@ impl DiskFullRetry {
         &self.shortage
     }
 
-    /// Waits a while, if a fault came of a disk without space; then the same may be tried again.
+    /// Waits briefly if the fault is a full disk. The caller can then retry.
     ///
     /// # Errors
-    /// What openraft must be told: of any other fault, and when the node was stopped meanwhile.
+    /// The error for openraft, on any other fault or if the node was stopped meanwhile.
     pub(crate) async fn after(&mut self, fault: Fault) -> io::Result<()> {
         if !fault.lacks_space() {
             return Err(self.health.fail(fault));
@@ -86,7 +86,7 @@ impl DiskFullRetry {
         self.shortage.met(&fault);
         tokio::select! {
             () = TypeConfig::sleep(limits::ROOM_AGAIN) => Ok(()),
-            // The handles may all be gone, which is an end too.
+            // Dropping all handles also counts as a shutdown.
             _ = self.ended.wait_for(|ended| *ended) => Err(io::Error::other("the node was stopped")),
         }
     }

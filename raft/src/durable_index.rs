@@ -13,18 +13,18 @@ use alluvium_wal::StreamState;
 use crate::error::Fault;
 use crate::health::Health;
 
-/// The index behind the last synced entry. Clones share it.
+/// The index after the last synced entry. Clones share it.
 #[derive(Debug, Clone)]
 pub(crate) struct DurableIndex(Arc<watch::Sender<u64>>);
 
 impl DurableIndex {
-    /// Starts with what a log held when it was opened, which made all of it durable.
+    /// Starts at the end of a log that was just opened, which made all of it durable.
     pub(crate) fn opened(log: &StreamState) -> Self {
         let end = log.end().map_or(0, |end| end.index.saturating_add(1));
         Self(Arc::new(watch::Sender::new(end)))
     }
 
-    /// Notes that every entry up to `last` is on the disk.
+    /// Records that every entry up to `last` is synced.
     pub(crate) fn reached(&self, last: u64) {
         self.0.send_if_modified(|end| {
             let reached = last.saturating_add(1);
@@ -34,21 +34,21 @@ impl DurableIndex {
         });
     }
 
-    /// Notes that the entries behind `last` were cut off: others will take their places.
+    /// Records that the entries after `last` were truncated. Others will replace them.
     pub(crate) fn cut_after(&self, last: Option<u64>) {
         let left = last.map_or(0, |last| last.saturating_add(1));
         self.0.send_modify(|end| *end = left.min(*end));
     }
 
-    /// Says whether an entry is on the disk.
+    /// Returns whether an entry is synced.
     pub(crate) fn has(&self, index: u64) -> bool {
         index < *self.0.borrow()
     }
 
-    /// Waits until an entry is on the disk.
+    /// Waits until an entry is synced.
     ///
     /// # Errors
-    /// The first fault of the node: its log may never get there.
+    /// The node's first fault: the log may never sync the entry.
     pub(crate) async fn holds(&self, index: u64, health: &Health) -> Result<(), Arc<Fault>> {
         let mut end = self.0.subscribe();
         if index < *end.borrow_and_update() {

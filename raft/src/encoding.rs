@@ -1,7 +1,7 @@
-//! The bytes of what this crate writes besides entries: vote, committed index, membership.
+//! The encodings of the vote, the committed index and the membership.
 //!
-//! `docs/internals/formats/raft-in-wal.md` describes them. Each value starts with a version, so that a newer one is refused
-//! and never misread. Invariant: decoding what was encoded gives the same value.
+//! `docs/internals/formats/raft-in-wal.md` describes them. Each value starts with a version, so
+//! that a newer one is rejected and never misread. A round trip leaves a value unchanged.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,27 +16,28 @@ use crate::type_config::{Address, LogId, Membership, StoredMembership, TypeConfi
 /// The version of every value here.
 pub(crate) const FORMAT_VERSION: u16 = 1;
 
-// Plain tuples: the codec encodes them as it does structs, and its library stays behind `types::codec`.
+// Plain tuples: the codec encodes them as it does structs, and its library stays behind
+// `types::codec`.
 
 /// Term, leader, index.
 pub(crate) type LogIdRecord = (u64, u64, u64);
 /// Term, node, whether a quorum granted it.
 type VoteRecord = (u64, u64, bool);
-/// One set of voters, two while a change is under way; and every node with its peer address.
+/// The voter sets (two in joint consensus), and every node with its peer address.
 pub(crate) type MembershipRecord = (Vec<Vec<u64>>, Vec<(u64, String)>);
-/// The entry that set it, the membership, and the highest node id that any membership ever had.
+/// The log ID that set it, the membership, and the highest node ID ever used.
 type StoredMembershipRecord = (Option<LogIdRecord>, MembershipRecord, u64);
 
-/// A membership as the state machine keeps it.
+/// A membership as the state machine stores it.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct MembershipState {
     pub(crate) stored: StoredMembership,
-    /// The highest node id that was ever used: an id never stands for two nodes.
+    /// The highest node ID ever used. An ID is never given to two nodes.
     pub(crate) ids_used: u64,
 }
 
 impl MembershipState {
-    /// Takes a newer membership.
+    /// Advances to a newer membership.
     pub(crate) fn advance(&mut self, stored: StoredMembership) {
         let ids = stored.membership().nodes().map(|(&id, _)| id);
         self.ids_used = ids.fold(self.ids_used, u64::max);
@@ -44,7 +45,7 @@ impl MembershipState {
     }
 }
 
-/// Packs term and leader into the tag that the WAL keeps beside an entry.
+/// Packs term and leader into the tag that the WAL stores with an entry.
 #[must_use]
 pub(crate) fn tag_of(id: &LogId) -> u128 {
     let leader = id.leader_id;
@@ -59,7 +60,7 @@ pub(crate) fn log_id_of(index: u64, tag: u128) -> LogId {
     log_id(term, leader, index)
 }
 
-/// Returns the identity of an applied entry as the state machine keeps it.
+/// Converts a log ID to the state machine's form.
 #[must_use]
 pub(crate) fn applied_of(id: &LogId) -> AppliedEntry {
     let leader = id.leader_id;
@@ -67,7 +68,7 @@ pub(crate) fn applied_of(id: &LogId) -> AppliedEntry {
     AppliedEntry { term: leader.term, leader: NodeId(leader.node_id), index }
 }
 
-/// Returns the identity of an applied entry as openraft knows it.
+/// Converts the state machine's applied entry to a log ID.
 #[must_use]
 pub(crate) fn log_id_of_applied(applied: &AppliedEntry) -> LogId {
     log_id(applied.term, applied.leader.0, applied.index.0)
@@ -99,7 +100,7 @@ pub(crate) fn encode_vote(vote: &Vote) -> Vec<u8> {
 /// Decodes a vote.
 ///
 /// # Errors
-/// When the bytes are none.
+/// If the bytes are not a valid vote.
 pub(crate) fn decode_vote(bytes: &[u8]) -> Result<Vote, EntryFault> {
     let (term, node, granted): VoteRecord = codec::decode(value_of(bytes)?)?;
     match granted {
@@ -108,16 +109,16 @@ pub(crate) fn decode_vote(bytes: &[u8]) -> Result<Vote, EntryFault> {
     }
 }
 
-/// Encodes the identity of an entry.
+/// Encodes a log ID.
 #[must_use]
 pub(crate) fn encode_log_id(id: &LogId) -> Vec<u8> {
     versioned(codec::encode(&record_of_log_id(id)))
 }
 
-/// Decodes the identity of an entry.
+/// Decodes a log ID.
 ///
 /// # Errors
-/// When the bytes are none.
+/// If the bytes are not a valid log ID.
 pub(crate) fn decode_log_id(bytes: &[u8]) -> Result<LogId, EntryFault> {
     Ok(log_id_of_record(codec::decode(value_of(bytes)?)?))
 }
@@ -131,12 +132,12 @@ pub(crate) fn encode_membership(membership: &Membership) -> Vec<u8> {
 /// Decodes a membership.
 ///
 /// # Errors
-/// When the bytes are none, or name a voter without an address, or a node twice.
+/// If the bytes are invalid, have a voter without an address, or list a node twice.
 pub(crate) fn decode_membership(bytes: &[u8]) -> Result<Membership, EntryFault> {
     membership_of(codec::decode(value_of(bytes)?)?)
 }
 
-/// Encodes a membership and the entry that set it.
+/// Encodes a membership and the log ID that set it.
 #[must_use]
 pub(crate) fn encode_kept_membership(kept: &MembershipState) -> Vec<u8> {
     let log_id = kept.stored.log_id().as_ref().map(record_of_log_id);
@@ -145,10 +146,10 @@ pub(crate) fn encode_kept_membership(kept: &MembershipState) -> Vec<u8> {
     versioned(codec::encode(&record))
 }
 
-/// Decodes a membership and the entry that set it; no bytes are no membership yet.
+/// Decodes a membership and the log ID that set it. Empty bytes mean no membership yet.
 ///
 /// # Errors
-/// When the bytes are none.
+/// If the bytes are invalid.
 pub(crate) fn decode_kept_membership(bytes: &[u8]) -> Result<MembershipState, EntryFault> {
     if bytes.is_empty() {
         return Ok(MembershipState::default());
@@ -179,7 +180,7 @@ pub(crate) fn membership_of(record: MembershipRecord) -> Result<Membership, Entr
     let configs = configs.into_iter().map(BTreeSet::from_iter).collect();
     let membership = Membership::new(configs, nodes);
     let membership = membership.map_err(|_invalid| EntryFault::Membership)?;
-    // A node that is there twice would be another one in the next copy.
+    // A membership that lists a node twice would re-encode differently.
     match record_of(&membership) == record {
         true => Ok(membership),
         false => Err(EntryFault::Membership),

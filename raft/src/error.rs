@@ -1,4 +1,4 @@
-//! What can go wrong in consensus, and what each means for the caller.
+//! The errors of a Raft node, and what each means for the caller.
 
 use std::io;
 use std::path::PathBuf;
@@ -10,10 +10,10 @@ use alluvium_types::LogIndex;
 
 use crate::repair::Irreparable;
 
-/// A node that leads: where to send the request instead.
+/// The leader, to which the request should be sent instead.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LeaderHint {
-    /// Its id.
+    /// Its ID.
     pub node: u64,
     /// Its peer address.
     pub address: String,
@@ -23,33 +23,32 @@ pub struct LeaderHint {
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// Another node leads. Nothing was proposed: ask it.
+    /// Another node is the leader. Nothing was proposed: send the request there.
     #[error("this node is not the leader; the leader is node {}", .hint.node)]
     NotLeader {
         /// The leader.
         hint: LeaderHint,
     },
-    /// No leader is known, or no quorum answers. Nothing was proposed: try again.
+    /// No leader is known, or no quorum responds. Nothing was proposed: retry.
     #[error("no leader with a quorum is available")]
     Unavailable,
     /// The proposal may have taken effect, or may yet. Retry with the same session and sequence.
     #[error("the outcome of the write is unknown: it may or may not have been committed")]
     Ambiguous,
-    /// A fault of this node's disk or state is final. Nothing was proposed: stop the process.
+    /// This node's disk or state has a fatal fault. Nothing was proposed: stop the process.
     #[error("this node stopped after a fatal error")]
     Poisoned {
         /// The fault.
         #[source]
         fault: Arc<Fault>,
     },
-    /// This node's state differs from that of the others, so it answers nothing from it. Nothing was proposed: ask
-    /// another node.
+    /// This node's state has diverged and is not served. Nothing was proposed: use another node.
     #[error("this node is quarantined: its state differs from that of the other replicas")]
     Quarantined,
     /// The node was shut down. Nothing was proposed.
     #[error("this node was shut down")]
     Shutdown,
-    /// The entry is no command: only Raft itself writes the other kinds.
+    /// The entry is not a command. Only Raft itself writes the other kinds.
     #[error("only commands may be proposed")]
     NotACommand,
     /// The log does not hold this index: it is purged, or not yet written.
@@ -61,78 +60,78 @@ pub enum Error {
     /// The log could not be read. Another node may have the entry.
     #[error("could not read the log")]
     ReadLog {
-        /// Why.
+        /// The cause.
         #[source]
         source: alluvium_wal::Error,
     },
-    /// An entry in the log is not one that this program reads.
+    /// This version cannot decode an entry in the log.
     #[error("could not read log entry {index}")]
     ReadEntry {
         /// The entry.
         index: LogIndex,
-        /// Why.
+        /// The cause.
         #[source]
         source: EntryFault,
     },
-    /// The snapshot that has an entry which the log purged could not be read. Another node may have the entry.
+    /// A purged entry could not be read from the snapshot. Another node may have the entry.
     #[error("could not read entry {index} from snapshot {path}", path = .path.display())]
     ReadSnapshot {
         /// The entry.
         index: LogIndex,
         /// The snapshot; its file may have been replaced since.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         #[source]
         source: Arc<io::Error>,
     },
-    /// The node belongs to a cluster already, and not alone.
+    /// The node already belongs to a cluster with other voters.
     #[error("this node belongs to a multi-node cluster and cannot run as a single node")]
     OtherMembership,
-    /// The membership cannot be changed like that. Nothing was proposed.
+    /// The membership change was rejected. Nothing was proposed.
     #[error(transparent)]
     Membership {
-        /// Why.
+        /// The cause.
         fault: MembershipFault,
     },
-    /// The disk of the leader has no room. Nothing was proposed.
+    /// The leader's disk is full. Nothing was proposed.
     #[error("the leader rejected the write: {reason}")]
     LeaderFull {
-        /// What it said.
+        /// The leader's message.
         reason: Box<str>,
     },
-    /// The leader cannot take the command now. Nothing was proposed: try again later.
+    /// The leader cannot accept the command now. Nothing was proposed: retry later.
     #[error("the leader temporarily rejected the write: {reason}")]
     LeaderBusy {
-        /// What it said.
+        /// The leader's message.
         reason: Box<str>,
     },
-    /// The cluster removed this node. Nothing was proposed: ask a member.
+    /// The cluster removed this node. Nothing was proposed: use a current member.
     #[error("node {node} is not a member of the cluster")]
     Removed {
         /// This node.
         node: u64,
     },
-    /// A message that no node sends which follows the protocol. It changed nothing.
+    /// A peer message violates the protocol. It changed nothing.
     #[error("invalid peer message: {fault}")]
     Message {
-        /// Why.
+        /// The cause.
         fault: MessageFault,
     },
     /// A snapshot could not be received. Nothing was installed.
     #[error("could not receive a snapshot")]
     Receive {
-        /// Why.
+        /// The cause.
         #[source]
         fault: Arc<Fault>,
     },
-    /// The disk has no room for a snapshot. None was written, and everything else goes on: try again later.
+    /// The disk has no space for a snapshot. None was written, and the node continues: retry later.
     #[error("not enough disk space for a snapshot")]
     NoRoom {
-        /// What was found.
+        /// The cause.
         #[source]
         fault: Arc<Fault>,
     },
-    /// The configuration cannot work.
+    /// The configuration is invalid.
     #[error("invalid Raft configuration: {reason}")]
     Config {
         /// What is wrong.
@@ -140,29 +139,29 @@ pub enum Error {
     },
 }
 
-/// Why the membership is not changed.
+/// Why a membership change is rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum MembershipFault {
-    /// The id belongs to another node.
+    /// The ID belongs to another node.
     #[error("node ID {node} is already used by the node at {address}")]
     Taken {
-        /// The id.
+        /// The ID.
         node: u64,
         /// The address of its owner.
         address: String,
     },
-    /// The id is not above every id that the cluster has had.
+    /// The ID is not above every ID that the cluster has used.
     #[error("cannot add node {node}: node IDs must increase; the next free ID is {next}")]
     Used {
-        /// The id.
+        /// The ID.
         node: u64,
-        /// The next free id.
+        /// The next free ID.
         next: u64,
     },
-    /// No node has the id.
+    /// No node has the ID.
     #[error("node {node} is not a member of the cluster")]
     Unknown {
-        /// The id.
+        /// The ID.
         node: u64,
     },
     /// A learner has not caught up yet.
@@ -173,68 +172,68 @@ pub enum MembershipFault {
         /// Entries that it lacks.
         behind: u64,
     },
-    /// The leader would never reach the node.
+    /// The leader cannot reach the node.
     #[error("the leader cannot reach a node at {address}: {reason}")]
     Unreachable {
-        /// Where it said that it is.
+        /// The address that it announced.
         address: String,
-        /// Why not.
+        /// The cause.
         reason: Box<str>,
     },
-    /// Only a voter can lead.
+    /// Only a voter can become the leader.
     #[error("node {node} is not a voter and cannot become leader")]
     NoVote {
         /// The node.
         node: u64,
     },
-    /// It would not take over, and the leader would have given up for nothing.
+    /// The transfer target is quarantined, so the leader would step down for nothing.
     #[error("node {node} is quarantined and cannot become leader")]
     Quarantined {
         /// The node.
         node: u64,
     },
-    /// A cluster without a voter could decide nothing.
+    /// A cluster without a voter could commit nothing.
     #[error("cannot remove the last voter")]
     LastVoter,
-    /// The cluster would decide nothing any more, not even to take it back.
+    /// The cluster could commit nothing afterwards, not even the reverse change.
     #[error(
         "the change would leave no reachable majority (unreachable voters: {}); restart or remove them first",
         .silent.iter().map(u64::to_string).collect::<Vec<_>>().join(", ")
     )]
     NoMajority {
-        /// Voters that the change leaves or makes, and that are silent.
+        /// The voters of the new membership that do not respond.
         silent: Vec<u64>,
     },
-    /// The cluster has as many nodes as one can have.
+    /// The cluster has the maximum number of nodes.
     #[error("the cluster already has the maximum of {max} nodes", max = crate::limits::NODES_MAX)]
     Full,
-    /// Another change is under way.
+    /// Another change is in progress.
     #[error("another membership change is in progress")]
     InProgress,
-    /// openraft refuses the change.
+    /// openraft rejected the change.
     #[error("{reason}")]
     Refused {
-        /// What it said.
+        /// openraft's message.
         reason: Box<str>,
     },
 }
 
-/// What is wrong with a message of a peer.
+/// What is wrong with a peer message.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum MessageFault {
-    /// Entries come from a node that no quorum made leader.
+    /// The sender of the entries was not elected by a quorum.
     #[error("append request from a node that is not an elected leader")]
     NoLeader,
-    /// A node asks for a vote that it says it has.
+    /// A vote request carries a vote that is already committed.
     #[error("vote request with an already committed vote")]
     NoCandidate,
-    /// Entries that do not follow each other.
+    /// The entries are not consecutive.
     #[error("entry {index} does not follow the previous entry")]
     OutOfOrder {
         /// The entry.
         index: LogIndex,
     },
-    /// An entry of a leader that the sender's vote does not know yet.
+    /// An entry is from a newer leader than the sender's vote.
     #[error("entry {index} is from a newer leader than the sender's vote")]
     BeyondVote {
         /// The entry.
@@ -245,28 +244,28 @@ pub enum MessageFault {
     Membership,
 }
 
-/// A fault of this node that ends it. The log and its peers are right; this copy cannot go on.
+/// A fatal fault of this node. The replicated log and the peers are fine; this replica stops.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Fault {
     /// The WAL failed.
     #[error("write-ahead log failure")]
     Log(#[source] alluvium_wal::Error),
-    /// An entry in the log cannot be read or understood. It is never skipped.
+    /// An entry in the log cannot be read or decoded. It is never skipped.
     #[error("could not read log entry {index}")]
     Entry {
         /// Its index.
         index: LogIndex,
-        /// Why.
+        /// The cause.
         #[source]
         source: EntryFault,
     },
     /// A slot of the WAL does not decode.
     #[error("could not read the {slot} from the log")]
     Slot {
-        /// Which.
+        /// The slot.
         slot: &'static str,
-        /// Why.
+        /// The cause.
         #[source]
         source: EntryFault,
     },
@@ -275,26 +274,26 @@ pub enum Fault {
     Apply {
         /// The first entry of the batch.
         index: LogIndex,
-        /// Why.
+        /// The cause.
         #[source]
         source: ViewError,
     },
-    /// An invariant did not hold while a batch was applied: a bug, and the entries to look at.
+    /// An invariant was violated while applying a batch: a bug, with the entries to examine.
     #[error("panic while applying the batch starting at entry {index}")]
     ApplyPanicked {
         /// The first entry of the batch.
         index: LogIndex,
     },
-    /// A command stands where the cluster's first membership belongs.
+    /// Entry zero holds a command instead of the initial membership.
     #[error("entry 0 holds a command instead of the initial membership")]
     CommandAtZero,
-    /// The store of metadata failed.
+    /// The metadata store failed.
     #[error("metadata store failure")]
     Store(#[source] StoreError),
     /// The membership in the store does not decode.
     #[error("could not read the membership from the metadata store")]
     StoredMembership {
-        /// Why.
+        /// The cause.
         #[source]
         source: EntryFault,
     },
@@ -303,7 +302,7 @@ pub enum Fault {
     Membership {
         /// The snapshot.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         #[source]
         source: EntryFault,
     },
@@ -312,34 +311,34 @@ pub enum Fault {
     SnapshotFile {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         #[source]
         source: io::Error,
     },
-    /// A snapshot file is not whole, or does not carry the entries that its state refers to.
+    /// A snapshot file is corrupt, or does not carry the entries that its state refers to.
     #[error("invalid snapshot")]
     Snapshot {
-        /// Why.
+        /// The cause.
         #[from]
         source: SnapshotFault,
     },
-    /// A snapshot was not written: the state refers to an entry that neither the log nor the snapshot before has, or
-    /// that cannot be read. Reinstall from a peer.
+    /// A snapshot was not written: the state refers to an entry that is unreadable, or in neither
+    /// the log nor the previous snapshot. Reinstall from a peer.
     #[error("could not build a snapshot: entry {index}, which the state refers to, is unavailable")]
     Uncarried {
         /// The entry.
         index: LogIndex,
-        /// Why it cannot be had.
+        /// The cause.
         #[source]
         source: Box<Error>,
     },
-    /// A snapshot does not end where it was said to.
+    /// A snapshot does not end at the announced entry.
     #[error("snapshot {path} does not end at the announced entry", path = .path.display())]
     SnapshotMismatch {
         /// The file.
         path: PathBuf,
     },
-    /// The state lacks entries that the log no longer has, and no snapshot has them. Reinstall from a peer.
+    /// The state lacks entries that were purged and are in no snapshot. Reinstall from a peer.
     #[error(
         "the state machine is at index {applied}, the log is purged up to {purged}, and no snapshot covers the gap"
     )]
@@ -349,7 +348,7 @@ pub enum Fault {
         /// The last entry that the log purged.
         purged: LogIndex,
     },
-    /// The state is ahead of the log, and no snapshot explains it: the log lost entries that it acknowledged.
+    /// The state is ahead of the log and the snapshots: the log lost acknowledged entries.
     #[error(
         "the log has lost entries: it ends at index {end}, but the state machine is at {applied}"
     )]
@@ -365,13 +364,13 @@ pub enum Fault {
         /// The index.
         index: LogIndex,
     },
-    /// The log is damaged, and no other member can know what is missing.
+    /// The log is corrupt, and no other member can know what is missing.
     #[error("the log is corrupt and cannot be repaired: {why}")]
     Irreparable {
-        /// Why not.
+        /// The cause.
         why: Irreparable,
     },
-    /// A repaired log could not be put in the place of the damaged one. The next start tries again.
+    /// A repaired log could not replace the corrupt one. The next start retries.
     #[error("could not replace the corrupt log with the repaired one")]
     ExchangeLog(#[source] io::Error),
     /// A thread could not be started.
@@ -379,61 +378,61 @@ pub enum Fault {
     Thread {
         /// Its name.
         name: &'static str,
-        /// Why.
+        /// The cause.
         #[source]
         source: io::Error,
     },
-    /// A thread panicked: an invariant did not hold.
+    /// A thread panicked on a violated invariant.
     #[error("thread {name} panicked")]
     ThreadPanicked {
         /// Its name.
         name: &'static str,
     },
-    /// openraft stopped: an invariant of its own did not hold.
+    /// openraft stopped on a violated invariant of its own.
     #[error("consensus stopped: {reason}")]
     Consensus {
-        /// What it said.
+        /// openraft's message.
         reason: Box<str>,
     },
 }
 
-/// Why a file is not a snapshot with the entries that its state refers to.
+/// Why a file is not a valid snapshot with the entries that its state refers to.
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotFault {
-    /// It is no snapshot file, or its header is damaged.
+    /// It is not a snapshot file, or its header is corrupt.
     #[error("not a snapshot file, or its header is corrupt")]
     Header,
-    /// A newer program wrote it.
+    /// A newer version wrote it.
     #[error("the snapshot has format {found}, but this version supports only up to {supported}")]
     NewerFormat {
         /// Its format.
         found: u16,
-        /// The newest that this program reads.
+        /// The newest that this version supports.
         supported: u16,
     },
-    /// It ends too early, or cannot be read.
+    /// It is truncated or unreadable.
     #[error("could not read the snapshot at offset {offset}")]
     Read {
-        /// Where.
+        /// The offset.
         offset: u64,
-        /// Why.
+        /// The cause.
         #[source]
         source: io::Error,
     },
-    /// Bytes are not what was written.
+    /// Its bytes are corrupt.
     #[error("corrupt data before offset {offset}: {reason}")]
     Damaged {
-        /// Where.
+        /// The offset.
         offset: u64,
         /// What was found.
         reason: &'static str,
     },
-    /// What it carries is no entry.
+    /// A carried entry does not decode.
     #[error("entry {index} in the snapshot is invalid")]
     Entry {
         /// The entry.
         index: LogIndex,
-        /// Why.
+        /// The cause.
         #[source]
         source: EntryFault,
     },
@@ -443,7 +442,7 @@ pub enum SnapshotFault {
         /// The entry.
         index: LogIndex,
     },
-    /// It carries rows that are not of its state.
+    /// It carries rows that its state does not refer to.
     #[error("the snapshot contains entry {index}, which its state does not refer to")]
     Surplus {
         /// The entry.
@@ -452,13 +451,13 @@ pub enum SnapshotFault {
 }
 
 impl Fault {
-    /// Says whether it came of a disk without space.
+    /// Returns whether the cause is a full disk.
     #[must_use]
     pub fn lacks_space(&self) -> bool {
         durable::lacks_space(self)
     }
 
-    /// Says whether it is a snapshot of a newer program: not damaged, and not for this one.
+    /// Returns whether this is a snapshot from a newer version: not corrupt, but unreadable here.
     #[expect(clippy::wildcard_enum_match_arm, reason = "two of many tell of a format")]
     pub(crate) fn is_newer_snapshot(&self) -> bool {
         match self {
@@ -471,30 +470,30 @@ impl Fault {
     }
 }
 
-/// Why bytes are not an entry, a vote or a membership.
+/// Why bytes do not decode as an entry, a vote or a membership.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum EntryFault {
-    /// The frame is damaged or newer than this program.
+    /// The frame is corrupt, or from a newer version.
     #[error(transparent)]
     Frame(#[from] alluvium_types::Error),
-    /// The value was written by a newer program.
+    /// The value was written by a newer version.
     #[error("the value has format {found}, but this version supports only up to {supported}")]
     Version {
         /// The version found.
         found: u16,
-        /// The newest that this program reads.
+        /// The newest that this version supports.
         supported: u16,
     },
     /// Its bytes in a snapshot changed since they were verified.
     #[error("entry checksum mismatch in the snapshot")]
     Checksum,
-    /// It was applied, and then damaged on every member.
+    /// It was applied, and later corrupted on every member.
     #[error("no member had an intact copy of the entry, so its rows are lost")]
     Lost,
     /// The value ends before its version.
     #[error("the value is too short to hold a format version")]
     Short,
-    /// A membership without a quorum, with a voter that has no address, or with a node twice.
+    /// A membership has no quorum, a voter without an address, or a duplicate node.
     #[error("the membership has no quorum, a voter without an address, or a duplicate node")]
     Membership,
 }

@@ -1,8 +1,8 @@
 //! Fast failover: replaces a leader whose process has exited, without waiting for its lease.
 //!
 //! The lease keeps a candidate from disrupting a leader that others still hear from. The caller
-//! decides that the leader is down. Each voter gives up only its own lease, and pre-vote checks
-//! those of the others, so a new term starts only if a majority has given up the leader.
+//! decides that the leader is down. Each voter ends only its own lease, and Pre-Vote checks those
+//! of the others, so a new term starts only if a majority considers the leader down.
 
 use std::time::Duration;
 
@@ -15,9 +15,9 @@ use crate::node::RaftNode;
 use crate::type_config::TypeConfig;
 
 impl RaftNode {
-    /// Takes note that the process of a leader is gone, and stands for election once the other voters know it as well.
-    /// Does nothing when that node does not lead any more. Returns when another leadership began, or when it is left to
-    /// the usual timeouts.
+    /// Ends the lease of a leader whose process has exited, and campaigns once the other voters
+    /// have done the same. Does nothing if that node is no longer the leader. Returns when there is
+    /// a new leader, or when the election is left to the normal timeouts.
     ///
     /// # Errors
     /// [`Error::Quarantined`], [`Error::Poisoned`], [`Error::Shutdown`].
@@ -28,14 +28,15 @@ impl RaftNode {
         if known.current_leader != Some(gone) || known.id == gone {
             return Ok(());
         }
-        // As if that leader had handed over to itself, which ends the lease here and nothing else.
+        // A transfer from that leader to itself, whose only effect is to end the lease on this
+        // node.
         let given_up = TransferLeaderRequest::new(known.vote, gone, None);
         let given_up = self.unless_failed(self.raft.handle_transfer_leader(given_up)).await?;
         let _always = given_up.map_err(|fatal| self.stopped_error(&fatal))?;
         let voters = known.membership_config.membership().voter_ids().filter(|id| *id != gone);
         let voters: Vec<u64> = voters.collect();
         let Some(place) = voters.iter().position(|id| *id == known.id) else { return Ok(()) };
-        // Each has its turn, so that they do not take each other's votes.
+        // The voters take turns, to avoid split votes.
         let turn = |places: usize| {
             limits::SUCCESSION_TURN.saturating_mul(u32::try_from(places).unwrap_or(u32::MAX))
         };
@@ -57,7 +58,7 @@ impl RaftNode {
         Ok(())
     }
 
-    /// Waits until a node leads no more, as far as is known here; says no when the time is over.
+    /// Waits until this node no longer considers `gone` the leader. Returns false on timeout.
     async fn is_replaced(&self, gone: u64, within: Duration) -> Result<bool, Error> {
         let replaced =
             move |metrics: &RaftMetrics<TypeConfig>| metrics.current_leader != Some(gone);

@@ -22,20 +22,20 @@ use crate::offline::OfflineLog;
 use crate::snapshots::{file_fault, name_of, write_snapshot};
 use crate::type_config::{Address, Membership, StoredMembership, Vote};
 
-/// What a new cluster starts from.
+/// The initial data of the new cluster.
 #[derive(Debug, Clone)]
 pub struct Refounded {
     /// The snapshot that was written.
     pub snapshot: SnapshotMeta,
-    /// What its log must begin with.
+    /// The first operations of its log.
     pub operations: Vec<Operation>,
 }
 
-/// Makes `node` the only member in `store`, a copy of the state at the end of `log`, and writes a snapshot of it into
-/// `dir`, which is to be the new node's.
+/// Makes `node` the only member in `store`, a copy of the state at the end of `log`, and writes a
+/// snapshot of it into `dir`, the new node's snapshot directory.
 ///
 /// # Errors
-/// What of the old state or log cannot be read, or of the new snapshot written.
+/// If the old state or log cannot be read, or the new snapshot cannot be written.
 pub fn refound(
     store: &dyn MetaStore,
     log: &OfflineLog,
@@ -61,7 +61,7 @@ pub fn refound(
     let snapshot = write_snapshot(&temporary, store, &|index| log.record(index))?;
     let path = dir.join(name_of(&snapshot));
     durable::rename(&temporary, &path).map_err(|source| file_fault(&path, source))?;
-    // The vote of the last leader's term, for nobody else: the next election is in a later one.
+    // A vote for itself in the last leader's term, so that the next election has a later term.
     let vote = Bytes::from(encode_vote(&Vote::new(last.leader_id.term, node)));
     let operations = vec![
         Operation::Slot { stream: STREAM, slot: VOTE_SLOT, value: vote },

@@ -1,6 +1,7 @@
-//! The payload of a Raft entry: the framed bytes, encoded once by the leader, the same on every disk and wire.
+//! The payload of a Raft entry: framed bytes that the leader encodes once, and that are identical
+//! on every disk and on the wire.
 //!
-//! It must not look into commands. Invariant: `membership` is there exactly when the frame's kind says so.
+//! Commands are not inspected. `membership` is set exactly when the frame's kind is a membership.
 
 use std::fmt;
 
@@ -14,7 +15,7 @@ use crate::encoding::{decode_membership, encode_membership};
 use crate::error::EntryFault;
 use crate::type_config::{Address, Membership};
 
-/// A framed entry, and the membership that it holds, if it is one.
+/// A framed entry, with its decoded membership if it is a membership entry.
 #[derive(Clone, PartialEq)]
 pub struct Frame {
     entry: Entry,
@@ -22,10 +23,10 @@ pub struct Frame {
 }
 
 impl Frame {
-    /// Takes an entry that was checked already.
+    /// Wraps an entry whose frame was already verified.
     ///
     /// # Errors
-    /// When it claims to be a membership and is not.
+    /// If it is a membership entry that does not decode.
     pub fn new(entry: Entry) -> Result<Self, EntryFault> {
         let membership = match entry.kind() {
             EntryKind::Membership => Some(decode_membership(entry.header())?),
@@ -34,19 +35,19 @@ impl Frame {
         Ok(Self { entry, membership })
     }
 
-    /// Takes a command.
+    /// Wraps a command.
     ///
     /// # Panics
-    /// If it is another kind of entry: the caller looked.
+    /// If it is another kind of entry. The caller has checked the kind.
     pub(crate) fn command(entry: Entry) -> Self {
         assert_eq!(entry.kind(), EntryKind::Command, "only commands are proposed");
         Self { entry, membership: None }
     }
 
-    /// Checks bytes that came from the log or the network.
+    /// Parses and verifies bytes from the log or the network.
     ///
     /// # Errors
-    /// When they are no frame of a format that this program reads.
+    /// If they are not a frame in a format that this version supports.
     pub fn parse(bytes: Bytes) -> Result<Self, EntryFault> {
         Self::new(Entry::parse(bytes)?)
     }
@@ -57,20 +58,20 @@ impl Frame {
         &self.entry
     }
 
-    /// Returns the entry without a copy of its bytes.
+    /// Returns the entry without copying its bytes.
     #[must_use]
     pub fn into_entry(self) -> Entry {
         self.entry
     }
 
-    /// Returns the membership, if it is one.
+    /// Returns the membership of a membership entry.
     #[must_use]
     pub fn membership(&self) -> Option<&Membership> {
         self.membership.as_ref()
     }
 
-    /// Returns who votes and who only learns, if it is a membership: `voters 1, 2, 3; learners 4`. While members change,
-    /// a majority of each of two sets decides: `voters 1, 2, 3 and 1, 2, 4`.
+    /// Describes a membership entry: `voters 1, 2, 3; learners 4`. A joint configuration needs a
+    /// majority of each set: `voters 1, 2, 3 and 1, 2, 4`.
     #[must_use]
     pub fn members_in_words(&self) -> Option<String> {
         let membership = self.membership.as_ref()?;
@@ -90,7 +91,7 @@ fn numbers<'a>(ids: impl Iterator<Item = &'a u64>) -> String {
 
 impl fmt::Debug for Frame {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Not the bytes: an entry has megabytes, and they are the users'.
+        // Omit the bytes: they can be megabytes, and are user data.
         write!(f, "{:?} of {} bytes", self.entry.kind(), self.entry.as_bytes().len())
     }
 }

@@ -1,7 +1,7 @@
-//! What the fuzz targets call, and a test with a seed in every run: one function for each way in.
+//! The entry points of the fuzz targets, one per input path. Seeded tests call them in every run.
 //!
-//! It must not be called in production: it panics when a promise is broken, which is how a search finds that. Invariant:
-//! each function says whether it took the bytes, and what it took encodes to the same bytes again.
+//! Not for production: they panic to report a violated property. Each returns whether it accepted
+//! the bytes, and an accepted value must re-encode to the same bytes.
 
 use openraft::entry::RaftPayload as _;
 
@@ -13,18 +13,18 @@ use crate::frame::Frame;
 use crate::repair::Told;
 use crate::snapshots::{read_to_end, resealed};
 
-/// Reads bytes as each value that consensus keeps or sends: a vote, the identity of an entry, a membership with and without
-/// the entry that set it, what a member says to a repair, and the frame of an entry.
+/// Decodes bytes as each value that Raft stores or sends: a vote, a log ID, a membership with and
+/// without its log ID, a member's response to a repair, and an entry frame.
 ///
 /// # Panics
-/// When reading does, or takes what encodes to other bytes.
+/// If decoding panics, or accepts a value that re-encodes differently.
 #[must_use]
 pub fn consensus(bytes: &[u8]) -> bool {
     let again = [
         decode_vote(bytes).ok().map(|vote| encode_vote(&vote)),
         decode_log_id(bytes).ok().map(|id| encode_log_id(&id)),
         decode_membership(bytes).ok().map(|membership| encode_membership(&membership)),
-        // No bytes are no membership yet, which is kept as one when it is written again.
+        // Empty bytes mean no membership yet, which re-encodes as an empty membership.
         decode_kept_membership(bytes)
             .ok()
             .filter(|_| !bytes.is_empty())
@@ -47,10 +47,10 @@ pub fn consensus(bytes: &[u8]) -> bool {
     true
 }
 
-/// Reads bytes as a snapshot file, as they are and with right checksums.
+/// Reads bytes as a snapshot file, both unchanged and with corrected checksums.
 ///
 /// # Panics
-/// When reading does.
+/// If reading panics.
 #[must_use]
 pub fn snapshot_file(bytes: &[u8]) -> bool {
     let is_taken = read_to_end(&mut &*bytes).is_ok();

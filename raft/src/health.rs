@@ -1,7 +1,7 @@
-//! The first fault of the node, kept for everyone who asks why it stopped.
+//! The node's first fatal fault, kept to report why it stopped.
 //!
-//! openraft carries errors as text; the typed one stays here. It must not decide what a fault is. Invariant: the
-//! first fault wins, since later ones follow from it.
+//! openraft carries errors as text, so the typed error stays here. Callers decide what is a fault.
+//! The first fault wins, since later ones follow from it.
 
 use std::io;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use tokio::sync::watch;
 use crate::corruption::CorruptionReports;
 use crate::error::Fault;
 
-/// A shared place for the first fault.
+/// A shared slot for the first fault.
 #[derive(Debug, Clone)]
 pub(crate) struct Health {
     first: watch::Sender<Option<Arc<Fault>>>,
@@ -19,12 +19,12 @@ pub(crate) struct Health {
 }
 
 impl Health {
-    /// Returns a place without a fault.
+    /// Returns an empty slot.
     pub(crate) fn new() -> Self {
         Self { first: watch::Sender::new(None), findings: Arc::default() }
     }
 
-    /// Returns the damage that was met and does not end the node.
+    /// Returns the reports of corruption that does not stop the node.
     pub(crate) fn findings(&self) -> &CorruptionReports {
         &self.findings
     }
@@ -41,7 +41,7 @@ impl Health {
         seen.clone().expect("waited for it")
     }
 
-    /// Remembers a fault, unless it follows from an earlier one, and returns the first.
+    /// Records a fault, unless there was an earlier one, and returns the first.
     pub(crate) fn record(&self, fault: Fault) -> Arc<Fault> {
         let fault = Arc::new(fault);
         let is_first = self.first.send_if_modified(|first| {
@@ -55,7 +55,7 @@ impl Health {
         self.fault().expect("recorded above, or before")
     }
 
-    /// Remembers a fault and returns what openraft must be told.
+    /// Records a fault and returns the error for openraft.
     pub(crate) fn fail(&self, fault: Fault) -> io::Error {
         let first = self.record(fault);
         io::Error::other(chain(first.as_ref()))

@@ -1,8 +1,9 @@
-//! What the engine reads of the log, and when it lets the log go.
+//! The engine's access to the log: reads, snapshots and purges.
 //!
-//! Deltas are read from here, so a purge has three bounds: the snapshot, the store's durability and the caller's.
-//! What the log does not have any more, or never had on a node that installed a snapshot, is read from the entries
-//! that the snapshot carries. It must not write entries. Invariant: nothing is purged that a restart could need.
+//! Unsealed rows are read from here, so a purge has three bounds: the snapshot, the store's durable
+//! index and the caller's limit. Entries that were purged, or that a node never had because it
+//! installed a snapshot, are read from the snapshot, which carries them. This module writes no
+//! entries, and purges nothing that a restart could need.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -28,18 +29,19 @@ use crate::thread::on_thread;
 use crate::type_config::{LogId, TypeConfig};
 
 impl RaftNode {
-    /// Returns an entry of the log, or one that the newest snapshot carries for a log that does not hold it. One
-    /// above the committed index may yet be replaced.
+    /// Returns an entry from the log or, failing that, from the newest snapshot. An entry above the
+    /// committed index may still be replaced.
     ///
     /// # Errors
-    /// [`Error::NotInLog`]; [`Error::ReadLog`], [`Error::ReadSnapshot`] and [`Error::ReadEntry`] when it is damaged:
-    /// ask another node.
+    /// [`Error::NotInLog`]; [`Error::ReadLog`], [`Error::ReadSnapshot`] and [`Error::ReadEntry`] if
+    /// it is corrupt: use another node.
     pub fn log_entry(&self, index: LogIndex) -> Result<Entry, Error> {
         let entry = read_entry(self.wal.reader(), || self.snapshots.carried(), index);
         entry.inspect_err(|error| self.note_unread(error))
     }
 
-    /// Returns the entries, ascending, that no member had intact and to which the newest snapshot refers: their rows are lost.
+    /// Returns, in ascending order, the entries that the newest snapshot refers to and that no
+    /// member had intact. Their rows are lost.
     #[must_use]
     pub fn lost_entries(&self) -> Vec<LogIndex> {
         self.snapshots.carried().map_or_else(Vec::new, |carried| carried.lost().to_vec())
@@ -54,19 +56,19 @@ impl RaftNode {
         Ok(Term(log_id_of(record.index, record.tag).leader_id.term))
     }
 
-    /// Returns the entries of a range that the log holds, as many as fit [`limits::READ_BYTES_MAX`] and at least
-    /// one if there is one. Ask again from behind the last. Those that a snapshot carries are single ones with holes
-    /// between them, and not among them.
+    /// Returns the log's entries in a range, up to [`limits::READ_BYTES_MAX`] but at least one.
+    /// Call again from after the last one. Entries carried by a snapshot are not contiguous, and
+    /// are not returned.
     ///
     /// # Errors
-    /// As [`RaftNode::log_entry`]; [`Error::NotInLog`] when the range begins before the log does.
+    /// As [`RaftNode::log_entry`]; [`Error::NotInLog`] if the range starts before the log.
     pub fn log_range(&self, range: Range<LogIndex>) -> Result<Vec<(LogIndex, Entry)>, Error> {
         let reader = self.wal.reader();
         let numbers = range.start.0..range.end.0;
         let records = reader.read_limited(STREAM, numbers, limits::READ_BYTES_MAX);
         let records = records.inspect_err(|error| self.note_log_damage(error));
         let records = records.map_err(|source| Error::ReadLog { source })?;
-        // A hole at the front would read as "no rows": it is an error.
+        // A gap at the start would read as "no rows", so it is an error.
         if !range.is_empty() && records.first().is_none_or(|first| first.index != range.start.0) {
             return Err(Error::NotInLog { index: range.start });
         }
@@ -77,10 +79,10 @@ impl RaftNode {
         records.into_iter().map(parse).collect()
     }
 
-    /// Returns what the log holds.
+    /// Returns the bounds of the log.
     ///
     /// # Errors
-    /// [`Error::ReadLog`] when the log no longer works.
+    /// [`Error::ReadLog`] if the log has failed.
     pub fn log_bounds(&self) -> Result<LogBounds, Error> {
         let state = self.wal.state(STREAM).map_err(|source| Error::ReadLog { source })?;
         Ok(LogBounds {
@@ -98,8 +100,8 @@ impl RaftNode {
         self.wal.start_fresh().await.map_err(|source| Error::ReadLog { source })
     }
 
-    /// Returns the snapshot files before an index, which may be deleted. Corrupt and partly received
-    /// ones are included, and the current one is not.
+    /// Returns the snapshot files before an index, which may be deleted. Corrupt and partly
+    /// received ones are included, and the current one is not.
     ///
     /// # Errors
     /// If the directory cannot be listed.
@@ -107,11 +109,11 @@ impl RaftNode {
         self.snapshots.before(index).map_err(|fault| self.poison(fault))
     }
 
-    /// Takes a snapshot of what is applied now, and waits for it. Returns the last entry in it.
+    /// Builds a snapshot of the applied state, waits for it, and returns its last index.
     ///
     /// # Errors
-    /// [`Error::NoRoom`] when the disk has none for it beside its reserve; [`Error::Poisoned`] when it could not be written
-    /// for another reason, which ends the node; [`Error::Shutdown`].
+    /// [`Error::NoRoom`] if it would use the disk's reserve; [`Error::Poisoned`] if it fails for
+    /// another reason, which stops the node; [`Error::Shutdown`].
     pub async fn trigger_snapshot(&self) -> Result<LogIndex, Error> {
         self.check_running()?;
         let Some(applied) = self.store.raft().applied else { return Ok(LogIndex(0)) };
@@ -119,10 +121,10 @@ impl RaftNode {
         self.show_snapshot(log_id_of_applied(&applied)).await
     }
 
-    /// Writes a snapshot that has an entry, unless there is one. openraft would end the node for one that it had asked for and
-    /// that could not be written, so it never asks before there is one.
+    /// Builds a snapshot that covers an entry, unless one exists. openraft stops the node if a
+    /// build that it requested fails, so it is triggered only after the snapshot exists.
     async fn build_snapshot(&self, wanted: AppliedEntry) -> Result<(), Error> {
-        // Held by the work itself, which goes on when nobody waits for it any more.
+        // The thread holds the permit, because it continues after its caller is gone.
         let turn = Arc::clone(&self.building).acquire_owned().await;
         let turn = turn.expect("the semaphore is never closed");
         let (snapshots, store) = (self.snapshots.clone(), Arc::clone(&self.store));
@@ -139,16 +141,16 @@ impl RaftNode {
         };
         match self.unless_failed(on_thread("snapshot-build", build)).await? {
             Err(fault) if fault.lacks_space() => Err(Error::NoRoom { fault: Arc::new(fault) }),
-            // The node was shut down meanwhile: nobody waits for the snapshot, and it is no fault.
+            // The node was shut down meanwhile. The snapshot is not needed, and this is no fault.
             Err(Fault::Log(Wal::Closed)) => Err(Error::Shutdown),
             built => built.map_err(|fault| self.poison(fault)),
         }
     }
 
-    /// Lets openraft know of the snapshot that is there.
+    /// Registers the current snapshot with openraft.
     async fn show_snapshot(&self, wanted: LogId) -> Result<LogIndex, Error> {
-        // openraft ignores a trigger while it deals with an earlier one, which may have found an older snapshot: ask until
-        // it covers.
+        // openraft ignores a trigger while it handles an earlier one, which may have found an older
+        // snapshot. Repeat until its snapshot covers `wanted`.
         loop {
             let have = self.metrics().snapshot;
             if Some(wanted) <= have {
@@ -163,16 +165,17 @@ impl RaftNode {
         }
     }
 
-    /// Builds a snapshot of what is applied now, for another node.
+    /// Builds a snapshot of the applied state for another node.
     ///
     /// # Errors
-    /// [`Error::Unavailable`] when this node has not applied `at_least` yet; as [`RaftNode::trigger_snapshot`].
+    /// [`Error::Unavailable`] if this node has not applied `at_least` yet; as
+    /// [`RaftNode::trigger_snapshot`].
     pub async fn new_snapshot(
         &self,
         at_least: LogIndex,
     ) -> Result<SnapshotOf<TypeConfig, SnapshotFile>, Error> {
         self.check_trusted()?;
-        // Who asks does not say what became of the last one, and an idle node would give it again and again.
+        // The requester does not report a corrupt snapshot, and an idle node would keep sending it.
         self.replace_damaged_snapshots().await?;
         if self.trigger_snapshot().await? < at_least {
             return Err(Error::Unavailable);
@@ -182,9 +185,10 @@ impl RaftNode {
         Ok(Snapshot { meta, snapshot: current.file })
     }
 
-    /// Lets the log go up to an index, as far as that is safe: never beyond the snapshot less the margin, nor
-    /// beyond what the store made durable. Returns the last purged entry. That may be an earlier one: openraft keeps
-    /// entries that it is sending, and forgets to purge them when the leadership moves; ask again later.
+    /// Purges the log up to an index, as far as is safe: never beyond the snapshot minus the
+    /// margin, nor beyond the store's durable index. Returns the last purged index, which may be
+    /// lower: openraft keeps entries that it is replicating, and does not purge them after a leader
+    /// change. Call again later.
     ///
     /// # Errors
     /// [`Error::Poisoned`] or [`Error::Shutdown`].
@@ -192,8 +196,8 @@ impl RaftNode {
         self.purge_with_margin(upto, self.config.purge_margin).await
     }
 
-    /// Like [`RaftNode::purge`], but leaves at most `margin` entries behind the snapshot: for a log
-    /// whose entries are so large that the configured margin would fill it.
+    /// Like [`RaftNode::purge`], but keeps at most `margin` entries before the snapshot's last
+    /// index. For a log whose entries are so large that the configured margin would fill it.
     ///
     /// # Errors
     /// As [`RaftNode::purge`].
@@ -226,7 +230,7 @@ impl RaftNode {
 
     fn purge_bound(&self, upto: LogIndex, margin: u64) -> Option<LogIndex> {
         let snapshot = self.snapshots.current()?.meta.applied?.index;
-        // openraft's view may trail: it purges nothing that its own snapshot does not cover.
+        // openraft's snapshot may be older, and it purges nothing that its snapshot does not cover.
         let known = self.metrics().snapshot.map(|id| LogIndex(id.index))?;
         let behind_margin =
             snapshot.min(known).0.checked_sub(margin.min(self.config.purge_margin))?;
@@ -235,7 +239,7 @@ impl RaftNode {
     }
 }
 
-/// Returns an entry of a log, or one that a snapshot carries.
+/// Returns an entry from the log or from the snapshot that carries it.
 pub(crate) fn read_entry(
     reader: &Reader,
     carried: impl Fn() -> Option<Arc<Carried>>,
@@ -249,9 +253,10 @@ pub(crate) fn read_entry(
     }
 }
 
-/// Returns the record of an entry of a log, or of one that a snapshot carries.
+/// Returns an entry's record from the log or from the snapshot that carries it.
 ///
-/// The log is asked first: what it purges meanwhile is then in a snapshot that became the current one before.
+/// The log is read first: an entry that it purges meanwhile is in a snapshot that became current
+/// before the purge.
 pub(crate) fn read_record(
     reader: &Reader,
     carried: impl FnOnce() -> Option<Arc<Carried>>,
@@ -263,7 +268,7 @@ pub(crate) fn read_record(
     match (logged, place) {
         (Ok(record), None) => Ok(record),
         (Ok(record), Some((_, place))) if record.tag == place.tag() => Ok(record),
-        // While a snapshot is installed, the log below it may end in entries that were never committed.
+        // During a snapshot install, the log below it may end in entries that were never committed.
         (Ok(_), Some((carried, place))) => carried.read(place),
         (Err(Wal::NotFound { .. } | Wal::Corrupt { .. }), Some((carried, place))) => {
             carried.read(place)

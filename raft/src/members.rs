@@ -1,8 +1,8 @@
-//! Changing who belongs to the cluster, and who leads it. Only the leader does.
+//! Membership changes and leadership transfer. Only the leader performs them.
 //!
-//! A node joins as a learner, which has no vote, and is promoted when it has caught up. openraft goes through a joint
-//! configuration, so that no two disjoint quorums exist at any step. It must not decide who joins. Invariant: an id
-//! stands for one address; another address under a member's id is refused.
+//! A node joins as a learner and is promoted when it has caught up. openraft uses joint consensus,
+//! so that no step has two disjoint quorums. The caller decides who may join. A node ID has one
+//! address: adding another address under a member's ID is rejected.
 
 use std::collections::BTreeSet;
 use std::pin::pin;
@@ -23,36 +23,38 @@ use crate::node::{RaftNode, not_leader};
 use crate::status::committed;
 use crate::type_config::{Address, Membership, TypeConfig};
 
-/// How far a member is, as its leader knows.
+/// A member's replication progress, as the leader knows it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Progress {
     /// The member.
     pub node: u64,
     /// Entries of the leader's log that it is not known to have.
     pub behind: u64,
-    /// The last committed entry that it is known to have synced: no leader ever takes it back.
+    /// The last committed entry that it is known to have synced. No leader ever truncates it.
     pub committed: Option<LogIndex>,
-    /// How long ago it answered last; nothing when it never did.
+    /// The time since its last response, or `None` if it never responded.
     pub silent_for: Option<Duration>,
 }
 
 type ChangeError = RaftError<TypeConfig, ClientWriteError<TypeConfig>>;
 
 impl RaftNode {
-    /// Returns the newest membership that this node knows of, committed or not.
+    /// Returns the effective membership: the newest that this node knows, committed or not.
     #[must_use]
     pub fn membership(&self) -> Membership {
         self.look(|metrics| metrics.membership_config.membership().clone())
     }
 
-    /// Adds a node that listens and does not vote, under an id that no node ever had; returns the id. Adding it again
-    /// under its address changes nothing as long as it has not answered; afterwards it is refused, because what it
-    /// acknowledged could be missing in another directory.
+    /// Adds a learner under an ID that was never used, and returns the ID. Without an ID, the next
+    /// free one is used.
     ///
-    /// Without an id the next free one is taken.
+    /// Adding the same address again changes nothing as long as the learner has not responded.
+    /// After that it is rejected, because a new data directory could lack entries that it
+    /// acknowledged.
     ///
     /// # Errors
-    /// [`Error::Membership`] when the id has another address, or the cluster is full; as [`RaftNode::propose`].
+    /// [`Error::Membership`] if the ID has another address, or the cluster is full; as
+    /// [`RaftNode::propose`].
     pub async fn add_learner(&self, node: Option<u64>, address: &str) -> Result<u64, Error> {
         if limits::ADDRESS_BYTES_MAX < address.len() {
             return Err(Error::Config { reason: "the peer address is too long" });
@@ -62,7 +64,7 @@ impl RaftNode {
         let ids_used = self.ids_used(&membership)?;
         let owner = membership.nodes().find(|(_, known)| known.peer == address).map(|(id, _)| *id);
         let node = match (node, owner) {
-            // Its answer was lost: it has acknowledged nothing yet that could be missed.
+            // A retry after a lost response. The learner has not acknowledged any entry yet.
             (wanted, Some(owner))
                 if wanted.is_none_or(|wanted| wanted == owner) && self.is_unheard(owner) =>
             {
@@ -89,8 +91,8 @@ impl RaftNode {
         self.outcome(self.raft.add_learner(node, address, false)).await.map(|_| node)
     }
 
-    /// Says whether a member is a learner that has never answered this leader: whoever comes under its id need not have
-    /// what it acknowledged, for that is nothing. A voter's acknowledgements are never given to another directory.
+    /// Returns whether a member is a learner that has acknowledged nothing to this leader, so that
+    /// another data directory can safely take its ID. A voter's ID is never reassigned.
     fn is_unheard(&self, node: u64) -> bool {
         let metrics = self.metrics();
         let is_learner = metrics.membership_config.membership().learner_ids().any(|id| id == node);
@@ -98,17 +100,18 @@ impl RaftNode {
         is_learner && replicated.is_none_or(Option::is_none)
     }
 
-    /// Returns the highest id that a node has or ever had.
+    /// Returns the highest node ID ever used.
     fn ids_used(&self, newest: &Membership) -> Result<u64, Error> {
         let kept = decode_kept_membership(&self.store.raft().membership)
             .map_err(|source| self.poison(Fault::StoredMembership { source }))?;
         Ok(newest.nodes().map(|(id, _)| *id).fold(kept.ids_used, u64::max))
     }
 
-    /// Says where a member is reached from now on.
+    /// Changes a member's address.
     ///
     /// # Errors
-    /// [`Error::Membership`] when the node is unknown or another has the address; as [`RaftNode::propose`].
+    /// [`Error::Membership`] if the node is unknown or another node has the address; as
+    /// [`RaftNode::propose`].
     pub async fn set_address(&self, node: u64, address: &str) -> Result<(), Error> {
         if limits::ADDRESS_BYTES_MAX < address.len() {
             return Err(Error::Config { reason: "the peer address is too long" });
@@ -129,10 +132,10 @@ impl RaftNode {
         self.change(ChangeMembers::SetNodes([(node, address)].into())).await
     }
 
-    /// Gives learners a vote, once they have caught up.
+    /// Promotes learners that have caught up to voters.
     ///
     /// # Errors
-    /// [`Error::Membership`] when a node is unknown or lags; as [`RaftNode::propose`].
+    /// [`Error::Membership`] if a node is unknown or lags; as [`RaftNode::propose`].
     pub async fn promote(&self, nodes: &[u64]) -> Result<(), Error> {
         let metrics = self.metrics();
         let membership = metrics.membership_config.membership();
@@ -141,7 +144,7 @@ impl RaftNode {
                 return Err(refused(MembershipFault::Unknown { node }));
             }
             let behind = behind(&metrics, node);
-            // A node that does not lead has no figures; openraft says then who does.
+            // Only the leader has these metrics. On another node, openraft names the leader.
             if metrics.replication.is_some() && limits::PROMOTE_LAG_MAX < behind {
                 return Err(refused(MembershipFault::Lags { node, behind }));
             }
@@ -152,10 +155,11 @@ impl RaftNode {
         self.change(ChangeMembers::AddVoterIds(nodes)).await
     }
 
-    /// Removes nodes, dead or alive. The last voter stays.
+    /// Removes nodes, whether running or not. The last voter cannot be removed.
     ///
     /// # Errors
-    /// [`Error::Membership`] when a node is unknown or no voter would be left; as [`RaftNode::propose`].
+    /// [`Error::Membership`] if a node is unknown or no voter would be left; as
+    /// [`RaftNode::propose`].
     pub async fn remove(&self, nodes: &[u64]) -> Result<(), Error> {
         let membership = self.membership();
         if let Some(&node) = nodes.iter().find(|node| membership.get_node(node).is_none()) {
@@ -176,18 +180,19 @@ impl RaftNode {
         if voters.is_empty() {
             return Ok(());
         }
-        // Last, because this node may be one of them, and would make no more changes.
+        // Voters go last: this node may be one of them, and could make no further change.
         match self.change(ChangeMembers::RemoveVoters(voters)).await {
-            // The learners are gone by then.
+            // The learners are already removed.
             Err(Error::NotLeader { .. } | Error::Unavailable) if is_split => Err(Error::Ambiguous),
-            // A leader that removes itself need not hear what became of it, and sees it all the same.
+            // A leader that removes itself may get no response, but can still see the result.
             Err(Error::Ambiguous) if self.look(|metrics| are_gone(metrics, nodes)) => Ok(()),
             removed => removed,
         }
     }
 
-    /// Refuses voters of whom no majority answers this leader: the change would take effect at once, and could neither be
-    /// committed nor taken back. One that leads since just now waits for their answers.
+    /// Rejects a voter set without a majority that responds to this leader. The change would take
+    /// effect at once, and could be neither committed nor reverted. A new leader waits for
+    /// responses.
     async fn check_majority(&self, voters: BTreeSet<u64>) -> Result<(), Error> {
         let own = self.metrics().id;
         let silent_max = Duration::from_millis(
@@ -206,7 +211,7 @@ impl RaftNode {
         let wait = self.raft.wait(Some(silent_max));
         let waited = self.unless_failed(wait.metrics(has_majority, "a majority answers")).await?;
         match waited {
-            // A node that does not lead has no figures; openraft says then who does.
+            // Only the leader has these metrics. On another node, openraft names the leader.
             Ok(_) => Ok(()),
             Err(_elapsed) => {
                 self.check_running()?;
@@ -215,9 +220,9 @@ impl RaftNode {
         }
     }
 
-    /// Ends a change of voters that was cut off between its two steps, because whoever made it went away: until then a
-    /// majority of the old voters and one of the new ones decide together. Nothing happens where there is none, where
-    /// this node does not lead, and while a change is being made.
+    /// Completes a joint-consensus change that was interrupted between its two steps. Until then, a
+    /// quorum needs a majority of both the old and the new voters. Does nothing if the membership
+    /// is not joint, this node is not the leader, or a change is in progress.
     ///
     /// # Errors
     /// As [`RaftNode::propose`].
@@ -232,11 +237,11 @@ impl RaftNode {
         }
     }
 
-    /// Waits until what this node says of its role is as new as what openraft knows now: it is told a moment after an
-    /// election, and the others may have heard of it by then.
+    /// Waits until this node's reported role is as recent as openraft's state. The metrics lag
+    /// briefly after an election, and other nodes may already know the result.
     ///
     /// # Errors
-    /// When the node stopped.
+    /// If the node has stopped.
     pub async fn settle_role(&self) -> Result<(), Error> {
         self.check_running()?;
         let known = self.raft.with_raft_state(|state| {
@@ -253,12 +258,12 @@ impl RaftNode {
         shown.map(drop).map_err(|_stopping| self.why_stopped())
     }
 
-    /// Hands the leadership to another voter, and waits until it leads. It is asked again as long as this node leads:
-    /// openraft asks once, and takes no writes from then on.
+    /// Transfers leadership to another voter, and waits until it is the leader. The request is
+    /// repeated while this node is the leader: openraft sends it once, and then rejects writes.
     ///
     /// # Errors
-    /// [`Error::NotLeader`], also when another voter was elected meanwhile; [`Error::Membership`] when the node has no
-    /// vote; [`Error::Ambiguous`] when nobody took over in time: it may yet.
+    /// [`Error::NotLeader`], also if a different voter was elected; [`Error::Membership`] if the
+    /// target is not a voter; [`Error::Ambiguous`] on timeout: the transfer may still happen.
     pub async fn transfer_leader(&self, to: u64, within: Duration) -> Result<(), Error> {
         self.check_leads()?;
         if !self.membership().voter_ids().any(|voter| voter == to) {
@@ -266,7 +271,8 @@ impl RaftNode {
         }
         let own = self.metrics().id;
         if to == own {
-            // openraft would take no writes until its lease is renewed, to hand over to nobody.
+            // openraft would reject writes until its lease is renewed, for a transfer that does
+            // nothing.
             return Ok(());
         }
         let again = Duration::from_millis(self.config.timings.election_max_ms);
@@ -288,7 +294,8 @@ impl RaftNode {
         Err(Error::Ambiguous)
     }
 
-    /// Returns how long ago a quorum answered this node last, if it leads and needs others for one.
+    /// Returns the time since a quorum last responded, if this node is the leader and not the only
+    /// voter.
     #[must_use]
     pub fn quorum_silent_for(&self) -> Option<Duration> {
         self.look(|metrics| {
@@ -299,7 +306,7 @@ impl RaftNode {
         })
     }
 
-    /// Returns how far each member is, as this leader knows; nothing when this node does not lead.
+    /// Returns each member's replication progress, or `None` if this node is not the leader.
     #[must_use]
     pub fn progress(&self) -> Option<Vec<Progress>> {
         let metrics = self.metrics();
@@ -318,14 +325,15 @@ impl RaftNode {
         self.check_leads()?;
         let _turn = self.turn()?;
         match self.outcome(self.raft.change_membership(change, false)).await {
-            // It may be the second of two steps that met another leader.
+            // Leadership may have been lost between the two steps.
             Err(Error::NotLeader { .. } | Error::Unavailable) => Err(Error::Ambiguous),
             changed => changed.map(drop),
         }
     }
 
-    /// Waits for what becomes of a change. A leader that was removed may never hear it once it leads no more, and openraft
-    /// waits for that for ever. Where its successor made the last step, it does not even know that it was removed.
+    /// Waits for the outcome of a change. A removed leader may never learn it after stepping down,
+    /// and openraft then waits forever. If its successor completed the change, it does not even
+    /// know that it was removed.
     async fn outcome<T>(
         &self,
         change: impl Future<Output = Result<T, ChangeError>>,
@@ -341,14 +349,14 @@ impl RaftNode {
         }
     }
 
-    /// One change at a time: openraft refuses another one too, and calls it an error in the log.
+    /// Allows one change at a time. openraft also rejects a second one, but logs that as an error.
     ///
-    /// A leader that was removed leads a moment longer, until it has handed over, and leaves changes to its successor:
-    /// openraft would make them, and panics when it has debug assertions.
+    /// A removed leader stays leader briefly, until it has transferred leadership, and leaves
+    /// changes to its successor. openraft would accept them, and panic if it has debug assertions.
     fn turn(&self) -> Result<SemaphorePermit<'_>, Error> {
         let turn = self.changing.try_acquire();
         let turn = turn.map_err(|_taken| refused(MembershipFault::InProgress))?;
-        // What is known now has the change before, which has ended.
+        // The metrics now include the previous change, which has ended.
         if self.look(is_member) { Ok(turn) } else { Err(Error::Unavailable) }
     }
 
@@ -377,7 +385,7 @@ impl RaftNode {
         }
     }
 
-    /// openraft refuses this too, and calls it an error in the log.
+    /// openraft also rejects a change on a non-leader, but logs that as an error.
     fn check_leads(&self) -> Result<(), Error> {
         self.check_running()?;
         let metrics = self.metrics();
@@ -406,7 +414,8 @@ fn is_member(metrics: &RaftMetrics<TypeConfig>) -> bool {
     metrics.membership_config.membership().get_node(&metrics.id).is_some()
 }
 
-/// Says whether nodes are in no membership that could still take effect: the newest is committed, and lacks them.
+/// Returns whether nodes are certainly removed: the effective membership is committed and does not
+/// contain them.
 fn are_gone(metrics: &RaftMetrics<TypeConfig>, nodes: &[u64]) -> bool {
     let newest = &metrics.membership_config;
     let is_committed =
@@ -422,8 +431,8 @@ fn behind(metrics: &RaftMetrics<TypeConfig>, node: u64) -> u64 {
     }
 }
 
-/// A leader that does not know yet that it was replaced may name entries that its successor has taken back, but never a
-/// committed one.
+/// Limited to the committed index: a deposed leader that does not know it yet may report entries
+/// that its successor has truncated, but those are never committed.
 fn kept_by(metrics: &RaftMetrics<TypeConfig>, node: u64) -> Option<LogIndex> {
     matched(metrics, node).map(|matched| matched.min(committed(metrics)))
 }

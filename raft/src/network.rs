@@ -1,7 +1,7 @@
-//! The seam to other nodes, and the network of a node that has none.
+//! The trait for outgoing Raft RPCs, and the network of a node without peers.
 //!
-//! It must not hold a connection. Invariant: `NoPeers` answers every request as unreachable, so a cluster of one
-//! that is told of a second member stops rather than believes it.
+//! It holds no connections. `NoPeers` reports every target as unreachable, so a single-node cluster
+//! that is given a second member stops making progress instead of assuming its consent.
 
 use std::future::Future;
 
@@ -17,7 +17,7 @@ use openraft::raft::{
 use crate::snapshots::SnapshotFile;
 use crate::type_config::{Address, TypeConfig, Vote};
 
-/// Makes clients of other nodes.
+/// Creates clients for other nodes.
 pub trait PeerNetwork:
     RaftNetworkFactory<TypeConfig, Network: NetSnapshot<TypeConfig, SnapshotData = SnapshotFile>>
 {
@@ -66,7 +66,7 @@ impl RaftNetworkV2<TypeConfig> for NoPeers {
         Err(RPCError::Unreachable(unreachable()))
     }
 
-    /// openraft's default grants: here it must not.
+    /// openraft's default implementation grants the pre-vote, which would be wrong here.
     async fn pre_vote(
         &mut self,
         _request: VoteRequest<TypeConfig>,

@@ -1,7 +1,8 @@
-//! A Raft node: start, propose, read, snapshot, purge, stop.
+//! A Raft node: startup, proposals and linearizable reads.
 //!
-//! The only way from the engine into consensus. It must not interpret commands. Invariant: a proposal that
-//! returned an answer was synced on a quorum and applied here; every other outcome says whether it may have been.
+//! This is the engine's only interface to Raft, and it does not interpret commands. A proposal that
+//! returns a response was synced on a quorum and applied here. Every error states whether the
+//! proposal may have been committed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -38,7 +39,8 @@ use crate::status::Status;
 use crate::traced::PendingResponse;
 use crate::type_config::{Address, TypeConfig};
 
-/// That this node leads: its term and its id. Another one, or the same node again, leads under another.
+/// One period of this node's leadership: its term and node ID. Every election gives a different
+/// value, even if the same node wins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Leadership(LeaderIdOf<TypeConfig>);
 
@@ -58,13 +60,13 @@ pub struct RaftNode {
     pub(crate) checkpoints: Checkpoints,
     pub(crate) alone: SingleVoter,
     synced: DurableIndex,
-    /// When a leader was heard of last.
+    /// The time of the last contact from a leader.
     pub(crate) heard: watch::Sender<Option<InstantOf<TypeConfig>>>,
-    /// Taken while this node changes who votes.
+    /// Held during a membership change.
     pub(crate) changing: Arc<Semaphore>,
     /// Taken while this node writes a snapshot.
     pub(crate) building: Arc<Semaphore>,
-    /// Whether everything that was acknowledged before this start is applied.
+    /// Whether every write acknowledged before this start is applied.
     is_ready: Arc<AtomicBool>,
 }
 
@@ -88,8 +90,8 @@ impl RaftNode {
         Self::start_boxed(config, wal, store, effects).await
     }
 
-    /// Not `async`, so that openraft's generic code is compiled in this crate, which the dev profile
-    /// optimizes. Other crates then link to those instances.
+    /// Not `async`, so that openraft's generic code is compiled in this crate, which the dev
+    /// profile optimizes. Other crates then link to those instances.
     fn start_boxed(
         config: RaftConfig,
         wal: WalHandle,
@@ -99,11 +101,12 @@ impl RaftNode {
         Box::pin(Self::start_with_peers(config, wal, store, effects, NoPeers))
     }
 
-    /// Starts a node: restores the state from its snapshot if it trails, checks that the log continues it, and
-    /// applies what is known to be committed.
+    /// Starts a node: restores the state from the snapshot if the state is older, checks that the
+    /// log continues it, and applies the entries known to be committed.
     ///
     /// # Errors
-    /// [`Error::Config`]; [`Error::Poisoned`] when state, snapshots and log do not fit together or cannot be read.
+    /// [`Error::Config`]; [`Error::Poisoned`] if the state, snapshots and log are inconsistent or
+    /// unreadable.
     pub async fn start_with_peers(
         config: RaftConfig,
         wal: WalHandle,
@@ -156,10 +159,10 @@ impl RaftNode {
         Ok(node)
     }
 
-    /// Makes a cluster of this node alone. Does nothing when it is one already.
+    /// Bootstraps a single-node cluster. Does nothing if this node already is one.
     ///
     /// # Errors
-    /// [`Error::OtherMembership`] when the node belongs to another cluster; [`Error::Poisoned`],
+    /// [`Error::OtherMembership`] if the node belongs to another cluster; [`Error::Poisoned`],
     /// [`Error::Shutdown`].
     pub async fn initialize_single(&self) -> Result<(), Error> {
         let address = Address { peer: self.config.address.clone() };
@@ -179,7 +182,7 @@ impl RaftNode {
         }
     }
 
-    /// Makes a cluster of this node alone, unless it belongs to one already, whatever that is.
+    /// Bootstraps a single-node cluster, unless this node already belongs to any cluster.
     ///
     /// # Errors
     /// [`Error::Poisoned`], [`Error::Shutdown`].
@@ -190,14 +193,14 @@ impl RaftNode {
         }
     }
 
-    /// Returns where peers reach this node.
+    /// Returns this node's peer address.
     #[must_use]
     pub fn address(&self) -> &str {
         &self.config.address
     }
 
-    /// Waits until a leader is known and everything that may have been acknowledged before this start is applied.
-    /// Serve nothing before: it could be older than what was served already.
+    /// Waits until a leader is known and every write that may have been acknowledged before this
+    /// start is applied. Serve no reads before that: they could be older than earlier reads.
     ///
     /// # Errors
     /// [`Error::Poisoned`] or [`Error::Shutdown`].
@@ -217,14 +220,14 @@ impl RaftNode {
     ///
     /// # Errors
     /// Nothing was proposed: [`Error::NotACommand`], [`Error::NotLeader`], [`Error::Unavailable`],
-    /// [`Error::Poisoned`], [`Error::Shutdown`]. The outcome is unknown, also because this node leads no more:
-    /// [`Error::Ambiguous`].
+    /// [`Error::Poisoned`], [`Error::Shutdown`]. The outcome is unknown, for example after this
+    /// node lost leadership: [`Error::Ambiguous`].
     pub async fn propose(&self, entry: Entry) -> Result<Response, Error> {
         self.propose_if(entry, None).await
     }
 
-    /// Proposes a command as [`RaftNode::propose`] does, unless another leadership has begun since: nothing is proposed
-    /// then, and the error is [`Error::NotLeader`] or [`Error::Unavailable`].
+    /// Like [`RaftNode::propose`], but only if `leadership` is still current. Otherwise nothing is
+    /// proposed, and the error is [`Error::NotLeader`] or [`Error::Unavailable`].
     ///
     /// # Errors
     /// As [`RaftNode::propose`].
@@ -255,7 +258,7 @@ impl RaftNode {
                 Some(Leadership(leader)) => write.with_leader(*leader),
                 None => write,
             };
-            // Whatever openraft stops on, the entry may be on a disk by then.
+            // Whatever stopped openraft, the entry may already be on a disk.
             write.await.map_err(|_fatal| Error::Ambiguous)?;
             let answer = std::pin::pin!(awaited.answer());
             match select(answer, std::pin::pin!(self.leads_no_more())).await {
@@ -266,14 +269,14 @@ impl RaftNode {
         let written = self.unless_failed(write).await;
         match written.map_err(|_fault| Error::Ambiguous)?? {
             Ok(written) => {
-                // What the caller read was linearizable only then.
+                // The caller's earlier read is linearizable only if this holds.
                 let is_under = under.is_none_or(|under| written.log_id.leader_id == under.0);
                 invariant!("INV-C3", is_under, "an entry is committed under another leadership");
                 let response = written.data.expect("a command's entry has an answer");
                 Ok(response)
             }
             Err(ClientWriteError::ForwardToLeader(forward)) => Err(not_leader(forward)),
-            // From here on the entry may be on a disk.
+            // In these cases the entry may be on a disk.
             Err(
                 ClientWriteError::LogEntryDiscarded(_)
                 | ClientWriteError::ChangeMembershipError(_)
@@ -282,11 +285,12 @@ impl RaftNode {
         }
     }
 
-    /// Returns the leadership that this node has, once it has applied an entry of it.
+    /// Returns this node's leadership, once it has applied an entry of its own term.
     ///
-    /// Everything that was acknowledged anywhere before this call is then applied here, if this node still leads. It may
-    /// not know better: what is read here is linearizable if an entry that is proposed under this leadership afterwards
-    /// is committed, because no other leader can have acknowledged anything before that entry then.
+    /// If this node is still the leader, it has then applied every write acknowledged anywhere
+    /// before this call. It may have been deposed without knowing. A local read is linearizable if
+    /// an entry proposed afterwards under this leadership commits, because then no other leader can
+    /// have acknowledged a write before that entry.
     #[must_use]
     pub fn leadership(&self) -> Option<Leadership> {
         self.look(|metrics| {
@@ -298,8 +302,8 @@ impl RaftNode {
         })
     }
 
-    /// Returns an index at which a read sees every write that was acknowledged anywhere before this call. Its
-    /// entries are applied here.
+    /// Returns a read index: a read at it sees every write acknowledged anywhere before this call.
+    /// The entries up to it are applied here.
     ///
     /// # Errors
     /// [`Error::NotLeader`], [`Error::Unavailable`], [`Error::Poisoned`], [`Error::Shutdown`].
@@ -314,7 +318,7 @@ impl RaftNode {
         }
         let is_leased = is_awake("lease-read");
         let policy = if is_leased { ReadPolicy::LeaseRead } else { ReadPolicy::ReadIndex };
-        // A leader that is replaced and removed before its first entry is committed never applies it.
+        // A leader that is deposed and removed before its first entry commits never applies it.
         let read = std::pin::pin!(self.raft.ensure_linearizable(policy));
         let replaced = std::pin::pin!(self.leads_no_more());
         let Either::Left((read, _)) = self.unless_failed(select(read, replaced)).await? else {
@@ -337,20 +341,20 @@ impl RaftNode {
         }
     }
 
-    /// Returns what was applied last, as it changes.
+    /// Returns a watch on the applied index and digest.
     #[must_use]
     pub fn applied(&self) -> watch::Receiver<AppliedState> {
         self.applied.clone()
     }
 
-    /// Says why this node applies nothing at present, when its disk has no room for the metadata. It goes on by itself when
-    /// there is some.
+    /// Returns why apply is paused, if the disk has no space for the metadata. Apply resumes
+    /// automatically when there is space.
     #[must_use]
     pub fn waits_for_room(&self) -> Option<Arc<str>> {
         self.shortage.reason()
     }
 
-    /// Says whether an entry is on this node's own disk.
+    /// Returns whether an entry is synced on this node's disk.
     #[must_use]
     pub fn has_synced(&self, index: LogIndex) -> bool {
         self.synced.has(index.0)
@@ -359,7 +363,7 @@ impl RaftNode {
     /// Waits until an entry is applied here.
     ///
     /// # Errors
-    /// [`Error::Poisoned`] or [`Error::Shutdown`] when it will not be.
+    /// [`Error::Poisoned`] or [`Error::Shutdown`] if it never will be.
     pub async fn wait_applied(&self, index: LogIndex) -> Result<(), Error> {
         let mut applied = self.applied.clone();
         match self.unless_failed(applied.wait_for(|state| index <= state.index)).await? {
@@ -368,11 +372,11 @@ impl RaftNode {
         }
     }
 
-    /// Returns how the node stands.
+    /// Returns the node's status.
     #[must_use]
     pub fn status(&self) -> Status {
         let status = self.look(Status::new);
-        // Asked afterwards: who sees that this node has stopped sees why.
+        // Read afterwards, so that a status that shows a stopped node also shows the cause.
         Status { fault: self.health.fault(), ..status }
     }
 
@@ -380,7 +384,7 @@ impl RaftNode {
         self.look(RaftMetrics::clone)
     }
 
-    /// Looks at openraft's metrics without a copy of them: writes do, each time.
+    /// Reads openraft's metrics without cloning them. Every write calls this.
     pub(crate) fn look<T>(&self, at: impl FnOnce(&RaftMetrics<TypeConfig>) -> T) -> T {
         use openraft::async_runtime::watch::WatchReceiver;
         at(&self.raft.metrics().borrow_watched())
@@ -396,11 +400,11 @@ impl RaftNode {
         }
     }
 
-    /// Waits for openraft, or for a fault that it may never hear of.
+    /// Waits for an openraft call, or for a fault that openraft may never notice.
     pub(crate) async fn unless_failed<T>(&self, work: impl Future<Output = T>) -> Result<T, Error> {
         let (work, failed) = (std::pin::pin!(work), std::pin::pin!(self.health.failed()));
-        // The fault is asked first: a call on openraft that is begun after it, and dropped for it, would leave
-        // openraft's handle as it was half way through its end, and the next call would panic.
+        // Poll the fault first. An openraft call that starts after the fault and is then dropped
+        // would leave openraft's handle half shut down, and the next call would panic.
         match select(failed, work).await {
             Either::Left((fault, _)) => Err(Error::Poisoned { fault }),
             Either::Right((done, _)) => Ok(done),
@@ -411,14 +415,14 @@ impl RaftNode {
         Error::Poisoned { fault: self.health.record(fault) }
     }
 
-    /// Says why openraft no longer works.
+    /// Converts the reason why openraft stopped.
     pub(crate) fn stopped_error(&self, fatal: &Fatal<TypeConfig>) -> Error {
         match fatal {
             Fatal::Stopped => match self.health.fault() {
                 Some(fault) => Error::Poisoned { fault },
                 None => Error::Shutdown,
             },
-            // Recorded unless it follows from a fault of ours, which then is the one to tell.
+            // Recorded, unless it follows from a fault of ours, which is then reported instead.
             Fatal::StorageError(_) | Fatal::Panicked => self.poison(consensus(fatal)),
         }
     }
@@ -441,8 +445,8 @@ impl RaftNode {
         alone.await.map_err(|fatal| self.stopped_error(&fatal))
     }
 
-    /// Waits until openraft's metrics show what the log holds, and calls an election that nobody else could win: a
-    /// cluster of one need not wait for a timeout.
+    /// Waits until openraft's metrics reflect the log. A single voter then starts an election at
+    /// once, because no other node could win it.
     async fn settle(&self) -> Result<(), Error> {
         let log = self.wal.state(STREAM).map_err(|error| self.poison(Fault::Log(error)))?;
         let end = log.end().map(|position| position.index);

@@ -1,7 +1,7 @@
-//! The log of a node that does not run, and what applying it again gives.
+//! Reads and replays the log of a stopped node.
 //!
-//! It must not propose, vote or write to the log. Invariant: entries are applied by the code that a running node
-//! applies them with, so the two cannot differ.
+//! It never proposes, votes or writes to the log. It applies entries with the same code as a
+//! running node, so the results cannot differ.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -36,16 +36,16 @@ impl OfflineLog {
         Self { reader, carried: None }
     }
 
-    /// Adds the entries that the snapshot at `path` carries: rows which the log may not have any more. The snapshot
-    /// must be the newest one that is whole, as for a node that runs.
+    /// Adds the entries that the snapshot at `path` carries, which the log may have purged. It must
+    /// be the newest intact snapshot, as on a running node.
     ///
     /// # Errors
-    /// What is wrong with the file.
+    /// If the file is invalid.
     pub fn with_snapshot(self, path: &Path) -> Result<Self, Fault> {
         Ok(Self { carried: Some(Arc::new(open_carried(path)?)), ..self })
     }
 
-    /// Returns the first and the last entry; none when there is no entry.
+    /// Returns the first and the last index, or `None` if the log is empty.
     ///
     /// # Errors
     /// [`Error::ReadLog`].
@@ -57,7 +57,7 @@ impl OfflineLog {
             .map(|(first, last)| (LogIndex(first), LogIndex(last.index))))
     }
 
-    /// Says whether the log never had an entry.
+    /// Returns whether the log never had an entry.
     ///
     /// # Errors
     /// [`Error::ReadLog`].
@@ -66,18 +66,19 @@ impl OfflineLog {
         Ok(state.end().is_none())
     }
 
-    /// Returns an entry of the log, or one that the snapshot carries for the log that does not hold it.
+    /// Returns an entry from the log or, failing that, from the snapshot.
     ///
     /// # Errors
-    /// [`Error::NotInLog`]; [`Error::ReadLog`], [`Error::ReadSnapshot`] and [`Error::ReadEntry`] when it is damaged.
+    /// [`Error::NotInLog`]; [`Error::ReadLog`], [`Error::ReadSnapshot`] and [`Error::ReadEntry`] if
+    /// it is corrupt.
     pub fn entry(&self, index: LogIndex) -> Result<Entry, Error> {
         read_entry(&self.reader, || self.carried.clone(), index)
     }
 
-    /// Returns the last entry that this log's node knew to be committed; none when it knew of none.
+    /// Returns the last index that this log's node knew to be committed, if any.
     ///
     /// # Errors
-    /// [`Error::ReadLog`]; a committed index that does not decode is none.
+    /// [`Error::ReadLog`]. A committed index that does not decode yields `None`.
     pub fn committed(&self) -> Result<Option<LogIndex>, Error> {
         let slot = self.reader.slot(STREAM, COMMITTED_SLOT);
         let slot = slot.map_err(|source| Error::ReadLog { source })?;
@@ -89,11 +90,12 @@ impl OfflineLog {
         read_record(&self.reader, || self.carried.clone(), index)
     }
 
-    /// Checks that the log goes on where a state ends, as a start does. `snapshot` is the last entry of the newest
-    /// snapshot, which explains a state that is ahead of the log.
+    /// Checks that the log continues a state, as startup does. `snapshot` is the last entry of the
+    /// newest snapshot, which can account for a state that is ahead of the log.
     ///
     /// # Errors
-    /// [`Fault::HistoryMissing`], [`Fault::LogBehindState`], [`Fault::HistoryConflict`], or the log cannot be read.
+    /// [`Fault::HistoryMissing`], [`Fault::LogBehindState`], [`Fault::HistoryConflict`], or the log
+    /// cannot be read.
     pub fn continues(
         &self,
         applied: Option<AppliedEntry>,
@@ -102,13 +104,13 @@ impl OfflineLog {
         check_history(applied, snapshot, &self.reader)
     }
 
-    /// Applies to `store` the entries that it lacks, up to and with `upto` or the last one.
+    /// Applies to `store` the entries that it lacks, through `upto` or the end of the log.
     ///
     /// # Errors
-    /// The first entry that cannot be read or applied, or the store's.
+    /// The first entry that cannot be read or applied, or a store error.
     ///
     /// # Panics
-    /// If the log does not go on where the store ends: ask [`OfflineLog::continues`] before.
+    /// If the log does not continue the store. Call [`OfflineLog::continues`] first.
     pub fn replay(&self, store: &dyn MetaStore, upto: LogIndex) -> Result<(), Fault> {
         loop {
             let applied = store.raft().applied.map(|applied| applied.index.0);
@@ -135,10 +137,10 @@ fn decode(record: Record) -> Result<RaftEntry, Fault> {
     Ok(RaftEntry { log_id: log_id_of(index, tag), payload })
 }
 
-/// Replaces the state of `store` by the snapshot at `path`.
+/// Replaces the state of `store` with the snapshot at `path`.
 ///
 /// # Errors
-/// What is wrong with the file, or the store's.
+/// If the file is invalid, or the store fails.
 pub fn restore(store: &dyn MetaStore, path: &Path) -> Result<(), Fault> {
     store.import(&mut open_state(path)?).map(drop).map_err(Fault::Store)
 }

@@ -1,8 +1,8 @@
-//! How long a node waits for what became of an entry that it proposed.
+//! The bound on how long a node waits for the outcome of its proposal.
 //!
-//! openraft answers when an entry is applied or taken back. A leader that was removed hears of neither, and neither does one
-//! whose successor does not reach it. It must not guess. Invariant: whoever waits is answered within the time of an
-//! election after this node has led last.
+//! openraft responds when an entry is applied or truncated. A removed leader learns of neither, nor
+//! does one that its successor cannot reach. The outcome is never guessed. Every caller gets a
+//! response within one election timeout after this node stops being the leader.
 
 use std::time::Duration;
 
@@ -13,11 +13,12 @@ use crate::node::RaftNode;
 use crate::type_config::TypeConfig;
 
 impl RaftNode {
-    /// Waits until this node has led no more for as long as an election takes: by then its successor has told what became of
-    /// the entries of this node, or it may never do so.
+    /// Waits until this node has not been the leader for one election timeout. By then its
+    /// successor has reported the outcome of its entries, or may never do so.
     pub(crate) async fn leads_no_more(&self) {
         let grace = Duration::from_millis(self.config.timings.election_max_ms);
-        // Not all of openraft's metrics: they change with every entry, and each change would wake whoever waits here.
+        // Only the server metrics: the full metrics change with every entry, and would wake this
+        // task each time.
         let mut role = self.raft.server_metrics();
         loop {
             while role.borrow_watched().state.is_leader() {

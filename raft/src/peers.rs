@@ -1,7 +1,7 @@
-//! What other nodes ask of this one.
+//! Incoming Raft RPCs, independent of the transport.
 //!
-//! Every message is checked here before openraft sees it, because openraft panics on what no node that follows the
-//! protocol sends. It must not know how messages travel. Invariant: no message, however it was made, ends this node.
+//! Every message is validated before openraft sees it, because openraft panics on messages that
+//! violate the protocol. No message, however it was constructed, stops this node.
 
 use std::path::PathBuf;
 
@@ -23,30 +23,30 @@ use crate::snapshots::{SnapshotFile, verify};
 use crate::thread::on_thread;
 use crate::type_config::{LogId, SnapshotMeta, TypeConfig, Vote};
 
-/// A snapshot that was received whole, with what its sender said of it.
+/// A completely received snapshot, with the metadata that its sender announced.
 #[derive(Debug, Clone)]
 pub struct ReceivedSnapshot {
     /// The leader's vote.
     pub vote: Vote,
-    /// The last entry in it.
+    /// The log ID of its last entry.
     pub last: LogId,
-    /// The encoded membership at that entry: what the snapshot holds must be the same.
+    /// The encoded membership at that entry. It must match the one in the snapshot.
     pub membership: Vec<u8>,
-    /// Where it lies, as [`RaftNode::receiving_path`] said.
+    /// Its path, as returned by [`RaftNode::receiving_path`].
     pub path: PathBuf,
-    /// Its length.
+    /// Its length in bytes.
     pub bytes: u64,
 }
 
-/// Returns the encoded membership of a snapshot that is sent.
+/// Returns the encoded membership of a snapshot to be sent.
 #[must_use]
 pub fn encode_membership_of(meta: &SnapshotMeta) -> Vec<u8> {
     encode_membership(meta.last_membership.membership())
 }
 
 impl RaftNode {
-    /// Takes entries from a leader; answers in their order, each when its entries are synced. The stream ends with
-    /// the first error, conflict or higher vote.
+    /// Handles a stream of AppendEntries requests. Responds in order, each time after the entries
+    /// are synced. The stream ends at the first error, conflict or higher vote.
     pub fn append_stream<S>(
         &self,
         requests: S,
@@ -69,12 +69,13 @@ impl RaftNode {
             }
             answer.map_err(|fatal| node.stopped_error(&fatal))
         });
-        // openraft ends the stream without a word when it is stopped: a leader would ask again and again.
+        // A stopped openraft ends the stream without an error, and the leader would retry in a
+        // loop.
         let stopped = stream::once(async move { ended.check_running().err() });
         answers.chain(stopped.filter_map(|error| async move { error.map(Err) }))
     }
 
-    /// Votes, or says why not.
+    /// Handles a RequestVote RPC.
     ///
     /// # Errors
     /// [`Error::Message`], [`Error::Poisoned`], [`Error::Shutdown`].
@@ -89,7 +90,7 @@ impl RaftNode {
         answered.map_err(|_fatal| self.why_stopped())
     }
 
-    /// Says whether it would vote; changes nothing.
+    /// Handles a Pre-Vote RPC: returns whether this node would vote, and changes nothing.
     ///
     /// # Errors
     /// As [`RaftNode::vote`].
@@ -104,7 +105,7 @@ impl RaftNode {
         answered.map_err(|_fatal| self.why_stopped())
     }
 
-    /// Takes the leadership over, when its log allows.
+    /// Handles a leadership transfer: the target campaigns if its log is up to date.
     ///
     /// # Errors
     /// As [`RaftNode::vote`].
@@ -118,11 +119,12 @@ impl RaftNode {
         answered.map_err(|fatal| self.stopped_error(&fatal))
     }
 
-    /// Returns where a snapshot of that name and length is received. What was received of another one is removed.
+    /// Returns the path at which to receive a snapshot of this name and length. Removes any other
+    /// partially received snapshot.
     ///
     /// # Errors
-    /// [`Error::NoRoom`] for the rest of it, or for its state when it is whole: the leader offers it again later.
-    /// [`Error::Receive`].
+    /// [`Error::NoRoom`] if the rest of it does not fit, or its state once it is complete: the
+    /// leader offers it again later. [`Error::Receive`].
     pub async fn receiving_path(&self, name: &str, bytes: u64) -> Result<PathBuf, Error> {
         let (snapshots, name) = (self.snapshots.clone(), name.to_owned());
         let reserve_bytes = self.config.snapshot_reserve_bytes;
@@ -139,12 +141,12 @@ impl RaftNode {
         }
     }
 
-    /// Installs a snapshot that was received whole: its rows are checked against its digest first. Returns this
-    /// node's vote, which is higher than the sender's when the snapshot was refused.
+    /// Installs a completely received snapshot, after verifying its rows against its digest.
+    /// Returns this node's vote, which is higher than the sender's if the snapshot was rejected.
     ///
     /// # Errors
-    /// [`Error::Receive`] when the file is not what was announced; [`Error::Poisoned`] when it could not be put in
-    /// place; [`Error::Shutdown`].
+    /// [`Error::Receive`] if the file does not match the announcement; [`Error::Poisoned`] if it
+    /// could not be installed; [`Error::Shutdown`].
     pub async fn install(&self, received: ReceivedSnapshot) -> Result<Vote, Error> {
         let ReceivedSnapshot { vote, last, membership, path, bytes } = received;
         self.check_running()?;
@@ -178,10 +180,10 @@ impl RaftNode {
     }
 }
 
-/// Checks what a leader says of itself and its entries.
+/// Validates the vote and the log IDs of an AppendEntries request.
 ///
 /// # Errors
-/// [`Error::Message`] for what no leader sends.
+/// [`Error::Message`] for a request that no correct leader sends.
 pub fn check_append(request: &AppendEntriesRequest<TypeConfig>) -> Result<(), Error> {
     let refuse = |fault| Err(Error::Message { fault });
     if !request.vote.is_committed() {

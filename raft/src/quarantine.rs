@@ -1,7 +1,7 @@
-//! A node whose state is not to be believed: it takes entries and answers nothing from its state.
+//! Quarantine: a node whose state is not trusted stores entries, but serves nothing from its state.
 //!
-//! It must not stop the log: what it has synced counts for the quorum, and is as good as anyone's. Invariant: a node in
-//! quarantine grants no vote, calls no election, proposes nothing and answers no read.
+//! Its log keeps running, and what it syncs counts toward the quorum like any other node's. A
+//! quarantined node grants no vote, starts no election, proposes nothing and serves no read.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -29,34 +29,34 @@ impl Quarantine {
 }
 
 impl RaftNode {
-    /// Puts this node into quarantine until it is started anew with a state that can be believed.
+    /// Quarantines this node until it is restarted with a trusted state.
     ///
-    /// A leader gives up: without its heartbeats the others elect another one.
+    /// A leader stops sending heartbeats, so the others elect a new one.
     pub fn quarantine(&self) {
         self.quarantine.set();
         self.raft.runtime_config().elect(false);
         self.raft.runtime_config().heartbeat(false);
     }
 
-    /// Says whether this node is in quarantine.
+    /// Returns whether this node is in quarantine.
     #[must_use]
     pub fn is_quarantined(&self) -> bool {
         self.quarantine.is_set()
     }
 
-    /// Returns whether this replica was found to differ from the others, as that changes.
+    /// Returns a watch on whether this replica was found to differ from the others.
     #[must_use]
     pub fn divergence(&self) -> watch::Receiver<Option<Divergence>> {
         self.checkpoints.divergence()
     }
 
-    /// Returns the digest at the newest checkpoint that was applied here, as that changes.
+    /// Returns a watch on the digest at the newest checkpoint applied here.
     #[must_use]
     pub fn checkpoint(&self) -> watch::Receiver<Option<AppliedState>> {
         self.checkpoints.newest()
     }
 
-    /// Returns the newest checkpoint at which this replica was found equal to the majority since it started.
+    /// Returns the newest checkpoint since startup at which this replica matched the majority.
     #[must_use]
     pub fn agreed_at(&self) -> Option<LogIndex> {
         self.checkpoints.agreed()

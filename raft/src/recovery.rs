@@ -1,8 +1,8 @@
-//! What a start makes of state, snapshot and log, before Raft sees any of them.
+//! Startup recovery: reconciles the state, the snapshot and the log before Raft sees them.
 //!
-//! openraft trusts what its stores tell it. So the restore from a snapshot happens here, and what does not fit
-//! together is refused. It must not adopt an index whose data was not restored. Invariant: when it succeeds, the
-//! log continues the state without a hole.
+//! openraft trusts its stores, so the restore from a snapshot happens here, and inconsistencies are
+//! rejected. An index is never adopted without its data. After a successful recovery, the log
+//! continues the state without a gap.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use crate::log_store::{COMMITTED_SLOT, STREAM, position_of};
 use crate::snapshots::{Snapshots, SpaceLimit};
 use crate::thread::on_thread;
 
-/// Opens the snapshots and brings the state in line with them and the log.
+/// Opens the snapshots and reconciles the state with them and the log.
 pub(crate) async fn prepare(
     dir: &Path,
     wal: &WalHandle,
@@ -41,8 +41,10 @@ pub(crate) async fn prepare(
     Ok(snapshots)
 }
 
-/// Has a log that ends before the state begin behind it; `reconcile` has seen that a snapshot has that state. openraft does so only
-/// when the log's last entry is of no later leader than the state's. Else it would keep entries that lost, and use applied indexes again.
+/// Purges a log that ends before the state, so that it continues after it. `reconcile` has checked
+/// that a snapshot has that state. openraft does this only if the log's last entry is not from a
+/// later leader than the state's. Otherwise it would keep superseded entries and reuse applied
+/// indexes.
 async fn close_hole(applied: AppliedEntry, wal: &WalHandle) -> Result<(), Fault> {
     let end = wal.state(STREAM).map_err(Fault::Log)?.end();
     if end.map(|end| end.index) < Some(applied.index.0) {
@@ -73,17 +75,17 @@ fn reconcile(store: &dyn MetaStore, snapshots: &Snapshots, wal: &WalHandle) -> R
     check_history(applied, covered, wal.reader())?;
     let purged = wal.reader().state(STREAM).map_err(Fault::Log)?.purged;
     if covered.map(|covered| covered.index.0) < purged.map(|purged| purged.index) {
-        // The newest snapshot was damaged, and the one before it ends before the log begins. The state has what lies
-        // between: openraft wants it in a snapshot before it starts.
+        // The newest snapshot was corrupt, and the previous one ends before the log begins. The
+        // state covers the gap, but openraft needs that in a snapshot before it starts.
         tracing::warn!("no snapshot covers the purged log, building one from the state");
         snapshots.build(store, wal.reader(), SpaceLimit::Any)?;
     }
     Ok(())
 }
 
-/// Cuts off the entries of the log that a snapshot shows to have lost: it has another one at their index, and only
-/// committed entries are in snapshots. openraft does the same for a snapshot that comes while it runs. This comes before the
-/// import, so that a crash between the two leaves a log that ends before the snapshot, and no state that contradicts it.
+/// Truncates log entries that conflict with a snapshot, which holds only committed entries.
+/// openraft does the same when it installs a snapshot. This precedes the import, so that a crash in
+/// between leaves a log that ends before the snapshot, and no state that contradicts it.
 async fn cut_what_lost(applied: AppliedEntry, wal: &WalHandle) -> Result<(), Fault> {
     let index = applied.index;
     match tag_at(index, wal.reader())? {
@@ -96,7 +98,7 @@ async fn cut_what_lost(applied: AppliedEntry, wal: &WalHandle) -> Result<(), Fau
     let purged = wal.state(STREAM).map_err(Fault::Log)?.purged;
     let known = committed.map(|id| id.index).max(purged.map(|purged| purged.index));
     if Some(index.0) <= known {
-        // Both were committed, so they are not of one history.
+        // Both entries were committed, so they belong to different histories.
         return Err(Fault::HistoryConflict { index });
     }
     tracing::warn!(%index, "discarding uncommitted log entries that conflict with the snapshot");
@@ -107,7 +109,7 @@ async fn cut_what_lost(applied: AppliedEntry, wal: &WalHandle) -> Result<(), Fau
     Ok(())
 }
 
-/// Refuses a state that the log does not continue.
+/// Rejects a state that the log does not continue.
 pub(crate) fn check_history(
     applied: Option<AppliedEntry>,
     snapshot: Option<AppliedEntry>,
@@ -123,7 +125,7 @@ pub(crate) fn check_history(
     let Some(applied) = applied else { return Ok(()) };
     let end = log.end().map(|position| position.index);
     if end < index && snapshot < Some(applied) {
-        // A snapshot that was installed explains a state ahead of the log; nothing else does.
+        // Only an installed snapshot can put the state ahead of the log.
         let end = LogIndex(end.unwrap_or(0));
         return Err(Fault::LogBehindState { end, applied: applied.index });
     }
@@ -135,7 +137,7 @@ pub(crate) fn check_history(
     }
 }
 
-/// Returns the tag of the log's entry at an index, if the log holds or purged exactly that.
+/// Returns the tag of the entry at an index, if the log holds it or it is the last purged entry.
 fn tag_at(index: LogIndex, reader: &Reader) -> Result<Option<u128>, Fault> {
     let log = reader.state(STREAM).map_err(Fault::Log)?;
     if let Some(purged) = log.purged.filter(|purged| purged.index == index.0) {

@@ -1,7 +1,7 @@
-//! Replacing the state of a node that does not run by a snapshot of another one.
+//! Replaces the state of a stopped node with another member's snapshot.
 //!
-//! The log stays as it is: what was acknowledged from it still counts. It must not open the metadata store. Invariant: at
-//! every moment the directory has a snapshot that is whole, or the one that it had.
+//! The log is unchanged, so its acknowledgements still count. The metadata store is not opened. At
+//! every moment the directory holds either the complete new snapshot or the previous one.
 
 use std::path::Path;
 
@@ -14,11 +14,12 @@ use crate::error::{Fault, LeaderHint};
 use crate::snapshots::{SUFFIX, file_fault, list, name_of, verify};
 use crate::type_config::Address;
 
-/// Makes the snapshot at `received` the only one of the directory `dir`; those that are there are moved into `aside`.
-/// The next start restores the state from it and applies the log behind it.
+/// Makes the snapshot at `received` the only one in `dir`, and moves the others into `aside`. The
+/// next start restores the state from it and applies the log after it.
 ///
 /// # Errors
-/// [`Fault::SnapshotFile`], or what is wrong with the snapshot that was received; then nothing was changed.
+/// [`Fault::SnapshotFile`], or the fault of an invalid received snapshot, in which case nothing was
+/// changed.
 pub fn replace_snapshots(dir: &Path, received: &Path, aside: &Path) -> Result<SnapshotMeta, Fault> {
     let meta = verify(received)?;
     durable::create_dir_all(aside).map_err(|source| file_fault(aside, source))?;
@@ -38,7 +39,7 @@ pub fn replace_snapshots(dir: &Path, received: &Path, aside: &Path) -> Result<Sn
     Ok(meta)
 }
 
-/// Returns the members of the cluster that a state belongs to.
+/// Returns the members recorded in a state.
 ///
 /// # Errors
 /// [`Fault::StoredMembership`].

@@ -13,30 +13,33 @@ use crate::node::RaftNode;
 use crate::thread::on_thread;
 
 impl RaftNode {
-    /// Waits until the node stops; returns the fault that ended it, or nothing after a shutdown. After a fault
-    /// everything must be opened anew: nothing that it has not acknowledged may be.
+    /// Waits until the node stops. Returns the fault that stopped it, or `None` after a shutdown.
+    /// After a fault everything must be reopened, and nothing that is still pending may be
+    /// acknowledged.
     pub async fn stopped(&self) -> Option<Arc<Fault>> {
         use openraft::async_runtime::watch::WatchReceiver as _;
-        // Not all of openraft's metrics: they change with every entry, and each change would wake whoever waits here.
+        // Only the server metrics: the full metrics change with every entry, and would wake this
+        // task each time.
         let mut role = self.raft.server_metrics();
         let over = std::pin::pin!(async { while role.changed().await.is_ok() {} });
         let failed = std::pin::pin!(self.health.failed());
         drop(select(over, failed).await);
-        // Asked for its effect: a fault that only openraft has told is recorded by it.
+        // Called for its side effect: it records a fault that only openraft has reported.
         drop(self.why_stopped());
         self.health.fault()
     }
 
-    /// Stops the node, makes what it applied durable, and closes the metadata store.
+    /// Stops the node, makes the applied state durable, and closes the metadata store.
     ///
     /// # Errors
-    /// [`Error::Poisoned`] when a fault had ended it, or ends it now.
+    /// [`Error::Poisoned`] if a fault had stopped the node, or occurs now.
     pub async fn shutdown(&self) -> Result<(), Error> {
-        // Closed after a fault as well: the same process may open it anew.
+        // Close the store even after a fault: the same process may reopen it.
         let finished = self.finish().await;
-        // Who writes a snapshot goes on when nobody waits for it, and has the directory until it is done.
+        // A snapshot build continues after its caller is gone, and uses the directory until it
+        // ends.
         let turn = self.building.acquire().await.expect("the semaphore is never closed");
-        // Other handles of this node, and calls of peers that were given up, may still read the store.
+        // Other handles of this node, and cancelled peer requests, may still read the store.
         let store = Arc::clone(&self.store);
         let close = move || {
             store.close();
@@ -51,7 +54,7 @@ impl RaftNode {
         let committed = self.metrics().local_committed;
         self.end.tell();
         drop(self.raft.shutdown().await);
-        // openraft lets go of the state machine a while after it stopped.
+        // openraft drops the state machine some time after it has stopped.
         self.end.reached().await;
         if let Some(fault) = self.health.fault() {
             return Err(Error::Poisoned { fault });

@@ -11,16 +11,16 @@ use std::sync::atomic::{AtomicU8, Ordering};
 
 use crate::type_config::Membership;
 
-/// Ascending: what is known only grows, from nothing (zero).
+/// The state only increases, starting from unknown (zero).
 const ALONE: u8 = 1;
 const WITH_OTHERS: u8 = 2;
 
-/// What is known of the other voters. Clones share it.
+/// Whether other voters are known to exist. Clones share it.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct SingleVoter(Arc<AtomicU8>);
 
 impl SingleVoter {
-    /// Takes note of a membership that is in the log, or is about to be.
+    /// Records a membership that is in the log, or is about to be.
     pub(crate) fn note(&self, node: u64, membership: &Membership) {
         if membership.voter_ids().next().is_none() {
             return;
@@ -29,7 +29,7 @@ impl SingleVoter {
         self.0.fetch_max(known, Ordering::SeqCst);
     }
 
-    /// Says whether no other node has a vote.
+    /// Returns whether this node is certainly the only voter.
     pub(crate) fn is_sure(&self) -> bool {
         self.0.load(Ordering::SeqCst) == ALONE
     }

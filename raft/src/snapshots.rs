@@ -1,8 +1,8 @@
-//! The snapshot files of a node: written whole or not at all, verified before anyone believes them.
+//! A node's snapshot files: written atomically, and verified before use.
 //!
-//! A file is named after the last entry in it and holds a snapshot stream of the state machine, and the log entries
-//! that this state refers to. It must not apply anything. Invariant: a file under its final name was complete and
-//! synced; `current` was read back and verified.
+//! A file is named after its last index. It holds a state machine export and the log entries that
+//! this state refers to. Nothing is applied here. A file with its final name was complete and
+//! synced, and `current` was read back and verified.
 
 mod carried;
 mod check;
@@ -39,24 +39,24 @@ pub(crate) use write::Unfinished;
 pub(crate) const SUFFIX: &str = ".alvs";
 const BUILDING: &str = "building.tmp";
 const ADOPTING: &str = "adopting.tmp";
-/// What is received of a snapshot: kept over a break and over a restart, believed only when it is whole.
+/// A partly received snapshot: kept across disconnects and restarts, and used only once complete.
 const RECEIVING: &str = ".part";
-/// What a damaged snapshot is renamed to: kept for whoever asks why, never read again.
+/// The extension of a corrupt snapshot, which is kept for diagnosis and never read again.
 const DAMAGED: &str = "damaged";
 
-/// A snapshot in a file.
+/// A snapshot file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SnapshotFile {
-    /// Where it is.
+    /// Its path.
     pub path: PathBuf,
-    /// Its length.
+    /// Its length in bytes.
     pub bytes: u64,
-    /// The digest of its rows. With the last entry and the length it tells one snapshot from another.
+    /// The digest of its rows. With the last log ID and the length, it identifies the snapshot.
     pub digest: StateDigest,
 }
 
 impl SnapshotFile {
-    /// Says whether the file still has its name and its length.
+    /// Returns whether the file still exists with the same length.
     pub(crate) fn is_there(&self) -> bool {
         fs::metadata(&self.path).is_ok_and(|found| found.len() == self.bytes)
     }
@@ -70,25 +70,25 @@ pub(crate) struct Current {
     pub(crate) carried: Arc<Carried>,
 }
 
-/// What reading a snapshot file to its end found.
+/// The result of verifying a snapshot file.
 #[derive(Debug)]
 pub struct CheckedSnapshot {
     /// The file.
     pub path: PathBuf,
-    /// Its length.
+    /// Its length in bytes.
     pub bytes: u64,
-    /// What it holds, or why it cannot be believed.
+    /// Its metadata, or why it is invalid.
     pub found: Result<SnapshotMeta, Fault>,
 }
 
-/// Reads every snapshot in a directory, the oldest first, and checks its rows against its digest and the entries that
-/// it carries against its rows; changes nothing.
+/// Verifies every snapshot in a directory, oldest first: its rows against its digest, and its
+/// carried entries against its rows. Changes nothing, and ignores files removed meanwhile.
 ///
-/// `pace` is called with the number of bytes that were read since it was called last, and may wait; when it breaks,
-/// the file that is read is left out and the rest too. A file that is removed meanwhile is passed over.
+/// `pace` receives the bytes read since its last call, and may block. If it breaks, the current
+/// file and the remaining ones are omitted.
 ///
 /// # Errors
-/// When the directory cannot be listed. What is wrong with a file is in the list.
+/// If the directory cannot be listed. A file's fault is in the returned list.
 pub fn check_snapshots(
     dir: &Path,
     pace: &mut dyn FnMut(u64) -> ControlFlow<()>,
@@ -118,7 +118,7 @@ pub fn check_snapshots(
     Ok(checked)
 }
 
-/// Reads a file as fast as it is let.
+/// A rate-limited file reader.
 struct Paced<'a> {
     file: File,
     pace: &'a mut dyn FnMut(u64) -> ControlFlow<()>,
@@ -147,27 +147,27 @@ impl Read for Paced<'_> {
     }
 }
 
-/// The directory of snapshots. Clones share it.
+/// The snapshot directory. Clones share it.
 #[derive(Debug, Clone)]
 pub(crate) struct Snapshots {
     dir: PathBuf,
-    /// Shared by the builder, which openraft runs beside apply, and by those who send the snapshot.
+    /// Shared by the builder, which openraft runs beside apply, and by snapshot senders.
     current: Arc<Mutex<Option<Current>>>,
-    /// Bytes that the last ones took which found no room: the next one needs more.
+    /// The size that recent builds reached before the disk was full. The next one needs more.
     outgrown: Arc<AtomicU64>,
 }
 
-/// How much of its disk a snapshot may take.
+/// How much disk space a snapshot may use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SpaceLimit {
-    /// All that there is: without it the node does not start.
+    /// All of it: the node cannot start without the snapshot.
     Any,
-    /// It is begun when there is room for it beside so many bytes, and given up when these are all that is left.
+    /// It starts only if it fits with this many bytes left free, and is aborted at that limit.
     Beside(u64),
 }
 
 impl Snapshots {
-    /// Opens the directory: drops unfinished files and verifies the newest snapshot, falling back to the one before.
+    /// Removes unfinished files and verifies the newest snapshot, falling back to an older one.
     pub(crate) fn open(dir: &Path) -> Result<Self, Fault> {
         durable::create_dir_all(dir).map_err(|source| file_fault(dir, source))?;
         let mut names = list(dir)?;
@@ -188,8 +188,8 @@ impl Snapshots {
         Ok(Self { dir, current, outgrown: Arc::default() })
     }
 
-    /// Reads all snapshots again, and sets those aside that are damaged. What the current one carries is still read from it, each
-    /// entry by its own checksum.
+    /// Verifies all snapshots again, and moves corrupt ones aside. The current one's carried
+    /// entries remain readable, each verified by its own checksum.
     pub(crate) fn set_damaged_aside(&self) -> Result<(), Fault> {
         let mut names = list(&self.dir)?.into_iter().filter(|name| name.ends_with(SUFFIX));
         names.try_for_each(|name| set_aside_if_damaged(&self.dir.join(name)))
@@ -206,13 +206,13 @@ impl Snapshots {
         current.as_ref().map(|current| Arc::clone(&current.carried))
     }
 
-    /// Writes the state of `store`, and the entries of `log` that it refers to, as a snapshot and makes it the current
-    /// one. Returns a newer one, if that was installed meanwhile and took the log away.
+    /// Writes the state of `store` and the entries of `log` that it refers to as the new current
+    /// snapshot. Returns a newer one instead, if that was installed meanwhile and purged the log.
     ///
-    /// Entries that the log purged come from the current snapshot. It has them: a purge stops behind it, and an entry
-    /// at or below it that the state refers to now, the state referred to then.
+    /// Purged entries come from the current snapshot. It has them: a purge never passes it, and an
+    /// entry at or below it that the state refers to now was referred to then.
     ///
-    /// One that finds no room leaves nothing behind, and no harm: the fault is one that [`Fault::lacks_space`].
+    /// A build that runs out of space leaves nothing behind, and its fault [`Fault::lacks_space`].
     pub(crate) fn build(
         &self,
         store: &dyn MetaStore,
@@ -237,7 +237,7 @@ impl Snapshots {
         built
     }
 
-    /// Returns about how many bytes the next snapshot takes, as far as the last ones tell.
+    /// Estimates the size of the next snapshot from the previous ones.
     fn expected_bytes(&self) -> u64 {
         let last = self.current().map_or(0, |current| current.file.bytes);
         last.max(self.outgrown.load(Ordering::Relaxed))
@@ -250,7 +250,7 @@ impl Snapshots {
         log: &Reader,
         reserve_bytes: u64,
     ) -> Result<Current, Fault> {
-        // Flushed first, so that the log behind the snapshot may go as soon as it stands.
+        // Flush first, so that the log can be purged as soon as the snapshot exists.
         store.flush().map_err(Fault::Store)?;
         let unfinished = Unfinished::export(path, store, reserve_bytes)?;
         let applied = unfinished.applied();
@@ -269,12 +269,12 @@ impl Snapshots {
         Ok(newer)
     }
 
-    /// Begins a snapshot of a node that has no log open.
+    /// Starts a snapshot for a node whose log is not open.
     pub(crate) fn begin(&self, store: &dyn MetaStore) -> Result<Unfinished, Fault> {
         Unfinished::export(&self.dir.join(BUILDING), store, 0)
     }
 
-    /// Gives what [`Snapshots::begin`] returned its entries, and makes it the current snapshot.
+    /// Adds the entries to the result of [`Snapshots::begin`], and makes it the current snapshot.
     pub(crate) fn finish(
         &self,
         unfinished: Unfinished,
@@ -283,7 +283,7 @@ impl Snapshots {
         self.publish(&self.dir.join(BUILDING), unfinished.carry(entry)?)
     }
 
-    /// Verifies a snapshot that came from elsewhere and makes it the current one.
+    /// Verifies a snapshot from another source and makes it the current one.
     pub(crate) fn adopt(&self, file: &SnapshotFile) -> Result<Current, Fault> {
         let path = self.dir.join(ADOPTING);
         let failed = |source| file_fault(&path, source);
@@ -305,14 +305,14 @@ impl Snapshots {
         Ok(current)
     }
 
-    /// Makes a file that was received into the directory a snapshot.
+    /// Turns a file that was received into this directory into a snapshot.
     pub(crate) fn take_in(&self, path: &Path) -> Result<Current, Fault> {
         let failed = |source| file_fault(path, source);
         File::open(path).and_then(|file| file.sync_all()).map_err(failed)?;
         self.publish(path, check::open(path)?)
     }
 
-    /// Returns the path for a snapshot that is being received, and removes what was received of others.
+    /// Returns the path for an incoming snapshot, and removes other partly received ones.
     pub(crate) fn receiving(&self, name: &str) -> Result<PathBuf, Fault> {
         let name = format!("{name}{RECEIVING}");
         let mut others = list(&self.dir)?;
@@ -324,8 +324,7 @@ impl Snapshots {
         Ok(self.dir.join(name))
     }
 
-    /// Fails when there is no room for the rest of a snapshot that is received to `path`, or for the state of one that is
-    /// there whole.
+    /// Fails if the disk cannot hold the rest of the snapshot at `path` or, if complete, its state.
     pub(crate) fn check_received(
         &self,
         path: &Path,
@@ -338,8 +337,8 @@ impl Snapshots {
             Err(source) => return Err(file_fault(path, source)),
         };
         let taken = match bytes.saturating_sub(have) {
-            // The metadata is built beside that which there is, and takes less room there than in the file. What is wrong
-            // with the file is found when it is installed.
+            // The new metadata is built beside the old, and is smaller than in the file. An invalid
+            // file is detected when it is installed.
             0 => check::state_bytes(path).unwrap_or(bytes),
             missing => missing,
         };
@@ -361,7 +360,7 @@ impl Snapshots {
         Ok(current)
     }
 
-    /// The current snapshot never goes back: a build may end after a newer one was installed.
+    /// The current snapshot never regresses: a build may finish after a newer one was installed.
     fn set_current(&self, new: Current) {
         let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
         let newer = current.as_ref().is_none_or(|old| old.meta.applied <= new.meta.applied);
@@ -370,7 +369,8 @@ impl Snapshots {
         }
     }
 
-    /// Returns the snapshots before an index, corrupt and partial ones too, but not the current one.
+    /// Returns the snapshots before an index, corrupt and partial ones too, but not the current
+    /// one.
     pub(crate) fn before(&self, before: LogIndex) -> Result<Vec<PathBuf>, Fault> {
         let current = self.current().and_then(|current| current.meta.applied);
         let first = format!("{:020}", before.0.min(current.map_or(0, |it| it.index.0)));
@@ -393,12 +393,12 @@ impl Snapshots {
 }
 
 impl Current {
-    /// Returns the last entry in it.
+    /// Returns the log ID of its last entry.
     pub(crate) fn last_log_id(&self) -> Option<LogId> {
         self.meta.applied.as_ref().map(log_id_of_applied)
     }
 
-    /// Returns what openraft wants to know of it.
+    /// Returns its metadata in openraft's form.
     pub(crate) fn raft_meta(&self) -> Result<RaftSnapshotMeta, Fault> {
         let membership = decode_kept_membership(&self.meta.membership);
         let last_membership = membership
@@ -408,8 +408,7 @@ impl Current {
     }
 }
 
-/// Names sort as the entries do: the index has a fixed width, and a later term at the same index never happens
-/// to a committed entry.
+/// Names sort in log order: the index has a fixed width, and a committed index has only one term.
 pub(crate) fn name_of(meta: &SnapshotMeta) -> String {
     let index = meta.applied.map_or(0, |applied| applied.index.0);
     format!("{index:020}{SUFFIX}")
@@ -427,13 +426,13 @@ fn verified_or_set_aside(path: &Path) -> Result<Option<Current>, Fault> {
             let file = SnapshotFile { path, bytes, digest: meta.digest };
             Ok(Some(Current { meta, file, carried: Arc::new(carried) }))
         }
-        // Not damaged: the program that wrote it can read it, under the name that it gave it.
+        // Not corrupt: the version that wrote it can still read it under this name.
         Err(fault) if fault.is_newer_snapshot() => Err(fault),
         Err(fault) => set_aside(path, &fault).map(|()| None),
     }
 }
 
-/// Reads a snapshot of a node that runs, and sets it aside if it is damaged. One that is gone was replaced by a newer one.
+/// Verifies a running node's snapshot, and moves it aside if corrupt. A missing one was superseded.
 pub(crate) fn set_aside_if_damaged(path: &Path) -> Result<(), Fault> {
     match verify(path) {
         Ok(_) => Ok(()),
@@ -445,7 +444,7 @@ pub(crate) fn set_aside_if_damaged(path: &Path) -> Result<(), Fault> {
     }
 }
 
-/// Says whether a call of the system failed: that tells nothing of the bytes.
+/// Returns whether a system call failed, which implies nothing about the file's bytes.
 fn is_of_the_system(fault: &(dyn std::error::Error + 'static)) -> bool {
     let causes = std::iter::successors(Some(fault), |error| error.source());
     let mut causes = causes.filter_map(|cause| cause.downcast_ref::<io::Error>());
@@ -459,17 +458,17 @@ fn set_aside(path: &Path, fault: &Fault) -> Result<(), Fault> {
     durable::rename(path, &aside).map_err(|source| file_fault(&aside, source))
 }
 
-/// Says whether a snapshot that ended at an index was set aside.
+/// Returns whether the snapshot that ended at an index was moved aside.
 pub(crate) fn was_set_aside(dir: &Path, index: LogIndex) -> bool {
     dir.join(format!("{:020}.{DAMAGED}", index.0)).exists()
 }
 
-/// Reads a snapshot to its end; checks every row against its digest, and the entries that it carries against its rows.
+/// Verifies a snapshot's rows against its digest, and its carried entries against its rows.
 pub(crate) fn verify(path: &Path) -> Result<SnapshotMeta, Fault> {
     check::open(path).map(|checked| checked.meta)
 }
 
-/// Writes the state of `store` with the entries that it refers to as a snapshot file, synced and read back.
+/// Writes, syncs and verifies a snapshot file of `store` and the entries that it refers to.
 pub(crate) fn write_snapshot(
     path: &Path,
     store: &dyn MetaStore,

@@ -1,6 +1,6 @@
-//! What a node says of itself.
+//! A node's status.
 //!
-//! It must not decide anything. Invariant: a status is one consistent look at openraft's metrics.
+//! It makes no decisions. A status comes from one consistent read of openraft's metrics.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,35 +15,35 @@ use crate::limits;
 use crate::node::RaftNode;
 use crate::type_config::{LogId, TypeConfig};
 
-/// What a node does in its cluster.
+/// A node's Raft role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
-    /// It only listens.
+    /// It receives entries but does not vote.
     Learner,
     /// It follows a leader.
     Follower,
-    /// It asks for votes.
+    /// It requests votes.
     Candidate,
-    /// It leads.
+    /// It is the leader.
     Leader,
     /// It is shut down.
     Stopped,
 }
 
-/// How a node stands.
+/// A node's status.
 #[derive(Debug, Clone)]
 pub struct Status {
-    /// This node.
+    /// Its node ID.
     pub node: u64,
     /// Its term.
     pub term: Term,
-    /// What it does.
+    /// Its role.
     pub role: Role,
-    /// Who leads, if known.
+    /// The leader, if known.
     pub leader: Option<u64>,
-    /// Who votes.
+    /// The voters.
     pub voters: Vec<u64>,
-    /// Who only listens.
+    /// The learners.
     pub learners: Vec<u64>,
     /// The last entry in its log.
     pub last: LogIndex,
@@ -59,19 +59,19 @@ pub struct Status {
     pub fault: Option<Arc<Fault>>,
 }
 
-/// What the log holds.
+/// The bounds of the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LogBounds {
-    /// The first entry; nothing when there is none.
+    /// The first entry, or `None` if the log is empty.
     pub first: Option<LogIndex>,
-    /// The last entry; nothing when there is none.
+    /// The last entry, or `None` if the log is empty.
     pub last: Option<LogIndex>,
     /// The last entry that is known to be committed.
     pub committed: LogIndex,
 }
 
 impl Status {
-    /// Takes all but the fault, which openraft does not know.
+    /// Fills in everything but the fault, which openraft does not know.
     pub(crate) fn new(metrics: &RaftMetrics<TypeConfig>) -> Self {
         let membership = metrics.membership_config.membership();
         Self {
@@ -110,8 +110,8 @@ fn role_of(state: ServerState) -> Role {
 }
 
 impl RaftNode {
-    /// Says whether a leader was heard of lately, or a majority if this node leads. openraft goes on naming a leader that is gone
-    /// for as long as no other can be elected.
+    /// Returns whether this node has recently heard from a leader or, as the leader, from a
+    /// majority. openraft keeps reporting a dead leader as long as no other can be elected.
     #[must_use]
     pub fn hears_leader(&self) -> bool {
         if self.alone.is_sure() {
@@ -123,7 +123,7 @@ impl RaftNode {
         let (own, leader) = self.look(|metrics| (metrics.id, metrics.current_leader));
         match leader {
             Some(leader) if leader == own => {
-                // Nothing, when it needs nobody else for a majority.
+                // `None` if this node is a majority by itself.
                 self.quorum_silent_for().is_none_or(|silent| silent < silence)
             }
             Some(_) => self.heard.borrow().is_some_and(|at| at.elapsed() < silence),

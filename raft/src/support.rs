@@ -1,4 +1,4 @@
-//! A machine for tests: a WAL disk, a snapshot directory and a store that outlive the node.
+//! A test machine: a WAL disk, a snapshot directory and a store that outlive the node.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -17,17 +17,17 @@ use alluvium_wal::{Options, Owner, Wal, WalHandle, WalService};
 
 use crate::{Error, RaftConfig, RaftNode, Timings};
 
-/// What a node stands on.
+/// A node's storage.
 pub(crate) struct Machine {
     pub(crate) disk: SimDisk,
     pub(crate) dir: TempDir,
     pub(crate) store: Arc<MemoryStore>,
 }
 
-/// A node that runs on a machine.
+/// A running node.
 pub(crate) struct Running {
     pub(crate) node: RaftNode,
-    /// Held, so that hints find a reader.
+    /// Keeps the effect channel open.
     pub(crate) _effects: mpsc::Receiver<Vec<Effect>>,
     pub(crate) _service: WalService,
 }
@@ -44,7 +44,7 @@ impl Machine {
         self.dir.path().join("snapshots")
     }
 
-    /// Starts the node and waits until it serves.
+    /// Starts the node and waits until it is ready.
     pub(crate) async fn start(&self) -> Running {
         let running = self.start_unready().await.expect("starts");
         running.node.initialize_single().await.expect("a cluster of one");
@@ -61,7 +61,7 @@ impl Machine {
         Ok(Running { node, _effects: effects, _service: service })
     }
 
-    /// Cuts the power: unsynced bytes of the WAL and the store's unflushed state are gone.
+    /// Simulates a power loss: unsynced WAL bytes and the store's unflushed state are lost.
     pub(crate) async fn crash(&self, running: Running) {
         self.disk.crash();
         drop(running.node.raft.shutdown().await);
@@ -76,7 +76,7 @@ pub(crate) fn open_wal(disk: &SimDisk) -> (WalHandle, WalService) {
     WalService::start(wal).expect("its threads start")
 }
 
-/// Small segments: the simulated disk holds every prepared byte in memory.
+/// Uses small segments, because the simulated disk holds every preallocated byte in memory.
 pub(crate) fn options() -> Options {
     let mut options = Options::new(OWNER);
     options.segment_bytes = 1024 * 1024;
@@ -96,7 +96,7 @@ pub(crate) fn config(snapshots_dir: &Path) -> RaftConfig {
     }
 }
 
-/// Returns a command that says who sent it.
+/// Returns a command that carries the name of its sender.
 pub(crate) fn command(actor: &str) -> Entry {
     let envelope = Envelope {
         session: None,
@@ -113,7 +113,7 @@ pub(crate) fn envelope(command: Command) -> Envelope {
     Envelope { session: None, actor, proposed_at_ms: 1, expected_index: None, command }
 }
 
-/// Registers the dataset `a`.
+/// Creates the table `a`.
 pub(crate) fn register() -> Entry {
     let data_type = DataType::Int32;
     let id = Field { id: FieldId(0), name: "id".to_owned(), data_type, nullable: false };
@@ -131,12 +131,12 @@ pub(crate) fn append(dataset: DatasetKey, source: RowSource, body: &[u8]) -> Ent
     Entry::command(&envelope(command), body).expect("small")
 }
 
-/// Appends one row of such bytes.
+/// Appends one row filled with `byte`.
 pub(crate) fn inline(dataset: DatasetKey, byte: u8) -> Entry {
     append(dataset, RowSource::Inline { rows: 1, rows_bytes: 64 }, &[byte; 64])
 }
 
-/// Returns the dataset that [`register`] makes as the first entry.
+/// Returns the table that [`register`] creates as the first entry.
 pub(crate) fn first_dataset() -> DatasetKey {
     let id = DatasetId::of(&"a".parse().expect("a legal name"));
     DatasetKey { id, incarnation: Incarnation(1) }

@@ -1,6 +1,6 @@
-//! Work that blocks on a disk for long, away from the runtime's workers.
+//! Runs long, blocking disk work outside the runtime's workers.
 //!
-//! It must not be used for what takes microseconds. Invariant: the work ends even when nobody waits any more.
+//! Not for work that takes microseconds. The work completes even if its caller is cancelled.
 
 use futures::channel::oneshot;
 
@@ -11,14 +11,14 @@ use alluvium_stdx::spawn::thread;
 
 use crate::error::Fault;
 
-/// Runs `work` on a thread of its own and waits for it without blocking this one.
+/// Runs `work` on its own thread and waits for it without blocking this one.
 pub(crate) async fn on_thread<T: Send + 'static>(
     name: &'static str,
     work: impl FnOnce() -> Result<T, Fault> + Send + 'static,
 ) -> Result<T, Fault> {
     let (sender, receiver) = oneshot::channel();
     let tell = move || {
-        // Nobody waits any more when the node was shut down meanwhile: the work stands all the same.
+        // The receiver is gone if the node was shut down meanwhile. The work still took effect.
         drop(sender.send(work()));
     };
     let _running = thread(name, tell).map_err(|source| Fault::Thread { name, source })?;

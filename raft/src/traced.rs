@@ -1,6 +1,7 @@
-//! What a trace shows of an entry on its way: when it was committed, and when it was applied.
+//! Trace spans for the commit and the apply of a proposal.
 //!
-//! It must not change how an entry goes there. Invariant: whoever is not traced waits for the answer alone.
+//! Tracing does not change how an entry is processed. An untraced request waits only for the
+//! response.
 
 use openraft::impls::ProgressResponder;
 use openraft::type_config::alias::OneshotReceiverOf;
@@ -8,18 +9,18 @@ use tracing::Span;
 
 use crate::type_config::{LogId, TypeConfig};
 
-/// The answer to a proposal that is yet to come.
+/// The pending response to a proposal.
 pub(crate) struct PendingResponse<T: Send> {
-    /// There when the request is traced.
+    /// Set if the request is traced.
     committed: Option<OneshotReceiverOf<TypeConfig, LogId>>,
     answer: OneshotReceiverOf<TypeConfig, T>,
     committing: Span,
 }
 
 impl<T: Send + 'static> PendingResponse<T> {
-    /// Returns what openraft answers to, and the answer.
+    /// Returns the responder for openraft, and the pending response.
     pub(crate) fn new(leads: impl FnOnce() -> bool) -> (ProgressResponder<TypeConfig, T>, Self) {
-        // A node that follows commits nothing: it says at once who leads.
+        // A follower commits nothing: it redirects to the leader at once.
         let committing = match alluvium_trace::is_traced() && leads() {
             true => alluvium_trace::part("commit"),
             false => Span::none(),
@@ -32,10 +33,10 @@ impl<T: Send + 'static> PendingResponse<T> {
         (responder, Self { committed: Some(committed), answer, committing })
     }
 
-    /// Waits for the answer; nothing when there will be none.
+    /// Waits for the response. Returns `None` if there will be none.
     pub(crate) async fn answer(self) -> Option<T> {
         let Self { committed, answer, committing } = self;
-        // An entry that is not committed has an answer too, and drops the other end of this.
+        // An entry that does not commit also gets a response, and its commit sender is dropped.
         let is_committed = match committed {
             Some(committed) => committed.await.is_ok(),
             None => false,

@@ -1,6 +1,6 @@
-//! The types that openraft is made of here, in one place: a simulator's runtime replaces one line.
+//! openraft's type configuration, in one place, so that the simulator replaces only the runtime.
 //!
-//! It must not hold behavior. Invariant: an entry is the frame that the WAL holds, and nothing else.
+//! It holds no behavior. An entry's payload is exactly the frame that the WAL stores.
 
 use openraft::impls::leader_id_adv::LeaderId;
 use openraft::type_config::alias;
@@ -12,11 +12,11 @@ use crate::frame::Frame;
 /// The runtime that openraft's own tasks run on.
 #[cfg(not(simulation))]
 pub type Runtime = openraft::impls::TokioRuntime;
-/// The simulator's: see `tests/simulation/raft`.
+/// The simulator's runtime: see `tests/simulation/raft`.
 #[cfg(simulation)]
 pub type Runtime = alluvium_simulated_runtime::Runtime;
 
-/// Where a node is reached.
+/// A node's address.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Address {
     /// Host and port of its peer port.
@@ -24,7 +24,7 @@ pub struct Address {
 }
 
 openraft::declare_raft_types!(
-    /// openraft's type configuration. A reply is nothing for entries that hold no command.
+    /// openraft's type configuration. The response is `None` for entries without a command.
     pub TypeConfig:
         D = Frame,
         R = Option<Response>,
@@ -36,15 +36,15 @@ openraft::declare_raft_types!(
         AsyncRuntime = Runtime,
 );
 
-/// The identity of an entry: term, leader and index.
+/// The log ID of an entry: term, leader and index.
 pub type LogId = alias::LogIdOf<TypeConfig>;
-/// A vote, granted or asked for.
+/// A vote, requested or granted.
 pub type Vote = alias::VoteOf<TypeConfig>;
-/// An entry as openraft passes it around.
+/// A log entry in openraft's form.
 pub type RaftEntry = alias::EntryOf<TypeConfig>;
 /// Voters and learners.
 pub type Membership = openraft::Membership<u64, Address>;
-/// A membership and the entry that set it.
+/// A membership and the log ID of the entry that set it.
 pub(crate) type StoredMembership = alias::StoredMembershipOf<TypeConfig>;
-/// What openraft knows of a snapshot.
+/// openraft's metadata for a snapshot.
 pub type SnapshotMeta = alias::SnapshotMetaOf<TypeConfig>;

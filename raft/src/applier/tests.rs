@@ -1,4 +1,4 @@
-//! The apply loop alone: batches, answers, and what stops it.
+//! The apply loop in isolation: batches, responses and fatal errors.
 
 use alluvium_state_machine::MemoryStore;
 use alluvium_wal::StreamState;
@@ -19,7 +19,7 @@ struct Subject {
     _service: alluvium_wal::WalService,
 }
 
-/// A node whose log has synced whatever it is told to apply.
+/// An applier whose log counts every entry as synced.
 fn subject() -> Subject {
     let subject = unsynced_subject();
     subject.synced.reached(u64::MAX);
@@ -81,12 +81,12 @@ async fn a_command_at_entry_zero_is_refused() {
     assert_eq!(subject.applier.store.raft(), RaftRecord::default());
 }
 
-/// Returns an entry as a later program may write it: its command is none of ours.
+/// Returns an entry from a newer version, with an unknown command.
 fn unknown(index: u64) -> RaftEntry {
     let known = command("later");
     let (mut bytes, header) = (known.as_bytes().to_vec(), known.header());
     let at = bytes.windows(header.len()).position(|part| part == header).expect("it has a header");
-    // Before the eight bytes of its time to live.
+    // The command kind precedes the eight bytes of its TTL.
     let kind = at + header.len() - 12;
     bytes[kind..kind + 4].fill(0xff);
     let bytes = alluvium_types::fuzz::sealed(&bytes);

@@ -1,4 +1,4 @@
-//! Golden bytes and round trips of what this crate writes.
+//! Golden bytes and round trips of this crate's encodings.
 
 use super::*;
 

@@ -1,4 +1,5 @@
-//! The fuzz targets' own functions, on kept inputs that a seed changed: in every run, within seconds.
+//! Runs the fuzz targets on seeded mutations of their corpora. It takes seconds, so every run has
+//! it.
 
 use alluvium_stdx::mangle::{Corpus, Tried};
 

@@ -1,8 +1,8 @@
-//! openraft's log on the WAL: entries, vote and committed index of one stream.
+//! openraft's log store over the WAL: the entries, vote and committed index of one stream.
 //!
-//! An append returns when its entries are readable, and completes openraft's callback from the WAL's writer when
-//! they are synced, so the next append never waits for the disk. It must not acknowledge before that. Invariant:
-//! openraft's order of calls is the WAL's order of records, so a durable record vouches for all before it.
+//! An append returns once its entries are readable, so the next append never waits for the disk.
+//! The WAL's writer completes openraft's callback when they are synced, never earlier. Records are
+//! written in the order of openraft's calls, so a durable record implies that all earlier ones are.
 
 mod reader;
 #[cfg(test)]
@@ -27,22 +27,22 @@ use crate::type_config::{LogId, RaftEntry, TypeConfig, Vote};
 
 pub(crate) use reader::LogReader;
 
-/// The stream of the one Raft group there is.
+/// The WAL stream of the only Raft group.
 pub(crate) const STREAM: StreamId = StreamId(0);
 /// The slot of the vote.
 pub(crate) const VOTE_SLOT: u16 = 0;
 /// The slot of the committed index.
 pub(crate) const COMMITTED_SLOT: u16 = 1;
 
-/// openraft's log.
+/// openraft's log store.
 #[derive(Debug)]
 pub(crate) struct LogStore {
     wal: WalHandle,
     health: Health,
-    /// The last committed index that openraft told. It is written beside the next append: it is a hint that saves
-    /// a restart from waiting for a leader, and not worth a sync of its own.
+    /// The last committed index from openraft. It is written with the next append: it is only a
+    /// hint that saves a restart from waiting for a leader, and not worth its own sync.
     committed: Option<LogId>,
-    /// Whether `committed` is on its way to the disk.
+    /// Whether `committed` has been submitted to the WAL.
     committed_written: bool,
     node: u64,
     alone: SingleVoter,
@@ -50,7 +50,7 @@ pub(crate) struct LogStore {
 }
 
 impl LogStore {
-    /// Reads what the WAL holds of the committed index.
+    /// Opens the log store, reading the committed index from the WAL.
     pub(crate) fn open(
         wal: WalHandle,
         health: Health,
@@ -65,7 +65,7 @@ impl LogStore {
         Ok(Self { wal, health, committed, committed_written: true, node, alone, synced })
     }
 
-    /// Returns where it is told how much of the log is on this node's disk.
+    /// Returns the durable index of this node's log.
     pub(crate) fn synced(&self) -> DurableIndex {
         self.synced.clone()
     }
@@ -80,7 +80,8 @@ impl LogStore {
         Some(committed_operation(&committed))
     }
 
-    /// Appends without waiting for the disk. A failure there poisons the WAL, which the next call reports.
+    /// Appends without waiting for the sync. A failure poisons the WAL, which the next call
+    /// reports.
     async fn submit(&self, operations: Vec<Operation>) -> io::Result<()> {
         let health = self.health.clone();
         let told = move |result| {
@@ -92,14 +93,14 @@ impl LogStore {
         appended.map_err(|error| self.fail(error))
     }
 
-    /// Appends and waits for the disk.
+    /// Appends and waits for the sync.
     async fn commit(&self, operations: Vec<Operation>) -> io::Result<()> {
         let durable = self.wal.append_durable(operations).await;
         durable.map(drop).map_err(|error| self.fail(error))
     }
 }
 
-/// Returns the operation that keeps a committed index.
+/// Returns the operation that stores a committed index.
 pub(crate) fn committed_operation(committed: &LogId) -> Operation {
     let value = Bytes::from(encode_log_id(committed));
     Operation::Slot { stream: STREAM, slot: COMMITTED_SLOT, value }
@@ -116,7 +117,7 @@ pub(crate) fn position_of(id: &LogId) -> Position {
     Position { index: id.index, tag: tag_of(id) }
 }
 
-/// Returns the identity of the entry at a position.
+/// Returns the log ID of the entry at a position.
 pub(crate) fn log_id_at(position: Position) -> LogId {
     log_id_of(position.index, position.tag)
 }
@@ -128,12 +129,13 @@ fn payload_bytes(operation: &Operation) -> u64 {
     }
 }
 
-/// Returns the bytes of entries that one append may hold: a follower that lags gets more at once than a small segment has.
+/// Returns the byte limit of one WAL append. A lagging follower can receive more at once than a
+/// small segment holds.
 pub(crate) fn part_bytes(segment_bytes: u64) -> u64 {
     limits::APPEND_BYTES_MAX.min(segment_bytes / 4)
 }
 
-/// Divides operations so that each part fits a segment; the WAL keeps their order.
+/// Splits operations so that each part fits in a segment. The WAL keeps their order.
 pub(crate) fn divide(operations: Vec<Operation>, part_bytes: u64) -> Vec<Vec<Operation>> {
     let mut parts = vec![Vec::new()];
     let mut bytes = 0_u64;
@@ -174,7 +176,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
                 .submit(vec![Operation::Slot { stream: STREAM, slot: VOTE_SLOT, value }])
                 .await;
         }
-        // Synced before openraft answers: a restarted node must not vote twice in one term.
+        // Synced before openraft responds: a restarted node must not vote twice in one term.
         self.commit(vec![Operation::Slot { stream: STREAM, slot: VOTE_SLOT, value }]).await
     }
 
@@ -223,7 +225,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
         let after = last.map(|id| id.index);
         self.commit(vec![Operation::Truncate { stream: STREAM, after }]).await?;
-        // Behind the sync of whatever was cut off, and before anything takes its place.
+        // After the truncated entries' pending syncs, and before new entries replace them.
         self.synced.cut_after(after);
         Ok(())
     }
@@ -233,7 +235,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
             let state = self.wal.state(STREAM).map_err(|error| self.fail(error))?;
             upto = state.end().map_or(upto, log_id_at);
         }
-        // Not waited for: what a purge drops is in a synced snapshot, and a lost purge is asked for again.
+        // No wait for the sync: a synced snapshot has the entries, and a lost purge is repeated.
         self.submit(vec![Operation::Purge { stream: STREAM, upto: position_of(&upto) }]).await
     }
 }

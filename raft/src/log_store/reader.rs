@@ -1,6 +1,6 @@
 //! Reads entries and the vote for openraft's replication and apply.
 //!
-//! It must not write. Invariant: every entry it hands out was checked by the WAL's hash and by its own frame.
+//! It never writes. Every entry that it returns was verified by the WAL's hash and its own frame.
 
 use std::fmt::Debug;
 use std::io;
@@ -38,7 +38,7 @@ impl LogReader {
         records.into_iter().map(|record| self.decode(record)).collect()
     }
 
-    /// Fails closed: an entry that this program cannot read is named, never skipped.
+    /// Fails closed: an entry that this version cannot decode is reported by index, never skipped.
     fn decode(&self, record: Record) -> io::Result<RaftEntry> {
         let Record { index, tag, payload } = record;
         let payload = Frame::parse(payload)
@@ -47,7 +47,7 @@ impl LogReader {
     }
 }
 
-/// Returns the half-open range of what openraft asks for.
+/// Converts openraft's range bounds to a half-open range.
 fn half_open(range: &impl RangeBounds<u64>) -> Range<u64> {
     let start = match range.start_bound() {
         Bound::Included(&start) => start,
@@ -86,7 +86,8 @@ impl RaftLogReader<TypeConfig> for LogReader {
         self.read(start..end, limits::READ_BYTES_MAX)
     }
 
-    /// Reads in steps: after a restart the range is all that was not applied, which need not fit in memory.
+    /// Reads in chunks: after a restart the range covers all unapplied entries, which may not fit
+    /// in memory.
     async fn entries_stream<RB>(
         &mut self,
         range: RB,
@@ -106,7 +107,7 @@ struct Cursor {
 }
 
 impl Cursor {
-    /// Returns the next entries and where to go on; nothing at the end of the range or the log.
+    /// Returns the next entries and the next cursor, or `None` at the end of the range or the log.
     fn step(mut self) -> Option<(Vec<io::Result<RaftEntry>>, Option<Self>)> {
         if self.range.is_empty() {
             return None;

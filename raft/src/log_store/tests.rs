@@ -1,4 +1,4 @@
-//! openraft's own suite over the log store and the state machine, and what it does not ask.
+//! openraft's conformance suite on the log store and the state machine, and cases that it omits.
 
 use std::sync::Arc;
 
@@ -27,7 +27,7 @@ struct Builder {
     simulated: bool,
 }
 
-/// What must outlive the stores.
+/// Resources that must outlive the stores.
 struct Kept {
     _dir: TempDir,
     _service: WalService,
@@ -147,7 +147,8 @@ async fn an_entry_of_a_newer_format_is_an_error_that_names_its_index() {
 async fn an_append_whose_sync_fails_is_told_so_and_nothing_works_afterwards() {
     let disk = SimDisk::new(14);
     let (mut log, _service) = open(&disk);
-    // The log's own idle work counts too, so the fault is set some operations ahead and appends run into it.
+    // The log's background I/O also counts, so set the fault a few operations ahead for appends to
+    // hit.
     let soon = Some(disk.operations() + 10);
     disk.set_faults(Faults { fail_at: soon, ..Faults::default() });
     let mut index = 1;
@@ -185,7 +186,7 @@ fn operations_are_divided_by_bytes_and_keep_their_order() {
     let standard = alluvium_wal::limits::SEGMENT_BYTES_DEFAULT;
     check(limits::APPEND_BYTES_MAX / 2 + 1, standard, &[&[1], &[2], &[3]]);
     check(1_000, standard, &[&[1, 2, 3]]);
-    // A small segment has room for few of them.
+    // Fewer of them fit in a small segment.
     check(20_000, 256 * 1024, &[&[1, 2, 3]]);
     check(30_000, 256 * 1024, &[&[1, 2], &[3]]);
 }

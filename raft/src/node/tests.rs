@@ -1,4 +1,4 @@
-//! A cluster of one, through proposals, reads, power cuts, snapshots and faults.
+//! A single-node cluster: proposals, reads, power losses, snapshots and faults.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::task::Poll;
@@ -59,7 +59,7 @@ async fn a_restart_recovers_vote_committed_log_and_applied() {
 
     let running = machine.start_unready().await.expect("starts");
     assert!(before.term <= running.node.status().term, "a vote is never forgotten");
-    // A new leader's blank entry may be behind it already; it changes no state.
+    // A new leader's blank entry may already follow it. That changes no state.
     assert!(last <= running.node.log_bounds().expect("reads").committed);
     assert!(last <= applied_index(machine.store.as_ref()));
     assert_eq!(machine.store.digest(), digest);
@@ -146,7 +146,7 @@ async fn a_node_that_gets_a_second_voter_asks_it_before_it_answers_a_read() {
     assert!(futures::poll!(read).is_pending(), "nobody has confirmed that it leads");
 }
 
-/// Has the disk of a node work until something is done.
+/// Steps a node's disk until `work` completes.
 async fn with_disk<T>(disk: &mut SteppedService, work: impl Future<Output = T>) -> T {
     let mut work = std::pin::pin!(work);
     loop {
@@ -177,7 +177,8 @@ async fn a_leader_that_is_replaced_says_that_it_does_not_know_what_became_of_a_p
         node.raft.add_learner(2, address, false).await.expect("a learner has no vote");
     };
     with_disk(&mut disk, made).await;
-    // A second voter is there before the entry is on the disk, and never answers: it cannot be committed.
+    // A second voter is added before the entry is synced and never responds, so the entry cannot
+    // commit.
     let last = || node.log_bounds().expect("reads").last;
     let mut proposal = std::pin::pin!(node.propose(command("late")));
     let mut change = std::pin::pin!(node.raft.change_membership([1, 2], false));
@@ -206,7 +207,7 @@ async fn a_leader_that_is_replaced_says_that_it_does_not_know_what_became_of_a_p
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restart_ends_a_leadership() {
     let machine = Machine::new(16);
-    // What a node shows of itself comes a moment later.
+    // The metrics lag briefly.
     let leadership = async |node: &RaftNode| {
         let shown = |_: &RaftMetrics<TypeConfig>| node.leadership().is_some();
         let wait = node.raft.wait(Some(Duration::from_secs(10)));
@@ -223,7 +224,7 @@ async fn a_restart_ends_a_leadership() {
     let late = running.node.propose_under(&before, command("late")).await.expect_err("over");
     assert!(matches!(late, Error::NotLeader { .. } | Error::Unavailable), "{late:?}");
     let second = running.node.propose_under(&after, command("second")).await.expect("acknowledged");
-    // The first entry of the new leadership lies between, and nothing else.
+    // Only the new leader's blank entry lies in between.
     assert_eq!(second.index.0, first.index.0 + 2);
 }
 
@@ -236,11 +237,12 @@ async fn a_change_of_voters_that_was_cut_off_between_its_steps_is_ended() {
     let voters = own.get_joint_config().first().expect("it votes").clone();
     let nodes: BTreeMap<u64, Address> =
         own.nodes().map(|(id, address)| (*id, address.clone())).collect();
-    // Both sets are this node: what matters is that there are two, as after the first step of a change.
+    // Both sets are this node. What matters is that the configuration is joint, as after the first
+    // step of a change.
     let between = Membership::new(vec![voters.clone(), voters], nodes).expect("legal");
     let entry = Frame::blank().with_membership(between.clone());
     node.raft.append_membership(between, entry, []).await.expect("committed");
-    // What a node shows of itself comes a moment later.
+    // The metrics lag briefly.
     let sets = async |count: usize| {
         let shown = move |metrics: &RaftMetrics<TypeConfig>| {
             metrics.membership_config.membership().get_joint_config().len() == count
@@ -259,7 +261,8 @@ async fn a_change_of_voters_that_was_cut_off_between_its_steps_is_ended() {
 async fn after_a_failed_sync_nothing_is_acknowledged_and_the_node_says_why() {
     let machine = Machine::new(6);
     let running = machine.start().await;
-    // The log's own idle work counts too, so the fault is set some operations ahead and proposals run into it.
+    // The log's background I/O also counts, so set the fault a few operations ahead for proposals
+    // to hit.
     let soon = Some(machine.disk.operations() + 20);
     machine.disk.set_faults(Faults { fail_at: soon, ..Faults::default() });
     let mut outcome = running.node.propose(command("first")).await;
@@ -344,7 +347,7 @@ async fn a_damaged_snapshot_keeps_no_node_from_starting_whose_log_is_purged_beyo
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
     durable::write(&newest, &bytes).expect("writes");
-    // Twice: a start that made something up would be found out by the next.
+    // Twice, so that the second start detects any invalid data that the first one wrote.
     for _ in 0..2 {
         let running = machine.start().await;
         propose(&running.node, 1).await;
@@ -359,7 +362,7 @@ async fn a_disk_without_room_for_a_snapshot_gives_it_up_and_the_node_goes_on() {
     let running = machine.start().await;
     let node = &running.node;
     let before = propose(node, 20).await.pop().expect("twenty").index;
-    // What is written there, the kernel refuses for want of space.
+    // Writes to this path fail with ENOSPC.
     let full = machine.snapshots_dir().join("building.tmp");
     std::os::unix::fs::symlink("/dev/full", &full).expect("links");
     let refused = node.trigger_snapshot().await.expect_err("there is no room");
@@ -396,7 +399,7 @@ async fn a_command_that_breaks_an_invariant_stops_the_node_instead_of_hanging_it
     let machine = Machine::new(15);
     let running = machine.start().await;
     propose(&running.node, 1).await;
-    // A store that moved under the node: the next entry is not above what it has applied.
+    // Move the store ahead of the node, so that the next entry is not above the applied index.
     let mut raft = machine.store.raft();
     raft.applied = raft.applied.map(|mut applied| {
         applied.index = LogIndex(applied.index.0 + 1_000);

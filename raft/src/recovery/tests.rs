@@ -1,4 +1,4 @@
-//! What a start makes of a log that a snapshot of another member contradicts.
+//! Startup with a log that conflicts with another member's snapshot.
 
 use std::fs;
 
@@ -12,13 +12,13 @@ use crate::support::{Machine, command, open_wal, propose};
 use crate::type_config::{LogId, RaftEntry, Vote};
 use crate::{Error, replace_snapshots};
 
-/// Returns an entry that another leader than the tests' node wrote.
+/// Returns a log ID from a leader other than the test node.
 fn id(index: u64) -> LogId {
     log_id_of(index, 1_u128 << 64 | 9)
 }
 
-/// Returns a machine that was given the snapshot of another one, has no state, and has a log of its own; and the last entry
-/// of that snapshot.
+/// Returns a source machine; a target machine with the source's snapshot, no state and its own log;
+/// and the last entry of that snapshot.
 async fn reinstalled(committed: Option<u64>) -> (Machine, Machine, AppliedEntry) {
     let source = Machine::new(41);
     let running = source.start().await;
@@ -67,7 +67,7 @@ async fn entries_that_were_never_committed_give_way_to_a_snapshot_that_was_put_i
 
     let running = target.start().await;
     let written = propose(&running.node, 1).await.pop().expect("one");
-    // A new leader's first entry lies between them.
+    // A new leader's blank entry lies in between.
     assert!(applied.index.0 + 2 <= written.index.0, "{written:?} follows {applied:?}");
     running.node.shutdown().await.expect("stops");
 }

@@ -1,9 +1,10 @@
-//! Entries that no member has intact, and that this one had applied: a snapshot of its state takes their place.
+//! Replaces entries that no member has intact, and that this node had applied, with a snapshot.
 //!
-//! Their effect is in the state, so nothing is applied otherwise than it was. Rows that stood in such an entry alone are lost: the
-//! snapshot carries a blank entry for it, and who reads that is told so (ADR 0041). It must not stand in for an entry that was never
-//! applied here: nobody can know what that hid or dropped. Invariant: an entry is given up only when every member has said that it
-//! lacks it.
+//! Their effect is in the state, so nothing is applied differently. Rows that existed only in such
+//! an entry are lost: the snapshot carries a blank entry in its place, and reading it reports the
+//! loss (ADR 0041). An entry that was never applied here is never replaced, because what it deleted
+//! or dropped is unknown. An entry is abandoned only after every member has reported that it lacks
+//! it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,8 +25,9 @@ use crate::snapshots::Snapshots;
 use crate::thread::on_thread;
 use crate::type_config::StoredMembership;
 
-/// Returns the entries that are to be given up by `own`, whose state ends at `applied` and has the members in `known`.
-/// Its newest snapshot ends at `base`. There are none unless its state stands for all that nobody has.
+/// Returns the entries that node `own` abandons. Its state ends at `applied` and has the membership
+/// `known`, and its newest snapshot ends at `base`. The result is empty unless the state covers
+/// every entry that no member has.
 pub(crate) fn to_give_up(
     (own, known): (u64, &StoredMembership),
     (base, applied): (Option<u64>, Position),
@@ -37,7 +39,7 @@ pub(crate) fn to_give_up(
     let of_running = answers.standing.values().map(|standing| &standing.newest);
     let told = of_running.chain(answers.repairing.values().map(|remnant| &remnant.newest));
     let told = told.chain(&salvage.membership);
-    // A later one may never be committed. An earlier one may name nodes that are gone for good.
+    // A later membership may never commit. An earlier one may name nodes that no longer exist.
     let memberships = told.filter(|told| known.log_id() < told.log_id()).chain([known]);
     let mut members = memberships.flat_map(|stored| stored.membership().nodes());
     let have_answered = members.all(|(id, _)| {
@@ -53,29 +55,29 @@ pub(crate) fn to_give_up(
     }
 }
 
-/// A snapshot to be written.
+/// A snapshot to be built.
 pub(crate) struct Bridge {
     pub(crate) state: Arc<dyn MetaStore>,
     /// The last entry of the state.
     pub(crate) applied: Position,
-    /// What [`to_give_up`] returned.
+    /// The result of [`to_give_up`].
     pub(crate) lost: Vec<Gap>,
     pub(crate) salvage: Arc<Salvage>,
-    /// The other members, as they answered when they were asked.
+    /// The other members, with their last responses.
     pub(crate) sources: Vec<(LeaderHint, Told)>,
-    /// The entry for want of which the last try failed.
+    /// The missing entry on which the last attempt failed.
     pub(crate) lacked: Option<LogIndex>,
 }
 
 impl Bridge {
-    /// Writes the snapshot and makes it the current one. Or returns an entry that it must carry, which is not lost, and which
-    /// nobody sends.
+    /// Builds the snapshot and makes it current. Or returns an entry that it must carry, that is
+    /// not lost, and that no member sends.
     pub(crate) async fn run(
         self,
         peers: &impl RepairPeers,
         snapshots: &Snapshots,
     ) -> Result<Option<LogIndex>, Fault> {
-        // To write a state takes long, and it refers to the same entries each time.
+        // Exporting the state is slow, and it refers to the same entries each time.
         if let Some(index) = self.lacked
             && self.intact_here(index).is_none()
             && self.obtain(index, peers).await.is_none()
@@ -114,26 +116,27 @@ impl Bridge {
         Ok(None)
     }
 
-    /// Returns the tag of an entry that was applied here. Two logs with the same entry at an index are the same up to it.
+    /// Returns the tag of an entry that was applied here. By the Log Matching property, two logs
+    /// with the same entry at an index are identical up to it.
     fn tag(&self, index: u64) -> Option<u128> {
         let Position { index: last, tag } = self.applied;
         let mut alike = self.sources.iter().filter(|(_, told)| told.tag(last) == Some(tag));
         self.salvage.tag(index).or_else(|| alike.find_map(|(_, told)| told.tag(index)))
     }
 
-    /// Returns the tag of an entry that the damaged log still has.
+    /// Returns the tag of an entry that is intact in the corrupt log.
     fn intact_here(&self, index: LogIndex) -> Option<u128> {
         self.tag(index.0).filter(|tag| self.salvage.holds(index.0, *tag))
     }
 
-    /// Returns an entry that is not intact here, or the blank one that stands for it.
+    /// Fetches an entry that is not intact here, or returns the blank entry that replaces it.
     async fn obtain(&self, index: LogIndex, peers: &impl RepairPeers) -> Option<Record> {
         let tag = self.tag(index.0);
         let record = |tag, entry: &Entry| {
             Some(Record { index: index.0, tag, payload: entry.as_bytes().clone() })
         };
         if self.lost.iter().any(|(first, last)| (*first..=*last).contains(&index)) {
-            // Where its header is gone everywhere, nobody knows who wrote it.
+            // If its header is lost everywhere, its term and leader are unknown.
             return record(tag.unwrap_or(0), &Entry::blank());
         }
         let tag = tag?;

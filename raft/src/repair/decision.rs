@@ -17,7 +17,7 @@ use super::step::WayOut;
 use crate::log_store::position_of;
 use crate::type_config::{LogId, StoredMembership, Vote};
 
-/// The log that is to be made.
+/// The log to be built.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Plan {
     pub(crate) vote: Option<Vote>,
@@ -28,17 +28,18 @@ pub(crate) struct Plan {
 /// Which entries the new log has.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Entries {
-    /// Those of the damaged log, all of them intact.
+    /// Those of the corrupt log, all intact.
     Here,
-    /// Those of the damaged log. What is missing has these tags, where the damaged log does not tell them. `source` runs and has
-    /// all of it; without one several members have it together.
+    /// Those of the corrupt log. `names` has the tags of missing entries that the corrupt log does
+    /// not determine. `source` is a running member that has all missing entries. Without one,
+    /// several members have them between them.
     Own { names: BTreeMap<u64, u128>, source: Option<u64> },
     /// Those of another member.
     Of(u64),
 }
 
 impl Entries {
-    /// Returns who has what is missing, if it is known.
+    /// Returns the member that has the missing entries, if known.
     pub(crate) fn source(&self) -> Option<u64> {
         match self {
             Self::Here => None,
@@ -48,18 +49,18 @@ impl Entries {
     }
 }
 
-/// What is to be done now.
+/// The next action of a repair.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Decision {
     Make(Plan),
-    /// These have to answer first; all that are known when there are none.
+    /// These members must respond first. An empty set means all known members.
     Ask(BTreeSet<u64>),
-    /// These voters have to hear of a leader first that answers.
+    /// These voters must first know of a leader that responds.
     Settle(BTreeSet<u64>),
     Refuse(Irreparable),
 }
 
-/// What other members said.
+/// The other members' responses.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct PeerResponses {
     pub(crate) standing: BTreeMap<u64, Standing>,
@@ -67,13 +68,14 @@ pub(crate) struct PeerResponses {
 }
 
 impl PeerResponses {
-    /// Says whether somebody can send an entry.
+    /// Returns whether any member can send an entry.
     fn have(&self, index: u64, tag: u128) -> bool {
         self.standing.values().any(|standing| standing.holds(index, tag))
             || self.repairing.values().any(|remnant| remnant.holds(index, tag))
     }
 
-    /// Returns the entries behind `base` that are intact neither in `salvage` nor with anybody else, in a log or in a snapshot.
+    /// Returns the entries after `base` that are intact neither in `salvage` nor in any other
+    /// member's log or snapshot.
     pub(crate) fn lacking(&self, base: Option<u64>, salvage: &Salvage) -> Vec<Gap> {
         let purged = self.standing.values().filter_map(|standing| Some(standing.purged?.index));
         let covered = self.repairing.values().filter_map(|remnant| remnant.snapshot);
@@ -81,7 +83,7 @@ impl PeerResponses {
         let gaps = salvage.gaps(base);
         let is_had = |index: &u64| match salvage.tag(*index) {
             Some(tag) => salvage.holds(*index, tag) || self.have(*index, tag),
-            // Whatever stands at this index anywhere may be it.
+            // The tag is unknown, so any member's entry at this index may be the right one.
             None => {
                 let ends = self.standing.values().filter_map(|standing| standing.last);
                 let runs = self.repairing.values().flat_map(|remnant| &remnant.held);
@@ -103,7 +105,7 @@ impl PeerResponses {
         lacking
     }
 
-    /// Says what can be done for members that wait for each other, by those that run.
+    /// Returns how to resolve a deadlock between repairing members, given the running members.
     pub(crate) fn way_out(&self) -> WayOut {
         let told = self.standing.values().map(|standing| &standing.newest);
         let told = told.filter(|stored| stored.log_id().is_some());
@@ -121,7 +123,7 @@ impl PeerResponses {
     }
 }
 
-/// Decides for `own`, whose newest snapshot ends at `base`, by the answers of other members.
+/// Decides for node `own`, whose newest snapshot ends at `base`, from the other members' responses.
 pub(crate) fn decide(
     own: u64,
     base: Option<&LogId>,
@@ -130,8 +132,8 @@ pub(crate) fn decide(
 ) -> Decision {
     if let (Some(vote), Some(end)) = (salvage.vote, salvage.end) {
         let base = base.map(position_of);
-        // Leaders follow each other in a log: what an older one left behind a committed entry is not part of it any more, nor is
-        // what follows another entry at its index.
+        // Leader IDs never decrease along a log. Entries of an older leader after a committed entry
+        // are superseded, as are those that follow a different entry at its index.
         let is_other = |base: Position| salvage.tag(base.index).is_some_and(|own| own != base.tag);
         let is_over = |end: &Position| {
             base.is_some_and(|base| {
@@ -146,10 +148,10 @@ pub(crate) fn decide(
     begin_anew(own, base.map(|base| base.index), salvage, &answers.standing)
 }
 
-/// Finds what is missing of a log that ends at `end` behind `base`; nothing when nobody is known to have it.
+/// Finds a source for the missing entries of a log from `base` to `end`, or returns `None`.
 ///
-/// Two logs with the same entry at an index are the same up to it. So whoever has an entry of this log, at the last one that is
-/// missing or behind it, has all that is missing, or had it and purged it.
+/// Two logs with the same entry at an index are identical up to it. So a member that shares an
+/// entry with this log, at or after the last missing one, has every missing entry or has purged it.
 fn complete(
     base: Option<Position>,
     end: Option<Position>,
@@ -170,7 +172,8 @@ fn complete(
     };
     let purged = |standing: &Standing| standing.purged.map(|purged| purged.index);
     let holds = |standing: &&Standing| {
-        // Their snapshot stands for all that is missing. What this log has behind it stays or goes by the entry at which it ends.
+        // Their snapshot covers every missing entry. Its last entry determines whether this log's
+        // later entries are kept.
         let is_behind = purged(standing).is_some_and(|purged| {
             wanted.end <= purged || last <= purged && salvage.tag(purged).is_some()
         });
@@ -196,7 +199,7 @@ fn complete(
     missing.all(is_had).then_some(Entries::Own { names, source: None })
 }
 
-/// Decides for a member that may have forgotten a vote, or entries that it had acknowledged.
+/// Decides for a member that may have lost a vote or acknowledged entries.
 fn begin_anew(
     own: u64,
     base: Option<u64>,
@@ -204,7 +207,7 @@ fn begin_anew(
     answers: &BTreeMap<u64, Standing>,
 ) -> Decision {
     let committed = answers.values().map(|standing| &standing.committed);
-    // A newcomer that has heard of no leader yet knows of no members either.
+    // A new node that has not heard from a leader yet knows no membership.
     let committed = committed.filter(|stored| stored.log_id().is_some());
     let Some(committed) = committed.max_by_key(|stored| *stored.log_id()) else {
         return Decision::Ask(BTreeSet::new());
@@ -219,15 +222,15 @@ fn begin_anew(
     if !members.is_empty() {
         return Decision::Ask(members);
     }
-    // Not before all have answered: one that was away for long may tell of members of the past.
+    // Only after all have responded: a member that was down for long may report an old membership.
     if !is_member {
         return Decision::Refuse(Irreparable::Removed { node: own });
     }
-    // Two sets of voters are on the way to the second one.
+    // A joint configuration is on its way to its last voter set.
     let newest = memberships.iter().max_by_key(|stored| *stored.log_id());
     let configs = newest.map(|stored| stored.membership().get_joint_config());
     if configs.and_then(|configs| configs.last()).is_some_and(|voters| voters.iter().eq([&own])) {
-        // One that was removed tells of the members of its time: the damaged log may name later ones.
+        // A removed member reports an old membership. The corrupt log may name later members.
         let named = salvage.membership.iter().flat_map(|stored| stored.membership().nodes());
         let silent = named.map(|(&id, _)| id).filter(|id| *id != own && !answers.contains_key(id));
         let silent: BTreeSet<u64> = silent.collect();
@@ -256,7 +259,7 @@ fn begin_anew(
     Decision::Make(Plan { vote, end, entries: Entries::Of(*source) })
 }
 
-/// Returns whose log ends last.
+/// Returns the member with the most up-to-date log.
 fn longest(answers: &BTreeMap<u64, Standing>) -> Option<(&u64, &Standing)> {
     if is_awake("repair-from-a-stale-peer") {
         return answers.iter().min_by_key(|(_, standing)| standing.last);
@@ -264,7 +267,7 @@ fn longest(answers: &BTreeMap<u64, Standing>) -> Option<(&u64, &Standing)> {
     answers.iter().max_by_key(|(_, standing)| standing.last)
 }
 
-/// Says what is missing where nobody can be asked.
+/// Describes what is missing when there is no member to ask.
 pub(crate) fn alone(base: Option<u64>, salvage: &Salvage) -> Irreparable {
     Irreparable::Alone { missing: salvage.gaps(base), is_end_known: salvage.end.is_some() }
 }

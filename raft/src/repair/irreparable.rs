@@ -1,23 +1,24 @@
-//! Why a damaged log is not repaired, in words for whoever has to act.
+//! Why a corrupt log cannot be repaired, described for the operator.
 //!
-//! It must not guess at what was lost. Invariant: indexes that it names are missing, and may not be all.
+//! It does not guess what was lost. The listed indexes are missing, but others may be too.
 
 use alluvium_types::LogIndex;
 
-/// The first and the last of entries that are missing in a row.
+/// The first and the last index of consecutive missing entries.
 pub type Gap = (LogIndex, LogIndex);
 
-/// Why a damaged log is not repaired.
+/// Why a corrupt log cannot be repaired.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Irreparable {
-    /// This node alone was a majority, at least for a while: what it had decided stood nowhere else.
+    /// This node was a majority by itself at some time, so what it committed then was stored
+    /// nowhere else.
     #[error(
         "this node was a majority by itself and has lost {missing}{end}",
         missing = in_words(.missing),
         end = if *.is_end_known { "" } else { ", and possibly later entries" }
     )]
     Alone {
-        /// Each gap behind the newest snapshot.
+        /// Each gap after the newest snapshot.
         missing: Vec<Gap>,
         /// Whether the last entry is known.
         is_end_known: bool,

@@ -11,41 +11,41 @@ use std::sync::Arc;
 use alluvium_stdx::durable;
 use alluvium_wal::{FsStorage, Storage};
 
-/// The places of a damaged log and of its successor. Two of them are real: directories, and the simulator's disks.
+/// The locations of a corrupt log and its replacement: directories, or the simulator's disks.
 pub trait LogPlaces: Send + Sync + Debug {
-    /// Returns the damaged log.
+    /// Returns the corrupt log.
     fn damaged(&self) -> Arc<dyn Storage>;
 
-    /// Returns an empty place for the new log; what an earlier try left there is gone.
+    /// Returns an empty location for the new log, discarding what an earlier attempt left.
     ///
     /// # Errors
-    /// The failure of the storage.
+    /// If the storage fails.
     fn begin(&self) -> io::Result<Arc<dyn Storage>>;
 
-    /// Puts the new log, which is written and synced, in the place of the damaged one.
+    /// Replaces the corrupt log with the new one, which is written and synced.
     ///
     /// # Errors
-    /// The failure of the storage.
+    /// If the storage fails.
     fn exchange(&self) -> io::Result<()>;
 }
 
-/// Damaged logs that are kept for whoever asks why.
+/// Corrupt logs that are kept for diagnosis.
 const KEPT: u64 = 2;
 
-/// A directory with a log, and its neighbors: `<log>.repairing` while the new one is written, `<log>.repaired` once it is whole,
-/// and `damaged-log.<n>` for the newest damaged ones.
+/// A log directory and its siblings: `<log>.repairing` while the new log is written,
+/// `<log>.repaired` once it is complete, and `damaged-log.<n>` for the newest corrupt logs.
 #[derive(Debug, Clone)]
 pub struct DirectoryPlaces {
     log: PathBuf,
 }
 
 impl DirectoryPlaces {
-    /// Returns the places around the log in `log`, and ends an exchange that a crash cut off.
+    /// Returns the locations around `log`, and completes a swap that a crash interrupted.
     ///
-    /// Call it before the log is opened, at every start.
+    /// Call it at every start, before the log is opened.
     ///
     /// # Errors
-    /// The failure of the file system.
+    /// If the file system fails.
     pub fn settle(log: &Path) -> io::Result<Self> {
         let places = Self { log: log.to_path_buf() };
         remove(&places.beside("repairing"))?;
@@ -63,7 +63,7 @@ impl DirectoryPlaces {
         self.log.with_file_name(format!("damaged-log.{number}"))
     }
 
-    /// The log may be gone already: then only the last step is missing.
+    /// The old log may already be moved, in which case only the last step remains.
     fn put_in_place(&self) -> io::Result<()> {
         if self.log.try_exists()? {
             let mut number = 1;

@@ -1,39 +1,48 @@
-//! Repair of a damaged log from the other members, before Raft starts.
+//! Repairs a corrupt log from the other members, before Raft starts.
 //!
-//! It must not let this node vote or acknowledge anything: whoever calls it starts Raft afterwards, on the new log. Invariant:
-//! the new log has every entry that this node had acknowledged and that may be committed, and its vote is at least as high as
-//! any that this node gave to another one.
+//! The node does not vote or acknowledge anything meanwhile: the caller starts Raft afterwards, on
+//! the new log. The new log has every entry that this node acknowledged and that may be committed,
+//! and its vote is at least as high as any that this node granted to another.
 //!
-//! **Certain ends.** A damaged log may still tell its last entry, and its vote, which is kept twice (`salvage`). Two logs that have
-//! the same entry at an index are the same up to it, so any member that has one of this node's entries, at the last missing one or
-//! behind it, has all that is missing here. The log becomes what it was; nothing was forgotten, and one other member is enough.
-//! It may itself be under repair, as long as it has the entries (`serve_salvaged`).
+//! **Known end.** A corrupt log may still determine its last entry and its vote, which is stored
+//! twice (`salvage`). Two logs with the same entry at an index are identical up to it. So any
+//! member that shares an entry with this node, at or after the last missing one, has everything
+//! that is missing. The log is restored exactly, nothing is forgotten, and one other member is
+//! enough. That member may itself be under repair, as long as it has the entries
+//! (`serve_salvaged`).
 //!
-//! **Amnesia.** Else a promise may be gone: a vote, or an entry that was acknowledged. Then every other member must answer,
-//! learners too, and none that is itself under repair does. The new log is the one of those that ends last, up to its last
-//! entry. The new vote is for this node itself, in a term behind all that were told: it is a candidate that nobody heard. Why
-//! that is enough, where *old* is this node before the damage:
+//! **Amnesia.** Otherwise a vote or an acknowledged entry may be lost. Then every other member must
+//! respond, including learners, and a member under repair does not count. The new log is a copy of
+//! the most up-to-date of their logs. The new vote is for this node itself, in a term above all
+//! reported ones, as if it were a candidate whose requests were lost. This is safe for the
+//! following reasons, where *old* is this node before the corruption:
 //!
-//! - *A vote that old gave.* Its candidate saved its term before it asked. It was a member then, and still is, or its removal
-//!   is committed, by a quorum whose logs no longer let it win. So it answers, and the new vote is higher.
-//! - *An entry that old acknowledged to a leader that still counts it.* The leader has the entry when it answers. The log that
-//!   ends last has it too, or is of a later leader, whose election decided about it without this node's help of today. The first
-//!   message of that leader meets a higher vote, and it begins anew.
-//! - *An entry that is committed.* Some other member of that quorum has it, and nobody takes it back, so the log that ends
-//!   last has it.
-//! - *Old's own leadership.* It needed another voter, who tells its term. No entry of this node is ever made again in it.
-//! - *Messages on their way.* What old sent says nothing else than old had written, and old was dead before anyone was asked.
-//!   Answers go to the process that asked, which is gone.
-//! - *Members that changed meanwhile.* The newest committed membership that anyone tells counts, and every later one. A change
-//!   needs a quorum of the voters before it: one that old took part in is known to another of them. A leader that was removed may
-//!   lead a moment longer; so each voter must know of a leader that answered, or of a later one, before its answer counts.
-//! - *Nobody else.* Where this node alone was ever a quorum, nobody can know what it had decided: it is refused.
+//! - *A vote that old granted.* The candidate saved its term before requesting it. Either it is
+//!   still a member, so it responds and the new vote is higher, or its removal was committed by a
+//!   quorum whose logs no longer let it win.
+//! - *An entry that old acknowledged to a leader that still counts it.* That leader has the entry
+//!   when it responds. The most up-to-date log has it too, or is from a later leader, whose
+//!   election decided the entry's fate without the repaired node. The first leader's next message
+//!   meets a higher vote, and it starts over.
+//! - *A committed entry.* Another member of that quorum has it, and it is never truncated, so the
+//!   most up-to-date log has it.
+//! - *Old's own leadership.* It needed another voter, which reports that term. This node never
+//!   creates another entry in it.
+//! - *Messages in flight.* Old sent only what it had written, and had stopped before any member was
+//!   asked. Responses go to the old process, which is gone.
+//! - *Membership changes in the meantime.* The newest committed membership that any member reports
+//!   counts, and every later one. A change needs a quorum of the previous voters, so one that old
+//!   took part in is known to another of them. A removed leader may lead briefly afterwards, so a
+//!   voter's response counts only if it knows a leader that responded, or a later one.
+//! - *No other voter.* If this node was ever a quorum by itself, no member can know what it
+//!   committed, and the repair is rejected.
 //!
-//! **Entries that nobody has.** Where this node had applied them, a snapshot of its state takes their place, as soon as every
-//! member has said that it lacks them (`bridge`). Else it waits, and names them.
+//! **Entries that no member has.** If this node had applied them, a snapshot of its state replaces
+//! them, once every member has reported that it lacks them (`bridge`). Otherwise the repair waits
+//! and lists them.
 //!
-//! Two members with amnesia wait for each other: what both had forgotten, a majority of three may have forgotten. Why no term
-//! that they agree on would be high enough is in ADR 0037.
+//! Two members with amnesia wait for each other: in a cluster of three, what both forgot was
+//! forgotten by a majority. ADR 0037 explains why no term that they agree on would be high enough.
 
 mod bridge;
 mod decision;
@@ -82,23 +91,25 @@ pub use peer_status::Standing;
 pub use serve_salvaged::{Remains, Remnant, Told};
 pub use step::{RepairStep, WayOut};
 
-/// Why a member did not answer.
+/// Why a member did not respond.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{reason}")]
 pub struct Unanswered {
-    /// What was found.
+    /// The cause.
     pub reason: Box<str>,
 }
 
-/// The other members, as a repair asks them. No call may wait for ever.
+/// The requests that a repair sends to other members. Each must have a timeout.
 pub trait RepairPeers: Sync {
-    /// Returns [`RaftNode::standing`](crate::RaftNode::standing) of a member that runs, or [`Remains::told`] of one that repairs its log.
+    /// Returns [`RaftNode::standing`](crate::RaftNode::standing) of a running member, or
+    /// [`Remains::told`] of one under repair.
     fn standing(
         &self,
         member: &LeaderHint,
     ) -> impl Future<Output = Result<Told, Unanswered>> + Send;
 
-    /// Returns [`RaftNode::raft_entries`](crate::RaftNode::raft_entries) of a member, or [`Remains::raft_entries`].
+    /// Returns [`RaftNode::raft_entries`](crate::RaftNode::raft_entries) of a member, or
+    /// [`Remains::raft_entries`].
     fn entries(
         &self,
         member: &LeaderHint,
@@ -114,25 +125,25 @@ pub trait RepairPeers: Sync {
     ) -> impl Future<Output = Result<(), Unanswered>> + Send;
 }
 
-/// A log that does not open.
+/// A log that fails to open.
 #[derive(Debug, Clone)]
 pub struct DamagedLog {
-    /// Why not.
+    /// The error from opening it.
     pub damage: Wal,
-    /// How it is opened.
+    /// The options for opening it.
     pub options: Options,
-    /// The directory of snapshots.
+    /// The snapshot directory.
     pub snapshots_dir: PathBuf,
-    /// Members of the cluster, as far as they are known from elsewhere.
+    /// The members of the cluster, as far as they are known from other sources.
     pub members: Vec<LeaderHint>,
-    /// The state beside the log, unless it is in doubt. It is only read.
+    /// The node's state, unless it may be corrupt. It is only read.
     pub state: Option<Arc<dyn MetaStore>>,
 }
 
-/// What a repair has done.
+/// The result of a repair.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Repaired {
-    /// What was damaged.
+    /// What was corrupt.
     pub damage: Vec<Box<str>>,
     /// Entries that came from another member.
     pub fetched: u64,
@@ -140,29 +151,29 @@ pub struct Repaired {
     pub kept: u64,
     /// The last entry of the new log.
     pub end: Option<LogIndex>,
-    /// Whether promises may have been forgotten, so that the vote had to be a new one.
+    /// Whether a vote or acknowledged entries may have been lost, so that a new vote was needed.
     pub is_vote_new: bool,
-    /// Entries that no member had intact: a snapshot of this node's state stands for them.
+    /// Entries that no member had intact. A snapshot of this node's state replaces them.
     pub given_up: Vec<Gap>,
 }
 
-/// A repair that has read the damaged log, and changed nothing yet.
+/// A repair that has read the corrupt log, and changed nothing yet.
 #[derive(Debug)]
 pub struct Repair {
     log: DamagedLog,
     snapshots: Snapshots,
     salvage: Arc<Salvage>,
-    /// The newest membership of log, state and snapshot.
+    /// The newest membership in the log, the state and the snapshot.
     newest: Option<StoredMembership>,
-    /// The entry for want of which no snapshot could be made of the state.
+    /// The missing entry that prevented a snapshot of the state.
     lacked: Option<LogIndex>,
 }
 
 impl Repair {
-    /// Reads what is left of a log.
+    /// Salvages what it can from a log.
     ///
     /// # Errors
-    /// What of the disk failed.
+    /// If the disk fails.
     pub async fn begin(log: DamagedLog, places: &dyn LogPlaces) -> Result<Self, Fault> {
         let dir = log.snapshots_dir.clone();
         let snapshots = on_thread("repair-snapshots", move || Snapshots::open(&dir)).await?;
@@ -171,18 +182,19 @@ impl Repair {
         Ok(Self { log, snapshots, salvage, newest, lacked: None })
     }
 
-    /// Returns what other members under repair may ask for meanwhile.
+    /// Returns the salvaged data that other members under repair may request meanwhile.
     #[must_use]
     pub fn remains(&self) -> Remains {
         let (salvage, snapshot) = (Arc::clone(&self.salvage), self.base().map(|base| base.index));
         Remains { salvage, snapshot, newest: self.newest.clone() }
     }
 
-    /// Makes a log of the damaged one and of what other members have, and puts it in its place. Waits for them as long as it
-    /// takes; `tell` hears for whom.
+    /// Rebuilds the log from the corrupt one and the other members' data, and swaps it in. Waits
+    /// for the members indefinitely, and reports through `tell` which ones it is waiting for.
     ///
     /// # Errors
-    /// [`Fault::Irreparable`] when no other member can know what is missing; then nothing was changed. Or what of the disk failed.
+    /// [`Fault::Irreparable`] if no other member can know what is missing, in which case nothing
+    /// was changed; or a disk failure.
     pub async fn run(
         mut self,
         places: &dyn LogPlaces,
@@ -208,7 +220,7 @@ impl Repair {
                         Outcome::Done(repaired) => return Ok(Repaired { given_up, ..repaired }),
                         Outcome::Anew => None,
                         Outcome::Lacks(_) if !is_sure => {
-                            // Those under repair do not have it: who runs may know better.
+                            // The members under repair lack it. Decide again from the running ones.
                             others.answers.repairing.clear();
                             continue;
                         }
@@ -247,7 +259,8 @@ impl Repair {
         self.snapshots.current().and_then(|current| current.last_log_id())
     }
 
-    /// Has a snapshot of the state stand for entries that no member has, where it can; returns these.
+    /// Replaces entries that no member has with a snapshot of the state, if possible, and returns
+    /// them.
     async fn bridge(
         &mut self,
         others: &OtherMembers,
@@ -268,7 +281,7 @@ impl Repair {
         let (salvage, sources) = (Arc::clone(&self.salvage), others.answered(None));
         let bridge = Bridge { state, applied, lost: lost.clone(), salvage, sources, lacked };
         match bridge.run(peers, &self.snapshots).await {
-            // Another member's may do, and that one may need what is intact here.
+            // Another member's state may work, and that member may need the entries intact here.
             Err(fault @ Fault::Store(_)) => {
                 tracing::warn!(error = chain(&fault), "could not build a snapshot from the state");
                 self.log.state = None;
@@ -308,7 +321,7 @@ async fn read(
     Ok(Arc::new(salvage))
 }
 
-/// Returns the membership of the later of state and snapshot, or one that the log has behind it.
+/// Returns the membership of the newer of state and snapshot, or a later one in the log.
 fn newest_membership(
     log: &DamagedLog,
     snapshots: &Snapshots,
@@ -316,7 +329,7 @@ fn newest_membership(
 ) -> Option<StoredMembership> {
     let of_state = log.state.iter().map(|state| state.raft()).map(|it| (it.applied, it.membership));
     let of_snapshot = snapshots.current().map(|it| (it.meta.applied, it.meta.membership));
-    // A state that cannot be read is no reason to leave the log as it is.
+    // An unreadable state does not prevent the repair of the log.
     let read = |(applied, kept): (_, Vec<u8>)| Some((applied, decode_kept_membership(&kept).ok()?));
     let kept = of_state.chain(of_snapshot).filter_map(read).max_by_key(|(applied, _)| *applied);
     let applied = kept.as_ref().and_then(|(applied, _)| applied.as_ref().map(log_id_of_applied));
@@ -324,12 +337,12 @@ fn newest_membership(
     later.or(kept.map(|(_, kept)| kept.stored))
 }
 
-/// The other members, and what they said when they were asked last.
+/// The other members and their last responses.
 struct OtherMembers {
     own: u64,
     addresses: BTreeMap<u64, String>,
     answers: PeerResponses,
-    /// Those under repair that answered last, and whether they may have forgotten a promise.
+    /// The members that last responded as under repair, and whether each may have amnesia.
     repairing: BTreeMap<u64, bool>,
 }
 
@@ -350,7 +363,7 @@ impl OtherMembers {
         self.addresses.remove(&self.own);
     }
 
-    /// Asks all of them at once.
+    /// Queries all members concurrently.
     async fn ask(&mut self, peers: &impl RepairPeers) {
         let members = self.all();
         let answers = join_all(members.iter().map(|member| peers.standing(member))).await;
@@ -381,7 +394,8 @@ impl OtherMembers {
         LeaderHint { node, address: address.to_owned() }
     }
 
-    /// Returns all that answered: `first`, others that run, and those under repair.
+    /// Returns the members that responded: `first`, the other running ones, then those under
+    /// repair.
     fn answered(&self, first: Option<u64>) -> Vec<(LeaderHint, Told)> {
         let stands =
             |(id, standing): (&u64, &Standing)| (self.hint(*id), Told::Stands(standing.clone()));
@@ -393,14 +407,14 @@ impl OtherMembers {
         answered
     }
 
-    /// Says for whom it waits when `missing` have not said how they stand.
+    /// Describes what the repair waits for while `missing` have not reported their log status.
     fn step(&self, missing: &BTreeSet<u64>, base: Option<u64>, salvage: &Salvage) -> RepairStep {
         let wanted = self.wanted(missing).into_iter();
         let (repairing, silent): (Vec<_>, Vec<_>) =
             wanted.partition(|member| self.repairing.contains_key(&member.node));
         let is_hopeless = salvage.forgets()
             && repairing.iter().any(|other| self.repairing.get(&other.node) == Some(&true));
-        // Before anybody has answered, nothing is known of other copies.
+        // Nothing is known about other copies before a member has responded.
         let lost = match repairing.is_empty() {
             true => Vec::new(),
             false => self.answers.lacking(base, salvage),
@@ -409,7 +423,7 @@ impl OtherMembers {
         RepairStep::WaitsFor { silent, repairing, lost, way_out }
     }
 
-    /// Returns those of `wanted` with their addresses, or all that are known.
+    /// Returns the members in `wanted` with their addresses, or all known ones if it is empty.
     fn wanted(&self, wanted: &BTreeSet<u64>) -> Vec<LeaderHint> {
         match wanted.is_empty() {
             true => self.all(),

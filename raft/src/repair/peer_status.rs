@@ -20,7 +20,7 @@ use crate::log_store::STREAM;
 use crate::node::RaftNode;
 use crate::type_config::{LogId, RaftEntry, StoredMembership, TypeConfig, Vote};
 
-/// Vote; purged and last entry; the first entry of each leader; committed and newest membership.
+/// Vote; last purged and last entry; each leader's first entry; committed and effective membership.
 type StandingRecord = (
     (u64, u64, bool),
     Option<LogIdRecord>,
@@ -29,7 +29,7 @@ type StandingRecord = (
     [StoredRecord; 2],
 );
 
-/// The entry that set a membership, and the membership.
+/// A membership and the log ID that set it.
 pub(super) type StoredRecord = (Option<LogIdRecord>, MembershipRecord);
 
 pub(super) fn record_of_stored(stored: &StoredMembership) -> StoredRecord {
@@ -40,7 +40,7 @@ pub(super) fn stored_of((id, record): StoredRecord) -> Result<StoredMembership, 
     Ok(StoredMembership::new(id.map(log_id_of_record), membership_of(record)?))
 }
 
-/// How a member stands.
+/// The log status of a running member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Standing {
     pub(crate) vote: Vote,
@@ -49,7 +49,7 @@ pub struct Standing {
     /// The first entry of each leader in the log, ascending.
     pub(crate) leaders: Vec<LogId>,
     pub(crate) committed: StoredMembership,
-    /// The newest, committed or not.
+    /// The effective membership, committed or not.
     pub(crate) newest: StoredMembership,
 }
 
@@ -78,7 +78,7 @@ impl Standing {
         }
     }
 
-    /// Returns the tag of an entry that the log has, or purged last.
+    /// Returns the tag of an entry in the log, or of the last purged entry.
     pub(crate) fn tag(&self, index: u64) -> Option<u128> {
         if let Some(purged) = self.purged.filter(|purged| index <= purged.index) {
             return (purged.index == index).then(|| tag_of(&purged));
@@ -88,15 +88,15 @@ impl Standing {
         self.leaders.get(before.checked_sub(1)?).map(tag_of)
     }
 
-    /// Says whether the log has an entry.
+    /// Returns whether the log has an entry.
     pub(crate) fn holds(&self, index: u64, tag: u128) -> bool {
         self.tag(index) == Some(tag) && self.purged.is_none_or(|purged| purged.index < index)
     }
 
-    /// Returns the bytes that travel.
+    /// Encodes the status for the wire.
     ///
     /// # Errors
-    /// When there were too many leaders since the last purge.
+    /// If there were too many leaders since the last purge.
     pub fn encode(&self) -> Result<Vec<u8>, EntryFault> {
         let vote = self.vote.leader_id;
         let record: StandingRecord = (
@@ -109,10 +109,10 @@ impl Standing {
         Ok(versioned(Ok(codec::encode(&record)?)))
     }
 
-    /// Reads what [`Standing::encode`] wrote.
+    /// Decodes the output of [`Standing::encode`].
     ///
     /// # Errors
-    /// When the bytes are none.
+    /// If the bytes are invalid.
     pub fn decode(bytes: &[u8]) -> Result<Self, EntryFault> {
         let (vote, purged, last, leaders, memberships): StandingRecord =
             codec::decode(value_of(bytes)?)?;
@@ -133,7 +133,8 @@ impl Standing {
     }
 }
 
-/// Returns the first index of `range` behind its first for which `is_same` does not hold, which holds for all before it.
+/// Finds the first index in `range` for which `is_same` is false. `is_same` must be true for a
+/// prefix of the range that includes its start.
 fn first_other(range: Range<u64>, is_same: impl Fn(u64) -> bool) -> u64 {
     let (mut same, mut other) = (range.start, range.end);
     while same.saturating_add(1) < other {
@@ -144,7 +145,7 @@ fn first_other(range: Range<u64>, is_same: impl Fn(u64) -> bool) -> u64 {
 }
 
 impl RaftNode {
-    /// Says how this node stands, for a member that repairs its log.
+    /// Returns this node's log status, for a member that is repairing its log.
     ///
     /// # Errors
     /// [`Error::Poisoned`], [`Error::Shutdown`].
@@ -154,8 +155,8 @@ impl RaftNode {
         standing.map_err(|fatal| self.stopped_error(&fatal))
     }
 
-    /// Returns entries of the log as they stand there, committed or not: as many of `range` as fit one answer, for a
-    /// member that repairs its log.
+    /// Returns log entries, committed or not, for a member that is repairing its log: as many of
+    /// `range` as fit in one response.
     ///
     /// # Errors
     /// [`Error::ReadLog`], [`Error::ReadEntry`].

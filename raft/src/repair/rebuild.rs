@@ -1,6 +1,6 @@
-//! Writing the new log: what is intact here comes from here, the rest from another member.
+//! Writes the new log from the entries that are intact here, and fetches the rest from members.
 //!
-//! It must not touch the damaged log. Invariant: an entry is taken only under the tag that the plan's log has at its index.
+//! The corrupt log is not modified. An entry is accepted only if its tag matches the plan's.
 
 use std::sync::Arc;
 
@@ -26,24 +26,26 @@ use crate::type_config::{LogId, Vote};
 /// A log to be written.
 pub(crate) struct Rebuild<'a> {
     pub(crate) plan: Plan,
-    /// The last entry of the newest snapshot: the log begins behind it.
+    /// The last entry of the newest snapshot. The log starts after it.
     pub(crate) base: Option<LogId>,
     pub(crate) salvage: &'a Arc<Salvage>,
-    /// Whom the plan names, and then the others, as they answered when they were asked; nobody when all of it is here.
+    /// The plan's source, then the other members, with their last responses. Empty if every entry
+    /// is intact here.
     pub(crate) sources: Vec<(LeaderHint, Told)>,
 }
 
-/// How it went.
+/// The result of a rebuild.
 pub(crate) enum Outcome {
     Done(Repaired),
-    /// The log would begin later by now.
+    /// The log now has to start at a later index.
     Anew,
-    /// Nobody sent this entry.
+    /// No member sent this entry.
     Lacks(LogIndex),
 }
 
 impl Rebuild<'_> {
-    /// Writes the log and puts it in place, unless something was missing: then ask again how the others stand.
+    /// Writes the log and swaps it in. If something was missing, the caller queries the members
+    /// again.
     pub(crate) async fn run(
         self,
         options: &Options,
@@ -56,7 +58,7 @@ impl Rebuild<'_> {
             && let Some(purged) = standing.purged
             && self.base.map(|base| base.index) < Some(purged.index)
         {
-            // With it there is a later beginning, and maybe nothing else to be fetched.
+            // With the snapshot the log starts later, and there may be nothing else to fetch.
             let members: Vec<_> = self.sources.iter().map(|(member, _)| member.clone()).collect();
             fetch_snapshot(peers, &members, LogIndex(purged.index), snapshots).await?;
             return Ok(Outcome::Anew);
@@ -95,10 +97,10 @@ impl Rebuild<'_> {
         }))
     }
 
-    /// Returns what stands before the entries.
+    /// Returns the operations that precede the entries.
     fn beginning(&self) -> Vec<Operation> {
         let last = self.plan.end.map(|end| log_id_of(end.index, end.tag)).max(self.base);
-        // Where a snapshot took the place of the last entries, it may be of a later leader than the vote.
+        // A snapshot that replaced the last entries may be from a later leader than the vote.
         let known = last.map(|last| Vote::new(last.leader_id.term, last.leader_id.node_id));
         let vote = match (self.plan.vote, known) {
             (Some(vote), Some(known)) if vote.leader_id < known.leader_id => Some(known),
@@ -123,7 +125,7 @@ impl Rebuild<'_> {
         }
     }
 
-    /// Reads the next entries from the damaged log, as long as they are intact.
+    /// Reads the next entries from the corrupt log, as long as they are intact.
     async fn own(&self, next: u64, end: u64) -> Result<Vec<Operation>, Fault> {
         let most = next.saturating_add(limits::APPLY_ENTRIES_MAX as u64).min(end);
         let names = (next..most).map_while(|index| Some((index, self.tag(index)?)));
@@ -146,7 +148,7 @@ impl Rebuild<'_> {
         on_thread("repair-read", read).await
     }
 
-    /// Asks for the next entries that are not intact here. What is not the plan's is not taken.
+    /// Fetches the next entries that are not intact here. Ignores those that do not match the plan.
     async fn others(&self, next: u64, end: u64, peers: &impl RepairPeers) -> Vec<Operation> {
         let is_missing =
             |index: &u64| self.tag(*index).is_some_and(|tag| !self.salvage.holds(*index, tag));

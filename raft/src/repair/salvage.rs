@@ -1,7 +1,7 @@
-//! What a damaged log still says: its end and its vote where both are certain, and every entry that is intact.
+//! Salvages a corrupt log: its last entry and its vote where certain, and every intact entry.
 //!
-//! It must not write, and must not guess: what may have been in a hole counts as lost. Invariant: an end or a vote that it
-//! calls known is what the undamaged log had.
+//! It never writes and never guesses: whatever a hole may have held counts as lost. An end or a
+//! vote that it reports as known is the one that the log had before the corruption.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -22,10 +22,10 @@ use crate::frame::Frame;
 use crate::log_store::{STREAM, VOTE_SLOT};
 use crate::type_config::{StoredMembership, Vote};
 
-/// Index and tag, which together name an entry for ever.
+/// Index and tag, which together identify an entry permanently.
 type Name = (u64, u128);
 
-/// Entries of one leader that follow each other.
+/// Consecutive entries of one leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Run {
     pub(crate) first: u64,
@@ -39,29 +39,29 @@ impl Run {
     }
 }
 
-/// What is left of a log.
+/// The data salvaged from a log.
 #[derive(Debug)]
 pub(crate) struct Salvage {
     storage: Arc<dyn Storage>,
-    /// Where each intact entry stands, those too that were cut off later.
+    /// The location of each intact entry, including those that were truncated later.
     held: BTreeMap<Name, (SegmentSeq, u64)>,
     /// The tags of entries that the log certainly has.
     live: BTreeMap<u64, u128>,
-    /// The last entry, if it is known; nothing in it when there was none.
+    /// The last entry, if known. The inner `None` is an empty log.
     pub(crate) end: Option<Option<Position>>,
-    /// The vote, if it is known; nothing in it when there was none.
+    /// The vote, if known. The inner `None` means that there was none.
     pub(crate) vote: Option<Option<Vote>>,
-    /// The highest term of anything that is intact.
+    /// The highest term in any intact record.
     pub(crate) term: u64,
-    /// The newest membership of an intact entry.
+    /// The newest membership in an intact entry.
     pub(crate) membership: Option<StoredMembership>,
-    /// All that is damaged.
+    /// All corruption that was found.
     pub(crate) damage: Vec<Wal>,
-    /// Whether another log takes its place, so that what is read there now is of that one.
+    /// Whether another log is replacing this one, so that reads may now return its bytes.
     is_replaced: AtomicBool,
 }
 
-/// Records that are gone, as long as nothing behind them has told what they were.
+/// Lost records, until a later record reveals what they were.
 #[derive(Debug)]
 struct Hole {
     records: u64,
@@ -76,14 +76,14 @@ struct Walk {
     /// The last entry of the newest snapshot.
     snapshot: Option<u64>,
     hole: Option<Hole>,
-    /// How many times the log was opened, as far as it says.
+    /// How often the log was opened, according to its records.
     opens: u64,
-    /// The last record, until the one behind it has named its hash.
+    /// The last record, held until the next one has confirmed its hash.
     waiting: Option<Finding>,
 }
 
 impl Salvage {
-    /// Reads the log of `owner`, which nobody has open. `snapshot` is the last entry of the newest snapshot beside it.
+    /// Reads the closed log of `owner`. `snapshot` is the last index of the node's newest snapshot.
     pub(crate) fn read(
         storage: Arc<dyn Storage>,
         owner: Owner,
@@ -107,25 +107,26 @@ impl Salvage {
         let is_vouched = walk.all(&mut inspection)?;
         let (mut salvage, opens) = (walk.salvage, walk.opens);
         if salvage.vote.is_none() {
-            // A program that writes no twin may have had the log since.
+            // A version that does not write the vote's twin may have opened the log since.
             let twin = twin.filter(|twin| opens <= twin.opens).and_then(|twin| twin.value);
             let vote = twin.and_then(|value| decode_vote(&value).ok());
             salvage.vote = vote.filter(|vote| salvage.term <= vote.leader_id.term).map(Some);
         }
         if !is_vouched {
-            // Nobody can say then what was acknowledged behind the last intact record.
+            // What was acknowledged after the last intact record is then unknown.
             salvage.doubt();
         }
         Ok(salvage)
     }
 
-    /// Gives up what it seemed to know: the log is refused for what cannot be told from its records one by one.
+    /// Discards the end, vote and tags: the log failed to open for a reason that its individual
+    /// records do not show.
     pub(crate) fn doubt(&mut self) {
         (self.end, self.vote) = (None, None);
         self.live.clear();
     }
 
-    /// Says whether a promise may be gone: a vote, or an entry that was acknowledged.
+    /// Returns whether a vote or an acknowledged entry may be lost.
     pub(crate) fn forgets(&self) -> bool {
         self.vote.is_none() || self.end.is_none()
     }
@@ -134,11 +135,11 @@ impl Salvage {
     pub(crate) fn tag(&self, index: u64) -> Option<u128> {
         let (_, &before) = self.live.range(..=index).next_back()?;
         let (_, &behind) = self.live.range(index..).next()?;
-        // Leaders follow each other in a log: between two entries of one there is no other's.
+        // Leader IDs never decrease, so entries between two of one leader are from that leader.
         (before == behind).then_some(before)
     }
 
-    /// Returns the entries whose tags are told by [`Salvage::tag`].
+    /// Returns the entries whose tags [`Salvage::tag`] knows.
     pub(crate) fn certain(&self) -> Vec<Run> {
         let mut runs: Vec<Run> = Vec::new();
         for (&index, &tag) in &self.live {
@@ -150,12 +151,12 @@ impl Salvage {
         runs
     }
 
-    /// Returns the entries that are intact, those too that were cut off later.
+    /// Returns the intact entries, including those that were truncated later.
     pub(crate) fn held(&self) -> Vec<Run> {
         let mut runs: Vec<Run> = Vec::new();
         for &(index, tag) in self.held.keys() {
             let before = index.checked_sub(1);
-            // Logs that were cut have a few tags at an index, and the run that goes on is among the last ones.
+            // After truncations an index has a few tags, and the run to extend is among the last.
             match runs.iter_mut().rev().find(|run| run.tag == tag && Some(run.last) == before) {
                 Some(run) => run.last = index,
                 None => runs.push(Run { first: index, last: index, tag }),
@@ -164,8 +165,8 @@ impl Salvage {
         runs
     }
 
-    /// Returns intact entries from the first of `range` on, up to one that is not or until there are `bytes_max` bytes; of two at an
-    /// index the one that the log has, or else the later one.
+    /// Returns intact entries from the start of `range`, up to the first corrupt one or `bytes_max`
+    /// bytes. Of two entries at an index, it prefers the log's current one, or else the later one.
     pub(crate) fn intact(
         &self,
         range: Range<u64>,
@@ -183,31 +184,31 @@ impl Salvage {
                 break;
             }
         }
-        // Asked behind the reading: the log was there until then.
+        // Checked after reading: if the flag is clear, the bytes were this log's.
         match self.is_replaced.load(Ordering::SeqCst) {
             true => Ok(Vec::new()),
             false => Ok(found),
         }
     }
 
-    /// Says that another log is about to take the place of this one.
+    /// Records that another log is about to replace this one.
     pub(crate) fn is_to_be_replaced(&self) {
         self.is_replaced.store(true, Ordering::SeqCst);
     }
 
-    /// Says whether an entry is intact.
+    /// Returns whether an entry is intact.
     pub(crate) fn holds(&self, index: u64, tag: u128) -> bool {
         self.held.contains_key(&(index, tag))
     }
 
-    /// Returns the bytes of an entry that is intact.
+    /// Returns the bytes of an intact entry.
     pub(crate) fn payload(&self, index: u64, tag: u128) -> Result<Bytes, Fault> {
         let (segment, offset) =
             *self.held.get(&(index, tag)).expect("the caller saw that it is held");
         read_payload(self.storage.as_ref(), segment, offset).map_err(Fault::Log)
     }
 
-    /// Returns the gaps between intact entries behind `base`, and the one before the end if that is known.
+    /// Returns the gaps between intact entries after `base`, and before the end if that is known.
     pub(crate) fn gaps(&self, base: Option<u64>) -> Vec<Gap> {
         let mut next = base.map_or(0, |base| base.saturating_add(1));
         let mut gaps = Vec::new();
@@ -223,7 +224,8 @@ impl Salvage {
 }
 
 impl Walk {
-    /// Walks to the end, or to what looks like a torn write. Says whether the log is known to have ended there.
+    /// Scans to the end, or to an apparent torn write. Returns whether the log certainly ended
+    /// there.
     fn all(&mut self, inspection: &mut Inspection) -> Result<bool, Fault> {
         let Some(watermark) = inspection.watermark() else {
             for finding in inspection {
@@ -241,8 +243,9 @@ impl Walk {
                 is_vouched = is_vouched && chain_hash(&header.encode()) == watermark.hash;
             }
             if let Finding::Damage { acknowledged: false, .. } = &finding {
-                // Behind damage in this segment the walk went on at the next header, which may be of a write that landed in the wrong place. Where
-                // such a copy ends, it looks torn, and the log goes on.
+                // After corruption in this segment the scan resumed at the next header, which may
+                // be from a misdirected write. The end of such a copy looks torn, although the log
+                // continues.
                 is_vouched = is_vouched && !has_jumped;
                 break;
             }
@@ -254,16 +257,17 @@ impl Walk {
             self.follow(finding);
         }
         self.settle_waiting();
-        // A hole that nothing follows may have held anything.
+        // A hole at the end may have held anything.
         Ok(is_vouched && self.hole.is_none())
     }
 
-    /// Takes the record before a finding, and has one that is found wait.
+    /// Accepts the pending record, and holds the new one if `finding` is a record.
     ///
-    /// Where the chain breaks, either of two records may be another one than was written, whole as it is: both count as lost.
+    /// Where the hash chain breaks, either of the two records may be the wrong one even though it
+    /// is intact, so both count as lost.
     fn follow(&mut self, finding: Finding) {
         match &finding {
-            // The chain goes on in the next segment.
+            // The chain continues in the next segment.
             Finding::End { .. } => return,
             Finding::Damage { error: Wal::Corrupt { reason: Reason::ChainBroken, .. }, .. } => {
                 if self.waiting.take().is_some() {
@@ -297,7 +301,7 @@ impl Walk {
             }
             Finding::Record { header, payload, offset } => self.record(header, payload, *offset),
             Finding::Damage { error, header, until, .. } => {
-                // Where a whole segment is gone, nothing tells how many records it had.
+                // If a whole segment is missing, its number of records is unknown.
                 let first = if let Wal::Corrupt { lsn, .. } = error { lsn.0 } else { 0 };
                 let first = Some(first).filter(|first| 0 < *first);
                 let records =
@@ -333,7 +337,8 @@ impl Walk {
                 if let Some(state) = stream_state(header, payload) {
                     self.purged = state.purged;
                     self.settle(state.end());
-                    // Behind a hole the end is not known, and what it may have taken is gone already.
+                    // After a hole the end is unknown, and the tags that it may affect are
+                    // discarded.
                     if self.salvage.end.is_some_and(|end| end != state.end()) {
                         self.salvage.live.clear();
                     }
@@ -363,7 +368,7 @@ impl Walk {
         }
         let follows = match self.salvage.end {
             Some(Some(end)) => Some(end.index) == before,
-            // A log begins anywhere, and what was in a hole is not known.
+            // A log can start at any index, and the content of a hole is unknown.
             Some(None) | None => true,
         };
         if !follows {
@@ -406,12 +411,12 @@ impl Walk {
         }
     }
 
-    /// Takes note of damage; `first` is the header of its first record if that is intact.
+    /// Records corruption. `first` is the header of its first record, if that is intact.
     fn damaged(&mut self, first: Option<&Header>, records: Option<u64>) {
         let Some(header) = first else { return self.open_hole(records.filter(|count| 0 < *count)) };
         if header.stream == STREAM {
             match header.kind {
-                // Its bytes are gone, and its name is not.
+                // Its payload is lost, but its index and tag are not.
                 Kind::Entry => self.entry(Position { index: header.index, tag: header.tag }),
                 Kind::Slot if header.slot == VOTE_SLOT => {
                     self.salvage.vote = None;
@@ -424,7 +429,7 @@ impl Walk {
                     self.truncate((!header.all).then_some(last));
                 }
                 Kind::Purge => self.purge(Position { index: header.index, tag: header.tag }),
-                // These only repeat what is known, or are a hint.
+                // These only repeat what is known, or are hints.
                 Kind::Slot | Kind::Checkpoint | Kind::Base => {}
             }
         }
@@ -435,7 +440,7 @@ impl Walk {
         }
     }
 
-    /// Forgets what lost records may have changed, until something behind them tells.
+    /// Sets aside what the lost records may have changed, until a later record settles it.
     fn open_hole(&mut self, records: Option<u64>) {
         let salvage = &mut self.salvage;
         let (end, vote) = (salvage.end.take(), salvage.vote.take());
@@ -450,12 +455,14 @@ impl Walk {
         };
     }
 
-    /// Judges the records of a hole by where the log ended behind it.
+    /// Infers what a hole held from where the log ended after it.
     ///
-    /// An appended entry moves the end by one. Nothing else moves it forward, but a purge behind the end, which follows a
-    /// snapshot that was installed. So as many steps as records mean that all of them were entries, unless there is
-    /// such a snapshot; and a single record that made a step was no vote in any case. Fewer steps leave room for a
-    /// truncation, and an entry that it took needs records for itself and all behind it: those before stayed.
+    /// An appended entry advances the end by one. The only other way to advance it is a purge past
+    /// the end, after a snapshot install. So if the end advanced by the number of lost records, all
+    /// of them were entries, unless there is such a snapshot. A single record that advanced the end
+    /// was not a vote in either case. A smaller advance allows for a truncation. Replacing a
+    /// truncated entry takes a record for it and for each later one, so the entries before those
+    /// are unchanged.
     fn settle(&mut self, end: Option<Position>) {
         let Some(Hole { records, end: before, vote, live }) = self.hole.take() else { return };
         let Some(before) = before else { return };

@@ -22,38 +22,38 @@ use crate::frame::Frame;
 use crate::limits;
 use crate::type_config::StoredMembership;
 
-/// The version of what a member under repair says. What a [`Standing`] begins with is another one, so that a program that
-/// knows of these alone takes this for no answer.
+/// The version of a [`Remnant`]'s encoding. It differs from a [`Standing`]'s, so that a binary that
+/// knows only those treats this as no response.
 const REMNANT_VERSION: u16 = 3;
 
-/// What a member says to one that repairs its log.
+/// A member's response to a member that is repairing its log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Told {
-    /// It runs, and stands so.
+    /// It is running, with this log status.
     Stands(Standing),
-    /// It repairs its own log.
+    /// It is repairing its own log.
     Repairs(Remnant),
 }
 
-/// What a member under repair says of its log.
+/// The report of a member under repair about its log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Remnant {
-    /// Whether it may have forgotten a promise.
+    /// Whether it may have lost a vote or an acknowledged entry.
     pub(crate) forgets: bool,
     /// Entries that its log certainly has, intact or not.
     pub(crate) certain: Vec<Run>,
-    /// Entries that are intact, in its log or cut off.
+    /// Intact entries, whether current or truncated.
     pub(crate) held: Vec<Run>,
     /// The last entry of its newest snapshot.
     pub(crate) snapshot: Option<u64>,
-    /// The newest membership that it knows of, committed or not.
+    /// The newest membership that it knows, committed or not.
     pub(crate) newest: StoredMembership,
 }
 
 /// The fields of a [`Remnant`], in their order.
 type RemnantRecord = (bool, Vec<RunRecord>, Vec<RunRecord>, Option<u64>, StoredRecord);
 
-/// The first entry and the last index.
+/// The first log ID and the last index.
 type RunRecord = (LogIdRecord, u64);
 
 fn record_of_run(run: &Run) -> RunRecord {
@@ -66,10 +66,10 @@ fn run_of_record((first, last): RunRecord) -> Run {
 }
 
 impl Told {
-    /// Returns the bytes that travel.
+    /// Encodes the response for the wire.
     ///
     /// # Errors
-    /// When there are too many leaders to be told.
+    /// If there are too many leaders to encode.
     pub fn encode(&self) -> Result<Vec<u8>, EntryFault> {
         let Remnant { forgets, certain, held, snapshot, newest } = match self {
             Self::Stands(standing) => return standing.encode(),
@@ -82,10 +82,10 @@ impl Told {
         Ok([&REMNANT_VERSION.to_le_bytes()[..], &encoded].concat())
     }
 
-    /// Reads what [`Told::encode`] wrote.
+    /// Decodes the output of [`Told::encode`].
     ///
     /// # Errors
-    /// When the bytes are none.
+    /// If the bytes are invalid.
     pub fn decode(bytes: &[u8]) -> Result<Self, EntryFault> {
         let Some(value) = bytes.strip_prefix(&REMNANT_VERSION.to_le_bytes()) else {
             value_of(bytes)?;
@@ -105,7 +105,7 @@ impl Told {
         }
     }
 
-    /// Says whether it can send an entry.
+    /// Returns whether the member can send an entry.
     pub(crate) fn holds(&self, index: u64, tag: u128) -> bool {
         match self {
             Self::Stands(standing) => standing.holds(index, tag),
@@ -120,59 +120,61 @@ impl Remnant {
         self.certain.iter().find(|run| run.has(index)).map(|run| run.tag)
     }
 
-    /// Says whether it has an entry intact.
+    /// Returns whether the member has an entry intact.
     pub(crate) fn holds(&self, index: u64, tag: u128) -> bool {
         self.held.iter().any(|run| run.tag == tag && run.has(index))
     }
 }
 
-/// What is left of a damaged log, for other members while the repair lasts. Clones share it.
+/// The data salvaged from a corrupt log, served to other members during the repair. Clones share
+/// it.
 #[derive(Debug, Clone)]
 pub struct Remains {
     pub(super) salvage: Arc<Salvage>,
     /// The last entry of the newest snapshot when the repair began.
     pub(super) snapshot: Option<u64>,
-    /// The newest membership of log, state and snapshot.
+    /// The newest membership in the log, the state and the snapshot.
     pub(super) newest: Option<StoredMembership>,
 }
 
 impl Remains {
-    /// Reads what is left of the log of `owner`, which nobody has open.
+    /// Salvages the closed log of `owner`.
     ///
     /// # Errors
-    /// When the storage cannot be read.
+    /// If the storage cannot be read.
     pub fn look(storage: Arc<dyn Storage>, owner: Owner) -> Result<Self, Fault> {
         let salvage = Arc::new(Salvage::read(storage, owner, None)?);
         let newest = salvage.membership.clone();
         Ok(Self { salvage, snapshot: None, newest })
     }
 
-    /// Returns the entries that are not intact, of those behind the last one of a `snapshot`.
+    /// Returns the entries after `snapshot` that are not intact.
     #[must_use]
     pub fn gaps(&self, snapshot: Option<LogIndex>) -> Vec<Gap> {
         self.salvage.gaps(snapshot.map(|snapshot| snapshot.0))
     }
 
-    /// Says whether the log may have forgotten a promise: then its member needs an answer of every other one.
+    /// Returns whether the log may have lost a vote or an acknowledged entry. Its repair then needs
+    /// a response from every other member.
     #[must_use]
     pub fn forgets(&self) -> bool {
         self.salvage.forgets()
     }
 
-    /// Returns what this member says to one that repairs its log.
+    /// Returns this member's response to a member that is repairing its log.
     #[must_use]
     pub fn told(&self) -> Told {
         let (certain, held) = (self.salvage.certain(), self.salvage.held());
-        // Who knows of no members says what a newcomer says.
+        // Without a known membership, report an empty one, as a new node does.
         let nobody = StoredMembership::default();
         let (snapshot, newest) = (self.snapshot, self.newest.clone().unwrap_or(nobody));
         Told::Repairs(Remnant { forgets: self.forgets(), certain, held, snapshot, newest })
     }
 
-    /// Returns the intact entries from the first of `range` on, as many as fit one answer.
+    /// Returns the intact entries from the start of `range`, as many as fit in one response.
     ///
     /// # Errors
-    /// When one cannot be read any more.
+    /// If one of them can no longer be read.
     pub fn raft_entries(&self, range: Range<LogIndex>) -> Result<Vec<RaftEntry>, Unanswered> {
         let unanswered = |reason: String| Unanswered { reason: reason.into_boxed_str() };
         let intact = self.salvage.intact(range.start.0..range.end.0, limits::READ_BYTES_MAX);

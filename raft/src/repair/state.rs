@@ -1,7 +1,9 @@
-//! The start of a member whose snapshot is damaged, where neither its state nor its log stands in for it: another member gives one.
+//! Starts a member whose snapshot is corrupt and cannot be rebuilt from its state or its log, by
+//! fetching a snapshot from another member.
 //!
-//! A snapshot has committed entries alone, so any member's is right. It must not change the log, nor hide a log that lost entries.
-//! Invariant: every promise of this node is kept, and it takes no part before it has what its log purged.
+//! A snapshot holds only committed entries, so any member's is correct. The log is not modified,
+//! and a log that lost entries is still reported. The node keeps its vote and acknowledged entries,
+//! and does not take part in Raft before it has what its log purged.
 
 use std::sync::Arc;
 
@@ -27,11 +29,12 @@ use crate::thread::on_thread;
 use crate::type_config::{Membership, TypeConfig};
 
 impl RaftNode {
-    /// Starts a node as [`RaftNode::start_with_peers`] does. Where it lacks a snapshot, it asks the other members until one gives
-    /// it; `tell` hears why, and whom.
+    /// Starts a node like [`RaftNode::start_with_peers`]. If it lacks a snapshot, it asks the other
+    /// members until one sends it, and reports the cause and the members through `tell`.
     ///
     /// # Errors
-    /// As [`RaftNode::start_with_peers`], also when neither state nor log names another member.
+    /// As [`RaftNode::start_with_peers`], also if neither the state nor the log names another
+    /// member.
     pub async fn start_as_member(
         config: RaftConfig,
         wal: WalHandle,
@@ -63,7 +66,7 @@ impl RaftNode {
         }
         loop {
             tell(&fault, &others.all());
-            // They may know of members that came meanwhile.
+            // They may know members that joined meanwhile.
             others.ask(&peers).await;
             let members = others.all();
             if fetch_snapshot(&peers, &members, at_least, &snapshots).await.map_err(poisoned)? {
@@ -75,7 +78,7 @@ impl RaftNode {
     }
 }
 
-/// Returns how far a snapshot must reach that ends a fault of a start, if one does.
+/// Returns the index that a snapshot must reach to fix a startup fault, if a snapshot can.
 #[expect(clippy::wildcard_enum_match_arm, reason = "few of many faults are for want of a snapshot")]
 fn wanted(fault: &Fault, config: &RaftConfig, log: &Reader) -> Option<LogIndex> {
     match fault {
@@ -83,7 +86,7 @@ fn wanted(fault: &Fault, config: &RaftConfig, log: &Reader) -> Option<LogIndex> 
         Fault::Uncarried { source, .. } if matches!(**source, Error::NotInLog { .. }) => {
             Some(LogIndex(log.state(STREAM).ok()?.purged?.index))
         }
-        // The process ended between an installation and the purge that follows it.
+        // The process exited between a snapshot install and the purge that follows it.
         Fault::LogBehindState { applied, .. } => {
             was_set_aside(&config.snapshots_dir, *applied).then_some(*applied)
         }
@@ -104,7 +107,7 @@ fn newest_membership(log: &Reader) -> Result<Option<Membership>, Fault> {
     Ok(None)
 }
 
-/// Has one of `members` send a snapshot; says whether one came that can be believed.
+/// Fetches a snapshot from one of `members`. Returns whether a valid one arrived.
 pub(super) async fn fetch_snapshot(
     peers: &impl RepairPeers,
     members: &[LeaderHint],
@@ -119,7 +122,7 @@ pub(super) async fn fetch_snapshot(
         }
         let snapshots = snapshots.clone();
         match on_thread("repair-snapshot", move || snapshots.take_in(&path)).await {
-            // The first is of the file and what it carries, the second of the state in it.
+            // The first fault concerns the file and its entries, the second the state in it.
             Err(fault @ (Fault::Snapshot { .. } | Fault::Store(_))) => {
                 tracing::warn!(node = member.node, error = %chain(&fault),
                     "could not fetch an intact snapshot from a member");

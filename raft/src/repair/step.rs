@@ -1,6 +1,7 @@
-//! What a repair does now, in words for whoever watches it.
+//! The current step of a repair, described for the operator.
 //!
-//! It must not advise what loses entries while something else would do. Invariant: a new cluster is named only where no majority runs.
+//! It never advises an action that loses entries if another would do: it suggests a new cluster
+//! only if no majority is running.
 
 use std::fmt;
 
@@ -9,21 +10,21 @@ use alluvium_types::LogIndex;
 use super::irreparable::{Gap, in_words};
 use crate::error::LeaderHint;
 
-/// What a repair does now.
+/// The current step of a repair.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RepairStep {
     /// It waits for other members.
     WaitsFor {
-        /// These do not answer.
+        /// Members that do not respond.
         silent: Vec<LeaderHint>,
-        /// These repair their own logs.
+        /// Members that are repairing their own logs.
         repairing: Vec<LeaderHint>,
-        /// Entries that are intact neither here nor with any member that answers.
+        /// Entries that are intact neither here nor on any member that responds.
         lost: Vec<Gap>,
-        /// What ends it, if this one and one of those may have forgotten promises, so that each waits for the other.
+        /// How to resolve the deadlock, if this member and one of those both may have amnesia.
         way_out: Option<WayOut>,
     },
-    /// It waits until these voters know of a leader that can be asked, too.
+    /// It waits until these voters know of a leader that also responds.
     WaitsForLeader(Vec<u64>),
     /// It waits until a member has this entry intact.
     WaitsForEntry(LogIndex),
@@ -31,24 +32,24 @@ pub enum RepairStep {
     Writes {
         /// The last entry.
         end: LogIndex,
-        /// Who has what is missing here, if anything is.
+        /// The member that has the missing entries, if any are missing.
         source: Option<u64>,
     },
 }
 
-/// What an operator can do for members that wait for each other.
+/// How an operator can resolve a deadlock between repairing members.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WayOut {
-    /// A majority runs, and can remove all of them but one. Nothing is lost.
+    /// A majority is running, and can remove all of them but one. Nothing is lost.
     Remove,
-    /// Fewer run: a new cluster can be made of one that does, unless more are started.
+    /// A minority is running: start more members, or force a new cluster from a running one.
     Recover,
-    /// None runs.
+    /// No member is running.
     Restore,
 }
 
 impl RepairStep {
-    /// Returns the entries that nobody who answers has intact.
+    /// Returns the entries that no responding member has intact.
     #[must_use]
     pub fn lost(&self) -> Vec<Gap> {
         match self {

@@ -1,4 +1,4 @@
-//! What a damaged log still tells, what is decided by it, and what a crash leaves of an exchange.
+//! Salvaging a corrupt log, the repair decision, and crashes during the log swap.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -52,7 +52,7 @@ fn vote(term: u64) -> Operation {
     Operation::Slot { stream: STREAM, slot: VOTE_SLOT, value }
 }
 
-/// Writes a log, each operation synced on its own, and ends its process.
+/// Writes a log, syncing each operation separately, then kills its process.
 fn log(operations: Vec<Operation>) -> SimDisk {
     let disk = SimDisk::new(1);
     let (mut wal, _) = Wal::open(Arc::new(disk.clone()), options()).expect("opens");
@@ -64,7 +64,7 @@ fn log(operations: Vec<Operation>) -> SimDisk {
     disk
 }
 
-/// Flips a bit of the first record that `is_it`: in its header, or behind that.
+/// Flips a bit in the header or payload of the first record that matches `is_it`.
 fn damage(disk: &SimDisk, at: u64, is_it: impl Fn(&Header) -> bool) {
     let findings = inspect(Arc::new(disk.clone()), OWNER).expect("readable");
     for finding in findings {
@@ -114,12 +114,12 @@ fn a_vote_that_may_be_in_the_damage_is_what_its_twin_says_and_not_guessed_withou
         disk.erase(TWIN_NAME);
         let found = salvage(&disk, None);
         assert_eq!((found.end, found.vote), (Some(Some(position(5, 2))), None));
-        // One that says less than the log does is of another time.
+        // A twin with a lower term than the log's entries is stale.
         let disk = log(vec![entry(5, 0), vote(5), entry(6, 1), vote(7), entry(7, 2)]);
         disk.put(TWIN_NAME, &older);
         damage(&disk, at, |header| is_vote(header) && header.lsn == Lsn(5));
         assert_eq!(salvage(&disk, None).vote, None);
-        // A later one says it again.
+        // A later vote record makes the vote known again.
         let disk = log(vec![entry(5, 0), vote(5), entry(5, 1), vote(6), entry(5, 2)]);
         damage(&disk, at, is_vote);
         assert_eq!(salvage(&disk, None).vote, Some(Some(Vote::new(6, 2))));
@@ -188,7 +188,7 @@ fn the_end_of_a_write_in_the_wrong_place_is_not_taken_for_the_end_of_the_log() {
     for index in [6, 7] {
         wal.commit(vec![entry(5, index)]).expect("writes");
     }
-    // Before the watermark has the last entry, which is acknowledged.
+    // Crash before the watermark covers the last entry, which is acknowledged.
     disk.kill();
     let place = |index| {
         let mut findings = inspect(Arc::new(disk.clone()), OWNER).expect("readable");
@@ -218,7 +218,7 @@ fn standing(vote: Vote, last: LogId, newest: StoredMembership) -> Standing {
     Standing { vote, purged: None, last: Some(last), leaders, committed, newest }
 }
 
-/// A log of which nothing is certain.
+/// A log in which nothing is certain.
 fn lost() -> Salvage {
     let mut salvage = salvage(&log(vec![vote(5), entry(5, 0), entry(5, 1)]), None);
     salvage.doubt();
@@ -231,7 +231,7 @@ fn who_may_have_forgotten_a_promise_waits_for_every_other_member() {
     let granted = Vote::new_committed(7, 2);
     let mut answers = BTreeMap::new();
     let decided = |standing: &BTreeMap<u64, Standing>| {
-        // One under repair is no answer, whatever it has.
+        // A member under repair does not count as a response, whatever it holds.
         let run = Run { first: 0, last: 9, tag: position(7, 0).tag };
         let (certain, held) = (vec![run], vec![run]);
         let remnant = Remnant { forgets: false, certain, held, snapshot: None, newest: three() };
@@ -240,7 +240,7 @@ fn who_may_have_forgotten_a_promise_waits_for_every_other_member() {
         decide(1, None, &lost(), &answers)
     };
     assert_eq!(decided(&answers), Decision::Ask(BTreeSet::new()));
-    // Who has just joined knows of nobody.
+    // A node that has just joined knows no members.
     let nobody = StoredMembership::default();
     let (purged, last, leaders) = (None, None, Vec::new());
     let (committed, newest) = (nobody.clone(), nobody);
@@ -252,7 +252,7 @@ fn who_may_have_forgotten_a_promise_waits_for_every_other_member() {
     assert_eq!(decided(&answers), Decision::Ask(BTreeSet::from([3, 4])));
     answers.insert(4, standing(granted, id(7, 3), three()));
     answers.insert(3, standing(Vote::new(8, 9), id(7, 6), three()));
-    // A leader that nobody asked may yet count what was forgotten here.
+    // A leader that was not asked may still count an acknowledgement that was lost here.
     assert_eq!(decided(&answers), Decision::Settle(BTreeSet::from([3])));
     answers.insert(3, standing(Vote::new(8, 3), id(7, 6), three()));
     let end = Some(position(7, 6));
@@ -277,7 +277,7 @@ fn who_knows_its_end_needs_one_member_that_has_an_entry_behind_the_damage() {
     assert_eq!(decided(&answers), Decision::Ask(BTreeSet::from([2])));
     let (vote, end) = (Some(Vote::new(5, 2)), Some(position(5, 3)));
     let plan = |entries| Decision::Make(Plan { vote, end, entries });
-    // Whether the entry that is gone was of the same leader as its neighbors needs no word of others.
+    // The missing entry's leader follows from its neighbors, without asking other members.
     let entries = Entries::Own { names: BTreeMap::new(), source: Some(2) };
     for last in [1, 2, 4] {
         answers.insert(2, standing(Vote::new_committed(6, 3), id(5, last), three()));
@@ -292,15 +292,17 @@ fn who_knows_its_end_needs_one_member_that_has_an_entry_behind_the_damage() {
             entries: Entries::Of(3),
         })
     );
-    // One that has purged what is missing gives its snapshot, also where the rest of this log was never committed.
+    // A member that has purged the missing entry sends its snapshot, even if the rest of this log
+    // was never committed.
     let mut ahead = standing(Vote::new_committed(6, 3), id(6, 9), three());
     ahead.purged = Some(id(6, 2));
     let entries = Entries::Own { names: BTreeMap::new(), source: Some(3) };
     assert_eq!(decided(&BTreeMap::from([(3, ahead)])), plan(entries));
-    // A snapshot has what is damaged: nobody is needed.
+    // A local snapshot covers the corrupt entry, so no member is needed.
     let decided = decide(1, Some(&id(5, 1)), &known, &PeerResponses::default());
     assert_eq!(decided, plan(Entries::Here));
-    // What follows it here is of an older leader, or follows another entry, and was never committed.
+    // The later entries here are from an older leader, or follow a different entry, and were never
+    // committed.
     for term in [6, 4] {
         let decided = decide(1, Some(&id(term, 1)), &known, &PeerResponses::default());
         let end = Some(position(term, 1));
@@ -316,7 +318,7 @@ fn members_under_repair_name_and_give_what_others_lack() {
         damage(&disk, HEADER, |header| header.kind == Kind::Entry && header.index == index);
         disk
     };
-    // At the change of a leader the neighbors do not tell whose the entry was.
+    // At a leader change, the neighbors do not determine the entry's leader.
     let known = salvage(&disk(2), None);
     assert_eq!((known.tag(1), known.tag(2)), (Some(position(5, 1).tag), None));
     let other = Remains::look(Arc::new(disk(0)), OWNER).expect("readable");
@@ -341,9 +343,9 @@ fn members_under_repair_name_and_give_what_others_lack() {
     assert_eq!(held(1..9), vec![], "another log stands there");
 }
 
-/// Returns what is left of entries 0 to 7 when these are damaged.
+/// Returns what is salvaged of entries 0 to 7 when these are corrupt.
 fn damaged(indexes: &[u64]) -> Remains {
-    // The vote behind the last entry tells that there is no other one.
+    // The vote after the last entry proves that no other entry follows.
     let disk = log((0..8).map(|at| entry(5, at)).chain([vote(5)]).collect());
     for index in indexes {
         damage(&disk, PAYLOAD, |header| header.kind == Kind::Entry && header.index == *index);
@@ -369,10 +371,10 @@ fn entries_that_nobody_has_intact_are_named_and_no_others() {
     let mut answers =
         PeerResponses { standing: BTreeMap::new(), repairing: [(2, other.clone())].into() };
     assert_eq!(answers.lacking(None, &here.salvage), [gap(1, 1), gap(3, 4), gap(7, 7)]);
-    // What another one has in a snapshot is not lost.
+    // An entry in another member's snapshot is not lost.
     answers.repairing.insert(2, Remnant { snapshot: Some(1), ..other });
     assert_eq!(answers.lacking(None, &here.salvage), [gap(3, 4), gap(7, 7)]);
-    // Nor does an entry of another leader at its index save one.
+    // An entry from another leader at the same index does not count.
     let three = || membership(id(1, 0), &[&[1, 2, 3]], &[]);
     answers.standing.insert(3, standing(Vote::new(5, 2), id(4, 3), three()));
     assert_eq!(answers.lacking(None, &here.salvage), [gap(3, 4), gap(7, 7)]);
@@ -408,7 +410,7 @@ fn an_entry_is_given_up_only_by_one_that_applied_it_when_every_member_has_said_t
     }
 }
 
-/// Members under repair that say what is left of their logs, and send nothing of it.
+/// Members under repair that report their salvaged entries, but send none of them.
 struct Withholding(Remnant);
 
 fn silence<T>() -> Result<T, Unanswered> {
@@ -433,7 +435,7 @@ impl RepairPeers for Withholding {
     }
 }
 
-/// Returns the state of a member of three that has applied entries 0 to 3. The last two have rows.
+/// Returns the state of one of three members after applying entries 0 to 3. The last two have rows.
 fn state_with_rows() -> Arc<MemoryStore> {
     let three = membership(id(5, 0), &[&[1, 2, 3]], &[]).membership().clone();
     let commands = [register(), inline(first_dataset(), 1), inline(first_dataset(), 2)];
@@ -502,14 +504,14 @@ fn what_a_member_under_repair_says_has_its_golden_bytes() {
     let bytes = told.encode().expect("small");
     let numbers = |numbers: &[u64]| numbers.iter().flat_map(|it| it.to_le_bytes()).collect();
     let parts: [Vec<u8>; 6] = [
-        // The version; it has forgotten nothing.
+        // The version; `forgets` is false.
         vec![3, 0, 0],
-        // One run that is certain and one that is intact: term, leader, first and last index.
+        // One certain run and one intact run: term, leader, first and last index.
         numbers(&[1, 5, 2, 0, 7, 1, 5, 2, 0, 6]),
         // Its snapshot.
         vec![1],
         numbers(&[1]),
-        // The entry of the membership, one set of one voter, and one node with an empty address.
+        // The membership's log ID, one set of one voter, and one node with an empty address.
         vec![1],
         numbers(&[1, 2, 0, 1, 1, 1, 1, 1, 0]),
     ];
@@ -589,7 +591,7 @@ fn a_crash_at_any_step_of_an_exchange_leaves_the_damaged_log_or_the_new_one() {
         assert_eq!(found, expected, "{there:?}");
         let left = std::fs::read_dir(dir.path()).expect("lists").count();
         assert_eq!(left, if expected == "new" { 2 } else { 1 }, "{there:?}");
-        // Three more: the newest two damaged ones are kept.
+        // After three more swaps, the newest two corrupt logs are kept.
         for _ in 0..3 {
             places.begin().expect("begins");
             places.exchange().expect("exchanges");

@@ -1,7 +1,7 @@
-//! The log entries that a snapshot carries: rows that are in no file yet, and may be in no log any more.
+//! The log entries that a snapshot carries: unsealed rows, which every log may have purged.
 //!
-//! It must not decide which entries these are. Invariant: the file was read to its end and verified before anyone
-//! reads an entry of it, and an entry that is read is verified again.
+//! The state determines which entries these are. The whole file is verified before any entry is
+//! read, and each entry is verified again on every read.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
@@ -16,25 +16,26 @@ use crate::error::{EntryFault, Error};
 
 use super::format::EntryHead;
 
-/// The carried entries of a snapshot. It keeps the file open: a snapshot that is replaced, and whose file is
-/// removed, still answers those who have begun to read.
+/// The carried entries of a snapshot. It keeps the file open, so existing readers can continue
+/// after the snapshot is replaced and its file removed.
 #[derive(Debug)]
 pub(crate) struct Carried {
     path: PathBuf,
     file: File,
-    /// Where each entry is, by ascending index.
+    /// The location of each entry, by ascending index.
     places: Vec<EntryLocation>,
-    /// Those of them that are lost: each write asks.
+    /// The entries that are lost. Every write checks this list.
     lost: Vec<LogIndex>,
 }
 
-/// Where an entry is in the file.
+/// The location of an entry in the file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct EntryLocation {
     pub(super) head: EntryHead,
     /// The offset of its bytes.
     pub(super) at: u64,
-    /// Whether a blank entry stands for one that no member had intact. No state refers to one that was written blank.
+    /// Whether it is a blank entry in place of one that no member had intact. A state never refers
+    /// to an entry that was originally blank.
     pub(super) is_lost: bool,
 }
 
@@ -46,7 +47,7 @@ impl EntryLocation {
 }
 
 impl Carried {
-    /// Takes a file whose entries were verified at these places. `path` is for messages alone.
+    /// Wraps a file whose entries were verified at these locations. `path` is only for messages.
     pub(super) fn new(path: &Path, file: File, places: Vec<EntryLocation>) -> Self {
         let ascend = places.is_sorted_by(|one, next| one.head.index < next.head.index);
         assert!(ascend, "the verification of a snapshot lets entries of any order through");
@@ -54,12 +55,12 @@ impl Carried {
         Self { path: path.to_path_buf(), file, lost: lost.collect(), places }
     }
 
-    /// Says under which name the file stands now.
+    /// Records the file's new name.
     pub(super) fn renamed(self, path: &Path) -> Self {
         Self { path: path.to_path_buf(), ..self }
     }
 
-    /// Returns where an entry is, if the snapshot carries it.
+    /// Returns an entry's location, if the snapshot carries it.
     pub(crate) fn find(&self, index: LogIndex) -> Option<EntryLocation> {
         let found = self.places.binary_search_by_key(&index, |place| place.head.index);
         found.ok().map(|found| self.places[found])
@@ -70,10 +71,10 @@ impl Carried {
         &self.lost
     }
 
-    /// Returns an entry's bytes, which start at a multiple of 64 in memory, as those of the log do.
+    /// Returns an entry's bytes, aligned to 64 bytes in memory like those from the log.
     ///
     /// # Errors
-    /// [`Error::ReadSnapshot`]; [`Error::ReadEntry`] when they changed since they were verified.
+    /// [`Error::ReadSnapshot`]; [`Error::ReadEntry`] if they changed since they were verified.
     pub(crate) fn read(&self, place: EntryLocation) -> Result<Record, Error> {
         let EntryHead { index, tag, length, checksum } = place.head;
         let length = usize::try_from(length).expect("an entry fits memory");

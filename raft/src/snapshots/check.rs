@@ -1,7 +1,7 @@
-//! Reading a snapshot file to its end, and what must hold for it to be believed.
+//! Verification of a snapshot file.
 //!
-//! It must not change anything. Invariant (INV-C2): a file passes only when the entries that it carries are exactly
-//! those that the rows of its state refer to.
+//! It changes nothing. INV-C2: a file passes only if it carries exactly the entries that the rows
+//! of its state refer to.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -18,7 +18,7 @@ use super::carried::{Carried, EntryLocation};
 use super::file_fault;
 use super::format::{EntryHead, HEAD_BYTES, HEADER_BYTES, Head, Header};
 
-/// A file that was read to its end.
+/// A verified file.
 pub(super) struct Checked {
     pub(super) meta: SnapshotMeta,
     pub(super) carried: Carried,
@@ -31,7 +31,7 @@ pub(super) fn open(path: &Path) -> Result<Checked, Fault> {
     Ok(Checked { meta, carried: Carried::new(path, file, places) })
 }
 
-/// Reads a file to its end; checks its rows against their digest and its entries against its rows.
+/// Reads a whole file, verifying its rows against their digest and its entries against its rows.
 pub(crate) fn read_to_end(
     source: &mut dyn Read,
 ) -> Result<(SnapshotMeta, Vec<EntryLocation>), Fault> {
@@ -41,7 +41,7 @@ pub(crate) fn read_to_end(
     Ok((meta, places))
 }
 
-/// Returns the state's stream of the file at `path`. Only the file's header was checked.
+/// Returns the state stream of the file at `path`. Only the file's header is verified.
 pub(crate) fn open_state(path: &Path) -> Result<impl Read, Fault> {
     let file = File::open(path).map_err(|source| file_fault(path, source))?;
     let mut source = BufReader::new(file);
@@ -49,13 +49,13 @@ pub(crate) fn open_state(path: &Path) -> Result<impl Read, Fault> {
     Ok(source.take(state_bytes))
 }
 
-/// Returns the bytes of the state in the file at `path`, as its header says.
+/// Returns the length of the state in the file at `path`, according to its header.
 pub(super) fn state_bytes(path: &Path) -> Result<u64, Fault> {
     let mut file = File::open(path).map_err(|source| file_fault(path, source))?;
     Ok(read_header(&mut file)?.state_bytes)
 }
 
-/// Returns where the entries of a file begin whose state has so many bytes.
+/// Returns the offset of the entries in a file whose state has this length.
 pub(super) fn entries_at(state_bytes: u64) -> u64 {
     (HEADER_BYTES as u64).saturating_add(state_bytes)
 }
@@ -67,7 +67,7 @@ fn read_header(source: &mut dyn Read) -> Result<Header, Fault> {
     Ok(Header::decode(&bytes)?)
 }
 
-/// Reads the carried entries, which start at offset `at`, one at a time; there must be the wanted ones and no other.
+/// Reads the carried entries from offset `at`, one at a time. They must be exactly `wanted`.
 pub(super) fn read_entries(
     source: &mut dyn Read,
     at: u64,
@@ -93,7 +93,7 @@ pub(super) fn read_entries(
     Ok(places)
 }
 
-/// The carried entries of a file that is read.
+/// A reader of a file's carried entries.
 struct Entries<'a> {
     source: &'a mut dyn Read,
     /// The offset of the next byte.
@@ -135,7 +135,7 @@ impl Entries<'_> {
         Ok(())
     }
 
-    /// Names what ends where the reading stands.
+    /// Reports corruption in the bytes before the current offset.
     fn damaged(&self, reason: &'static str) -> SnapshotFault {
         SnapshotFault::Damaged { offset: self.at, reason }
     }

@@ -8,10 +8,10 @@ use std::path::Path;
 
 use alluvium_stdx::durable;
 
-/// Bytes that are written between two looks at what is free.
+/// Bytes written between two checks of the free space.
 const LOOK_EVERY_BYTES: u64 = 1024 * 1024;
 
-/// There is less than a snapshot needs.
+/// There is less free space than a snapshot needs.
 #[derive(Debug, thiserror::Error)]
 #[error("{available} bytes available, {needed} needed")]
 struct ReserveExceeded {
@@ -19,8 +19,8 @@ struct ReserveExceeded {
     needed: u64,
 }
 
-/// Fails as a full disk does when fewer than `needed` bytes are free where `path` is. What cannot be measured is not taken
-/// for enough.
+/// Fails like a full disk if fewer than `needed` bytes are free at `path`, or if the free space
+/// cannot be measured.
 pub(crate) fn check_room(path: &Path, needed: u64) -> io::Result<()> {
     let full = io::ErrorKind::StorageFull;
     let available = durable::bytes_free(path).map_err(|source| io::Error::new(full, source))?;
@@ -30,12 +30,12 @@ pub(crate) fn check_room(path: &Path, needed: u64) -> io::Result<()> {
     }
 }
 
-/// Writes to a file as long as more than a reserve is free beside it.
+/// Writes to a file as long as the reserve stays free.
 pub(super) struct ReserveWriter<'a> {
     file: &'a File,
     path: &'a Path,
     reserve_bytes: u64,
-    /// Written since the last look.
+    /// Bytes written since the last check.
     unseen: u64,
 }
 

@@ -1,7 +1,7 @@
-//! The bytes around a snapshot's state: the file's header, and the head of each entry that it carries.
+//! The framing of a snapshot file: the file header, and the header of each carried entry.
 //!
-//! `docs/internals/formats/snapshot-file.md` describes them. It must not read or write files. Invariant: decoding what was
-//! encoded gives the same value, and any other bytes are refused.
+//! `docs/internals/formats/snapshot-file.md` describes them. This module does no I/O. A round trip
+//! leaves a value unchanged, and any other bytes are rejected.
 
 use std::mem::take;
 
@@ -9,7 +9,7 @@ use alluvium_types::{LogIndex, limits::ENTRY_BYTES_MAX};
 
 use crate::error::SnapshotFault;
 
-/// The newest format of a snapshot file that this program reads, and the one it writes.
+/// The snapshot file format that this version writes, and the newest that it reads.
 const FILE_VERSION: u16 = 1;
 const MAGIC: [u8; 4] = *b"ALVF";
 pub(super) const HEADER_BYTES: usize = 32;
@@ -20,11 +20,11 @@ const KIND_END: u8 = 2;
 /// The file's header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Header {
-    /// The length of the state's stream, which follows. The carried entries follow it.
+    /// The length of the state stream, which follows. The carried entries come after it.
     pub(super) state_bytes: u64,
 }
 
-/// What stands before each carried entry, and behind the last one.
+/// The header before each carried entry, or the trailer after the last one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Head {
     Entry(EntryHead),
@@ -76,7 +76,8 @@ impl Head {
                 bytes[0] = KIND_ENTRY;
                 bytes[4..8].copy_from_slice(&entry.length.to_le_bytes());
                 bytes[8..16].copy_from_slice(&entry.index.0.to_le_bytes());
-                // Little-endian, the leader's id is the first half of a tag; the file has the term first.
+                // In a little-endian tag the leader's ID comes first, but the file has the term
+                // first.
                 let (leader, term) = tag.split_at(8);
                 bytes[16..24].copy_from_slice(term);
                 bytes[24..32].copy_from_slice(leader);
@@ -91,7 +92,7 @@ impl Head {
         bytes
     }
 
-    /// Returns nothing for bytes that are no head.
+    /// Returns `None` for an invalid header.
     pub(super) fn decode(bytes: &[u8; HEAD_BYTES]) -> Option<Self> {
         if !is_sealed(bytes) {
             return None;
@@ -114,7 +115,8 @@ impl Head {
     }
 }
 
-/// Returns a file with right checksums, as far as its lengths reach. For [`crate::fuzz`]: a search does not guess them.
+/// Corrects a file's checksums, as far as its lengths reach. For [`crate::fuzz`]: a fuzzer cannot
+/// guess them.
 pub(crate) fn resealed(file: &[u8]) -> Vec<u8> {
     let mut file = file.to_vec();
     let Some((header, rest)) = file.split_first_chunk_mut::<HEADER_BYTES>() else { return file };
@@ -135,7 +137,7 @@ pub(crate) fn resealed(file: &[u8]) -> Vec<u8> {
     file
 }
 
-/// Puts the CRC-32C of the bytes before them into the last four.
+/// Stores the CRC-32C of the preceding bytes in the last four.
 fn seal(bytes: &mut [u8]) {
     let (content, checksum) = bytes.split_at_mut(bytes.len().saturating_sub(4));
     checksum.copy_from_slice(&crc32c::crc32c(content).to_le_bytes());

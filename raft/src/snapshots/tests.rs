@@ -1,4 +1,5 @@
-//! Snapshot files: whole, verified, kept few; and the crash matrix around build, install, purge and restart.
+//! Snapshot files: atomicity, verification and retention, and crashes around build, install, purge
+//! and restart.
 
 use alluvium_state_machine::MemoryStore;
 use alluvium_state_machine::record::RaftRecord;
@@ -31,7 +32,7 @@ fn build(snapshots: &Snapshots, store: &MemoryStore) -> Current {
     snapshots.build(store, wal.reader(), SpaceLimit::Any).expect("builds")
 }
 
-/// Does what consensus does with a snapshot that was received.
+/// Installs a received snapshot as Raft does.
 fn install(
     store: &MemoryStore,
     snapshots: &Snapshots,
@@ -100,7 +101,7 @@ fn a_snapshot_is_not_begun_without_room_for_it_beside_the_reserve() {
     let dir = tempfile::tempdir().expect("temporary directory");
     let snapshots = Snapshots::open(dir.path()).expect("opens");
     let (wal, _service) = open_wal(&alluvium_wal::sim::SimDisk::new(1));
-    // Whoever began to write would meet something else.
+    // A build that starts writing fails here with a different error.
     fs::create_dir(dir.path().join(BUILDING)).expect("creates");
     let build = |room| snapshots.build(&store_at(4), wal.reader(), room);
     let refused = build(SpaceLimit::Beside(u64::MAX)).expect_err("there is less");
@@ -121,7 +122,7 @@ fn a_snapshot_that_ends_elsewhere_than_announced_is_not_imported() {
     assert_eq!(applied_index(&store), LogIndex(4));
 }
 
-/// Ten commands, a snapshot, a purge, five more commands, and a power cut.
+/// Ten commands, a snapshot, a purge, five more commands, and a power loss.
 async fn crashed_behind_a_snapshot(seed: u64) -> (Machine, LogIndex, StateDigest) {
     let machine = Machine::new(seed);
     let running = machine.start().await;
@@ -170,7 +171,7 @@ async fn museum_m35_a_log_that_lost_what_the_state_has_is_refused() {
     assert!(matches!(fault.as_ref(), Fault::LogBehindState { .. }), "{fault:?}");
 }
 
-/// Where the power goes while a snapshot from elsewhere is installed.
+/// The point of the power loss during a snapshot install.
 #[derive(Debug, Clone, Copy)]
 enum Cut {
     WhileCopied,
@@ -212,7 +213,7 @@ async fn museum_m36_an_install_that_is_cut_anywhere_applies_nothing_twice() {
     }
 }
 
-/// What the disks of a machine hold at a moment, and the state that it has acknowledged.
+/// A copy of a machine's disks at one point, and the state that it had acknowledged.
 struct Moment {
     label: &'static str,
     machine: Machine,

@@ -1,7 +1,7 @@
-//! Writing a snapshot file: the state first, then the entries to which the very rows that were written refer.
+//! Writes a snapshot file: first the state, then the entries that the exported rows refer to.
 //!
-//! Apply goes on meanwhile, so nothing is asked of the store after its export. It must not publish a file.
-//! Invariant (INV-C2): a file that lacks an entry is not finished.
+//! Apply continues meanwhile, so the store is not read again after the export. The caller publishes
+//! the file. INV-C2: a file that lacks an entry is never finished.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -21,7 +21,7 @@ use super::disk_reserve::ReserveWriter;
 use super::file_fault;
 use super::format::{EntryHead, HEADER_BYTES, Head, Header};
 
-/// A file that has its state and not yet its entries.
+/// A file that has its state but not yet its entries.
 pub(crate) struct Unfinished {
     path: PathBuf,
     file: File,
@@ -29,12 +29,13 @@ pub(crate) struct Unfinished {
     state_bytes: u64,
     /// The entries that its rows refer to.
     wanted: BTreeSet<LogIndex>,
-    /// Bytes that stay free on the disk.
+    /// Bytes that must stay free on the disk.
     reserve_bytes: u64,
 }
 
 impl Unfinished {
-    /// Writes the state of `store`, and reads it back. So many bytes stay free on the disk, or it fails as a full one does.
+    /// Writes the state of `store` and reads it back. Fails like a full disk if fewer than
+    /// `reserve_bytes` would stay free.
     pub(super) fn export(
         path: &Path,
         store: &dyn MetaStore,
@@ -45,7 +46,7 @@ impl Unfinished {
         options.read(true).write(true).create(true).truncate(true);
         let mut file = options.open(path).map_err(failed)?;
         let mut sink = BufWriter::new(ReserveWriter::new(&file, path, reserve_bytes));
-        // Its header is written last: it has the length of what follows.
+        // The header is written last, because it holds the length of what follows.
         sink.write_all(&[0; HEADER_BYTES]).map_err(failed)?;
         let meta = store.export(&mut sink).map_err(Fault::Store)?;
         sink.into_inner().map_err(|error| failed(error.into_error()))?;
@@ -70,7 +71,8 @@ impl Unfinished {
         &self.wanted
     }
 
-    /// Adds the entries, each as `entry` returns it, one at a time; reads them back and syncs the file.
+    /// Appends the entries that `entry` returns, one at a time, then reads them back and syncs the
+    /// file.
     pub(super) fn carry(
         mut self,
         entry: &dyn Fn(LogIndex) -> Result<Record, Error>,
@@ -104,7 +106,7 @@ impl Unfinished {
     }
 }
 
-/// A log that stopped is told as that, not as one that lacks an entry.
+/// A stopped log is reported as such, not as a missing entry.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the others are of the one entry")]
 fn uncarried(index: LogIndex, error: Error) -> Fault {
     use alluvium_wal::Error as Wal;

@@ -1,4 +1,4 @@
-//! The entries that a snapshot carries: all that its state refers to, from node to node, and none of them damaged.
+//! A snapshot carries every entry that its state refers to, intact, from node to node.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,7 +32,7 @@ fn part(dataset: DatasetKey, upload: u128, part: u32) -> Entry {
     Entry::command(&envelope(command), &[9; 64]).expect("small")
 }
 
-/// A log of six entries and a state that refers to five of them.
+/// A small log, and a state that refers to five of its entries.
 struct Small {
     store: MemoryStore,
     entries: BTreeMap<LogIndex, Entry>,
@@ -43,7 +43,8 @@ struct Small {
     snapshots: Snapshots,
 }
 
-/// The entries that the state of [`Small`] refers to: two appends, two parts of a delta, one of an open upload.
+/// The entries that the state of [`Small`] refers to: two appends, two parts of a committed upload,
+/// and one of an open upload.
 const WANTED: [LogIndex; 5] = [LogIndex(2), LogIndex(3), LogIndex(4), LogIndex(6), LogIndex(7)];
 
 fn append_to(wal: &WalHandle, index: u64, tag: u128, entry: &Entry) {
@@ -202,7 +203,7 @@ fn what_a_snapshot_carries_wins_over_an_entry_of_the_log_that_was_never_committe
 #[test]
 fn an_entry_that_is_damaged_in_the_log_is_read_from_the_snapshot() {
     let mut small = small();
-    // Opened again: what was just written is still in memory.
+    // Reopen, because recent writes are still cached in memory.
     small.service.shutdown().expect("stops");
     (small.wal, small.service) = open_wal(&small.disk);
     let (index, payload) = (LogIndex(2), small.entries[&LogIndex(2)].as_bytes());
@@ -283,7 +284,7 @@ fn check_snapshots_of(small: &Small) -> Result<(), String> {
     found.map(drop).map_err(|fault| crate::health::chain(&fault))
 }
 
-/// The carried entries of a file, with their heads; and what stands before and behind them.
+/// Splits a file into the state, each carried entry with its header, and the trailer.
 fn split(bytes: &[u8]) -> Vec<&[u8]> {
     let header = bytes[..HEADER_BYTES].try_into().expect("a header");
     let start = Header::decode(header).expect("whole").state_bytes;
@@ -308,7 +309,7 @@ fn museum_m32_a_snapshot_that_lacks_rows_of_its_state_is_never_believed() {
     let whole = durable::read_bounded(&built.file.path, 1 << 20).expect("reads");
     let parts = split(&whole);
     let (state, entries) = (parts[0], &parts[1..6]);
-    // Every checksum is right: only the set of entries is another one.
+    // Every checksum is valid. Only the set of entries differs.
     let file = |chosen: &[usize]| {
         let mut bytes = state.to_vec();
         for &entry in chosen {
@@ -422,14 +423,14 @@ fn entries(node: &RaftNode, store: &MemoryStore) -> BTreeMap<LogIndex, (u64, Byt
     wanted(store).into_iter().map(entry).collect()
 }
 
-/// Puts the current snapshot of one node into place at another that has nothing, as an install does.
+/// Installs the current snapshot of one node on an empty machine.
 fn install_from(source: &RaftNode, seed: u64) -> Machine {
     let sent = source.snapshots.current().expect("built");
     let target = Machine::new(seed);
     let snapshots = Snapshots::open(&target.snapshots_dir()).expect("opens");
     let expected = sent.last_log_id();
     install(target.store.as_ref(), &snapshots, &sent.file, expected).expect("installs");
-    // Whoever takes a snapshot has the vote of its sender, whose term may be any on a slow machine.
+    // A snapshot's receiver has its sender's vote, which can have any term on a slow machine.
     let term = expected.expect("something is applied").leader_id.term;
     let value = Bytes::from(encode_vote(&Vote::new(term, OWNER.node)));
     let (wal, service) = open_wal(&target.disk);
@@ -459,7 +460,8 @@ async fn museum_m32_unsealed_rows_go_from_node_to_node_with_the_snapshot() {
         assert_eq!(entries(&second.node, &machine.store), held, "seed {seed}");
         let low = *held.keys().next().expect("counted");
         assert!(Some(low) < second.node.log_bounds().expect("reads").first, "it has no such log");
-        // Its own snapshots have the rows too, those of the snapshot and those of its log, purged or not.
+        // Its own snapshots also carry the rows, from the installed snapshot and from its log,
+        // purged or not.
         for _ in 0..3 {
             work(&second, &mut workload, 20).await;
             let held = entries(&second.node, &machine.store);
@@ -476,7 +478,7 @@ async fn museum_m32_unsealed_rows_go_from_node_to_node_with_the_snapshot() {
     }
 }
 
-/// A snapshot and a purge as the engine takes them: what the state needs stays in the log.
+/// Takes a snapshot and purges as the engine does: entries that the state needs stay in the log.
 async fn look_after(running: &crate::support::Running) {
     let (node, store) = (&running.node, running.node.store.as_ref());
     let applied = applied_index(store);
@@ -521,7 +523,7 @@ async fn museum_m35_rows_of_an_installed_snapshot_outlive_power_cuts_and_restart
         assert_eq!(entries(&running.node, &machine.store), held);
         machine.crash(running).await;
     }
-    // A state that is lost comes back from the same file, and so do its rows.
+    // A lost state is restored from the same file, and so are its rows.
     let machine = Machine { store: Arc::new(MemoryStore::new()), ..machine };
     let running = machine.start().await;
     assert_eq!(entries(&running.node, &machine.store), held);
@@ -540,7 +542,7 @@ async fn a_node_whose_rows_are_lost_does_not_start_and_names_the_first() {
     let before = catalog::retained_from(machine.store.as_ref(), LogIndex::MAX).expect("reads");
     assert_eq!(before, Some(lost));
     running.node.trigger_snapshot().await.expect("built");
-    // A caller that does not ask what is needed, and a disk that loses the snapshot.
+    // The caller purges needed entries, and then the disk loses the snapshot.
     running.node.purge(LogIndex::MAX).await.expect("purges").expect("something");
     running.node.log_entry(lost).expect("carried");
     running.node.shutdown().await.expect("stops");
