@@ -1,7 +1,7 @@
-//! A certificate authority for one cluster, for development and for those who have no other.
+//! A certificate authority for one cluster, for development and for users who have no other CA.
 //!
-//! It must not be needed by a running node: that one reads certificates, whoever made them. Invariant: a key is
-//! written so that its owner alone can read it, and never over another.
+//! A running node does not need it: it only reads certificates, whoever issued them. A key file is
+//! readable only by its owner, and is never overwritten.
 
 use std::fs::OpenOptions;
 use std::io::Write as _;
@@ -22,17 +22,17 @@ use crate::security::{certified_name, member_name};
 const AUTHORITY_CERTIFICATE: &str = "ca.crt";
 const AUTHORITY_KEY: &str = "ca.key";
 const DAY: Duration = Duration::from_hours(24);
-/// Days that a certificate of a server is good for: some clients take none that is longer.
+/// The validity of a server certificate in days. Some clients reject a longer one.
 const SERVER_DAYS: u32 = 825;
 
-/// The authority of a cluster, in a directory.
+/// A cluster's certificate authority, stored in a directory.
 #[derive(Debug)]
 pub struct Authority {
     dir: PathBuf,
     issuer: Issuer<'static, KeyPair>,
 }
 
-/// The files of a node.
+/// The TLS files of a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Issued {
     /// The authority's certificate.
@@ -44,7 +44,7 @@ pub struct Issued {
 }
 
 impl Authority {
-    /// Opens the authority in a directory, or makes one there.
+    /// Opens the authority in a directory, or creates one there.
     ///
     /// # Errors
     /// [`Error::Unreadable`], [`Error::Unwritable`], [`Error::Certificate`], [`Error::Issue`].
@@ -67,18 +67,19 @@ impl Authority {
         Ok(Self { dir: dir.to_path_buf(), issuer })
     }
 
-    /// Makes a certificate for a node.
+    /// Issues a node certificate.
     ///
     /// # Errors
-    /// [`Error::Unwritable`], also when the node has files there already; [`Error::Issue`].
+    /// [`Error::Unwritable`], also if the node's files already exist; [`Error::Issue`].
     pub fn issue(&self, identity: Identity) -> Result<Issued, Error> {
         let names = vec![certified_name(identity), member_name(identity.cluster)];
         let usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-        // A cluster must not end on a date: a node is kept out by its removal.
+        // No expiry, so that a cluster never stops on a date. A node is locked out by removing it.
         self.issue_as(&format!("node-{}", identity.node), names, (usages, None))
     }
 
-    /// Makes a certificate for a port of clients, good for 825 days, which know the server by these names and addresses.
+    /// Issues a certificate for a client port, valid for 825 days and for these names and
+    /// addresses.
     ///
     /// # Errors
     /// As [`Authority::issue`].

@@ -1,7 +1,7 @@
-//! Between openraft's messages and the protocol's.
+//! Conversions between openraft's messages and the peer protocol's.
 //!
-//! It must not judge a message beyond its form: the raft crate does. Invariant: what was converted there and back is
-//! the same.
+//! Only the form of a message is checked here; the raft crate validates its content. A round trip
+//! leaves a message unchanged.
 
 use alluvium_proto::peer::v1 as wire;
 use alluvium_raft::{Frame, LogId, RaftEntry, TypeConfig, Vote};
@@ -14,7 +14,7 @@ use openraft::vote::RaftLeaderIdExt as _;
 
 type LeaderId = <TypeConfig as openraft::RaftTypeConfig>::LeaderId;
 
-/// Why a message is no message.
+/// Why a message is malformed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Malformed {
     #[error("missing {field}")]

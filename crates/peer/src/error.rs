@@ -1,23 +1,23 @@
-//! What can go wrong in setting up the network between nodes. Failed calls are openraft's errors.
+//! Errors in setting up the peer transport. Failed RPCs use openraft's error types.
 
 use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-/// An error of the network between nodes.
+/// An error of the peer transport.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The port cannot be had.
+    /// The port cannot be bound.
     #[error("could not listen on peer address {address}")]
     Bind {
         /// The address.
         address: SocketAddr,
-        /// Why.
+        /// The cause.
         #[source]
         source: io::Error,
     },
-    /// Other machines could reach the port, and nobody would be checked.
+    /// The port would be reachable from other machines without authentication.
     #[error("cannot listen for peers on non-loopback address {address} without TLS certificates")]
     Exposed {
         /// The address.
@@ -28,7 +28,7 @@ pub enum Error {
     Unreadable {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         #[source]
         source: io::Error,
     },
@@ -37,11 +37,11 @@ pub enum Error {
     Unwritable {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         #[source]
         source: io::Error,
     },
-    /// A certificate or key is not what it should be.
+    /// A certificate or key is invalid.
     #[error("{path} does not contain a usable certificate or key: {reason}", path = .path.display())]
     Certificate {
         /// The file.
@@ -49,46 +49,46 @@ pub enum Error {
         /// What is wrong.
         reason: String,
     },
-    /// A certificate cannot be made.
+    /// A certificate cannot be issued.
     #[error("could not generate a certificate: {reason}")]
     Issue {
-        /// Why.
+        /// The cause.
         reason: String,
     },
-    /// No member let the node in: nobody answered, or nobody could.
+    /// The join failed: no member responded, or none could add the node.
     #[error("could not join the cluster at {member}: {reason}")]
     Join {
-        /// The member that was asked last.
+        /// The last member that was contacted.
         member: String,
-        /// Why.
+        /// The cause.
         reason: String,
     },
-    /// No snapshot could be had from a node.
+    /// A snapshot could not be fetched from a node.
     #[error("could not fetch a snapshot from node {node}: {reason}")]
     Snapshot {
         /// The node.
         node: u64,
-        /// Why.
+        /// The cause.
         reason: String,
     },
-    /// The cluster does not want the node as it is.
+    /// The cluster rejected the node.
     #[error("the cluster at {member} rejected this node: {reason}")]
     NotLetIn {
-        /// The member that refused.
+        /// The member that rejected it.
         member: String,
-        /// Why.
+        /// The cause.
         reason: String,
     },
     /// The transport failed.
     #[error("peer transport failed")]
     Transport {
-        /// Why.
+        /// The cause.
         #[source]
         source: tonic::transport::Error,
     },
 }
 
-/// Returns a text with the causes of an error behind it.
+/// Appends the causes of an error to a text.
 pub(crate) fn with_causes(mut text: String, error: &dyn std::error::Error) -> String {
     let mut source = error.source();
     while let Some(cause) = source {

@@ -1,7 +1,7 @@
-//! Reading a snapshot of a peer, for a node that does not run.
+//! Fetches a peer's snapshot for a node whose Raft is not running.
 //!
-//! It must not believe what it read: the raft crate checks the whole before it is used. Invariant: what is left in the
-//! file after a success is every byte that the peer sent, synced.
+//! The content is not trusted: the raft crate verifies the whole file before use. After a success,
+//! the file holds every byte that the peer sent, and is synced.
 
 use std::path::Path;
 
@@ -15,10 +15,10 @@ use tonic::{Status, Streaming};
 use crate::receive::write_part;
 use crate::{Error, Peers, limits};
 
-/// Reads a new snapshot of a member into a file. Its last entry is `at_least` or later.
+/// Fetches a new snapshot from a member into a file. Its last index is `at_least` or later.
 ///
 /// # Errors
-/// [`Error::Snapshot`] when that node has none to give, or did not send it whole.
+/// [`Error::Snapshot`] if the member cannot provide one, or the transfer is incomplete.
 pub async fn read_snapshot(
     peers: &Peers,
     member: &LeaderHint,

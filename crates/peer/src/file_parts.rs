@@ -1,6 +1,6 @@
-//! The parts of a data file on the wire: its content, or the hashes of its blocks.
+//! The chunks of a data file on the wire: its content, or the hashes of its blocks.
 //!
-//! Invariant: both forms of a part give the same block hashes, those of the file's digest.
+//! Both forms of a chunk yield the same block hashes, those of the file's digest.
 
 use alluvium_proto::peer::v1 as wire;
 use alluvium_types::limits::FILE_BLOCK_BYTES;
@@ -22,8 +22,8 @@ pub(crate) fn with_hashes(content: &[u8]) -> wire::FilePart {
     wire::FilePart { content: Bytes::new(), block_hashes }
 }
 
-/// Returns the hashes of a part's blocks. They are computed here if the sender is an older release,
-/// which sends the content.
+/// Returns the hashes of a chunk's blocks. They are computed here if the sender is an older
+/// release, which sends the content.
 pub(crate) fn block_hashes(part: &wire::FilePart) -> impl Iterator<Item = u128> {
     let (sent, _incomplete) = part.block_hashes.as_chunks();
     sent.iter().copied().map(u128::from_le_bytes).chain(hash_blocks(&part.content))

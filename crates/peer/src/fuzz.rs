@@ -1,7 +1,7 @@
-//! What the fuzz target calls, and a test with a seed in every run.
+//! The entry point of the fuzz target, which a seeded test also calls in every run.
 //!
-//! It must not be called in production: it panics when a promise is broken, which is how a search finds that. Invariant:
-//! what was taken is the same message after the way back.
+//! Not for production: it panics to report a violated property. The property is that an accepted
+//! message is unchanged by a round trip.
 
 use alluvium_proto::peer::v1 as wire;
 use alluvium_raft::check_append;
@@ -13,10 +13,10 @@ use crate::convert::{
 };
 use crate::leader_client::error_of;
 
-/// Reads bytes as a message of another node; the first byte says which.
+/// Decodes bytes as a peer message. The first byte selects the type.
 ///
 /// # Panics
-/// When reading does, or a message is another one after the way back.
+/// If decoding panics, or a round trip changes the message.
 #[must_use]
 pub fn message(bytes: &[u8]) -> bool {
     let Some((&kind, bytes)) = bytes.split_first() else { return false };

@@ -1,6 +1,6 @@
-//! What peers ask of the node above consensus.
+//! The interface through which peer requests reach the layer above Raft.
 //!
-//! It must not know how the node does it. Invariant: nothing here changes what is true.
+//! It hides how the node serves them. No method changes the replicated state.
 
 use std::collections::BTreeMap;
 
@@ -14,48 +14,49 @@ use futures::stream::BoxStream;
 /// Why a forwarded command is not proposed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NotAdmitted {
-    /// The disk has no room, in words.
+    /// The disk is full, with a description.
     Full(String),
-    /// The node has too much to do: the same command is as good in a moment.
+    /// The node is overloaded. The same command can be retried shortly.
     Busy,
-    /// The node cannot take it now, in words: the same command is as good later.
+    /// The node cannot accept it now, with the reason. The same command can be retried later.
     NotNow(String),
-    /// Its bytes are no command of this program.
+    /// The bytes are not a command that this version knows.
     NotACommand,
 }
 
-/// The bytes of an object, in order. A part is read when it is asked for, so that a file is never in memory whole.
+/// The chunks of an object, in order. Each is read on demand, so the whole file is never in memory.
 pub type FileParts = BoxStream<'static, Result<Bytes, String>>;
 
-/// The node above consensus, as its peers see it.
+/// The layer above Raft, as peers see it.
 pub trait Host: Send + Sync + 'static {
-    /// Takes a forwarded command and stamps it with this node's clock, or refuses one that this node could not carry to
-    /// the end.
+    /// Accepts a forwarded command and stamps it with this node's clock, or rejects one that this
+    /// node could not complete.
     ///
     /// # Errors
-    /// The reason.
+    /// The reason for the rejection.
     fn admit(&self, entry: Entry) -> Result<Entry, NotAdmitted>;
 
-    /// Returns the entry format that a node must read to join.
+    /// Returns the entry format that a node must support to join.
     fn required_format(&self) -> u16 {
         alluvium_types::codec::BASE_FORMAT
     }
 
-    /// Returns whether this node refuses writes for a reason that needs an operator.
+    /// Returns whether this node rejects writes for a reason that needs an operator.
     fn refuses_writes(&self) -> bool {
         false
     }
 
-    /// Hears that a node deleted the objects that the state gave up at or below an index.
+    /// Records that a node has deleted the objects that the state released at or below an index.
     fn reported(&self, node: u64, swept: LogIndex);
 
-    /// Hears what digest a node's state had at a checkpoint.
+    /// Records a node's state digest at a checkpoint.
     fn compared(&self, node: u64, checkpoint: AppliedState);
 
-    /// Hears where clients reach a node, if they do; returns what is known of the members.
+    /// Records a node's client URL, if it has one. Returns the known client URLs of the members.
     fn client_doors(&self, node: u64, url: Option<String>) -> BTreeMap<u64, String>;
 
-    /// Opens an object of this node's bucket, to be read in parts of at most `part` bytes; nothing when there is none.
+    /// Opens an object in this node's bucket, to be read in chunks of at most `part` bytes. Returns
+    /// `None` if it does not exist.
     fn open_file<'a>(
         &'a self,
         bucket: &'a str,
@@ -64,7 +65,7 @@ pub trait Host: Send + Sync + 'static {
     ) -> BoxFuture<'a, Result<Option<FileParts>, String>>;
 }
 
-/// A node that is consensus and nothing else.
+/// The host of a node that runs only Raft.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct NoHost;
 

@@ -1,9 +1,9 @@
-//! Who calls whom: checked before a message is decoded.
+//! Peer identity, checked before a message is decoded.
 //!
-//! Each call names its cluster, its sender, its target and the protocol in its metadata. It must not look into
-//! messages. Invariant: a call that passes [`Gate`] is of this cluster, for this node, and, where certificates are
-//! used, from the node that it names; of two processes that run as one node, the second is refused while connections of
-//! the first live.
+//! The metadata of each request names its cluster, sender, target and protocol version. The message
+//! itself is not inspected. A request that passes [`Gate`] belongs to this cluster, is addressed to
+//! this node and, with TLS, comes from the node that it names. If two processes run as the same
+//! node, the second is rejected while the first has open connections.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -17,7 +17,7 @@ use tonic::{Request, Status};
 
 use crate::security::speaks_for;
 
-/// The version of the protocol between nodes. A node refuses to speak another one.
+/// The version of the peer protocol. A node rejects any other version.
 pub const PROTOCOL: u32 = 1;
 
 const KEY_PROTOCOL: &str = "alluvium-protocol";
@@ -29,20 +29,20 @@ const KEY_RUN: &str = "alluvium-run";
 /// A node of a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Identity {
-    /// The cluster.
+    /// The cluster ID.
     pub cluster: u128,
-    /// The node.
+    /// The node ID.
     pub node: u64,
 }
 
-/// Writes into each call who makes it and for whom, and of which trace it is a part, if it is.
+/// Adds the sender, the target and any trace context to each request.
 #[derive(Debug, Clone)]
 pub(crate) struct Stamp {
     values: [(&'static str, MetadataValue<Ascii>); 5],
 }
 
 impl Stamp {
-    /// Speaks for a node; `run` tells its processes apart.
+    /// Creates the interceptor of a node. `run` distinguishes the processes of one node.
     pub(crate) fn new(own: Identity, run: u64, target: u64) -> Self {
         let value =
             |text: String| MetadataValue::try_from(text).expect("digits are legal in a header");
@@ -67,14 +67,14 @@ impl Interceptor for Stamp {
     }
 }
 
-/// Who made a call that passed the gate.
+/// The sender of a request that passed the gate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Sender(pub(crate) u64);
 
-/// The processes that speak for other nodes. Clones share it.
+/// The process that is connected as each other node. Clones share it.
 #[derive(Debug, Clone, Default)]
 struct Runs {
-    // Changed by the calls of peers; held for a look.
+    // Updated by peer requests. The lock is held only for a lookup.
     by_node: Arc<Mutex<BTreeMap<u64, Run>>>,
 }
 
@@ -85,7 +85,7 @@ struct Run {
 }
 
 impl Runs {
-    /// Lets a process speak for a node unless another one does.
+    /// Accepts a process as a node, unless another process is connected as that node.
     fn admit(&self, node: u64, run: &str, connection: Ending) -> Result<(), String> {
         let mut runs = self.by_node.lock().unwrap_or_else(PoisonError::into_inner);
         let known = runs
@@ -104,13 +104,13 @@ impl Runs {
     }
 }
 
-/// Lets calls through that are meant for this node.
+/// Accepts the requests that are addressed to this node.
 #[derive(Debug, Clone)]
 pub(crate) struct Gate {
     own: Identity,
     is_certified: bool,
     runs: Runs,
-    /// The refusal that was logged last: a neighbour that keeps trying is told of once.
+    /// The last rejection that was logged, so that a peer that keeps retrying is logged once.
     last: Arc<Mutex<Option<String>>>,
 }
 
@@ -154,7 +154,7 @@ impl Gate {
         Ok(Sender(from))
     }
 
-    /// Refuses a second process of a node. An older program does not say which it is.
+    /// Rejects a second process of a node. An older version does not identify its process.
     fn check_run(&self, request: &Request<()>, sender: Sender) -> Result<(), String> {
         let run = request.metadata().get(KEY_RUN).and_then(|run| run.to_str().ok());
         match run.zip(Ending::of(request.extensions())) {

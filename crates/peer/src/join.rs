@@ -22,13 +22,13 @@ use crate::security::Security;
 use crate::service::refusal;
 use crate::{Error, Host, limits};
 
-/// Leaders that are asked one after the other before a newcomer gives up.
+/// The most leader redirects that a joining node follows.
 const HOPS_MAX: usize = 5;
 
-/// Times that a newcomer waits for a cluster that has no leader just now.
+/// How often a joining node retries while the cluster has no leader.
 const WAITS_MAX: u32 = 50;
 
-/// Lets newcomers in.
+/// The service that adds joining nodes.
 pub(crate) struct JoinService {
     pub(crate) host: Arc<dyn Host>,
     pub(crate) own: Identity,
@@ -67,7 +67,8 @@ impl JoinService {
 }
 
 impl JoinService {
-    /// Adds a node that can be reached: a member that nobody reaches would take part in nothing, and never hear of it.
+    /// Adds a node if it is reachable. An unreachable member would receive nothing, and never find
+    /// out.
     async fn add(&self, node: Option<u64>, address: &str) -> Result<u64, RaftError> {
         let status = self.node.status();
         if status.leader == Some(status.node) {
@@ -80,7 +81,8 @@ impl JoinService {
     }
 }
 
-/// Connects and hangs up. The newcomer listens and answers nothing yet: who it is, is proved when it is called.
+/// Connects and disconnects. The joining node listens but does not respond yet. Its identity is
+/// verified when it is first called.
 async fn reach(address: &str) -> Result<(), String> {
     #[cfg_attr(
         not(simulation),
@@ -116,7 +118,7 @@ impl Door for JoinService {
             }
             Err(error) => {
                 let refusal = refusal(&error);
-                // Not what passes: the node asks again, and is let in then.
+                // Temporary failures are not logged: the node retries and then joins.
                 if refusal.reason() == wire::refusal::Reason::Membership {
                     tracing::warn!(node, address = asked.address, %error, "could not add the node to the cluster");
                 }
@@ -127,13 +129,14 @@ impl Door for JoinService {
     }
 }
 
-/// Asks a member, by any address, to let this node in, and follows to the leader. Returns who this node is now.
+/// Asks any member to add this node, following redirects to the leader. Returns this node's new
+/// identity.
 ///
-/// `wanted` is the id, or nothing for the next free one; `address` is where peers reach this node.
+/// `wanted` is the node ID, or `None` for the next free one. `address` is this node's peer address.
 ///
 /// # Errors
-/// [`Error::NotLetIn`] when the cluster refuses the node as it is; [`Error::Join`] with the reason of the last node that
-/// was asked.
+/// [`Error::NotLetIn`] if the cluster rejects the node; [`Error::Join`] with the reason from the
+/// last node contacted.
 #[expect(clippy::wildcard_enum_match_arm, reason = "whatever else it says, it is told")]
 pub async fn join(
     member: &str,
@@ -175,7 +178,7 @@ pub async fn join(
                     asked = hint.address;
                     hops += 1;
                 }
-                // It has no leader just now, or lets somebody else in.
+                // The cluster has no leader at the moment, or is adding another node.
                 RaftError::Unavailable if waits < WAITS_MAX => {
                     waits += 1;
                     tokio::time::sleep(limits::JOIN_AGAIN).await;

@@ -1,6 +1,6 @@
 //! Requests that a follower forwards to the leader.
 //!
-//! The caller says which node leads. A proposal whose response is lost is reported as ambiguous,
+//! The caller specifies the leader. A proposal whose response is lost is reported as ambiguous,
 //! never as failed.
 
 use std::collections::BTreeMap;
@@ -19,25 +19,25 @@ use crate::limits;
 use crate::member_report::{MemberReport, checkpoint_to_wire};
 use crate::network::{Peers, Wire};
 
-/// A change of the membership.
+/// A membership change.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Change {
-    /// Gives learners a vote.
+    /// Promotes learners to voters.
     Promote(Vec<u64>),
     /// Removes nodes.
     Remove(Vec<u64>),
-    /// Hands the leadership to a voter.
+    /// Transfers leadership to a voter.
     TransferTo(u64),
-    /// Adds a node that listens.
+    /// Adds a learner.
     AddLearner {
-        /// Its id; nothing for the next free one.
+        /// Its ID, or `None` for the next free one.
         node: Option<u64>,
         /// Its peer address.
         address: String,
     },
-    /// Says where a member is reached from now on.
+    /// Changes a member's address.
     SetAddress {
-        /// Its id.
+        /// Its ID.
         node: u64,
         /// Its new peer address.
         address: String,
@@ -61,42 +61,43 @@ impl Change {
     }
 }
 
-/// What a member says to a node that starts.
+/// A member's response to a starting node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Greeting {
-    /// How far each member is, if it leads; else nothing.
+    /// The replication progress of each member. Empty unless the responder is the leader.
     Known(Vec<Progress>),
-    /// Another process runs as this node, in words.
+    /// Another process runs as this node, with a description.
     Taken(String),
-    /// Nothing in time.
+    /// No response in time.
     Silent,
 }
 
-/// Forwards calls to the leader. Clones share the connection.
+/// Forwards requests to the leader. Clones share the connection.
 #[derive(Debug, Clone)]
 pub struct PeerCalls {
     peers: Peers,
-    // The last leader and the way to it; held for a look only.
+    // The last leader and its client. The lock is held only for a lookup.
     leader: Arc<Mutex<Option<(LeaderHint, Wire)>>>,
 }
 
 impl PeerCalls {
-    /// Says whether a member runs, and does not repair its log.
+    /// Returns whether a member is running and not repairing its log.
     pub async fn runs(&self, member: &LeaderHint) -> bool {
         use alluvium_raft::{RepairPeers as _, Told};
         matches!(self.peers.standing(member).await, Ok(Told::Stands(_)))
     }
 
-    /// Makes the calls of a node.
+    /// Creates the client of a node.
     #[must_use]
     pub fn new(peers: Peers) -> Self {
         Self { peers, leader: Arc::default() }
     }
 
-    /// Proposes a command at the leader.
+    /// Proposes a command on the leader.
     ///
     /// # Errors
-    /// As [`alluvium_raft::RaftNode::propose`] there; [`Error::Ambiguous`] when the answer is lost.
+    /// As [`alluvium_raft::RaftNode::propose`] on the leader; [`Error::Ambiguous`] if the response
+    /// is lost.
     pub async fn propose(&self, leader: &LeaderHint, entry: &Entry) -> Result<Response, Error> {
         use wire::propose_reply::Outcome;
         let mut wire = self.wire(leader)?;
@@ -110,7 +111,7 @@ impl PeerCalls {
             false => Error::Ambiguous,
         })?;
         match reply.into_inner().outcome {
-            // It took effect, whatever the answer was.
+            // The command took effect, even if the response cannot be decoded.
             Some(Outcome::Response(bytes)) => {
                 codec::decode(&bytes).map_err(|_malformed| Error::Ambiguous)
             }
@@ -119,10 +120,11 @@ impl PeerCalls {
         }
     }
 
-    /// Asks the leader for an index at which a read sees every acknowledged write.
+    /// Requests a read index from the leader: a read at that index sees every acknowledged write.
     ///
     /// # Errors
-    /// As [`alluvium_raft::RaftNode::read_index`] there; [`Error::Unavailable`] when it does not answer.
+    /// As [`alluvium_raft::RaftNode::read_index`] on the leader; [`Error::Unavailable`] if it does
+    /// not respond.
     pub async fn read_index(&self, leader: &LeaderHint) -> Result<LogIndex, Error> {
         use wire::read_index_reply::Outcome;
         let mut wire = self.wire(leader)?;
@@ -137,10 +139,10 @@ impl PeerCalls {
         }
     }
 
-    /// Changes the membership at the leader; returns the node that was added, if one was.
+    /// Changes the membership on the leader. Returns the ID of the added node, if any.
     ///
     /// # Errors
-    /// As the calls of [`alluvium_raft::RaftNode`]; [`Error::Ambiguous`] when the answer is lost.
+    /// As the methods of [`alluvium_raft::RaftNode`]; [`Error::Ambiguous`] if the response is lost.
     pub async fn change(&self, leader: &LeaderHint, change: Change) -> Result<u64, Error> {
         use wire::change_reply::Outcome;
         let mut wire = self.wire(leader)?;
@@ -158,10 +160,10 @@ impl PeerCalls {
         }
     }
 
-    /// Asks the leader how far each member is.
+    /// Requests each member's replication progress from the leader.
     ///
     /// # Errors
-    /// [`Error::Unavailable`] when it does not answer.
+    /// [`Error::Unavailable`] if it does not respond.
     pub async fn progress(&self, leader: &LeaderHint) -> Result<Vec<Progress>, Error> {
         let mut wire = self.wire(leader)?;
         let asked = wire.progress(wire::ProgressRequest {});
@@ -170,7 +172,7 @@ impl PeerCalls {
         Ok(progress_of(reply.map_err(|_status| Error::Unavailable)?.into_inner()))
     }
 
-    /// Asks a member what it knows, as a node that starts.
+    /// Requests a member's view of the cluster, on behalf of a starting node.
     pub async fn greet(&self, member: &LeaderHint) -> Greeting {
         let Ok(mut wire) = self.peers.connect(member.node, &member.address) else {
             return Greeting::Silent;
@@ -197,41 +199,41 @@ impl PeerCalls {
         self.poll(member, within).await.is_some_and(|report| report.is_quarantined)
     }
 
-    /// Returns whether a member reports in time that it refuses writes.
+    /// Returns whether a member reports in time that it rejects writes.
     pub async fn refuses_writes(&self, member: &LeaderHint, within: Duration) -> bool {
         let Ok(mut wire) = self.peers.connect(member.node, &member.address) else { return false };
         let reply = tokio::time::timeout(within, wire.progress(wire::ProgressRequest {})).await;
         matches!(reply, Ok(Ok(reply)) if reply.get_ref().refuses_writes)
     }
 
-    /// Returns the newest entry format that a member reads, if it responds in time.
+    /// Returns the newest entry format that a member supports, if it responds in time.
     pub async fn format(&self, member: &LeaderHint, within: Duration) -> Option<u16> {
         Some(self.poll(member, within).await?.format)
     }
 
-    /// Says whether a snapshot was on its way to a member a moment ago.
+    /// Returns whether a snapshot was recently being sent to a member.
     #[must_use]
     pub fn sends_snapshot(&self) -> bool {
         self.peers.sent_snapshot_within(limits::SENDING_RESTS_MAX)
     }
 
-    /// Hangs up: another process of this node may come.
+    /// Closes the connection, so that another process of this node can connect.
     pub fn close(&self) {
         self.leader.lock().unwrap_or_else(PoisonError::into_inner).take();
     }
 
-    /// Tells the leader what this node has deleted.
+    /// Reports this node's garbage collection progress to the leader.
     ///
     /// # Errors
-    /// [`Error::Unavailable`] when it does not hear; tell it again.
+    /// [`Error::Unavailable`] if the report was not acknowledged. Send it again.
     pub async fn report(&self, leader: &LeaderHint, swept: LogIndex) -> Result<(), Error> {
         let mut wire = self.wire(leader)?;
         let report = wire::ReportRequest { swept: Some(swept.0), ..wire::ReportRequest::default() };
         told(wire.report(report)).await.map(drop)
     }
 
-    /// Tells the leader what digest this node's state had at a checkpoint, and where clients reach the node. Returns where
-    /// they reach the members, as the leader knows.
+    /// Reports this node's state digest at a checkpoint and its client URL to the leader. Returns
+    /// the members' client URLs as the leader knows them.
     ///
     /// # Errors
     /// As [`PeerCalls::report`].
@@ -249,10 +251,12 @@ impl PeerCalls {
         Ok(doors.into_iter().map(|door| (door.node, door.url)).collect())
     }
 
-    /// Reads a data file of a member; nothing when that one does not have it. The caller checks its hash.
+    /// Reads a member's data file, or returns `None` if the member does not have it. The caller
+    /// verifies its hash.
     ///
     /// # Errors
-    /// [`Error::Unavailable`] when it does not answer, or sends more than a file can have.
+    /// [`Error::Unavailable`] if the member does not respond, or sends more than the file size
+    /// limit.
     pub async fn read_file(
         &self,
         member: &LeaderHint,
@@ -272,8 +276,8 @@ impl PeerCalls {
         Ok(Some(bytes.freeze()))
     }
 
-    /// Returns the block hashes of a member's data file as it is on disk now, or `None` if the member
-    /// does not have the file.
+    /// Returns the block hashes of a member's data file as it is on disk now, or `None` if the
+    /// member does not have the file.
     ///
     /// # Errors
     /// As [`PeerCalls::read_file`].
@@ -314,7 +318,8 @@ impl PeerCalls {
         }
     }
 
-    /// Says of each object, named by bucket and key, whether a member has it; nothing when the member does not tell.
+    /// Returns, for each bucket and key, whether a member has the object; `None` if the member does
+    /// not respond.
     pub async fn has_files(
         &self,
         member: &LeaderHint,
@@ -356,7 +361,7 @@ async fn next_part(
 
 async fn has_file(mut wire: Wire, (bucket, key): (String, String)) -> Result<bool, Status> {
     match wire.read_file(wire::ReadFileRequest { key, bucket, head: true, hashes: false }).await {
-        // Read to its end: HTTP/2 hangs up on who resets many streams.
+        // Drain the stream: HTTP/2 disconnects a client that resets many streams.
         Ok(parts) => parts.into_inner().message().await.map(|_none| true),
         Err(status) if status.code() == Code::NotFound => Ok(false),
         Err(status) => Err(status),
@@ -384,16 +389,16 @@ async fn told<T>(told: impl Future<Output = Result<T, Status>>) -> Result<T, Err
     told.map_err(|_status| Error::Unavailable)
 }
 
-/// Says whether a call certainly did not reach the other node's log.
+/// Returns whether a request certainly did not reach the other node's log.
 #[expect(clippy::wildcard_enum_match_arm, reason = "any other code may come from behind the log")]
 fn was_never_sent(status: &Status) -> bool {
     match status.code() {
-        // The gate or the form of the message.
+        // Rejected by the gate, or as malformed.
         Code::PermissionDenied
         | Code::AlreadyExists
         | Code::InvalidArgument
         | Code::Unauthenticated => true,
-        // No connection was made: the transport says so by its cause.
+        // The error's cause shows whether the connection was never established.
         Code::Unavailable => {
             let causes = std::iter::successors(std::error::Error::source(status), |e| e.source());
             { causes }.any(|cause| cause.is::<tonic::ConnectError>())
@@ -458,7 +463,7 @@ mod tests {
                 assert_eq!(std::mem::discriminant(&found), std::mem::discriminant(&error));
                 continue;
             };
-            // Faults that no caller tells apart come as words.
+            // Faults that no caller distinguishes are sent as text.
             let is_in_words = matches!(found, MembershipFault::Refused { .. });
             assert_eq!(!is_in_words, !matches!(fault, MembershipFault::LastVoter), "{fault}");
         }

@@ -17,21 +17,21 @@ use tokio::sync::watch;
 use crate::limits;
 use crate::network::{Peers, Wire};
 
-/// A connection on which a leader sends, that lives as long as it does.
+/// A connection from the leader, which stays open as long as its process runs.
 #[derive(Debug, Clone)]
 struct LeaderConnection {
     leader: u64,
     ending: Ending,
-    /// The connection ended, and the address refused new ones.
+    /// The connection closed, and the address refused new ones.
     is_lost: bool,
 }
 
-/// The newest such connection. Clones share it.
+/// The leader's newest connection. Clones share it.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct LeaderWatch(watch::Sender<Option<LeaderConnection>>);
 
 impl LeaderWatch {
-    /// Takes note of a connection on which entries or signs of life of a leader came.
+    /// Records a connection on which a leader's entries or heartbeats arrived.
     pub(crate) fn hold(&self, leader: u64, ending: Option<Ending>) {
         let Some(ending) = ending else { return };
         self.0.send_if_modified(|line| {
@@ -44,14 +44,14 @@ impl LeaderWatch {
         });
     }
 
-    /// Says whether the process of a leader was found gone, and nothing came from it since.
+    /// Returns whether a leader's process was found to be down, with no message from it since.
     pub(crate) fn is_lost(&self, leader: u64) -> bool {
         self.0.borrow().as_ref().is_some_and(|line| line.leader == leader && line.is_lost)
     }
 
     fn lose(&self, leader: u64) {
         self.0.send_if_modified(|line| {
-            // It may have come back while its address was tried.
+            // The leader may have reconnected while its address was probed.
             let ended = line.as_mut().filter(|line| line.leader == leader && line.ending.is_over());
             if let Some(line) = ended {
                 line.is_lost = true;
@@ -60,7 +60,7 @@ impl LeaderWatch {
         });
     }
 
-    /// Has the leader replaced whenever its process ends, for as long as it is polled.
+    /// Starts a failover whenever the leader's process exits. Runs as long as it is polled.
     pub(crate) async fn attend(&self, node: &RaftNode, peers: &Peers) {
         let mut lines = self.0.subscribe();
         loop {
@@ -132,7 +132,7 @@ async fn finds_lost(mut other: Wire, leader: u64) -> bool {
     matches!(answered, Ok(Ok(reply)) if reply.get_ref().is_lost)
 }
 
-/// Says whether nothing listens at an address any more. A process that is about to end may still do so for a moment.
+/// Returns whether an address refuses connections. An exiting process may still listen briefly.
 async fn refuses(address: &str) -> bool {
     for _ in 0..limits::PROBES {
         #[cfg_attr(

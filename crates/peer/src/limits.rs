@@ -1,77 +1,78 @@
-//! Every limit of the network between nodes, by name.
+//! The limits of the peer transport.
 
 use std::time::Duration;
 
 use alluvium_types::limits::ENTRY_BYTES_MAX;
 
-/// Bytes of one message: an append holds what the log reads at once, or one entry that is larger.
+/// Bytes per message. An append holds one log read, or a single larger entry.
 pub const MESSAGE_BYTES_MAX: usize = 2 * ENTRY_BYTES_MAX as usize;
-/// Bytes of one part of a snapshot.
+/// Bytes per snapshot chunk.
 pub const PART_BYTES: usize = 1024 * 1024;
 /// Bytes of a data file that is read from a peer.
 pub const FILE_BYTES_MAX: u64 = alluvium_types::limits::FILE_BYTES_MAX;
 /// Block hashes of a data file that are read from a peer.
 pub const FILE_BLOCKS_MAX: u64 = FILE_BYTES_MAX / alluvium_types::limits::FILE_BLOCK_BYTES as u64;
-/// Bytes of a snapshot that its receiver takes.
+/// Bytes of a snapshot that a receiver accepts.
 pub const SNAPSHOT_BYTES_MAX: u64 = 1 << 40;
 
-/// Until a connection stands.
+/// The timeout for establishing a connection.
 pub const CONNECT_MAX: Duration = Duration::from_secs(2);
-/// Until the other side has shown who it is.
+/// The timeout for the TLS handshake.
 pub const HANDSHAKE_MAX: Duration = Duration::from_secs(5);
-/// Connections of peers at one time.
+/// Concurrent peer connections.
 pub const CONNECTIONS_MAX: usize = 1_024;
-/// Until whoever connected has made a call.
+/// The timeout for the first request on a new connection.
 pub const OPENING_MAX: Duration = Duration::from_secs(5);
-/// Until a follower answers an append: a slow disk is no reason to send everything again.
+/// The timeout for an append response. It is long so that a slow disk does not cause resends.
 pub const REPLY_MAX: Duration = Duration::from_secs(10);
-/// Appends that a follower has not answered yet.
+/// Appends in flight to one follower.
 pub const APPENDS_UNDER_WAY_MAX: u64 = 16;
-/// Objects that a member is asked about at one time.
+/// Concurrent checks of whether a member has an object.
 pub const HEADS_AT_ONCE: usize = 16;
-/// Entries from which an append is large: the next one does not wait for its answer.
+/// Entries from which an append is large: the next one does not wait for its response.
 pub const SMALL_APPEND_ENTRIES: usize = 256;
 /// Bytes of entries from which an append is large.
 pub const SMALL_APPEND_BYTES: usize = 256 * 1024;
-/// Until a forwarded call is answered.
+/// The timeout for a forwarded request.
 pub const FORWARD_MAX: Duration = Duration::from_secs(30);
-/// Between two tries of a newcomer.
+/// The delay between join attempts.
 pub const JOIN_AGAIN: Duration = Duration::from_millis(200);
-/// Until a voter has taken the leadership over.
+/// The timeout for a leadership transfer.
 pub const TRANSFER_MAX: Duration = Duration::from_secs(10);
-/// Until the next part of a snapshot arrives.
+/// The timeout for the next snapshot chunk.
 pub const PART_MAX: Duration = Duration::from_secs(30);
-/// How long a snapshot that is sent may rest between two tries before it counts as given up.
+/// The longest pause in sending a snapshot before the transfer counts as abandoned.
 pub const SENDING_RESTS_MAX: Duration = Duration::from_secs(60);
-/// Until a snapshot that was sent whole is installed.
+/// The timeout for installing a snapshot that was sent completely.
 pub const INSTALL_MAX: Duration = Duration::from_secs(30 * 60);
-/// Between two signs of life on an idle connection, and until it counts as dead.
+/// The keepalive interval of an idle connection, and the timeout after which it counts as dead.
 pub const KEEPALIVE: Duration = Duration::from_secs(2);
 
-/// Connections that are tried when the one of the leader broke, before it is taken to live.
+/// Connection attempts after the leader's connection closed, before the leader is assumed alive.
 pub const PROBES: u32 = 4;
-/// Until such a connection stands, or the leader is left to its lease.
+/// The timeout for one such attempt. After it, failover waits for the lease to expire.
 pub const PROBE_MAX: Duration = Duration::from_millis(200);
-/// Between two of them.
+/// The delay between those attempts.
 pub const PROBE_AGAIN: Duration = Duration::from_millis(20);
-/// How often the other voters are asked whether they found the leader gone, before it is left to its lease.
+/// How often the other voters are polled on whether the leader is down, before failover waits for
+/// the lease to expire.
 pub const AGREE_ROUNDS: u32 = 20;
-/// Between two times.
+/// The delay between those polls.
 pub const AGREE_AGAIN: Duration = Duration::from_millis(10);
 
-/// For open calls to end when a node stops.
+/// How long open requests may run on during shutdown.
 pub const SHUTDOWN_GRACE: Duration = Duration::from_secs(2);
 
-/// Bytes of forwarded commands that a leader proposes at one time; more wait.
+/// Bytes of forwarded commands that a leader proposes concurrently. Further ones wait.
 pub const FORWARDED_BYTES_MAX: u32 = 64 * 1024 * 1024;
-/// Calls that one connection may have open.
+/// Concurrent requests per connection.
 pub const STREAMS_PER_CONNECTION_MAX: u32 = 256;
-/// Bytes that may be on their way on one stream: a few batches of entries.
+/// Bytes in flight on one stream: a few batches of entries.
 pub const WINDOW_BYTES: u32 = 16 * 1024 * 1024;
 
-/// The first wait before an unreachable node is tried again; each later one is twice as long.
+/// The first delay before retrying an unreachable node. Each later one doubles.
 pub const BACKOFF_MIN: Duration = Duration::from_millis(50);
-/// The longest wait before an unreachable node is tried again.
+/// The longest delay before retrying an unreachable node.
 pub const BACKOFF_MAX: Duration = Duration::from_secs(2);
 
 const _: () = assert!(alluvium_raft::limits::READ_BYTES_MAX < MESSAGE_BYTES_MAX as u64);

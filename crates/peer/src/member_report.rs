@@ -7,7 +7,7 @@ use alluvium_types::LogIndex;
 
 use crate::leader_client::format_of;
 
-/// A member's own account of its state.
+/// A member's report of its own state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct MemberReport {

@@ -1,7 +1,8 @@
-//! Asking other nodes: openraft's network on gRPC.
+//! openraft's network, implemented over gRPC.
 //!
-//! Each client has a connection of its own, so that a heartbeat never waits behind entries or a snapshot. It must not
-//! retry: openraft does, after the waits that [`backoff`] gives. Invariant: no call waits for ever.
+//! Each client has its own connection, so that a heartbeat never waits behind entries or a
+//! snapshot. Nothing is retried here: openraft retries, with the delays from [`backoff`]. Every RPC
+//! has a timeout.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -38,27 +39,28 @@ use crate::{limits, send};
 
 pub(crate) type Wire = PeerClient<InterceptedService<Channel, Stamp>>;
 
-/// Makes clients of other nodes.
+/// Creates clients for other nodes.
 #[derive(Debug, Clone)]
 pub struct Peers {
     own: Identity,
-    /// Tells this process from others that run as the same node.
+    /// Distinguishes this process from others that run as the same node.
     run: u64,
     security: Security,
-    /// When a snapshot was last seen on its way to a member.
+    /// When a snapshot chunk was last sent to a member.
     sending: Arc<Mutex<Option<Instant>>>,
-    // Members that moved since the links to them were made; looked up when a call is made.
+    // Address changes since the clients were created, looked up on each RPC.
     moved: Arc<Mutex<BTreeMap<u64, String>>>,
 }
 
 impl Peers {
-    /// Makes the network of a node. `run` tells its process from others.
+    /// Creates the network of a node. `run` distinguishes its process from others.
     #[must_use]
     pub fn new(own: Identity, run: u64, security: Security) -> Self {
         Self { own, run, security, sending: Arc::default(), moved: Arc::default() }
     }
 
-    /// Says whether a snapshot was on its way to a member within some time: another one would make it begin anew.
+    /// Returns whether a snapshot was being sent within `time`. A newer one would restart the
+    /// transfer.
     pub(crate) fn sent_snapshot_within(&self, time: Duration) -> bool {
         let sending = self.sending.lock().unwrap_or_else(PoisonError::into_inner);
         sending.is_some_and(|at| at.elapsed() < time)
@@ -68,7 +70,7 @@ impl Peers {
         *self.sending.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
     }
 
-    /// Says where a member is reached from now on, by links that are there already.
+    /// Records a member's new address for the clients that already exist.
     pub(crate) fn moved(&self, node: u64, address: String) {
         self.moved.lock().unwrap_or_else(PoisonError::into_inner).insert(node, address);
     }
@@ -109,23 +111,23 @@ impl RaftNetworkFactory<TypeConfig> for Peers {
         if let Err(reason) = &wire {
             tracing::warn!(node = target, reason, "could not connect to peer");
         }
-        // What the membership says now is newer than any move before it.
+        // The address in the membership is newer than any recorded change.
         self.moved.lock().unwrap_or_else(PoisonError::into_inner).remove(&target);
         PeerLink { peers: self.clone(), target, address: node.peer.clone(), wire }
     }
 }
 
-/// The way to one other node.
+/// A client for one other node.
 #[derive(Debug)]
 pub struct PeerLink {
     peers: Peers,
     target: u64,
     address: String,
-    /// Or why there is no way.
+    /// The gRPC client, or why it could not be created.
     wire: Result<Wire, String>,
 }
 
-/// How long an unreachable node is left alone, again and again.
+/// The delays between retries to an unreachable node.
 fn backoff() -> impl Iterator<Item = Duration> + Send + 'static {
     let next = |last: &Duration| Some(last.saturating_mul(2).min(limits::BACKOFF_MAX));
     std::iter::successors(Some(limits::BACKOFF_MIN), next)
@@ -139,7 +141,7 @@ fn malformed(reason: &Malformed) -> RPCError<TypeConfig> {
     RPCError::Network(NetworkError::new(reason))
 }
 
-/// A node that answers with an error is as good as away: openraft waits before it asks again.
+/// A node that returns an error is treated as unreachable, so openraft backs off before it retries.
 #[expect(clippy::wildcard_enum_match_arm, reason = "most codes say that it is no use at once")]
 pub(crate) fn failed(status: &Status) -> RPCError<TypeConfig> {
     match status.code() {
@@ -203,14 +205,14 @@ impl PeerLink {
     }
 }
 
-/// Says whether an append has entries, and had room for more.
+/// Returns whether an append has entries, but fewer than a full batch.
 fn is_small(request: &AppendEntriesRequest<TypeConfig>) -> bool {
     let bytes = request.entries.iter().map(|entry| entry.payload.entry().as_bytes().len());
     (1..limits::SMALL_APPEND_ENTRIES).contains(&request.entries.len())
         && bytes.sum::<usize>() < limits::SMALL_APPEND_BYTES
 }
 
-/// Answers of a follower, each within its time as long as something was asked.
+/// A follower's responses. Each has a timeout while a request is in flight.
 struct Replies {
     inner: tonic::Streaming<wire::AppendReply>,
     pipeline: Arc<Pipeline>,
@@ -232,7 +234,7 @@ impl Replies {
                 }
                 Ok(Ok(None)) => return None,
                 Ok(Err(status)) => return Some(Err(failed(&status))),
-                // A quiet cluster: nothing was asked, or only a moment ago.
+                // An idle cluster: no request is in flight, or one was sent only just now.
                 Err(_elapsed) if was_idle => {}
                 Err(_elapsed) => return Some(Err(self.late.clone())),
             }
@@ -276,8 +278,8 @@ impl RaftNetworkV2<TypeConfig> for PeerLink {
     {
         Box::pin(async move {
             let mut wire = self.wire()?;
-            // openraft rests in the first request after a failure: a call that is opened before it asks a dead node
-            // without end.
+            // After a failure, openraft backs off before it yields the first request. Opening the
+            // RPC earlier would retry a dead node in a busy loop.
             let Some(first) = requests.next().await else { return Ok(stream::empty().boxed()) };
             let pipeline = Arc::new(Pipeline::default());
             let requests = stream::iter([first]).chain(requests);

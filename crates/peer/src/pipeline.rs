@@ -1,9 +1,10 @@
-//! When a follower is sent the next append.
+//! Flow control for the AppendEntries requests to one follower.
 //!
-//! openraft makes the next append of all that the log has by then, as soon as it is asked for one. Asked at once it makes one
-//! of every entry or two, and messages cost more than what they carry. So entries gather while a small append is on its way;
-//! large ones follow each other, because a distant follower would wait for its network otherwise. It must not wait when
-//! nothing is on its way. Invariant: at most [`limits::APPENDS_UNDER_WAY_MAX`] appends wait for their answers.
+//! Whenever it is polled, openraft builds a request from all unsent entries. Polled eagerly, it
+//! sends one or two entries per request, and the overhead exceeds the payload. So entries
+//! accumulate while a small request is in flight. Large requests are pipelined, because a distant
+//! follower would otherwise be limited by latency. With nothing in flight there is no wait. At most
+//! [`limits::APPENDS_UNDER_WAY_MAX`] requests are in flight.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,19 +14,20 @@ use tokio::sync::Notify;
 
 use crate::limits;
 
-/// The appends of one stream, counted from one.
+/// The requests of one stream, numbered from one.
 #[derive(Debug, Default)]
 pub(crate) struct Pipeline {
     asked: AtomicU64,
     answered: AtomicU64,
-    /// The append during which entries gather: the next one waits for its answer.
+    /// The request during which entries accumulate: the next one waits for its response.
     gathering: AtomicU64,
-    /// Told of each answer; one waits for it.
+    /// Notified on each response. It has one waiter.
     room: Notify,
 }
 
 impl Pipeline {
-    /// Takes each request when it is time for it. `gathers` says of one whether entries gather while it is on its way.
+    /// Yields each request when it may be sent. `gathers` returns whether entries accumulate while
+    /// a request is in flight.
     pub(crate) fn limit<S>(
         self: Arc<Self>,
         requests: S,
@@ -47,13 +49,13 @@ impl Pipeline {
         })
     }
 
-    /// Notes that the follower answered the oldest one.
+    /// Records the response to the oldest request.
     pub(crate) fn answered(&self) {
         self.answered.fetch_add(1, Ordering::SeqCst);
         self.room.notify_one();
     }
 
-    /// Says whether every append was answered.
+    /// Returns whether no request is in flight.
     pub(crate) fn is_idle(&self) -> bool {
         self.under_way() == 0
     }
@@ -65,7 +67,7 @@ impl Pipeline {
     }
 
     fn under_way(&self) -> u64 {
-        // A follower that answers more than it was asked is told by the answers themselves.
+        // A follower that sends surplus responses is detected by their content.
         self.asked.load(Ordering::SeqCst).saturating_sub(self.answered.load(Ordering::SeqCst))
     }
 }

@@ -1,4 +1,4 @@
-//! A planted bug: a leader takes entries as synced by a follower as soon as they are on their way.
+//! An injected bug: the leader counts entries as synced on a follower as soon as they are sent.
 
 use alluvium_raft::{LogId, TypeConfig};
 use futures::channel::mpsc::{UnboundedReceiver, unbounded};
@@ -9,7 +9,7 @@ use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
 
 type Answer = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
-/// Notes what requests would give the follower.
+/// Records the last log ID of each request.
 pub(crate) fn claimed<S>(
     requests: S,
 ) -> (impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + 'static, UnboundedReceiver<LogId>)
@@ -19,7 +19,7 @@ where
     let (claim, claims) = unbounded();
     let requests = requests.map(move |request| {
         if let Some(last) = request.entries.last() {
-            // Nobody listens when the answers are not wanted any more.
+            // The receiver is gone once the responses are no longer needed.
             drop(claim.unbounded_send(last.log_id));
         }
         request
@@ -27,7 +27,7 @@ where
     (requests, claims)
 }
 
-/// Mixes into the answers what was never answered.
+/// Mixes forged acknowledgements into the responses.
 pub(crate) fn with_claims(
     answers: BoxStream<'_, Answer>,
     claims: UnboundedReceiver<LogId>,

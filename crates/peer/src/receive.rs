@@ -1,7 +1,7 @@
-//! Receiving a snapshot: part by part into a file, going on after a break where it ended.
+//! Receives a snapshot into a file, chunk by chunk, and resumes an interrupted transfer.
 //!
-//! It must not believe what it received: the raft crate checks the whole before it is installed. Invariant: one
-//! snapshot at a time, and a part is written only behind the bytes before it.
+//! The content is not trusted: the raft crate verifies the whole file before installing it. One
+//! snapshot is received at a time, and a chunk is written only directly after the preceding bytes.
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,23 +18,23 @@ use tonic::Status;
 use crate::service::{malformed, refused};
 use crate::{convert, limits};
 
-/// The one place where a snapshot is received.
+/// The node's only snapshot receiver.
 #[derive(Debug)]
 pub(crate) struct Receiver {
     node: RaftNode,
     // Held while a snapshot is received and installed.
     busy: Mutex<()>,
-    /// Counts installs, for their files' names.
+    /// Counts installs, to give their files unique names.
     installs: AtomicU64,
 }
 
-/// A snapshot that is announced.
+/// An offered snapshot.
 struct Announced {
     vote: Vote,
     last: alluvium_raft::LogId,
     membership: Vec<u8>,
     bytes: u64,
-    /// What its file is called, before it is whole.
+    /// The name of its file while it is incomplete.
     name: String,
     path: PathBuf,
 }
@@ -44,14 +44,14 @@ impl Receiver {
         Self { node, busy: Mutex::new(()), installs: AtomicU64::new(0) }
     }
 
-    /// Says how much of a snapshot is here.
+    /// Returns how many bytes of a snapshot were already received.
     pub(crate) async fn offered(&self, offer: wire::SnapshotOffer) -> Result<u64, Status> {
         let _busy = self.busy.try_lock().map_err(|_held| busy())?;
         let announced = self.announced(offer).await?;
         have(&announced).await
     }
 
-    /// Takes the rest of a snapshot and installs it.
+    /// Receives the rest of a snapshot and installs it.
     pub(crate) async fn receive(
         &self,
         mut parts: impl Stream<Item = Result<wire::SnapshotPart, Status>> + Unpin,
@@ -80,11 +80,13 @@ impl Receiver {
     }
 
     async fn install(&self, announced: Announced) -> Result<Vote, Status> {
-        // For its state there may be no room: then it stays, and the next offer finds it whole.
+        // There may be no space for its state. The file then stays, and the next offer finds it
+        // complete.
         let there = self.node.receiving_path(&announced.name, announced.bytes).await;
         there.map_err(|error| refused(&error))?;
-        // The call may be dropped while consensus goes on with the file, and the next offer removes what is received:
-        // from here on it has a name that no offer touches, and no other install, and that the next start removes.
+        // The request may be cancelled while Raft still uses the file, and the next offer removes
+        // partial files. So rename it to a name that no offer or other install touches, and that
+        // the next start removes.
         let number = self.installs.fetch_add(1, Ordering::Relaxed);
         let path = announced.path.with_extension(format!("installing-{number}.tmp"));
         durable::rename(&announced.path, &path).map_err(|error| unwritable(&error))?;
@@ -99,10 +101,10 @@ impl Receiver {
             })
             .await;
         if let Err(error @ alluvium_raft::Error::Shutdown) = &installed {
-            // The state machine ends after consensus, and may be about to take the file.
+            // The state machine stops after Raft does, and may be about to take the file.
             return Err(refused(error));
         }
-        // It became a snapshot, or was not needed, or is damaged: it is not received further in any case.
+        // It was installed, not needed, or corrupt. In no case is the transfer resumed.
         match tokio::fs::remove_file(&path).await {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
                 tracing::warn!(path = %path.display(), %error, "could not remove the received snapshot file");
@@ -136,7 +138,7 @@ impl Receiver {
 
 async fn have(announced: &Announced) -> Result<u64, Status> {
     match tokio::fs::metadata(&announced.path).await {
-        // Longer than announced: not what it says it is.
+        // Longer than offered, so it is not the offered snapshot.
         Ok(metadata) if announced.bytes < metadata.len() => {
             let emptied = File::create(&announced.path).await;
             emptied.map(|_file| 0).map_err(|error| unwritable(&error))

@@ -1,6 +1,7 @@
-//! What a member under repair asks of the others: how they stand, and what its log lacks.
+//! The requests of a member that is repairing its log: the others' log status, and missing data.
 //!
-//! It must not judge the answers: the raft crate does. Invariant: no call waits for ever, and one that fails is no answer.
+//! The raft crate evaluates the responses. Every request has a timeout, and a failed one counts as
+//! no response.
 
 use std::fmt::Display;
 use std::ops::Range;

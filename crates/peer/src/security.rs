@@ -1,7 +1,7 @@
-//! What proves to a node who its peers are: certificates of one authority on both sides, or nothing at all.
+//! Peer authentication: mutual TLS with one certificate authority, or none.
 //!
-//! A node's certificate is valid for one name, made of its id and its cluster's, so it speaks for nobody else. It must
-//! not make certificates. Invariant: no key is ever printed.
+//! A node's certificate has a name made of its node ID and cluster ID, so it cannot act as another
+//! node. This module does not issue certificates, and never prints a key.
 
 use std::fmt;
 use std::path::Path;
@@ -13,12 +13,12 @@ use crate::Error;
 use crate::identity::Identity;
 use crate::limits::HANDSHAKE_MAX;
 
-/// How a node knows its peers.
+/// How a node authenticates its peers.
 #[derive(Clone)]
 pub enum Security {
-    /// It does not: for a loopback address, or a network that nobody else can reach.
+    /// No authentication: for a loopback address or a private network.
     Open,
-    /// Each side shows a certificate of the same authority.
+    /// Each side presents a certificate from the same authority.
     Mutual {
         /// The authority's certificate, in PEM.
         authority: Vec<u8>,
@@ -44,14 +44,14 @@ pub(crate) fn certified_name(identity: Identity) -> String {
     format!("node-{}.{:032x}.alluvium", identity.node, identity.cluster)
 }
 
-/// Returns the name that every node's certificate of a cluster is valid for beside its own: a newcomer does not know
-/// which member it asks.
+/// Returns the second name in every node certificate of a cluster. A joining node verifies this
+/// one, because it does not know which member it contacts.
 #[must_use]
 pub(crate) fn member_name(cluster: u128) -> String {
     format!("member.{cluster:032x}.alluvium")
 }
 
-/// Returns the node that a name stands for.
+/// Returns the node that a certificate name identifies.
 fn identity_of_name(name: &str) -> Option<Identity> {
     let (node, rest) = name.strip_prefix("node-")?.split_once('.')?;
     let cluster = u128::from_str_radix(rest.strip_suffix(".alluvium")?, 16).ok()?;
@@ -59,17 +59,17 @@ fn identity_of_name(name: &str) -> Option<Identity> {
     (certified_name(identity) == name).then_some(identity)
 }
 
-/// Says whether a certificate speaks for a node. That it comes from the authority was checked before.
+/// Returns whether a certificate identifies a node. Its issuer was verified earlier.
 pub(crate) fn speaks_for(certificate: &CertificateDer<'_>, claimed: Identity) -> bool {
     let Ok(certificate) = webpki::EndEntityCert::try_from(certificate) else { return false };
     certificate.valid_dns_names().any(|name| name == certified_name(claimed))
 }
 
 impl Security {
-    /// Reads certificates and the key from files in PEM.
+    /// Reads the certificates and the key from PEM files.
     ///
     /// # Errors
-    /// [`Error::Unreadable`]; [`Error::Certificate`] when a file holds something else.
+    /// [`Error::Unreadable`]; [`Error::Certificate`] if a file holds something else.
     pub fn read(authority: &Path, certificate: &Path, key: &Path) -> Result<Self, Error> {
         let read = |path: &Path, what: &str| {
             let unreadable = |source| Error::Unreadable { path: path.to_path_buf(), source };
@@ -88,10 +88,10 @@ impl Security {
         })
     }
 
-    /// Returns who this node is by its certificate; nothing when it needs none.
+    /// Returns the identity in this node's certificate, or `None` without TLS.
     ///
     /// # Errors
-    /// [`Error::Certificate`] when it is the certificate of no node.
+    /// [`Error::Certificate`] if it is not a node certificate.
     pub fn identity(&self) -> Result<Option<Identity>, Error> {
         let Self::Mutual { certificate, .. } = self else { return Ok(None) };
         let unusable = |reason: &str| Error::Certificate {
@@ -110,7 +110,7 @@ impl Security {
         matches!(self, Self::Mutual { .. })
     }
 
-    /// Returns how a server shows itself and checks who connects.
+    /// Returns the server's TLS configuration, which requires client certificates.
     pub(crate) fn of_server(&self) -> Option<ServerTlsConfig> {
         let Self::Mutual { authority, certificate, key } = self else { return None };
         let own = tonic::transport::Identity::from_pem(certificate, key);
@@ -119,13 +119,13 @@ impl Security {
         Some(config.timeout(HANDSHAKE_MAX))
     }
 
-    /// Returns how a newcomer shows itself and checks that it reached a member of its cluster.
+    /// Returns the TLS configuration of a joining node, which accepts any member of its cluster.
     pub(crate) fn of_newcomer(&self) -> Result<Option<ClientTlsConfig>, Error> {
         let own = self.identity()?;
         Ok(own.and_then(|own| self.of_client_named(member_name(own.cluster))))
     }
 
-    /// Returns how a client shows itself and checks that it reached the node it wanted.
+    /// Returns a client TLS configuration that accepts only the target node.
     pub(crate) fn of_client(&self, target: Identity) -> Option<ClientTlsConfig> {
         self.of_client_named(certified_name(target))
     }

@@ -1,6 +1,6 @@
-//! Sending a snapshot: from where the receiver has it, in parts with checksums.
+//! Sends a snapshot in checksummed chunks, starting at the receiver's resume offset.
 //!
-//! It must not hold the file in memory. Invariant: parts follow each other without a gap, from `have` to the end.
+//! The file is never held in memory. The chunks are contiguous from `have` to the end.
 
 use std::io::{self, SeekFrom};
 use std::path::Path;
@@ -15,7 +15,7 @@ use tokio::io::{AsyncReadExt as _, AsyncSeekExt as _};
 
 use crate::{convert, limits};
 
-/// Says what is sent, and in whose name; in nobody's to a node that asked for it.
+/// Describes a snapshot and the sender's vote. A snapshot that a node requested has no vote.
 pub(crate) fn offer(
     vote: Option<&Vote>,
     snapshot: &SnapshotOf<TypeConfig, SnapshotFile>,
@@ -29,11 +29,11 @@ pub(crate) fn offer(
     }
 }
 
-/// The parts of a snapshot that are still to be sent.
+/// The chunks of a snapshot that remain to be sent.
 #[derive(Debug)]
 pub(crate) struct Parts {
     file: File,
-    /// For the first part.
+    /// Sent with the first chunk.
     offer: Option<wire::SnapshotOffer>,
     offset: u64,
     end: u64,
@@ -70,7 +70,8 @@ impl Parts {
         Ok(Some(wire::SnapshotPart { offer, offset, content, crc32c }))
     }
 
-    /// Returns the parts. A file that cannot be read ends them early: the receiver waits for the rest, and says so.
+    /// Returns the chunks. A read error ends the stream early, and the receiver reports the missing
+    /// rest.
     pub(crate) fn into_stream(self) -> impl Stream<Item = wire::SnapshotPart> + Send + 'static {
         stream::unfold(self, |mut parts| async move {
             match parts.next().await {

@@ -12,7 +12,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use crate::convert;
 
-/// The peer service of a node whose log is damaged.
+/// The peer service of a node whose log is corrupt.
 #[derive(Debug)]
 pub(crate) struct SalvageService(pub(crate) Remains);
 

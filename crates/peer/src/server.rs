@@ -1,7 +1,7 @@
-//! The peer port: bound first, so that its address is known, then served until it is told to stop.
+//! The peer port. It is bound first, so that its address is known, then served until shutdown.
 //!
-//! It must not start tasks: the transport starts one for each connection. Invariant: an address that other machines
-//! can reach is served only with certificates.
+//! It starts no tasks: the transport starts one per connection. A non-loopback address requires
+//! TLS, unless it is explicitly declared insecure.
 
 use std::future::Future;
 use std::net::SocketAddr;
@@ -26,7 +26,7 @@ use crate::serve_salvaged::SalvageService;
 use crate::service::Service;
 use crate::{Error, Host, Peers, limits};
 
-/// A bound peer port that does not answer yet.
+/// A peer port that is bound but not yet served.
 #[derive(Debug)]
 pub struct PeerServer {
     port: Port,
@@ -34,11 +34,11 @@ pub struct PeerServer {
 }
 
 impl PeerServer {
-    /// Takes the port.
+    /// Binds the port.
     ///
     /// # Errors
-    /// [`Error::Exposed`] for an address beyond this machine without certificates, unless it is said to be insecure;
-    /// [`Error::Bind`] when the port cannot be had.
+    /// [`Error::Exposed`] for a non-loopback address without TLS, unless `insecure` is set;
+    /// [`Error::Bind`] if the port cannot be bound.
     pub fn bind(listen: SocketAddr, security: Security, insecure: bool) -> Result<Self, Error> {
         if !listen.ip().is_loopback() && !security.is_mutual() && !insecure {
             return Err(Error::Exposed { address: listen });
@@ -46,20 +46,21 @@ impl PeerServer {
         let failed = |source| Error::Bind { address: listen, source };
         let terms = Terms {
             connections_max: limits::CONNECTIONS_MAX,
-            // Peers call as soon as they are connected; bytes alone may be a handshake that leads nowhere.
+            // Peers send a request right after connecting. Bytes alone may be a stalled handshake.
             opening: Opening::Call,
             opening_max: limits::OPENING_MAX,
         };
         Ok(Self { port: Port::bind(listen, terms).map_err(failed)?, security })
     }
 
-    /// Returns the address with its real port.
+    /// Returns the bound address, with the actual port.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
         self.port.address()
     }
 
-    /// Gives other members what is left of a damaged log until `repaired` ends, and returns what that returns.
+    /// Serves the salvaged entries of a corrupt log to other members until `repaired` completes,
+    /// and returns its output.
     pub async fn give_until<T>(
         &mut self,
         own: Identity,
@@ -81,7 +82,7 @@ impl PeerServer {
             }
         };
         drop(stop);
-        // Whoever is connected has to find the node that runs then.
+        // Connected peers must reconnect to the node that runs afterwards.
         drop(tokio::time::timeout(limits::SHUTDOWN_GRACE, giving).await);
         done
     }
@@ -102,10 +103,11 @@ impl PeerServer {
         serving.await.map_err(failed)
     }
 
-    /// Answers peers until `shutdown` ends; then streams of entries end, and connections close.
+    /// Serves peers until `shutdown` completes, then ends replication streams and closes
+    /// connections.
     ///
     /// # Errors
-    /// When the certificates cannot be used, or the transport fails.
+    /// If the certificates are unusable, or the transport fails.
     pub async fn run(
         self,
         own: Identity,
@@ -166,7 +168,7 @@ fn failed(source: tonic::transport::Error) -> Error {
     Error::Transport { source }
 }
 
-/// Returns what carries calls of peers.
+/// Returns the gRPC server for peer requests.
 fn transport(security: &Security) -> Result<tonic::transport::Server, Error> {
     let mut server = tonic::transport::Server::builder();
     if let Some(tls) = security.of_server() {

@@ -1,6 +1,6 @@
-//! Answering other nodes.
+//! The gRPC service for requests from other nodes.
 //!
-//! It must not trust the form of a message, nor decide what it means. Invariant: every refusal names its reason.
+//! It checks each message's form and leaves its meaning to Raft. Every rejection states its reason.
 
 use std::fmt::Display;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -36,7 +36,7 @@ pub(crate) struct Service {
     receiver: Receiver,
     host: Arc<dyn Host>,
     peers: Peers,
-    /// Bytes of forwarded commands that are under way.
+    /// Limits the bytes of forwarded commands in flight.
     room: Semaphore,
     lifeline: LeaderWatch,
     shutdown: Shutdown,
@@ -48,7 +48,7 @@ impl std::fmt::Debug for Service {
     }
 }
 
-/// Ends when the node is told to stop.
+/// Completes when the node shuts down.
 pub(crate) type Shutdown = Shared<BoxFuture<'static, ()>>;
 
 impl Service {
@@ -64,14 +64,15 @@ impl Service {
         Self { receiver, node, host, peers, room, lifeline, shutdown }
     }
 
-    /// Waits until there is room for a forwarded command.
+    /// Waits for capacity for a forwarded command.
     async fn reserve(&self, bytes: usize) -> SemaphorePermit<'_> {
         let limit = limits::FORWARDED_BYTES_MAX;
         let bytes = u32::try_from(bytes).unwrap_or(limit).min(limit);
         self.room.acquire_many(bytes).await.expect("the semaphore is never closed")
     }
 
-    /// Refuses a node that was removed, so that it hears of it. A node that follows may not know a newcomer yet.
+    /// Rejects a removed node, so that it learns of its removal. Only the leader does this: a
+    /// follower may not know a new member yet.
     fn not_a_member(&self, from: u64) -> Option<wire::Refusal> {
         let status = self.node.status();
         if status.leader != Some(status.node) || self.node.membership().get_node(&from).is_some() {
@@ -94,7 +95,7 @@ impl Service {
             }
             Change::SetAddress(member) => {
                 self.node.set_address(member.node, &member.address).await?;
-                // openraft keeps the link that it has: it finds the new way there.
+                // openraft keeps its existing client, which looks up the new address there.
                 self.peers.moved(member.node, member.address);
                 Ok(0)
             }
@@ -114,12 +115,12 @@ fn describe(change: &wire::change_request::Change) -> String {
     }
 }
 
-/// A message that says nothing, or what no node says.
+/// The status for an empty or invalid message.
 pub(crate) fn malformed(reason: &dyn Display) -> Status {
     Status::invalid_argument(format!("malformed peer message: {reason}"))
 }
 
-/// What this node cannot do, by its cause.
+/// Maps a Raft error to a gRPC status.
 #[expect(clippy::wildcard_enum_match_arm, reason = "what is no fault of the message")]
 pub(crate) fn refused(error: &alluvium_raft::Error) -> Status {
     use alluvium_raft::Error as Raft;
@@ -144,7 +145,7 @@ pub(crate) fn refusal(error: &alluvium_raft::Error) -> wire::Refusal {
         Raft::Ambiguous => Reason::Ambiguous,
         Raft::Poisoned { .. } | Raft::Shutdown => Reason::Stopped,
         Raft::NotACommand => Reason::NotACommand,
-        // It ends soon: the same call is as good then.
+        // The other change ends soon, and the same request can then be retried.
         Raft::Membership { fault: MembershipFault::InProgress } => Reason::Unavailable,
         Raft::Membership { fault: MembershipFault::Unknown { node } } => {
             refusal.node = *node;
@@ -173,7 +174,7 @@ pub(crate) fn refusal(error: &alluvium_raft::Error) -> wire::Refusal {
     refusal
 }
 
-/// Says why a forwarded command is not proposed.
+/// Converts the reason why a forwarded command is not proposed.
 fn not_admitted(why: NotAdmitted) -> wire::Refusal {
     refusal(&match why {
         NotAdmitted::Busy => RaftError::Unavailable,
@@ -183,16 +184,16 @@ fn not_admitted(why: NotAdmitted) -> wire::Refusal {
     })
 }
 
-/// Who made a call; the gate saw to it.
+/// Returns the sender of a request, as verified by the gate.
 fn sender<T>(request: &Request<T>) -> u64 {
     let sender = request.extensions().get::<Sender>();
     sender.expect("no call comes in but through the gate").0
 }
 
-/// Why a stream of requests ended early. Written by the half that reads, taken by the half that answers.
+/// Why a request stream ended early. Set by the reading half, taken by the responding half.
 type Refused = Arc<Mutex<Option<Status>>>;
 
-/// Checks the requests of a stream; the first that is refused ends it, and says why in `why`.
+/// Validates a request stream. The first invalid request ends it, with the reason in `why`.
 fn checked(
     requests: Streaming<wire::AppendRequest>,
     from: u64,
@@ -254,7 +255,7 @@ impl Peer for Service {
         self.lifeline.hold(from, Ending::of(request.extensions()));
         let why = Refused::default();
         let requests = checked(request.into_inner(), from, Arc::clone(&why));
-        // A stream of entries lives as long as its leader does: it must not outlive this node.
+        // A replication stream lasts as long as its leader, and must not outlive this node.
         let requests = requests.take_until(self.shutdown.clone());
         let answers = self.node.append_stream(requests).map(|answer| match answer {
             Ok(result) => Ok(convert::reply_to_wire(&result)),

@@ -1,4 +1,4 @@
-//! The fuzz target's own function, on kept inputs that a seed changed: in every run, within seconds.
+//! Runs the fuzz target on seeded mutations of its corpus. It takes seconds, so every run has it.
 
 use alluvium_stdx::mangle::{Corpus, Tried};
 

@@ -1,4 +1,4 @@
-//! Who does not belong to the cluster, or does not keep to the protocol, changes nothing in it.
+//! A sender that is outside the cluster, or violates the protocol, changes nothing in it.
 
 use alluvium_peer::{Authority, Identity, Issued, Security};
 use alluvium_proto::peer::v1 as wire;
@@ -12,7 +12,7 @@ use tonic::{Code, Status};
 use crate::support::{CLUSTER, Claim, Machine, Raw, Running, cluster, converged, endpoint, raw};
 
 const FROM_TWO: Claim = Claim { cluster: CLUSTER, from: 2, to: 1, run: None };
-/// A term that no cluster reaches: whoever takes it over has believed the wrong one.
+/// A term that no cluster reaches. A node that adopts it has accepted a bad message.
 const HUGE: u64 = 1 << 40;
 
 async fn three() -> (Vec<Machine>, Vec<Running>) {
@@ -21,7 +21,7 @@ async fn three() -> (Vec<Machine>, Vec<Running>) {
     (machines, running)
 }
 
-/// The term is as it was, and the cluster works.
+/// Checks that the term is unchanged and the cluster works.
 async fn unharmed(running: Vec<Running>) {
     let last = running[0].propose("after").await.expect("acknowledged").index;
     converged(&running, last).await;
@@ -101,7 +101,7 @@ async fn calls_of_another_cluster_for_another_node_or_with_a_taken_id_are_refuse
 async fn a_vote_that_is_asked_while_a_leader_lives_changes_no_term() {
     let (_machines, running) = three().await;
     let follower = &running[1];
-    // An old member that missed its removal: it asks everyone.
+    // A former member that missed its removal requests votes from everyone.
     let mut wire = raw(&endpoint(follower.address), Claim { from: 9, to: 2, ..FROM_TWO });
     let reply = wire.vote(vote_of(9)).await.expect("answered").into_inner();
     assert!(!reply.granted && reply.vote.is_some_and(|vote| vote.term < HUGE), "{reply:?}");
@@ -167,7 +167,7 @@ fn secured(files: &Issued) -> Security {
     Security::read(&files.authority, &files.certificate, &files.key).expect("reads")
 }
 
-/// The way to node 1 for someone who has these files, or none.
+/// Returns an endpoint for node 1, with or without a client certificate.
 fn way(address: std::net::SocketAddr, trusted: &Issued, own: Option<&Issued>) -> Endpoint {
     let pem = |path: &std::path::Path| std::fs::read(path).expect("reads");
     let mut tls = ClientTlsConfig::new()
@@ -203,7 +203,7 @@ async fn without_the_right_certificate_no_message_is_read() {
         let refused = wire.vote(vote_of(2)).await.expect_err("no connection");
         assert_ne!(refused.code(), Code::PermissionDenied, "it came as far as the gate: {refused}");
     }
-    // The same authority, as someone has it who runs two clusters with one.
+    // The same authority, as when two clusters share one.
     let copy = dir.path().join("copy");
     std::fs::create_dir(&copy).expect("creates");
     for file in ["ca.crt", "ca.key"] {
@@ -215,7 +215,7 @@ async fn without_the_right_certificate_no_message_is_read() {
         let refused = wire.vote(vote_of(2)).await.expect_err("not node 2 of this cluster");
         assert_eq!(refused.code(), Code::PermissionDenied, "{refused}");
     }
-    // In clear text nothing is answered.
+    // A plaintext request gets no response.
     let mut wire = raw(&endpoint(address), FROM_TWO);
     let refused = wire.vote(vote_of(2)).await.expect_err("no connection");
     assert_ne!(refused.code(), Code::PermissionDenied, "it came as far as the gate: {refused}");

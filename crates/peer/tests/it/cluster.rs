@@ -1,4 +1,4 @@
-//! Three nodes: replication, failover, membership, forwarded calls.
+//! Three nodes: replication, failover, membership changes and forwarded requests.
 
 use std::time::Duration;
 
@@ -35,7 +35,7 @@ async fn three_nodes_hold_the_same_and_go_on_without_the_one_that_led() {
     assert!(last < next);
     let (_, after) = converged(&running, next).await;
     assert_ne!(before, after);
-    // The one that was away catches up from the log.
+    // The restarted node catches up from the log.
     running.push(machines[0].start().await);
     converged(&running, next).await;
     for node in running {
@@ -76,7 +76,7 @@ async fn one_voter_that_gives_the_leader_up_replaces_it_not() {
     converged(&running, last).await;
     let before = running[0].node.status();
     running[1].node.replace_leader(1).await.expect("takes its turns");
-    // Neither does one that gives up a node that does not lead.
+    // Nor does a failover from a node that is not the leader.
     running[2].node.replace_leader(2).await.expect("has nothing to do");
     assert_opened(&running[0].propose("after").await.expect("acknowledged"));
     let after = running[0].node.status();
@@ -107,7 +107,7 @@ async fn a_change_that_leaves_no_majority_which_answers_is_refused() {
     );
     assert_opened(&leader.propose("after").await.expect("acknowledged"));
     leader.node.remove(&[3]).await.expect("who is gone may go");
-    // A learner that died once it had everything is no voter.
+    // A learner that stopped after catching up is not promoted.
     let learner = machines[3].start().await;
     let address = learner.address.to_string();
     leader.node.add_learner(Some(4), &address).await.expect("joins");
@@ -134,7 +134,7 @@ async fn a_member_that_is_gone_is_asked_now_and_then_and_not_without_end() {
     let gone = running.pop().expect("two");
     let address = gone.address;
     gone.stop().await;
-    // In its place somebody who hangs up, and counts.
+    // Replace it with a listener that counts connections and closes them.
     #[expect(clippy::disallowed_methods, reason = "a stranger in the place of a member")]
     let listener = tokio::net::TcpListener::bind(address).await.expect("the port is free");
     let counting = async {
@@ -148,7 +148,7 @@ async fn a_member_that_is_gone_is_asked_now_and_then_and_not_without_end() {
     let (count, _pending) = tokio::join!(counting, async {
         tokio::time::timeout(Duration::from_secs(3), running[0].propose("alone")).await
     });
-    // Twenty heartbeats, and entries again after waits that double.
+    // Twenty heartbeats, plus replication retries with exponential backoff.
     assert!((1..=120).contains(&count), "asked {count} times");
     for node in running {
         node.stop().await;
@@ -168,11 +168,11 @@ async fn without_a_majority_nothing_is_acknowledged_and_nothing_invented() {
     assert!(!matches!(proposed, Ok(Ok(_))), "{proposed:?}");
     let read = tokio::time::timeout(Duration::from_secs(3), alone.node.read_index()).await;
     assert!(!matches!(read, Ok(Ok(_))), "{read:?}");
-    // What was applied before is there, and no more.
+    // Nothing was applied after the majority was lost.
     assert_eq!(alone.digest().0, last);
     let second = machines[1].start().await;
     running.push(second);
-    // What was proposed alone may take effect now, or never: its caller was told that it is not known.
+    // The proposal without a majority may commit now or never: its outcome was reported as unknown.
     let again = leader(&running).await;
     until("it serves again", || running[again].digest().0 > last).await;
     converged(&running, last).await;
@@ -194,7 +194,7 @@ async fn any_node_forwards_to_the_one_that_leads() {
     let read = follower.calls.read_index(&hint).await.expect("answered");
     assert!(answered.index <= read);
     follower.node.wait_applied(read).await.expect("applied");
-    // A wrong hint is answered with a better one.
+    // A request to the wrong node is redirected to the leader.
     let wrong = LeaderHint { node: 2, address: running[1].address.to_string() };
     let refused = follower.calls.propose(&wrong, &command("astray")).await;
     assert!(matches!(&refused, Err(Error::NotLeader { hint: better }) if *better == hint));
@@ -227,11 +227,11 @@ async fn what_is_proposed_under_a_leadership_that_is_over_is_not_made() {
     until("node 1 leads again", || first.leadership().is_some()).await;
     let new = first.leadership().expect("it leads");
     assert_ne!(old, new);
-    // It leads, and still: another one did in between.
+    // It is the leader again, but in a later term, so the proposal is still rejected.
     let late = first.propose_under(&old, command("late")).await.expect_err("that one is over");
     assert!(matches!(&late, Error::NotLeader { .. } | Error::Unavailable), "{late:?}");
     let last = first.propose_under(&new, command("under the new one")).await.expect("acknowledged");
-    // Two leaders' first entries lie between, and nothing else.
+    // Only the blank entries of the two new leaders lie in between.
     assert_eq!(last.index.0, proposed.index.0 + 3);
     converged(&running, last.index).await;
     for node in running {
@@ -265,7 +265,7 @@ async fn the_leadership_is_handed_over_and_a_member_replaced() {
     let expected = Error::Membership { fault: MembershipFault::Taken { node: 4, address } };
     assert_eq!(taken.to_string(), expected.to_string());
     promote(&leading, &[4]).await;
-    // It has acknowledged entries: a directory that comes under its id now would not have them.
+    // It has acknowledged entries, which a new data directory with the same ID would not have.
     for wanted in [Some(4), None] {
         let again = leading.add_learner(wanted, &fourth.address.to_string()).await;
         let again = again.expect_err("the id is never given twice");

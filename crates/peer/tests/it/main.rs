@@ -1,4 +1,4 @@
-//! Nodes of one process that speak over loopback, as nodes of a cluster do.
+//! Tests of several nodes in one process, connected over loopback like a real cluster.
 
 mod bad_neighbours;
 mod cluster;

@@ -1,4 +1,4 @@
-//! A node that was away too long gets a snapshot, also over a way that breaks.
+//! A node that lags behind the purged log receives a snapshot, also if the transfer is interrupted.
 
 use alluvium_peer::Security;
 use alluvium_proto::peer::v1 as wire;
@@ -15,7 +15,7 @@ fn open(count: u64) -> Vec<Machine> {
     (1..=count).map(|node| Machine::new(node, Security::Open)).collect()
 }
 
-/// Makes a log whose beginning is in no log any more.
+/// Writes entries, then purges the start of the log on every node.
 async fn purged(running: &[Running]) -> LogIndex {
     let mut last = LogIndex(0);
     for number in 0..60 {
@@ -46,7 +46,7 @@ async fn a_node_that_was_down_past_the_purge_and_a_new_one_get_the_snapshot() {
     let next = running[0].propose("after").await.expect("acknowledged").index;
     let (_, after) = converged(&running, next).await;
     assert_ne!(digest, after);
-    // What was installed is durable: the node has it after a restart, and goes on behind it.
+    // The installed snapshot is durable: the node has it after a restart, and continues from it.
     running.pop().expect("four").stop().await;
     running.push(machines[3].start().await);
     converged(&running, next).await;
@@ -55,7 +55,7 @@ async fn a_node_that_was_down_past_the_purge_and_a_new_one_get_the_snapshot() {
     }
 }
 
-/// A snapshot of a cluster of one, and a node of the same cluster that has nothing.
+/// A snapshot of a single-node cluster, and an empty node of the same cluster.
 struct Sending {
     source: Running,
     target: Running,
@@ -170,7 +170,7 @@ async fn parts_that_are_damaged_out_of_place_or_too_long_are_refused_and_nothing
     sending.stop().await;
 }
 
-/// Whoever sends it made the checksums of the parts right: the snapshot's own are left.
+/// The chunk checksums are valid here, so only the snapshot's own checks can detect the fault.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_snapshot_that_is_not_what_was_announced_is_not_installed_and_the_node_lives() {
     let mut sending = Sending::new().await;

@@ -1,4 +1,4 @@
-//! Connections to the peer port that lead nowhere, and messages of the past.
+//! Stalled connections to the peer port, and replayed messages.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -15,20 +15,20 @@ use crate::support::{
     CLUSTER, Claim, Machine, Running, cluster, converged, endpoint, leader, raw, until,
 };
 
-/// A generous limit of waiting, so that a busy machine is no failure.
+/// A generous timeout, so that a busy machine does not fail the test.
 const LONG: Duration = Duration::from_secs(60);
-/// The whole beginning of HTTP/2: whoever says no more than this has called nobody.
+/// The complete HTTP/2 preface. A client that sends only this has made no request.
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
-/// The head of a TLS handshake that never comes to its end.
+/// The start of a TLS handshake that never completes.
 const HELLO: &[u8] = b"\x16\x03\x01\x02\0\x01\0\x01\xfc\x03\x03";
 
-/// Connects, says something, and waits until it is hung up on.
+/// Connects, sends some bytes, and waits to be disconnected.
 async fn linger(address: SocketAddr, bytes: &[u8]) {
     #[expect(clippy::disallowed_methods, reason = "a neighbour that does not keep to the protocol")]
     let connected = tokio::net::TcpStream::connect(address).await;
     let mut stream = connected.expect("connects");
     for byte in bytes {
-        // Refused when it was hung up on.
+        // The write fails once the server has disconnected.
         drop(stream.write_all(&[*byte]).await);
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
@@ -37,7 +37,7 @@ async fn linger(address: SocketAddr, bytes: &[u8]) {
     drop(ended.expect("it is hung up on"));
 }
 
-/// Many linger at each node while the cluster works.
+/// Holds many stalled connections to each node while the cluster works.
 async fn besieged(running: Vec<Running>) {
     let words: [&[u8]; 4] = [b"", &PREFACE[..7], PREFACE, HELLO];
     let stranger = |number: usize| linger(running[number % 3].address, words[number % words.len()]);
@@ -76,7 +76,7 @@ async fn handshakes_without_an_end_are_hung_up_on_and_peers_are_served_meanwhile
     besieged(cluster(&machines).await).await;
 }
 
-/// Returns a message that the leader once sent: an entry behind the one before it.
+/// Rebuilds an AppendEntries request that the leader once sent, with one entry.
 fn message_of(leader: &Running, node: u64, index: LogIndex) -> wire::AppendRequest {
     let term = |index| leader.node.log_term(index).expect("in the log").0;
     let position =
@@ -112,7 +112,7 @@ async fn messages_that_are_replayed_change_nothing_before_and_after_another_lead
     let reply = replayed().await;
     assert!(matches!(reply.outcome, Some(Outcome::Synced(_))), "it has that entry: {reply:?}");
     assert_eq!(converged(&running, last).await, before, "what came after it is still there");
-    // Another leads: the leader of the past is heard no more.
+    // After a leadership transfer, the old leader's message is rejected.
     running[0].node.transfer_leader(2, Duration::from_secs(10)).await.expect("hands over");
     until("the second leads", || running[1].node.status().leader == Some(2)).await;
     assert_eq!(leader(&running).await, 1);

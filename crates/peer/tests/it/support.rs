@@ -1,4 +1,4 @@
-//! A cluster of nodes with logs on simulated disks, states in memory, and real connections.
+//! A test cluster with logs on simulated disks, state in memory, and real connections.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -22,7 +22,7 @@ use tonic::{Request, Status};
 
 pub(crate) const CLUSTER: u128 = 0xa11u128;
 
-/// What of a node outlives its process.
+/// The parts of a node that outlive its process.
 pub(crate) struct Machine {
     pub(crate) node: u64,
     disk: SimDisk,
@@ -33,13 +33,13 @@ pub(crate) struct Machine {
     pub(crate) timings: Timings,
 }
 
-/// Sound for nodes that share a busy machine.
+/// Timings that are stable on a busy, shared machine.
 const USUAL: Timings = Timings { heartbeat_ms: 150, election_min_ms: 600, election_max_ms: 1_200 };
-/// Nobody who waits for silence is elected while a test lasts.
+/// Timings with which no election timeout expires during a test.
 pub(crate) const PATIENT: Timings =
     Timings { heartbeat_ms: 30_000, election_min_ms: 300_000, election_max_ms: 600_000 };
 
-/// A node that runs.
+/// A running node.
 pub(crate) struct Running {
     pub(crate) node: RaftNode,
     pub(crate) calls: PeerCalls,
@@ -52,7 +52,7 @@ pub(crate) struct Running {
 
 impl Machine {
     pub(crate) fn new(node: u64, security: Security) -> Self {
-        // A port of its own, so that the node has one address before and after a restart.
+        // A reserved port, so that the node keeps its address across restarts.
         let address = free_address();
         let dir = tempfile::tempdir().expect("temporary directory");
         let store = Arc::new(MemoryStore::new());
@@ -93,7 +93,7 @@ impl Machine {
 }
 
 impl Running {
-    /// Ends the node as a process ends: its peers see its connections close.
+    /// Stops the node as if its process exited: its peers see its connections close.
     pub(crate) async fn stop(self) {
         drop(self.stop);
         self.served.await.expect("the server ends");
@@ -112,7 +112,7 @@ impl Running {
     }
 }
 
-/// Returns a number that no other process of a node had.
+/// Returns a unique process number.
 fn run() -> u64 {
     static RUNS: AtomicU64 = AtomicU64::new(1);
     RUNS.fetch_add(1, Ordering::Relaxed)
@@ -131,7 +131,7 @@ pub(crate) fn config(node: u64, address: &str, snapshots: &Path) -> RaftConfig {
     }
 }
 
-/// Returns a command that says who sent it.
+/// Returns a command that carries the name of its sender.
 pub(crate) fn command(actor: &str) -> Entry {
     let envelope = Envelope {
         session: None,
@@ -147,7 +147,7 @@ pub(crate) fn assert_opened(response: &Response) {
     assert!(matches!(response.outcome, Outcome::SessionOpened { .. }), "{response:?}");
 }
 
-/// Starts a cluster of voters 1 to `count`; the first leads.
+/// Starts a cluster in which every machine is a voter. The first is the leader.
 pub(crate) async fn cluster(machines: &[Machine]) -> Vec<Running> {
     let mut running = Vec::new();
     for machine in machines {
@@ -165,7 +165,7 @@ pub(crate) async fn cluster(machines: &[Machine]) -> Vec<Running> {
     running
 }
 
-/// Gives nodes a vote as soon as they have caught up.
+/// Promotes learners as soon as they have caught up.
 pub(crate) async fn promote(leader: &RaftNode, nodes: &[u64]) {
     if nodes.is_empty() {
         return;
@@ -180,7 +180,7 @@ pub(crate) async fn promote(leader: &RaftNode, nodes: &[u64]) {
     leader.promote(nodes).await.expect("promotes");
 }
 
-/// Waits for what must come; a generous limit, so that a busy machine is no failure.
+/// Waits for a condition. The timeout is generous, so that a busy machine does not fail the test.
 pub(crate) async fn until(what: &str, mut is_so: impl FnMut() -> bool) {
     for _ in 0..3_000 {
         if is_so() {
@@ -191,7 +191,7 @@ pub(crate) async fn until(what: &str, mut is_so: impl FnMut() -> bool) {
     panic!("not in time: {what}");
 }
 
-/// Waits until all have applied an entry; returns their one state.
+/// Waits until all nodes have applied an entry, and returns their common state.
 pub(crate) async fn converged(running: &[Running], index: LogIndex) -> (LogIndex, StateDigest) {
     until("all have applied it, and nothing differs", || {
         let states: Vec<_> = running.iter().map(Running::digest).collect();
@@ -205,7 +205,7 @@ pub(crate) async fn converged(running: &[Running], index: LogIndex) -> (LogIndex
     state
 }
 
-/// Waits until one of them leads; returns which.
+/// Waits until one of the nodes is the leader, and returns its position.
 pub(crate) async fn leader(running: &[Running]) -> usize {
     let mut found = None;
     until("a leader", || {
@@ -219,7 +219,7 @@ pub(crate) async fn leader(running: &[Running]) -> usize {
     found.expect("was waited for")
 }
 
-/// A client that says of itself what a test wants.
+/// A client that claims whatever identity a test needs.
 pub(crate) type Raw = PeerClient<InterceptedService<Channel, Claim>>;
 
 #[derive(Clone, Copy)]
@@ -227,7 +227,7 @@ pub(crate) struct Claim {
     pub(crate) cluster: u128,
     pub(crate) from: u64,
     pub(crate) to: u64,
-    /// Which process of the node it is, where that is told.
+    /// The process number, if one is sent.
     pub(crate) run: Option<u64>,
 }
 
