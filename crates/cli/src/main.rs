@@ -8,6 +8,8 @@ mod args;
 mod backend;
 mod commands;
 mod config;
+#[cfg(test)]
+mod embedding_tests;
 mod escape;
 mod failure;
 mod logging;

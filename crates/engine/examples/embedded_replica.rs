@@ -18,9 +18,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use alluvium_engine::{
-    Caller, Config, Error, Node, PeerConfig, RegisterOptions, Security, SqlOptions,
-};
+use alluvium_engine::{Caller, Config, Error, Node, PeerConfig, RegisterOptions, SqlOptions};
 use alluvium_types::LogIndex;
 use arrow::array::{AsArray as _, Int64Array, RecordBatch, StringArray};
 use arrow::datatypes::{DataType, Field, Int64Type, Schema, SchemaRef};
@@ -40,16 +38,11 @@ async fn open(mut arguments: impl Iterator<Item = String>) -> Result<Node, Failu
     let mut next = || arguments.next().ok_or("usage: DIRECTORY PEER MEMBER [learner]");
     let (directory, listen, member) = (next()?, next()?, next()?);
     let listen: SocketAddr = listen.parse()?;
-    let peer = PeerConfig {
-        listen,
-        advertise: None,
-        security: Security::Open,
-        insecure: false,
-        join: vec![member],
-        found: false,
-        learner: arguments.next().is_some_and(|role| role == "learner"),
+    let peer = match arguments.next().as_deref() {
+        Some("learner") => PeerConfig::learner(listen, [member]),
+        _ => PeerConfig::join(listen, [member]),
     };
-    Ok(Node::open(Config { peer: Some(peer), ..Config::single(directory) }).await?)
+    Ok(Node::open(Config::builder(directory).peer(peer).build()?).await?)
 }
 
 async fn append(node: &Node, sensor: &str, value: i64) -> Result<LogIndex, Failure> {

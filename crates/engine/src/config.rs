@@ -12,7 +12,10 @@ use object_store::ObjectStore;
 use crate::runtime::machine::{Machine, RealMachine};
 use crate::runtime::startup_progress::Opening;
 
-/// The configuration of a node.
+#[cfg(not(simulation))]
+pub(crate) mod builder;
+
+/// The configuration of a node. [`Config::builder`] makes one and checks it.
 #[derive(Debug, Clone)]
 pub struct Config {
     /// The data directory: log, metadata, snapshots and the node-local bucket.

@@ -16,6 +16,10 @@
 //! Every call returns [`Error`]. [`Error::kind`] tells the caller what to do, and is what each
 //! protocol maps.
 //!
+//! # Stability
+//!
+//! `docs/guides/embedding.md` lists the stable types. The other exports serve this workspace's crates.
+//!
 //! # Layout
 //!
 //! The modules are declared from the top layer down. Each imports only those declared after it, which
@@ -147,6 +151,7 @@ pub use {
     authentication::users::{AccessRequest, NewSecret, UserInfo},
     buckets::admin::BucketInfo,
     buckets::blobs::{BlobInfo, BlobRead, BlobWriter},
+    config::builder::{ConfigBuilder, ConfigError},
     export::lance::directory::LanceTable,
     integrity::offline::{
         Recovered, recover_directory, verify_directory, verify_directory_detailed,

@@ -3,6 +3,7 @@
 mod access;
 mod admin;
 mod agreement;
+mod api_builder;
 mod bad_input;
 mod buckets;
 mod cluster;
