@@ -142,6 +142,7 @@ const EDGES: &[(&str, &[&str])] = &[
     (
         "integration",
         &[
+            "client",
             "stdx",
             "types",
             "state-machine",

@@ -3,7 +3,9 @@
 mod access;
 mod admin;
 mod agreement;
+mod api;
 mod api_builder;
+mod api_growth;
 mod bad_input;
 mod buckets;
 mod cluster;
