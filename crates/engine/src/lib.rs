@@ -54,6 +54,10 @@ extern crate alluvium_simulated_storage as alluvium_storage;
 extern crate plain_object_store as object_store;
 
 #[cfg(not(simulation))]
+#[doc(hidden)]
+pub mod internals;
+
+#[cfg(not(simulation))]
 mod node;
 
 #[cfg(not(simulation))]

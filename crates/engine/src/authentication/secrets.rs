@@ -21,9 +21,9 @@ const ITERATIONS: u32 = 4_096;
 /// Bytes of a secret that is drawn.
 const DRAWN_BYTES: usize = 20;
 /// Secrets whose hashes are remembered.
-const REMEMBERED_MAX: usize = 1_024;
+pub const REMEMBERED_MAX: usize = 1_024;
 /// Secrets that wait to be hashed: about half a second of work.
-const WAITING_MAX: usize = 256;
+pub const WAITING_MAX: usize = 256;
 /// Characters of a secret that somebody chose.
 const CHARS: std::ops::RangeInclusive<usize> = 12..=128;
 
@@ -32,12 +32,19 @@ type Keys = ([u8; 32], [u8; 32]);
 
 /// Finds out whether secrets are right, and remembers those that were: by a hash under a key of this process.
 #[derive(Debug)]
-pub(crate) struct SignInCache {
+pub struct SignInCache {
     key: hmac::Key,
     /// `StoredKey` of each. Held for one look or note.
     known: Mutex<BTreeMap<[u8; 32], [u8; 32]>>,
     hashing: Semaphore,
-    waiting: Semaphore,
+    /// One permit for each sign-in that may wait for its hash.
+    pub waiting: Semaphore,
+}
+
+impl Default for SignInCache {
+    fn default() -> Self {
+        Self::new()
+    }
 }
 
 impl SignInCache {
@@ -58,7 +65,7 @@ impl SignInCache {
     ///
     /// # Errors
     /// [`Error::SignInsFull`] when so many wait for theirs that this one would wait for too long.
-    pub(super) async fn proved(
+    pub async fn proved(
         &self,
         secret: &str,
         salt: ([u8; 16], u32),
@@ -117,7 +124,8 @@ pub(crate) fn random_bytes<const N: usize>() -> [u8; N] {
     bytes
 }
 
-pub(super) fn hex(bytes: &[u8]) -> String {
+/// Returns the bytes in hexadecimal.
+pub fn hex(bytes: &[u8]) -> String {
     bytes.iter().fold(String::with_capacity(2 * bytes.len()), |mut text, byte| {
         write!(text, "{byte:02x}").expect("writing to a String cannot fail");
         text
@@ -138,13 +146,13 @@ pub fn token_parts(token: &str) -> Option<(&str, &str)> {
 }
 
 /// Refuses what is easy to guess, or could not be sent as it is: nothing has to be normalized then.
-pub(super) fn check(secret: &str) -> Result<(), Error> {
+pub fn check(secret: &str) -> Result<(), Error> {
     let is_good = CHARS.contains(&secret.len()) && secret.bytes().all(|b| b.is_ascii_graphic());
     if is_good { Ok(()) } else { Err(Error::BadSecret) }
 }
 
 /// Returns the salt of a user's secrets, and how often they are hashed. It is no secret, and it is the same for a name that nobody has.
-pub(super) fn salt_of(cluster: u128, user: &UserName) -> ([u8; 16], u32) {
+pub fn salt_of(cluster: u128, user: &UserName) -> ([u8; 16], u32) {
     let mut context = digest::Context::new(&digest::SHA256);
     context.update(b"alluvium user\0");
     context.update(&cluster.to_be_bytes());
@@ -155,7 +163,7 @@ pub(super) fn salt_of(cluster: u128, user: &UserName) -> ([u8; 16], u32) {
 }
 
 /// Hashes a secret (RFC 5802 section 3).
-fn keys_of(secret: &str, (salt, iterations): ([u8; 16], u32)) -> Keys {
+pub fn keys_of(secret: &str, (salt, iterations): ([u8; 16], u32)) -> Keys {
     let iterations = NonZeroU32::new(iterations.max(1)).expect("it is at least one");
     let mut salted = [0; 32];
     pbkdf2::derive(pbkdf2::PBKDF2_HMAC_SHA256, iterations, &salt, secret.as_bytes(), &mut salted);
@@ -167,67 +175,4 @@ fn keys_of(secret: &str, (salt, iterations): ([u8; 16], u32)) -> Keys {
 
 pub(super) fn of_32(bytes: &[u8]) -> [u8; 32] {
     bytes.try_into().expect("SHA-256 has 32 bytes")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test]
-    async fn a_flood_of_guesses_keeps_nobody_out_who_was_let_in_before() {
-        let (sign_ins, salt) = (SignInCache::new(), ([1; 16], 1));
-        let (stored_key, server_key) = keys_of("the-right-secret", salt);
-        let kept = [Secret { name: "a".parse().expect("legal"), stored_key, server_key }];
-        let proved = async |secret: &str| sign_ins.proved(secret, salt, &kept).await;
-        assert_eq!(proved("the-right-secret").await.expect("there is room"), Some(stored_key));
-        for guess in 0..2 * REMEMBERED_MAX {
-            assert_eq!(proved(&format!("guess-{guess}")).await.expect("there is room"), None);
-        }
-        let _all = sign_ins.waiting.try_acquire_many(u32::try_from(WAITING_MAX).expect("few"));
-        assert!(matches!(proved("another-guess").await, Err(Error::SignInsFull)));
-        assert_eq!(proved("the-right-secret").await.expect("known"), Some(stored_key));
-        let ended = sign_ins.proved("the-right-secret", salt, &[]).await;
-        assert_eq!(ended.expect("known"), None, "what is remembered lets nobody in by itself");
-    }
-
-    #[test]
-    fn a_secret_has_the_keys_that_postgres_has_for_it() {
-        // The salt of RFC 7677 section 3, whose exchange these keys end as it does there: see `scram`.
-        let salt: [u8; 16] = [
-            0x5b, 0x6d, 0x99, 0x68, 0x9d, 0x12, 0x35, 0x8e, 0xec, 0xa0, 0x4b, 0x14, 0x12, 0x36,
-            0xfa, 0x81,
-        ];
-        let (stored_key, server_key) = keys_of("pencil", (salt, 4_096));
-        assert_eq!(
-            hex(&stored_key),
-            "586e5df283e6dceb5c3e791d8b8528ec191e664045ce971792e2e6b5bb13e2a6",
-        );
-        assert_eq!(
-            hex(&server_key),
-            "c1f3cbc1c13a9d35a14c0990eed97629ea225863e566a4314ab99f3f00e5d9d5",
-        );
-    }
-
-    #[test]
-    fn secrets_are_drawn_apart_and_tokens_come_apart_again() {
-        let (one, other) = (draw_secret(), draw_secret());
-        assert_ne!(one, other);
-        check(&one).expect("what is drawn is good");
-        let token = token_of("ada", &one);
-        assert_eq!(token_parts(&token), Some(("ada", one.as_str())));
-        assert_eq!(token_parts("ada.a.b"), Some(("ada", "a.b")));
-        assert_eq!(token_parts("ada"), None);
-        for bad in ["", "short", "with a space in it", "größer als zwölf", &"x".repeat(129)] {
-            assert!(matches!(check(bad), Err(Error::BadSecret)), "{bad}");
-        }
-    }
-
-    #[test]
-    fn the_salt_is_that_of_one_user_in_one_cluster() {
-        let ada: UserName = "ada".parse().expect("legal");
-        let bob: UserName = "bob".parse().expect("legal");
-        assert_eq!(salt_of(1, &ada), salt_of(1, &ada));
-        assert_ne!(salt_of(1, &ada), salt_of(1, &bob));
-        assert_ne!(salt_of(1, &ada), salt_of(2, &ada));
-    }
 }

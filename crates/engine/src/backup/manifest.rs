@@ -42,17 +42,21 @@ pub(super) struct Log {
 
 /// An object, which is named by its hash.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) struct Object {
-    pub(super) blake3: String,
+pub struct Object {
+    /// The hash of the bytes, in hexadecimal.
+    pub blake3: String,
     pub(super) bytes: u64,
 }
 
 /// The name of a manifest. Backups of an idle cluster differ only in their time.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct ManifestName {
-    pub(super) index: LogIndex,
-    pub(super) time_ms: u64,
-    pub(super) blake3: String,
+pub struct ManifestName {
+    /// The log index of the backup.
+    pub index: LogIndex,
+    /// The timestamp of the backup.
+    pub time_ms: u64,
+    /// The hash of the bytes, in hexadecimal.
+    pub blake3: String,
 }
 
 impl Manifest {
@@ -70,7 +74,8 @@ impl Manifest {
 }
 
 impl Object {
-    pub(super) fn of(bytes: &[u8]) -> Self {
+    /// Describes an object with these bytes.
+    pub fn of(bytes: &[u8]) -> Self {
         Self { blake3: blake3::hash(bytes).to_string(), bytes: bytes.len() as u64 }
     }
 
@@ -80,13 +85,14 @@ impl Object {
 }
 
 impl ManifestName {
-    pub(super) fn key(&self) -> Path {
+    /// Returns the manifest's key in the repository.
+    pub fn key(&self) -> Path {
         let Self { index, time_ms, blake3 } = self;
         Path::from(format!("{MANIFESTS}/{:020}-{time_ms}-{blake3}.json", index.0))
     }
 
     /// Returns `None` for any other object, such as one that a file manager has left.
-    pub(super) fn parse(key: &Path) -> Option<Self> {
+    pub fn parse(key: &Path) -> Option<Self> {
         let (index, rest) = key.filename()?.strip_suffix(".json")?.split_once('-')?;
         let (time_ms, hash) = rest.split_once('-')?;
         let blake3 = blake3::Hash::from_hex(hash).ok()?.to_string();
@@ -96,7 +102,8 @@ impl ManifestName {
     }
 }
 
-pub(super) fn encode_records(records: &[Record]) -> Bytes {
+/// Encodes log records as one chunk.
+pub fn encode_records(records: &[Record]) -> Bytes {
     let mut chunk = Vec::new();
     for Record { index, tag, payload } in records {
         chunk.extend_from_slice(&index.to_le_bytes());
@@ -107,7 +114,8 @@ pub(super) fn encode_records(records: &[Record]) -> Bytes {
     chunk.into()
 }
 
-pub(super) fn decode_records(mut chunk: Bytes) -> Option<Vec<Record>> {
+/// Decodes a log chunk. Returns `None` if it is truncated.
+pub fn decode_records(mut chunk: Bytes) -> Option<Vec<Record>> {
     let mut records = Vec::new();
     while !chunk.is_empty() {
         let (index, tag) = (chunk.try_get_u64_le().ok()?, chunk.try_get_u128_le().ok()?);
@@ -116,29 +124,4 @@ pub(super) fn decode_records(mut chunk: Bytes) -> Option<Vec<Record>> {
         records.push(Record { index, tag, payload });
     }
     Some(records)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_log_chunk_has_fixed_bytes_and_a_truncated_one_is_refused() {
-        let records = vec![Record { index: 7, tag: 1 << 64, payload: Bytes::from_static(b"ab") }];
-        let chunk = encode_records(&records);
-        let words = [7_u64, 0, 1, 2].map(u64::to_le_bytes).concat();
-        assert_eq!(chunk, [words.as_slice(), b"ab"].concat());
-        assert_eq!(decode_records(chunk.clone()), Some(records));
-        assert!((1..chunk.len()).all(|end| decode_records(chunk.slice(..end)).is_none()));
-    }
-
-    #[test]
-    fn only_the_exact_name_is_a_manifest() {
-        let name = ManifestName { index: LogIndex(12), time_ms: 5, blake3: Object::of(b"").blake3 };
-        assert_eq!(ManifestName::parse(&name.key()), Some(name.clone()));
-        for other in [format!("manifests/12-5-{}.json", name.blake3), "manifests/notes.json".into()]
-        {
-            assert_eq!(ManifestName::parse(&Path::from(other)), None);
-        }
-    }
 }

@@ -18,7 +18,7 @@ pub(crate) mod create;
 mod detach;
 mod files;
 pub(crate) mod job;
-mod manifest;
+pub(crate) mod manifest;
 mod repository;
 mod restore;
 mod staging;

@@ -17,7 +17,7 @@ use crate::runtime::blocking::blocking;
 
 /// Bytes of a piece, and of the largest object that is kept whole. A power of two, so that each piece is a branch of the tree that BLAKE3
 /// is.
-pub(crate) const PIECE_BYTES: usize = 16 * 1024 * 1024;
+pub const PIECE_BYTES: usize = 16 * 1024 * 1024;
 /// Pieces of the largest object: 64 GiB. Their hashes, 128 KiB, are read before the first byte of it.
 pub(crate) const PIECES_MAX: usize = 4_096;
 const HASH_BYTES: usize = size_of::<ChainingValue>();
@@ -26,7 +26,7 @@ const _: () = assert!(PIECE_BYTES.is_power_of_two() && blake3::CHUNK_LEN < PIECE
 
 /// An object of a bucket that has something of what a user keeps, and what its bytes must come to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Part {
+pub enum Part {
     /// All bytes, with their hash.
     Whole([u8; 32]),
     /// The hashes of so many pieces; this is the hash of all bytes.
@@ -43,7 +43,8 @@ impl Part {
         }
     }
 
-    fn is_in(self, bytes: &[u8]) -> bool {
+    /// Returns whether the bytes match this part's hash.
+    pub fn is_in(self, bytes: &[u8]) -> bool {
         match self {
             Self::Whole(hash) => *blake3::hash(bytes).as_bytes() == hash,
             Self::Hashes(pieces, hash) => {
@@ -97,7 +98,7 @@ impl Part {
 }
 
 /// Says of how many pieces an object is; of none when it is kept whole.
-pub(crate) fn pieces_of(len_bytes: u64) -> usize {
+pub fn pieces_of(len_bytes: u64) -> usize {
     match usize::try_from(len_bytes).unwrap_or(usize::MAX) {
         0..=PIECE_BYTES => 0,
         large => large.div_ceil(PIECE_BYTES),
@@ -105,7 +106,7 @@ pub(crate) fn pieces_of(len_bytes: u64) -> usize {
 }
 
 /// Returns the keys of everything that a bucket has of a blob, with the length of each.
-pub(crate) fn objects_of(blob: &Blob) -> Vec<(Path, u64)> {
+pub fn objects_of(blob: &Blob) -> Vec<(Path, u64)> {
     let pieces = pieces_of(blob.len_bytes);
     if pieces == 0 {
         return vec![(blob_key(blob.id), blob.len_bytes)];
@@ -129,7 +130,7 @@ pub(crate) fn first_of(blob: &Blob) -> Part {
 }
 
 /// Returns the pieces whose hashes these are.
-pub(crate) fn pieces_in(hashes: &[u8]) -> impl Iterator<Item = Part> {
+pub fn pieces_in(hashes: &[u8]) -> impl Iterator<Item = Part> {
     let (hashes, _) = hashes.as_chunks::<HASH_BYTES>();
     (0..).zip(hashes).map(|(nth, hash)| Part::Piece(nth, *hash))
 }
@@ -149,14 +150,14 @@ pub(crate) async fn read_object(
 }
 
 /// Returns the hash of a piece, as a branch of the tree over all bytes.
-pub(crate) fn hash_of_piece(nth: u32, bytes: &[u8]) -> ChainingValue {
+pub fn hash_of_piece(nth: u32, bytes: &[u8]) -> ChainingValue {
     let mut hasher = blake3::Hasher::new();
     hasher.set_input_offset(u64::from(nth) * PIECE_BYTES as u64);
     hasher.update(bytes).finalize_non_root()
 }
 
 /// Returns the hash of all bytes, of which there are two pieces or more.
-pub(crate) fn hash_of_all(pieces: &[ChainingValue]) -> [u8; 32] {
+pub fn hash_of_all(pieces: &[ChainingValue]) -> [u8; 32] {
     let (left, right) = pieces.split_at(left_of(pieces.len()));
     *merge_subtrees_root(&branch(left), &branch(right), Mode::Hash).as_bytes()
 }
@@ -173,46 +174,4 @@ fn branch(pieces: &[ChainingValue]) -> ChainingValue {
 fn left_of(pieces: usize) -> usize {
     assert!(1 < pieces, "a single chunk has no subtrees");
     pieces.div_ceil(2).next_power_of_two()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn bytes(len: usize) -> Vec<u8> {
-        let some: Vec<u8> = (0..251).collect();
-        let mut all = some.repeat(len.div_ceil(some.len()));
-        all.truncate(len);
-        all
-    }
-
-    #[test]
-    fn the_hashes_of_the_pieces_come_to_the_hash_of_all_bytes() {
-        for len in [PIECE_BYTES + 1, 2 * PIECE_BYTES, 2 * PIECE_BYTES + 1_025, 5 * PIECE_BYTES] {
-            let (all, mut hashes) = (bytes(len), Vec::new());
-            for (nth, piece) in (0..).zip(all.chunks(PIECE_BYTES)) {
-                hashes.push(hash_of_piece(nth, piece));
-            }
-            assert_eq!(hashes.len(), pieces_of(len as u64), "{len}");
-            let hash = hash_of_all(&hashes);
-            assert_eq!(hash, *blake3::hash(&all).as_bytes(), "{len}");
-            let listed = hashes.concat();
-            assert!(Part::Hashes(hashes.len(), hash).is_in(&listed));
-            assert!(!Part::Hashes(hashes.len() + 1, hash).is_in(&listed));
-            let pieces: Vec<Part> = pieces_in(&listed).collect();
-            assert!(pieces[1].is_in(&all[PIECE_BYTES..len.min(2 * PIECE_BYTES)]), "{len}");
-            assert!(!pieces[0].is_in(&all[1..PIECE_BYTES]), "{len}");
-        }
-    }
-
-    #[test]
-    fn an_object_is_kept_whole_up_to_a_piece_and_its_parts_have_its_bytes() {
-        let piece = PIECE_BYTES as u64;
-        for (len_bytes, objects) in [(0, 1), (piece, 1), (piece + 1, 3), (2 * piece, 3)] {
-            let found = objects_of(&Blob { id: 7, len_bytes, blake3: [0; 32] });
-            assert_eq!(found.len(), objects, "{len_bytes}");
-            let of_pieces = found.iter().skip(usize::from(1 < objects)).map(|(_, len)| len);
-            assert_eq!(of_pieces.sum::<u64>(), len_bytes);
-        }
-    }
 }

@@ -30,25 +30,29 @@ const WHOLE: &str = "-all";
 
 /// The failures that this node knows of, and their files.
 #[derive(Debug)]
-pub(crate) struct RequestLog {
+pub struct RequestLog {
     dir: PathBuf,
     journal: Journal,
-    // Held while a file is written: one at a time.
-    written: Mutex<Written>,
+    /// Held while a file is written: one at a time.
+    pub written: Mutex<Written>,
 }
 
+/// The state of the log on disk.
 #[derive(Debug, Default)]
-struct Written {
-    files: Vec<Name>,
+pub struct Written {
+    /// The files that exist.
+    pub files: Vec<Name>,
     /// How many failures the files and their predecessors have had.
     seen: u64,
 }
 
 /// A file's name: its number, and whether it stands for all before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Name {
-    number: u64,
-    is_whole: bool,
+pub struct Name {
+    /// The file's sequence number.
+    pub number: u64,
+    /// Whether the file supersedes all earlier ones.
+    pub is_whole: bool,
 }
 
 impl Name {
@@ -61,7 +65,8 @@ impl Name {
         Some(Self { number: number.parse().ok()?, is_whole })
     }
 
-    fn path(self, dir: &Path) -> PathBuf {
+    /// Returns the file's path in a directory.
+    pub fn path(self, dir: &Path) -> PathBuf {
         let whole = if self.is_whole { WHOLE } else { "" };
         dir.join(format!("{:010}{whole}{EXTENSION}", self.number))
     }
@@ -69,7 +74,7 @@ impl Name {
 
 impl RequestLog {
     /// Reads what an earlier run of the node wrote down.
-    pub(crate) fn open(dir: PathBuf, clock: Arc<dyn Clock>) -> Self {
+    pub fn open(dir: PathBuf, clock: Arc<dyn Clock>) -> Self {
         let files = names(&dir).unwrap_or_else(|error| {
             tracing::info!(%error, "could not load the bucket error log");
             Vec::new()
@@ -90,12 +95,13 @@ impl RequestLog {
         Self { dir, journal, written: Mutex::new(Written { files, seen }) }
     }
 
-    pub(crate) fn journal(&self) -> &Journal {
+    /// Returns the failures that are held in memory.
+    pub fn journal(&self) -> &Journal {
         &self.journal
     }
 
     /// Writes down what failed since the last time; returns how many failures that were.
-    pub(crate) async fn flush(&self) -> Result<u64, Error> {
+    pub async fn flush(&self) -> Result<u64, Error> {
         let mut written = self.written.lock().await;
         let (new, seen) = self.journal.since(written.seen);
         if new.is_empty() {
@@ -125,7 +131,7 @@ impl RequestLog {
     }
 
     /// Makes one file of all; returns how many failures it has.
-    pub(crate) async fn compact(&self) -> Result<u64, Error> {
+    pub async fn compact(&self) -> Result<u64, Error> {
         let mut written = self.written.lock().await;
         self.replace(&mut written).await?;
         Ok(self.journal.since(0).0.len() as u64)
@@ -142,7 +148,8 @@ impl RequestLog {
         removed.await.map_err(|source| self.unusable(source))
     }
 
-    async fn write(
+    /// Writes the failures to the next file, and returns its name.
+    pub async fn write(
         &self,
         written: &Written,
         failures: Vec<Failure>,
@@ -164,7 +171,8 @@ impl RequestLog {
     }
 }
 
-fn names(dir: &Path) -> io::Result<Vec<Name>> {
+/// Lists the log's files in a directory.
+pub fn names(dir: &Path) -> io::Result<Vec<Name>> {
     let entries = match std::fs::read_dir(dir) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         entries => entries?,
@@ -196,59 +204,4 @@ fn encoded(
         file.finish()
     };
     write().map_err(|source: alluvium_parquet::Error| unwritten(io::Error::other(source)))
-}
-
-#[cfg(test)]
-mod tests {
-    use alluvium_stdx::SystemClock;
-
-    use super::*;
-
-    fn failure(at_ms: u64) -> Failure {
-        let text = |text: &str| text.to_owned();
-        let (bucket, operation, key) = (text("lake"), text("read"), text("data/1.parquet"));
-        Failure { at_ms, bucket, operation, key, error: text("no answer"), took_us: 5 }
-    }
-
-    fn opened(dir: &Path) -> RequestLog {
-        RequestLog::open(dir.to_owned(), Arc::new(SystemClock::new()))
-    }
-
-    async fn write(failures: &RequestLog, at_ms: u64, is_whole: bool) {
-        let mut written = failures.written.lock().await;
-        let name = failures.write(&written, vec![failure(at_ms)], is_whole).await;
-        written.files.push(name.expect("written"));
-    }
-
-    fn times(failures: &RequestLog) -> Vec<u64> {
-        failures.journal().failures().iter().map(|failure| failure.at_ms).collect()
-    }
-
-    #[tokio::test]
-    async fn failures_are_known_after_a_restart_and_a_damaged_file_costs_only_its_own() {
-        let dir = tempfile::tempdir().expect("a directory");
-        let first = opened(dir.path());
-        for at_ms in 1..=3 {
-            write(&first, at_ms, false).await;
-        }
-        assert_eq!(times(&opened(dir.path())), [3, 2, 1]);
-        durable::write(&Name { number: 2, is_whole: false }.path(dir.path()), b"PAR1")
-            .expect("cut");
-        let second = opened(dir.path());
-        assert_eq!(times(&second), [3, 1]);
-        assert_eq!(second.flush().await.expect("nothing is new"), 0);
-        assert_eq!(second.compact().await.expect("one file"), 2);
-        assert_eq!(names(dir.path()).expect("listed"), [Name { number: 4, is_whole: true }]);
-        assert_eq!(times(&opened(dir.path())), [3, 1]);
-    }
-
-    #[tokio::test]
-    async fn a_crash_between_a_file_for_all_and_the_end_of_the_others_tells_nothing_twice() {
-        let dir = tempfile::tempdir().expect("a directory");
-        let failures = opened(dir.path());
-        write(&failures, 1, false).await;
-        write(&failures, 1, true).await;
-        write(&failures, 2, false).await;
-        assert_eq!(times(&opened(dir.path())), [2, 1]);
-    }
 }

@@ -250,7 +250,7 @@ impl DigestChecker {
 }
 
 /// Says what the digests of `voters` voters come to; nothing while more answers could change it.
-fn judge(point: LogIndex, answers: &[[u8; 32]], voters: usize) -> Option<Checkpoint> {
+pub fn judge(point: LogIndex, answers: &[[u8; 32]], voters: usize) -> Option<Checkpoint> {
     let count = |digest: &[u8; 32]| answers.iter().filter(|other| *other == digest).count();
     let most = answers.iter().max_by_key(|digest| count(digest))?;
     let missing = voters.saturating_sub(answers.len());
@@ -272,27 +272,4 @@ fn describe(node: u64, found: &Divergence) -> String {
         "at index {} node {node} has digest {}, {others} (entry {found_at})",
         own.index, own.digest
     )
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_verdict_falls_when_no_answer_can_change_it() {
-        let (one, two, three) = ([1; 32], [2; 32], [3; 32]);
-        let point = LogIndex(9);
-        let agreed = |digest| Some(Checkpoint::Agreed { point, digest });
-        let disputed = Some(Checkpoint::Disputed { point });
-        assert_eq!(judge(point, &[], 3), None);
-        assert_eq!(judge(point, &[one], 3), None);
-        assert_eq!(judge(point, &[one, one], 3), agreed(one));
-        assert_eq!(judge(point, &[two, one], 3), None, "the third decides");
-        assert_eq!(judge(point, &[two, one, two], 3), agreed(two));
-        assert_eq!(judge(point, &[one, two, three], 3), disputed);
-        assert_eq!(judge(point, &[one, two], 2), disputed, "one of two is no majority");
-        assert_eq!(judge(point, &[one, two, three], 5), None);
-        assert_eq!(judge(point, &[one, one, two, two], 4), disputed);
-        assert_eq!(judge(point, &[one], 1), agreed(one), "a voter with learners");
-    }
 }

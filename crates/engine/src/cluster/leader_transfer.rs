@@ -25,14 +25,14 @@ const SLOW_POLLS: u32 = 3;
 
 /// How far this node's disk is behind what a majority has synced.
 #[derive(Debug, Default)]
-struct Lag {
+pub struct Lag {
     committed: LogIndex,
     slow_polls: u32,
 }
 
 impl Lag {
     /// Says whether the disk is slow: again and again it lacked what was committed at the look before.
-    fn poll(&mut self, committed: LogIndex, is_synced: impl Fn(LogIndex) -> bool) -> bool {
+    pub fn poll(&mut self, committed: LogIndex, is_synced: impl Fn(LogIndex) -> bool) -> bool {
         let before = std::mem::replace(&mut self.committed, committed);
         self.slow_polls = if is_synced(before) { 0 } else { self.slow_polls.saturating_add(1) };
         SLOW_POLLS <= self.slow_polls
@@ -124,21 +124,5 @@ impl Membership {
             }
             self.cx.lifecycle.until_stopped(tokio::time::sleep(EVERY)).await;
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_disk_is_slow_that_lacks_again_and_again_what_was_committed_before() {
-        let mut lag = Lag::default();
-        let mut poll = |committed, synced| lag.poll(LogIndex(committed), |at| at.0 <= synced);
-        // It never has what was committed just now, and is a moment behind.
-        assert!([(10, 0), (20, 12), (30, 22), (40, 32)].iter().all(|at| !poll(at.0, at.1)));
-        assert!(!poll(50, 35) && !poll(50, 35) && poll(50, 35), "three looks");
-        assert!(poll(60, 49), "it moves, and stays behind");
-        assert!(!poll(60, 60));
     }
 }

@@ -24,10 +24,11 @@ const DIRECTORY: &str = alluvium_storage::layout::CANDIDATES_DIR;
 
 /// Identifies a file's bytes: the hash of its block hashes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Fingerprint([u8; 32]);
+pub struct Fingerprint([u8; 32]);
 
 impl Fingerprint {
-    pub(super) fn of(blocks: &[u128]) -> Self {
+    /// Computes the fingerprint from the hashes of a file's blocks.
+    pub fn of(blocks: &[u128]) -> Self {
         let bytes: Vec<u8> = blocks.iter().flat_map(|block| block.to_le_bytes()).collect();
         Self(blake3::hash(&bytes).into())
     }

@@ -17,7 +17,7 @@ const ABANDONED_MAX: usize = 64;
 
 /// The node's jobs: when to look, and what failed last.
 #[derive(Debug, Default)]
-pub(crate) struct FileJobs {
+pub struct FileJobs {
     wake: Notify,
     // Written by the one job task, read by status and waiters; held for a map operation only.
     failures: Mutex<BTreeMap<(DatasetKey, FileId), Failure>>,
@@ -43,7 +43,7 @@ impl FileJobs {
     }
 
     /// Waits until somebody has it look at the state again.
-    pub(crate) async fn woken(&self) {
+    pub async fn woken(&self) {
         self.wake.notified().await;
     }
 

@@ -10,7 +10,7 @@ use crate::files::jobs::FileJobs;
 
 /// The indexes that readers hold on this node.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Leases {
+pub struct Leases {
     // Taken and given back by every query; held for one map operation.
     held: Arc<Mutex<Readers>>,
     /// Woken when a lease ends that garbage collection waits for.
@@ -35,19 +35,20 @@ impl Readers {
 
 /// A reader's hold on an index, until dropped.
 #[derive(Debug)]
-pub(crate) struct Lease {
+pub struct Lease {
     leases: Leases,
     index: LogIndex,
     epoch: u64,
 }
 
 impl Leases {
-    pub(crate) fn new(jobs: Arc<FileJobs>) -> Self {
+    /// Creates an empty set of leases, which wakes `jobs` when an awaited lease ends.
+    pub fn new(jobs: Arc<FileJobs>) -> Self {
         Self { held: Arc::default(), jobs }
     }
 
     /// Takes a lease.
-    pub(crate) fn take(&self, index: LogIndex) -> Lease {
+    pub fn take(&self, index: LogIndex) -> Lease {
         let mut held = self.held();
         let epoch = held.epoch;
         *held.readers.entry(index).or_insert(0) += 1;
@@ -64,12 +65,12 @@ impl Leases {
     }
 
     /// Returns the lowest index that a reader holds.
-    pub(crate) fn oldest(&self) -> Option<LogIndex> {
+    pub fn oldest(&self) -> Option<LogIndex> {
         self.held().oldest()
     }
 
     /// Says whether a reader may need what was given up at `since`. Then the end of a lease wakes the job task, which asks again.
-    pub(crate) fn may_need(&self, since: LogIndex) -> bool {
+    pub fn may_need(&self, since: LogIndex) -> bool {
         let mut held = self.held();
         let may_need = held.oldest().is_some_and(|oldest| oldest < since);
         held.is_awaited |= may_need;
@@ -96,43 +97,5 @@ impl Drop for Lease {
                 self.leases.jobs.wake();
             }
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use futures::FutureExt as _;
-
-    use super::*;
-
-    #[test]
-    fn the_oldest_lease_counts_until_its_last_holder_is_gone() {
-        let leases = Leases::default();
-        let one = leases.take(LogIndex(5));
-        let two = leases.take(LogIndex(5));
-        let newer = leases.take(LogIndex(9));
-        drop(one);
-        assert_eq!(leases.oldest(), Some(LogIndex(5)));
-        drop(two);
-        assert_eq!(leases.oldest(), Some(LogIndex(9)));
-        drop(newer);
-        assert_eq!(leases.oldest(), None);
-    }
-
-    #[test]
-    fn the_end_of_a_lease_wakes_the_job_task_when_something_was_left_for_it() {
-        let leases = Leases::default();
-        let is_woken = || leases.jobs.woken().now_or_never().is_some();
-        let take = || leases.take(LogIndex(5));
-        let lease = take();
-        assert!(!leases.may_need(LogIndex(5)), "it reads what was there since");
-        drop(lease);
-        assert!(!is_woken(), "nothing waited for it");
-        let lease = take();
-        assert!(leases.may_need(LogIndex(6)));
-        drop(lease);
-        assert!(is_woken());
-        drop(take());
-        assert!(!is_woken(), "it was told once");
     }
 }

@@ -17,7 +17,7 @@ const SILENT_MAX_NS: u64 = 60_000_000_000;
 
 /// The states of this node's data files.
 #[derive(Debug, Default)]
-pub(crate) struct LocalFiles(Mutex<State>);
+pub struct LocalFiles(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
@@ -70,7 +70,7 @@ impl LocalFiles {
     }
 
     /// Records the bucket of a table. After a move, its files are looked up again.
-    pub(super) fn settle(&self, dataset: DatasetKey, bucket: &str, is_shared: bool) {
+    pub fn settle(&self, dataset: DatasetKey, bucket: &str, is_shared: bool) {
         let mut state = self.state();
         if state.homes.get(&dataset).is_some_and(|home| home == bucket) {
             return;
@@ -91,13 +91,14 @@ impl LocalFiles {
         }
     }
 
-    pub(crate) fn is_ready(&self, key: FileKey) -> bool {
+    /// Returns whether the file is known to be in its table's bucket.
+    pub fn is_ready(&self, key: FileKey) -> bool {
         self.state().ready.contains(&key)
     }
 
     /// Marks a file as ready, unless its table has left the bucket in which it was found, or an
     /// erasure has replaced that generation.
-    pub(super) fn note_ready(&self, key: FileKey, generation: u32, bucket: &str) {
+    pub fn note_ready(&self, key: FileKey, generation: u32, bucket: &str) {
         let mut state = self.state();
         if state.homes.get(&key.0).is_some_and(|home| home != bucket)
             || state.generations.get(&key).is_some_and(|newest| generation < *newest)
@@ -153,29 +154,5 @@ impl LocalFiles {
         state.unavailable.retain(|key, _| known.contains(key));
         state.made.retain(|key, _| known.contains(key) || planned.contains(key));
         state.forget(|key| !known.contains(key));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use alluvium_types::{DatasetId, Incarnation};
-
-    use super::*;
-    use crate::api::DEFAULT_BUCKET;
-
-    #[test]
-    fn a_file_that_was_found_where_its_dataset_no_longer_is_does_not_count() {
-        let dataset = DatasetKey { id: DatasetId([1; 16]), incarnation: Incarnation(1) };
-        let (replica, key) = (LocalFiles::default(), (dataset, FileId(7)));
-        replica.settle(dataset, "lake", true);
-        replica.note_ready(key, 0, "lake");
-        assert!(replica.is_ready(key));
-        replica.settle(dataset, DEFAULT_BUCKET, false);
-        assert!(!replica.is_ready(key));
-        // Whoever looked for it began before the move.
-        replica.note_ready(key, 0, "lake");
-        assert!(!replica.is_ready(key));
-        replica.note_ready(key, 0, DEFAULT_BUCKET);
-        assert!(replica.is_ready(key));
     }
 }

@@ -75,7 +75,7 @@ impl PlannedFiles {
 
 /// The members that store each version of a file.
 #[derive(Default)]
-struct Holders(BTreeMap<Fingerprint, BTreeSet<u64>>);
+pub struct Holders(pub BTreeMap<Fingerprint, BTreeSet<u64>>);
 
 impl Holders {
     /// Returns whether the members with these bytes, plus `leader`, are a majority of every set.
@@ -87,7 +87,7 @@ impl Holders {
     }
 
     /// Removes and returns a version that has a majority as soon as `leader` copies it.
-    fn take_adoptable(
+    pub fn take_adoptable(
         &mut self,
         leader: u64,
         voters: &[BTreeSet<u64>],
@@ -282,33 +282,5 @@ impl Materializer {
         let calls = self.cx.peers.as_ref().expect("a node with other members has peers");
         let blocks = calls.block_hashes(member, bucket.name(), key.as_ref()).await.ok()??;
         Some(Fingerprint::of(&blocks))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// The members with other bytes, the sets of voters, and whether the leader adopts the bytes.
-    type Case = (&'static [u64], &'static [&'static [u64]], bool);
-
-    #[test]
-    fn the_leader_adopts_bytes_that_two_members_wrote_and_that_reach_a_majority_with_it() {
-        let bytes = Fingerprint::of(&[7]);
-        let cases: [Case; 6] = [
-            (&[2, 3], &[&[1, 2, 3]], true),
-            (&[2], &[&[1, 2, 3]], false),
-            (&[2, 3], &[&[1, 2, 3, 4, 5]], true),
-            (&[2, 3], &[&[1, 2, 3, 4, 5, 6]], false),
-            (&[2, 3], &[&[1, 2, 3], &[3, 4, 5]], false),
-            (&[3, 4], &[&[1, 2, 3], &[3, 4, 5]], true),
-        ];
-        for (nodes, voters, expected) in cases {
-            let set = |nodes: &[u64]| nodes.iter().copied().collect::<BTreeSet<u64>>();
-            let mut holders = Holders(BTreeMap::from([(bytes, set(nodes))]));
-            let voters: Vec<_> = voters.iter().copied().map(set).collect();
-            let adopted = holders.take_adoptable(1, &voters);
-            assert_eq!(adopted.is_some(), expected, "{nodes:?} of {voters:?}");
-        }
     }
 }

@@ -96,7 +96,7 @@ impl Periodic for ScrubJob {
 type Pace<'a> = dyn FnMut(u64) -> ControlFlow<()> + 'a;
 
 /// Reads everything once; returns what is wrong. `throttle` is awaited with the number of bytes of each read.
-async fn pass<F>(
+pub(crate) async fn pass<F>(
     integrity: &Integrity,
     throttle: &mut (impl FnMut(u64) -> F + Send),
 ) -> Result<Vec<String>, Error>
@@ -182,7 +182,7 @@ where
 }
 
 /// Returns the pause before each pass, without an end.
-fn pauses(every: Duration) -> impl Iterator<Item = Duration> {
+pub fn pauses(every: Duration) -> impl Iterator<Item = Duration> {
     std::iter::once(every.min(FIRST_PASS_MAX)).chain(std::iter::repeat(every))
 }
 
@@ -250,6 +250,3 @@ pub(crate) fn snapshot_fault(checked: &CheckedSnapshot) -> Option<String> {
     let fault = checked.found.as_ref().err()?;
     Some(format!("snapshot {}: {}", checked.path.display(), error_chain(fault)))
 }
-
-#[cfg(test)]
-mod tests;

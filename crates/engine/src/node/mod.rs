@@ -143,7 +143,6 @@ impl Node {
         (self.proposer.clone(), Arc::clone(&self.replica().inventory), Arc::clone(self.cx()))
     }
 
-    #[cfg(test)]
     pub(crate) fn integrity(&self) -> &Integrity {
         &self.parts.integrity
     }

@@ -27,7 +27,7 @@ const FOREVER: i32 = -1;
 pub struct Ollama {
     client: Client,
     /// Without a trailing slash.
-    url: String,
+    pub(crate) url: String,
     timeout: Duration,
 }
 
@@ -224,19 +224,4 @@ fn root_cause(mut error: &dyn std::error::Error) -> String {
         error = source;
     }
     error.to_string()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_plain_http_urls_are_accepted() {
-        let url_of = |url| Ollama::new(url, Duration::from_secs(1)).ok().map(|it| it.url);
-        assert_eq!(url_of("http://127.0.0.1:1/").as_deref(), Some("http://127.0.0.1:1"));
-        assert_eq!(url_of("http://127.0.0.1:1/a/").as_deref(), Some("http://127.0.0.1:1/a"));
-        for url in ["", "localhost:1", "file:///a", "http://a:b@127.0.0.1", "http://127.0.0.1?a"] {
-            assert_eq!(url_of(url), None, "{url}");
-        }
-    }
 }

@@ -48,23 +48,3 @@ impl Opening {
         drop(waits.expect("the sender is borrowed here"));
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use futures::FutureExt;
-
-    use super::*;
-
-    #[tokio::test]
-    async fn who_waits_says_so_until_the_next_stage() {
-        let opening = Opening::default();
-        opening.begins("it reads its log");
-        assert!(opening.waiting().now_or_never().is_none());
-        assert!(opening.waits("its log is damaged".to_owned()));
-        assert!(!opening.waits("its log is damaged".to_owned()), "it was told before");
-        assert_eq!(opening.waiting().now_or_never(), Some(()));
-        assert_eq!(opening.stage(), "its log is damaged");
-        opening.begins("it opens its metadata");
-        assert!(opening.waiting().now_or_never().is_none());
-    }
-}

@@ -415,6 +415,3 @@ impl SqlExecutor {
         Ok(Written { index, count: 1 })
     }
 }
-
-#[cfg(test)]
-mod tests;

@@ -122,7 +122,8 @@ impl SqlExecutor {
     }
 }
 
-pub(crate) fn new_rows(change: Change) -> NewRows {
+/// Returns the rows of a planned `INSERT`.
+pub fn new_rows(change: Change) -> NewRows {
     let Change::Insert(new) = change else { unreachable!("a plain INSERT was analyzed") };
     new
 }
@@ -133,7 +134,7 @@ pub(crate) fn is_temporary(name: &str) -> bool {
 }
 
 /// Puts the columns of an answer where they belong, as values of the dataset's types; the others are NULL.
-pub(crate) fn placed(
+pub fn placed(
     batch: &RecordBatch,
     columns: &[String],
     schema: &SchemaRef,

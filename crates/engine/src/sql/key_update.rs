@@ -77,6 +77,3 @@ impl SqlExecutor {
         appender.finish().await.map(Some)
     }
 }
-
-#[cfg(test)]
-mod tests;

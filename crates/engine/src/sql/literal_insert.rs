@@ -40,7 +40,7 @@ impl SqlExecutor {
 }
 
 /// Returns the rows, and the columns for which each of them has a value of its own.
-fn table_rows(insert: &LiteralInsert, schema: &Schema) -> Option<(RecordBatch, Vec<String>)> {
+pub fn table_rows(insert: &LiteralInsert, schema: &Schema) -> Option<(RecordBatch, Vec<String>)> {
     let table = alluvium_rows::to_arrow(schema);
     let rows = insert.rows(&table, &schema.key_columns)?;
     let columns: Vec<String> = rows.schema().fields().iter().map(|it| it.name().clone()).collect();
@@ -48,6 +48,3 @@ fn table_rows(insert: &LiteralInsert, schema: &Schema) -> Option<(RecordBatch, V
     let given = columns.into_iter().enumerate().filter(|(at, _)| !insert.has_default(*at));
     Some((rows, given.map(|(_, name)| name).collect()))
 }
-
-#[cfg(test)]
-mod tests;

@@ -8,7 +8,7 @@ mod history;
 mod indexes;
 pub(crate) mod intake;
 mod key_update;
-mod literal_insert;
+pub(crate) mod literal_insert;
 pub(crate) mod query;
 pub(crate) mod session;
 pub(crate) mod sources;

@@ -18,7 +18,8 @@ use crate::runtime::machine::Machine;
 const MAGIC: [u8; 8] = *b"ALVNODE\0";
 const FORMAT_VERSION: u16 = 1;
 const IDENTITY_BYTES: usize = 44;
-pub(crate) const IDENTITY_FILE: &str = "node.alluvium";
+/// The name of the file that holds the node's identity.
+pub const IDENTITY_FILE: &str = "node.alluvium";
 pub(crate) const LOCK_FILE: &str = "lock";
 const SUSPECT_FILE: &str = "meta.suspect";
 /// Says why the node is in quarantine.
@@ -50,7 +51,7 @@ pub(crate) enum Reinstalling {
 
 /// An open, locked data directory. Invariant: the lock is held as long as the value lives.
 #[derive(Debug)]
-pub(crate) struct DataDir {
+pub struct DataDir {
     root: PathBuf,
     identity: NodeIdentity,
     /// None when a directory that is only read has no lock file, because no process ever had it open here.
@@ -59,49 +60,49 @@ pub(crate) struct DataDir {
 
 /// Whose directory it is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct NodeIdentity {
+pub struct NodeIdentity {
     /// The cluster, drawn once when its first node is made.
-    pub(crate) cluster_id: u128,
+    pub cluster_id: u128,
     /// The node.
-    pub(crate) node_id: u64,
+    pub node_id: u64,
     /// Whether it joined a cluster that was there: such a node never founds one, however empty its log is.
-    pub(crate) joined: bool,
+    pub joined: bool,
 }
 
 /// Whose a directory becomes when it is new.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct NewIdentity {
+pub struct NewIdentity {
     /// The node.
-    pub(crate) node_id: u64,
+    pub node_id: u64,
     /// The cluster; nothing draws one.
-    pub(crate) cluster_id: Option<u128>,
+    pub cluster_id: Option<u128>,
     /// Whether the node joins a cluster.
-    pub(crate) joined: bool,
+    pub joined: bool,
 }
 
 /// A directory that no other process has, whosever it is. It is taken before a cluster is asked to let the node in: of
 /// two processes on one new directory, the second would leave a member behind that nobody ever is.
 #[derive(Debug)]
-pub(crate) struct Claim {
+pub struct Claim {
     root: PathBuf,
     lock: File,
 }
 
 impl Claim {
     /// Takes a directory, making it when it is new.
-    pub(crate) fn take(root: &Path) -> Result<Self, Error> {
+    pub fn take(root: &Path) -> Result<Self, Error> {
         durable::create_private_dir(root).map_err(|source| unusable(root, source))?;
         let lock = take_lock(root)?;
         Ok(Self { root: root.to_owned(), lock })
     }
 
     /// Returns whose the directory is; nothing when it is new.
-    pub(crate) fn identity(&self) -> Result<Option<NodeIdentity>, Error> {
+    pub fn identity(&self) -> Result<Option<NodeIdentity>, Error> {
         read_identity(&self.root)
     }
 
     /// Opens the directory, as the new node's when it is nobody's. One that is not the `expected` node's is refused.
-    pub(crate) fn open(
+    pub fn open(
         self,
         expected: Option<u64>,
         new: NewIdentity,
@@ -120,7 +121,7 @@ impl Claim {
 impl DataDir {
     /// Opens the directory of the `expected` node for reading what is there. Nothing in it is made or changed; while the value
     /// lives, no process can open the directory for writing, unless it has no lock file yet.
-    pub(crate) fn look(root: &Path, expected: Option<u64>) -> Result<Self, Error> {
+    pub fn look(root: &Path, expected: Option<u64>) -> Result<Self, Error> {
         let lock = share_lock(root)?;
         let identity = read_identity(root)?;
         let absent = || unusable(&root.join(IDENTITY_FILE), std::io::ErrorKind::NotFound.into());
@@ -135,7 +136,8 @@ impl DataDir {
         Self { root, identity, _lock: None }
     }
 
-    pub(crate) fn identity(&self) -> NodeIdentity {
+    /// Returns the identity of the directory's node.
+    pub fn identity(&self) -> NodeIdentity {
         self.identity
     }
 
@@ -416,7 +418,8 @@ fn create_identity(root: &Path, new: NewIdentity, mut prng: Prng) -> Result<Node
     Ok(identity)
 }
 
-fn encode_identity(identity: NodeIdentity) -> Vec<u8> {
+/// Returns the contents of the identity file.
+pub fn encode_identity(identity: NodeIdentity) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(IDENTITY_BYTES);
     bytes.extend_from_slice(&MAGIC);
     bytes.extend_from_slice(&FORMAT_VERSION.to_le_bytes());
@@ -444,108 +447,4 @@ fn decode_identity(bytes: &[u8]) -> Option<NodeIdentity> {
 
 pub(crate) fn unusable(root: &Path, source: std::io::Error) -> Error {
     Error::DirectoryUnusable { path: root.to_owned(), source }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::runtime::machine::RealMachine;
-
-    fn open(root: &Path, node_id: u64) -> Result<NodeIdentity, Error> {
-        owned(root, node_id).map(|dir| dir.identity())
-    }
-
-    fn owned(root: &Path, node_id: u64) -> Result<DataDir, Error> {
-        let new = NewIdentity { node_id, cluster_id: None, joined: false };
-        Claim::take(root)?.open(Some(node_id), new, &RealMachine::default())
-    }
-
-    #[test]
-    fn a_node_that_joined_is_told_from_one_that_founded() {
-        let root = tempfile::tempdir().expect("temporary directory");
-        let new = NewIdentity { node_id: 3, cluster_id: Some(7), joined: true };
-        let claim = Claim::take(root.path()).expect("new");
-        assert_eq!(claim.identity().expect("looks"), None);
-        let dir = claim.open(None, new, &RealMachine::default()).expect("new");
-        let expected = NodeIdentity { cluster_id: 7, node_id: 3, joined: true };
-        assert_eq!(dir.identity(), expected);
-        drop(dir);
-        let claim = Claim::take(root.path()).expect("free");
-        assert_eq!(claim.identity().expect("looks"), Some(expected));
-        assert_eq!(encode_identity(expected)[8..16], [1, 0, 1, 0, 0, 0, 0, 0]);
-    }
-
-    #[test]
-    fn a_directory_keeps_its_identity_and_refuses_another_node() {
-        let root = tempfile::tempdir().expect("temporary directory");
-        let first = open(root.path(), 1).expect("new");
-        assert_eq!(open(root.path(), 1).expect("again"), first);
-        let error = open(root.path(), 2).expect_err("another node");
-        assert!(matches!(error, Error::ForeignDirectory { found: 1, expected: 2, .. }), "{error}");
-    }
-
-    #[test]
-    fn a_directory_in_use_is_refused_and_free_again_when_its_owner_is_gone() {
-        let root = tempfile::tempdir().expect("temporary directory");
-        let owner = owned(root.path(), 1).expect("new");
-        let error = open(root.path(), 1).expect_err("locked");
-        assert!(matches!(error, Error::DirectoryLocked { .. }), "{error}");
-        drop(owner);
-        assert_eq!(open(root.path(), 1).expect("free").node_id, 1);
-    }
-
-    #[test]
-    fn those_who_look_share_a_directory_and_keep_others_out_of_it() {
-        let root = tempfile::tempdir().expect("temporary directory");
-        let look = || DataDir::look(root.path(), Some(1));
-        let error = look().expect_err("nothing is made");
-        assert!(matches!(error, Error::DirectoryUnusable { .. }), "{error}");
-        assert_eq!(std::fs::read_dir(root.path()).expect("lists").count(), 0);
-        let owner = owned(root.path(), 1).expect("new");
-        assert!(matches!(look().expect_err("locked"), Error::DirectoryLocked { .. }));
-        drop(owner);
-        let both = (look().expect("free"), look().expect("shared"));
-        let error = open(root.path(), 1).expect_err("somebody looks");
-        assert!(matches!(error, Error::DirectoryLocked { .. }), "{error}");
-        drop(both);
-        assert_eq!(open(root.path(), 1).expect("free").node_id, 1);
-    }
-
-    #[test]
-    fn every_flipped_bit_of_the_identity_is_found() {
-        let root = tempfile::tempdir().expect("temporary directory");
-        open(root.path(), 1).expect("new");
-        let path = root.path().join(IDENTITY_FILE);
-        let good = std::fs::read(&path).expect("read");
-        for at in 0..good.len() {
-            let mut bad = good.clone();
-            bad[at] ^= 1;
-            durable::write(&path, &bad).expect("write");
-            let error = open(root.path(), 1).expect_err("damaged");
-            let found =
-                matches!(error, Error::DamagedIdentity { .. } | Error::NewerDirectory { .. });
-            assert!(found, "byte {at}: {error}");
-        }
-    }
-
-    #[test]
-    fn a_newer_format_is_refused_by_name() {
-        let root = tempfile::tempdir().expect("temporary directory");
-        open(root.path(), 1).expect("new");
-        let path = root.path().join(IDENTITY_FILE);
-        let mut bytes = std::fs::read(&path).expect("read");
-        bytes[8] = 9;
-        durable::write(&path, &bytes).expect("write");
-        let error = open(root.path(), 1).expect_err("newer");
-        let named = matches!(error, Error::NewerDirectory { found: 9, supported: 1, .. });
-        assert!(named, "{error}");
-    }
-
-    #[test]
-    fn a_directory_with_foreign_content_is_not_made_ours() {
-        let root = tempfile::tempdir().expect("temporary directory");
-        durable::write(&root.path().join("thesis.tex"), b"years of work").expect("write");
-        let error = open(root.path(), 1).expect_err("foreign");
-        assert!(matches!(&error, Error::NotADataDirectory { found, .. } if found == "thesis.tex"));
-    }
 }

@@ -42,38 +42,12 @@ pub(crate) fn open_store(dir: &DataDir) -> Result<RocksStore, Error> {
 /// Says whether a node ended because its metadata cannot be believed. A disk that did not answer says nothing of what is on
 /// it: the next start reads it again. Whatever else keeps the metadata from being read is taken for damage.
 #[expect(clippy::wildcard_enum_match_arm, reason = "few of many faults are of the metadata")]
-pub(crate) fn is_metadata_damage(fault: &Fault) -> bool {
+pub fn is_metadata_damage(fault: &Fault) -> bool {
     match fault {
         Fault::Apply { source, .. } | Fault::Store(StoreError::View { source }) => {
             source.kind() != ErrorKind::Unavailable
         }
         Fault::Store(StoreError::Corrupt { .. }) => true,
         _ => false,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use alluvium_state_machine::{Table, ViewError};
-    use alluvium_types::LogIndex;
-
-    use super::*;
-
-    #[test]
-    fn a_read_that_failed_leaves_the_metadata_where_it_is_and_damage_sets_it_aside() {
-        for (kind, is_damage) in [
-            (ErrorKind::Unavailable, false),
-            (ErrorKind::Corrupt, true),
-            // Nothing that is not known to be harmless is taken for that.
-            (ErrorKind::Internal, true),
-        ] {
-            let read = || ViewError::Read { table: Table::Name, kind, source: "planted".into() };
-            let applied = Fault::Apply { index: LogIndex(7), source: read() };
-            assert_eq!(is_metadata_damage(&applied), is_damage, "{kind:?}");
-            let committed = Fault::Store(StoreError::View { source: read() });
-            assert_eq!(is_metadata_damage(&committed), is_damage, "{kind:?}");
-        }
-        let (path, source) = ("db".into(), "planted".into());
-        assert!(is_metadata_damage(&Fault::Store(StoreError::Corrupt { path, source })));
     }
 }

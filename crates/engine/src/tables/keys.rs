@@ -11,7 +11,7 @@ use arrow::record_batch::RecordBatch;
 use crate::error::Error;
 
 /// Bytes of keys and offsets in one block of a staged tombstone; half a body leaves room for any layout.
-const BLOCK_BYTES: usize = BODY_BYTES_MAX as usize / 2;
+pub const BLOCK_BYTES: usize = BODY_BYTES_MAX as usize / 2;
 
 /// Returns the rows sorted by key.
 ///
@@ -59,7 +59,7 @@ pub(crate) fn of_texts(
 }
 
 /// Cuts keys into blocks whose keys ascend from block to block.
-pub(crate) fn blocks_of(mut keys: Vec<Vec<u8>>) -> Result<Vec<KeyBlock>, Error> {
+pub fn blocks_of(mut keys: Vec<Vec<u8>>) -> Result<Vec<KeyBlock>, Error> {
     keys.sort_unstable();
     keys.dedup();
     let mut blocks = Vec::new();
@@ -78,25 +78,4 @@ pub(crate) fn blocks_of(mut keys: Vec<Vec<u8>>) -> Result<Vec<KeyBlock>, Error> 
         blocks.push(builder.build_set()?);
     }
     Ok(blocks)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn keys_are_cut_into_ascending_blocks_without_repeats() {
-        let keys = |range: std::ops::Range<u32>| range.map(|n| n.to_be_bytes().to_vec());
-        let count = u32::try_from(BLOCK_BYTES / 8 * 2 + 5).expect("fits");
-        let blocks = blocks_of(keys(0..count).chain(keys(0..100)).collect()).expect("legal keys");
-        assert_eq!(blocks.len(), 3);
-        assert_eq!(blocks.iter().map(KeyBlock::len).sum::<u32>(), count);
-        let bounds: Vec<_> = blocks.iter().filter_map(KeyBlock::bounds).collect();
-        assert!(bounds.windows(2).all(|pair| pair[0].1 < pair[1].0));
-    }
-
-    #[test]
-    fn no_key_is_no_block() {
-        assert_eq!(blocks_of(Vec::new()).expect("nothing"), []);
-    }
 }

@@ -10,7 +10,7 @@ pub(crate) mod drops;
 pub(crate) mod key_locks;
 pub(crate) mod keys;
 pub(crate) mod listing;
-mod personal;
+pub(crate) mod personal;
 pub(crate) mod types;
 mod unique;
 pub(crate) mod upload;

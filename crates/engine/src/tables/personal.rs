@@ -29,7 +29,8 @@ const PERSONS: [&str; 18] = [
     "recipient",
 ];
 
-pub(super) fn detect(schema: &Schema, rows: &RecordBatch) -> Vec<(FieldId, PersonalKind)> {
+/// Returns the columns that look like personal data, each with its kind.
+pub fn detect(schema: &Schema, rows: &RecordBatch) -> Vec<(FieldId, PersonalKind)> {
     let kind = |field: &Field| by_values(field, rows).or_else(|| by_name(field));
     let mut found: Vec<_> =
         schema.fields.iter().filter_map(|it| Some((it.id, kind(it)?))).collect();
@@ -101,44 +102,4 @@ fn is_card_number(text: &str) -> bool {
         |(at, digit): (usize, &u32)| if at % 2 == 1 { digit * 2 % 10 + digit / 5 } else { *digit };
     let luhn: u32 = digits.iter().rev().enumerate().map(weighted).sum();
     (13..=19).contains(&digits.len()) && (2..=6).contains(&digits[0]) && luhn.is_multiple_of(10)
-}
-
-#[cfg(test)]
-mod tests {
-    use std::sync::Arc;
-
-    use arrow::array::{ArrayRef, StringArray};
-
-    use super::*;
-
-    fn kinds(columns: &[(&str, &str)]) -> Vec<&'static str> {
-        let array = |value: &str| Arc::new(StringArray::from(vec![value])) as ArrayRef;
-        let rows =
-            RecordBatch::try_from_iter(columns.iter().map(|(name, value)| (name, array(value))));
-        let rows = rows.expect("one row");
-        let mut schema = alluvium_rows::from_arrow(&rows.schema(), &[]).expect("texts");
-        schema.fields.iter_mut().zip(1..).for_each(|(field, id)| field.id = FieldId(id));
-        detect(&schema, &rows).into_iter().map(|(_, kind)| kind.name()).collect()
-    }
-
-    #[test]
-    fn names_and_values_both_flag_a_column() {
-        let people = [
-            ("LastName", "Okafor"),
-            ("contact", "ada@example.org"),
-            ("a", "+49 228 1234567"),
-            ("b", "4111 1111 1111 1111"),
-            ("Phone 1", "555-0100"),
-            ("name", "Ada"),
-        ];
-        assert_eq!(kinds(&people), ["name", "email", "phone", "card_number", "phone", "name"]);
-        let things = [
-            ("name", "Bonn"),
-            ("file_name", "a@2x"),
-            ("serial", "4111111111111112"),
-            ("day", "2024-05-01"),
-            ("change", "+1.5"),
-        ];
-        assert_eq!(kinds(&things), [""; 0]);
-    }
 }

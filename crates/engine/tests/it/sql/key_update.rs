@@ -3,22 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use alluvium_engine::{Caller, Error, Isolation, Node, SqlOptions};
 use alluvium_stdx::Prng;
+use alluvium_types::{LogIndex, Rejection};
 use arrow::util::pretty::pretty_format_batches;
 use futures::future::join_all;
 
-use super::*;
-use crate::api::SqlOptions;
-use crate::{Config, Isolation, Node};
-
-async fn open(root: &tempfile::TempDir) -> Node {
-    Node::open(Config::single(root.path().join("node"))).await.expect("opens")
-}
-
-async fn run(node: &Node, sql: &str) -> Written {
-    let done = node.execute(&Caller::named("test"), sql).await.expect(sql);
-    Written { index: done.index, count: done.count }
-}
+use super::{open, run};
 
 /// Returns the columns and the sorted lines of a result.
 async fn result(node: &Node, sql: &str, options: SqlOptions) -> (String, Vec<String>) {

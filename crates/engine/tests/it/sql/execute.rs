@@ -1,24 +1,18 @@
 //! A statement about a view, and a table that changes while it runs.
 
-use super::*;
-use crate::{Config, Node};
+use alluvium_engine::internals::{create_view, plan_change};
+use alluvium_engine::{Caller, Node};
+use alluvium_query::Change;
 
-async fn run(node: &Node, text: &str) {
-    node.execute(&Caller::named("test"), text).await.unwrap_or_else(|error| {
-        panic!("{text}: {error}");
-    });
-}
+use super::{open, run};
 
 /// Takes a statement apart, changes what it is about, and goes on with it. Returns what the view shows.
 async fn late(node: &Node, text: &str, changes: &[&str]) -> Vec<String> {
-    let at = node.replica().proposer.linearizable().await.expect("reads");
-    let seen = (&std::sync::Arc::default(), &node.who().rights);
-    let executor = node.executor();
-    let checked = executor.tables.query.change(text, at, seen).await.expect("a statement");
+    let (_, checked) = plan_change(node, text).await.expect("a statement");
     for change in changes {
         run(node, change).await;
     }
-    executor.create_view(&Caller::named("test"), text, checked).await.expect("is checked again");
+    create_view(node, &Caller::named("test"), text, checked).await.expect("is checked again");
     let view = node.views().await.expect("reads").1.pop().expect("a view");
     let definition = view.definition.expect("it may be known");
     definition.columns.into_iter().map(|column| column.source).collect()
@@ -27,7 +21,7 @@ async fn late(node: &Node, text: &str, changes: &[&str]) -> Vec<String> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_view_has_the_columns_that_its_table_has_when_it_is_defined() {
     let root = tempfile::tempdir().expect("temporary directory");
-    let node = Node::open(Config::single(root.path().join("node"))).await.expect("opens");
+    let node = open(&root).await;
     run(&node, "CREATE TABLE staff (id INT PRIMARY KEY, pay INT)").await;
     let text = "CREATE VIEW paid AS SELECT * FROM staff WHERE pay IS NOT NULL";
     // The name goes on to another column.
@@ -43,7 +37,7 @@ async fn a_view_has_the_columns_that_its_table_has_when_it_is_defined() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_update_by_key_checks_only_that_key_for_duplicates() {
     let root = tempfile::tempdir().expect("temporary directory");
-    let node = Node::open(Config::single(root.path().join("node"))).await.expect("opens");
+    let node = open(&root).await;
     run(&node, "CREATE TABLE t (a INT, b TEXT, n INT, PRIMARY KEY (a, b))").await;
     run(&node, "INSERT INTO t VALUES (1, 'x', 1), (1, 'y', 2), (2, 'x', 3), (2, 'x', 4)").await;
     // The condition, whether the whole table is read, and the rows updated.
@@ -55,7 +49,7 @@ async fn an_update_by_key_checks_only_that_key_for_duplicates() {
         ("a = 1 AND b IS DISTINCT FROM 'z' OR n = 3", true, 3),
     ] {
         let text = format!("UPDATE t AS u SET n = n WHERE {condition}");
-        let (_, change) = node.executor().plan_change(&text).await.expect(condition);
+        let (_, change) = plan_change(&node, &text).await.expect(condition);
         let Change::Update { shared_keys, .. } = change else { panic!("{change:?}") };
         assert_eq!(shared_keys.contains("WHERE true GROUP BY"), reads_all, "{condition}");
         let done = node.execute(&Caller::named("test"), &text).await;

@@ -1,15 +1,16 @@
 //! A scrub reads log, snapshots and files, no faster than it is let, and names what is damaged.
 
+use std::ops::ControlFlow;
 use std::os::unix::fs::FileExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
+use alluvium_engine::internals::{log_reader, pauses, scrub, trigger_snapshot};
+use alluvium_engine::{Caller, Config, Node, RegisterOptions};
 use arrow::array::{Int64Array, RecordBatch};
 use arrow::datatypes::{DataType, Field, Schema};
-
-use super::*;
-use crate::{Caller, Node, RegisterOptions};
 
 /// Opens a node with closed segments, a snapshot and a data file.
 async fn node(dir: &Path) -> Node {
@@ -26,7 +27,7 @@ async fn node(dir: &Path) -> Node {
         node.append(&caller, "t", vec![batch.expect("one column")]).await.expect("fits");
     }
     node.seal(&caller, "t").await.expect("seals");
-    node.replica().cx.raft.trigger_snapshot().await.expect("is taken");
+    trigger_snapshot(&node).await.expect("is taken");
     node
 }
 
@@ -56,7 +57,7 @@ async fn a_scrub_asks_for_every_byte_of_log_snapshots_and_files_before_it_goes_o
         log_bytes += bytes;
         ControlFlow::Continue(())
     };
-    let log = alluvium_wal::inspect::scrub(&node.integrity().log_reader, count).expect("reads");
+    let log = alluvium_wal::inspect::scrub(log_reader(&node), count).expect("reads");
     assert!(log.segments >= 1 && log_bytes > 128 * 1024, "{log:?}");
     let snapshots = bytes_of(&files(root.path(), ".alvs"));
     let data = bytes_of(&files(root.path(), ".parquet"));
@@ -67,7 +68,7 @@ async fn a_scrub_asks_for_every_byte_of_log_snapshots_and_files_before_it_goes_o
         asked.fetch_add(bytes, Ordering::SeqCst);
         std::future::ready(())
     };
-    assert_eq!(pass(node.integrity(), &mut granted).await.expect("looks"), Vec::<String>::new());
+    assert_eq!(scrub(&node, &mut granted).await.expect("looks"), Vec::<String>::new());
     assert_eq!(asked.load(Ordering::SeqCst), log_bytes + snapshots + data);
 
     // Whoever is not let go on has read one portion of the log, and asks for no second one.
@@ -78,7 +79,7 @@ async fn a_scrub_asks_for_every_byte_of_log_snapshots_and_files_before_it_goes_o
         std::future::pending::<()>()
     };
     tokio::select! {
-        _ = pass(node.integrity(), &mut never) => panic!("it went on without being let"),
+        _ = scrub(&node, &mut never) => panic!("it went on without being let"),
         () = first.notified() => {}
     }
     assert_eq!(second.load(Ordering::SeqCst), 1);
@@ -90,7 +91,7 @@ async fn a_scrub_names_a_damaged_snapshot_and_a_damaged_segment() {
     let root = tempfile::tempdir().expect("temporary directory");
     let node = node(root.path()).await;
     let mut granted = |_bytes: u64| std::future::ready(());
-    assert_eq!(pass(node.integrity(), &mut granted).await.expect("looks"), Vec::<String>::new());
+    assert_eq!(scrub(&node, &mut granted).await.expect("looks"), Vec::<String>::new());
     let snapshot = files(root.path(), ".alvs").pop().expect("was taken");
     let mut segments = files(&root.path().join("wal"), "");
     segments.retain(|path| path.to_string_lossy().contains("segment-"));
@@ -102,7 +103,7 @@ async fn a_scrub_names_a_damaged_snapshot_and_a_damaged_segment() {
         let file = std::fs::OpenOptions::new().write(true).open(path).expect("is there");
         file.write_all_at(&[bytes[middle] ^ 1], middle as u64).expect("writes");
     }
-    let found = pass(node.integrity(), &mut granted).await.expect("looks");
+    let found = scrub(&node, &mut granted).await.expect("looks");
     let [log, snap] = &found[..] else { panic!("{found:?}") };
     assert!(log.starts_with("log: log segment 1 is corrupt at offset "), "{log}");
     assert!(snap.starts_with(&format!("snapshot {}: ", snapshot.display())), "{snap}");

@@ -1,9 +1,12 @@
 //! Compares the rows of a literal `INSERT` with those that the planner gives.
 
-use super::*;
-use crate::api::SqlOptions;
-use crate::sql::intake::new_rows;
-use crate::{Config, Node};
+use alluvium_engine::internals::{new_rows, placed, plan_change, table_rows, target_schema};
+use alluvium_engine::{Caller, Error, Node, SqlOptions};
+use alluvium_query::LiteralInsert;
+use alluvium_types::Schema;
+use arrow::array::RecordBatch;
+
+use super::open;
 
 const TYPES: &str = "smallint;bigint;real;double precision;numeric(6, 2);numeric(38, 20);boolean;\
                      text;bytea;date;time;timestamp;timestamptz;int[];vector(2)";
@@ -19,12 +22,8 @@ const LITERALS: &str = "NULL;DEFAULT;TRUE;0;-0;-0.0;7;-7;007;32768;16777217;9007
     CAST('2024-02-29 23:30:00-02' AS TIMESTAMP);\
     CAST('2024-02-29 23:30:00-02' AS TIMESTAMP WITH TIME ZONE)";
 
-async fn open(root: &tempfile::TempDir) -> Node {
-    Node::open(Config::single(root.path().join("node"))).await.expect("opens")
-}
-
 async fn planned(node: &Node, sql: &str, schema: &Schema) -> Result<RecordBatch, Error> {
-    let new = new_rows(node.executor().plan_change(sql).await?.1);
+    let new = new_rows(plan_change(node, sql).await?.1);
     let batches = node.sql(&new.rows, SqlOptions::default()).await?.collect().await?;
     placed(&batches[0], &new.columns, &alluvium_rows::to_arrow(schema))
 }
@@ -32,11 +31,11 @@ async fn planned(node: &Node, sql: &str, schema: &Schema) -> Result<RecordBatch,
 /// Returns whether the statement takes the short path, after checking that it makes no difference.
 async fn is_literal(node: &Node, sql: &str) -> bool {
     let Some(insert) = LiteralInsert::read(sql) else { return false };
-    let Ok(table) = node.executor().proposer.target(insert.table()).await else { return false };
-    let Some(rows) = table_rows(&insert, &table.schema) else { return false };
-    let expected = planned(node, sql, &table.schema).await;
+    let Ok(schema) = target_schema(node, insert.table()).await else { return false };
+    let Some(rows) = table_rows(&insert, &schema) else { return false };
+    let expected = planned(node, sql, &schema).await;
     let expected = expected.unwrap_or_else(|error| panic!("{sql}: {error}"));
-    let conformed = |rows| alluvium_rows::conform(rows, &table.schema).map_err(|it| it.to_string());
+    let conformed = |rows| alluvium_rows::conform(rows, &schema).map_err(|it| it.to_string());
     assert_eq!(conformed(&rows.0), conformed(&expected), "{sql}");
     true
 }

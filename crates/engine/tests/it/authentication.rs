@@ -1,0 +1,4 @@
+//! Authentication, without a node.
+
+mod scram;
+mod secrets;
