@@ -1,51 +1,123 @@
-//! The directories that the first release wrote open, answer as they did, and move to the new
-//! format only when every member can.
+//! The directories that each release wrote open, return the same results, and move to the new
+//! format only when every member can. `tests/testdata/released` has a directory for each release.
 
+use std::fs::File;
 use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 use alluvium_proto::peer::v1::JoinRequest;
 use alluvium_proto::peer::v1::door_client::DoorClient;
+use futures::future::join;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::support::{Ran, parse, program};
+use crate::support::{Ran, USER, parse, program};
 
 const LOG: [&str; 4] = ["--segment-bytes", "64KiB", "--log-bytes", "512KiB"];
-const SET_POLICY: &str = "ALTER TABLE types SET (auto_compact = false)";
 
-fn sample(name: &str) -> PathBuf {
+const FIRST: Release = Release {
+    commit: "63615a1",
+    newer: &["sql", "ALTER TABLE types SET (auto_compact = false)"],
+    needed_format: 8,
+};
+/// Its samples have a dropped table, whose grace period ends in December 2036.
+const SECOND: Release = Release {
+    commit: "356b83f5",
+    newer: &["sql", "CREATE SCHEMA on_branch", "--branch", "draft"],
+    needed_format: 14,
+};
+
+struct Release {
+    commit: &'static str,
+    /// A command that the release cannot apply. It changes none of the expected results.
+    newer: &'static [&'static str],
+    needed_format: u16,
+}
+
+impl Release {
+    fn expected(&self, name: &str) -> Value {
+        let path = samples().join(self.commit).join(name);
+        parse(&std::fs::read_to_string(path).expect("it is in the repository"))
+    }
+
+    fn unpack(&self, archive: &str) -> TempDir {
+        let root = tempfile::tempdir().expect("temporary directory");
+        let (mut tar, archive) = (Command::new("tar"), samples().join(self.commit).join(archive));
+        let unpacked = tar.arg("-xzf").arg(archive).current_dir(root.path()).status();
+        assert!(unpacked.expect("tar runs").success());
+        root
+    }
+
+    /// Unpacks an archive, and checks that each of its directories verifies as it did.
+    fn unpack_and_verify(&self, archive: &str, reports: &str) -> TempDir {
+        let root = self.unpack(archive);
+        for (directory, report) in self.expected(reports).as_object().expect("by directory") {
+            let verify = ["verify", "-o", "json", "--data-dir", directory];
+            let verified = Ran::of(program(root.path()).args(verify).output().expect("it starts"));
+            let verified = verified.json();
+            for (field, value) in report.as_object().expect("a report") {
+                assert_eq!(&verified[field], value, "{field} of {directory}");
+            }
+        }
+        root
+    }
+
+    /// Checks the single node before and after its format is raised.
+    fn check_single(&self) {
+        let root = self.unpack_and_verify("single.tar.gz", "verify.json");
+        let expected = self.expected("expected.json");
+        let server = Server::start(root.path(), "single", &[]);
+        server.check_results(&expected);
+        server.run(self.newer).ok();
+        drop(server);
+        let server = Server::start(root.path(), "single", &[]);
+        server.check_results(&expected);
+        server.check_integrity();
+    }
+
+    /// Starts two members and calls `without_third`, then starts the third and calls `with_all`.
+    fn check_cluster(&self, without_third: fn(&[Server<'_>]), with_all: fn()) {
+        let root = self.unpack_and_verify("cluster.tar.gz", "verify-cluster.json");
+        // The samples of all releases have the same ports, so one cluster runs at a time.
+        let ports = File::open(samples()).expect("it is in the repository");
+        ports.lock().expect("locks");
+        let start =
+            |node| Server::start(root.path(), &format!("node{node}"), &["--peer", &peer(node)]);
+        let mut servers = vec![start(1), start(2)];
+        servers[0].sql("CREATE TABLE during_upgrade (n DOUBLE)").ok();
+        let needs = format!("needs cluster format {}", self.needed_format);
+        for server in &servers {
+            let refused = server.run(&[self.newer, &["-o", "json"]].concat()).error(1);
+            let refused = refused["message"].to_string();
+            assert!(refused.contains(&needs) && refused.contains("nodes: 3)"), "{refused}");
+        }
+        without_third(&servers);
+        servers.push(start(3));
+        let raised = "SELECT count(*) AS n FROM system.jobs WHERE progress = 'cluster format 14'";
+        while servers[0].sql(raised).json()["rows"] != json!([{"n": 1}]) {}
+        servers[2].run(self.newer).ok();
+        servers[2].check_results(&self.expected("expected-cluster.json"));
+        with_all();
+    }
+}
+
+fn samples() -> PathBuf {
     // Read at run time: two checkouts that share a target directory share this program.
     let own = std::env::var_os("CARGO_MANIFEST_DIR").expect("Cargo says where the crate is");
-    Path::new(&own).join("../../tests/testdata/released").join(name)
+    Path::new(&own).join("../../tests/testdata/released")
 }
 
-fn expected(name: &str) -> Value {
-    parse(&std::fs::read_to_string(sample(name)).expect("it is in the repository"))
-}
-
-/// Unpacks an archive, and checks that each of its directories verifies as it did.
-fn unpack(archive: &str, verified: &str) -> TempDir {
-    let root = tempfile::tempdir().expect("temporary directory");
-    let mut tar = Command::new("tar");
-    let unpacked = tar.arg("-xzf").arg(sample(archive)).current_dir(root.path()).status();
-    assert!(unpacked.expect("tar runs").success());
-    for (directory, report) in expected(verified).as_object().expect("by directory") {
-        let verify =
-            program(root.path()).args(["verify", "-o", "json", "--data-dir", directory]).output();
-        let verified = Ran::of(verify.expect("it starts")).json();
-        for (field, value) in report.as_object().expect("a report") {
-            assert_eq!(&verified[field], value, "{field} of {directory}");
-        }
-    }
-    root
+/// Returns the address that a member has in the membership of the samples.
+fn peer(node: u8) -> String {
+    format!("127.0.0.1:2590{node}")
 }
 
 struct Server<'a> {
     root: &'a Path,
     child: Child,
-    url: String,
+    /// The line that it printed when it started.
+    announced: Value,
 }
 
 impl<'a> Server<'a> {
@@ -53,27 +125,61 @@ impl<'a> Server<'a> {
         let mut command = program(root);
         command.args(["serve", "--data-dir", directory, "--listen", "127.0.0.1:0"]);
         let child = command.args(LOG).args(flags).stdout(Stdio::piped()).spawn();
-        let mut server = Self { root, child: child.expect("it starts"), url: String::new() };
+        let mut server = Self { root, child: child.expect("it starts"), announced: Value::Null };
         let (out, mut line) = (server.child.stdout.as_mut().expect("piped"), String::new());
         BufReader::new(out).read_line(&mut line).expect("it prints where it listens");
-        parse(&line)["listening"].as_str().expect("an address").clone_into(&mut server.url);
+        server.announced = parse(&line);
         server
     }
 
     fn run(&self, args: &[&str]) -> Ran {
         let mut command = program(self.root);
-        Ran::of(command.args(args).args(["--connect", &self.url]).output().expect("it starts"))
+        let url = self.announced["listening"].as_str().expect("an address");
+        Ran::of(command.args(args).args(["--connect", url]).output().expect("it starts"))
     }
 
     fn sql(&self, text: &str) -> Ran {
         self.run(&["sql", text, "-o", "json"])
     }
 
-    fn check_results(&self, name: &str) {
-        for case in expected(name).as_array().expect("a list") {
-            let sql = case["sql"].as_str().expect("a query");
-            assert_eq!(self.run(&["sql", sql, "-o", "csv"]).ok(), case["csv"], "{sql}");
+    /// Compares the CSV output of each case. Consecutive cases on one branch run as one script.
+    fn check_results(&self, cases: &Value) {
+        let cases = cases.as_array().expect("a list");
+        for cases in cases.chunk_by(|one, next| one["branch"] == next["branch"]) {
+            let queries: Vec<&str> = cases.iter().map(|case| text(&case["sql"])).collect();
+            let branch = cases[0]["branch"].as_str().unwrap_or("main");
+            let out =
+                self.run(&["sql", &queries.join(";\n"), "-o", "csv", "--branch", branch]).ok();
+            let mut rest = out.as_str();
+            for (case, sql) in cases.iter().zip(queries) {
+                let csv = text(&case["csv"]);
+                let after = rest.strip_prefix(csv);
+                rest = after.unwrap_or_else(|| panic!("{sql}\nexpected:\n{csv}found:\n{rest}"));
+            }
+            assert_eq!(rest, "", "after the last result");
         }
+    }
+
+    /// Compares the type OIDs of each case's columns over the PostgreSQL protocol.
+    async fn check_postgres_types(&self, cases: &Value) {
+        let url = format!("{}/alluvium?user={USER}", text(&self.announced["postgres"]));
+        let connected = tokio_postgres::connect(&url, tokio_postgres::NoTls).await;
+        let (client, connection) = connected.expect("connects");
+        // The connection ends when this drops the client.
+        let compare = async move {
+            for case in cases.as_array().expect("a list") {
+                let sql = text(&case["sql"]);
+                let statement = client.prepare(sql).await.expect(sql);
+                let types: Value = statement.columns().iter().map(|it| it.type_().oid()).collect();
+                assert_eq!(types, case["postgres_types"], "{sql}");
+            }
+            drop(client);
+        };
+        join(compare, connection).await.1.expect("the connection closes");
+    }
+
+    fn check_integrity(&self) {
+        assert_eq!(self.run(&["verify", "-o", "json"]).json()["damage"], json!([]));
     }
 }
 
@@ -84,33 +190,11 @@ impl Drop for Server<'_> {
     }
 }
 
-#[test]
-fn a_single_node_of_the_first_release_opens_and_answers_before_and_after_its_format_is_raised() {
-    let root = unpack("single.tar.gz", "verify.json");
-    let server = Server::start(root.path(), "single", &[]);
-    server.check_results("expected.json");
-    server.sql(SET_POLICY).ok();
-    drop(server);
-    let server = Server::start(root.path(), "single", &[]);
-    server.check_results("expected.json");
-    assert_eq!(server.run(&["verify", "-o", "json"]).json()["damage"], json!([]));
+fn text(value: &Value) -> &str {
+    value.as_str().expect("a string")
 }
 
-#[test]
-fn a_cluster_of_the_first_release_takes_newer_commands_once_every_member_has_reported() {
-    let root = unpack("cluster.tar.gz", "verify-cluster.json");
-    // The membership in the sample has these addresses.
-    let peer = |node: u8| format!("127.0.0.1:2590{node}");
-    let start = |node| Server::start(root.path(), &format!("node{node}"), &["--peer", &peer(node)]);
-    let mut servers = vec![start(1), start(2)];
-    servers[0].sql("CREATE TABLE during_upgrade (n DOUBLE)").ok();
-    for server in &servers {
-        let refused = server.sql(SET_POLICY).error(1)["message"].to_string();
-        assert!(
-            refused.contains("needs cluster format 8") && refused.contains("nodes: 3)"),
-            "{refused}"
-        );
-    }
+fn check_format_9_is_refused(servers: &[Server<'_>]) {
     for newer in [
         "CREATE TABLE newer (e vector(3))",
         "CREATE TABLE newer (n DOUBLE) WITH (lance = 'on')",
@@ -121,11 +205,9 @@ fn a_cluster_of_the_first_release_takes_newer_commands_once_every_member_has_rep
         assert!(refused.contains("needs cluster format 9"), "{newer}: {refused}");
     }
     servers[1].sql("DROP TABLE during_upgrade").ok();
-    servers.push(start(3));
-    let raised = "SELECT count(*) AS n FROM system.jobs WHERE progress = 'cluster format 14'";
-    while servers[0].sql(raised).json()["rows"] != json!([{"n": 1}]) {}
-    servers[2].sql(SET_POLICY).ok();
-    servers[2].check_results("expected-cluster.json");
+}
+
+fn check_older_binary_cannot_join() {
     let older =
         JoinRequest { protocol: 1, address: "127.0.0.1:1".to_owned(), ..JoinRequest::default() };
     let refused = tokio::runtime::Runtime::new().expect("a runtime").block_on(async {
@@ -134,4 +216,37 @@ fn a_cluster_of_the_first_release_takes_newer_commands_once_every_member_has_rep
         door.join(older).await.expect_err("it reports no format")
     });
     assert!(refused.message().contains("upgrade its binary"), "{refused}");
+}
+
+#[test]
+fn a_single_node_of_the_first_release_opens_and_answers_before_and_after_its_format_is_raised() {
+    FIRST.check_single();
+}
+
+#[test]
+fn a_cluster_of_the_first_release_takes_newer_commands_once_every_member_has_reported() {
+    FIRST.check_cluster(check_format_9_is_refused, check_older_binary_cannot_join);
+}
+
+#[test]
+fn a_single_node_of_the_second_release_opens_and_answers_before_and_after_its_format_is_raised() {
+    SECOND.check_single();
+}
+
+#[test]
+fn a_cluster_of_the_second_release_takes_newer_commands_once_every_member_has_reported() {
+    SECOND.check_cluster(|_| {}, || {});
+}
+
+#[tokio::test]
+async fn a_backup_of_the_second_release_restores_and_its_dialect_is_unchanged() {
+    let root = SECOND.unpack("backup.tar.gz");
+    let restore = ["backup", "restore", "backup", "--data-dir", "restored"];
+    Ran::of(program(root.path()).args(restore).output().expect("it starts")).ok();
+    let server = Server::start(root.path(), "restored", &["--postgres", "127.0.0.1:0"]);
+    server.check_results(&SECOND.expected("expected.json"));
+    server.check_integrity();
+    let dialect = SECOND.expected("dialect.json");
+    server.check_results(&dialect);
+    server.check_postgres_types(&dialect).await;
 }
