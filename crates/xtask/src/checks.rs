@@ -114,7 +114,7 @@ fn nextest(extent: Extent, python: &Path) -> Result<Command> {
         binary::dev_cargo(&["nextest", "run", "--profile", profile, "--no-tests=fail"])?;
     tests.env("ALLUVIUM_PYTHON", python);
     if extent == Extent::All {
-        tests.env("ALLUVIUM_RELEASED_BINARY", previous::released()?);
+        tests.env("ALLUVIUM_RELEASED_BINARIES", previous::released()?);
     }
     if std::env::var_os("NEXTEST_TEST_THREADS").is_none() {
         // More than there are cores: cluster tests mostly wait for timers and syncs.

@@ -1,33 +1,51 @@
 //! Builds of earlier revisions, for upgrade tests. Each is built once and kept in the target
 //! directory.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result};
 
-use crate::binary::{CLI, release_cargo};
+use crate::binary::{self, CLI, release_cargo};
 use crate::child;
 use crate::jepsen::{keep, kept};
 
-/// The first release, which every later one must be able to upgrade from.
-const RELEASED: &str = "63615a1";
-/// The RocksDB of that release, as `crates/metastore/build.rs` caches it for a dev build.
+/// The releases, which every later one must be able to upgrade from.
+const FIRST_RELEASE: &str = "63615a1";
+const SECOND_RELEASE: &str = "356b83f5";
+/// The RocksDB of the first release, as `crates/metastore/build.rs` caches it for a dev build.
 const RELEASED_ROCKSDB: &str = "librocksdb-sys-0.17.3+10.4.2-unity-1-Og.a";
+/// Programs that use the stable Rust API. They must compile against the second release too.
+const API_PROGRAMS: &str = "tests/integration/tests/it/api";
+/// Where they are compiled in a checkout of that release, and the root of that example.
+const API_EXAMPLE: &str = "tests/integration/examples/api";
+const API_MAIN: &str = "#[path = \"mod.rs\"]\nmod api;\nfn main() {}\n";
+/// What they use beyond the dependencies that the integration tests had in that release.
+const API_DEPENDENCIES: &str = "
+[dev-dependencies.alluvium-client]
+workspace = true
+[dev-dependencies.alluvium-lance]
+workspace = true
+";
 
-/// Returns an unoptimized binary of the first release.
-///
+/// Returns the directory that has an unoptimized binary of each release, named
+/// `alluvium-<commit>-debug`. Fails if the API programs do not compile against the second release.
+pub(crate) fn released() -> Result<PathBuf> {
+    build_first_release()?;
+    build_second_release()?;
+    kept("")
+}
+
 /// Its dependencies have other features than ours, so it is built in a target directory of its own,
 /// which is deleted once the build has succeeded.
-pub(crate) fn released() -> Result<PathBuf> {
-    let copy = kept(&format!("alluvium-{RELEASED}-debug"))?;
+fn build_first_release() -> Result<()> {
+    let copy = kept_binary(FIRST_RELEASE)?;
     if copy.exists() {
-        return Ok(copy);
+        return Ok(());
     }
-    let tree = Worktree::add(kept("released")?, RELEASED).with_context(|| {
-        format!("check out {RELEASED}; a shallow clone needs `git fetch --unshallow`")
-    })?;
+    let tree = Worktree::of_release(FIRST_RELEASE)?;
     let target = kept("released-target")?;
     let mut build = child::cargo(&["rustc", "--locked", "--package", CLI, "--bin", "alluvium"])?;
     // `librocksdb-sys` links the C++ library only when it compiles RocksDB itself.
@@ -42,7 +60,55 @@ pub(crate) fn released() -> Result<PathBuf> {
     // A link appears whole or not at all.
     fs::hard_link(target.join("debug/alluvium"), &copy).context("keep the binary")?;
     fs::remove_dir_all(&target).with_context(|| format!("remove {}", target.display()))?;
-    Ok(copy)
+    Ok(())
+}
+
+/// Builds the binary and the API programs in our target directory, with our flags and profiles, so
+/// that only dependencies of another version are compiled again.
+#[expect(clippy::disallowed_methods, reason = "a lost file costs only a rebuild")]
+fn build_second_release() -> Result<()> {
+    let copy = kept_binary(SECOND_RELEASE)?;
+    let stamp = kept(&format!("api-{SECOND_RELEASE}.txt"))?;
+    let programs = read_sources(&child::root()?.join(API_PROGRAMS), Path::new(""))?;
+    let content = format!("{programs:?}");
+    if copy.exists() && fs::read_to_string(&stamp).is_ok_and(|built| built == content) {
+        return Ok(());
+    }
+    let tree = Worktree::of_release(SECOND_RELEASE)?;
+    tree.tell_apart(SECOND_RELEASE)?;
+    tree.adopt_profiles()?;
+    tree.add_api_example(&programs)?;
+    // Cargo starts in our checkout, and so reads our configuration. Not `--locked`: the versions of
+    // the workspace's crates have changed.
+    let mut build = child::cargo(&["build", "--workspace", "--bin=alluvium", "--example=api"])?;
+    build.arg("--manifest-path").arg(tree.path.join("Cargo.toml")).env("CARGO_INCREMENTAL", "0");
+    let built = child::run(&mut build).and_then(|()| {
+        fs::rename(child::target_dir()?.join("debug/alluvium"), &copy).context("keep the binary")
+    });
+    // Also after a failure, which may have left the released binary in the place of ours.
+    binary::dev("alluvium")?;
+    built.with_context(|| format!("build {SECOND_RELEASE}, and {API_PROGRAMS} against it"))?;
+    fs::write(&stamp, content).with_context(|| format!("write {}", stamp.display()))
+}
+
+fn kept_binary(commit: &str) -> Result<PathBuf> {
+    kept(&format!("alluvium-{commit}-debug"))
+}
+
+/// Returns the text of each file below `directory`, by its path from `root`.
+fn read_sources(root: &Path, directory: &Path) -> Result<BTreeMap<PathBuf, String>> {
+    let (listed, mut sources) = (root.join(directory), BTreeMap::new());
+    for entry in fs::read_dir(&listed).with_context(|| format!("list {}", listed.display()))? {
+        let entry = entry?;
+        let name = directory.join(entry.file_name());
+        if entry.file_type()?.is_dir() {
+            sources.extend(read_sources(root, &name)?);
+        } else {
+            let text = fs::read_to_string(entry.path());
+            sources.insert(name, text.with_context(|| format!("read {}", entry.path().display()))?);
+        }
+    }
+    Ok(sources)
 }
 
 fn link_rocksdb(directory: &Path) -> Result<()> {
@@ -98,6 +164,34 @@ impl Worktree {
         Ok(tree)
     }
 
+    fn of_release(commit: &str) -> Result<Self> {
+        Self::add(kept("released")?, commit).with_context(|| {
+            format!("check out {commit}; a shallow clone needs `git fetch --unshallow`")
+        })
+    }
+
+    /// Replaces the revision's profiles with ours. Cargo compiles a dependency once for each.
+    #[expect(clippy::disallowed_methods, reason = "the checkout is gone soon")]
+    fn adopt_profiles(&self) -> Result<()> {
+        let path = self.path.join("Cargo.toml");
+        let (rest, _) = split_profiles(&fs::read_to_string(&path)?);
+        let (_, profiles) = split_profiles(&fs::read_to_string(child::root()?.join("Cargo.toml"))?);
+        fs::write(&path, rest + &profiles).context("write the manifest")
+    }
+
+    #[expect(clippy::disallowed_methods, reason = "the checkout is gone soon")]
+    fn add_api_example(&self, programs: &BTreeMap<PathBuf, String>) -> Result<()> {
+        let manifest = self.path.join("tests/integration/Cargo.toml");
+        fs::write(&manifest, fs::read_to_string(&manifest)? + API_DEPENDENCIES)?;
+        let example = self.path.join(API_EXAMPLE);
+        for (name, text) in programs {
+            let path = example.join(name);
+            fs::create_dir_all(path.parent().context("a file is in a directory")?)?;
+            fs::write(&path, text).with_context(|| format!("write {}", path.display()))?;
+        }
+        fs::write(example.join("main.rs"), API_MAIN).context("write the root of the example")
+    }
+
     /// Gives the crates of the revision a version of their own. Cargo knows those of two checkouts by nothing else: what it built
     /// of this one would later pass for ours.
     #[expect(clippy::disallowed_methods, reason = "the checkout is gone soon")]
@@ -134,9 +228,29 @@ fn with_version_of(manifest: &str, commit: &str) -> Option<String> {
     })
 }
 
+/// Returns a manifest without its `[profile.*]` tables, and those tables.
+fn split_profiles(manifest: &str) -> (String, String) {
+    let (mut rest, mut profiles, mut is_profile) = (String::new(), String::new(), false);
+    for line in manifest.lines() {
+        if line.starts_with('[') {
+            is_profile = line.starts_with("[profile.");
+        }
+        let part = if is_profile { &mut profiles } else { &mut rest };
+        part.extend([line, "\n"]);
+    }
+    (rest, profiles)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn profiles_are_split_from_the_tables_around_them() {
+        let (rest, profiles) = split_profiles("[a]\nx = 1\n[profile.dev]\ny = 2\n[b]\nz = 3");
+        assert_eq!(rest, "[a]\nx = 1\n[b]\nz = 3\n");
+        assert_eq!(profiles, "[profile.dev]\ny = 2\n");
+    }
 
     #[test]
     fn the_crates_of_an_earlier_revision_have_a_version_of_their_own() {

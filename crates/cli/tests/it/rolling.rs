@@ -12,6 +12,7 @@ use alluvium_stdx::loopback::free_address;
 use arrow::array::{AsArray as _, Int64Array, RecordBatch};
 use arrow::datatypes::{DataType, Field, Int64Type, Schema};
 use futures::future::{join, join_all};
+use tokio::sync::watch;
 
 use crate::cluster::send;
 use crate::support::{parse, program_at};
@@ -20,6 +21,7 @@ mod slow;
 
 const CURRENT: &str = env!("CARGO_BIN_EXE_alluvium");
 const SERVERS: usize = 3;
+const WRITERS: i64 = 12;
 /// Writes between two restarts.
 const WRITES: i64 = 60;
 
@@ -109,6 +111,48 @@ async fn whole(client: &Client) {
     }
 }
 
+/// The progress of the writers, and the means to pause them and the reader.
+struct Load {
+    written: AtomicI64,
+    /// No request starts while `written` is at or above it.
+    limit: watch::Sender<i64>,
+    is_done: AtomicBool,
+}
+
+impl Load {
+    fn new() -> Self {
+        let limit = watch::Sender::new(i64::MAX);
+        Self { written: AtomicI64::new(0), limit, is_done: AtomicBool::new(false) }
+    }
+
+    fn written(&self) -> i64 {
+        self.written.load(Ordering::SeqCst)
+    }
+
+    /// Waits until another request may start. Returns false when the script has ended.
+    async fn admit(&self) -> bool {
+        let mut limit = self.limit.subscribe();
+        limit.wait_for(|limit| self.written() < *limit).await.expect("the sender is alive");
+        !self.is_done.load(Ordering::SeqCst)
+    }
+
+    async fn more_writes(&self) {
+        let after = self.written() + WRITES;
+        while self.written() < after {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    }
+
+    /// Runs `step` under full load. With `writes`, the load pauses after that many appends until
+    /// the step has ended.
+    async fn limit_during<T>(&self, writes: Option<i64>, step: impl Future<Output = T>) -> T {
+        self.limit.send_replace(writes.map_or(i64::MAX, |writes| self.written() + writes));
+        let output = step.await;
+        self.limit.send_replace(i64::MAX);
+        output
+    }
+}
+
 /// Three servers with an empty table `t`.
 struct Cluster {
     members: Vec<Member>,
@@ -143,29 +187,27 @@ impl Cluster {
         whole(&self.operator).await;
     }
 
-    /// Runs `script` while four writers on one client append to `t`, and one reads it. Then
-    /// checks the rows.
-    async fn under_load(&mut self, script: impl AsyncFnOnce(&mut Self, &AtomicI64)) {
-        let (done, written) = (AtomicBool::new(false), AtomicI64::new(0));
-        let client = &connect(&self.members, "writer");
-        let writers = (1..=4_i64).map(|writer| {
-            let (done, written) = (&done, &written);
-            async move {
+    /// Runs `script` while [`WRITERS`] writers append to `t`, and one client reads it. Then checks
+    /// the rows. The writers share two clients, so that their appends are pipelined.
+    async fn under_load(&mut self, script: impl AsyncFnOnce(&mut Self, &Load)) {
+        let load = &Load::new();
+        let clients = [(); 2].map(|()| connect(&self.members, "writer"));
+        let writers =
+            (1..=WRITERS).zip(clients.iter().cycle()).map(|(writer, client)| async move {
                 let mut count = 0;
-                while !done.load(Ordering::SeqCst) {
+                while load.admit().await {
                     let kept = Rows::kept(&[rows(writer * 1_000_000 + count)]).expect("fits");
                     let appended = client.append("t", kept, WriteOptions::default()).await;
                     appended.expect("no call fails for good, and none is left in doubt");
                     count += 1;
-                    written.fetch_add(1, Ordering::SeqCst);
+                    load.written.fetch_add(1, Ordering::SeqCst);
                 }
-            }
-        });
+            });
         let (writers, client) = (join_all(writers), connect(&self.members, "reader"));
         let reader = async {
             let mut last = 0;
-            while !done.load(Ordering::SeqCst) {
-                let before = written.load(Ordering::SeqCst);
+            while load.admit().await {
+                let before = load.written();
                 let (count, distinct) = total(&client).await;
                 assert_eq!(count, distinct, "a row is there twice");
                 assert!(before <= count && last <= count, "{count} rows after {before}, {last}");
@@ -173,11 +215,11 @@ impl Cluster {
             }
         };
         let scripted = async {
-            script(self, &written).await;
-            done.store(true, Ordering::SeqCst);
+            script(self, load).await;
+            load.is_done.store(true, Ordering::SeqCst);
         };
         join(join(writers, reader), scripted).await;
-        let count = written.load(Ordering::SeqCst);
+        let count = load.written();
         assert!(count >= WRITES * 3);
         assert_eq!(total(&self.operator).await, (count, count));
     }
@@ -200,19 +242,12 @@ fn connect(members: &[Member], name: &str) -> Client {
     Client::connect(&urls, Options::named(name)).expect("addresses")
 }
 
-async fn more_writes(written: &AtomicI64) {
-    let after = written.load(Ordering::SeqCst) + WRITES;
-    while written.load(Ordering::SeqCst) < after {
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_rolling_restart_under_load_fails_no_call_of_a_client() {
     let mut cluster = Cluster::start(Path::new(CURRENT)).await;
-    let roll = async |cluster: &mut Cluster, written: &AtomicI64| {
+    let roll = async |cluster: &mut Cluster, load: &Load| {
         for number in 0..SERVERS {
-            more_writes(written).await;
+            load.more_writes().await;
             cluster.restart(number).await;
         }
     };

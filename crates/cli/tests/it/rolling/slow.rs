@@ -1,16 +1,41 @@
-//! A rolling upgrade from the first release, under load. Both versions lead a mixed cluster.
+//! A rolling upgrade from each release, under load. Both versions lead a mixed cluster.
 
-use std::path::PathBuf;
-use std::sync::atomic::AtomicI64;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use alluvium_client::{MemberChange, WriteOptions};
 use serde_json::json;
 
-use super::{Cluster, more_writes};
+use super::{CURRENT, Cluster, Load, SERVERS, WRITERS, whole};
 use crate::support::{Ran, program};
 
-const SET_POLICY: &str = "ALTER TABLE accounts SET (retention = '1 day')";
+/// The appends that run beside each seal or compaction while [`Release::starves_file_jobs`] applies.
+const WRITES_PER_FILE_JOB: i64 = 20 * WRITERS;
+
+/// A release that an upgrade starts from.
+struct Release {
+    commit: &'static str,
+    /// The cluster format while a member runs this release.
+    format: u64,
+    /// Whether it writes data files at nice 19 (ADR 0046). Writers that never pause keep every CPU
+    /// of a small machine busy, and such a thread then gets about 1% of one. Each seal would also
+    /// have to write all that was appended while the previous one waited, until one times out.
+    starves_file_jobs: bool,
+    /// Runs once, before the first member is upgraded.
+    setup: Option<&'static str>,
+    /// Uses the features of this release in each round, beyond those of the first release.
+    use_features: fn(&Cluster, usize),
+    /// A command that this release cannot apply, and the format that it needs.
+    newer: (&'static [&'static str], u64),
+}
+
+impl Release {
+    fn binary(&self) -> PathBuf {
+        let kept = std::env::var_os("ALLUVIUM_RELEASED_BINARIES");
+        let kept = kept.expect("run `cargo xtask nextest`");
+        Path::new(&kept).join(format!("alluvium-{}-debug", self.commit))
+    }
+}
 
 impl Cluster {
     fn run(&self, member: usize, args: &[&str]) -> Ran {
@@ -20,8 +45,8 @@ impl Cluster {
     }
 
     /// Changes rows through each member, and makes every member write and compact files.
-    async fn exercise(&self, written: &AtomicI64, round: usize) {
-        more_writes(written).await;
+    async fn exercise(&self, from: &Release, load: &Load, round: usize) {
+        load.more_writes().await;
         let statements = [
             format!("INSERT INTO accounts VALUES ({round}, 0.5, 'kept'), (-1, 1.5, 'deleted')"),
             format!("UPDATE accounts SET balance = balance + 1 WHERE id = {round}"),
@@ -30,10 +55,17 @@ impl Cluster {
         for (member, statement) in statements.iter().enumerate() {
             self.run(member, &["sql", statement]).ok();
         }
+        (from.use_features)(self, round);
+        let is_upgraded = self.members.iter().all(|member| member.binary == Path::new(CURRENT));
+        let writes = (from.starves_file_jobs && !is_upgraded).then_some(WRITES_PER_FILE_JOB);
         for table in ["t", "accounts"] {
-            self.operator.seal(table, WriteOptions::default()).await.expect("seals");
-            self.operator.compact(table, WriteOptions::default()).await.expect("compacts");
+            let seal = self.operator.seal(table, WriteOptions::default());
+            load.limit_during(writes, seal).await.expect("seals");
+            let compact = self.operator.compact(table, WriteOptions::default());
+            load.limit_during(writes, compact).await.expect("compacts");
         }
+        // A majority has the files by now. The third member may still be writing them.
+        load.limit_during(writes, whole(&self.operator)).await;
         let query = "SELECT count(*) AS n, min(balance) AS low, max(balance) AS high FROM accounts";
         for member in 0..self.members.len() {
             let found = self.run(member, &["sql", query]).json()["rows"].clone();
@@ -47,32 +79,76 @@ impl Cluster {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_upgrade_from_the_first_release_under_load_fails_no_call() {
-    let released = std::env::var_os("ALLUVIUM_RELEASED_BINARY").expect("run `cargo xtask nextest`");
-    let mut cluster = Cluster::start(&PathBuf::from(released)).await;
+/// Uses schemas, enforced keys, defaults, JSON, vectors, renames, clones, `UNDROP`, views over
+/// queries and branches. The member that takes each step changes with the round.
+fn use_features_of_format_13(cluster: &Cluster, round: usize) {
+    let (orders, copy) = (format!("sales.orders_{round}"), format!("copy_{round}"));
+    let (view, branch) = (format!("joined_{round}"), format!("change_{round}"));
+    let create = format!(
+        r#"CREATE TABLE sales.staged (id INT PRIMARY KEY ENFORCED, doc JSONB,
+            note TEXT DEFAULT 'none', e vector(2)) WITH (lance = 'on');
+        INSERT INTO sales.staged (id, doc, e)
+            VALUES (1, '{{"n": 1}}', '[1,0]'), (2, '{{"n": 2}}', '[0,1]');
+        ALTER TABLE sales.staged RENAME TO orders_{round}"#
+    );
+    let clone = format!(
+        "CREATE TABLE {copy} CLONE {orders}; DELETE FROM {orders} WHERE id = 1; DROP TABLE {copy}"
+    );
+    let undrop = format!(
+        "UNDROP TABLE {copy}; CREATE VIEW {view} AS
+        SELECT id, c.note, o.doc ->> 'n' AS n FROM {copy} c LEFT JOIN {orders} o USING (id)"
+    );
+    let update = format!("UPDATE {copy} SET note = 'merged' WHERE id = 2");
+    let steps: [&[&str]; 6] = [
+        &["sql", &create],
+        &["sql", &clone],
+        &["sql", &undrop],
+        &["sql", &format!("CREATE BRANCH {branch}")],
+        &["sql", &update, "--branch", &branch],
+        &["sql", &format!("MERGE BRANCH {branch}")],
+    ];
+    for (step, args) in steps.into_iter().enumerate() {
+        cluster.run((round + step) % SERVERS, args).ok();
+    }
+    let duplicate = format!("INSERT INTO {orders} (id) VALUES (2)");
+    let query = format!("SELECT * FROM {view} ORDER BY id");
+    let rows = json!([{"id": 1, "note": "none", "n": null}, {"id": 2, "note": "merged", "n": "2"}]);
+    for member in 0..SERVERS {
+        assert_eq!(cluster.run(member, &["sql", &duplicate]).error(1)["kind"], "CONFLICT");
+        assert_eq!(cluster.run(member, &["sql", &query]).json()["rows"], rows, "member {member}");
+    }
+}
+
+async fn check_upgrade(from: &Release) {
+    let mut cluster = Cluster::start(&from.binary()).await;
     let create = "CREATE TABLE accounts (id BIGINT PRIMARY KEY, balance DOUBLE, note TEXT)";
     cluster.run(0, &["sql", create]).ok();
-    let upgrade = async |cluster: &mut Cluster, written: &AtomicI64| {
-        cluster.exercise(written, 1).await;
+    if let Some(setup) = from.setup {
+        cluster.run(0, &["sql", setup]).ok();
+    }
+    let upgrade = async |cluster: &mut Cluster, load: &Load| {
+        cluster.exercise(from, load, 1).await;
         cluster.restart(1).await;
-        cluster.exercise(written, 2).await;
+        cluster.exercise(from, load, 2).await;
         cluster.lead_by(1).await;
-        cluster.exercise(written, 3).await;
+        cluster.exercise(from, load, 3).await;
         cluster.restart(0).await;
-        let refused = cluster.run(1, &["sql", SET_POLICY]).error(1)["message"].to_string();
-        assert!(refused.contains("needs cluster format 8"), "{refused}");
+        // An upgraded member leads, and only the last one holds the format back.
+        let (newer, format) = from.newer;
+        let refused = cluster.run(1, newer).error(1)["message"].to_string();
+        assert!(refused.contains(&format!("needs cluster format {format}")), "{refused}");
         while !cluster.run(1, &["status"]).ok().contains("format_mismatch") {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
         cluster.lead_by(2).await;
-        cluster.exercise(written, 4).await;
+        cluster.exercise(from, load, 4).await;
+        assert_eq!(cluster.run(0, &["status"]).json()["cluster_format"], from.format);
         cluster.restart(2).await;
         while cluster.run(0, &["status"]).json()["cluster_format"] != 14 {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
-        cluster.run(0, &["sql", SET_POLICY]).ok();
-        cluster.exercise(written, 5).await;
+        cluster.run(0, newer).ok();
+        cluster.exercise(from, load, 5).await;
     };
     cluster.under_load(upgrade).await;
     cluster.check_statuses().await;
@@ -80,4 +156,30 @@ async fn an_upgrade_from_the_first_release_under_load_fails_no_call() {
         assert_eq!(cluster.run(member, &["verify"]).json()["damage"], json!([]));
         assert!(cluster.run(member, &["status"]).json()["quarantine"].is_null());
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_upgrade_from_the_first_release_under_load_fails_no_call() {
+    check_upgrade(&Release {
+        commit: "63615a1",
+        format: 7,
+        starves_file_jobs: true,
+        setup: None,
+        use_features: |_, _| {},
+        newer: (&["sql", "ALTER TABLE accounts SET (retention = '1 day')"], 8),
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_upgrade_from_the_second_release_under_load_fails_no_call() {
+    check_upgrade(&Release {
+        commit: "356b83f5",
+        format: 13,
+        starves_file_jobs: false,
+        setup: Some("CREATE SCHEMA sales; CREATE BRANCH draft"),
+        use_features: use_features_of_format_13,
+        newer: (&["sql", "CREATE SCHEMA on_branch", "--branch", "draft"], 14),
+    })
+    .await;
 }
