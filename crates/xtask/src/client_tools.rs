@@ -9,12 +9,13 @@ use anyhow::Result;
 use crate::child;
 use crate::setup::add_pins;
 
-/// Later versions of dbt-core download from GitHub, and ibis drops no table with a later sqlglot.
-const PINS: [(&str, &str); 11] = [
+/// What the default run needs. Later versions of dbt-core download from GitHub.
+const DBT_PINS: [(&str, &str); 2] = [("dbt-core", "1.10.23"), ("dbt-postgres", "1.9.1")];
+
+/// What only the long test needs. ibis drops no table with a later sqlglot.
+const LONG_PINS: [(&str, &str); 9] = [
     ("adbc-driver-postgresql", "1.13.0"),
     ("asyncpg", "0.32.0"),
-    ("dbt-core", "1.10.23"),
-    ("dbt-postgres", "1.9.1"),
     ("ibis-framework[postgres]", "12.0.0"),
     ("pandas", "3.1.2"),
     ("pgcli", "4.7.1"),
@@ -24,12 +25,22 @@ const PINS: [(&str, &str); 11] = [
     ("sqlglot", "28.10.0"),
 ];
 
-/// Installs what is missing. `interpreter` is that of the main environment.
+/// Installs dbt, if it is missing. `interpreter` is that of the main environment.
+pub(crate) fn install_dbt(interpreter: &Path) -> Result<()> {
+    install_pins(interpreter, &DBT_PINS)
+}
+
+/// Installs every tool that is missing.
 pub(crate) fn install(interpreter: &Path) -> Result<()> {
+    // With dbt, so that pip chooses versions of shared dependencies that suit it too.
+    install_pins(interpreter, &[DBT_PINS.as_slice(), &LONG_PINS].concat())
+}
+
+fn install_pins(interpreter: &Path, pins: &[(&str, &str)]) -> Result<()> {
     let directory = interpreter.with_file_name("../tools");
     let own = directory.join("bin/python");
     if !own.exists() {
         child::run(Command::new("python3").args(["-m", "venv"]).arg(&directory))?;
     }
-    add_pins(&own, &PINS)
+    add_pins(&own, pins)
 }

@@ -190,6 +190,7 @@ pub(crate) fn test_tools(extent: Extent) -> Result<PathBuf> {
     let interpreter = python()?;
     if given_python().is_none() {
         add_pins(&interpreter, &NODE_PINS)?;
+        crate::client_tools::install_dbt(&interpreter)?;
     }
     if extent == Extent::Quick {
         return Ok(interpreter);

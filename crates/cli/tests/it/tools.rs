@@ -1,17 +1,37 @@
-//! dbt, `pg_dump` and other PostgreSQL tools on three nodes (`tests/tools`).
+//! dbt, `pg_dump` and other PostgreSQL tools (`tests/tools`).
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use crate::support::Ran;
+
+fn python() -> PathBuf {
+    std::env::var_os("ALLUVIUM_PYTHON").expect("`cargo xtask test` sets it").into()
+}
+
+/// Returns a program of the tools' own Python environment.
+fn tool(name: &str) -> PathBuf {
+    python().with_file_name("../tools/bin").join(name)
+}
+
+fn script(interpreter: &Path, name: &str) -> Command {
+    let mut command = Command::new(interpreter);
+    command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/tools").join(name));
+    command.arg(env!("CARGO_BIN_EXE_alluvium")).env("PYTHONDONTWRITEBYTECODE", "1");
+    command
+}
+
+#[test]
+fn dbt_builds_a_project_whose_pg_dump_restores_in_postgresql() {
+    Ran::of(script(&python(), "quick.py").arg(tool("dbt")).output().expect("starts")).ok();
+}
 
 mod slow {
-    use std::path::Path;
-    use std::process::Command;
-
+    use super::{script, tool};
     use crate::support::Ran;
 
     #[test]
     fn the_usual_tools_work_unmodified() {
-        let python = std::env::var("ALLUVIUM_PYTHON").expect("`cargo xtask test --all` sets it");
-        let mut command = Command::new(Path::new(&python).with_file_name("../tools/bin/python"));
-        command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/tools/run.py"));
-        command.arg(env!("CARGO_BIN_EXE_alluvium")).env("PYTHONDONTWRITEBYTECODE", "1");
-        Ran::of(command.output().expect("starts")).ok();
+        Ran::of(script(&tool("python"), "run.py").output().expect("starts")).ok();
     }
 }
