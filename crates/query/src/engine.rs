@@ -47,6 +47,7 @@ pub(crate) mod activity;
 mod by_key;
 mod history;
 mod predicate;
+pub(crate) mod probes;
 mod statements;
 
 /// Bytes of Parquet footers that are kept decoded.
@@ -443,6 +444,3 @@ impl QueryEngine {
         }
     }
 }
-
-#[cfg(test)]
-mod tests;

@@ -79,6 +79,3 @@ fn columns() -> SchemaRef {
     let fields = fields.map(|(name, data_type)| Field::new(name, data_type, name != "id"));
     Arc::new(Schema::new(fields.to_vec()))
 }
-
-#[cfg(test)]
-mod tests;

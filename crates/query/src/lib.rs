@@ -11,6 +11,9 @@
 
 #![deny(missing_docs)]
 
+#[doc(hidden)]
+pub mod internals;
+
 pub mod engine;
 
 pub mod fuzz;
@@ -109,9 +112,6 @@ mod metrics;
 
 // Errors, their messages and their SQLSTATEs.
 mod error;
-
-#[cfg(test)]
-mod test_support;
 
 pub use catalog::postgres::reads_only_catalog;
 pub use changes::cursor::FeedCursor;

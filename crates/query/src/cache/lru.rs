@@ -10,7 +10,7 @@ pub(crate) const UNSEALED_PASSES: usize = 30;
 pub(crate) const FILE_PASSES: usize = 300;
 
 /// A bounded cache. Invariant: `used_bytes` is the sum over `entries` and at most `limit_bytes`.
-pub(crate) struct Cache<K, V> {
+pub struct Cache<K, V> {
     limit_bytes: usize,
     entries_max: usize,
     used_bytes: usize,
@@ -29,18 +29,20 @@ struct Slot<V> {
 }
 
 impl<K: Ord + Clone, V> Cache<K, V> {
-    pub(crate) fn new(limit_bytes: usize) -> Self {
+    /// Returns an empty cache.
+    pub fn new(limit_bytes: usize) -> Self {
         let (entries, uses, marks) = (BTreeMap::new(), BTreeMap::new(), VecDeque::new());
         let entries_max = usize::MAX;
         Self { limit_bytes, entries_max, used_bytes: 0, ticks: 0, entries, uses, marks }
     }
 
     /// Holds no more values than that, however small they are.
-    pub(crate) fn of_at_most(self, entries_max: usize) -> Self {
+    pub fn of_at_most(self, entries_max: usize) -> Self {
         Self { entries_max, ..self }
     }
 
-    pub(crate) fn get(&mut self, key: &K) -> Option<Arc<V>> {
+    /// Returns a value, and marks it as recently used.
+    pub fn get(&mut self, key: &K) -> Option<Arc<V>> {
         let slot = self.entries.get_mut(key)?;
         self.ticks += 1;
         self.uses.remove(&slot.used_at);
@@ -54,7 +56,8 @@ impl<K: Ord + Clone, V> Cache<K, V> {
         self.entries.get(key).map(|slot| &slot.value)
     }
 
-    pub(crate) fn put(&mut self, key: K, value: Arc<V>, bytes: usize) {
+    /// Inserts a value, evicting the least recently used. One larger than the limit is not cached.
+    pub fn put(&mut self, key: K, value: Arc<V>, bytes: usize) {
         self.remove(&key);
         if self.limit_bytes < bytes {
             return;
@@ -73,7 +76,7 @@ impl<K: Ord + Clone, V> Cache<K, V> {
     ///
     /// Without it, values that no query needs again, such as those of sealed rows and replaced
     /// files, would stay until the cache is full.
-    pub(crate) fn evict_unused(&mut self, passes: usize) {
+    pub fn evict_unused(&mut self, passes: usize) {
         self.marks.push_back(self.ticks);
         if self.marks.len() <= passes {
             return;
@@ -92,19 +95,19 @@ impl<K: Ord + Clone, V> Cache<K, V> {
     }
 
     /// Returns all values with their keys; none counts as used.
-    pub(crate) fn all(&self) -> Vec<(K, Arc<V>)> {
+    pub fn all(&self) -> Vec<(K, Arc<V>)> {
         self.entries.iter().map(|(key, slot)| (key.clone(), Arc::clone(&slot.value))).collect()
     }
 
     /// Forgets a value, unless its key has another one by now.
-    pub(crate) fn forget(&mut self, key: &K, value: &Arc<V>) {
+    pub fn forget(&mut self, key: &K, value: &Arc<V>) {
         if self.peek(key).is_some_and(|held| Arc::ptr_eq(held, value)) {
             self.remove(key);
         }
     }
 
     /// Returns how many bytes the values take.
-    pub(crate) fn used_bytes(&self) -> usize {
+    pub fn used_bytes(&self) -> usize {
         self.used_bytes
     }
 
@@ -113,52 +116,5 @@ impl<K: Ord + Clone, V> Cache<K, V> {
             self.uses.remove(&slot.used_at);
             self.used_bytes -= slot.bytes;
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_least_recently_used_goes_first_and_a_giant_is_not_kept() {
-        let mut cache = Cache::new(10);
-        cache.put("a", Arc::new(1), 4);
-        cache.put("b", Arc::new(2), 4);
-        assert_eq!(cache.get(&"a").as_deref(), Some(&1));
-        cache.put("c", Arc::new(3), 4);
-        cache.put("giant", Arc::new(4), 11);
-        let kept = ["a", "b", "c", "giant"].map(|key| cache.get(&key).is_some());
-        assert_eq!(kept, [true, false, true, false]);
-        let all = cache.all();
-        let (key, value) = &all[0];
-        cache.put("a", Arc::new(5), 4);
-        cache.forget(key, value);
-        assert_eq!(cache.get(&"a").as_deref(), Some(&5), "it is not the one that was meant");
-        let (key, value) = &all[1];
-        cache.forget(key, value);
-        assert_eq!((cache.used_bytes(), cache.all().len()), (4, 1));
-    }
-
-    #[test]
-    fn a_value_is_evicted_once_it_has_been_unused_for_the_given_passes() {
-        let mut cache = Cache::new(10);
-        cache.put("used", Arc::new(1), 1);
-        cache.put("unused", Arc::new(2), 2);
-        let mut pass = || {
-            assert!(cache.get(&"used").is_some());
-            cache.evict_unused(2);
-            cache.used_bytes()
-        };
-        assert_eq!([pass(), pass(), pass(), pass()], [3, 3, 1, 1]);
-    }
-
-    #[test]
-    fn there_are_never_more_values_than_may_be_however_small_they_are() {
-        let mut cache = Cache::new(10).of_at_most(2);
-        for (key, value) in [("a", 1), ("b", 2), ("c", 3)] {
-            cache.put(key, Arc::new(value), 0);
-        }
-        assert_eq!(["a", "b", "c"].map(|key| cache.get(&key).is_some()), [false, true, true]);
     }
 }

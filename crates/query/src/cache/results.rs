@@ -24,14 +24,14 @@ use crate::snapshot::DatasetAt;
 use crate::stats::{QueryStats, ReadNames};
 
 /// Bytes of the largest answer that is kept, with all that is kept beside its rows.
-const RESULT_BYTES_MAX: usize = 1024 * 1024;
+pub const RESULT_BYTES_MAX: usize = 1024 * 1024;
 /// Bytes that each answer counts for what has the same size in all: its places in the cache, the first nodes of its maps.
-const RESULT_BYTES_MIN: usize = 4 * 1024;
+pub const RESULT_BYTES_MIN: usize = 4 * 1024;
 /// The most answers that are kept, whatever they may take: all are looked through again and again.
-const RESULTS_MAX: usize = 8 * 1024;
+pub const RESULTS_MAX: usize = 8 * 1024;
 
 /// The answers of an engine.
-pub(crate) struct ResultCache {
+pub struct ResultCache {
     limit_bytes: usize,
     // Held for look-ups alone. A question may be long, and the cache has each key twice.
     kept: Mutex<Cache<Arc<ResultKey>, CachedResult>>,
@@ -54,7 +54,7 @@ struct CachedResult {
 }
 
 /// A question, and the state that it is asked about.
-pub(crate) struct ResultLookup {
+pub struct ResultLookup {
     key: Arc<ResultKey>,
     rights: Rights,
     state: Versions,
@@ -161,6 +161,12 @@ impl ResultLookup {
         Some(Self { key: Arc::new(key), rights: rights.clone(), state })
     }
 
+    /// Returns the lookup for an anonymous query that reads no table.
+    pub fn without_tables(text: String) -> Self {
+        let key = Arc::new(ResultKey { user: None, text });
+        Self { key, rights: Rights::default(), state: Versions::default() }
+    }
+
     /// Returns whether the plan reads the versions that the names were resolved to. A table may
     /// change in between.
     pub(crate) fn matches_plan(&self, dependencies: &Dependencies) -> bool {
@@ -169,7 +175,8 @@ impl ResultLookup {
 }
 
 impl ResultCache {
-    pub(crate) fn new(limit_bytes: usize, reads: &CacheReads) -> Self {
+    /// Returns an empty cache.
+    pub fn new(limit_bytes: usize, reads: &CacheReads) -> Self {
         let kept = Mutex::new(Cache::new(limit_bytes).of_at_most(RESULTS_MAX));
         Self { limit_bytes, kept, lookups: Lookups::of(reads, "answers") }
     }
@@ -182,8 +189,13 @@ impl ResultCache {
         self.kept().clear();
     }
 
+    /// Returns how many results are in memory.
+    pub fn held_results(&self) -> usize {
+        self.kept().all().len()
+    }
+
     /// Returns how many bytes are in memory.
-    pub(crate) fn held_bytes(&self) -> usize {
+    pub fn held_bytes(&self) -> usize {
         self.kept().used_bytes()
     }
 
@@ -212,7 +224,7 @@ impl ResultCache {
     }
 
     /// Returns an answer that is kept when it was read to its end, and is small.
-    pub(crate) fn keep(
+    pub fn keep(
         self: &Arc<Self>,
         lookup: ResultLookup,
         mut batches: SendableRecordBatchStream,
@@ -318,44 +330,5 @@ impl PartialResult {
 
     fn if_small(self) -> Option<Self> {
         (self.bytes <= RESULT_BYTES_MAX).then_some(self)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use datafusion::arrow::datatypes::Schema;
-
-    use super::*;
-
-    /// Reads an answer without rows to its end.
-    async fn ask(results: &Arc<ResultCache>, text: String) {
-        let key = Arc::new(ResultKey { user: None, text });
-        let lookup = ResultLookup { key, rights: Rights::default(), state: Versions::default() };
-        let rows = stream::empty::<PlanResult<RecordBatch>>();
-        let rows = Box::pin(RecordBatchStreamAdapter::new(Arc::new(Schema::empty()), rows));
-        let read = results.keep(lookup, rows, &QueryStats::default());
-        assert_eq!(read.count().await, 0);
-    }
-
-    #[tokio::test]
-    async fn answers_without_rows_are_neither_free_nor_without_number() {
-        const FEW: usize = 10;
-        for (limit_bytes, most) in [(FEW * RESULT_BYTES_MIN, FEW), (1 << 30, RESULTS_MAX)] {
-            let results = Arc::new(ResultCache::new(limit_bytes, &CacheReads::default()));
-            for number in 0..most + FEW {
-                ask(&results, format!("SELECT {number}")).await;
-            }
-            let kept = results.kept().all().len();
-            assert!(most - 1 <= kept && kept <= most, "{kept} answers, of {most}");
-        }
-    }
-
-    #[tokio::test]
-    async fn a_question_that_is_longer_than_an_answer_may_be_is_not_kept() {
-        let results = Arc::new(ResultCache::new(1 << 30, &CacheReads::default()));
-        ask(&results, "x".repeat(RESULT_BYTES_MAX)).await;
-        assert_eq!(results.held_bytes(), 0);
-        ask(&results, "x".repeat(RESULT_BYTES_MAX / 2)).await;
-        assert!(RESULT_BYTES_MAX / 2 < results.held_bytes());
     }
 }

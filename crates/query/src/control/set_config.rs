@@ -94,28 +94,3 @@ fn argument(tokens: &[&Token]) -> Option<(Option<String>, usize)> {
     };
     Some((value, end))
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_question_changes_the_settings_that_its_text_names() {
-        let set = |name: &str, value: Option<&str>, is_local| Setting {
-            name: name.to_owned(),
-            value: value.map(str::to_owned),
-            is_local,
-        };
-        let text = "SELECT current_setting('jit') AS cur, pg_catalog.set_config('JIT', 'off'::text, false) AS new";
-        assert_eq!(settings_within(text).expect("it reads"), [set("jit", Some("off"), false)]);
-        let text =
-            "SELECT set_config('a', NULL, TRUE), set_config('b', CAST('-3' AS BIGINT), false)";
-        let expect = [set("a", None, true), set("b", Some("-3"), false)];
-        assert_eq!(settings_within(text).expect("it reads"), expect);
-        assert_eq!(settings_within("SELECT 'set_config(1)'").expect("it reads"), []);
-        let long = format!("SELECT set_config('a', 'b', false){}", " || 'x'".repeat(100_000));
-        assert_eq!(settings_within(&long).expect("it reads"), [set("a", Some("b"), false)]);
-        let of_rows = settings_within("SELECT set_config(name, 'x', false) FROM t");
-        assert!(matches!(of_rows, Err(Error::NotSupported { .. })), "{of_rows:?}");
-    }
-}

@@ -28,30 +28,40 @@ static POOL: Pool = Pool::new();
 
 type Job = Box<dyn FnOnce() + Send>;
 
-struct Pool {
+/// Threads with deep stacks, started on demand.
+#[derive(Default)]
+pub struct Pool {
     state: Mutex<State>,
     has_job: Condvar,
 }
 
 /// Invariant: there are at most as many jobs as idle threads.
+#[derive(Default)]
 struct State {
     jobs: VecDeque<Job>,
     idle: usize,
 }
 
 impl Pool {
-    const fn new() -> Self {
+    /// Returns a pool without threads.
+    pub const fn new() -> Self {
         Self {
             state: Mutex::new(State { jobs: VecDeque::new(), idle: 0 }),
             has_job: Condvar::new(),
         }
     }
 
+    /// Returns how many threads wait for a job.
+    pub fn idle_threads(&self) -> usize {
+        self.lock().idle
+    }
+
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn submit(&'static self, job: Job) -> std::io::Result<()> {
+    /// Runs a job on an idle thread, or else on a new one.
+    pub fn submit(&'static self, job: Job) -> std::io::Result<()> {
         let mut state = self.lock();
         if state.jobs.len() < state.idle {
             state.jobs.push_back(job);
@@ -103,33 +113,4 @@ where
     let died =
         |_| DataFusionError::Internal("the planning thread ended without a result".to_owned());
     receiver.await.map_err(|error| Error::Internal { source: Arc::new(died(error)) })?
-}
-
-#[cfg(test)]
-mod tests {
-    use std::sync::Barrier;
-    use std::thread::{current, yield_now};
-
-    use super::*;
-
-    #[tokio::test]
-    async fn an_idle_thread_is_reused_and_no_job_waits_for_a_busy_one() {
-        static OWN: Pool = Pool::new();
-        let submit = |together: Arc<Barrier>| {
-            let (sender, receiver) = oneshot::channel();
-            let job = move || {
-                together.wait();
-                sender.send(current().id()).expect("the test waits");
-            };
-            OWN.submit(Box::new(job)).expect("a thread");
-            async { receiver.await.expect("the job ran") }
-        };
-        let first = submit(Arc::new(Barrier::new(1))).await;
-        while OWN.lock().idle == 0 {
-            yield_now();
-        }
-        let together = Arc::new(Barrier::new(3));
-        let threads = futures::future::join_all([(); 3].map(|()| submit(Arc::clone(&together))));
-        assert_eq!(threads.await.iter().filter(|thread| **thread == first).count(), 1);
-    }
 }

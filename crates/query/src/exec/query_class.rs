@@ -8,7 +8,7 @@ use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
 use crate::parse::cursor::words;
 
 /// Bytes of a text that is looked at: a longer one is not worth it.
-const TEXT_BYTES_MAX: usize = 4 * 1024;
+pub const TEXT_BYTES_MAX: usize = 4 * 1024;
 /// Words behind which rows are kept.
 const KEEPING: [&str; 12] = [
     "join",
@@ -28,7 +28,7 @@ const KEEPING: [&str; 12] = [
 const SHORT: [&str; 8] = ["count", "sum", "min", "max", "avg", "mean", "bool_and", "bool_or"];
 
 /// Says whether a statement only hands on rows of one table, or makes one row of them all.
-pub(crate) fn is_streaming(sql: &str, is_aggregate: impl Fn(&str) -> bool) -> bool {
+pub fn is_streaming(sql: &str, is_aggregate: impl Fn(&str) -> bool) -> bool {
     if TEXT_BYTES_MAX < sql.len() {
         return false;
     }
@@ -70,50 +70,4 @@ fn has_tables(tokens: &[TokenWithSpan], words: &[Option<String>]) -> bool {
         }
     }
     false
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn check(sql: &str, expected: bool) {
-        let is_aggregate = |name: &str| ["count", "max", "array_agg"].contains(&name);
-        assert_eq!(is_streaming(sql, is_aggregate), expected, "{sql}");
-    }
-
-    #[test]
-    fn what_hands_rows_on_is_light() {
-        for sql in [
-            "SELECT 1",
-            "select a, upper(b) from t as of 7 where c in (1, 2) limit 3, 4",
-            "SELECT count(*), max(a) FROM public.t WHERE b = 'order by a, b';",
-            "SELECT value FROM generate_series(1, 10)",
-            "SELECT extract(year FROM at), id FROM t",
-        ] {
-            check(sql, true);
-        }
-    }
-
-    #[test]
-    fn what_keeps_rows_is_not() {
-        for sql in [
-            "SELECT a FROM t ORDER BY a",
-            "SELECT DISTINCT a FROM t",
-            "SELECT a, count(*) FROM t GROUP BY a",
-            "SELECT * FROM t, u",
-            "SELECT * FROM t NATURAL JOIN u",
-            "SELECT * FROM t WHERE a = (SELECT max(a) FROM t)",
-            "SELECT array_agg(a) FROM t",
-            "SELECT \"array_agg\"(a) FROM t",
-            "SELECT row_number() OVER () FROM t",
-            "SELECT 1 UNION ALL SELECT 2",
-            "WITH t AS (SELECT 1) SELECT * FROM t",
-            "EXPLAIN ANALYZE SELECT 1",
-            "SELECT 'never ends",
-            "",
-        ] {
-            check(sql, false);
-        }
-        check(&format!("SELECT '{}'", "x".repeat(TEXT_BYTES_MAX)), false);
-    }
 }

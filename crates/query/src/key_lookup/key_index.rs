@@ -10,7 +10,7 @@ use super::{ENTRY_BYTES, Miss};
 const ROW_BITS: u64 = u32::MAX as u64;
 
 /// A page of ascending integers takes two or three bytes a row.
-pub(super) struct KeyIndex {
+pub struct KeyIndex {
     /// What all encoded keys begin with.
     prefix: Vec<u8>,
     /// The rest of each key, in row order.
@@ -36,7 +36,8 @@ impl KeyIndex {
         Self::of_keys(&keys)
     }
 
-    fn of_keys(keys: &[&[u8]]) -> Result<Self, Miss> {
+    /// Indexes encoded keys, given in row order.
+    pub fn of_keys(keys: &[&[u8]]) -> Result<Self, Miss> {
         let first = keys.first().copied().unwrap_or_default();
         let prefix = keys.iter().fold(first, |prefix, key| {
             &prefix[..prefix.iter().zip(*key).take_while(|(a, b)| a == b).count()]
@@ -76,7 +77,7 @@ impl KeyIndex {
     }
 
     /// Returns the rows that have a key, ascending.
-    pub(super) fn rows_of(&self, key: &[u8]) -> Vec<usize> {
+    pub fn rows_of(&self, key: &[u8]) -> Vec<usize> {
         let Some(suffix) = key.strip_prefix(self.prefix.as_slice()) else { return Vec::new() };
         let has_key = |row: &usize| self.suffix(*row) == suffix;
         if self.by_hash.is_empty() {
@@ -91,24 +92,5 @@ impl KeyIndex {
         let from = self.by_hash.partition_point(|entry| *entry < hash);
         let same_hash = self.by_hash[from..].iter().take_while(|it| **it & !ROW_BITS == hash);
         same_hash.map(|entry| (entry & ROW_BITS) as usize).filter(has_key).collect()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_layout_finds_the_rows_that_a_search_of_all_finds() {
-        for keys in ["ka ka", "ka kb kb kc", "kc ka kb ka", "k ka kaa kb", "kb k kaa k", "a", "a b"]
-        {
-            let keys: Vec<&[u8]> = keys.split(' ').map(str::as_bytes).collect();
-            let Ok(index) = KeyIndex::of_keys(&keys) else { panic!("{keys:?}") };
-            for key in ["", "a", "b", "k", "ka", "kaa", "kb", "kc", "kd"].map(str::as_bytes) {
-                let expected: Vec<usize> =
-                    (0..keys.len()).filter(|row| keys[*row] == key).collect();
-                assert_eq!(index.rows_of(key), expected, "{key:?} in {keys:?}");
-            }
-        }
     }
 }

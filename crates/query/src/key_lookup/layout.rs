@@ -15,7 +15,7 @@ const CHUNK_BYTES: usize = 256 * 1024;
 const CHUNK_ROWS_MAX: usize = 4_096;
 /// Pages of one row group that may have the same key. With more, the group gets one index. A
 /// parallel load writes sorted batches in any order, so its pages overlap a little.
-const OVERLAP_MAX: usize = 8;
+pub const OVERLAP_MAX: usize = 8;
 
 pub(super) struct Layout {
     pub(super) footer: ArrowReaderMetadata,
@@ -24,18 +24,20 @@ pub(super) struct Layout {
     pub(super) groups: Vec<Group>,
 }
 
-pub(super) struct Group {
-    pub(super) rows: usize,
+/// A row group.
+pub struct Group {
+    /// The number of its rows.
+    pub rows: usize,
     /// For each column.
-    pub(super) chunk_rows: Vec<usize>,
+    pub chunk_rows: Vec<usize>,
     /// Of the key columns, decoded.
-    pub(super) key_row_bytes: usize,
+    pub key_row_bytes: usize,
     /// `None` without statistics.
-    spans: Option<Spans>,
+    pub spans: Option<Spans>,
 }
 
 /// The bounds of a row group's keys.
-struct Spans {
+pub struct Spans {
     all: Bounds,
     /// Of each page. Empty if too many of them overlap.
     pages: Vec<(Bounds, Range<usize>)>,
@@ -43,7 +45,7 @@ struct Spans {
 
 impl Group {
     /// Returns the ranges of rows that may have a key.
-    pub(super) fn candidates(&self, key: &[u8]) -> impl Iterator<Item = Range<usize>> {
+    pub fn candidates(&self, key: &[u8]) -> impl Iterator<Item = Range<usize>> {
         let (pages, is_whole) = match &self.spans {
             Some(spans) if spans.all.may_have(key) => (&spans.pages[..], spans.pages.is_empty()),
             spans => (&[][..], spans.is_none()),
@@ -54,7 +56,8 @@ impl Group {
 }
 
 impl Spans {
-    fn of(mut pages: Vec<(Bounds, Range<usize>)>) -> Option<Self> {
+    /// Combines the bounds and row ranges of pages. `None` without pages.
+    pub fn of(mut pages: Vec<(Bounds, Range<usize>)>) -> Option<Self> {
         let (mut mins, mut maxes): (Vec<_>, Vec<_>) =
             pages.iter().map(|(it, _)| (&it.min, &it.max)).unzip();
         mins.sort();
@@ -132,28 +135,4 @@ fn spans(footer: &ArrowReaderMetadata, group: usize, rows: usize, field: &Field)
     let starts: Vec<usize> = starts.chain([Some(rows)]).collect::<Option<_>>()?;
     let bounds = mins.into_iter().zip(maxes).map(|(min, max)| Bounds { min, max });
     Spans::of(bounds.zip(starts.windows(2).map(|pair| pair[0]..pair[1])).collect())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn candidates(pages: &[(u8, u8)], key: u8) -> Vec<(usize, usize)> {
-        let page = |(row, (min, max)): (usize, &(u8, u8))| {
-            (Bounds { min: vec![*min], max: vec![*max] }, row..row + 1)
-        };
-        let spans = Spans::of(pages.iter().enumerate().map(page).collect());
-        let group = Group { rows: pages.len(), chunk_rows: Vec::new(), key_row_bytes: 1, spans };
-        group.candidates(&[key]).map(|rows| (rows.start, rows.end)).collect()
-    }
-
-    #[test]
-    fn pages_are_selected_in_any_order_unless_many_overlap() {
-        let shuffled = [(20, 29), (0, 9), (30, 49), (10, 39)];
-        assert_eq!(candidates(&shuffled, 5), [(1, 2)]);
-        assert_eq!(candidates(&shuffled, 29), [(0, 1), (3, 4)]);
-        assert_eq!(candidates(&shuffled, 50), []);
-        assert_eq!(candidates(&[(0, 9); OVERLAP_MAX + 1], 5), [(0, OVERLAP_MAX + 1)]);
-        assert_eq!(candidates(&[(0, 9); OVERLAP_MAX + 1], 10), []);
-    }
 }

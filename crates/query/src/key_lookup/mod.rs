@@ -25,8 +25,8 @@ use parts::Parts;
 
 mod files;
 mod history;
-mod key_index;
-mod layout;
+pub(crate) mod key_index;
+pub(crate) mod layout;
 mod parts;
 
 /// The most keys of one lookup.
@@ -49,7 +49,7 @@ const INLINE_LOG_BYTES: u64 = 64 * 1024;
 
 /// Why a lookup has no result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Miss {
+pub enum Miss {
     /// It needs to read more than a lookup may on a client's thread.
     WouldBlock,
     /// Only a scan can tell.

@@ -20,7 +20,7 @@ pub(super) const MARKER: char = '\u{1}';
 
 /// A point in the history of a table.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Version {
+pub enum Version {
     Index(LogIndex),
     /// Milliseconds since 1970.
     Time(i64),
@@ -29,11 +29,11 @@ pub(crate) enum Version {
 
 /// A table's name and the point at which it is read, if the statement specifies one.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct VersionedName {
+pub struct VersionedName {
     /// The name.
-    pub(crate) name: String,
+    pub name: String,
     /// The point.
-    pub(crate) version: Option<Version>,
+    pub version: Option<Version>,
 }
 
 impl Version {

@@ -9,7 +9,7 @@ use super::split_version;
 
 /// The names that a statement may mean: columns and tables as the catalog spells them.
 #[derive(Debug, Default)]
-pub(crate) struct Names {
+pub struct Names {
     exact: BTreeSet<String>,
     /// Lower case to the spellings that fold to it.
     folded: BTreeMap<String, BTreeSet<String>>,
@@ -19,7 +19,7 @@ pub(crate) struct Names {
 
 impl Names {
     /// Adds a name as the catalog spells it.
-    pub(crate) fn add(&mut self, name: &str) {
+    pub fn add(&mut self, name: &str) {
         self.exact.insert(name.to_owned());
         self.folded.entry(name.to_lowercase()).or_default().insert(name.to_owned());
     }
@@ -122,7 +122,7 @@ const KEYWORDS: &str = "all analyse analyze and any array as asc asymmetric auth
     xmlelement xmlexists xmlforest xmlnamespaces xmlparse xmlpi xmlroot xmlserialize xmltable";
 
 /// Writes a name as a statement does.
-pub(crate) fn quoted_if_needed(name: &str) -> String {
+pub fn quoted_if_needed(name: &str) -> String {
     let is_small = |letter: char| letter.is_ascii_lowercase() || letter == '_';
     let is_plain = name.starts_with(is_small)
         && name.chars().all(|letter| is_small(letter) || letter.is_ascii_digit())

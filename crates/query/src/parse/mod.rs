@@ -25,14 +25,14 @@ use sources::Sources;
 pub(crate) use syntax_error::syntax;
 use walk::{Walk as _, WalkMut as _};
 
-mod as_of;
+pub(crate) mod as_of;
 pub(crate) mod cursor;
-mod identifiers;
+pub(crate) mod identifiers;
 mod kind;
 mod limits;
 pub(crate) mod parameters;
 mod passwords;
-mod relation;
+pub(crate) mod relation;
 mod sources;
 mod syntax_error;
 pub(crate) mod table_calls;
@@ -54,15 +54,15 @@ pub(crate) const DIALECT: PostgreSqlDialect = PostgreSqlDialect {};
 const L1_DISTANCE: &str = "<+>";
 
 /// A statement's tokens before its names are resolved.
-pub(crate) struct Parsed {
+pub struct Parsed {
     tokens: Vec<TokenWithSpan>,
     /// The tables that it reads, as written.
-    pub(crate) relations: Vec<Relation>,
+    pub relations: Vec<Relation>,
 }
 
 impl Parsed {
     /// Parses `sql` far enough to know its tables.
-    pub(crate) fn new(sql: &str) -> Result<Self, Error> {
+    pub fn new(sql: &str) -> Result<Self, Error> {
         Self::of_tokens(tokenize(sql)?)
     }
 
@@ -92,7 +92,7 @@ impl Parsed {
     }
 
     /// Returns the statement with every name folded by `names`.
-    pub(crate) fn resolve(self, names: &Names) -> Result<Statement, Error> {
+    pub fn resolve(self, names: &Names) -> Result<Statement, Error> {
         let mut statement = parse_single(names.fold(unqualify_calls(self.tokens)))?;
         let inner = sql_statement_mut(&mut statement)?;
         inner.walk_all(&mut NameSchemas { names, names_main: false });
@@ -217,7 +217,8 @@ pub(crate) fn table_name(text: &str) -> Result<Relation, Error> {
     words.end().map(|()| relation)
 }
 
-pub(crate) fn tokenize(text: &str) -> Result<Vec<TokenWithSpan>, Error> {
+/// Splits a text into tokens, within the limits of a statement.
+pub fn tokenize(text: &str) -> Result<Vec<TokenWithSpan>, Error> {
     check_bytes(text)?;
     let tokens = tokens_of(text)?;
     limits::check_tokens(&tokens)?;
@@ -267,7 +268,8 @@ pub(crate) fn has_subquery(expr: &impl Visit) -> bool {
     expr.walk(&mut Stop).is_break()
 }
 
-pub(crate) fn parse_single(tokens: Vec<TokenWithSpan>) -> Result<Statement, Error> {
+/// Parses tokens as exactly one statement.
+pub fn parse_single(tokens: Vec<TokenWithSpan>) -> Result<Statement, Error> {
     passwords::check(&tokens)?;
     let end = end_of(&tokens);
     let builder = DFParserBuilder::new(tokens).with_dialect(&DIALECT);
@@ -309,7 +311,8 @@ pub(crate) fn is_explained(statement: &Statement) -> bool {
     }
 }
 
-pub(crate) fn sql_statement_mut(statement: &mut Statement) -> Result<&mut SqlStatement, Error> {
+/// Returns the SQL statement within a DataFusion statement.
+pub fn sql_statement_mut(statement: &mut Statement) -> Result<&mut SqlStatement, Error> {
     match statement {
         Statement::Statement(inner) => Ok(inner),
         Statement::Explain(explain) => sql_statement_mut(&mut explain.statement),
@@ -413,6 +416,3 @@ pub(crate) fn offsets(text: &str, places: impl Iterator<Item = Location>) -> Vec
     found.extend(places.map(|_| text.len()));
     found
 }
-
-#[cfg(test)]
-mod tests;

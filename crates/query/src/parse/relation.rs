@@ -24,7 +24,7 @@ pub(crate) fn is_main(schema: &str) -> bool {
 
 /// A table as a statement names it.
 #[derive(Debug, Clone)]
-pub(crate) struct Relation {
+pub struct Relation {
     /// The parts of its name, from the catalog down; the last one carries the version.
     pub(crate) parts: Vec<Ident>,
 }
@@ -38,7 +38,7 @@ impl Relation {
     }
 
     /// Returns the last part: the table's own name and version.
-    pub(crate) fn name(&self) -> VersionedName {
+    pub fn name(&self) -> VersionedName {
         let last = self.parts.last().expect("a parsed name has a part");
         split_version(&last.value)
     }
@@ -49,7 +49,7 @@ impl Relation {
     }
 
     /// Returns the schema part, if there is one.
-    pub(crate) fn schema(&self) -> Option<&str> {
+    pub fn schema(&self) -> Option<&str> {
         let position = self.parts.len().checked_sub(2)?;
         self.parts.get(position).map(|part| part.value.as_str())
     }

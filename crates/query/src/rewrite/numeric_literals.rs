@@ -86,7 +86,7 @@ fn numeric_for(constant: &Expr) -> Option<DataType> {
 }
 
 /// Returns how many digits a decimal needs for a number, if no other type keeps them.
-fn size_of(text: &str) -> Option<ExactNumberInfo> {
+pub fn size_of(text: &str) -> Option<ExactNumberInfo> {
     let (whole, behind) = text.split_once('.').unwrap_or((text, ""));
     let is_plain = |part: &str| part.bytes().all(|letter| letter.is_ascii_digit());
     // One without a point is an integer as long as there are such.
@@ -99,34 +99,4 @@ fn size_of(text: &str) -> Option<ExactNumberInfo> {
     let behind = i64::try_from(behind.len()).ok()?;
     (is_decimal && !is_kept)
         .then(|| ExactNumberInfo::PrecisionAndScale(digits.max(1) as u64, behind))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_numbers_that_would_lose_digits_are_decimals() {
-        let check = |text: &str, expect: Option<(u64, i64)>| {
-            let expect =
-                expect.map(|(all, behind)| ExactNumberInfo::PrecisionAndScale(all, behind));
-            assert_eq!(size_of(text), expect, "{text}");
-        };
-        for kept in [
-            "1",
-            "1.",
-            ".5",
-            "0.1",
-            "1e30",
-            "1.5e300",
-            "18446744073709551615",
-            "0.000000000000000000012",
-        ] {
-            check(kept, None);
-        }
-        check("18446744073709551616", Some((20, 0)));
-        check("123456789012345678.91", Some((20, 2)));
-        check("0.1234567890123456", Some((16, 16)));
-        check(&"9".repeat(39), None);
-    }
 }

@@ -15,7 +15,7 @@ use crate::parse::walk::WalkMut as _;
 use crate::semantics::power_and_age::POWER;
 
 /// Says it as DataFusion does.
-pub(super) fn expand(part: &mut impl VisitMut) {
+pub fn expand(part: &mut impl VisitMut) {
     part.walk_all(&mut PowerPrecedence);
     part.walk_all(&mut Synonyms);
 }
@@ -207,50 +207,4 @@ pub(crate) fn template(text: &str, value: &Expr) -> Expr {
     let mut expr = parsed.expect("a template is valid SQL");
     expr.walk_all(&mut Fill(value));
     expr
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::parse::{parse_single, sql_statement_mut, tokenize};
-
-    #[test]
-    fn forms_of_postgres_are_spelled_as_they_are_planned() {
-        for (text, expect) in [
-            ("SELECT a FROM t FETCH FIRST 3 ROWS ONLY", "SELECT a FROM t LIMIT 3"),
-            ("SELECT a FROM t FETCH NEXT ROW ONLY", "SELECT a FROM t LIMIT 1"),
-            (
-                "SELECT a FROM t OFFSET 2 ROWS FETCH NEXT 3 ROWS ONLY",
-                "SELECT a FROM t LIMIT 3 OFFSET 2 ROWS",
-            ),
-            (
-                "SELECT a FROM (SELECT a FROM t FETCH FIRST ROW ONLY) AS t",
-                "SELECT a FROM (SELECT a FROM t LIMIT 1) AS t",
-            ),
-            ("SELECT mod(a, 2), localtimestamp", "SELECT a % 2, CAST(now() AS TIMESTAMP)"),
-            ("SELECT a ^ 2 ^ b", "SELECT power_of(power_of(a, 2), b)"),
-            ("SELECT -a ^ 2, -(a ^ 2)", "SELECT power_of(-a, 2), -(power_of(a, 2))"),
-            ("SELECT 2 ^ -a ^ b", "SELECT power_of(power_of(2, -a), b)"),
-            ("SELECT 2 ^ (a ^ b)", "SELECT power_of(2, (power_of(a, b)))"),
-            ("SELECT age(a)", "SELECT age(current_date(), a)"),
-        ] {
-            let mut statement = parse_single(tokenize(text).expect(text)).expect(text);
-            expand(sql_statement_mut(&mut statement).expect(text));
-            assert_eq!(statement.to_string(), expect);
-        }
-    }
-
-    #[test]
-    fn what_means_something_else_is_left() {
-        for text in [
-            "SELECT a FROM t ORDER BY a FETCH FIRST 3 ROWS WITH TIES",
-            "SELECT a FROM t FETCH FIRST 3 PERCENT ROWS ONLY",
-            "SELECT a FROM t LIMIT 2 FETCH FIRST 3 ROWS ONLY",
-            "SELECT mod(a), age(a, b), a % 2, localtimestamp(3)",
-        ] {
-            let mut statement = parse_single(tokenize(text).expect(text)).expect(text);
-            expand(sql_statement_mut(&mut statement).expect(text));
-            assert_eq!(statement.to_string(), text);
-        }
-    }
 }

@@ -19,7 +19,7 @@ const MAKE_ARRAY: &str = "make_array";
 
 /// Puts `IN` in the place of a function that looks into a list of plain values.
 #[derive(Debug)]
-pub(crate) struct AnyToInList;
+pub struct AnyToInList;
 
 impl FunctionRewrite for AnyToInList {
     fn name(&self) -> &'static str {
@@ -65,47 +65,5 @@ fn values_of(list: &Expr, schema: &DFSchema) -> PlanResult<Option<Vec<Expr>>> {
             Ok(args.iter().all(is_plain).then(|| args.clone()))
         }
         _ => Ok(None),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use datafusion::arrow::datatypes::DataType;
-    use datafusion::functions_nested::array_has::array_has_udf;
-    use datafusion::functions_nested::make_array::make_array_udf;
-    use datafusion::logical_expr::{col, lit};
-
-    use super::*;
-
-    fn rewritten(list: Expr) -> Expr {
-        let call = ScalarFunction::new_udf(array_has_udf(), vec![list, col("price")]);
-        let (schema, config) = (DFSchema::empty(), ConfigOptions::new());
-        let done = AnyToInList.rewrite(Expr::ScalarFunction(call), &schema, &config);
-        done.expect("it is rewritten").data
-    }
-
-    fn list_of(values: &[ScalarValue]) -> Expr {
-        let list = ScalarValue::new_list_nullable(values, &DataType::Int64);
-        Expr::Literal(ScalarValue::List(list), None)
-    }
-
-    #[test]
-    fn a_list_that_is_a_value_is_compared_value_by_value() {
-        let values = [ScalarValue::from(1_i64), ScalarValue::Int64(None)];
-        let expected = col("price").in_list(vec![lit(1_i64), lit(ScalarValue::Int64(None))], false);
-        assert_eq!(rewritten(list_of(&values)), expected);
-        assert_eq!(rewritten(list_of(&[])), lit(false));
-    }
-
-    #[test]
-    fn a_list_that_is_written_out_is_compared_value_by_value() {
-        let list = ScalarFunction::new_udf(make_array_udf(), vec![lit(1_i64), lit(2.5)]);
-        let expected = col("price").in_list(vec![lit(1_i64), lit(2.5)], false);
-        assert_eq!(rewritten(Expr::ScalarFunction(list)), expected);
-    }
-
-    #[test]
-    fn a_list_that_is_a_column_is_looked_into() {
-        assert!(matches!(rewritten(col("prices")), Expr::ScalarFunction(_)));
     }
 }

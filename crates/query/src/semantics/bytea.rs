@@ -10,7 +10,7 @@ use datafusion::logical_expr::{Expr, ExprSchemable as _};
 
 /// Puts bytes in the place of their text; DataFusion would take the bytes of the text.
 #[derive(Debug)]
-pub(crate) struct ByteaLiterals;
+pub struct ByteaLiterals;
 
 impl FunctionRewrite for ByteaLiterals {
     fn name(&self) -> &'static str {
@@ -69,41 +69,4 @@ fn bytes(text: &str) -> Option<Vec<u8>> {
         |digit: u8| char::from(digit).to_digit(16).and_then(|digit| u8::try_from(digit).ok());
     let byte = |pair: &[u8]| Some((digit(pair[0])? << 4) | digit(pair[1])?);
     digits.len().is_multiple_of(2).then(|| digits.chunks(2).map(byte).collect())?
-}
-
-#[cfg(test)]
-mod tests {
-    use datafusion::arrow::datatypes::DataType;
-    use datafusion::logical_expr::{cast, col, lit};
-
-    use super::*;
-
-    fn check(part: Expr, expect: Expr) {
-        let done = ByteaLiterals.rewrite(part, &DFSchema::empty(), &ConfigOptions::new());
-        assert_eq!(done.expect("it is rewritten").data, expect);
-    }
-
-    #[test]
-    fn a_text_that_stands_for_bytes_is_them() {
-        let written = || lit("\\x01fF");
-        let bytes = || Expr::Literal(ScalarValue::Binary(Some(vec![1, 255])), None);
-        check(cast(written(), DataType::Binary), cast(bytes(), DataType::Binary));
-        check(bytes().eq(written()), bytes().eq(bytes()));
-        check(written().eq(bytes()), bytes().eq(bytes()));
-        check(
-            bytes().in_list(vec![written(), lit("x")], false),
-            bytes().in_list(vec![bytes(), lit("x")], false),
-        );
-    }
-
-    #[test]
-    fn any_other_text_stays_what_it_is() {
-        let same = |part: Expr| check(part.clone(), part);
-        same(cast(lit("\\x01fF"), DataType::Utf8));
-        same(lit("a").eq(lit("\\x01")));
-        same(col("unknown").eq(lit("\\x01")));
-        for text in ["\\x1", "\\xzz", "\\xé1", "x01", ""] {
-            same(cast(lit(text), DataType::Binary));
-        }
-    }
 }

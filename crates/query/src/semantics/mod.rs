@@ -8,8 +8,8 @@
 //!    whose evaluation is wrong, and refuses subqueries that cannot be decorrelated.
 //! 3. [`optimizer`] and [`physical`], which keep DataFusion's unsound rewrites from firing.
 //!
-//! `tests` runs one case per correction on plain DataFusion, and fails once that is right: the
-//! correction can then go.
+//! `tests/it/corrections.rs` runs one case per correction on plain DataFusion, and fails once that
+//! is right: the correction can then go.
 
 #![expect(
     clippy::wildcard_enum_match_arm,
@@ -104,5 +104,3 @@ fn unsupported(what: &str) -> DataFusionError {
 }
 
 mod table_functions;
-#[cfg(test)]
-mod tests;

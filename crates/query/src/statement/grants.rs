@@ -85,14 +85,25 @@ pub enum AccessStatement {
 
 /// A statement, before the catalog is asked what it names.
 #[derive(Debug)]
-pub(crate) enum ParsedAccess {
+pub enum ParsedAccess {
+    /// A statement that names no table or view.
     Whole(AccessStatement),
-    Rights { gives: bool, rights: BTreeSet<String>, on: Vec<Ident>, user: String },
+    /// `GRANT` or `REVOKE` on an object.
+    Rights {
+        /// True for `GRANT`.
+        gives: bool,
+        /// The names of the privileges.
+        rights: BTreeSet<String>,
+        /// The parts of the object's name.
+        on: Vec<Ident>,
+        /// The grantee.
+        user: String,
+    },
 }
 
 impl ParsedAccess {
     /// Reads a statement if it is one of these.
-    pub(crate) fn read(sql: &str) -> Result<Option<Self>, Error> {
+    pub fn read(sql: &str) -> Result<Option<Self>, Error> {
         let tokens = words(sql)?;
         let mut words = Cursor::new(&tokens);
         let has_password = words.is(0, "CREATE") || words.is(0, "ALTER");
@@ -253,52 +264,5 @@ impl Planner {
                 )));
             }
         }))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn read(sql: &str) -> AccessStatement {
-        match ParsedAccess::read(sql).expect("reads").expect("is one") {
-            ParsedAccess::Whole(statement) => statement,
-            other @ ParsedAccess::Rights { .. } => panic!("{other:?}"),
-        }
-    }
-
-    #[test]
-    fn statements_about_users_are_read_as_postgres_spells_them() {
-        let password = Password("It's".to_owned());
-        let (user, role) = ("bob".to_owned(), Some(Role::Reader));
-        let create = AccessStatement::Create { user, password: password.clone(), role };
-        assert_eq!(read("CREATE USER Bob WITH PASSWORD 'It''s' IN ROLE reader;"), create);
-        assert_eq!(read("create role bob login password 'It''s' in role READER"), create);
-        let user = "Bob".to_owned();
-        let set = AccessStatement::SetPassword { user: user.clone(), password };
-        assert_eq!(read("ALTER USER \"Bob\" PASSWORD 'It''s'"), set);
-        let drop = AccessStatement::Drop { user, if_exists: true };
-        assert_eq!(read("DROP USER IF EXISTS \"Bob\""), drop);
-        let (user, on, role) = ("bob".to_owned(), None, Some(Role::Writer));
-        let revoke = AccessStatement::Revoke { user, on, role, keeps: None };
-        assert_eq!(read("REVOKE writer FROM bob"), revoke);
-        assert!(ParsedAccess::read("CREATE TABLE users (a INT)").expect("reads").is_none());
-    }
-
-    #[test]
-    fn no_error_repeats_a_password() {
-        for sql in [
-            "CREATE USER bob PASSWORD hunter2",
-            "ALTER USER bob PASSWORD \"hunter2\"",
-            "ALTER USER bob WITH PASSWORD 'SCRAM-SHA-256$hunter2'",
-            "CREATE USER bob PASSWORD 'hunter2' VALID UNTIL 'tomorrow'",
-            "CREATE USER bob WITH 'hunter2'",
-            "ALTER USER bob PASSWORD 'long' 'hunter2'",
-        ] {
-            let error = ParsedAccess::read(sql).expect_err("is refused").to_string();
-            assert!(!error.contains("hunter2"), "{error}");
-        }
-        let password = Password("hunter2".to_owned());
-        assert!(!format!("{password:?}").contains("hunter2"));
     }
 }

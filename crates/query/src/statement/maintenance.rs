@@ -20,14 +20,26 @@ const DAY_MS: u64 = 24 * 60 * 60 * 1_000;
 
 /// A maintenance statement, before its table is looked up.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum ParsedMaintenance {
-    Policy { table: Vec<Ident>, settings: Vec<PolicySetting> },
-    Pause { job: String, is_paused: bool },
+pub enum ParsedMaintenance {
+    /// `ALTER TABLE` with `SET` or `RESET`.
+    Policy {
+        /// The parts of the table's name.
+        table: Vec<Ident>,
+        /// The new values.
+        settings: Vec<PolicySetting>,
+    },
+    /// Pauses or resumes a job.
+    Pause {
+        /// The job's name.
+        job: String,
+        /// True to pause it.
+        is_paused: bool,
+    },
 }
 
 impl ParsedMaintenance {
     /// Parses a statement if it is one of these.
-    pub(crate) fn read(sql: &str) -> Result<Option<Self>, Error> {
+    pub fn read(sql: &str) -> Result<Option<Self>, Error> {
         let tokens = words(sql)?;
         let mut words = Cursor::new(&tokens);
         if !words.take("ALTER") {
@@ -128,60 +140,5 @@ impl Planner {
                 Change::SetPolicy { name, settings }
             }
         })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn settings(sql: &str) -> Vec<PolicySetting> {
-        let Some(ParsedMaintenance::Policy { settings, .. }) =
-            ParsedMaintenance::read(sql).expect(sql)
-        else {
-            panic!("{sql} sets no policy")
-        };
-        settings
-    }
-
-    #[test]
-    fn settings_are_set_and_reset() {
-        use PolicySetting::{AutoCompact, Retention, SealAfter};
-        let set =
-            "alter table main.t SET (Retention = '7 days', seal_after = off, auto_compact = on);";
-        assert_eq!(
-            settings(set),
-            [Retention(Some(7 * DAY_MS)), SealAfter(None), AutoCompact(true)]
-        );
-        let interval = "ALTER TABLE t SET (seal_after = INTERVAL '1 minute 30 seconds')";
-        assert_eq!(settings(interval), [SealAfter(Some(90_000))]);
-        let reset = "ALTER TABLE t RESET (retention, seal_after)";
-        assert_eq!(settings(reset), [Retention(None), SealAfter(Some(60_000))]);
-    }
-
-    #[test]
-    fn other_statements_are_left_to_their_parsers() {
-        for sql in ["ALTER TABLE t ADD COLUMN c INT", "ALTER USER u", "ALTER TABLE t SET SCHEMA s"]
-        {
-            assert_eq!(ParsedMaintenance::read(sql).expect(sql), None);
-        }
-    }
-
-    #[test]
-    fn a_wrong_setting_or_value_is_named() {
-        for (sql, expected) in [
-            ("ALTER TABLE t SET (fillfactor = 70)", "seal_after, auto_compact, retention or lance"),
-            ("ALTER TABLE t SET (lance = 'maybe')", "on or off"),
-            ("ALTER TABLE t SET (retention = 7)", "an interval"),
-            ("ALTER TABLE t SET (retention = '7')", "an interval"),
-            ("ALTER TABLE t SET (retention = '-1 day')", "an interval"),
-            ("ALTER TABLE t SET (retention = '5 ms')", "an interval"),
-            ("ALTER TABLE t SET (auto_compact = 'often')", "true or false"),
-            ("ALTER TABLE t SET (retention = '1 day'), ADD c INT", "end of statement"),
-            ("ALTER SYSTEM SET work_mem = 1", "PAUSE JOB"),
-        ] {
-            let error = ParsedMaintenance::read(sql).expect_err(sql).to_string();
-            assert!(error.contains(expected), "{sql}: {error}");
-        }
     }
 }

@@ -5,7 +5,7 @@
 //! Invariant INV-Q2: a row is hidden at an index exactly when some tombstone of its key lies above
 //! the row's own index and not above that index.
 
-mod positions;
+pub(crate) mod positions;
 mod resolver;
 pub(crate) mod visible;
 

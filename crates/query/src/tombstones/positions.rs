@@ -16,7 +16,7 @@ const BITMAP_BYTES: usize = 128;
 
 /// The hidden rows of a file, as far as tombstones were looked at.
 #[derive(Debug, Clone)]
-pub(crate) struct Resolved {
+pub struct Resolved {
     /// Tombstones up to here are accounted for.
     pub(crate) upto: LogIndex,
     /// Rows by the lowest tombstone that hides them.
@@ -29,16 +29,16 @@ pub(crate) struct Resolved {
 
 /// The rows that one query must not see.
 #[derive(Debug, Clone)]
-pub(crate) struct Hidden {
+pub struct Hidden {
     /// Their positions.
-    pub(crate) positions: Arc<RoaringBitmap>,
+    pub positions: Arc<RoaringBitmap>,
     /// Rows of each row group of the file.
     pub(crate) row_groups: Arc<[u64]>,
 }
 
 impl Resolved {
     /// Returns what is known of a file before any tombstone above `upto` was looked at.
-    pub(crate) fn nothing_hidden(upto: LogIndex) -> Self {
+    pub fn nothing_hidden(upto: LogIndex) -> Self {
         let all = Arc::new(RoaringBitmap::new());
         Self { upto, layers: Vec::new(), all, row_groups: Arc::from([]) }
     }
@@ -55,7 +55,7 @@ impl Resolved {
     }
 
     /// Adds rows that tombstones above the old `upto` hide, each with the lowest that does.
-    pub(crate) fn extended(
+    pub fn extended(
         &self,
         upto: LogIndex,
         mut found: Vec<(u64, u32)>,
@@ -80,7 +80,7 @@ impl Resolved {
     }
 
     /// Returns the rows hidden at an index.
-    pub(crate) fn hidden(&self, at: LogIndex) -> Hidden {
+    pub fn hidden(&self, at: LogIndex) -> Hidden {
         assert!(at <= self.upto, "tombstones up to {at} were not looked at");
         let later = self.layers.last().is_some_and(|(time, _)| at.0 < *time);
         let positions = if later {
@@ -102,7 +102,7 @@ impl Resolved {
 
 impl Hidden {
     /// Returns how to read the file without them; nothing when none is hidden.
-    pub(crate) fn access_plan(&self) -> Option<ParquetAccessPlan> {
+    pub fn access_plan(&self) -> Option<ParquetAccessPlan> {
         if self.positions.is_empty() {
             return None;
         }
@@ -147,43 +147,5 @@ impl Hidden {
         }
         push(true, end - next);
         RowGroupAccess::Selection(RowSelection::from(selectors))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn one_entry_answers_for_every_index_up_to_its_own() {
-        let resolved = Resolved::nothing_hidden(LogIndex(3))
-            .extended(LogIndex(8), vec![(7, 0), (5, 2), (5, 4)], Arc::from([6]))
-            .extended(LogIndex(12), vec![(12, 5)], Arc::from([6]));
-        let at = |index| resolved.hidden(LogIndex(index)).positions.iter().collect::<Vec<_>>();
-        assert_eq!(at(4), [0_u32; 0]);
-        assert_eq!(at(5), [2, 4]);
-        assert_eq!(at(7), [0, 2, 4]);
-        assert_eq!(at(12), [0, 2, 4, 5]);
-    }
-
-    #[test]
-    fn an_access_plan_selects_exactly_the_rows_that_are_left() {
-        let found = [3_u32, 4, 9, 10, 11, 20].map(|position| (1, position)).to_vec();
-        let resolved = Resolved::nothing_hidden(LogIndex(0)).extended(
-            LogIndex(1),
-            found,
-            Arc::from([5, 4, 3, 10]),
-        );
-        let plan = resolved.hidden(LogIndex(1)).access_plan().expect("rows are hidden");
-        let select = |row_count| RowSelector { row_count, skip: false };
-        let skip = |row_count| RowSelector { row_count, skip: true };
-        let selection = |list: Vec<RowSelector>| RowGroupAccess::Selection(list.into());
-        let expected = ParquetAccessPlan::new(vec![
-            selection(vec![select(3), skip(2)]),
-            RowGroupAccess::Scan,
-            RowGroupAccess::Skip,
-            selection(vec![select(8), skip(1), select(1)]),
-        ]);
-        assert_eq!(plan, expected);
     }
 }

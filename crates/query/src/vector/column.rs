@@ -79,7 +79,7 @@ pub(super) fn invalid(fault: Fault) -> ArrowError {
 }
 
 /// Builds an array of a vector type. `write` appends the elements of a row, or nothing for NULL.
-pub(super) fn build(
+pub fn build(
     data_type: &DataType,
     rows: usize,
     mut write: impl FnMut(usize, &mut Vec<f32>) -> Result<(), ArrowError>,
@@ -121,37 +121,4 @@ pub(crate) fn without_negative_zeros(array: &dyn Array) -> Result<ArrayRef, Arro
         out.extend(vectors.get(row)?.unwrap_or_default().iter().map(|element| element + 0.0));
         Ok(())
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use datafusion::arrow::array::FixedSizeListArray;
-
-    use super::super::types::any_type;
-    use super::*;
-
-    #[test]
-    fn a_slice_of_either_type_reads_back_what_was_built() {
-        let rows: [&[f32]; 4] = [&[1.0, 2.0], &[], &[3.0, 4.0], &[5.0, 6.0]];
-        for data_type in [alluvium_rows::vector::data_type(2), any_type()] {
-            let write = |row: usize, out: &mut Vec<f32>| {
-                out.extend_from_slice(rows[row]);
-                Ok(())
-            };
-            let array = build(&data_type, rows.len(), write).unwrap().slice(1, 2);
-            assert_eq!(array.data_type(), &data_type);
-            let vectors = Vectors::new(&array).unwrap();
-            assert_eq!([0, 1].map(|row| vectors.get(row).unwrap()), [None, Some(rows[2])]);
-        }
-    }
-
-    #[test]
-    fn a_null_element_is_an_error_unless_its_vector_is_null() {
-        let rows = [None, Some([Some(1.0), None])];
-        let array = FixedSizeListArray::from_iter_primitive::<Float32Type, _, _>(rows, 2);
-        let vectors = Vectors::new(&array).unwrap();
-        assert_eq!(vectors.get(0).unwrap(), None);
-        let error = vectors.get(1).unwrap_err().to_string();
-        assert!(error.ends_with("NULL not allowed in vector (element 2)"), "{error}");
-    }
 }

@@ -5,7 +5,7 @@
 
 /// Independent partial sums. The compiler may not reorder one sum, but it can put these in SIMD
 /// registers.
-const LANES: usize = 32;
+pub const LANES: usize = 32;
 
 #[inline]
 fn sum_of(left: &[f32], right: &[f32], term: impl Fn(f32, f32) -> f32) -> f64 {
@@ -21,20 +21,23 @@ fn sum_of(left: &[f32], right: &[f32], term: impl Fn(f32, f32) -> f32) -> f64 {
     lanes.into_iter().chain(rest).fold(0.0, |sum: f32, term| sum + term).into()
 }
 
-pub(super) fn inner_product(left: &[f32], right: &[f32]) -> f64 {
+/// Returns the dot product.
+pub fn inner_product(left: &[f32], right: &[f32]) -> f64 {
     sum_of(left, right, |left, right| left * right)
 }
 
-pub(super) fn l2_distance(left: &[f32], right: &[f32]) -> f64 {
+/// Returns the Euclidean distance.
+pub fn l2_distance(left: &[f32], right: &[f32]) -> f64 {
     sum_of(left, right, |left, right| (left - right) * (left - right)).sqrt()
 }
 
-pub(super) fn l1_distance(left: &[f32], right: &[f32]) -> f64 {
+/// Returns the Manhattan distance.
+pub fn l1_distance(left: &[f32], right: &[f32]) -> f64 {
     sum_of(left, right, |left, right| (left - right).abs())
 }
 
 /// Returns NaN if either vector is zero.
-pub(super) fn cosine_distance(left: &[f32], right: &[f32]) -> f64 {
+pub fn cosine_distance(left: &[f32], right: &[f32]) -> f64 {
     let norms = (inner_product(left, left) * inner_product(right, right)).sqrt();
     // Rounding can take the similarity slightly beyond its range.
     1.0 - (inner_product(left, right) / norms).clamp(-1.0, 1.0)
@@ -54,42 +57,4 @@ pub(super) fn normalize(vector: &[f32], out: &mut Vec<f32>) {
 #[expect(clippy::cast_possible_truncation, reason = "the cast rounds to the nearest")]
 pub(super) fn rounded(double: f64) -> f32 {
     double as f32
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn distances_match_double_precision_at_every_length_around_the_lanes() {
-        for length in (1..=3 * u16::try_from(LANES).unwrap() + 1).chain([768, 16_000]) {
-            let wave = |step: f32| (1..=length).map(move |at| (f32::from(at) * step).sin());
-            let (left, right): (Vec<f32>, Vec<f32>) = (wave(0.7).collect(), wave(1.9).collect());
-            let sum = |term: fn(f64, f64) -> f64| -> f64 {
-                left.iter().zip(&right).map(|(a, b)| term((*a).into(), (*b).into())).sum()
-            };
-            let (dot, norms) = (sum(|a, b| a * b), (sum(|a, _| a * a) * sum(|_, b| b * b)).sqrt());
-            for (name, found, expected, scale) in [
-                ("dot", inner_product(&left, &right), dot, norms),
-                (
-                    "l2",
-                    l2_distance(&left, &right),
-                    sum(|a, b| (a - b).powi(2)).sqrt(),
-                    norms.sqrt(),
-                ),
-                ("l1", l1_distance(&left, &right), sum(|a, b| (a - b).abs()), norms),
-                ("cosine", cosine_distance(&left, &right), 1.0 - dot / norms, 1.0),
-            ] {
-                let error = (found - expected).abs() / scale;
-                assert!(error < 1e-5, "{name} of {length}: {found}, not {expected}");
-            }
-        }
-    }
-
-    #[test]
-    fn cosine_distance_stays_in_its_range_and_is_nan_for_a_zero_vector() {
-        assert_eq!(cosine_distance(&[3.0, 3.0], &[0.7, 0.7]).min(0.0), 0.0);
-        assert_eq!(cosine_distance(&[3.0, 3.0], &[-0.7, -0.7]).max(2.0), 2.0);
-        assert!(cosine_distance(&[3.0, 3.0], &[0.0, 0.0]).is_nan());
-    }
 }

@@ -16,12 +16,12 @@ use datafusion::logical_expr::LogicalPlan;
 
 mod aggregates;
 mod casts;
-mod column;
+pub(crate) mod column;
 mod distance_to;
 mod functions;
-mod kernels;
+pub(crate) mod kernels;
 mod operators;
-mod types;
+pub(crate) mod types;
 
 pub use alluvium_rows::vector::format;
 pub(crate) use casts::{cast, is_cast, narrowest_type};

@@ -38,7 +38,7 @@ pub(crate) fn dimensions(data_type: &DataType) -> Option<u16> {
 }
 
 /// Returns the type of vectors of any dimensions.
-pub(crate) fn any_type() -> DataType {
+pub fn any_type() -> DataType {
     DataType::List(any_element())
 }
 

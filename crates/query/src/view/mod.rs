@@ -32,7 +32,7 @@ use crate::semantics::guarded_filter;
 use crate::snapshot::DatasetAt;
 
 pub(crate) mod query;
-mod redaction;
+pub(crate) mod redaction;
 
 use redaction::{Shown, ViewExec};
 pub(crate) use redaction::{redaction, redaction_clause};

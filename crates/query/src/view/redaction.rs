@@ -28,7 +28,7 @@ use alluvium_types::{DatasetName, Redaction, ViewColumn};
 use crate::error::{Error, find};
 
 /// What stands for characters that are hidden, however many they are.
-const STARS: &str = "***";
+pub const STARS: &str = "***";
 /// Bytes of a hash that are shown: enough that no two values meet.
 const HASH_BYTES: usize = 16;
 
@@ -177,7 +177,7 @@ fn redacted(
 }
 
 /// Returns BLAKE3 of each value's text, keyed, and cut to 128 bits.
-fn hashed(values: &ArrayRef, key: &[u8; 32]) -> Result<ArrayRef, ArrowError> {
+pub fn hashed(values: &ArrayRef, key: &[u8; 32]) -> Result<ArrayRef, ArrowError> {
     let format = FormatOptions::default();
     let formatter = ArrayFormatter::try_new(values, &format)?;
     let hash = |row: usize| {
@@ -191,7 +191,7 @@ fn hashed(values: &ArrayRef, key: &[u8; 32]) -> Result<ArrayRef, ArrowError> {
 }
 
 /// Shows the ends of a text when at least as many characters stay hidden between them.
-fn masked(text: &str, prefix: u8, suffix: u8) -> String {
+pub fn masked(text: &str, prefix: u8, suffix: u8) -> String {
     let (prefix, suffix) = (usize::from(prefix), usize::from(suffix));
     let letters: Vec<char> = text.chars().collect();
     if letters.len() < 2 * (prefix + suffix) {
@@ -218,52 +218,4 @@ pub(crate) fn redaction_clause(columns: &[ViewColumn], quoted: fn(&str) -> Strin
     };
     let all = columns.iter().filter_map(each).collect::<Vec<_>>().join(", ");
     if all.is_empty() { all } else { format!(" WITH REDACTION ({all})") }
-}
-
-#[cfg(test)]
-mod tests {
-    use datafusion::arrow::array::{Date32Array, Int64Array};
-
-    use super::*;
-
-    #[test]
-    fn museum_m10_a_mask_never_shows_a_short_value() {
-        for (prefix, suffix) in [(0, 0), (1, 0), (0, 4), (2, 2), (3, 1)] {
-            let shown = usize::from(prefix + suffix);
-            for length in 0..4 * shown + 2 {
-                let text: String = ('a'..='z').cycle().take(length).collect();
-                let masked = masked(&text, prefix, suffix);
-                let left = masked.replace(STARS, "");
-                assert!(
-                    left.len() * 2 <= length,
-                    "{text:?} with {prefix} and {suffix}: {masked:?}"
-                );
-                assert!(left.is_empty() || left.len() == shown, "{masked:?}");
-            }
-        }
-        assert_eq!(masked("żółć-日本", 1, 1), "ż***本");
-    }
-
-    #[test]
-    fn museum_m10_a_hash_is_that_of_its_key_alone() {
-        let values: ArrayRef = Arc::new(Int64Array::from(vec![Some(1), Some(1), None, Some(2)]));
-        let hashes = |key: u8| {
-            let hashes = hashed(&values, &[key; 32]).expect("numbers have a text");
-            let hashes = hashes.as_string::<i32>().iter();
-            hashes.map(|hash| hash.map(str::to_owned)).collect::<Vec<_>>()
-        };
-        let (one, other) = (hashes(1), hashes(2));
-        assert_eq!((&one[0], &one[2]), (&one[1], &None));
-        assert_ne!(one[0], one[3]);
-        assert_ne!(one[0], other[0], "whoever has no key cannot try values");
-        assert!(one[0].as_ref().is_some_and(|hash| hash.len() == 32));
-    }
-
-    #[test]
-    fn a_day_that_no_calendar_has_is_hashed_as_any_other_value() {
-        let days: ArrayRef = Arc::new(Date32Array::from(vec![i32::MAX, i32::MAX - 1, 0]));
-        let hashes = hashed(&days, &[1; 32]).expect("nothing fails on a value that is hidden");
-        let hashes: std::collections::BTreeSet<_> = hashes.as_string::<i32>().iter().collect();
-        assert_eq!(hashes.len(), 3);
-    }
 }

@@ -23,18 +23,19 @@ use crate::error::Error;
 use crate::metrics::{CacheReads, Lookups};
 use crate::request::unless_abandoned;
 
-mod store;
+pub(crate) mod store;
 
 pub(crate) use store::PinnedStore;
 
 /// Bytes of a file that are read and verified at once: whole blocks.
 const CHUNK_BYTES: u64 = 8 * 1024 * 1024;
 /// Files that are read at once; queries need their stores, too.
-const LOADS_MAX: usize = 2;
+pub const LOADS_MAX: usize = 2;
 
 /// The pinned datasets that this node has read.
-pub(crate) struct Pins {
-    loads: Arc<Loads>,
+pub struct Pins {
+    /// The memory and the slots for loads.
+    pub loads: Arc<Loads>,
     // Held for look-ups alone, never while a file is read.
     datasets: Mutex<BTreeMap<DatasetKey, PinnedDataset>>,
     lookups: Lookups,
@@ -55,17 +56,18 @@ struct Slot {
 }
 
 /// What the loads of all files share.
-struct Loads {
+pub struct Loads {
     limit_bytes: u64,
     /// What all files take that are in memory or on their way there, also those that only a running query still reads.
-    held_bytes: AtomicU64,
-    turns: Semaphore,
+    pub held_bytes: AtomicU64,
+    /// One permit for each file that may be read at once.
+    pub turns: Semaphore,
     /// Weak, because queries hold this and run there: its threads end with the engine.
     spawner: Weak<dyn Spawner>,
 }
 
 /// A file that its first read has loaded into memory, if there is room for it.
-pub(crate) struct PinnedFile {
+pub struct PinnedFile {
     len_bytes: u64,
     loads: Arc<Loads>,
     /// Of its dataset, and of all.
@@ -82,7 +84,7 @@ struct Content {
 }
 
 /// A part of the memory for pinned files, until it is dropped.
-struct Reservation {
+pub struct Reservation {
     loads: Arc<Loads>,
     bytes: u64,
 }
@@ -104,7 +106,7 @@ pub(crate) struct PinStats {
 
 impl Pins {
     /// Returns a place for files that tasks of `spawner` load.
-    pub(crate) fn new(limit_bytes: usize, reads: &CacheReads, spawner: &Arc<dyn Spawner>) -> Self {
+    pub fn new(limit_bytes: usize, reads: &CacheReads, spawner: &Arc<dyn Spawner>) -> Self {
         let loads = Loads {
             limit_bytes: limit_bytes as u64,
             held_bytes: AtomicU64::new(0),
@@ -120,7 +122,7 @@ impl Pins {
     }
 
     /// Returns how many bytes are in memory, or have their room there already.
-    pub(crate) fn held_bytes(&self) -> u64 {
+    pub fn held_bytes(&self) -> u64 {
         self.loads.held_bytes.load(Ordering::Relaxed)
     }
 
@@ -143,7 +145,7 @@ impl Pins {
     }
 
     /// Returns the place of a file in memory, which may be empty yet.
-    fn place(&self, dataset: DatasetKey, key: &Path, len_bytes: u64) -> Arc<PinnedFile> {
+    pub fn place(&self, dataset: DatasetKey, key: &Path, len_bytes: u64) -> Arc<PinnedFile> {
         let mut datasets = self.datasets();
         let pinned = datasets.entry(dataset).or_default();
         // There may be room by now, or another copy of the file.
@@ -163,7 +165,7 @@ impl Pins {
     }
 
     /// Lets go of what no read of the newest index needs: files that were replaced, and datasets that are pinned no more.
-    pub(crate) fn release(&self, view: &dyn View) -> Result<(), Error> {
+    pub fn release(&self, view: &dyn View) -> Result<(), Error> {
         let known: Vec<DatasetKey> = self.datasets().keys().copied().collect();
         for dataset in known {
             if !catalog::is_pinned(view, dataset)? {
@@ -204,7 +206,8 @@ fn live_files(view: &dyn View, dataset: DatasetKey) -> Result<BTreeMap<Path, u64
 }
 
 impl PinnedFile {
-    fn is_held(&self) -> bool {
+    /// Returns whether the file is in memory.
+    pub fn is_held(&self) -> bool {
         self.content.get().is_some_and(Option::is_some)
     }
 
@@ -275,7 +278,8 @@ async fn whole(store: &VerifiedStore, key: &Path) -> Result<Bytes, alluvium_stor
 }
 
 impl Reservation {
-    fn take(loads: &Arc<Loads>, bytes: u64) -> Option<Self> {
+    /// Reserves `bytes`, unless that would exceed the limit.
+    pub fn take(loads: &Arc<Loads>, bytes: u64) -> Option<Self> {
         let with = |held: u64| held.checked_add(bytes).filter(|all| *all <= loads.limit_bytes);
         let taken = loads.held_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, with);
         taken.ok().map(|_before| Self { loads: Arc::clone(loads), bytes })
@@ -287,6 +291,3 @@ impl Drop for Reservation {
         self.loads.held_bytes.fetch_sub(self.bytes, Ordering::Relaxed);
     }
 }
-
-#[cfg(test)]
-mod tests;

@@ -21,19 +21,20 @@ use alluvium_storage::VerifiedStore;
 use super::PinnedFile;
 
 /// The store of one bucket for one query.
-pub(crate) struct PinnedStore {
+pub struct PinnedStore {
     store: VerifiedStore,
     // Planning fills it, reads look a key up; never held while a file is read.
     files: Mutex<BTreeMap<Path, Arc<PinnedFile>>>,
 }
 
 impl PinnedStore {
-    pub(crate) fn new(store: VerifiedStore) -> Self {
+    /// Returns a store without pinned files.
+    pub fn new(store: VerifiedStore) -> Self {
         Self { store, files: Mutex::default() }
     }
 
     /// Has a file read from memory.
-    pub(crate) fn pin(&self, key: Path, file: Arc<PinnedFile>) {
+    pub fn pin(&self, key: Path, file: Arc<PinnedFile>) {
         self.files.lock().unwrap_or_else(PoisonError::into_inner).insert(key, file);
     }
 

@@ -80,35 +80,3 @@ fn takes_catalog(words: &mut Cursor<'_>, recursive: &[(usize, String)]) -> bool 
         _ => false,
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_query_that_may_read_or_write_user_data_is_no_catalog_query() {
-        for sql in [
-            "SELECT a, b FROM pg_class c, pg_catalog.pg_type t WHERE a IS DISTINCT FROM b ORDER BY a, b;",
-            "SELECT 'FROM t' FROM unnest('{1}'::oid[]) s (n) JOIN (SELECT a, b FROM pg_am) m ON f(a, b)",
-            "WITH RECURSIVE w AS (SELECT oid FROM pg_depend UNION SELECT oid FROM w) SELECT * FROM w",
-            "SELECT (WITH RECURSIVE w (n) AS (SELECT 1 FROM w) SELECT n FROM w) FROM pg_type",
-        ] {
-            assert!(reads_only_catalog(sql), "{sql}");
-        }
-        for sql in [
-            "SELECT * FROM pg_mine",
-            "SELECT * FROM public.pg_class",
-            "SELECT * FROM pg_class JOIN pg_am ON f(1, 2), t",
-            "SELECT * FROM (t JOIN pg_class ON true)",
-            "SELECT (SELECT 1 FROM t) FROM pg_class",
-            "SELECT * FROM pg_class, changes('t', 0)",
-            "SELECT 1 FROM pg_class; SELECT 2",
-            "WITH pg_class AS (SELECT 1) SELECT * FROM pg_class",
-            "WITH RECURSIVE w AS (SELECT 1) UPDATE t SET a = 1",
-            "SELECT (WITH RECURSIVE t AS (SELECT 1) SELECT 1) FROM t",
-            "INSERT INTO t SELECT oid FROM pg_class",
-        ] {
-            assert!(!reads_only_catalog(sql), "{sql}");
-        }
-    }
-}

@@ -169,7 +169,8 @@ pub(crate) fn schemas(scope: &QueryScope) -> Result<Vec<Namespace>, Error> {
     Ok(all.map(|(name, comment)| Namespace { oid: namespace_oid(&name), name, comment }).collect())
 }
 
-fn oid_of(incarnation: Incarnation) -> i32 {
+/// Returns the OID of a table.
+pub fn oid_of(incarnation: Incarnation) -> i32 {
     let oid = FIRST_FREE + incarnation.0 % ROOM * NUMBERS_EACH;
     i32::try_from(oid).expect("it was taken modulo what there is room for")
 }
@@ -272,18 +273,4 @@ fn views(scope: &QueryScope) -> Result<Vec<Relation>, Error> {
         )
     });
     described.collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use alluvium_types::LogIndex;
-
-    use super::*;
-
-    #[test]
-    fn a_dataset_has_a_number_of_its_own_for_good() {
-        assert_eq!(oid_of(Incarnation(1)), 16_386);
-        assert_eq!(oid_of(Incarnation(2)), 16_388);
-        assert!(0 < oid_of(Incarnation(LogIndex::MAX.0)));
-    }
 }

@@ -41,13 +41,13 @@ const TYPES: [(i32, &str, &[&str]); 21] = [
 ];
 
 /// What a type is called.
-pub(super) struct PgType {
+pub struct PgType {
     /// Its number.
-    pub(super) oid: i32,
+    pub oid: i32,
     /// The name that the catalog has.
-    pub(super) short: String,
+    pub short: String,
     /// The name that SQL has.
-    pub(super) name: String,
+    pub name: String,
     is_list: bool,
 }
 
@@ -67,7 +67,7 @@ impl PgType {
 }
 
 /// Returns the number of a type that datasets have; others are none of this server's.
-pub(super) fn numbered(name: &str) -> Option<i32> {
+pub fn numbered(name: &str) -> Option<i32> {
     let folded = name.to_lowercase();
     let folded = folded.strip_prefix("pg_catalog.").unwrap_or(&folded);
     let is_sized_vector = folded.starts_with("vector(") && folded.ends_with(')');
@@ -86,7 +86,7 @@ pub(super) fn column_type(field: &Field) -> PgType {
 }
 
 /// Returns what a type is called.
-pub(super) fn pg_type(data_type: &DataType) -> PgType {
+pub fn pg_type(data_type: &DataType) -> PgType {
     let element = element(data_type);
     if let Some(list) = element.filter(|inner| self::element(inner).is_some()) {
         // A list of lists has more dimensions, and the same type.
@@ -128,39 +128,5 @@ fn element(data_type: &DataType) -> Option<&DataType> {
         | DataType::ListView(field)
         | DataType::LargeListView(field) => Some(field.data_type()),
         _ => None,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::sync::Arc;
-
-    use datafusion::arrow::datatypes::{Field, TimeUnit};
-
-    use super::*;
-
-    #[test]
-    fn types_are_called_as_postgres_calls_them() {
-        let of = |element| DataType::List(Arc::new(Field::new_list_field(element, true)));
-        let cases = [
-            (DataType::Int64, (20, "int8", "bigint")),
-            (DataType::Utf8, (25, "text", "text")),
-            (DataType::Decimal128(10, 2), (1_700, "numeric", "numeric")),
-            (
-                DataType::Timestamp(TimeUnit::Nanosecond, Some("UTC".into())),
-                (1_184, "timestamptz", "timestamp with time zone"),
-            ),
-            (of(DataType::Int32), (1_007, "_int4", "integer[]")),
-            (of(of(DataType::Int32)), (1_007, "_int4", "integer[]")),
-            (DataType::Decimal256(50, 2), (1_700, "numeric", "numeric")),
-            (alluvium_rows::vector::data_type(3), (VECTOR, "vector", "vector")),
-            (of(vector::any_type()), (VECTOR_ARRAY, "_vector", "vector[]")),
-        ];
-        for (data_type, expect) in cases {
-            let PgType { oid, short, name, .. } = pg_type(&data_type);
-            assert_eq!((oid, short.as_str(), name.as_str()), expect, "{data_type}");
-        }
-        let numbers = ["pg_catalog.int4", "Double Precision", "decimal", "hstore"].map(numbered);
-        assert_eq!(numbers, [Some(23), Some(701), Some(1_700), None]);
     }
 }

@@ -25,7 +25,7 @@ const TIME_PART_BYTES: u128 = 20;
 type Matches = (u128, u128);
 
 /// The arguments of a call.
-pub(super) struct Call {
+pub struct Call {
     /// Each has one value, or one for each row.
     values: Vec<ArrayRef>,
     rows: usize,
@@ -42,7 +42,8 @@ impl Call {
         Ok(Self::new(values, if is_scalar { 1 } else { args.number_rows }))
     }
 
-    pub(super) fn new(values: Vec<ArrayRef>, rows: usize) -> Self {
+    /// Returns a call over `rows` rows.
+    pub fn new(values: Vec<ArrayRef>, rows: usize) -> Self {
         Self { values, rows }
     }
 

@@ -15,7 +15,7 @@ use datafusion::logical_expr::{
 };
 
 mod concat_operator;
-mod estimates;
+pub(crate) mod estimates;
 mod implicit_calls;
 mod ranges;
 mod row_copies;
@@ -37,7 +37,7 @@ const STEP_BYTES: u128 = RESULT_BYTES_MAX / 16;
 
 /// The functions, and what makes a result long. Of the others, a result is as long as a number or a part of an argument, or at most a
 /// few times as long, however often they are called (`upper`).
-const FUNCTIONS: [(&str, Growth); 33] = [
+pub const FUNCTIONS: [(&str, Growth); 33] = [
     ("repeat", Growth::Copies),
     ("array_repeat", Growth::Copies),
     ("lpad", Growth::Parts),
@@ -76,7 +76,7 @@ const FUNCTIONS: [(&str, Growth); 33] = [
 
 /// What makes a result long.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-enum Growth {
+pub enum Growth {
     /// Copies of the first argument; the second is their number.
     Copies,
     /// Characters; the second argument is their number.
@@ -179,7 +179,8 @@ fn too_long(what: &str, limit: u128) -> DataFusionError {
 }
 
 impl Growth {
-    fn is_too_long(self, call: &Call) -> PlanResult<bool> {
+    /// Returns whether the result would exceed a limit.
+    pub fn is_too_long(self, call: &Call) -> PlanResult<bool> {
         let bytes = self.bytes(call)?;
         let is_step = STEP_BYTES < bytes;
         Ok(RESULT_BYTES_MAX < bytes
@@ -187,7 +188,7 @@ impl Growth {
     }
 
     /// Returns about how many bytes a result takes beyond the longest column that it is made of.
-    fn bytes(self, call: &Call) -> PlanResult<u128> {
+    pub fn bytes(self, call: &Call) -> PlanResult<u128> {
         Ok(match self {
             Self::Copies => call.copies(Some(0)),
             Self::Parts => call.characters(),
@@ -208,6 +209,3 @@ impl Growth {
         })
     }
 }
-
-#[cfg(test)]
-mod tests;

@@ -150,7 +150,9 @@ fn fitting<T: Number>(data_type: &DataType) -> impl Fn(i128) -> PlanResult<T::Na
 }
 
 /// A number that 128 bits hold.
-trait Number: ArrowNumericType<Native: Into<i128> + TryFrom<i128>> + Send + std::fmt::Debug {
+pub trait Number:
+    ArrowNumericType<Native: Into<i128> + TryFrom<i128>> + Send + std::fmt::Debug
+{
     /// Returns a number with as many bits as the value has beside its sign, or with 64 when it has more.
     fn magnitude(value: Self::Native) -> u64;
 }
@@ -174,7 +176,7 @@ impl Number for Decimal128Type {
 }
 
 /// Returns the sum of values, or nothing when it leaves 128 bits; nulls count nothing.
-fn sum_of<T: Number>(values: &PrimitiveArray<T>) -> Option<i128> {
+pub fn sum_of<T: Number>(values: &PrimitiveArray<T>) -> Option<i128> {
     // What lies under a null is looked at, too: at worst it costs the fast way.
     let bits = values.values().iter().fold(0, |bits, value| bits | T::magnitude(*value));
     let count_bits = usize::BITS - values.len().leading_zeros();
@@ -186,7 +188,7 @@ fn sum_of<T: Number>(values: &PrimitiveArray<T>) -> Option<i128> {
 
 /// One sum, which rows may leave again.
 #[derive(Debug)]
-struct SumAccumulator<T> {
+pub struct SumAccumulator<T> {
     sum: i128,
     values: usize,
     data_type: DataType,
@@ -194,7 +196,8 @@ struct SumAccumulator<T> {
 }
 
 impl<T: Number> SumAccumulator<T> {
-    fn new(data_type: DataType) -> Self {
+    /// Returns an empty sum of a type.
+    pub fn new(data_type: DataType) -> Self {
         Self { sum: 0, values: 0, data_type, of: PhantomData }
     }
 
@@ -247,7 +250,7 @@ impl<T: Number> Accumulator for SumAccumulator<T> {
 
 /// The sum of values that differ, which rows may leave again.
 #[derive(Debug)]
-struct DistinctSumAccumulator<T> {
+pub struct DistinctSumAccumulator<T> {
     sum: i128,
     /// How many rows have each value.
     rows: BTreeMap<i128, usize>,
@@ -256,7 +259,8 @@ struct DistinctSumAccumulator<T> {
 }
 
 impl<T: Number> DistinctSumAccumulator<T> {
-    fn new(data_type: DataType) -> Self {
+    /// Returns an empty sum of a type.
+    pub fn new(data_type: DataType) -> Self {
         Self { sum: 0, rows: BTreeMap::new(), data_type, of: PhantomData }
     }
 
@@ -325,7 +329,7 @@ impl<T: Number> Accumulator for DistinctSumAccumulator<T> {
 }
 
 /// A sum for each group.
-struct Groups<T> {
+pub struct Groups<T> {
     sums: Vec<i128>,
     /// Which of them have a value.
     seen: NullState,
@@ -334,7 +338,8 @@ struct Groups<T> {
 }
 
 impl<T: Number> Groups<T> {
-    fn new(data_type: DataType) -> Self {
+    /// Returns sums of a type, without groups.
+    pub fn new(data_type: DataType) -> Self {
         Self { sums: Vec::new(), seen: NullState::new(), data_type, of: PhantomData }
     }
 
@@ -416,6 +421,3 @@ impl<T: Number> GroupsAccumulator for Groups<T> {
         self.sums.capacity() * size_of::<i128>() + self.seen.size()
     }
 }
-
-#[cfg(test)]
-mod tests;

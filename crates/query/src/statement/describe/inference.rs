@@ -28,7 +28,7 @@ use crate::vector;
 
 /// Rewrites `x = ANY($1)` to `x = ($1)`, so that the planner infers the element type. Returns
 /// the text, in which all positions are unchanged, and the numbers of those parameters.
-pub(super) fn without_quantifiers(sql: &str) -> Result<(String, BTreeSet<usize>), Error> {
+pub fn without_quantifiers(sql: &str) -> Result<(String, BTreeSet<usize>), Error> {
     let tokens = tokens_of(sql)?;
     let tokens: Vec<&TokenWithSpan> =
         tokens.iter().filter(|token| !matches!(token.token, Token::Whitespace(_))).collect();
@@ -227,18 +227,5 @@ impl Inference {
         if let Some(data_type) = types.find(|data_type| !data_type.is_null()) {
             parameters.iter().for_each(|parameter| self.expect(parameter, &data_type));
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_quantifier_over_a_bare_parameter_is_removed() {
-        let sql = "SELECT ALL ($4), 'é' = ANY($1), a <> all ( $2 ), a = ANY($3::int[])";
-        let (text, lists) = without_quantifiers(sql).expect("it has valid tokens");
-        assert_eq!(text, "SELECT ALL ($4), 'é' =    ($1), a <>     ( $2 ), a = ANY($3::int[])");
-        assert_eq!(lists, BTreeSet::from([1, 2]));
     }
 }

@@ -22,7 +22,7 @@ use crate::rewrite::duplicate_columns::with_output_names;
 use crate::scope::QueryScope;
 use crate::semantics::typed_plan;
 
-mod inference;
+pub(crate) mod inference;
 mod queries;
 
 use inference::{Inference, without_quantifiers};

@@ -1,0 +1,46 @@
+//! All tests of the crate. They link the library as built, so that it is compiled only once.
+//! `alluvium_query::internals` exports what the API does not reach.
+
+mod any_list;
+mod batch_split;
+mod bytea;
+mod caches;
+mod cancellation;
+mod checked_sum;
+mod column_names;
+mod control;
+mod corrections;
+mod error_kinds;
+mod errors;
+mod expire;
+mod feed_cursor;
+mod fuzz;
+mod generate_series;
+mod identity;
+mod key_lookup;
+mod lake;
+mod long_values;
+mod memory;
+mod model;
+mod museum;
+mod nesting;
+mod output_estimates;
+mod output_size;
+mod parameters;
+mod parse;
+mod pinned_files;
+mod planning_threads;
+mod point_lookup;
+mod postgres_catalog;
+mod power_and_age;
+mod query_class;
+mod redaction;
+mod result_cache;
+mod scans;
+mod semi_joins;
+mod slow;
+mod statements;
+mod syntax;
+mod tombstones;
+mod vectors;
+mod watched;
