@@ -10,13 +10,17 @@
 use std::path::PathBuf;
 use std::process::Command;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 
+use crate::checks::Extent;
 use crate::{checkouts, child};
 
 /// The package of the binary as it is delivered.
 pub(crate) const CLI: &str = "alluvium-cli";
-const EVERY_TARGET: [&str; 4] = ["build", "--bins", "--tests", "--examples"];
+/// The packages that the default test run only lints. Without them, no feature of a dependency
+/// changes.
+pub(crate) const ONLY_WITH_ALL: [&str; 2] = ["alluvium-bench", "alluvium-transport-simulation"];
+pub(crate) const EVERY_TARGET: [&str; 4] = ["build", "--bins", "--tests", "--examples"];
 const CLIPPY: &str = "clippy-driver";
 /// What separates the flags in `CLIPPY_ARGS`.
 const CLIPPY_SEPARATOR: &str = "__CLIPPY_HACKERY__";
@@ -32,6 +36,15 @@ pub(crate) fn dev_cargo(args: &[&str]) -> Result<Command> {
         flags.extend(checkouts::remap_flags()?);
         command.env("RUSTC_WORKSPACE_WRAPPER", CLIPPY);
         command.env("CLIPPY_ARGS", flags.join(CLIPPY_SEPARATOR));
+    }
+    Ok(command)
+}
+
+/// Returns a Cargo command that works on the packages that the tests of `extent` need.
+pub(crate) fn test_cargo(args: &[&str], extent: Extent) -> Result<Command> {
+    let mut command = dev_cargo(args)?;
+    if extent == Extent::Quick {
+        command.args(ONLY_WITH_ALL.iter().flat_map(|package| ["--exclude", package]));
     }
     Ok(command)
 }
@@ -52,20 +65,9 @@ pub(crate) fn dev(name: &str) -> Result<PathBuf> {
     Ok(child::target_dir()?.join("debug").join(name))
 }
 
-/// Builds every binary, test and example.
-pub(crate) fn dev_with_tests() -> Result<()> {
-    child::run(&mut dev_cargo(&EVERY_TARGET)?)
-}
-
-/// Fails if rustc or clippy warned in the dev build. Cargo repeats the warnings of what is built
-/// already.
-pub(crate) fn check_lints() -> Result<()> {
-    ensure!(has_clippy(), "clippy is not installed: run `rustup component add clippy`");
-    let messages =
-        child::output(dev_cargo(&EVERY_TARGET)?.args(["--quiet", "--message-format=json"]))?;
-    let count = count_warnings(&messages);
-    ensure!(count == 0, "rustc and clippy have {count} warnings: the build printed them above");
-    Ok(())
+/// Builds the binaries, tests and examples of `extent`.
+pub(crate) fn dev_with_tests(extent: Extent) -> Result<()> {
+    child::run(&mut test_cargo(&EVERY_TARGET, extent)?)
 }
 
 /// Builds the optimized binary, and returns its path.
@@ -74,33 +76,30 @@ pub(crate) fn release() -> Result<PathBuf> {
     Ok(child::target_dir()?.join("release/alluvium"))
 }
 
-fn has_clippy() -> bool {
+pub(crate) fn has_clippy() -> bool {
     child::probe(CLIPPY, &["--version"]).is_some()
-}
-
-/// Counts the diagnostics in Cargo's JSON lines. After a build that succeeded, none is an error.
-fn count_warnings(messages: &str) -> usize {
-    messages.lines().filter(|line| line.contains(r#""reason":"compiler-message""#)).count()
 }
 
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
 
-    use super::{count_warnings, dev_cargo};
+    use super::ONLY_WITH_ALL;
     use crate::child;
 
     /// Returns each package of the workspace's graph with its features.
-    fn features(edges: &str) -> BTreeSet<String> {
+    fn features(edges: &str, excluded: &[&str]) -> BTreeSet<String> {
         let words = ["tree", "--offline", "--workspace", "--prefix=none", "--format={p} {f}"];
         let mut tree = child::cargo(&words).expect("a command");
+        tree.args(excluded.iter().flat_map(|package| ["--exclude", package]));
         let listed = child::output(tree.args(["--edges", edges])).expect("a tree");
         listed.lines().map(|line| line.trim_end_matches(" (*)").to_owned()).collect()
     }
 
     #[test]
     fn dev_dependencies_change_the_features_of_nothing_that_the_binary_shares() {
-        let (plain, with_tests) = (features("normal,build"), features("normal,build,dev"));
+        let (plain, with_tests) =
+            (features("normal,build", &[]), features("normal,build,dev", &[]));
         assert!(plain.iter().any(|line| line.starts_with("datafusion v")));
         let changed: Vec<_> = plain.difference(&with_tests).collect();
         let advice = "name the dev-dependency under [dependencies] of tests/integration too";
@@ -108,25 +107,11 @@ mod tests {
     }
 
     #[test]
-    #[expect(clippy::disallowed_methods, reason = "files that only this test reads")]
-    fn a_denied_lint_of_clippy_builds_and_is_counted_also_when_nothing_is_compiled() {
-        let directory = std::env::temp_dir().join(format!("alluvium-lint-{}", std::process::id()));
-        std::fs::create_dir_all(directory.join("src")).expect("a directory");
-        let package = "name = \"a\"\nversion = \"0.1.0\"\n";
-        let lints = "[lints.clippy]\nunwrap_used = \"deny\"\n";
-        for (name, text) in [
-            ("Cargo.toml", format!("[package]\n{package}edition = \"2024\"\n{lints}[workspace]\n")),
-            ("Cargo.lock", format!("version = 4\n\n[[package]]\n{package}")),
-            ("src/lib.rs", "pub fn f(n: Option<u8>) -> u8 { n.unwrap() }".to_owned()),
-        ] {
-            std::fs::write(directory.join(name), text).expect("a file");
-        }
-        let counts = [(); 2].map(|()| {
-            let mut build = dev_cargo(&["build", "--message-format=json"]).expect("a command");
-            build.current_dir(&directory).env("CARGO_TARGET_DIR", directory.join("target"));
-            count_warnings(&child::output(&mut build).expect("it builds"))
-        });
-        std::fs::remove_dir_all(&directory).expect("is removed");
-        assert_eq!(counts, [1, 1]);
+    fn the_default_run_has_the_features_of_the_whole_workspace() {
+        let edges = "normal,build,dev";
+        let (whole, default) = (features(edges, &[]), features(edges, &ONLY_WITH_ALL));
+        assert!(default.len() < whole.len());
+        let changed: Vec<_> = default.difference(&whole).collect();
+        assert!(changed.is_empty(), "compiled twice: {changed:#?}");
     }
 }

@@ -4,13 +4,13 @@
 //! adds what is long by nature; `.config/nextest.toml` lists those tests.
 
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 
 use crate::commands::{self, BENCH_PEERS};
 use crate::steps::Steps;
-use crate::{binary, child, console, deny, dist, jepsen, plants, previous, python, setup};
+use crate::{binary, child, console, deny, dist, jepsen, lints, plants, previous, python, setup};
 
 /// How much a run tests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,35 +36,35 @@ pub(crate) fn test(args: &[String]) -> Result<()> {
     let (is_all, args) = commands::take_flag(args, "--all");
     let extent = if is_all { Extent::All } else { Extent::Quick };
     let mut steps = Steps::default();
-    let Some(python) = steps.run("install tools", || setup::test_tools(extent)) else {
-        return steps.conclude("test");
-    };
-    static_checks(&mut steps);
-    steps.run("Python lints", || python::lint(&python));
-    steps.run("console lints and build", || console::check(&python));
-    steps.run("fuzz targets", || lint_fuzz_targets("alluvium-fuzz"));
-    steps.run("benchmark peers", bench_peers);
-    if steps.run("build, with clippy", binary::dev_with_tests).is_none() {
+    if steps.run("install build tools", || setup::before_build(extent)).is_none() {
         return steps.conclude("test");
     }
-    steps.run("lints", binary::check_lints);
-    steps.run("doc tests", doc_tests);
-    steps.run("tests", || child::run(nextest(extent, &python)?.args(&args)));
+    // Downloads, and the checks that use one core, fill the gaps of the build.
+    let (python, built) = steps.concurrently(
+        |steps| {
+            let python = steps.run("install test tools", || setup::test_tools(extent))?;
+            static_checks(steps);
+            steps.run("Python lints", || python::lint(&python));
+            steps.run("console lints and build", || console::check(&python));
+            Some(python)
+        },
+        |steps| build(steps, extent),
+    );
+    let (Some(python), Some(())) = (python, built) else { return steps.conclude("test") };
+    steps.run("doc tests", || doc_tests(extent));
+    steps.run("tests", || child::run(&mut nextest(extent, &python, &args)?));
     steps.run("console in a browser", || console::test(&python, extent));
-    steps.run("simulated transport", || {
-        commands::run_sim_transport(&[
-            "--kept",
-            if is_all { "--iterations=6" } else { "--iterations=1" },
-        ])
-    });
     steps.run("jepsen", || jepsen::short_run(extent));
     if is_all {
+        steps.run("simulated transport", || {
+            commands::run_sim_transport(&["--kept", "--iterations=6"])
+        });
         steps.run("injected bugs: simulator and jepsen", jepsen::prove);
         steps.run("injected bugs: tests", plants::prove);
         steps.run("cargo-deny", || deny::run(&[]));
         steps.run("packages", dist::check);
         steps.run("deployment files", || deployment_files(&python));
-        steps.run("heavy fuzz targets", || lint_fuzz_targets("alluvium-fuzz-heavy"));
+        steps.run("benchmark peers", bench_peers);
     }
     steps.conclude("test")
 }
@@ -73,7 +73,7 @@ pub(crate) fn test(args: &[String]) -> Result<()> {
 /// nextest.
 pub(crate) fn only_tests(args: &[String]) -> Result<()> {
     let python = setup::test_tools(Extent::All)?;
-    child::run(nextest(Extent::All, &python)?.args(args))
+    child::run(&mut nextest(Extent::All, &python, args)?)
 }
 
 /// The gate before a commit. Changes nothing.
@@ -81,9 +81,7 @@ pub(crate) fn verify() -> Result<()> {
     setup::build_tools()?;
     let mut steps = Steps::default();
     static_checks(&mut steps);
-    if steps.run("build, with clippy", binary::dev_with_tests).is_some() {
-        steps.run("lints", binary::check_lints);
-    }
+    build(&mut steps, Extent::Quick);
     steps.run("core tests", || child::run(&mut child::cargo(&["nextest", "run"])?));
     steps.run("doc links", doc_links);
     steps.conclude("verify")
@@ -95,10 +93,11 @@ fn static_checks(steps: &mut Steps) {
     steps.run("banned crates", deny::check_bans);
 }
 
-/// Fuzz targets link only with libFuzzer, so they are not in the dev build.
-fn lint_fuzz_targets(package: &str) -> Result<()> {
-    let mut clippy = child::cargo(&["clippy", "--locked", "--quiet", "--package", package])?;
-    child::run(clippy.args(["--features=targets", "--", "--no-deps", "-D", "warnings"]))
+/// Builds the tests and reports lints; returns `None` if the build failed.
+fn build(steps: &mut Steps, extent: Extent) -> Option<()> {
+    steps.run("build, with clippy", || binary::dev_with_tests(extent))?;
+    steps.run("lints", || lints::check(extent));
+    Some(())
 }
 
 /// Compiles the peers of the benchmarks, which share sources with the workspace.
@@ -108,12 +107,12 @@ fn bench_peers() -> Result<()> {
     })
 }
 
-fn nextest(extent: Extent, python: &Path) -> Result<Command> {
+fn nextest(extent: Extent, python: &Path, args: &[String]) -> Result<Command> {
     let profile = if extent == Extent::All { "all" } else { "ci" };
     let mut tests =
-        binary::dev_cargo(&["nextest", "run", "--profile", profile, "--no-tests=fail"])?;
-    tests.env("ALLUVIUM_PYTHON", python);
-    if extent == Extent::All {
+        binary::test_cargo(&["nextest", "run", "--profile", profile, "--no-tests=fail"], extent)?;
+    tests.args(args).env("ALLUVIUM_PYTHON", python);
+    if extent == Extent::All && selects_upgrade_tests(args)? {
         tests.env("ALLUVIUM_RELEASED_BINARIES", previous::released()?);
     }
     if std::env::var_os("NEXTEST_TEST_THREADS").is_none() {
@@ -129,14 +128,33 @@ fn nextest(extent: Extent, python: &Path) -> Result<Command> {
     Ok(tests)
 }
 
+/// Returns whether nextest's arguments may select a test that needs the released binaries, which
+/// take long to build.
+fn selects_upgrade_tests(args: &[String]) -> Result<bool> {
+    if args.is_empty() {
+        return Ok(true);
+    }
+    let mut list = binary::dev_cargo(&["nextest", "list", "--profile", "all"])?;
+    // Listing fails for an argument that only a run accepts.
+    Ok(child::output(list.args(args)).map_or(true, |tests| tests.contains("rolling::slow::")))
+}
+
 fn deployment_files(python: &Path) -> Result<()> {
     let mut check = Command::new(python);
     check.current_dir(child::root()?).arg("tests/deploy/check.py");
     child::run(check.arg(child::target_dir()?.join("debug/alluvium")))
 }
 
-fn doc_tests() -> Result<()> {
-    child::run(&mut binary::dev_cargo(&["test", "--doc", "--quiet"])?)
+/// `--doc` would start rustdoc for every library, also for those that set `doctest = false`. Only
+/// the names of doc tests contain this filter.
+fn doc_tests(extent: Extent) -> Result<()> {
+    let mut tests = binary::test_cargo(&["test", "--quiet"], extent)?;
+    let output = tests.args(["--", "(line"]).stderr(Stdio::inherit()).output()?;
+    let printed = String::from_utf8_lossy(&output.stdout);
+    ensure!(output.status.success(), "a doc test failed:\n{printed}");
+    let has_run = |line: &str| line.starts_with("running ") && line != "running 0 tests";
+    ensure!(printed.lines().any(has_run), "no doc test ran");
+    Ok(())
 }
 
 fn doc_links() -> Result<()> {

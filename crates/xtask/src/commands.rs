@@ -63,7 +63,7 @@ pub(crate) fn fix() -> Result<()> {
 /// Runs the fault tests at every point: a kill before and after each call that changes a file.
 pub(crate) fn fault(args: &[String]) -> Result<()> {
     let python = setup::test_tools(Extent::Quick)?;
-    let mut tests = binary::dev_cargo(&["nextest", "run", "--profile", "fault"])?;
+    let mut tests = binary::test_cargo(&["nextest", "run", "--profile", "fault"], Extent::Quick)?;
     tests.args(args);
     child::run(tests.env("ALLUVIUM_PYTHON", python).env("ALLUVIUM_FAULT_POINTS", "all"))
 }
@@ -99,7 +99,7 @@ pub(crate) fn load(args: &[String]) -> Result<()> {
     };
     let python = setup::test_tools(Extent::Quick)?;
     // The tests' own build: its assertions are those under which openraft panicked.
-    let mut tests = binary::dev_cargo(&["nextest", "run", "--profile", "load"])?;
+    let mut tests = binary::test_cargo(&["nextest", "run", "--profile", "load"], Extent::Quick)?;
     tests.arg("--no-capture").env("ALLUVIUM_PYTHON", python);
     child::run(tests.env("ALLUVIUM_LOAD_SECONDS", (minutes * 60).to_string()))
 }

@@ -2,8 +2,9 @@
 //!
 //! The built files in `dist` are committed, so that `cargo build` needs no Node.js.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -13,6 +14,10 @@ use crate::checks::Extent;
 use crate::{binary, child, commands, conda, setup};
 
 const DIRECTORY: &str = "crates/server/console";
+/// What the result of the checks depends on.
+const INPUTS: [&str; 3] = [DIRECTORY, "crates/proto/proto", "crates/xtask/src/console.rs"];
+/// What npm, protoc and Playwright write among the inputs.
+const OUTPUTS: [&str; 3] = ["node_modules", "generated", "test-results"];
 const GRPCURL: conda::Program = conda::Program {
     name: "grpcurl",
     version: "1.9.3",
@@ -36,8 +41,40 @@ pub(crate) fn run(args: &[String]) -> Result<()> {
     child::run(playwright(&python, Extent::All)?.args(args))
 }
 
-/// Runs ESLint and the type checkers, and fails if `dist` is not what the sources build.
+/// Checks the console, unless its files and the protobuf files are as when it last passed in this
+/// checkout.
+#[expect(clippy::disallowed_methods, reason = "a lost stamp costs only another check")]
 pub(crate) fn check(python: &Path) -> Result<()> {
+    let (stamp, inputs) = (directory()?.join("node_modules/.checked"), inputs_hash()?);
+    if std::fs::read_to_string(&stamp).is_ok_and(|checked| checked == inputs) {
+        return Ok(());
+    }
+    lint_and_build(python)?;
+    std::fs::write(&stamp, inputs).with_context(|| format!("write {}", stamp.display()))
+}
+
+fn inputs_hash() -> Result<String> {
+    let mut hasher = DefaultHasher::new();
+    for input in INPUTS {
+        hash_files(&child::root()?.join(input), &mut hasher)
+            .with_context(|| format!("read {input}"))?;
+    }
+    Ok(hasher.finish().to_string())
+}
+
+fn hash_files(path: &Path, hasher: &mut DefaultHasher) -> std::io::Result<()> {
+    if !path.is_dir() {
+        (path, std::fs::read(path)?).hash(hasher);
+        return Ok(());
+    }
+    let entries = std::fs::read_dir(path)?.map(|entry| Ok(entry?.path()));
+    let entries = entries.collect::<std::io::Result<BTreeSet<PathBuf>>>()?;
+    let mut inputs = entries.iter().filter(|it| !OUTPUTS.iter().any(|name| it.ends_with(name)));
+    inputs.try_for_each(|entry| hash_files(entry, hasher))
+}
+
+/// Runs ESLint and the type checkers, and fails if `dist` is not what the sources build.
+fn lint_and_build(python: &Path) -> Result<()> {
     prepare(python)?;
     child::run(npm(python)?.args(["run", "lint"]))?;
     child::run(npm(python)?.args(["run", "typecheck"]))?;

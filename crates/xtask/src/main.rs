@@ -15,6 +15,7 @@ mod deny;
 mod dist;
 mod jepsen;
 mod lexer;
+mod lints;
 mod manifest;
 mod ollama;
 mod plants;
@@ -58,6 +59,9 @@ usage: cargo xtask <command>
 
 fn main() -> ExitCode {
     let mut args: Vec<String> = std::env::args().skip(1).collect();
+    if let Ok(packages) = std::env::var(lints::LINT_ONLY) {
+        return lints::wrap_compiler(&packages, args).unwrap_or_else(|error| failure(&error));
+    }
     if args.is_empty() {
         ui::warn(USAGE);
         return ExitCode::from(2);

@@ -171,6 +171,21 @@ pub(crate) fn build_tools() -> Result<()> {
     system_packages(&[])
 }
 
+/// Installs what the build needs. If sudo may prompt for a password, also the system packages of
+/// the tests: the prompt would be lost in the output of the build.
+pub(crate) fn before_build(extent: Extent) -> Result<()> {
+    if privilege() == Some(&["sudo"]) { test_packages(extent) } else { build_tools() }
+}
+
+fn test_packages(extent: Extent) -> Result<()> {
+    let mut needs = vec![PYTHON, PYTHON_VENV, PSQL, CURL, POSTGRESQL, CHROMIUM];
+    needs.extend([MARIADB, MARIADB_CLIENT, OPENSSL]);
+    if extent == Extent::All {
+        needs.extend([JAVA, JDBC, WORDNET, SYSTEMD]);
+    }
+    system_packages(&needs)
+}
+
 /// Makes sure that the packages can be built.
 pub(crate) fn dist_tools() -> Result<()> {
     system_packages(&[DPKG_DEV])
@@ -184,8 +199,7 @@ pub(crate) fn cargo_deny() -> Result<()> {
 /// Makes sure that the tests of `extent` can run; returns the Python interpreter for the
 /// interoperability tests.
 pub(crate) fn test_tools(extent: Extent) -> Result<PathBuf> {
-    system_packages(&[PYTHON, PYTHON_VENV, PSQL, CURL, POSTGRESQL, CHROMIUM])?;
-    system_packages(&[MARIADB, MARIADB_CLIENT, OPENSSL])?;
+    test_packages(extent)?;
     cargo_plugin("nextest", NEXTEST_VERSION, "runs each test in its own process")?;
     let interpreter = python()?;
     if given_python().is_none() {
@@ -195,7 +209,6 @@ pub(crate) fn test_tools(extent: Extent) -> Result<PathBuf> {
     if extent == Extent::Quick {
         return Ok(interpreter);
     }
-    system_packages(&[JAVA, JDBC, WORDNET, SYSTEMD])?;
     ollama::install()?;
     if given_python().is_none() {
         add_pins(&interpreter, &LONG_PINS)?;

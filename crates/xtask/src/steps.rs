@@ -11,6 +11,8 @@ use crate::ui;
 #[derive(Default)]
 pub(crate) struct Steps {
     done: Vec<Step>,
+    /// The time that was saved by running steps concurrently.
+    overlap: Duration,
 }
 
 struct Step {
@@ -37,6 +39,28 @@ impl Steps {
         outcome.ok()
     }
 
+    /// Runs two sequences of steps concurrently, and returns their results.
+    #[expect(clippy::disallowed_methods, reason = "xtask does not depend on stdx and its threads")]
+    pub(crate) fn concurrently<A: Send, B>(
+        &mut self,
+        first: impl FnOnce(&mut Self) -> A + Send,
+        second: impl FnOnce(&mut Self) -> B,
+    ) -> (A, B) {
+        let (mut left, mut right) = (Self::default(), Self::default());
+        let results = std::thread::scope(|scope| {
+            let thread = scope.spawn(|| first(&mut left));
+            let second = second(&mut right);
+            (thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)), second)
+        });
+        self.overlap += left.overlap + right.overlap + left.total().min(right.total());
+        self.done.extend(left.done.into_iter().chain(right.done));
+        results
+    }
+
+    fn total(&self) -> Duration {
+        self.done.iter().map(|step| step.took).sum::<Duration>().saturating_sub(self.overlap)
+    }
+
     /// Prints the time of each step, and fails if any of them did.
     pub(crate) fn conclude(self, command: &str) -> Result<()> {
         ui::warn(&self.table());
@@ -58,8 +82,8 @@ impl Steps {
         let lines = self.done.iter().map(|step| {
             line(step.took, step.name, if step.failure.is_some() { ": FAILED" } else { "" })
         });
-        let total = self.done.iter().map(|step| step.took).sum();
-        lines.chain([line(total, "total", "")]).collect()
+        let remark = if self.overlap.is_zero() { "" } else { " (some steps overlap)" };
+        lines.chain([line(self.total(), "total", remark)]).collect()
     }
 }
 
@@ -83,11 +107,24 @@ mod tests {
     }
 
     #[test]
+    fn concurrent_steps_overlap_and_a_failure_of_either_counts() {
+        let (mut steps, both) = (Steps::default(), std::sync::Barrier::new(2));
+        let results = steps.concurrently(
+            |steps| steps.run("a", || Err::<(), _>(anyhow!("{}", both.wait().is_leader()))),
+            |steps| steps.run("b", || Ok(both.wait())).is_some(),
+        );
+        assert_eq!(results, (None, true));
+        assert_eq!(steps.total(), steps.done[0].took.max(steps.done[1].took));
+        let error = steps.conclude("test").expect_err("a failed");
+        assert!(error.to_string().starts_with("test: 1 of 2 steps failed:\na: "), "{error}");
+    }
+
+    #[test]
     fn the_table_has_the_time_of_each_step_and_their_sum() {
         let step =
             |name, seconds, failure| Step { name, took: Duration::from_secs(seconds), failure };
         let done = vec![step("build", 754, None), step("tests", 9, Some("x".to_owned()))];
         let expected = "\n  12 min 34 s  build\n   0 min  9 s  tests: FAILED\n  12 min 43 s  total";
-        assert_eq!(Steps { done }.table(), expected);
+        assert_eq!(Steps { done, ..Steps::default() }.table(), expected);
     }
 }
