@@ -34,6 +34,7 @@ use crate::encoding::{
 use crate::error::Fault;
 use crate::health::{Health, chain};
 use crate::limits;
+use crate::log_store::reload;
 use crate::quarantine::Quarantine;
 use crate::snapshots::{Current, SnapshotFile, Snapshots, SpaceLimit, open_state};
 use crate::thread::on_thread;
@@ -372,7 +373,8 @@ impl RaftStateMachine<TypeConfig> for Applier {
     where
         S: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + Send,
     {
-        let mut entries = entries.fuse();
+        let (log, health) = (self.log.clone(), self.health.clone());
+        let mut entries = entries.map(|item| reload(item?, &log, &health)).fuse();
         loop {
             let batch = Batch::take(&mut entries).await?;
             let Some(last) = batch.last_index() else { return Ok(()) };

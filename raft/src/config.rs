@@ -88,15 +88,17 @@ impl RaftConfig {
             election_timeout_min: self.timings.election_min_ms,
             election_timeout_max: self.timings.election_max_ms,
             enable_pre_vote: Some(true),
+            // Until `RaftNode::settle`: a single voter would campaign at once, even in quarantine.
+            enable_elect: false,
             // We trigger snapshots and purges: openraft would purge entries that an apply has yet
             // to read.
             snapshot_policy: SnapshotPolicy::Never,
             max_in_snapshot_log_to_keep: u64::MAX,
             // Never trust a node that returns with a shorter log than it acknowledged.
             allow_log_reversion: Some(false),
-            // The committed index on disk may lag, so a restarted leader must win a new election to
-            // learn it. Otherwise `RaftNode::leadership` would be available before the node has
-            // applied everything that it had acknowledged.
+            // A restarted leader waits for the election timeout like any follower, so that it does
+            // not disrupt a successor. It needs a new term either way: the committed index on disk
+            // may lag.
             enable_leader_restore: Some(false),
             ..Config::default()
         };

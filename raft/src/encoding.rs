@@ -23,7 +23,7 @@ pub(crate) const FORMAT_VERSION: u16 = 1;
 pub(crate) type LogIdRecord = (u64, u64, u64);
 /// Term, node, whether a quorum granted it.
 type VoteRecord = (u64, u64, bool);
-/// The voter sets (two in joint consensus), and every node with its peer address.
+/// The voter sets (several in joint consensus), and every node with its peer address.
 pub(crate) type MembershipRecord = (Vec<Vec<u64>>, Vec<(u64, String)>);
 /// The log ID that set it, the membership, and the highest node ID ever used.
 type StoredMembershipRecord = (Option<LogIdRecord>, MembershipRecord, u64);
@@ -132,7 +132,8 @@ pub(crate) fn encode_membership(membership: &Membership) -> Vec<u8> {
 /// Decodes a membership.
 ///
 /// # Errors
-/// If the bytes are invalid, have a voter without an address, or list a node twice.
+/// If the bytes are invalid, have an empty voter set or a voter without an address, or list a node
+/// twice.
 pub(crate) fn decode_membership(bytes: &[u8]) -> Result<Membership, EntryFault> {
     membership_of(codec::decode(value_of(bytes)?)?)
 }
@@ -174,6 +175,10 @@ pub(crate) fn membership_of(record: MembershipRecord) -> Result<Membership, Entr
     let (configs, nodes) = record.clone();
     if configs.is_empty() && nodes.is_empty() {
         return Ok(Membership::default());
+    }
+    // `Membership::new` accepts an empty set of voters, which has no quorum.
+    if configs.iter().any(Vec::is_empty) {
+        return Err(EntryFault::Membership);
     }
     let nodes = nodes.into_iter().map(|(id, peer)| (id, Address { peer }));
     let nodes: BTreeMap<u64, Address> = nodes.collect();

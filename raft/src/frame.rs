@@ -13,13 +13,21 @@ use alluvium_types::{Entry, EntryKind};
 
 use crate::encoding::{decode_membership, encode_membership};
 use crate::error::EntryFault;
+use crate::log_store::ReadAheadState;
 use crate::type_config::{Address, Membership};
 
 /// A framed entry, with its decoded membership if it is a membership entry.
-#[derive(Clone, PartialEq)]
+#[derive(Clone)]
 pub struct Frame {
     entry: Entry,
     membership: Option<Membership>,
+    pub(crate) read_ahead: ReadAheadState,
+}
+
+impl PartialEq for Frame {
+    fn eq(&self, other: &Self) -> bool {
+        self.entry == other.entry && self.membership == other.membership
+    }
 }
 
 impl Frame {
@@ -32,7 +40,7 @@ impl Frame {
             EntryKind::Membership => Some(decode_membership(entry.header())?),
             EntryKind::Command | EntryKind::Blank => None,
         };
-        Ok(Self { entry, membership })
+        Ok(Self { entry, membership, read_ahead: ReadAheadState::None })
     }
 
     /// Wraps a command.
@@ -41,7 +49,7 @@ impl Frame {
     /// If it is another kind of entry. The caller has checked the kind.
     pub(crate) fn command(entry: Entry) -> Self {
         assert_eq!(entry.kind(), EntryKind::Command, "only commands are proposed");
-        Self { entry, membership: None }
+        Self { entry, membership: None, read_ahead: ReadAheadState::None }
     }
 
     /// Parses and verifies bytes from the log or the network.
@@ -77,7 +85,7 @@ impl Frame {
         let membership = self.membership.as_ref()?;
         let sets = membership.get_joint_config().iter().map(|voters| numbers(voters.iter()));
         let mut words = format!("voters {}", sets.collect::<Vec<_>>().join(" and "));
-        let learners: Vec<u64> = membership.learner_ids().collect();
+        let learners: Vec<u64> = membership.non_write_voter_ids().collect();
         if !learners.is_empty() {
             words.push_str(&format!("; learners {}", numbers(learners.iter())));
         }
@@ -104,11 +112,10 @@ impl fmt::Display for Frame {
 
 impl RaftPayload for Frame {
     type D = Self;
-    type NodeId = u64;
-    type Node = Address;
+    type Membership = Membership;
 
     fn blank() -> Self {
-        Self { entry: Entry::blank(), membership: None }
+        Self { entry: Entry::blank(), membership: None, read_ahead: ReadAheadState::None }
     }
 
     fn with_normal(self, data: Self) -> Self {
@@ -125,7 +132,7 @@ impl RaftPayload for Frame {
         }
         let entry = Entry::membership(&encode_membership(&membership))
             .expect("a membership has at most NODES_MAX short addresses, which fit a header");
-        Self { entry, membership: Some(membership) }
+        Self { entry, membership: Some(membership), read_ahead: ReadAheadState::None }
     }
 
     fn get_membership(&self) -> Option<Membership> {

@@ -12,6 +12,8 @@ pub const PROMOTE_LAG_MAX: u64 = 1_000;
 
 /// Heartbeats that a voter may miss and still count as reachable for a membership change.
 pub const SILENT_HEARTBEATS_MAX: u64 = 10;
+/// How long a membership change waits for a new leader to commit the first entry of its term.
+pub const LEADER_COMMIT_MAX: Duration = Duration::from_secs(2);
 
 /// Entries per state machine commit. A batch runs on the caller's thread, so this bounds how long
 /// it blocks a runtime worker.
@@ -28,6 +30,8 @@ pub const APPEND_BYTES_MAX: u64 = 8 * 1024 * 1024;
 pub const RECORD_BYTES: u64 = 128;
 /// Bytes per read when entries are streamed to the state machine or a peer.
 pub const READ_BYTES_MAX: u64 = 4 * 1024 * 1024;
+/// Bytes of commands that are kept in memory between openraft's read and their apply.
+pub const READ_AHEAD_BYTES_MAX: usize = 32 * 1024 * 1024;
 
 /// The timeout for a purge.
 pub const PURGE_MAX: Duration = Duration::from_secs(5);

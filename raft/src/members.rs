@@ -1,8 +1,9 @@
 //! Membership changes and leadership transfer. Only the leader performs them.
 //!
-//! A node joins as a learner and is promoted when it has caught up. openraft uses joint consensus,
-//! so that no step has two disjoint quorums. The caller decides who may join. A node ID has one
-//! address: adding another address under a member's ID is rejected.
+//! A node joins as a learner and is promoted when it has caught up. openraft changes the voters in
+//! one entry if the old and new majorities always overlap, and otherwise uses joint consensus. The
+//! caller decides who may join. A node ID has one address: adding another address under a member's
+//! ID is rejected.
 
 use std::collections::BTreeSet;
 use std::pin::pin;
@@ -95,7 +96,8 @@ impl RaftNode {
     /// another data directory can safely take its ID. A voter's ID is never reassigned.
     fn is_unheard(&self, node: u64) -> bool {
         let metrics = self.metrics();
-        let is_learner = metrics.membership_config.membership().learner_ids().any(|id| id == node);
+        let is_learner =
+            metrics.membership_config.membership().non_write_voter_ids().any(|id| id == node);
         let replicated = metrics.replication.as_ref().and_then(|nodes| nodes.get(&node));
         is_learner && replicated.is_none_or(Option::is_none)
     }
@@ -259,7 +261,8 @@ impl RaftNode {
     }
 
     /// Transfers leadership to another voter, and waits until it is the leader. The request is
-    /// repeated while this node is the leader: openraft sends it once, and then rejects writes.
+    /// repeated while this node is the leader: openraft sends it once, rejects writes from then on,
+    /// and campaigns again after an election timeout.
     ///
     /// # Errors
     /// [`Error::NotLeader`], also if a different voter was elected; [`Error::Membership`] if the
@@ -271,8 +274,7 @@ impl RaftNode {
         }
         let own = self.metrics().id;
         if to == own {
-            // openraft would reject writes until its lease is renewed, for a transfer that does
-            // nothing.
+            // openraft would reject writes until it is reelected, for a transfer that does nothing.
             return Ok(());
         }
         let again = Duration::from_millis(self.config.timings.election_max_ms);
@@ -338,6 +340,7 @@ impl RaftNode {
         &self,
         change: impl Future<Output = Result<T, ChangeError>>,
     ) -> Result<T, Error> {
+        self.wait_leader_commit().await?;
         let is_out =
             |metrics: &RaftMetrics<TypeConfig>| !metrics.state.is_leader() && !is_member(metrics);
         let wait = self.raft.wait(None);
@@ -349,10 +352,23 @@ impl RaftNode {
         }
     }
 
+    /// Waits until this node has committed an entry of its own term, or is no longer the leader.
+    /// openraft rejects membership changes until then, and logs that as an error.
+    async fn wait_leader_commit(&self) -> Result<(), Error> {
+        let is_settled = |metrics: &RaftMetrics<TypeConfig>| {
+            let committed_by = metrics.local_committed.as_ref().map(|id| id.leader_id);
+            !metrics.state.is_leader() || committed_by == Some(metrics.vote.leader_id)
+        };
+        let wait = self.raft.wait(Some(limits::LEADER_COMMIT_MAX));
+        let waited = self.unless_failed(wait.metrics(is_settled, "the leader committed")).await?;
+        self.check_running()?;
+        waited.map(drop).map_err(|_elapsed| Error::Unavailable)
+    }
+
     /// Allows one change at a time. openraft also rejects a second one, but logs that as an error.
     ///
     /// A removed leader stays leader briefly, until it has transferred leadership, and leaves
-    /// changes to its successor. openraft would accept them, and panic if it has debug assertions.
+    /// changes to its successor. openraft would accept them, and each would postpone the transfer.
     fn turn(&self) -> Result<SemaphorePermit<'_>, Error> {
         let turn = self.changing.try_acquire();
         let turn = turn.map_err(|_taken| refused(MembershipFault::InProgress))?;
@@ -370,6 +386,7 @@ impl RaftNode {
             RaftError::APIError(ClientWriteError::ChangeMembershipError(refusal)) => {
                 match refusal {
                     ChangeMembershipError::InProgress(_) => refused(MembershipFault::InProgress),
+                    ChangeMembershipError::UncommittedLeaderLog(_) => Error::Unavailable,
                     ChangeMembershipError::EmptyMembership(_) => {
                         refused(MembershipFault::LastVoter)
                     }

@@ -37,7 +37,7 @@ use crate::single_voter::SingleVoter;
 use crate::snapshots::Snapshots;
 use crate::status::Status;
 use crate::traced::PendingResponse;
-use crate::type_config::{Address, TypeConfig};
+use crate::type_config::{Address, TypeConfig, Vote};
 
 /// One period of this node's leadership: its term and node ID. Every election gives a different
 /// value, even if the same node wins.
@@ -131,7 +131,10 @@ impl RaftNode {
         let (applied, checkpoints) = (applier.applied(), applier.checkpoints());
         let shortage = applier.shortage();
         let raft = Raft::new(config.node_id, openraft_config, peers, log, applier).await;
-        let raft = raft.map_err(|fatal| poisoned(consensus(&fatal)))?;
+        let raft = raft.map_err(|error| match error {
+            RaftError::APIError(_) => Error::Config { reason: "openraft rejected a channel size" },
+            RaftError::Fatal(fatal) => poisoned(consensus(&fatal)),
+        })?;
         let (config, is_ready) = (Arc::new(config), Arc::new(AtomicBool::new(false)));
         let node = Self {
             raft,
@@ -175,9 +178,9 @@ impl RaftNode {
                     false => Err(Error::OtherMembership),
                 }
             }
-            Err(RaftError::APIError(InitializeError::NotInMembers(_))) => {
-                Err(Error::OtherMembership)
-            }
+            Err(RaftError::APIError(
+                InitializeError::NotInMembers(_) | InitializeError::InvalidMembership(_),
+            )) => Err(Error::OtherMembership),
             Err(RaftError::Fatal(fatal)) => Err(self.stopped_error(&fatal)),
         }
     }
@@ -403,8 +406,7 @@ impl RaftNode {
     /// Waits for an openraft call, or for a fault that openraft may never notice.
     pub(crate) async fn unless_failed<T>(&self, work: impl Future<Output = T>) -> Result<T, Error> {
         let (work, failed) = (std::pin::pin!(work), std::pin::pin!(self.health.failed()));
-        // Poll the fault first. An openraft call that starts after the fault and is then dropped
-        // would leave openraft's handle half shut down, and the next call would panic.
+        // Poll the fault first, so that no openraft call starts after it.
         match select(failed, work).await {
             Either::Left((fault, _)) => Err(Error::Poisoned { fault }),
             Either::Right((done, _)) => Ok(done),
@@ -434,6 +436,12 @@ impl RaftNode {
         }
     }
 
+    /// Returns the vote that openraft holds now. Its metrics can lag behind.
+    pub(crate) async fn current_vote(&self) -> Result<Vote, Error> {
+        let vote = self.unless_failed(self.raft.with_raft_state(|state| *state.vote_ref())).await?;
+        vote.map_err(|fatal| self.stopped_error(&fatal))
+    }
+
     async fn is_alone(&self) -> Result<bool, Error> {
         let node = self.config.node_id;
         let known = self.alone.clone();
@@ -445,8 +453,8 @@ impl RaftNode {
         alone.await.map_err(|fatal| self.stopped_error(&fatal))
     }
 
-    /// Waits until openraft's metrics reflect the log. A single voter then starts an election at
-    /// once, because no other node could win it.
+    /// Waits until openraft's metrics reflect the log, then enables elections. A single voter
+    /// starts one at once, because no other node could win it.
     async fn settle(&self) -> Result<(), Error> {
         let log = self.wal.state(STREAM).map_err(|error| self.poison(Fault::Log(error)))?;
         let end = log.end().map(|position| position.index);
@@ -454,11 +462,12 @@ impl RaftNode {
         let wait = self.raft.wait(None);
         let shown = self.unless_failed(wait.metrics(shown, "the log is known")).await?;
         shown.map_err(|_stopping| self.why_stopped())?;
-        if !self.is_alone().await? || self.quarantine.is_set() {
-            return Ok(());
+        if self.is_alone().await? && !self.quarantine.is_set() {
+            let elected = self.raft.trigger().elect(false).await;
+            elected.map_err(|fatal| self.stopped_error(&fatal))?;
         }
-        let elected = self.raft.trigger().elect(false).await;
-        elected.map_err(|fatal| self.stopped_error(&fatal))
+        self.raft.runtime_config().elect(!self.quarantine.is_set());
+        Ok(())
     }
 }
 

@@ -7,8 +7,8 @@ use std::path::PathBuf;
 
 use futures::{Stream, StreamExt, stream};
 use openraft::raft::{
-    AppendEntriesRequest, StreamAppendResult, TransferLeaderRequest, TransferLeaderResponse,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::storage::Snapshot;
 use openraft::type_config::TypeConfigExt as _;
@@ -67,10 +67,11 @@ impl RaftNode {
             if matches!(answer, Ok(Ok(_))) {
                 node.heard.send_replace(Some(TypeConfig::now()));
             }
+            // The peer protocol has no field for openraft's conflict hint.
+            let answer = answer.map(|result| result.map_err(StreamAppendError::from));
             answer.map_err(|fatal| node.stopped_error(&fatal))
         });
-        // A stopped openraft ends the stream without an error, and the leader would retry in a
-        // loop.
+        // Report a stop that openraft has not reported, or the leader would retry in a loop.
         let stopped = stream::once(async move { ended.check_running().err() });
         answers.chain(stopped.filter_map(|error| async move { error.map(Err) }))
     }
@@ -81,11 +82,18 @@ impl RaftNode {
     /// [`Error::Message`], [`Error::Poisoned`], [`Error::Shutdown`].
     pub async fn vote(
         &self,
-        request: VoteRequest<TypeConfig>,
+        mut request: VoteRequest<TypeConfig>,
     ) -> Result<VoteResponse<TypeConfig>, Error> {
         check_vote(&request)?;
         self.check_running()?;
         self.check_trusted()?;
+        if let Some(from) = request.leadership_transfer_from {
+            // openraft overrides the lease only for the exact vote of the leader that started the
+            // transfer. The peer protocol carries its term but not its node ID.
+            let own = self.current_vote().await?;
+            let is_same_term = own.leader_id.term == from.leader_id.term;
+            request.leadership_transfer_from = is_same_term.then_some(own);
+        }
         let answered = self.unless_failed(self.raft.vote(request)).await?;
         answered.map_err(|_fatal| self.why_stopped())
     }

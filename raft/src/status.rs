@@ -80,7 +80,7 @@ impl Status {
             role: role_of(metrics.state),
             leader: metrics.current_leader,
             voters: membership.voter_ids().collect(),
-            learners: membership.learner_ids().collect(),
+            learners: membership.non_write_voter_ids().collect(),
             last: LogIndex(metrics.last_log_index.unwrap_or(0)),
             committed: committed(metrics),
             applied: index_of(metrics.last_applied.as_ref()).unwrap_or(LogIndex(0)),

@@ -113,7 +113,7 @@ pub(crate) fn vote_to_wire(request: &VoteRequest<TypeConfig>) -> wire::VoteReque
     wire::VoteRequest {
         vote: Some(ballot(&request.vote)),
         last: request.last_log_id.as_ref().map(position),
-        leadership_transfer: request.leadership_transfer,
+        leadership_transfer: request.leadership_transfer_from.is_some(),
     }
 }
 
@@ -121,8 +121,11 @@ pub(crate) fn vote_of_wire(
     request: wire::VoteRequest,
 ) -> Result<VoteRequest<TypeConfig>, Malformed> {
     let last = request.last.as_ref().map(log_id);
-    let mut asked = VoteRequest::new(vote(request.vote)?, last);
-    asked.leadership_transfer = request.leadership_transfer;
+    let mut asked = VoteRequest::<TypeConfig>::new(vote(request.vote)?, last);
+    // A transfer target campaigns in the term after its leader's. The leader's node ID is not sent:
+    // `RaftNode::vote` takes it from the receiver's own vote.
+    let term = asked.vote.leader_id().term.checked_sub(1).filter(|_| request.leadership_transfer);
+    asked.leadership_transfer_from = term.map(|term| Vote::new_committed(term, 0));
     Ok(asked)
 }
 
@@ -196,7 +199,9 @@ mod tests {
             assert_eq!(reply_of_wire(reply_to_wire(&result)), Ok(result));
         }
         let mut asked = VoteRequest::new(Vote::new(4, 2), Some(id(3, 1, 8)));
-        asked.leadership_transfer = true;
+        assert_eq!(vote_of_wire(vote_to_wire(&asked)), Ok(asked.clone()));
+        asked.leadership_transfer_from = Some(Vote::new_committed(3, 0));
+        assert!(vote_to_wire(&asked).leadership_transfer);
         assert_eq!(vote_of_wire(vote_to_wire(&asked)), Ok(asked));
         let answer = VoteResponse::new(Vote::new(4, 2), None, true);
         assert_eq!(answer_of_wire(answer_to_wire(&answer)), Ok(answer));

@@ -4,7 +4,6 @@
 //! snapshot. Nothing is retried here: openraft retries, with the delays from [`backoff`]. Every RPC
 //! has a timeout.
 
-use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -20,9 +19,8 @@ use openraft::errors::{
 };
 use openraft::network::{Backoff, RPCOption};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError,
-    StreamAppendResult, TransferLeaderError, TransferLeaderRequest, TransferLeaderResponse,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderError,
+    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::type_config::alias::SnapshotOf;
 use openraft::{AnyError, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
@@ -48,15 +46,13 @@ pub struct Peers {
     security: Security,
     /// When a snapshot chunk was last sent to a member.
     sending: Arc<Mutex<Option<Instant>>>,
-    // Address changes since the clients were created, looked up on each RPC.
-    moved: Arc<Mutex<BTreeMap<u64, String>>>,
 }
 
 impl Peers {
     /// Creates the network of a node. `run` distinguishes its process from others.
     #[must_use]
     pub fn new(own: Identity, run: u64, security: Security) -> Self {
-        Self { own, run, security, sending: Arc::default(), moved: Arc::default() }
+        Self { own, run, security, sending: Arc::default() }
     }
 
     /// Returns whether a snapshot was being sent within `time`. A newer one would restart the
@@ -68,15 +64,6 @@ impl Peers {
 
     fn note_sending(&self) {
         *self.sending.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
-    }
-
-    /// Records a member's new address for the clients that already exist.
-    pub(crate) fn moved(&self, node: u64, address: String) {
-        self.moved.lock().unwrap_or_else(PoisonError::into_inner).insert(node, address);
-    }
-
-    fn moved_to(&self, node: u64) -> Option<String> {
-        self.moved.lock().unwrap_or_else(PoisonError::into_inner).get(&node).cloned()
     }
 
     pub(crate) fn connect(&self, target: u64, address: &str) -> Result<Wire, String> {
@@ -111,9 +98,7 @@ impl RaftNetworkFactory<TypeConfig> for Peers {
         if let Err(reason) = &wire {
             tracing::warn!(node = target, reason, "could not connect to peer");
         }
-        // The address in the membership is newer than any recorded change.
-        self.moved.lock().unwrap_or_else(PoisonError::into_inner).remove(&target);
-        PeerLink { peers: self.clone(), target, address: node.peer.clone(), wire }
+        PeerLink { peers: self.clone(), target, wire }
     }
 }
 
@@ -122,7 +107,6 @@ impl RaftNetworkFactory<TypeConfig> for Peers {
 pub struct PeerLink {
     peers: Peers,
     target: u64,
-    address: String,
     /// The gRPC client, or why it could not be created.
     wire: Result<Wire, String>,
 }
@@ -151,11 +135,7 @@ pub(crate) fn failed(status: &Status) -> RPCError<TypeConfig> {
 }
 
 impl PeerLink {
-    fn wire(&mut self) -> Result<Wire, RPCError<TypeConfig>> {
-        if let Some(address) = self.peers.moved_to(self.target).filter(|to| *to != self.address) {
-            self.wire = self.peers.connect(self.target, &address);
-            self.address = address;
-        }
+    fn wire(&self) -> Result<Wire, RPCError<TypeConfig>> {
         self.wire.clone().map_err(|reason| unreachable(&AnyError::error(reason)))
     }
 
@@ -178,7 +158,7 @@ impl PeerLink {
     }
 
     async fn send_snapshot(
-        &mut self,
+        &self,
         vote: Vote,
         snapshot: SnapshotOf<TypeConfig, SnapshotFile>,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
@@ -220,17 +200,14 @@ struct Replies {
 }
 
 impl Replies {
-    async fn next(
-        &mut self,
-    ) -> Option<Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>> {
+    async fn next(&mut self) -> Option<Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>> {
         loop {
             let was_idle = self.pipeline.is_idle();
             match tokio::time::timeout(limits::REPLY_MAX, self.inner.message()).await {
                 Ok(Ok(Some(reply))) => {
                     self.pipeline.answered();
-                    return Some(
-                        convert::reply_of_wire(reply).map_err(|reason| malformed(&reason)),
-                    );
+                    let result = convert::reply_of_wire(reply).map_err(|reason| malformed(&reason));
+                    return Some(result.map(|result| result.map_err(Into::into)));
                 }
                 Ok(Ok(None)) => return None,
                 Ok(Err(status)) => return Some(Err(failed(&status))),
@@ -249,15 +226,10 @@ impl RaftNetworkV2<TypeConfig> for PeerLink {
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
         let mut replies = self.stream_append(stream::iter([request]), option).await?;
         match replies.next().await {
-            Some(Ok(Ok(_))) => Ok(AppendEntriesResponse::Success),
-            Some(Ok(Err(StreamAppendError::Conflict(_)))) => Ok(AppendEntriesResponse::Conflict),
-            Some(Ok(Err(StreamAppendError::HigherVote(vote)))) => {
-                Ok(AppendEntriesResponse::HigherVote(vote))
-            }
-            Some(Err(error)) => Err(error),
+            Some(result) => result,
             None => Err(malformed(&Malformed::Missing { field: "response message" })),
         }
     }
@@ -269,7 +241,7 @@ impl RaftNetworkV2<TypeConfig> for PeerLink {
     ) -> BoxFuture<
         's,
         Result<
-            BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>,
+            BoxStream<'s, Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>>,
             RPCError<TypeConfig>,
         >,
     >
@@ -278,8 +250,7 @@ impl RaftNetworkV2<TypeConfig> for PeerLink {
     {
         Box::pin(async move {
             let mut wire = self.wire()?;
-            // After a failure, openraft backs off before it yields the first request. Opening the
-            // RPC earlier would retry a dead node in a busy loop.
+            // Open the RPC only when there is a request to send.
             let Some(first) = requests.next().await else { return Ok(stream::empty().boxed()) };
             let pipeline = Arc::new(Pipeline::default());
             let requests = stream::iter([first]).chain(requests);

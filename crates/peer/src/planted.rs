@@ -5,9 +5,9 @@ use futures::channel::mpsc::{UnboundedReceiver, unbounded};
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt, stream};
 use openraft::errors::RPCError;
-use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendResult};
 
-type Answer = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
+type Answer = Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
 /// Records the last log ID of each request.
 pub(crate) fn claimed<S>(

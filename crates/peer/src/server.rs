@@ -145,8 +145,8 @@ impl PeerServer {
         let door = JoinService { host: Arc::clone(&host), own, is_certified, node: node.clone() };
         let door = DoorServer::new(door);
         let lifeline = LeaderWatch::default();
-        let (follower, others) = (node.clone(), peers.clone());
-        let service = Service::new(node, host, peers, lifeline.clone(), shutdown.clone());
+        let (follower, others) = (node.clone(), peers);
+        let service = Service::new(node, host, lifeline.clone(), shutdown.clone());
         let service = Generated::new(service)
             .max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
             .max_encoding_message_size(limits::MESSAGE_BYTES_MAX);

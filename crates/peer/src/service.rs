@@ -28,14 +28,13 @@ use crate::identity::Sender;
 use crate::leader_watch::LeaderWatch;
 use crate::member_report::checkpoint_to_wire;
 use crate::receive::Receiver;
-use crate::{Host, NotAdmitted, Peers, file_parts, limits, send};
+use crate::{Host, NotAdmitted, file_parts, limits, send};
 
 /// The peer service of a node.
 pub(crate) struct Service {
     node: RaftNode,
     receiver: Receiver,
     host: Arc<dyn Host>,
-    peers: Peers,
     /// Limits the bytes of forwarded commands in flight.
     room: Semaphore,
     lifeline: LeaderWatch,
@@ -55,13 +54,12 @@ impl Service {
     pub(crate) fn new(
         node: RaftNode,
         host: Arc<dyn Host>,
-        peers: Peers,
         lifeline: LeaderWatch,
         shutdown: Shutdown,
     ) -> Self {
         let room = Semaphore::new(limits::FORWARDED_BYTES_MAX as usize);
         let receiver = Receiver::new(node.clone());
-        Self { receiver, node, host, peers, room, lifeline, shutdown }
+        Self { receiver, node, host, room, lifeline, shutdown }
     }
 
     /// Waits for capacity for a forwarded command.
@@ -94,10 +92,7 @@ impl Service {
                 self.node.add_learner(node, &newcomer.address).await
             }
             Change::SetAddress(member) => {
-                self.node.set_address(member.node, &member.address).await?;
-                // openraft keeps its existing client, which looks up the new address there.
-                self.peers.moved(member.node, member.address);
-                Ok(0)
+                self.node.set_address(member.node, &member.address).await.map(|()| 0)
             }
         }
     }

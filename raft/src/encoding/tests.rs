@@ -79,6 +79,9 @@ fn damaged_and_newer_values_are_refused() {
     let orphan = versioned(codec::encode(&orphan));
     assert_eq!(decode_membership(&orphan), Err(EntryFault::Membership));
     let node = |peer: &str| (1, peer.to_owned());
+    let no_quorum: MembershipRecord = (vec![vec![1], Vec::new()], vec![node("a:1")]);
+    let no_quorum = versioned(codec::encode(&no_quorum));
+    assert_eq!(decode_membership(&no_quorum), Err(EntryFault::Membership));
     let twice: MembershipRecord = (vec![vec![1]], vec![node("a:1"), node("b:1")]);
     let twice = versioned(codec::encode(&twice));
     assert_eq!(decode_membership(&twice), Err(EntryFault::Membership));

@@ -4,6 +4,7 @@
 //! The WAL's writer completes openraft's callback when they are synced, never earlier. Records are
 //! written in the order of openraft's calls, so a durable record implies that all earlier ones are.
 
+mod read_ahead;
 mod reader;
 #[cfg(test)]
 mod tests;
@@ -25,7 +26,8 @@ use crate::limits;
 use crate::single_voter::SingleVoter;
 use crate::type_config::{LogId, RaftEntry, TypeConfig, Vote};
 
-pub(crate) use reader::LogReader;
+pub(crate) use read_ahead::ReadAheadState;
+pub(crate) use reader::{LogReader, reload};
 
 /// The WAL stream of the only Raft group.
 pub(crate) const STREAM: StreamId = StreamId(0);

@@ -7,11 +7,12 @@ use std::io;
 use std::ops::{Bound, Range, RangeBounds};
 
 use futures::{Stream, StreamExt, stream};
-use openraft::storage::RaftLogReader;
+use openraft::storage::{EntryResponder, RaftLogReader};
 
 use alluvium_types::LogIndex;
-use alluvium_wal::{Record, WalHandle};
+use alluvium_wal::{Reader, Record, WalHandle};
 
+use super::read_ahead::{ReadAhead, ReadAheadState};
 use super::{STREAM, VOTE_SLOT};
 use crate::encoding::{decode_vote, log_id_of};
 use crate::error::Fault;
@@ -25,26 +26,43 @@ use crate::type_config::{RaftEntry, TypeConfig, Vote};
 pub(crate) struct LogReader {
     wal: WalHandle,
     health: Health,
+    read_ahead: ReadAhead,
 }
 
 impl LogReader {
     pub(crate) fn new(wal: WalHandle, health: Health) -> Self {
-        Self { wal, health }
+        Self { wal, health, read_ahead: ReadAhead::new(limits::READ_AHEAD_BYTES_MAX) }
     }
 
     fn read(&self, range: Range<u64>, bytes_max: u64) -> io::Result<Vec<RaftEntry>> {
         let records = self.wal.reader().read_limited(STREAM, range, bytes_max);
         let records = records.map_err(|error| self.health.fail(Fault::Log(error)))?;
-        records.into_iter().map(|record| self.decode(record)).collect()
+        records.into_iter().map(|record| decode(record, &self.health)).collect()
     }
+}
 
-    /// Fails closed: an entry that this version cannot decode is reported by index, never skipped.
-    fn decode(&self, record: Record) -> io::Result<RaftEntry> {
-        let Record { index, tag, payload } = record;
-        let payload = Frame::parse(payload)
-            .map_err(|source| self.health.fail(Fault::Entry { index: LogIndex(index), source }))?;
-        Ok(RaftEntry { log_id: log_id_of(index, tag), payload })
+/// Fails closed: an entry that this version cannot decode is reported by index, never skipped.
+fn decode(record: Record, health: &Health) -> io::Result<RaftEntry> {
+    let Record { index, tag, payload } = record;
+    let payload = Frame::parse(payload)
+        .map_err(|source| health.fail(Fault::Entry { index: LogIndex(index), source }))?;
+    Ok(RaftEntry { log_id: log_id_of(index, tag), payload })
+}
+
+/// Reads an entry again if its command was evicted after openraft's read. The entry is committed
+/// and not yet applied, so it was neither truncated nor purged.
+pub(crate) fn reload(
+    (entry, responder): EntryResponder<TypeConfig>,
+    log: &Reader,
+    health: &Health,
+) -> io::Result<EntryResponder<TypeConfig>> {
+    if !matches!(entry.payload.read_ahead, ReadAheadState::Evicted) {
+        return Ok((entry, responder));
     }
+    let record = log.read_record(STREAM, entry.log_id.index);
+    let reloaded = decode(record.map_err(|error| health.fail(Fault::Log(error)))?, health)?;
+    assert_eq!(reloaded.log_id, entry.log_id, "a committed entry changed in the log");
+    Ok((reloaded, responder))
 }
 
 /// Converts openraft's range bounds to a half-open range.
@@ -86,8 +104,8 @@ impl RaftLogReader<TypeConfig> for LogReader {
         self.read(start..end, limits::READ_BYTES_MAX)
     }
 
-    /// Reads in chunks: after a restart the range covers all unapplied entries, which may not fit
-    /// in memory.
+    /// Reads in chunks and evicts commands beyond the read-ahead limit: openraft collects the whole
+    /// range, which may not fit in memory.
     async fn entries_stream<RB>(
         &mut self,
         range: RB,
@@ -116,7 +134,9 @@ impl Cursor {
             Err(error) => Some((vec![Err(error)], None)),
             Ok(entries) => {
                 self.range.start = entries.last()?.log_id.index.saturating_add(1);
-                Some((entries.into_iter().map(Ok).collect(), Some(self)))
+                let admit = |entry| Ok(self.reader.read_ahead.admit(entry));
+                let entries = entries.into_iter().map(admit).collect();
+                Some((entries, Some(self)))
             }
         }
     }

@@ -163,6 +163,21 @@ async fn an_append_whose_sync_fails_is_told_so_and_nothing_works_afterwards() {
     assert!(poisoned, "{fault:?}");
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn commands_beyond_the_read_ahead_limit_are_evicted_and_read_again() {
+    let disk = SimDisk::new(15);
+    let (mut log, _service) = open(&disk);
+    append(&mut log, vec![entry(1), entry(2), entry(3)]).await.expect("synced");
+    let read_ahead = read_ahead::ReadAhead::new(entry(1).payload.entry().as_bytes().len());
+    let (held, evicted) = (read_ahead.admit(entry(1)), read_ahead.admit(entry(2)));
+    assert_eq!(held, entry(1));
+    assert_ne!(evicted, entry(2));
+    let (reloaded, _) = reload((evicted, None), log.wal.reader(), &log.health).expect("reads");
+    assert_eq!(reloaded, entry(2));
+    drop(held);
+    assert_eq!(read_ahead.admit(entry(3)), entry(3), "a dropped entry frees its bytes");
+}
+
 #[test]
 fn operations_are_divided_by_bytes_and_keep_their_order() {
     let operation = |index, bytes: u64| {

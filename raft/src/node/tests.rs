@@ -198,7 +198,8 @@ async fn a_leader_that_is_replaced_says_that_it_does_not_know_what_became_of_a_p
         entries: Vec::new(),
         leader_commit: None,
     };
-    with_disk(&mut disk, node.raft.append_entries(successor)).await.expect("it follows");
+    let appended = with_disk(&mut disk, node.raft.append_entries(successor)).await;
+    assert_eq!(appended.expect("it runs"), Ok(None), "it follows");
     let waited = TypeConfig::timeout(Duration::from_secs(10), proposal);
     let outcome = with_disk(&mut disk, waited).await.expect("it is answered");
     assert!(matches!(outcome, Err(Error::Ambiguous)), "{outcome:?}");

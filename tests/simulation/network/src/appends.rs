@@ -10,7 +10,7 @@ use alluvium_simulated_raft::{RaftNode, Runtime, TypeConfig, check_append};
 use futures::channel::mpsc::{UnboundedReceiver, UnboundedSender, unbounded};
 use futures::{FutureExt as _, Stream, StreamExt as _, future, stream};
 use openraft::errors::RPCError;
-use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendResult};
 use openraft::{AsyncRuntime, RPCTypes};
 
 use crate::link::{Link, unreachable};
@@ -19,10 +19,10 @@ use crate::wire::{Packet, Payload, Wire};
 /// Appends that are not answered yet.
 const UNDER_WAY_MAX: u64 = 16;
 /// How long an answer is waited for.
-const REPLY_MAX: Duration = Duration::from_secs(2);
+pub(crate) const REPLY_MAX: Duration = Duration::from_secs(2);
 
 type Request = AppendEntriesRequest<TypeConfig>;
-type Answer = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
+type Answer = Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
 /// The leader's end.
 pub(crate) struct Appends<S> {
@@ -30,6 +30,7 @@ pub(crate) struct Appends<S> {
     up: UnboundedSender<Request>,
     answers: UnboundedReceiver<Answer>,
     under_way: u64,
+    reply_max: Duration,
     late: Option<Pin<Box<<Runtime as AsyncRuntime>::Sleep>>>,
     is_over: bool,
     link: (u64, u64, u64),
@@ -38,7 +39,7 @@ pub(crate) struct Appends<S> {
 }
 
 impl<S: Stream<Item = Request> + Send + Unpin + 'static> Appends<S> {
-    pub(crate) fn open(link: &Link, requests: S) -> Self {
+    pub(crate) fn open(link: &Link, requests: S, reply_max: Duration) -> Self {
         let (up, asked) = unbounded::<Request>();
         let (down, answers) = unbounded::<Answer>();
         let number = link.wire.connect();
@@ -51,6 +52,7 @@ impl<S: Stream<Item = Request> + Send + Unpin + 'static> Appends<S> {
             });
             let answers = node.append_stream(requests);
             let answer = answers.for_each(move |answer| {
+                let answer = answer.map(|result| result.map_err(Into::into));
                 let answer = answer.map_err(|error| unreachable(&error.to_string()));
                 let down = down.clone();
                 // The leader may have given up.
@@ -66,12 +68,13 @@ impl<S: Stream<Item = Request> + Send + Unpin + 'static> Appends<S> {
         let payload = Payload::Request(Box::new(serve));
         let lane = Some((number, true));
         wire.send(Packet { from, to, what: "open", lane, payload, twin: None });
-        let failure = link.late(RPCTypes::AppendEntries, REPLY_MAX);
+        let failure = link.late(RPCTypes::AppendEntries, reply_max);
         Self {
             requests: Some(requests),
             up,
             answers,
             under_way: 0,
+            reply_max,
             late: None,
             is_over: false,
             link: (from, to, number),
@@ -102,14 +105,14 @@ impl<S: Stream<Item = Request> + Send + Unpin + 'static> Appends<S> {
         self.wire.send(Packet { from, to, what: "append", lane, payload, twin });
         self.under_way += 1;
         if self.late.is_none() {
-            self.late = Some(Box::pin(Runtime::sleep(REPLY_MAX)));
+            self.late = Some(Box::pin(Runtime::sleep(self.reply_max)));
         }
     }
 
     fn answered(&mut self, answer: &Answer) {
         self.under_way = self.under_way.saturating_sub(1);
         let is_waiting = 0 < self.under_way;
-        self.late = is_waiting.then(|| Box::pin(Runtime::sleep(REPLY_MAX)));
+        self.late = is_waiting.then(|| Box::pin(Runtime::sleep(self.reply_max)));
         self.is_over = !matches!(answer, Ok(Ok(_)));
     }
 }

@@ -21,7 +21,7 @@ pub async fn ask<A: Send + 'static>(
     (what, limit): (&'static str, Duration),
     ask: impl Fn(RaftNode) -> BoxFuture<'static, Result<A, Error>> + Clone + Send + 'static,
 ) -> Result<A, Error> {
-    let link = Link { from, to, wire: wire.clone() };
+    let link = Link { from, to, wire: wire.clone(), is_heartbeat: false };
     // Of the action only the text of an error tells.
     let answer = link.call((RPCTypes::Vote, limit), what, ask).await;
     answer.map_err(|_unanswered| Error::Unavailable)

@@ -16,13 +16,13 @@ use futures::{FutureExt as _, Stream, StreamExt as _, stream};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable};
 use openraft::network::{Backoff, RPCOption};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError,
-    StreamAppendResult, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::type_config::alias::SnapshotOf;
 use openraft::{AnyError, AsyncRuntime as _, RPCTypes, RaftNetworkFactory, RaftNetworkV2};
 
-use crate::appends::Appends;
+use crate::appends::{Appends, REPLY_MAX};
 use crate::wire::{Packet, Payload, Question, Wire};
 
 /// The longest time that a snapshot takes.
@@ -42,6 +42,7 @@ pub(crate) struct Link {
     pub(crate) from: u64,
     pub(crate) to: u64,
     pub(crate) wire: Wire,
+    pub(crate) is_heartbeat: bool,
 }
 
 type Failed = RPCError<TypeConfig>;
@@ -51,7 +52,11 @@ impl RaftNetworkFactory<TypeConfig> for Links {
     type Network = Link;
 
     async fn new_client(&mut self, target: u64, _node: &Address) -> Link {
-        Link { from: self.from, to: target, wire: self.wire.clone() }
+        Link { from: self.from, to: target, wire: self.wire.clone(), is_heartbeat: false }
+    }
+
+    async fn new_heartbeat_client(&mut self, target: u64, node: &Address) -> Link {
+        Link { is_heartbeat: true, ..self.new_client(target, node).await }
     }
 }
 
@@ -159,15 +164,10 @@ impl RaftNetworkV2<TypeConfig> for Link {
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, Failed> {
+    ) -> Result<AppendResult<TypeConfig>, Failed> {
         let mut answers = self.stream_append(stream::iter([request]), option).await?;
         match answers.next().await {
-            Some(Ok(Ok(_))) => Ok(AppendEntriesResponse::Success),
-            Some(Ok(Err(StreamAppendError::Conflict(_)))) => Ok(AppendEntriesResponse::Conflict),
-            Some(Ok(Err(StreamAppendError::HigherVote(vote)))) => {
-                Ok(AppendEntriesResponse::HigherVote(vote))
-            }
-            Some(Err(error)) => Err(error),
+            Some(result) => result,
             None => Err(unreachable("there was no answer")),
         }
     }
@@ -175,16 +175,19 @@ impl RaftNetworkV2<TypeConfig> for Link {
     fn stream_append<'s, S>(
         &'s mut self,
         mut requests: S,
-        _option: RPCOption,
-    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<StreamAppendResult<TypeConfig>, Failed>>, Failed>>
+        option: RPCOption,
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult<TypeConfig>, Failed>>, Failed>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
     {
         Box::pin(async move {
-            // openraft rests in the first request after a failure.
+            // As in production, open the stream only when there is a request to send.
             let Some(first) = requests.next().await else { return Ok(stream::empty().boxed()) };
             let requests = stream::iter([first]).chain(requests);
-            Ok(Appends::open(self, requests).boxed())
+            // openraft sends no heartbeat while one is in flight. TCP would resend a lost packet, but
+            // here it stalls the stream, so a heartbeat times out after two intervals.
+            let reply_max = if self.is_heartbeat { 2 * option.hard_ttl() } else { REPLY_MAX };
+            Ok(Appends::open(self, requests, reply_max).boxed())
         })
     }
 

@@ -49,7 +49,8 @@ impl Links {
         what: &'static str,
         ask: impl Fn(RaftNode) -> BoxFuture<'static, Result<A, Error>> + Clone + Send + 'static,
     ) -> Result<A, Unanswered> {
-        let link = Link { from: self.from, to: member.node, wire: self.wire.clone() };
+        let link =
+            Link { from: self.from, to: member.node, wire: self.wire.clone(), is_heartbeat: false };
         let answer = link.call((RPCTypes::Vote, ANSWER_MAX), what, ask).await;
         answer.map_err(|error| unanswered(&error))
     }
@@ -61,7 +62,8 @@ impl Links {
         what: &'static str,
         ask: impl Fn(Listener) -> Asked<A> + Clone + Send + 'static,
     ) -> Result<A, Unanswered> {
-        let link = Link { from: self.from, to: member.node, wire: self.wire.clone() };
+        let link =
+            Link { from: self.from, to: member.node, wire: self.wire.clone(), is_heartbeat: false };
         let limit = (RPCTypes::Vote, ANSWER_MAX);
         let answer = link.question(limit, what, ask, Payload::OfRepair).await;
         answer.map_err(|error| unanswered(&error))

@@ -64,6 +64,14 @@ impl Instant for Moment {
     fn now() -> Self {
         Self(world::with(|state| state.local_now()))
     }
+
+    fn checked_add(&self, duration: Duration) -> Option<Self> {
+        self.0.checked_add(u64::try_from(duration.as_nanos()).ok()?).map(Self)
+    }
+
+    fn checked_sub(&self, duration: Duration) -> Option<Self> {
+        self.0.checked_sub(u64::try_from(duration.as_nanos()).ok()?).map(Self)
+    }
 }
 
 /// Returns what the clock of the current process shows.
