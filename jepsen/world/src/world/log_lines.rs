@@ -367,6 +367,11 @@ const THEIRS: &[Allowed] = &[
         "the other one does not run, is cut off, or answers late",
     ),
     allowed("heartbeat stream returned no response", (Between, ANY_LOSS), "the same"),
+    allowed("heartbeat failed; until", (Between, ANY_LOSS), "the same, in openraft 0.10.2"),
+    allowed("heartbeat response failed after a reply", (Between, ANY_LOSS), "the same"),
+    allowed("debug level: no response within", (Nobody, &[]), "a late heartbeat on a busy machine"),
+    allowed("heartbeat responses did not end in time", (Nobody, &[]), "the same"),
+    allowed("state machine worker stopped", (Here, FAILED_CALL), "it stops before openraft's core"),
     allowed("ReplicationCore recv RPCError", (Between, ANY_LOSS), "the same, of entries"),
     allowed(
         "update progress error: Unreachable node",
