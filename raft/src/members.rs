@@ -89,6 +89,7 @@ impl RaftNode {
         }
         let address = Address { peer: address.to_owned() };
         let _turn = self.turn()?;
+        self.wait_leader_commit().await?;
         self.outcome(self.raft.add_learner(node, address, false)).await.map(|_| node)
     }
 
@@ -326,6 +327,7 @@ impl RaftNode {
     async fn change(&self, change: ChangeMembers<u64, Address>) -> Result<(), Error> {
         self.check_leads()?;
         let _turn = self.turn()?;
+        self.wait_leader_commit().await?;
         match self.outcome(self.raft.change_membership(change, false)).await {
             // Leadership may have been lost between the two steps.
             Err(Error::NotLeader { .. } | Error::Unavailable) => Err(Error::Ambiguous),
@@ -340,7 +342,6 @@ impl RaftNode {
         &self,
         change: impl Future<Output = Result<T, ChangeError>>,
     ) -> Result<T, Error> {
-        self.wait_leader_commit().await?;
         let is_out =
             |metrics: &RaftMetrics<TypeConfig>| !metrics.state.is_leader() && !is_member(metrics);
         let wait = self.raft.wait(None);
