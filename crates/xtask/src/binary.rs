@@ -31,7 +31,7 @@ pub(crate) fn dev_cargo(args: &[&str]) -> Result<Command> {
     let mut command = child::cargo(args)?;
     command.args(["--workspace", "--locked"]);
     if has_clippy() {
-        // A lint stops neither the demonstration nor a test run: `check_lints` reports it.
+        // A lint stops neither the demonstration nor a test run: `lints::check` reports it.
         let mut flags = vec!["--cap-lints=warn".to_owned()];
         flags.extend(checkouts::remap_flags()?);
         command.env("RUSTC_WORKSPACE_WRAPPER", CLIPPY);

@@ -135,8 +135,11 @@ fn selects_upgrade_tests(args: &[String]) -> Result<bool> {
         return Ok(true);
     }
     let mut list = binary::dev_cargo(&["nextest", "list", "--profile", "all"])?;
-    // Listing fails for an argument that only a run accepts.
-    Ok(child::output(list.args(args)).map_or(true, |tests| tests.contains("rolling::slow::")))
+    list.args(
+        args.iter().filter(|arg| !["--no-capture", "--no-fail-fast"].contains(&arg.as_str())),
+    );
+    // Listing fails for other arguments that only a run accepts.
+    Ok(child::output(&mut list).map_or(true, |tests| tests.contains("rolling::slow::")))
 }
 
 fn deployment_files(python: &Path) -> Result<()> {

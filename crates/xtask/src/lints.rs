@@ -57,7 +57,8 @@ fn diagnostics(messages: &str) -> Vec<&str> {
 /// comma-separated `prefixes` is only checked.
 pub(crate) fn wrap_compiler(prefixes: &str, mut words: Vec<String>) -> Result<ExitCode> {
     let package = std::env::var("CARGO_PKG_NAME").unwrap_or_default();
-    if prefixes.split(',').any(|prefix| package.starts_with(prefix)) {
+    let is_build_script = words.iter().any(|word| word.starts_with("build_script_"));
+    if !is_build_script && prefixes.split(',').any(|prefix| package.starts_with(prefix)) {
         // Cargo builds a target again if its output is missing, but would trust an outdated one.
         for output in outputs(&words).into_iter().filter(|output| output.exists()) {
             std::fs::remove_file(&output)
