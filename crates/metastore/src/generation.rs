@@ -14,10 +14,7 @@ use alluvium_state_machine::{
     ScanRange, StateDigest, StoreError, Table, VersionKey, VersionWrite, ViewError,
 };
 use alluvium_types::codec;
-use rocksdb::{
-    BottommostLevelCompaction, Cache, CompactOptions, DB, DBRawIterator, ErrorKind, WriteBatch,
-    WriteOptions,
-};
+use rocksdb::{Cache, DB, DBRawIterator, ErrorKind, WriteBatch, WriteOptions};
 
 use crate::OpenOptions;
 use crate::database::Database;
@@ -26,6 +23,7 @@ use crate::recent::Recent;
 use crate::tuning::{block_cache, database_options, read_options};
 use crate::{layout, recent};
 
+mod compaction;
 mod corruption;
 mod reads;
 
@@ -218,23 +216,6 @@ impl Generation {
         let failed = |error| StoreError::Flush { path: self.dir.clone(), source: cause(error) };
         self.db.flush().map_err(|error| self.write_error(error, failed))?;
         Ok(applied)
-    }
-
-    /// Rewrites all files, so that none has an overwritten value. Returns false, and does nothing,
-    /// while a reader of an earlier moment would keep such values.
-    pub(crate) fn compact(&self) -> Result<bool, StoreError> {
-        let count = |name| self.db.property_int_value(name).map_err(|error| self.read_error(error));
-        if count("rocksdb.num-snapshots")? != Some(0) {
-            return Ok(false);
-        }
-        self.flush()?;
-        let (errors, mut options) =
-            (count("rocksdb.background-errors")?, CompactOptions::default());
-        options.set_bottommost_level_compaction(BottommostLevelCompaction::Force);
-        self.db.compact_range_opt(None::<&[u8]>, None::<&[u8]>, &options);
-        // The call reports no failure, but one stops the database, and so the next flush.
-        self.flush()?;
-        Ok(count("rocksdb.background-errors")? == errors)
     }
 
     fn meta(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {

@@ -203,8 +203,9 @@ impl RocksStore {
         digests(self.generation()?.as_ref())
     }
 
-    /// Removes all overwritten and deleted values from the disk. Returns false if it must be called
-    /// again, because a scrub or an export still reads them.
+    /// Rewrites all files without the overwritten and deleted values. Returns false if it must be
+    /// called again, because a scrub or an export still reads them. The values have left the disk
+    /// once [`Self::has_replaced_files`] returns false.
     ///
     /// # Errors
     /// A local fault, or a disk without space.
@@ -215,6 +216,15 @@ impl RocksStore {
         pointer::remove_others(&self.root, Some(current.number))?;
         drop(pointing);
         self.poison_on_error(current.generation.compact())
+    }
+
+    /// Returns whether a file that [`Self::discard_old_values`] has replaced is still on disk. A
+    /// scan that began during the rewrite keeps such files until it ends.
+    ///
+    /// # Errors
+    /// If the directory cannot be listed.
+    pub fn has_replaced_files(&self) -> Result<bool, StoreError> {
+        self.generation()?.has_replaced_files()
     }
 
     /// Imports, and tells of each step: the crash tests copy the directory there.

@@ -3,6 +3,8 @@
 
 use std::sync::Arc;
 
+use alluvium_metastore::RocksStore;
+use alluvium_state_machine::StoreError;
 use alluvium_types::{Command, LogIndex, Swept};
 
 use super::Eraser;
@@ -37,12 +39,21 @@ impl Eraser {
             cx.dir.set_aside()?.iter().try_for_each(remove)
         };
         blocking(discard).await?;
-        loop {
+        self.purge_metadata().await?;
+        Ok(self.query.clear_caches()?)
+    }
+
+    async fn purge_metadata(&self) -> Result<(), Error> {
+        let on_store = |call: fn(&RocksStore) -> Result<bool, StoreError>| {
             let store = Arc::clone(&self.cx.store);
-            if blocking(move || store.discard_old_values()).await? {
-                return Ok(self.query.clear_caches()?);
-            }
+            blocking(move || call(&store))
+        };
+        while !on_store(RocksStore::discard_old_values).await? {
             self.wait_for("a scrub or a snapshot of the metadata").await;
         }
+        while on_store(RocksStore::has_replaced_files).await? {
+            self.wait_for("the readers of the old metadata files").await;
+        }
+        Ok(())
     }
 }
