@@ -18,6 +18,8 @@ pub(crate) struct Manifest {
     pub(crate) inherits_lints: bool,
     /// It has `[lib] doctest = false`.
     pub(crate) disables_doctests: bool,
+    /// It has `[lib] test = false`.
+    pub(crate) disables_unit_tests: bool,
     /// Normal, dev, build and target-specific dependencies.
     pub(crate) dependencies: Vec<Dependency>,
 }
@@ -52,6 +54,7 @@ impl Manifest {
             is_workspace: field(&root, "workspace").is_some(),
             inherits_lints: value("lints", "workspace").and_then(DeValue::as_bool) == Some(true),
             disables_doctests: value("lib", "doctest").and_then(DeValue::as_bool) == Some(false),
+            disables_unit_tests: value("lib", "test").and_then(DeValue::as_bool) == Some(false),
             dependencies,
         })
     }

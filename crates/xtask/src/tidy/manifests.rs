@@ -1,8 +1,9 @@
-//! Checks that members inherit lints, versions and features from the workspace, and that only API
-//! crates run doc tests.
+//! Checks that members inherit lints, versions and features from the workspace, that only API
+//! crates run doc tests, and that no unit test is in a library that runs none.
 
 use super::Violation;
 use crate::manifest::Manifest;
+use crate::source::numbered;
 use crate::tree::Tree;
 
 /// Crates whose examples are compiled and run.
@@ -18,6 +19,7 @@ pub(super) fn check(tree: &Tree) -> Vec<Violation> {
             found.push(Violation::new(&member.path, 0, "missing `[lints] workspace = true`"));
         }
         found.extend(doctest(tree, member));
+        found.extend(tests_that_never_run(tree, member));
         for dependency in &member.dependencies {
             if !dependency.is_inherited {
                 let message = format!(
@@ -56,6 +58,19 @@ fn doctest(tree: &Tree, member: &Manifest) -> Option<Violation> {
     }
 }
 
+fn tests_that_never_run(tree: &Tree, member: &Manifest) -> Vec<Violation> {
+    let directory = member.path.replace("Cargo.toml", "src/");
+    let is_affected = |path: &str| member.disables_unit_tests && path.starts_with(&directory);
+    let mut found = Vec::new();
+    for source in tree.sources.iter().filter(|source| is_affected(&source.path)) {
+        let message = "this library sets `test = false`: move the test to `tests/it`";
+        let lines = numbered(&source.masked.code)
+            .filter(|(_, code)| code.contains("#[test]") || code.contains("#[tokio::test"));
+        found.extend(lines.map(|(line, _)| Violation::new(&source.path, line, message)));
+    }
+    found
+}
+
 #[cfg(test)]
 mod tests {
     use super::check;
@@ -79,6 +94,19 @@ mod tests {
         caught(&format!("{base}bytes.workspace = true\n"), &[]);
         caught(&format!("{base}bytes = \"1\"\n"), &["`bytes` must use `.workspace = true`"]);
         caught(&format!("{base}lazy_static.workspace = true\n"), &["`lazy_static` is banned"]);
+    }
+
+    #[test]
+    fn a_unit_test_in_a_library_that_runs_none_is_caught() {
+        for (lib, path, expected) in [
+            ("[lib]\ntest = false\n", "crates/a/src/b.rs", vec!["move the test to `tests/it`"]),
+            ("[lib]\ntest = false\n", "crates/a/tests/it/b.rs", vec![]),
+            ("", "crates/a/src/b.rs", vec![]),
+        ] {
+            let manifest = format!("[package]\nname = \"a\"\n{lib}{LINTS}");
+            let files = [("crates/a/Cargo.toml", &*manifest), (path, "#[test]\nfn b() {}\n")];
+            assert_caught(check, &files, &expected);
+        }
     }
 
     #[test]
