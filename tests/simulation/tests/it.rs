@@ -9,8 +9,8 @@ const SEEDS: u64 = 12;
 
 #[test]
 fn a_seed_gives_the_same_run_to_the_byte() {
-    // 14 has upgrades, scrubs, data files and moves; in 119 an entry rots in every log.
-    for seed in [2, 3, 4, 14, 119] {
+    // 14 has upgrades, scrubs, data files and moves; in 130 an entry rots in every log.
+    for seed in [2, 3, 4, 14, 130] {
         let (first, second) = (run(Plan::from_seed(seed), true), run(Plan::from_seed(seed), true));
         assert!(!first.trace.is_empty(), "seed {seed} does nothing");
         assert_eq!(first, second, "seed {seed}");
@@ -44,7 +44,7 @@ fn no_seed_of_a_short_sweep_fails() {
 
 #[test]
 fn a_cluster_goes_on_when_an_applied_entry_rots_in_every_log() {
-    for seed in [119, 130, 142, 153] {
+    for seed in [130, 142, 153, 211] {
         let outcome = run(Plan::from_seed(seed), false);
         assert_eq!(outcome.violation, None, "cargo xtask sim --seed {seed}");
         assert!(outcome.counts.contains_key("entry given up"), "seed {seed} gives nothing up");
@@ -65,7 +65,7 @@ fn writes_that_conflict_by_key_lose_no_update() {
 #[test]
 fn clones_and_erasures_keep_the_other_rows_and_the_files_that_they_share() {
     let (mut clones, mut rewritten) = (0, 0);
-    for seed in [534, 1494] {
+    for seed in [454, 526] {
         let outcome = run(Plan::from_seed(seed), false);
         assert_eq!(outcome.violation, None, "cargo xtask sim --seed {seed}");
         clones += outcome.counts["lake: clones"];
