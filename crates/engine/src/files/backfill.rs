@@ -220,7 +220,7 @@ impl Materializer {
         let object = file_key(dataset, record);
         let is_shared = context.bucket.kind() == BucketKind::Shared;
         // The file may have been lost since it was made, or in a replacement that failed halfway.
-        if let Some(made) = self.inventory.local.made(key, context.bucket.name())
+        if let Some(made) = self.inventory.local.made(key, record.generation, context.bucket.name())
             && (is_shared || context.bucket.head(&object).await?.is_some())
         {
             self.ensure_attested_bytes(&context, record, made).await?;
@@ -330,7 +330,7 @@ impl Materializer {
         }
         // A retry does not write the file again, and no query reads it meanwhile.
         self.inventory.local.suspect(file);
-        self.inventory.local.note_made((dataset, file), bucket.name(), made);
+        self.inventory.local.note_made((dataset, file), record.generation, bucket.name(), made);
         let object = file_key(dataset, record);
         let (name, key) = (bucket.name().to_owned(), object.to_string());
         let cause = alluvium_storage::Error::FileHash { bucket: name, key };

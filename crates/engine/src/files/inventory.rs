@@ -117,7 +117,7 @@ impl FileInventory {
             return Ok(None);
         }
         if let Some(AttestOutcome::Written(made)) =
-            self.local.made((dataset, record.file), bucket.name())
+            self.local.made((dataset, record.file), record.generation, bucket.name())
             && made.digest != attested.digest
         {
             // Different bytes can have the same length. The job task replaces them.

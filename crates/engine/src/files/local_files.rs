@@ -22,8 +22,8 @@ pub struct LocalFiles(Mutex<State>);
 #[derive(Debug, Default)]
 struct State {
     ready: BTreeSet<FileKey>,
-    /// Files that were written here before they were attested, with their bucket.
-    made: BTreeMap<FileKey, (String, AttestOutcome)>,
+    /// Files that were written here before they were attested, with their generation and bucket.
+    made: BTreeMap<FileKey, (u32, String, AttestOutcome)>,
     /// Files that a query or scrub found corrupt.
     suspects: BTreeSet<FileId>,
     /// Files that no member provides: since when, or `None` if each member reported having none.
@@ -58,15 +58,17 @@ impl LocalFiles {
         std::mem::take(&mut self.state().forgotten)
     }
 
-    /// Returns the outcome of writing a file to `bucket`. If its table has moved since, the new
-    /// bucket does not have it.
-    pub(super) fn made(&self, key: FileKey, bucket: &str) -> Option<AttestOutcome> {
+    /// Returns the outcome of writing one generation of a file to `bucket`. A write may have ended
+    /// after a move of its table, or after an erasure replaced that generation.
+    pub fn made(&self, key: FileKey, generation: u32, bucket: &str) -> Option<AttestOutcome> {
         let state = self.state();
-        state.made.get(&key).filter(|(home, _)| home == bucket).map(|(_, outcome)| outcome.clone())
+        let (written, location, outcome) = state.made.get(&key)?;
+        (*written == generation && location == bucket).then(|| outcome.clone())
     }
 
-    pub(super) fn note_made(&self, key: FileKey, bucket: &str, outcome: AttestOutcome) {
-        self.state().made.insert(key, (bucket.to_owned(), outcome));
+    /// Records the outcome of writing one generation of a file to `bucket`.
+    pub fn note_made(&self, key: FileKey, generation: u32, bucket: &str, outcome: AttestOutcome) {
+        self.state().made.insert(key, (generation, bucket.to_owned(), outcome));
     }
 
     /// Records the bucket of a table. After a move, its files are looked up again.
@@ -87,7 +89,6 @@ impl LocalFiles {
         let mut state = self.state();
         if state.generations.insert(key, generation) != Some(generation) {
             state.ready.remove(&key);
-            state.made.remove(&key);
         }
     }
 

@@ -178,7 +178,7 @@ impl Materializer {
         if self.cx.is_clustered() {
             let is_written = matches!(outcome, AttestOutcome::Written(_));
             if is_written {
-                self.inventory.local.note_made(key, &home, outcome.clone());
+                self.inventory.local.note_made(key, plan.generation, &home, outcome.clone());
             }
             let copies =
                 |made| Box::pin(self.cx.unless_stopping(self.await_copies(dataset, &plan, made)));

@@ -120,7 +120,7 @@ impl Materializer {
     ) -> Result<Option<AttestOutcome>, Error> {
         let (key, now) = ((dataset, plan.file), self.cx.clock.monotonic_ns());
         let is_due = self.cx.is_clustered() && self.planned.is_comparison_due(key, now);
-        let made = self.inventory.local.made(key, home);
+        let made = self.inventory.local.made(key, plan.generation, home);
         if made.is_none() || self.cx.is_shared(dataset)? {
             return Ok(made);
         }
