@@ -205,7 +205,7 @@ impl RocksStore {
 
     /// Rewrites all files without the overwritten and deleted values. Returns false if it must be
     /// called again, because a scrub or an export still reads them. The values have left the disk
-    /// once [`Self::has_replaced_files`] returns false.
+    /// once [`Self::delete_replaced_files`] returns true.
     ///
     /// # Errors
     /// A local fault, or a disk without space.
@@ -218,13 +218,14 @@ impl RocksStore {
         self.poison_on_error(current.generation.compact())
     }
 
-    /// Returns whether a file that [`Self::discard_old_values`] has replaced is still on disk. A
-    /// scan that began during the rewrite keeps such files until it ends.
+    /// Deletes the files that [`Self::discard_old_values`] has replaced. Returns false if it must be
+    /// called again, because a read may still hold one.
     ///
     /// # Errors
-    /// If the directory cannot be listed.
-    pub fn has_replaced_files(&self) -> Result<bool, StoreError> {
-        self.generation()?.has_replaced_files()
+    /// A local fault, or a disk without space.
+    pub fn delete_replaced_files(&self) -> Result<bool, StoreError> {
+        self.check_writable()?;
+        self.poison_on_error(self.generation()?.delete_replaced_files())
     }
 
     /// Imports, and tells of each step: the crash tests copy the directory there.

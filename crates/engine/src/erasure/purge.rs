@@ -51,7 +51,7 @@ impl Eraser {
         while !on_store(RocksStore::discard_old_values).await? {
             self.wait_for("a scrub or a snapshot of the metadata").await;
         }
-        while on_store(RocksStore::has_replaced_files).await? {
+        while !on_store(RocksStore::delete_replaced_files).await? {
             self.wait_for("the readers of the old metadata files").await;
         }
         Ok(())
