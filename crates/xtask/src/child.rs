@@ -77,6 +77,10 @@ pub(crate) fn cargo<S: AsRef<OsStr>>(args: &[S]) -> Result<Command> {
             command.env_remove(name);
         }
     }
+    if cfg!(target_os = "linux") && non_empty_var("MALLOC_CONF").is_none() {
+        // rustc allocates with jemalloc, and runs faster on transparent huge pages.
+        command.env("MALLOC_CONF", "thp:always,metadata_thp:always");
+    }
     Ok(command)
 }
 
