@@ -12,11 +12,22 @@ use crate::binary::{self, CLI, release_cargo};
 use crate::child;
 use crate::jepsen::{keep, kept};
 
+mod shared_dependencies;
+
 /// The releases, which every later one must be able to upgrade from.
 const FIRST_RELEASE: &str = "63615a1";
 const SECOND_RELEASE: &str = "356b83f5";
-/// The RocksDB of the first release, as `crates/metastore/build.rs` caches it for a dev build.
-const RELEASED_ROCKSDB: &str = "librocksdb-sys-0.17.3+10.4.2-unity-1-Og.a";
+/// The unity build of RocksDB, which the first release lacks, and what it needs in the manifest.
+const ROCKSDB_SCRIPT: &str = "crates/metastore/build.rs";
+const ROCKSDB_DEPENDENCIES: &str = r#"
+[build-dependencies.cc]
+version = "1"
+[dependencies.librocksdb-sys]
+version = "0.17"
+default-features = false
+[dependencies.lz4-sys]
+version = "1"
+"#;
 /// Programs that use the stable Rust API. They must compile against the second release too.
 const API_PROGRAMS: &str = "tests/integration/tests/it/api";
 /// Where they are compiled in a checkout of that release, and the root of that example.
@@ -38,57 +49,54 @@ pub(crate) fn released() -> Result<PathBuf> {
     kept("")
 }
 
-/// Its dependencies have other features than ours, so it is built in a target directory of its own,
-/// which is deleted once the build has succeeded.
 fn build_first_release() -> Result<()> {
-    let copy = kept_binary(FIRST_RELEASE)?;
-    if copy.exists() {
+    if kept_binary(FIRST_RELEASE)?.exists() {
         return Ok(());
     }
     let tree = Worktree::of_release(FIRST_RELEASE)?;
-    let target = kept("released-target")?;
-    let mut build = child::cargo(&["rustc", "--locked", "--package", CLI, "--bin", "alluvium"])?;
-    // `librocksdb-sys` links the C++ library only when it compiles RocksDB itself.
-    build.args(["--", "-l", if cfg!(target_os = "macos") { "c++" } else { "stdc++" }]);
-    build.current_dir(&tree.path).env("CARGO_TARGET_DIR", &target);
-    build.env("CARGO_PROFILE_DEV_DEBUG", "false").env("CARGO_INCREMENTAL", "0");
-    match link_rocksdb(&target) {
-        Ok(()) => build.env("ROCKSDB_LIB_DIR", &target).env("ROCKSDB_STATIC", "1"),
-        Err(_not_cached) => build.env("ROCKSDB_COMPILE", "1"),
-    };
-    child::run(&mut build)?;
-    // A link appears whole or not at all.
-    fs::hard_link(target.join("debug/alluvium"), &copy).context("keep the binary")?;
-    fs::remove_dir_all(&target).with_context(|| format!("remove {}", target.display()))?;
-    Ok(())
+    tree.write(ROCKSDB_SCRIPT, &read_ours(ROCKSDB_SCRIPT)?)?;
+    tree.append("crates/metastore/Cargo.toml", ROCKSDB_DEPENDENCIES)?;
+    build_release(&tree, FIRST_RELEASE, &[]).with_context(|| format!("build {FIRST_RELEASE}"))
 }
 
-/// Builds the binary and the API programs in our target directory, with our flags and profiles, so
-/// that only dependencies of another version are compiled again.
+/// Builds the binary and the API programs, unless it was done with the same programs.
 #[expect(clippy::disallowed_methods, reason = "a lost file costs only a rebuild")]
 fn build_second_release() -> Result<()> {
-    let copy = kept_binary(SECOND_RELEASE)?;
     let stamp = kept(&format!("api-{SECOND_RELEASE}.txt"))?;
     let programs = read_sources(&child::root()?.join(API_PROGRAMS), Path::new(""))?;
     let content = format!("{programs:?}");
-    if copy.exists() && fs::read_to_string(&stamp).is_ok_and(|built| built == content) {
+    let is_checked = fs::read_to_string(&stamp).is_ok_and(|built| built == content);
+    if is_checked && kept_binary(SECOND_RELEASE)?.exists() {
         return Ok(());
     }
     let tree = Worktree::of_release(SECOND_RELEASE)?;
-    tree.tell_apart(SECOND_RELEASE)?;
-    tree.adopt_profiles()?;
     tree.add_api_example(&programs)?;
-    // Cargo starts in our checkout, and so reads our configuration. Not `--locked`: the versions of
-    // the workspace's crates have changed.
-    let mut build = child::cargo(&["build", "--workspace", "--bin=alluvium", "--example=api"])?;
+    build_release(&tree, SECOND_RELEASE, &["--example=api"])
+        .with_context(|| format!("build {SECOND_RELEASE}, and {API_PROGRAMS} against it"))?;
+    fs::write(&stamp, content).with_context(|| format!("write {}", stamp.display()))
+}
+
+/// Builds a release's binary and `targets` in our target directory, with our flags, profiles and
+/// features, so that only dependencies of another version are compiled again.
+#[expect(clippy::disallowed_methods, reason = "a lost file costs only a rebuild")]
+fn build_release(tree: &Worktree, commit: &str, targets: &[&str]) -> Result<()> {
+    tree.tell_apart(commit)?;
+    tree.adopt_profiles()?;
+    tree.share_dependencies()?;
+    // Cargo starts in our checkout, and so reads our configuration.
+    let mut build = child::cargo(&["build", "--workspace", "--bin=alluvium"])?;
     build.arg("--manifest-path").arg(tree.path.join("Cargo.toml")).env("CARGO_INCREMENTAL", "0");
-    let built = child::run(&mut build).and_then(|()| {
-        fs::rename(child::target_dir()?.join("debug/alluvium"), &copy).context("keep the binary")
+    let built = child::run(build.args(targets)).and_then(|()| {
+        let binary = child::target_dir()?.join("debug/alluvium");
+        fs::rename(binary, kept_binary(commit)?).context("keep the binary")
     });
     // Also after a failure, which may have left the released binary in the place of ours.
     binary::dev("alluvium")?;
-    built.with_context(|| format!("build {SECOND_RELEASE}, and {API_PROGRAMS} against it"))?;
-    fs::write(&stamp, content).with_context(|| format!("write {}", stamp.display()))
+    built
+}
+
+fn read_ours(path: &str) -> Result<String> {
+    fs::read_to_string(child::root()?.join(path)).with_context(|| format!("read {path}"))
 }
 
 fn kept_binary(commit: &str) -> Result<PathBuf> {
@@ -111,15 +119,6 @@ fn read_sources(root: &Path, directory: &Path) -> Result<BTreeMap<PathBuf, Strin
     Ok(sources)
 }
 
-fn link_rocksdb(directory: &Path) -> Result<()> {
-    let link = directory.join("librocksdb.a");
-    fs::create_dir_all(directory)?;
-    if !link.exists() {
-        fs::hard_link(child::target_dir()?.join(RELEASED_ROCKSDB), link)?;
-    }
-    Ok(())
-}
-
 /// Builds the program of an earlier revision, unless that was done before. It has a worktree of its own for as long as that
 /// takes, and the same target directory: libraries that both revisions have in the same version are compiled once.
 pub(crate) fn build(revision: &str) -> Result<PathBuf> {
@@ -136,7 +135,7 @@ pub(crate) fn build(revision: &str) -> Result<PathBuf> {
     let tree = Worktree::add(kept("previous")?, commit)?;
     tree.tell_apart(commit)?;
     let mut build = release_cargo(&[CLI])?;
-    if !tree.path.join("crates/metastore/build.rs").exists() {
+    if !tree.path.join(ROCKSDB_SCRIPT).exists() {
         // That revision has no unity build, and may inherit the configuration that selects it.
         build.env("ROCKSDB_COMPILE", "1");
     }
@@ -171,36 +170,51 @@ impl Worktree {
     }
 
     /// Replaces the revision's profiles with ours. Cargo compiles a dependency once for each.
-    #[expect(clippy::disallowed_methods, reason = "the checkout is gone soon")]
     fn adopt_profiles(&self) -> Result<()> {
-        let path = self.path.join("Cargo.toml");
-        let (rest, _) = split_profiles(&fs::read_to_string(&path)?);
-        let (_, profiles) = split_profiles(&fs::read_to_string(child::root()?.join("Cargo.toml"))?);
-        fs::write(&path, rest + &profiles).context("write the manifest")
+        let (rest, _) = split_profiles(&self.read("Cargo.toml")?);
+        let (_, profiles) = split_profiles(&read_ours("Cargo.toml")?);
+        self.write("Cargo.toml", &(rest + &profiles))
     }
 
-    #[expect(clippy::disallowed_methods, reason = "the checkout is gone soon")]
+    fn share_dependencies(&self) -> Result<()> {
+        let (ours, released) = (read_ours("Cargo.lock")?, self.read("Cargo.lock")?);
+        let lock = shared_dependencies::merge_locks(&ours, &released);
+        self.write("Cargo.lock", &lock)?;
+        self.write("crates/features/Cargo.toml", &shared_dependencies::features_manifest(&lock)?)?;
+        self.write("crates/features/src/lib.rs", "")
+    }
+
     fn add_api_example(&self, programs: &BTreeMap<PathBuf, String>) -> Result<()> {
-        let manifest = self.path.join("tests/integration/Cargo.toml");
-        fs::write(&manifest, fs::read_to_string(&manifest)? + API_DEPENDENCIES)?;
-        let example = self.path.join(API_EXAMPLE);
+        self.append("tests/integration/Cargo.toml", API_DEPENDENCIES)?;
+        let example = Path::new(API_EXAMPLE);
         for (name, text) in programs {
-            let path = example.join(name);
-            fs::create_dir_all(path.parent().context("a file is in a directory")?)?;
-            fs::write(&path, text).with_context(|| format!("write {}", path.display()))?;
+            self.write(example.join(name), text)?;
         }
-        fs::write(example.join("main.rs"), API_MAIN).context("write the root of the example")
+        self.write(example.join("main.rs"), API_MAIN)
     }
 
-    /// Gives the crates of the revision a version of their own. Cargo knows those of two checkouts by nothing else: what it built
-    /// of this one would later pass for ours.
-    #[expect(clippy::disallowed_methods, reason = "the checkout is gone soon")]
+    /// Gives the revision's crates a version of their own. Otherwise Cargo would later take their
+    /// artifacts for ours.
     fn tell_apart(&self, commit: &str) -> Result<()> {
-        let path = self.path.join("Cargo.toml");
-        let manifest = fs::read_to_string(&path).context("read the manifest")?;
-        let manifest = with_version_of(&manifest, commit)
-            .with_context(|| format!("{} has no `workspace.package.version`", path.display()))?;
-        fs::write(&path, manifest).context("write the manifest")
+        let manifest = with_version_of(&self.read("Cargo.toml")?, commit)
+            .with_context(|| format!("{commit} has no `workspace.package.version`"))?;
+        self.write("Cargo.toml", &manifest)
+    }
+
+    fn read(&self, path: &str) -> Result<String> {
+        let path = self.path.join(path);
+        fs::read_to_string(&path).with_context(|| format!("read {}", path.display()))
+    }
+
+    #[expect(clippy::disallowed_methods, reason = "the checkout is gone soon")]
+    fn write(&self, path: impl AsRef<Path>, text: &str) -> Result<()> {
+        let path = self.path.join(path);
+        fs::create_dir_all(path.parent().context("a file is in a directory")?)?;
+        fs::write(&path, text).with_context(|| format!("write {}", path.display()))
+    }
+
+    fn append(&self, path: &str, text: &str) -> Result<()> {
+        self.write(path, &(self.read(path)? + text))
     }
 
     fn remove(&self) {
