@@ -51,9 +51,12 @@ pub(crate) fn test(args: &[String]) -> Result<()> {
         |steps| build(steps, extent),
     );
     let (Some(python), Some(())) = (python, built) else { return steps.conclude("test") };
-    steps.run("doc tests", || doc_tests(extent));
     steps.run("tests", || child::run(&mut nextest(extent, &python, &args)?));
-    steps.run("console in a browser", || console::test(&python, extent));
+    // Each of these uses one core.
+    steps.concurrently(
+        |steps| steps.run("doc tests", || doc_tests(extent)),
+        |steps| steps.run("console in a browser", || console::test(&python, extent)),
+    );
     steps.run("jepsen", || jepsen::short_run(extent));
     if is_all {
         steps.run("simulated transport", || {
