@@ -7,7 +7,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use datafusion::arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use datafusion::catalog::{Session, TableFunctionArgs, TableFunctionImpl, TableProvider};
 use datafusion::common::tree_node::TreeNodeRecursion;
@@ -26,6 +25,7 @@ use crate::error::{Error, unsupported};
 use crate::key_lookup::KEYS_MAX;
 use crate::name_lookup::{TableOrView, spelled};
 use crate::parse::{Relation, Version, normalized};
+use crate::scan::provider::delegate_scan;
 use crate::scan::search_exec::{Plan, SearchExec};
 use crate::scan::{DatasetTable, written_rows};
 use crate::scope::QueryScope;
@@ -232,7 +232,6 @@ impl ChangesTable {
 
 type Changes = Vec<(LogIndex, TableChange)>;
 
-#[async_trait]
 impl TableProvider for ChangesTable {
     fn schema(&self) -> SchemaRef {
         Arc::clone(&self.schema)
@@ -242,7 +241,11 @@ impl TableProvider for ChangesTable {
         TableType::Temporary
     }
 
-    async fn scan(
+    delegate_scan!(ChangesTable);
+}
+
+impl ChangesTable {
+    async fn plan_scan(
         &self,
         state: &dyn Session,
         projection: Option<&Vec<usize>>,

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use alluvium_types::{LogIndex, Rights, Role};
+use futures::FutureExt as _;
 
 use super::QueryEngine;
 use crate::error::Error;
@@ -28,6 +29,7 @@ impl QueryEngine {
         self.plan(lane, move || async move {
             Box::pin(planner.describe(&sql, &scope, memory_bytes)).await
         })
+        .boxed()
         .await
     }
 
@@ -74,6 +76,7 @@ impl QueryEngine {
             Box::pin(planner.change((ParsedChange::new(&sql)?, is_general), &scope, memory_bytes))
                 .await
         })
+        .boxed()
         .await
     }
 }

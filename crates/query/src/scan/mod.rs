@@ -8,7 +8,6 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use datafusion::arrow::datatypes::{DataType, Field, FieldRef, Fields, Schema, SchemaRef};
 use datafusion::catalog::{Session, TableProvider};
 use datafusion::common::DFSchema;
@@ -29,6 +28,7 @@ use alluvium_state_machine::record::IndexRecord;
 use alluvium_types::Incarnation;
 
 use crate::error::Error;
+use crate::scan::provider::delegate_scan;
 use crate::scope::QueryScope;
 use crate::snapshot::not_hidden::NotHidden;
 use crate::snapshot::uncommitted::{ChangedRows, Part};
@@ -44,6 +44,7 @@ pub(crate) mod index;
 mod log_rows;
 mod lookup;
 mod parquet;
+pub(crate) mod provider;
 pub(crate) mod search_exec;
 pub(crate) mod views;
 pub(crate) mod whole_file;
@@ -281,7 +282,6 @@ impl DatasetTable {
     }
 }
 
-#[async_trait]
 impl TableProvider for DatasetTable {
     fn schema(&self) -> SchemaRef {
         Arc::clone(&self.schema)
@@ -299,7 +299,11 @@ impl TableProvider for DatasetTable {
         Ok(vec![TableProviderFilterPushDown::Inexact; filters.len()])
     }
 
-    async fn scan(
+    delegate_scan!(DatasetTable);
+}
+
+impl DatasetTable {
+    async fn plan_scan(
         &self,
         state: &dyn Session,
         projection: Option<&Vec<usize>>,

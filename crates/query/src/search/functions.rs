@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use datafusion::arrow::compute::SortOptions;
 use datafusion::arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use datafusion::catalog::{Session, TableFunctionArgs, TableFunctionImpl, TableProvider};
@@ -21,6 +20,7 @@ use super::text::TextSide;
 use super::{Provider, RANKED_ROWS_MAX};
 use crate::error::{Error, nearest};
 use crate::name_lookup::read_index;
+use crate::scan::provider::delegate_scan;
 use crate::scan::search_exec::Plan;
 use crate::scope::QueryScope;
 use crate::vector;
@@ -162,7 +162,6 @@ impl SearchTable {
     }
 }
 
-#[async_trait]
 impl TableProvider for SearchTable {
     fn schema(&self) -> SchemaRef {
         Arc::clone(&self.schema)
@@ -184,7 +183,11 @@ impl TableProvider for SearchTable {
         Ok(filters.iter().map(supports).collect())
     }
 
-    async fn scan(
+    delegate_scan!(SearchTable);
+}
+
+impl SearchTable {
+    async fn plan_scan(
         &self,
         state: &dyn Session,
         projection: Option<&Vec<usize>>,

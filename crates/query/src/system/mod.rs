@@ -4,7 +4,6 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::catalog::{Session, TableProvider};
@@ -20,6 +19,7 @@ use futures::{StreamExt, stream};
 use alluvium_types::LogIndex;
 
 use crate::error::Error;
+use crate::scan::provider::delegate_scan;
 use crate::scope::QueryScope;
 
 mod bucket_requests;
@@ -109,7 +109,6 @@ struct SystemTable {
     bounds: log::Bounds,
 }
 
-#[async_trait]
 impl TableProvider for SystemTable {
     fn schema(&self) -> SchemaRef {
         Arc::clone(&self.schema)
@@ -126,7 +125,11 @@ impl TableProvider for SystemTable {
         Ok(vec![TableProviderFilterPushDown::Inexact; filters.len()])
     }
 
-    async fn scan(
+    delegate_scan!(SystemTable);
+}
+
+impl SystemTable {
+    async fn plan_scan(
         &self,
         _state: &dyn Session,
         projection: Option<&Vec<usize>>,

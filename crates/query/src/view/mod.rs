@@ -7,7 +7,6 @@
 use std::fmt;
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use datafusion::arrow::datatypes::{DataType, Field, Schema as ArrowSchema, SchemaRef};
 use datafusion::catalog::{Session, TableProvider};
 use datafusion::common::{Column, DFSchema};
@@ -27,6 +26,7 @@ use crate::condition::condition;
 use crate::error::Error;
 use crate::identity::{replaced_column, source_at};
 use crate::scan::DatasetTable;
+use crate::scan::provider::delegate_scan;
 use crate::scope::QueryScope;
 use crate::semantics::guarded_filter;
 use crate::snapshot::DatasetAt;
@@ -303,7 +303,6 @@ impl fmt::Debug for ViewTable {
     }
 }
 
-#[async_trait]
 impl TableProvider for ViewTable {
     fn schema(&self) -> SchemaRef {
         Arc::clone(&self.arrow)
@@ -324,7 +323,11 @@ impl TableProvider for ViewTable {
         Ok(filters.iter().map(supports).collect())
     }
 
-    async fn scan(
+    delegate_scan!(ViewTable);
+}
+
+impl ViewTable {
+    async fn plan_scan(
         &self,
         state: &dyn Session,
         projection: Option<&Vec<usize>>,

@@ -5,7 +5,6 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::catalog::{Session, TableProvider};
 use datafusion::common::Column;
@@ -23,6 +22,7 @@ use alluvium_types::DatasetName;
 
 use super::leakproof;
 use super::redaction::{Shown, ViewExec};
+use crate::scan::provider::delegate_scan;
 use crate::semantics::check_decorrelated;
 
 /// A view and its typed plan.
@@ -53,7 +53,6 @@ pub(crate) fn inline(plan: LogicalPlan) -> PlanResult<LogicalPlan> {
     Ok(inlined?.data)
 }
 
-#[async_trait]
 impl TableProvider for QueryViewTable {
     fn schema(&self) -> SchemaRef {
         Arc::clone(self.plan.schema().inner())
@@ -74,7 +73,11 @@ impl TableProvider for QueryViewTable {
         Ok(filters.iter().map(supports).collect())
     }
 
-    async fn scan(
+    delegate_scan!(QueryViewTable);
+}
+
+impl QueryViewTable {
+    async fn plan_scan(
         &self,
         state: &dyn Session,
         projection: Option<&Vec<usize>>,
