@@ -29,8 +29,13 @@ pub(crate) fn admitted<T>(request: &Request<T>) -> Result<(Calls, Duration), Sta
     Ok((Calls::new(node), deadline::of(request.metadata())))
 }
 
+type Reply<T> = BoxFuture<'static, Result<Response<T>, Status>>;
+
 /// Implements [`Lake`] from a list of RPCs. An RPC passes its request to the method of [`Calls`]
 /// with the same name, or evaluates the expression given after `=`. Those in `streams` return rows.
+///
+/// Each future is boxed in a function of its own. Under the lifetime bounds that `async_trait` adds,
+/// rustc would not reuse its proof that the engine's futures are `Send`.
 macro_rules! lake {
     (
         streams { $($streaming:ident($input:ty) -> $stream:ident;)* }
@@ -66,17 +71,27 @@ macro_rules! lake {
                 &self,
                 request: Request<$input>,
             ) -> Result<Response<Messages>, Status> {
-                let (calls, limit) = admitted(&request)?;
-                let started = calls.$streaming(request.into_inner(), limit);
-                within(limit, async { answer::messages(started.await?) }).await
+                fn run(request: Request<$input>) -> Reply<Messages> {
+                    Box::pin(async move {
+                        let (calls, limit) = admitted(&request)?;
+                        let started = calls.$streaming(request.into_inner(), limit);
+                        within(limit, async { answer::messages(started.await?) }).await
+                    })
+                }
+                run(request).await
             })*
 
             $(async fn $rpc(
                 &self,
                 request: Request<$request>,
             ) -> Result<Response<$response>, Status> {
-                let (calls, limit) = admitted(&request)?;
-                within(limit, lake!(@call calls.$rpc(request) $(|$calls| $body)?)).await
+                fn run(request: Request<$request>) -> Reply<$response> {
+                    Box::pin(async move {
+                        let (calls, limit) = admitted(&request)?;
+                        within(limit, lake!(@call calls.$rpc(request) $(|$calls| $body)?)).await
+                    })
+                }
+                run(request).await
             })*
         }
     };

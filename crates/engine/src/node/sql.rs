@@ -120,7 +120,7 @@ impl Node {
         text: &str,
         accepts: impl Fn(&Returned) -> Result<(), Error> + Send + Sync,
     ) -> Result<Executed, Error> {
-        self.executor().execute_if(caller, text, accepts).await
+        self.executor().execute_if(caller, text, &accepts).await
     }
 
     /// Returns a statement's parameter types and result columns without running it.

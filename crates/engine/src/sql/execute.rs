@@ -10,6 +10,7 @@ use alluvium_types::{
     SchemaChange,
 };
 use futures::StreamExt as _;
+use futures::future::BoxFuture;
 
 use crate::api::{Caller, RegisterOptions, SqlOptions, Written};
 use crate::authentication::secrets::random_bytes;
@@ -46,35 +47,37 @@ impl Executed {
 
 impl SqlExecutor {
     pub(crate) async fn execute(&self, caller: &Caller, text: &str) -> Result<Executed, Error> {
-        Box::pin(self.execute_if(caller, text, |_rows| Ok(()))).await
+        self.execute_if(caller, text, &|_rows| Ok(())).await
     }
 
-    pub(crate) async fn execute_if(
-        &self,
-        caller: &Caller,
-        text: &str,
-        accepts: impl Fn(&Returned) -> Result<(), Error> + Send + Sync,
-    ) -> Result<Executed, Error> {
-        let is_plain = self.session.as_ref().is_none_or(|session| session.is_plain());
-        if let Some(insert) = is_plain.then(|| LiteralInsert::read(text)).flatten()
-            && let Some(added) = Box::pin(self.insert_literals(caller, &insert)).await?
-        {
-            return Ok(Executed::of("INSERT", &added));
-        }
-        if let Some(update) = is_plain.then(|| KeyUpdate::read(text)).flatten()
-            && let Some(changed) = Box::pin(self.update_by_key(caller, &update)).await?
-        {
-            return Ok(Executed::of("UPDATE", &changed));
-        }
-        let (at, change) = self.plan_change(text).await?;
-        let mut alone = Alone::of(text, &change);
-        if !alone.needs_transaction && !self.is_reported(caller, &change).await? {
-            match Box::pin(self.execute_change(caller, text, at, change)).await {
-                Err(error) if needs_general_form(&error) => alone.is_general = true,
-                done => return done,
+    pub(crate) fn execute_if<'a>(
+        &'a self,
+        caller: &'a Caller,
+        text: &'a str,
+        accepts: &'a (dyn Fn(&Returned) -> Result<(), Error> + Send + Sync),
+    ) -> BoxFuture<'a, Result<Executed, Error>> {
+        Box::pin(async move {
+            let is_plain = self.session.as_ref().is_none_or(|session| session.is_plain());
+            if let Some(insert) = is_plain.then(|| LiteralInsert::read(text)).flatten()
+                && let Some(added) = Box::pin(self.insert_literals(caller, &insert)).await?
+            {
+                return Ok(Executed::of("INSERT", &added));
             }
-        }
-        Box::pin(self.execute_alone(caller, &alone, &accepts)).await
+            if let Some(update) = is_plain.then(|| KeyUpdate::read(text)).flatten()
+                && let Some(changed) = Box::pin(self.update_by_key(caller, &update)).await?
+            {
+                return Ok(Executed::of("UPDATE", &changed));
+            }
+            let (at, change) = self.plan_change(text).await?;
+            let mut alone = Alone::of(text, &change);
+            if !alone.needs_transaction && !self.is_reported(caller, &change).await? {
+                match Box::pin(self.execute_change(caller, text, at, change)).await {
+                    Err(error) if needs_general_form(&error) => alone.is_general = true,
+                    done => return done,
+                }
+            }
+            Box::pin(self.execute_alone(caller, &alone, accepts)).await
+        })
     }
 
     /// Returns whether this is the retry of a `DELETE` that has succeeded in the general form.
@@ -170,11 +173,16 @@ impl SqlExecutor {
         }
     }
 
-    pub(crate) async fn describe_statement(&self, text: &str) -> Result<Described, Error> {
-        self.cx.check_trusted()?;
-        let at = self.proposer.linearizable().await?;
-        let rights = &self.proposer.who.rights;
-        Ok(self.tables.query.describe(text, at, (&self.pending(), rights)).await?)
+    pub(crate) fn describe_statement<'a>(
+        &'a self,
+        text: &'a str,
+    ) -> BoxFuture<'a, Result<Described, Error>> {
+        Box::pin(async move {
+            self.cx.check_trusted()?;
+            let at = self.proposer.linearizable().await?;
+            let rights = &self.proposer.who.rights;
+            Ok(self.tables.query.describe(text, at, (&self.pending(), rights)).await?)
+        })
     }
 
     async fn alter(
@@ -366,13 +374,15 @@ impl SqlExecutor {
         Ok(Some(Written { index: first.index, count: rows }))
     }
 
-    pub(crate) async fn define_view(
-        &self,
-        caller: &Caller,
-        view: &NewView,
-    ) -> Result<Written, Error> {
-        let index = self.execute(caller, &view.statement()?).await?.index;
-        Ok(Written { index, count: 1 })
+    pub(crate) fn define_view<'a>(
+        &'a self,
+        caller: &'a Caller,
+        view: &'a NewView,
+    ) -> BoxFuture<'a, Result<Written, Error>> {
+        Box::pin(async move {
+            let index = self.execute(caller, &view.statement()?).await?.index;
+            Ok(Written { index, count: 1 })
+        })
     }
 
     /// Defines the view of a statement that was taken apart. The log refuses it when what the view is over has changed since: a name

@@ -10,6 +10,7 @@ use alluvium_types::TEMPORARY_SCHEMA;
 use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions, new_null_array};
 use arrow::compute::concat_batches;
 use arrow::datatypes::{Field, SchemaRef};
+use futures::future::BoxFuture;
 
 use crate::api::{Caller, SqlOptions};
 use crate::error::{Error, StatementFault};
@@ -80,14 +81,17 @@ impl Intake {
 }
 
 impl SqlExecutor {
-    pub(crate) async fn intake(&self, insert: &str) -> Result<Intake, Error> {
-        let (at, change) = self.plan_change(insert).await?;
-        let (new, pending) = (new_rows(change), self.pending());
-        if is_temporary(&new.name) {
-            return self.begin(Caller::default(), Isolation::Snapshot).await?.intake(insert).await;
-        }
-        let target = self.proposer.current_target(&new.name, None, at)?;
-        Intake::new(&target, &new.columns, (self.cx.view(), &pending))
+    pub(crate) fn intake<'a>(&'a self, insert: &'a str) -> BoxFuture<'a, Result<Intake, Error>> {
+        Box::pin(async move {
+            let (at, change) = self.plan_change(insert).await?;
+            let (new, pending) = (new_rows(change), self.pending());
+            if is_temporary(&new.name) {
+                let transaction = self.begin(Caller::default(), Isolation::Snapshot).await?;
+                return transaction.intake(insert).await;
+            }
+            let target = self.proposer.current_target(&new.name, None, at)?;
+            Intake::new(&target, &new.columns, (self.cx.view(), &pending))
+        })
     }
 
     /// Returns values for the columns of an intake as rows of its table, with the defaults of the

@@ -6,6 +6,7 @@ use alluvium_query::{Pending, QueryRequest, QueryStats};
 use alluvium_stdx::Spawner as _;
 use alluvium_types::{FileId, LogIndex};
 use futures::FutureExt as _;
+use futures::future::BoxFuture;
 use tracing::Instrument as _;
 
 use crate::api::SqlOptions;
@@ -81,23 +82,25 @@ impl SqlExecutor {
         Arc::new(pending)
     }
 
-    pub(crate) async fn sql_over(
-        &self,
-        text: &str,
+    pub(crate) fn sql_over<'a>(
+        &'a self,
+        text: &'a str,
         options: SqlOptions,
-        pending: &Arc<Pending>,
-    ) -> Result<QueryStream, Error> {
-        let mut newest = self.read_index(&options).await?;
-        // Each further try follows another expiry, so this ends when they pause.
-        loop {
-            match self.sql_at(text, newest, options.clone(), pending).await {
-                Err(Error::Overtaken { floor, .. }) => {
-                    self.cx.wait_applied(floor).await?;
-                    newest = self.cx.applied();
+        pending: &'a Arc<Pending>,
+    ) -> BoxFuture<'a, Result<QueryStream, Error>> {
+        Box::pin(async move {
+            let mut newest = self.read_index(&options).await?;
+            // Each further try follows another expiry, so this ends when they pause.
+            loop {
+                match self.sql_at(text, newest, options.clone(), pending).await {
+                    Err(Error::Overtaken { floor, .. }) => {
+                        self.cx.wait_applied(floor).await?;
+                        newest = self.cx.applied();
+                    }
+                    planned => return planned,
                 }
-                planned => return planned,
             }
-        }
+        })
     }
 
     /// Runs a statement at the applied index `current`, unless the options name an earlier one, with

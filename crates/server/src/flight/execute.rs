@@ -78,7 +78,7 @@ impl Flight {
 
     pub(super) async fn change(&self, text: &str) -> Result<Executed, Status> {
         let caller = Caller::named(ACTOR);
-        let done = Box::pin(self.node.execute_if(&caller, text, returned::check)).await;
+        let done = self.node.execute_if(&caller, text, returned::check).await;
         done.map_err(|error| self.failed(&error))
     }
 

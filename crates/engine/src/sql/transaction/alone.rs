@@ -97,7 +97,7 @@ impl SqlExecutor {
         &self,
         caller: &Caller,
         alone: &Alone<'_>,
-        accepts: &(impl Fn(&Returned) -> Result<(), Error> + Send + Sync),
+        accepts: &(dyn Fn(&Returned) -> Result<(), Error> + Send + Sync),
     ) -> Result<Executed, Error> {
         if caller.session.is_some() && alone.has_returning {
             let what = "RETURNING with a session ID and sequence number";
@@ -160,7 +160,7 @@ impl Transaction {
         &mut self,
         caller: &Caller,
         (alone, table): (&Alone<'_>, Option<&Target>),
-        accepts: &(impl Fn(&Returned) -> Result<(), Error> + Send + Sync),
+        accepts: &(dyn Fn(&Returned) -> Result<(), Error> + Send + Sync),
     ) -> Result<Executed, Error> {
         if let Some(dataset) = table.map(|table| table.record.dataset).filter(|it| !is_new(*it)) {
             self.serializable_table =

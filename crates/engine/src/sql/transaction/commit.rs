@@ -16,6 +16,7 @@ use alluvium_types::{
 };
 use arrow::record_batch::RecordBatch;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 
 use super::alone::{self, Overflow};
 use super::define::dropped_table;
@@ -42,7 +43,7 @@ impl Transaction {
     pub async fn commit(mut self) -> Result<LogIndex, Error> {
         // A statement on its own runs again after a conflict.
         let is_alone = self.alone.is_some();
-        let index = match Box::pin(self.propose()).await.map_err(|it| self.name_conflict(it)) {
+        let index = match self.propose().await.map_err(|it| self.name_conflict(it)) {
             Err(error) if !is_alone => return Err(Box::pin(self.explain_conflict(error)).await),
             proposed => proposed?,
         };
@@ -50,39 +51,43 @@ impl Transaction {
         Ok(index)
     }
 
-    async fn propose(&mut self) -> Result<LogIndex, Error> {
-        self.check_appended().await?;
-        self.depend_on_changes()?;
-        let Overflow { upload: mut overflow, count, .. } = self.alone.take().unwrap_or_default();
-        let is_written = |(dataset, changed): &(DatasetKey, &ChangedRows)| {
-            let is_staged = overflow.as_ref().is_some_and(|(table, _)| table == dataset);
-            let has_lost_files = !self.pending.removed_files(*dataset).is_empty();
-            (is_changed(changed) || is_staged || has_lost_files) && !self.is_temporary(*dataset)
-        };
-        let changes = self.pending.changes().filter(is_written);
-        let changes: Vec<(DatasetKey, ChangedRows)> =
-            changes.map(|(dataset, changed)| (dataset, changed.clone())).collect();
-        if changes.is_empty() && !self.changes_catalog() {
-            return Ok(self.at);
-        }
-        // Before anything is staged in vain.
-        self.validate().await?;
-        let is_small = overflow.is_none() && !self.changes_catalog();
-        let written =
-            changes.iter().filter_map(|(dataset, changed)| self.written(*dataset, changed));
-        let written = written.filter(|_| is_small).collect();
-        if let ([(dataset, changed)], true, None) = (changes.as_slice(), is_small, count)
-            && let Some((write, body)) = self.as_single_command(*dataset, changed)?
-        {
-            return self.propose_validated((write, &body), &mut [], written).await;
-        }
-        let (mut steps, mut uploads) = (self.catalog_steps(), Vec::new());
-        for (dataset, changed) in changes {
-            let begun = overflow.take_if(|(table, _)| *table == dataset).map(|(_, upload)| upload);
-            self.row_steps((dataset, &changed, begun), (&mut steps, &mut uploads)).await?;
-        }
-        steps.extend(count.map(Step::Report));
-        self.propose_steps((steps, uploads), written).await
+    fn propose(&mut self) -> BoxFuture<'_, Result<LogIndex, Error>> {
+        Box::pin(async move {
+            self.check_appended().await?;
+            self.depend_on_changes()?;
+            let Overflow { upload: mut overflow, count, .. } =
+                self.alone.take().unwrap_or_default();
+            let is_written = |(dataset, changed): &(DatasetKey, &ChangedRows)| {
+                let is_staged = overflow.as_ref().is_some_and(|(table, _)| table == dataset);
+                let has_lost_files = !self.pending.removed_files(*dataset).is_empty();
+                (is_changed(changed) || is_staged || has_lost_files) && !self.is_temporary(*dataset)
+            };
+            let changes = self.pending.changes().filter(is_written);
+            let changes: Vec<(DatasetKey, ChangedRows)> =
+                changes.map(|(dataset, changed)| (dataset, changed.clone())).collect();
+            if changes.is_empty() && !self.changes_catalog() {
+                return Ok(self.at);
+            }
+            // Before anything is staged in vain.
+            self.validate().await?;
+            let is_small = overflow.is_none() && !self.changes_catalog();
+            let written =
+                changes.iter().filter_map(|(dataset, changed)| self.written(*dataset, changed));
+            let written = written.filter(|_| is_small).collect();
+            if let ([(dataset, changed)], true, None) = (changes.as_slice(), is_small, count)
+                && let Some((write, body)) = self.as_single_command(*dataset, changed)?
+            {
+                return self.propose_validated((write, &body), &mut [], written).await;
+            }
+            let (mut steps, mut uploads) = (self.catalog_steps(), Vec::new());
+            for (dataset, changed) in changes {
+                let begun =
+                    overflow.take_if(|(table, _)| *table == dataset).map(|(_, upload)| upload);
+                self.row_steps((dataset, &changed, begun), (&mut steps, &mut uploads)).await?;
+            }
+            steps.extend(count.map(Step::Report));
+            self.propose_steps((steps, uploads), written).await
+        })
     }
 
     /// Gives the session its temporary tables as the transaction has left them.

@@ -14,6 +14,7 @@ use alluvium_state_machine::{Preview, Previewed, View, catalog};
 use alluvium_types::{DatasetKey, Incarnation, LogIndex, Rejection, Role};
 use arrow::datatypes::SchemaRef;
 use arrow::record_batch::RecordBatch;
+use futures::FutureExt as _;
 use futures::StreamExt as _;
 
 use crate::api::{Caller, SqlOptions};
@@ -147,7 +148,7 @@ impl Transaction {
     /// As [`Node::execute`](crate::Node::execute); the transaction is then unchanged.
     pub async fn execute(&mut self, text: &str) -> Result<Executed, Error> {
         self.usage.statements += 1;
-        self.execute_as(text, false).await
+        self.execute_as(text, false).boxed().await
     }
 
     async fn execute_as(&mut self, text: &str, is_general: bool) -> Result<Executed, Error> {
