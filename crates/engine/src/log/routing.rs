@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use alluvium_raft::{Error as RaftError, LeaderHint, Leadership};
 use alluvium_types::{Entry, LogIndex, Response};
+use futures::FutureExt as _;
 
 use crate::error::{Error, error_chain};
 use crate::log::proposer::Proposer;
@@ -58,15 +59,16 @@ impl Proposer {
         }
         let Some(peers) = &self.cx.peers else { return Ok(Some(raft.propose(entry).await?)) };
         let (entry, forwards) = (&entry, matches!(route, Route::Leader));
-        // Boxed, so that the writes of a single node do not carry this future.
-        let response = Box::pin(self.at_leader(|leader| async move {
+        // Boxed, so that the writes of a single node do not carry this future. Its type is erased,
+        // because it nests deeply enough to bring callers to rustc's recursion limit.
+        let call = self.at_leader(|leader| async move {
             match leader {
                 None => raft.propose(entry.clone()).await.map(Some),
                 Some(leader) if forwards => peers.propose(&leader, entry).await.map(Some),
                 Some(_) => Ok(None),
             }
-        }))
-        .await?;
+        });
+        let response = call.boxed().await?;
         if let Some(response) = response.as_ref().filter(|_| forwards) {
             self.applied_in_time(response.index).await?;
         }
@@ -86,13 +88,13 @@ impl Proposer {
         let Some(peers) = &self.cx.peers else { return Ok(self.cx.raft.read_index().await?) };
         // What is acknowledged before now is in the answer.
         let asked_at = self.cx.clock.monotonic_ns();
-        let index = Box::pin(self.at_leader(|leader| async move {
+        let call = self.at_leader(|leader| async move {
             match leader {
                 None => self.cx.raft.read_index().await,
                 Some(leader) => peers.read_index(&leader).await,
             }
-        }))
-        .await?;
+        });
+        let index = call.boxed().await?;
         self.applied_in_time(index).await?;
         self.shared.confirmed.fetch_max(asked_at, Ordering::SeqCst);
         Ok(index)
