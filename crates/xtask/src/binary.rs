@@ -50,7 +50,7 @@ pub(crate) fn test_cargo(args: &[&str], extent: Extent) -> Result<Command> {
 }
 
 /// Returns a Cargo command that builds `packages` in release, as `cargo install` does: without the
-/// flags of `.cargo/config.toml`, which only the simulators need.
+/// flags of `.cargo/config.toml`, which only dev builds need.
 pub(crate) fn release_cargo(packages: &[&str]) -> Result<Command> {
     checkouts::enter()?;
     let mut command = child::cargo(&["build", "--release"])?;

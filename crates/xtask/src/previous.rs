@@ -6,7 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 
 use crate::binary::{self, CLI, release_cargo};
 use crate::child;
@@ -84,7 +84,7 @@ fn build_release(tree: &Worktree, commit: &str, targets: &[&str]) -> Result<()> 
     tree.adopt_profiles()?;
     tree.share_dependencies()?;
     // Cargo starts in our checkout, and so reads our configuration.
-    let mut build = child::cargo(&["build", "--workspace", "--bin=alluvium"])?;
+    let mut build = child::cargo(&["build", "--locked", "--workspace", "--bin=alluvium"])?;
     build.arg("--manifest-path").arg(tree.path.join("Cargo.toml")).env("CARGO_INCREMENTAL", "0");
     let built = child::run(build.args(targets)).and_then(|()| {
         let binary = child::target_dir()?.join("debug/alluvium");
@@ -181,7 +181,16 @@ impl Worktree {
         let lock = shared_dependencies::merge_locks(&ours, &released);
         self.write("Cargo.lock", &lock)?;
         self.write("crates/features/Cargo.toml", &shared_dependencies::features_manifest(&lock)?)?;
-        self.write("crates/features/src/lib.rs", "")
+        self.write("crates/features/src/lib.rs", "")?;
+        let mut resolve = child::cargo(&["update", "--workspace", "--quiet", "--manifest-path"])?;
+        child::run(resolve.arg(self.path.join("Cargo.toml")))?;
+        let changed = shared_dependencies::unlocked(&lock, &self.read("Cargo.lock")?);
+        ensure!(
+            changed.is_empty(),
+            "Cargo chose versions that are not locked: {}",
+            changed.join(", ")
+        );
+        Ok(())
     }
 
     fn add_api_example(&self, programs: &BTreeMap<PathBuf, String>) -> Result<()> {

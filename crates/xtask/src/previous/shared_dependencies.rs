@@ -2,8 +2,8 @@
 //! dependencies.
 //!
 //! Cargo reuses a dependency only at the same version and with the same features. A release keeps
-//! its own versions, because they decide what it stores and sends. DataFusion decides neither, so
-//! it gets our version if that is compatible.
+//! its own versions, because they decide how it encodes files and messages. DataFusion's crates
+//! encode neither, so they get our versions if those are compatible.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,6 +29,14 @@ pub(super) fn merge_locks(ours: &str, released: &str) -> String {
     }
     let header = ours.split(PACKAGE).take(1);
     header.chain(merged.values().map(|(_, entry)| *entry)).collect::<Vec<_>>().join(PACKAGE)
+}
+
+/// Returns the packages of the lock file `resolved` that `merged` does not have at that version.
+pub(super) fn unlocked(merged: &str, resolved: &str) -> Vec<String> {
+    let versions = |lock: &str| -> BTreeSet<String> {
+        packages(lock).map(|(name, version, _)| format!("{name}@{version}")).collect()
+    };
+    versions(resolved).difference(&versions(merged)).cloned().collect()
 }
 
 /// Returns the manifest of a package that enables our features of the dependencies in `lock`. It is
@@ -74,7 +82,7 @@ fn series(version: &str) -> Vec<&str> {
 
 #[cfg(test)]
 mod tests {
-    use super::{PACKAGE, merge_locks, requirements};
+    use super::{PACKAGE, merge_locks, requirements, unlocked};
 
     fn lock(packages: &str) -> String {
         let entries = packages.split(' ').map(|package| {
@@ -95,6 +103,12 @@ mod tests {
         ] {
             assert_eq!(merge_locks(&lock(ours), &lock(released)), lock(merged));
         }
+    }
+
+    #[test]
+    fn a_changed_version_is_reported_and_a_removed_package_is_not() {
+        let merged = lock("a@1.0.0 b@1.0.0 c@1.0.0");
+        assert_eq!(unlocked(&merged, &lock("a@1.0.0 b@1.0.1")), ["b@1.0.1"]);
     }
 
     #[test]
