@@ -51,11 +51,11 @@ impl AsyncScalarUDFImpl for Sleep {
         let rows = arguments.number_rows;
         let seconds = arguments.args[0].to_array(rows)?;
         let seconds: f64 = seconds.as_primitive::<Float64Type>().iter().flatten().sum();
-        // Longer than any statement may take, where it is no time; less than none is none.
+        // A negative time is zero; one that is out of range lasts until the statement times out.
         let time = Duration::try_from_secs_f64(seconds.max(0.0)).unwrap_or(Duration::MAX);
         tokio::time::sleep(time).await;
-        // It has no value, which is shown as an empty text; nothing is said to be unknown.
-        let nothing = ScalarValue::Utf8(Some(String::new()));
-        Ok(ColumnarValue::Array(nothing.to_array_of_size(rows)?))
+        // The result is `void`, which is shown as an empty text and is not NULL.
+        let void = ScalarValue::Utf8(Some(String::new()));
+        Ok(ColumnarValue::Array(void.to_array_of_size(rows)?))
     }
 }
