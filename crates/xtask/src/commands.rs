@@ -109,7 +109,7 @@ pub(crate) fn bench(args: &[String]) -> Result<()> {
     ensure!(child::root()?.join(BENCH).exists(), "{BENCH} does not exist");
     let python = setup::bench_tools()?;
     for peer in BENCH_PEERS {
-        child::run(&mut child::cargo(&["build", "--release", "--manifest-path", peer])?)?;
+        child::run(binary::release_cargo(&[])?.args(["--manifest-path", peer]))?;
     }
     child::run(bench_command()?.env("ALLUVIUM_PYTHON", python).args(args))
 }
