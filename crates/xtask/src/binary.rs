@@ -49,8 +49,8 @@ pub(crate) fn test_cargo(args: &[&str], extent: Extent) -> Result<Command> {
     Ok(command)
 }
 
-/// Returns a Cargo command that builds `packages` in release, as `cargo install` does: without the
-/// flags of `.cargo/config.toml`, which only dev builds need.
+/// Returns a Cargo command that builds `packages` in release, without the flags of
+/// `.cargo/config.toml`, which only dev builds and the simulators need.
 pub(crate) fn release_cargo(packages: &[&str]) -> Result<Command> {
     checkouts::enter()?;
     let mut command = child::cargo(&["build", "--release"])?;

@@ -6,7 +6,7 @@ RUN apt-get update \
     && apt-get install --yes --no-install-recommends libclang-dev libprotobuf-dev protobuf-compiler
 WORKDIR /source
 COPY . .
-# The flags in .cargo/config.toml are only for dev builds.
+# The flags in .cargo/config.toml are only for dev builds and the simulators.
 RUN CARGO_ENCODED_RUSTFLAGS= cargo build --release --locked --package alluvium-cli \
     && strip target/release/alluvium
 
