@@ -47,7 +47,7 @@ fn blocks(page: &str) -> Vec<(String, String)> {
 
 /// Whether a block builds or installs the binary, which a test cannot repeat.
 fn is_installation(block: &str) -> bool {
-    block.lines().any(|line| line.starts_with("cargo "))
+    block.lines().any(|line| line.split(' ').find(|word| !word.contains('=')) == Some("cargo"))
 }
 
 /// Replaces each `127.0.0.1:PORT` with a free address, the same one for the same port.
