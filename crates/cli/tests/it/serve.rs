@@ -207,8 +207,8 @@ fn an_append_that_a_kill_cuts_off_is_not_there_and_says_that_nobody_knows() {
     let input = append.input.as_mut().expect("piped");
     input.write_all(b"id,name,area\n").expect("it reads");
     let text = "x".repeat(4_096);
-    // More than every buffer on the way: when all is written, the command has sent most of it.
-    for id in 100..2_100 {
+    // Twice the three batches that the command reads ahead: when all is written, its call has begun.
+    for id in 100..100 + 6 * alluvium_ingest::BATCH_BYTES / text.len() {
         input.write_all(format!("{id},{text},\n").as_bytes()).expect("it reads");
     }
     lake.server().kill();
