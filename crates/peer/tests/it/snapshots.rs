@@ -38,7 +38,8 @@ async fn a_node_that_was_down_past_the_purge_and_a_new_one_get_the_snapshot() {
     let last = purged(&running).await;
     running.push(machines[2].start().await);
     let (_, digest) = converged(&running, last).await;
-    assert!(running[2].node.status().snapshot.is_some(), "it was installed, not replayed");
+    // openraft publishes its metrics after the state machine has the snapshot.
+    until("it was installed, not replayed", || running[2].node.status().snapshot.is_some()).await;
     let fourth = machines[3].start().await;
     running[0].node.add_learner(Some(4), &fourth.address.to_string()).await.expect("joins");
     promote(&running[0].node, &[4]).await;
