@@ -99,10 +99,23 @@ impl Planner {
     ) -> Result<Target, Error> {
         let dataset = self.dataset(name, scope)?;
         let object = Object::Dataset(dataset.key());
+        // A `WITH` query does not hide the target, so then the target is named with a schema.
+        let is_namesake = |it: &Ident| {
+            let mut queries = with.iter().flat_map(|with| &with.cte_tables);
+            queries.any(|query| query.alias.name.value.eq_ignore_ascii_case(&it.value))
+        };
+        let from = match (name.0.as_slice(), alias) {
+            ([only], _) if only.as_ident().is_some_and(is_namesake) => {
+                let alias = alias.map_or_else(|| only.to_string(), Ident::to_string);
+                format!("public.{} AS {alias}", quoted(dataset.name()))
+            }
+            (_, Some(alias)) => format!("{name} AS {alias}"),
+            (_, None) => name.to_string(),
+        };
         Ok(Target {
             defaults: catalog::properties(scope.sources.view.as_ref(), &object)?.defaults,
             dataset,
-            from: alias.map_or_else(|| name.to_string(), |alias| format!("{name} AS {alias}")),
+            from,
             qualifier: alias.map_or_else(|| name.to_string(), Ident::to_string),
             with: with.map(|with| format!("{with} ")).unwrap_or_default(),
         })
