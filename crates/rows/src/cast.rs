@@ -4,9 +4,7 @@
 
 #![expect(clippy::wildcard_enum_match_arm, reason = "all other casts are Arrow's")]
 
-use std::sync::Arc;
-
-use arrow::array::{Array, ArrayRef, AsArray as _, BinaryArray, StringArray};
+use arrow::array::{Array, ArrayRef, AsArray as _, StringArray};
 use arrow::compute::{CastOptions, cast_with_options};
 use arrow::datatypes::{DataType, IntervalUnit, TimeUnit};
 use arrow::error::ArrowError;
@@ -15,14 +13,22 @@ use crate::schema::type_name;
 use crate::vector;
 
 mod arrays;
+mod bytes;
+mod datetime_text;
+mod interval_text;
 mod message;
 mod numbers;
 mod times;
+mod zone;
 
 pub use arrays::ArrayLiteral;
+use bytes::text_to_bytes;
+pub use bytes::{decode_escapes, decode_hex, parse_bytes};
+pub use interval_text::parse as parse_interval;
 pub use message::error_message;
 pub use numbers::plain_decimal;
 pub use times::{nanos_per, without_offset};
+pub use zone::Zone;
 
 /// Casts values as SQL's `CAST` does.
 ///
@@ -59,7 +65,8 @@ pub fn cast(values: &dyn Array, to: &DataType) -> Result<ArrayRef, ArrowError> {
             strict(&strict(values, &Decimal256(76, 0))?, to)
         }
         (from, Float32 | Float64) if from.is_decimal() => numbers::decimal_to_float(values, to),
-        (Utf8, Float32 | Float64) => numbers::text_to_float(values.as_string(), to),
+        (Utf8, Float32 | Float64) => numbers::text_to_float(&trimmed(values.as_string()), to),
+        (Utf8, _) if to.is_integer() => strict(&trimmed(values.as_string()), to),
         (Utf8, _) if to.is_decimal() => numbers::text_to_decimal(values.as_string(), to),
         (Utf8, Date32) => times::text_to_date(values.as_string()),
         (Utf8, Timestamp(unit, zone)) => times::text_to_timestamp(values.as_string(), *unit, zone),
@@ -130,23 +137,11 @@ fn no_cast(from: &DataType, to: &DataType) -> String {
     format!("cannot cast type {} to {}", type_name(from), type_name(to))
 }
 
-fn text_to_bytes(texts: &StringArray) -> Result<ArrayRef, String> {
-    let bytes = texts.iter().map(|text| text.map(bytes_of).transpose());
-    Ok(Arc::new(bytes.collect::<Result<BinaryArray, String>>()?))
-}
-
-/// Reads `\x` and two hexadecimal digits per byte. Other text stands for its own bytes.
-fn bytes_of(text: &str) -> Result<Vec<u8>, String> {
-    let Some(digits) = text.strip_prefix("\\x") else { return Ok(text.as_bytes().to_vec()) };
-    decode_hex(digits).ok_or_else(|| format!("invalid hexadecimal data {text:?}"))
-}
-
-/// Reads two hexadecimal digits per byte.
-#[must_use]
-pub fn decode_hex(digits: &str) -> Option<Vec<u8>> {
-    let digit = |digit: u8| u8::try_from(char::from(digit).to_digit(16)?).ok();
-    let (pairs, []) = digits.as_bytes().as_chunks::<2>() else { return None };
-    pairs.iter().map(|[high, low]| Some((digit(*high)? << 4) | digit(*low)?)).collect()
+fn trimmed(texts: &StringArray) -> StringArray {
+    match texts.iter().flatten().all(|text| text.trim_ascii().len() == text.len()) {
+        true => texts.clone(),
+        false => texts.iter().map(|text| text.map(str::trim_ascii)).collect(),
+    }
 }
 
 /// Arrow's cast, with an error in place of NULL.

@@ -1,5 +1,7 @@
 //! Casts against the values that PostgreSQL gives.
 
+use std::sync::Arc;
+
 use arrow::datatypes::DataType::{Date32, Decimal128, Float32, Float64, Int32, Timestamp, Utf8};
 use arrow::datatypes::TimeUnit::{Microsecond, Millisecond, Nanosecond, Second};
 

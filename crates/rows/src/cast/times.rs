@@ -5,19 +5,17 @@ use std::sync::Arc;
 
 use arrow::array::timezone::Tz;
 use arrow::array::{
-    Array, ArrayRef, AsArray as _, Int64Array, IntervalMonthDayNanoArray, StringArray,
+    Array, ArrayRef, AsArray as _, Date32Array, Int64Array, IntervalMonthDayNanoArray, StringArray,
 };
-use arrow::compute::kernels::cast_utils::{
-    self, IntervalParseConfig, parse_interval_month_day_nano_config, string_to_datetime,
-};
+use arrow::compute::kernels::cast_utils::{Parser as _, string_to_datetime};
 use arrow::datatypes::{
-    ArrowNativeTypeOp as _, DataType, Int64Type, IntervalMonthDayNano, IntervalMonthDayNanoType,
-    IntervalUnit, Time64MicrosecondType, Time64NanosecondType, TimeUnit,
+    ArrowNativeTypeOp as _, DataType, Date32Type, Int64Type, IntervalMonthDayNano,
+    IntervalMonthDayNanoType, IntervalUnit, Time64MicrosecondType, Time64NanosecondType, TimeUnit,
 };
 use arrow::error::ArrowError;
 use chrono::Utc;
 
-use super::{out_of_range, strict};
+use super::{Zone, datetime_text, interval_text, out_of_range, strict};
 
 const NANOS_PER_SECOND: i64 = 1_000_000_000;
 const NANOS_PER_DAY: i64 = 86_400 * NANOS_PER_SECOND;
@@ -52,8 +50,13 @@ pub(super) fn text_to_date(texts: &StringArray) -> Result<ArrayRef, ArrowError> 
             text.len() > DATE_BYTES && string_to_datetime(&Utc, &with_seconds(text)).is_ok();
         text.get(..DATE_BYTES).filter(|_| has_time).unwrap_or(text)
     }
-    let dates: StringArray = texts.iter().map(|text| text.map(date)).collect();
-    strict(&dates, &DataType::Date32)
+    let read = |text: &str| {
+        let other = || datetime_text::parse(text).map(|it| Date32Type::from_naive_date(it.date));
+        let invalid = || ArrowError::CastError(format!("'{text}' is not a valid date32"));
+        Date32Type::parse(date(text)).or_else(other).ok_or_else(invalid)
+    };
+    let dates = texts.iter().map(|text| text.map(read).transpose());
+    Ok(Arc::new(dates.collect::<Result<Date32Array, ArrowError>>()?))
 }
 
 /// Adds the seconds to a timestamp whose time has only hours and minutes.
@@ -73,12 +76,20 @@ pub(super) fn text_to_timestamp(
 ) -> Result<ArrayRef, ArrowError> {
     let to = DataType::Timestamp(unit, zone.clone());
     let local: Tz = zone.as_deref().unwrap_or("+00:00").parse()?;
-    let read = |text: &str| {
+    let iso = |text: &str| {
         let text = &*with_seconds(text);
         let mut read = string_to_datetime(&local, text)?;
         if zone.is_none() && without_offset(text) != text {
             read = string_to_datetime(&local, without_offset(text))?;
         }
+        Ok::<_, ArrowError>(read.fixed_offset())
+    };
+    let other = |text: &str| {
+        let written = datetime_text::parse(text)?;
+        written.zone.filter(|_| zone.is_some()).unwrap_or(Zone::Named(local)).instant(written.local)
+    };
+    let read = |text: &str| {
+        let read = iso(text).or_else(|error| other(text).ok_or(error))?;
         let nanos = i128::from(read.timestamp()) * i128::from(NANOS_PER_SECOND)
             + i128::from(read.timestamp_subsec_nanos());
         rounded(nanos, unit).ok_or_else(|| out_of_range(format!("'{text}'"), &to))
@@ -133,31 +144,11 @@ pub(super) fn to_nanos(values: &dyn Array) -> Result<ArrayRef, ArrowError> {
 /// Reads a number without a unit as seconds. Arrow's cast takes it for months.
 pub(super) fn text_to_interval(texts: &StringArray) -> Result<ArrayRef, ArrowError> {
     let read = |text| {
-        let seconds = IntervalParseConfig::new(cast_utils::IntervalUnit::Second);
-        parse_interval_month_day_nano_config(&with_units(text), seconds)
+        let invalid = || format!("invalid input syntax for type interval: {text:?}");
+        interval_text::parse(text).ok_or_else(|| ArrowError::ParseError(invalid()))
     };
     let intervals = texts.iter().map(|text| text.map(read).transpose());
     Ok(Arc::new(intervals.collect::<Result<IntervalMonthDayNanoArray, ArrowError>>()?))
-}
-
-/// Rewrites the `hh:mm:ss` of an interval with units, which is the form that Arrow reads.
-fn with_units(interval: &str) -> String {
-    let rewrite = |word: &str| {
-        if !word.contains(':') || word.split(':').count() > 3 {
-            return word.to_owned();
-        }
-        let (sign, clock) = match word.strip_prefix('-') {
-            Some(clock) => ("-", clock),
-            None => ("", word.strip_prefix('+').unwrap_or(word)),
-        };
-        let parts: Vec<&str> = clock.split(':').collect();
-        // Two parts with a fraction are minutes and seconds.
-        let skipped = usize::from(parts.len() == 2 && clock.contains('.'));
-        let units = ["hours", "minutes", "seconds"].into_iter().skip(skipped);
-        let parts = parts.iter().zip(units).map(|(count, unit)| format!("{sign}{count} {unit}"));
-        parts.collect::<Vec<_>>().join(" ")
-    };
-    interval.split_whitespace().map(rewrite).collect::<Vec<_>>().join(" ")
 }
 
 /// Splits durations into days and a time, as PostgreSQL gives a difference of timestamps.
@@ -188,16 +179,4 @@ pub(super) fn to_duration(values: &dyn Array, unit: TimeUnit) -> Result<ArrayRef
     });
     let counts: Int64Array = counts?;
     strict(&counts, &to)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::with_units;
-
-    #[test]
-    fn the_time_of_an_interval_gets_units() {
-        assert_eq!(with_units("1 day 12:00:00.5"), "1 day 12 hours 00 minutes 00.5 seconds");
-        assert_eq!(with_units("-1 days -2:03"), "-1 days -2 hours -03 minutes");
-        assert_eq!(with_units("+2:03.5"), "2 minutes 03.5 seconds");
-    }
 }
