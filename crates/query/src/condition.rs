@@ -12,9 +12,12 @@ use datafusion::execution::context::SessionState;
 use datafusion::logical_expr::{Expr, ExprSchemable, Volatility};
 use datafusion::sql::sqlparser::ast::ExprWithAlias;
 
+use alluvium_types::TextFormat;
+
 use crate::error::{Error, PredicateFault};
 use crate::parse::{Names, has_subquery, parse_predicate, unsupported};
 use crate::rewrite;
+use crate::semantics::formats::coerce_condition;
 use crate::semantics::{Literals, typed_expr};
 
 /// Plans a condition over columns. It is the same for a row whoever evaluates it, and whenever.
@@ -23,6 +26,7 @@ use crate::semantics::{Literals, typed_expr};
 pub(crate) fn condition(
     state: &SessionState,
     columns: &SchemaRef,
+    format_of: &dyn Fn(&str) -> Option<TextFormat>,
     text: &str,
 ) -> Result<Expr, DataFusionError> {
     let mut names = Names::default();
@@ -34,7 +38,7 @@ pub(crate) fn condition(
     }
     let schema = DFSchema::try_from(Arc::clone(columns))?;
     let literals = Literals::of(&parsed)?;
-    let expr = state.create_logical_expr_from_sql_expr(parsed, &schema)?;
+    let mut expr = state.create_logical_expr_from_sql_expr(parsed, &schema)?;
     if let Some(reason) = fault_of(&expr)? {
         return refused(reason);
     }
@@ -43,6 +47,7 @@ pub(crate) fn condition(
         let data_type = alluvium_rows::schema::type_name(&data_type);
         return refused(PredicateFault::NotBoolean { data_type });
     }
+    coerce_condition(&mut expr, columns, format_of)?;
     typed_expr(expr, schema, &literals)
 }
 

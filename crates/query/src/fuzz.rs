@@ -43,7 +43,7 @@ pub fn statement(bytes: &[u8]) -> bool {
 pub fn predicate(bytes: &[u8]) -> bool {
     let Ok(text) = str::from_utf8(bytes) else { return false };
     planned(text, |text| {
-        check_clauses(text).is_ok() && condition(state(), &columns(), text).is_ok()
+        check_clauses(text).is_ok() && condition(state(), &columns(), &|_| None, text).is_ok()
     })
 }
 

@@ -90,11 +90,11 @@ mod memory;
 // Rewrites of the syntax tree.
 mod rewrite;
 
-// The functions and operators of PostgreSQL that DataFusion lacks.
-mod functions;
-
 // PostgreSQL's results where DataFusion's differ.
 mod semantics;
+
+// The function library, as DataFusion calls it.
+mod functions;
 
 pub mod vector;
 

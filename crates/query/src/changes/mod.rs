@@ -179,9 +179,9 @@ fn schema_of(dataset: &DatasetAt) -> SchemaRef {
 
 /// The changes of a table, without a view's filter and redactions.
 #[derive(Debug)]
-struct ChangesTable {
+pub(crate) struct ChangesTable {
     /// The table at the end of the range.
-    dataset: Arc<DatasetAt>,
+    pub(crate) dataset: Arc<DatasetAt>,
     /// The name that the query has for it, which may be a view's.
     name: String,
     after: Option<LogIndex>,

@@ -115,6 +115,10 @@ fn state_of(error: &DataFusionError) -> &'static str {
         ArrowError::DivideByZero => "22012",
         ArrowError::ArithmeticOverflow(_) => "22003",
         ArrowError::CastError(_) | ArrowError::ParseError(_) => "22P02",
+        ArrowError::ExternalError(cause) => match cause.downcast_ref() {
+            Some(alluvium_functions::Error::Argument { sqlstate, .. }) => sqlstate,
+            _ => "22000",
+        },
         _ => "22000",
     }
 }

@@ -46,6 +46,7 @@ pub(super) fn of_datafusion(error: &DataFusionError) -> String {
             ArrowError::ArithmeticOverflow(text) => {
                 format!("numeric overflow: {}", text.trim_start_matches("Overflow happened on: "))
             }
+            ArrowError::ExternalError(cause) => cause.to_string(),
             other => alluvium_rows::cast::error_message(other),
         },
         DataFusionError::SQL(error, _) => {
@@ -98,9 +99,6 @@ pub(super) fn internal(error: &DataFusionError) -> String {
 
 /// DataFusion reports a call with the wrong argument types as an internal error of its own.
 fn unknown_signature(text: &str) -> Option<String> {
-    if text.contains("Function 'substr' requires Int64, but received String") {
-        return Some(not_supported("substring with a regular expression; use regexp_match"));
-    }
     let call = match text.split_once("No function matches the given name and argument types '") {
         Some((_, rest)) => format!("{})", rest.split_once(")'")?.0),
         None => {

@@ -51,6 +51,7 @@ pub(crate) fn from_datafusion(
         DataFusionError::ArrowError(..) | DataFusionError::Execution(_) => {
             Error::Evaluation { source }
         }
+        _ if find::<regex_syntax::Error>(source.as_ref()).is_some() => Error::Evaluation { source },
         _ => Error::Internal { source },
     }
 }

@@ -1,190 +1,82 @@
-//! The functions and operators of PostgreSQL that DataFusion lacks.
+//! Connects the function library, `alluvium_functions`, to DataFusion.
 
 #![expect(clippy::wildcard_enum_match_arm, reason = "few of Arrow's types need their own arm")]
 
-use std::fmt;
-use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-use datafusion::arrow::array::{ArrayRef, AsArray as _, StringArray};
+use datafusion::arrow::array::ArrayRef;
 use datafusion::arrow::datatypes::DataType;
 use datafusion::arrow::error::ArrowError;
-use datafusion::common::{DFSchema, ScalarValue, plan_err};
+use datafusion::common::plan_datafusion_err;
 use datafusion::error::{DataFusionError, Result as PlanResult};
 use datafusion::execution::context::SessionState;
 use datafusion::execution::{FunctionRegistry as _, SessionStateBuilder};
-use datafusion::logical_expr::planner::{ExprPlanner, PlannerResult, RawBinaryExpr};
-use datafusion::logical_expr::{
-    ColumnarValue, Expr, ExprSchemable as _, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl,
-    Signature, TypeSignature, Volatility,
-};
-use datafusion::sql::sqlparser::ast::BinaryOperator;
+use datafusion::logical_expr::Expr;
 
-mod intervals;
+use alluvium_functions::{Error, Function, Kind, Type};
+
+pub(crate) mod aggregate;
+mod column_names;
 pub(crate) mod json;
-pub(crate) mod templates;
-pub(crate) mod text;
+mod operators;
+mod plain;
+pub(crate) mod scalar;
 
-type Evaluate = dyn Fn(&[ArrayRef], usize) -> PlanResult<ArrayRef> + Send + Sync;
+use aggregate::Aggregate;
+pub(crate) use plain::Plain;
+use scalar::Unresolved;
 
-/// A function of arrays of equal length, and of that length. Its arguments are not coerced.
-pub(crate) struct Plain {
-    name: &'static str,
-    result: DataType,
-    arguments: std::ops::RangeInclusive<usize>,
-    signature: Signature,
-    evaluate: Box<Evaluate>,
+/// Precedes the name of a resolved call, so that no rule takes it for DataFusion's function.
+pub(crate) const QUALIFIER: &str = "pg_catalog.";
+
+/// Adds the operators to a session.
+pub(crate) fn with_operators(mut builder: SessionStateBuilder) -> SessionStateBuilder {
+    builder.expr_planners().get_or_insert_default().insert(0, Arc::new(operators::Operators));
+    builder
 }
 
-impl Plain {
-    pub(crate) fn new(
-        (name, arguments): (&'static str, std::ops::RangeInclusive<usize>),
-        result: DataType,
-        evaluate: impl Fn(&[ArrayRef], usize) -> PlanResult<ArrayRef> + Send + Sync + 'static,
-    ) -> Self {
-        let any = vec![TypeSignature::Nullary, TypeSignature::VariadicAny];
-        let signature = Signature::one_of(any, Volatility::Immutable);
-        Self { name, result, arguments, signature, evaluate: Box::new(evaluate) }
+/// Adds the functions to a session. Building it again would restore those that have an alias.
+pub(crate) fn install(state: &mut SessionState) -> PlanResult<()> {
+    for cast in json::casts() {
+        state.register_udf(Arc::new(cast.into()))?;
     }
-
-    /// Returns a function whose arguments and result are text.
-    pub(crate) fn of_texts(
-        named: (&'static str, std::ops::RangeInclusive<usize>),
-        one: impl Fn(&[Option<&str>]) -> PlanResult<Option<String>> + Send + Sync + 'static,
-    ) -> Self {
-        Self::new(named, DataType::Utf8, move |arguments, rows| {
-            let texts = arguments.iter().map(texts).collect::<PlanResult<Vec<_>>>()?;
-            let mut columns = Vec::from_iter(texts.iter().map(StringArray::iter));
-            let mut row = || Vec::from_iter(columns.iter_mut().map(|it| it.next().flatten()));
-            Ok(Arc::new((0..rows).map(|_| one(&row())).collect::<PlanResult<StringArray>>()?))
-        })
-    }
-
-    /// Makes a function of text return another type, which its result is cast to.
-    pub(crate) fn returning(self, result: DataType) -> Self {
-        let (inner, to) = (self.evaluate, result.clone());
-        let evaluate = move |arguments: &[ArrayRef], rows| {
-            Ok(alluvium_rows::cast::cast(&inner(arguments, rows)?, &to)?)
-        };
-        Self { result, evaluate: Box::new(evaluate), ..self }
-    }
-
-    /// Declares that it reads the catalog, so that its result is not cached.
-    pub(crate) fn stable(mut self) -> Self {
-        self.signature.volatility = Volatility::Stable;
-        self
-    }
-
-    pub(crate) fn call(self, arguments: Vec<Expr>) -> Expr {
-        ScalarUDF::from(self).call(arguments)
-    }
-}
-
-impl fmt::Debug for Plain {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name)
-    }
-}
-
-impl PartialEq for Plain {
-    fn eq(&self, other: &Self) -> bool {
-        self.name == other.name
-    }
-}
-
-impl Eq for Plain {}
-
-impl Hash for Plain {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        self.name.hash(state);
-    }
-}
-
-impl ScalarUDFImpl for Plain {
-    fn name(&self) -> &str {
-        self.name
-    }
-
-    fn signature(&self) -> &Signature {
-        &self.signature
-    }
-
-    fn return_type(&self, types: &[DataType]) -> PlanResult<DataType> {
-        match self.arguments.contains(&types.len()) {
-            true => Ok(self.result.clone()),
-            false => plan_err!("function {} does not take {} arguments", self.name, types.len()),
+    for (name, kind) in alluvium_functions::names() {
+        if kind == Kind::Scalar {
+            let built_in = state.scalar_functions().get(name).cloned();
+            state.register_udf(Arc::new(Unresolved::udf(name, built_in)))?;
+        } else {
+            let built_in = state.aggregate_functions().get(name).cloned();
+            state.register_udaf(Arc::new(Aggregate::udf(name, kind, built_in)))?;
         }
     }
-
-    fn invoke_with_args(&self, args: ScalarFunctionArgs) -> PlanResult<ColumnarValue> {
-        let is_constant = args.args.iter().all(|arg| matches!(arg, ColumnarValue::Scalar(_)));
-        let rows = if is_constant { 1 } else { args.number_rows };
-        let arrays =
-            args.args.iter().map(|arg| arg.to_array(rows)).collect::<PlanResult<Vec<_>>>()?;
-        let result = (self.evaluate)(&arrays, rows)?;
-        Ok(match is_constant {
-            true => ColumnarValue::Scalar(ScalarValue::try_from_array(&result, 0)?),
-            false => ColumnarValue::Array(result),
-        })
-    }
+    Ok(())
 }
 
-fn texts(values: &ArrayRef) -> PlanResult<StringArray> {
-    Ok(alluvium_rows::cast::cast(values, &DataType::Utf8)?.as_string::<i32>().clone())
+/// Returns a call of a function that only the library has.
+pub(crate) fn call(name: &'static str, args: Vec<Expr>) -> Expr {
+    Unresolved::udf(name, None).call(args)
 }
 
-/// Returns the error of a value that a function does not take.
-fn bad_value(message: impl Into<String>) -> DataFusionError {
-    ArrowError::ParseError(message.into()).into()
+pub(crate) fn resolved(name: &str, types: &[Type]) -> PlanResult<Function> {
+    alluvium_functions::resolve(name, types).ok_or_else(|| {
+        let types = Vec::from_iter(types.iter().map(Type::to_string)).join(", ");
+        let hint = "you might need to add explicit type casts";
+        plan_datafusion_err!("function {name}({types}) does not exist; {hint}")
+    })
 }
 
-/// Adds the functions and operators to a session.
-pub(crate) fn install(mut state: SessionState) -> PlanResult<SessionState> {
-    for function in json::all().into_iter().chain(text::all()).chain([templates::to_char()]) {
-        state.register_udf(Arc::new(function.into()))?;
-    }
-    let mut builder = SessionStateBuilder::new_from_existing(state);
-    builder.expr_planners().get_or_insert_default().insert(0, Arc::new(Operators));
-    Ok(builder.build())
-}
-
-#[derive(Debug)]
-struct Operators;
-
-impl ExprPlanner for Operators {
-    fn plan_binary_op(
-        &self,
-        expr: RawBinaryExpr,
-        schema: &DFSchema,
-    ) -> PlanResult<PlannerResult<RawBinaryExpr>> {
-        use BinaryOperator::{
-            Arrow, ArrowAt, AtArrow, Divide, HashArrow, HashLongArrow, LongArrow, Multiply,
-            Question,
-        };
-        let has = |side: &Expr, test: fn(&DataType) -> bool| {
-            side.get_type(schema).is_ok_and(|it| test(&it))
-        };
-        let is_interval =
-            |it: &DataType| matches!(it, DataType::Interval(_) | DataType::Duration(_));
-        let is_text = |it: &DataType| it.is_string() || it.is_null();
-        let is_json = || has(&expr.left, is_text) && has(&expr.right, is_text);
-        let (function, is_swapped) = match expr.op {
-            Multiply if has(&expr.left, is_interval) => (intervals::scale(false), false),
-            Multiply if has(&expr.right, is_interval) => (intervals::scale(false), true),
-            Divide if has(&expr.left, is_interval) && !has(&expr.right, is_interval) => {
-                (intervals::scale(true), false)
-            }
-            Arrow | LongArrow => (json::member(expr.op == LongArrow), false),
-            HashArrow | HashLongArrow => (json::at_path(expr.op == HashLongArrow), false),
-            Question => (json::has_key(), false),
-            AtArrow | ArrowAt if is_json() => (json::contains(), expr.op == ArrowAt),
-            _ => return Ok(PlannerResult::Original(expr)),
-        };
-        let RawBinaryExpr { left, right, .. } = expr;
-        Ok(PlannerResult::Planned(function.call(if is_swapped {
-            vec![right, left]
-        } else {
-            vec![left, right]
-        })))
-    }
+fn evaluate(
+    function: &Function,
+    args: &[ArrayRef],
+    rows: usize,
+    to: &DataType,
+) -> PlanResult<ArrayRef> {
+    function.evaluate(args, rows, to).map_err(|error| match error {
+        Error::TooLarge => DataFusionError::ResourcesExhausted(format!(
+            "the result of {} {error}",
+            function.name()
+        )),
+        Error::Arrow { source } => source.into(),
+        Error::Argument { .. } => ArrowError::ExternalError(Box::new(error)).into(),
+    })
 }

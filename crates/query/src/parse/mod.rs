@@ -39,8 +39,9 @@ pub(crate) mod table_calls;
 pub(crate) mod unsupported;
 pub(crate) mod walk;
 
+pub(crate) use alluvium_functions::quoted_if_needed;
 pub(crate) use as_of::{Version, VersionedName, split_version, unmark_versions};
-pub(crate) use identifiers::{Names, normalized, quoted, quoted_if_needed};
+pub(crate) use identifiers::{Names, normalized, quoted};
 pub use kind::is_change;
 pub(crate) use kind::is_pin;
 pub(crate) use limits::check_bytes;

@@ -79,7 +79,7 @@ impl SharedSession {
         options.execution.time_zone = Some("UTC".to_owned());
         semantics::configure(options);
         let builder = SessionStateBuilder::new().with_config(config).with_default_features();
-        let mut template = semantics::with_rules(builder).build();
+        let mut template = semantics::with_rules(crate::functions::with_operators(builder)).build();
         for function in semantics::functions() {
             drop(template.register_udf(Arc::new(function)).map_err(Error::setup)?);
         }
@@ -96,8 +96,8 @@ impl SharedSession {
         template.register_function_rewrite(Arc::new(functions)).map_err(Error::setup)?;
         template.register_function_rewrite(Arc::new(BoundConcat)).map_err(Error::setup)?;
         let (template, compatibility) = Compatibility::install(template)?;
-        let template = crate::functions::install(template).map_err(Error::setup)?;
-        let template = vector::install(template).map_err(Error::setup)?;
+        let mut template = vector::install(template).map_err(Error::setup)?;
+        crate::functions::install(&mut template).map_err(Error::setup)?;
         let (template, disk) = (Box::new(Box::new(template)), OnceLock::new());
         Ok(Self { template, compatibility: Arc::new(compatibility), caches, spill_dir, disk })
     }

@@ -10,7 +10,6 @@ use datafusion::sql::sqlparser::ast::{
 };
 
 use super::syntax::{arguments, call, template};
-use crate::functions::text::LIKE_ESCAPE;
 use crate::parse::walk::WalkMut as _;
 
 /// The collations that compare bytes, as all text is compared here.
@@ -51,7 +50,7 @@ impl VisitorMut for BuiltIns {
             Expr::Like { pattern, escape_char, .. } | Expr::ILike { pattern, escape_char, .. } => {
                 let backslash = Value::SingleQuotedString("\\".to_owned());
                 if let Some(escape) = escape_char.take_if(|it| it.value != backslash) {
-                    **pattern = call(LIKE_ESCAPE, vec![*pattern.clone(), Expr::Value(escape)]);
+                    **pattern = call("like_escape", vec![*pattern.clone(), Expr::Value(escape)]);
                 }
             }
             Expr::CompoundFieldAccess { root, access_chain } => {

@@ -2,18 +2,21 @@
 
 use std::ops::ControlFlow;
 
+use datafusion::arrow::compute::kernels::cast_utils::{
+    IntervalParseConfig, IntervalUnit, parse_interval_month_day_nano_config,
+};
 use datafusion::sql::sqlparser::ast::{
-    BinaryOperator, CastKind, DataType, Expr, Function, Ident, Interval, ObjectName, TypedString,
-    Value, VisitMut, VisitorMut,
+    CastKind, DataType, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Ident,
+    Interval, ObjectName, TypedString, Value, VisitMut, VisitorMut,
 };
 
+use alluvium_rows::cast::parse_interval;
 use alluvium_types::TextFormat;
 
 use super::array_literals::element_type;
 use super::syntax::{arguments, call};
 use crate::error::{Error, invalid};
 use crate::functions::json::{array_cast_name, cast_name};
-use crate::functions::templates::{TO_CHAR, strftime};
 use crate::parse::walk::WalkMut as _;
 
 /// Functions that DataFusion has under another name.
@@ -60,14 +63,20 @@ impl VisitorMut for Library {
             } => format_named(data_type).and_then(|_| formatted(expr.as_ref().clone(), data_type)),
             Expr::TypedString(TypedString { data_type, value, .. }) => format_named(data_type)
                 .and_then(|_| formatted(Expr::Value(value.clone()), data_type)),
-            // DataFusion reads no `hh:mm:ss`.
             Expr::Interval(Interval { value, leading_field: None, .. })
-                if text_of(value).is_some_and(|text| text.contains(':')) =>
+                if text_of(value).is_some_and(is_misread) =>
             {
                 Some(cast(
                     value.as_ref().clone(),
                     DataType::Interval { fields: None, precision: None },
                 ))
+            }
+            // Unlike `substring`, `substr` takes no pattern. Both are planned as one function.
+            Expr::Substring { shorthand: true, substring_from: Some(start), .. }
+                if text_of(start).is_some() =>
+            {
+                **start = cast(start.as_ref().clone(), DataType::BigInt(None));
+                None
             }
             Expr::Function(function) => match of_call(function) {
                 Ok(written) => written,
@@ -92,6 +101,13 @@ pub(super) fn cast(value: Expr, data_type: DataType) -> Expr {
     }
 }
 
+/// Returns whether DataFusion refuses a valid interval, or gives it another value than a cast does.
+fn is_misread(interval: &str) -> bool {
+    let seconds = IntervalParseConfig::new(IntervalUnit::Second);
+    let theirs = parse_interval_month_day_nano_config(interval, seconds).ok();
+    interval.contains(':') || parse_interval(interval).is_some_and(|ours| Some(ours) != theirs)
+}
+
 fn text_of(value: &Expr) -> Option<&str> {
     let Expr::Value(literal) = value else { return None };
     let Value::SingleQuotedString(text) = &literal.value else { return None };
@@ -104,42 +120,42 @@ fn of_call(function: &mut Function) -> Result<Option<Expr>, String> {
     if let Some((_, own)) = SYNONYMS.iter().find(|(other, _)| *other == name) {
         function.name = ObjectName::from(vec![Ident::new(*own)]);
     }
-    if !["date", "gen_random_uuid", "to_char", "to_date", "to_timestamp"].contains(&name) {
+    if let (Some(parameters), FunctionArguments::List(list)) =
+        (alluvium_functions::parameters(name), &mut function.args)
+    {
+        make_positional(&mut list.args, &parameters).map_err(|why| format!("{name}: {why}"))?;
+    }
+    if !["date", "gen_random_uuid"].contains(&name) {
         return Ok(None);
     }
-    let Some(values) = arguments(function) else { return Ok(None) };
-    // A format with a `%` is one of strftime.
-    let template = values.get(1).and_then(text_of).filter(|it| !it.is_empty() && !it.contains('%'));
-    Ok(match (name, values.as_slice(), template) {
-        ("date", [value], _) => Some(cast(value.clone(), DataType::Date)),
-        ("gen_random_uuid", [], _) => {
+    Ok(match (name, arguments(function).as_deref()) {
+        ("date", Some([value])) => Some(cast(value.clone(), DataType::Date)),
+        ("gen_random_uuid", Some([])) => {
             Some(call(cast_name(TextFormat::Uuid), vec![call("uuid", Vec::new())]))
-        }
-        ("to_char", [_, _], Some(_)) => Some(call(TO_CHAR, values)),
-        ("to_date" | "to_timestamp", [text, _], Some(template)) => {
-            let (mut text, mut format) = (text.clone(), strftime(template)?);
-            // strftime needs every field down to the day, and for a timestamp down to the minute.
-            let fields = [
-                ("%m%b%B%j%V", " %m", " 1"),
-                ("%d%j%u", " %d", " 1"),
-                ("%H%I", " %H", " 0"),
-                ("%M", " %M", " 0"),
-            ];
-            for (given, field, value) in
-                fields.into_iter().take(if name == "to_date" { 2 } else { 4 })
-            {
-                if !given.split('%').skip(1).any(|letter| format.contains(&format!("%{letter}"))) {
-                    let right = Box::new(Expr::value(Value::SingleQuotedString(value.to_owned())));
-                    text = Expr::BinaryOp {
-                        left: Box::new(text),
-                        op: BinaryOperator::StringConcat,
-                        right,
-                    };
-                    format.push_str(field);
-                }
-            }
-            Some(call(name, vec![text, Expr::value(Value::SingleQuotedString(format))]))
         }
         _ => None,
     })
+}
+
+/// Moves named arguments to their positions, with defaults between them.
+fn make_positional(
+    arguments: &mut Vec<FunctionArg>,
+    parameters: &[(&str, Option<&str>)],
+) -> Result<(), String> {
+    let first = arguments.iter().position(|it| !matches!(it, FunctionArg::Unnamed(_)));
+    let Some(mut named) = first.map(|first| arguments.split_off(first)) else { return Ok(()) };
+    for (parameter, default) in parameters.iter().skip(arguments.len()) {
+        let found = named.iter().position(|it| {
+            matches!(it, FunctionArg::ExprNamed { name: Expr::Identifier(name), .. } | FunctionArg::Named { name, .. }
+                if name.value.eq_ignore_ascii_case(parameter))
+        });
+        arguments.push(FunctionArg::Unnamed(match (found.map(|it| named.remove(it)), default) {
+            (Some(FunctionArg::ExprNamed { arg, .. } | FunctionArg::Named { arg, .. }), _) => arg,
+            (_, Some(text)) => {
+                FunctionArgExpr::Expr(Expr::value(Value::SingleQuotedString((*text).to_owned())))
+            }
+            (_, None) => return Err(format!("argument {} is missing", arguments.len() + 1)),
+        }));
+    }
+    named.first().map_or(Ok(()), |extra| Err(format!("unexpected argument {extra}")))
 }

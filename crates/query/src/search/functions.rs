@@ -119,8 +119,8 @@ fn column(
 
 /// The matching rows of a table, with their scores.
 #[derive(Debug, Clone)]
-pub(super) struct SearchTable {
-    table: Provider,
+pub(crate) struct SearchTable {
+    pub(crate) table: Provider,
     scope: Arc<QueryScope>,
     schema: SchemaRef,
     text_column: usize,

@@ -1,4 +1,4 @@
-//! `bytea` literals in hex format, such as `'\x01ff'`. DataFusion would take the bytes of the text.
+//! `bytea` literals such as `'\x01ff'` and `'a\001'`. DataFusion would take the bytes of the text.
 
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::Transformed;
@@ -64,9 +64,5 @@ fn read(text: &mut Expr, are_wanted: impl FnOnce() -> bool) -> bool {
 }
 
 fn bytes(text: &str) -> Option<Vec<u8>> {
-    let digits = text.strip_prefix("\\x")?.as_bytes();
-    let digit =
-        |digit: u8| char::from(digit).to_digit(16).and_then(|digit| u8::try_from(digit).ok());
-    let byte = |pair: &[u8]| Some((digit(pair[0])? << 4) | digit(pair[1])?);
-    digits.len().is_multiple_of(2).then(|| digits.chunks(2).map(byte).collect())?
+    text.contains('\\').then(|| alluvium_rows::cast::parse_bytes(text).ok())?
 }

@@ -10,6 +10,7 @@ use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 
 use super::rewrite::type_of;
+use crate::functions::QUALIFIER;
 
 const COUNTING_FUNCTIONS: [&str; 10] = [
     "approx_distinct",
@@ -29,7 +30,7 @@ pub(super) fn is_count(expr: &Expr, inputs: &[&LogicalPlan]) -> bool {
     let name = match expr {
         Expr::Column(column) => return is_count_column(column, inputs),
         Expr::ScalarSubquery(inner) => return is_count_output(&inner.subquery, 0),
-        Expr::ScalarFunction(call) => call.name(),
+        Expr::ScalarFunction(call) => call.name().trim_start_matches(QUALIFIER),
         Expr::AggregateFunction(call) => call.func.name(),
         Expr::WindowFunction(call) => call.fun.name(),
         _ => "",

@@ -15,6 +15,10 @@ use datafusion::logical_expr::planner::{
 use datafusion::logical_expr::{Expr, LogicalPlanBuilder};
 use datafusion::sql::sqlparser::ast::{FunctionArg, FunctionArgExpr, TableFactor};
 
+use super::literals::Literals;
+use super::operand::Scope;
+use super::rewrite::edit_up;
+
 #[derive(Debug)]
 pub(super) struct NamedCalls;
 
@@ -46,7 +50,13 @@ impl RelationPlanner for NamedCalls {
         let texts: Vec<String> = arguments.iter().map(ToString::to_string).collect();
         let call = TableReference::bare(format!("{function}({})", texts.join(", ")));
         let provider = context.context_provider();
-        let source = provider.get_table_function_source(&function, values.clone());
+        // A table function evaluates its arguments now, before typing.
+        let (mut resolved, literals) = (values.clone(), Literals::default());
+        let scope = Scope::over(Vec::new(), &literals);
+        for value in &mut resolved {
+            edit_up(value, &mut |part| scope.resolve_call(part))?;
+        }
+        let source = provider.get_table_function_source(&function, resolved);
         if let (Err(_), Some(scalar)) = (&source, provider.get_function_meta(&function)) {
             // A scalar function is a table of one row, whose column has the alias as its name.
             let name = alias.as_ref().map_or(function, |alias| alias.name.value.clone());

@@ -22,6 +22,7 @@ use super::operand::{Kind, Operand, Scope, has};
 use super::rewrite::{compared, edit_children, edit_expressions, replace};
 use super::vectors::unify_vectors;
 use super::{relations, rows, subqueries, times, windows};
+use crate::functions::aggregate::Aggregate;
 
 /// Types a plan that the SQL planner made from a statement with these literals.
 pub(crate) fn typed_plan(plan: LogicalPlan, literals: &Literals) -> PlanResult<LogicalPlan> {
@@ -76,6 +77,7 @@ impl Scope<'_> {
         }
         Ok(self.expand(expr)?
             | edit_children(expr, &mut |child| self.type_tree(child, outer))?
+            | self.resolve_call(expr)?
             | self.type_node(expr)?)
     }
 
@@ -126,7 +128,8 @@ impl Scope<'_> {
             Expr::Case(_) => self.type_case(expr)?,
             Expr::ScalarFunction(_) => self.type_call(expr)?,
             Expr::AggregateFunction(call) => {
-                self.type_aggregate(call.func.name(), &mut call.params.args)
+                !call.func.inner().is::<Aggregate>()
+                    && self.type_aggregate(call.func.name(), &mut call.params.args)
             }
             Expr::WindowFunction(call) => {
                 self.type_aggregate(call.fun.name(), &mut call.params.args)

@@ -109,10 +109,8 @@ pub(super) fn guard(call: &mut WindowFunction, schema: &DFSchema) -> PlanResult<
         call.fun = WindowFunctionDefinition::WindowUDF(Arc::new(each.into()));
     } else if name != "count" && (name != "sum" || is_float) {
         // The states of these grow with the frame.
-        let keeps_rows = params.distinct
-            || ["array_agg", "string_agg", "median", "percentile"]
-                .iter()
-                .any(|it| name.contains(it));
+        let keeps_rows =
+            params.distinct || ["_agg", "median", "percentile"].iter().any(|it| name.contains(it));
         call.fun = WindowFunctionDefinition::AggregateUDF(Guarded::around(aggregate, !keeps_rows));
     } else if !params.window_frame.start_bound.is_unbounded() {
         // DataFusion would take the results for ascending, and drop a sort by them.

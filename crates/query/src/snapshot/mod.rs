@@ -11,7 +11,9 @@ use arrow::error::ArrowError;
 use alluvium_rows as rows;
 use alluvium_state_machine::record::{DatasetRecord, DeltaRecord, FileRecord};
 use alluvium_state_machine::{Table, View, ViewError, catalog};
-use alluvium_types::{DataType, DatasetKey, DatasetName, Footing, LogIndex, Schema, SchemaVersion};
+use alluvium_types::{
+    DataType, DatasetKey, DatasetName, Footing, LogIndex, Schema, SchemaVersion, TextFormat,
+};
 
 use crate::error::Error;
 
@@ -81,6 +83,12 @@ impl DatasetAt {
         read: impl FnOnce(&dyn View) -> Result<T, Error>,
     ) -> Result<T, Error> {
         RetentionGuard { view, dataset: self.key(), name: self.name(), at: self.at }.guard(read)
+    }
+
+    /// Returns the format of a column's text, which its Arrow field does not have.
+    pub(crate) fn format_of(&self, column: &str) -> Option<TextFormat> {
+        let DataType::Formatted(format) = self.schema.field(column)?.data_type else { return None };
+        Some(format)
     }
 
     /// Returns the dataset's identity.

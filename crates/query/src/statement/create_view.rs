@@ -268,7 +268,11 @@ impl Planner {
             let predicate = filter.to_string();
             let state = self.state(scope, memory_bytes)?;
             let recovered = |error| from_datafusion(error, &scope.stats, memory_bytes);
-            let planned = condition(&state, &base, &predicate).map_err(recovered)?;
+            let formats = |column: &str| match &found {
+                TableOrView::Dataset(table) => table.format_of(column),
+                TableOrView::View(_) => None,
+            };
+            let planned = condition(&state, &base, &formats, &predicate).map_err(recovered)?;
             let columns: BTreeSet<String> =
                 planned.column_refs().into_iter().map(|column| column.name.clone()).collect();
             Ok::<_, Error>(RowFilter { predicate, columns: columns.into_iter().collect() })

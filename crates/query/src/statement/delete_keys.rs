@@ -66,7 +66,8 @@ pub(crate) async fn plan(
     let encoder = KeyEncoder::new(&dataset.schema);
     let encoder = encoder.map_err(Error::rows)?;
     let recovered = |error| from_datafusion(error, &scope.stats, memory_bytes);
-    let predicate = condition(state, &dataset.arrow, text).map_err(recovered)?;
+    let predicate = condition(state, &dataset.arrow, &|column| dataset.format_of(column), text)
+        .map_err(recovered)?;
     let (name, index) = (dataset.name().to_owned(), dataset.at);
     let key_columns = dataset.schema.key_columns.clone();
     let table: Arc<dyn TableProvider> = Arc::new(DatasetTable::new(dataset, Arc::clone(scope)));

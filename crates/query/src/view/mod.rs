@@ -19,7 +19,9 @@ use datafusion::physical_plan::filter::FilterExec;
 
 use alluvium_state_machine::record::ViewRecord;
 use alluvium_state_machine::{View, catalog};
-use alluvium_types::{DatasetName, Footing, LogIndex, Redaction, ViewColumn, ViewDefinition};
+use alluvium_types::{
+    DatasetName, Footing, LogIndex, Redaction, TextFormat, ViewColumn, ViewDefinition,
+};
 
 use crate::cache::results::Versions;
 use crate::condition::condition;
@@ -253,6 +255,14 @@ impl ViewTable {
     }
 }
 
+/// Returns the format of a stored column, also through views that do not redact it.
+pub(crate) fn stored_format(table: &dyn TableProvider, column: &str) -> Option<TextFormat> {
+    match table.downcast_ref::<ViewTable>() {
+        Some(view) => stored_format(view.base.as_ref(), view.source_of(column)?),
+        None => table.downcast_ref::<DatasetTable>()?.dataset().format_of(column),
+    }
+}
+
 /// Returns a condition over the sources of its columns, if it cannot fail and compares only columns
 /// that have one. Anything else could reveal rows and values that a view hides.
 fn leakproof(condition: &Expr, source_of: &dyn Fn(String) -> Option<String>) -> Option<Expr> {
@@ -360,7 +370,8 @@ impl ViewTable {
                 }
                 let planner = state.as_any().downcast_ref::<SessionState>();
                 let planner = planner.expect("queries are planned by DataFusion's own session");
-                let filter = condition(planner, &base, &filter.predicate)?;
+                let formats = |column: &str| stored_format(self.base.as_ref(), column);
+                let filter = condition(planner, &base, &formats, &filter.predicate)?;
                 let filter = guarded_filter(filter, Arc::clone(&base).try_into()?, planner)?;
                 below.push(filter.clone());
                 Some(filter)

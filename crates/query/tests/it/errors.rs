@@ -179,12 +179,12 @@ async fn messages_have_no_prefixes_and_no_debug_output() {
         ("SELECT 1 / (id - id) FROM t", "division by zero"),
         ("SELECT v IS NORMALIZED FROM t", "this syntax is not supported (IsNormalized)"),
         (
-            "SELECT substring(v FROM 'a.') FROM t",
-            "substring with a regular expression is not supported; use regexp_match",
+            "SELECT substring(v FROM true) FROM t",
+            "function substr(text, boolean) does not exist; you might need to add explicit type casts",
         ),
         (
-            "SELECT id FROM t ORDER BY substring(v FROM 'a.')",
-            "substring with a regular expression is not supported; use regexp_match",
+            "SELECT id FROM t ORDER BY substring(v FROM true)",
+            "function substr(text, boolean) does not exist; you might need to add explicit type casts",
         ),
         (
             "SELECT upper(id, id) FROM t",

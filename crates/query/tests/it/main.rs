@@ -35,6 +35,7 @@ mod postgres_catalog;
 mod power_and_age;
 mod query_class;
 mod redaction;
+mod released_functions;
 mod result_cache;
 mod scans;
 mod semi_joins;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use alluvium_query::{Error, QueryRequest};
 use alluvium_types::ErrorKind;
 
-use crate::lake::small;
+use crate::lake::{Lake, small};
 
 /// The stack of a task of the runtime.
 const TASK_STACK_BYTES: usize = 2 * 1024 * 1024;
@@ -165,4 +165,15 @@ async fn a_predicate_has_the_limits_of_a_statement() {
     let text = chain("id = 1", 150, |i| format!(" OR id = {i}"));
     let resolved = lake.resolve(&record, lake.at, &text).await;
     assert_eq!(resolved.expect("resolves").rows, 3);
+}
+
+#[tokio::test]
+async fn deep_documents_and_nested_formats_are_refused() {
+    let lake = Lake::new();
+    let deep = "jsonb_extract_path(repeat('[', 500) || repeat(']', 500), '0')";
+    let error = lake.error(&format!("SELECT {deep} @> {deep}")).await;
+    assert!(error.to_string().contains("nests deeper"), "{error}");
+    let formats = format!("{}'Y'{}", "to_char(now(), ".repeat(15), ")".repeat(15));
+    let error = lake.error(&format!("SELECT {formats}")).await;
+    assert!(error.to_string().contains("too complex"), "{error}");
 }

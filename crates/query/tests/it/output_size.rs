@@ -79,7 +79,7 @@ async fn functions_with_a_bound_answer_as_they_did() {
         ("array_to_string(ARRAY[1, 2] || 3, ',')", "1,2,3"),
         ("array_to_string(1 || ARRAY[2], ',')", "1,2"),
         ("array_to_string(ARRAY[1] || ARRAY[2], ',')", "1,2"),
-        ("array_to_string(array_replace(ARRAY[1, 2, 1], 1, 3), ',')", "3,2,1"),
+        ("array_to_string(array_replace(ARRAY[1, 2, 1], 1, 3), ',')", "3,2,3"),
         ("array_to_string(array_replace_n(ARRAY[1, 1, 1], 1, 3, 2), ',')", "3,3,1"),
         ("array_to_string(array_replace_all(ARRAY[1, 2, 1], 1, 3), ',')", "3,2,3"),
         ("array_length(arrays_zip(ARRAY[1, 2], ARRAY[3]))", "2"),

@@ -16,15 +16,20 @@ use datafusion::logical_expr::{Expr, ExprSchemable as _, LogicalPlan, Operator};
 use datafusion::sql::sqlparser::keywords::Keyword;
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
 
+use alluvium_functions::{Type, resolve};
 use alluvium_types::TextFormat;
 
 use super::Described;
 use crate::error::Error;
 use crate::functions::json::array_cast_name;
+use crate::functions::scalar::Unresolved;
 use crate::parse::{offsets, tokens_of};
 use crate::plan::formats::of_expr;
 use crate::semantics::{ASSIGN, is_comparison};
 use crate::vector;
+
+/// The operators whose parameters are text in a release, as those of DataFusion's functions are.
+const TAKE_TEXT: [&str; 4] = ["interval_div", "interval_mul", "json_at_path", "json_at_path_text"];
 
 /// Rewrites `x = ANY($1)` to `x = ($1)`, so that the planner infers the element type. Returns
 /// the text, in which all positions are unchanged, and the numbers of those parameters.
@@ -93,7 +98,7 @@ impl Inference {
             let schema = merge_schema(&node.inputs());
             node.apply_expressions(|expr| {
                 expr.apply(|part| {
-                    self.add_uuids(part, &node.inputs());
+                    self.add_formatted(part, &node.inputs());
                     self.add_expr(part, &schema);
                     Ok(TreeNodeRecursion::Continue)
                 })
@@ -128,8 +133,8 @@ impl Inference {
         }
     }
 
-    /// Finds the parameters that are cast to a UUID or compared with one.
-    fn add_uuids(&mut self, expr: &Expr, inputs: &[&LogicalPlan]) {
+    /// Finds the parameters that are cast to a UUID or compared with one, or joined to a `jsonb`.
+    fn add_formatted(&mut self, expr: &Expr, inputs: &[&LogicalPlan]) {
         let is_uuid = |it: &Expr| of_expr(it, inputs) == Some(TextFormat::Uuid);
         let operands: Vec<&Expr> = match expr {
             Expr::ScalarFunction(call) if call.name() == array_cast_name(TextFormat::Uuid) => {
@@ -141,6 +146,11 @@ impl Inference {
                 if is_comparison(it.op) && (is_uuid(&it.left) || is_uuid(&it.right)) =>
             {
                 vec![&it.left, &it.right]
+            }
+            // A parameter without a type would be planned again as text, and the result with it.
+            Expr::BinaryExpr(it) if of_expr(expr, inputs) == Some(TextFormat::Jsonb) => {
+                self.expect(&it.left, &DataType::Utf8);
+                return self.expect(&it.right, &DataType::Utf8);
             }
             Expr::InList(it) if is_uuid(&it.expr) => it.list.iter().collect(),
             _ => Vec::new(),
@@ -190,7 +200,32 @@ impl Inference {
             Expr::ScalarFunction(call) if vector::takes_vectors(call, schema) => {
                 call.args.iter().for_each(|arg| self.expect(arg, &vector::any_type()));
             }
+            Expr::ScalarFunction(call) => {
+                if let Some(function) = Unresolved::of(&call.func) {
+                    self.add_arguments(function, &call.args, schema);
+                }
+            }
             _ => {}
+        }
+    }
+
+    /// Gives the parameters of a library function the types that it declares.
+    fn add_arguments(&mut self, call: &Unresolved, args: &[Expr], schema: &DFSchema) {
+        let name = call.function;
+        if TAKE_TEXT.contains(&name) || (call.built_in.is_some() && name != "arraycontains") {
+            return;
+        }
+        let types = args.iter().map(|arg| match (arg.get_type(schema), self.parameter(arg)) {
+            (Ok(DataType::Utf8), _) if arg.as_literal().is_some() => Type::Unknown,
+            (Ok(data_type), None) => Type::of(&data_type, None),
+            _ => Type::Unknown,
+        });
+        let Some(function) = resolve(name, &Vec::from_iter(types)) else { return };
+        for (arg, to) in args.iter().zip(function.parameters().map(Type::data_type)) {
+            // Text is the default, which another use of the parameter may replace.
+            if !to.is_string() {
+                self.expect(arg, &to);
+            }
         }
     }
 

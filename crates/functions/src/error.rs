@@ -1,0 +1,50 @@
+//! The errors of a call.
+
+use arrow::error::ArrowError;
+
+use crate::limits::GROWTH_BYTES_MAX;
+
+pub(crate) type Result<T> = std::result::Result<T, Error>;
+
+/// Why a call has no result.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// An argument that the function does not accept. The message may quote it.
+    #[error("{message}")]
+    Argument {
+        /// The SQLSTATE, of class 22.
+        sqlstate: &'static str,
+        /// What is wrong.
+        message: String,
+    },
+    /// A value would take too much memory.
+    #[error("exceeds the limit of {GROWTH_BYTES_MAX} bytes")]
+    TooLarge,
+    /// A failed conversion of an argument or the result, or an arithmetic error.
+    #[error(transparent)]
+    Arrow {
+        /// The cause.
+        #[from]
+        source: ArrowError,
+    },
+}
+
+pub(crate) fn with_state(sqlstate: &'static str, message: impl Into<String>) -> Error {
+    Error::Argument { sqlstate, message: message.into() }
+}
+
+pub(crate) fn invalid_parameter(message: impl Into<String>) -> Error {
+    with_state("22023", message)
+}
+
+pub(crate) fn invalid_text(message: impl Into<String>) -> Error {
+    with_state("22P02", message)
+}
+
+pub(crate) fn datetime_overflow() -> Error {
+    with_state("22008", "date/time field value out of range")
+}
+
+pub(crate) fn out_of_range(type_name: &str) -> Error {
+    with_state("22003", format!("{type_name} out of range"))
+}

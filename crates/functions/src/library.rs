@@ -1,0 +1,38 @@
+//! The functions, by topic. Those that implement an operator are named in a comment.
+
+use crate::function::{Kernel, Scalar};
+
+mod arrays;
+mod bytes;
+mod dates;
+mod intervals;
+mod json;
+mod numbers;
+mod ordered_sets;
+mod patterns;
+mod templates;
+mod text;
+
+type Scalars = &'static [(&'static str, Scalar)];
+
+/// Returns each declaration with its kernel.
+pub(crate) fn all() -> impl Iterator<Item = (&'static str, Kernel)> {
+    let scalars = [
+        arrays::FUNCTIONS,
+        dates::FUNCTIONS,
+        intervals::FUNCTIONS,
+        json::access::FUNCTIONS,
+        json::construction::FUNCTIONS,
+        json::modification::FUNCTIONS,
+        numbers::FUNCTIONS,
+        patterns::FUNCTIONS,
+        templates::FUNCTIONS,
+        text::FUNCTIONS,
+        // A string literal is rather text than `bytea`.
+        bytes::FUNCTIONS,
+    ];
+    let scalars = scalars.into_iter().flatten().map(|it| (it.0, Kernel::Scalar(it.1)));
+    let aggregates = json::construction::AGGREGATES.map(|it| (it.0, Kernel::Aggregate(it.1)));
+    let ordered = ordered_sets::AGGREGATES.map(|it| (it.0, Kernel::OrderedSet(it.1)));
+    scalars.chain(aggregates).chain(ordered)
+}

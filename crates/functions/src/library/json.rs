@@ -1,0 +1,31 @@
+//! Functions and operators of `json` and `jsonb`.
+//!
+//! Both are text, which is parsed one level at a time. A `jsonb` is in its canonical form, so its
+//! depth is limited; nothing recurses into a `json`.
+
+use alluvium_rows::formatted::{Json, canonical_text, parsed};
+use alluvium_types::TextFormat;
+
+use crate::error::{Result, invalid_text};
+use crate::value::Value;
+
+pub(super) mod access;
+pub(super) mod construction;
+pub(super) mod modification;
+
+/// Parses the outermost level of a document.
+fn level(text: &str) -> Result<Json<'_>> {
+    let invalid = |why| invalid_text(format!("invalid input syntax for type json: {why}"));
+    parsed(text).and_then(Json::of).map_err(invalid)
+}
+
+fn jsonb(text: &str) -> Result<Value<'static>> {
+    Ok(canonical_text(text, TextFormat::Jsonb).map_err(invalid_text)?.into())
+}
+
+/// Returns the index of an element. A negative position counts from the end.
+fn index(position: i64, count: usize) -> Option<usize> {
+    let position = isize::try_from(position).ok()?;
+    let index = usize::try_from(position).ok().or(count.checked_add_signed(position));
+    index.filter(|index| *index < count)
+}
