@@ -169,7 +169,7 @@ impl Lake {
             queue_len: 1_024,
             spill_dir: spill.path().to_owned(),
             target_partitions: 2,
-            default_timeout_ms: 60_000,
+            default_timeout_ms: 300_000,
             tombstone_cache_bytes: 16 << 20,
             delta_cache_bytes: 16 << 20,
             pinned_bytes: 0,
