@@ -23,7 +23,7 @@ use crate::functions::{call, json, resolved};
 use crate::vector::is_vector;
 
 /// The size of arguments that [`Evaluator::ByFormat`] copies. Nested calls multiply it.
-const COPIED_NODES_MAX: usize = 2_000;
+const COPIED_NODES_MAX: usize = 1_000;
 
 /// Who evaluates a call that both DataFusion and the library take.
 #[derive(PartialEq, Eq)]
