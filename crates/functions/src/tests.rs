@@ -46,6 +46,18 @@ fn a_result_far_larger_than_its_arguments_is_refused() {
     check("convert_to", &[&long, "utf8"], 8_192);
 }
 
+#[test]
+fn no_part_of_an_argument_is_silently_ignored() {
+    let call = |name, arguments: [&str; 2]| {
+        let function = resolve(name, &[Type::Unknown, Type::Unknown]).expect(name);
+        function.evaluate(&arguments.map(text), 1, &DataType::Utf8).ok()
+    };
+    assert_eq!(call("to_date", ["2024 1€ 03", "YYYY DDth MM"]), Some(text("2024-03-01")));
+    assert_eq!(call("format", ["%1$-3s", "a"]), Some(text("a  ")));
+    assert_eq!(call("format", ["%99999999999999999999999s", "a"]), None);
+    assert_eq!(call("format", ["%99999999999999999999999$s", "a"]), None);
+}
+
 fn extremes(of: &Type) -> &'static str {
     match of {
         Type::Boolean => "true|false",

@@ -81,7 +81,7 @@ fn format(pattern: &str, values: &[Option<&str>]) -> Result<String> {
             continue;
         }
         let (position, width) = options.split_once('$').unwrap_or(("", options));
-        next = position.parse().unwrap_or(next + 1);
+        next = number(position, next + 1)?;
         let value = *values
             .get(next.wrapping_sub(1))
             .ok_or_else(|| invalid_text("too few arguments for format()"))?;
@@ -96,7 +96,7 @@ fn format(pattern: &str, values: &[Option<&str>]) -> Result<String> {
                 )));
             }
         };
-        let size = width.trim_start_matches('-').parse().unwrap_or(0_usize);
+        let size = number(width.trim_start_matches('-'), 0)?;
         if FORMAT_BYTES_MAX < size.saturating_add(out.len() + text.len()) {
             return Err(invalid_text("the result of format() exceeds 1 MiB"));
         }
@@ -104,4 +104,10 @@ fn format(pattern: &str, values: &[Option<&str>]) -> Result<String> {
         out.extend(if width.starts_with('-') { [text, padding] } else { [padding, text] });
     }
     Ok(out + rest)
+}
+
+/// Reads the position or the width of a specifier.
+fn number(digits: &str, default: usize) -> Result<usize> {
+    let invalid = |_why| invalid_text(format!("invalid position or width {digits:?} in format()"));
+    if digits.is_empty() { Ok(default) } else { digits.parse().map_err(invalid) }
 }

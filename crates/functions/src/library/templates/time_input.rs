@@ -168,7 +168,9 @@ impl Reader<'_> {
             .value(pattern, has_width)
             .ok_or_else(|| invalid(format!("invalid value \"{start:.20}\" for {pattern}")))?;
         if field.ordinal.is_some() {
-            self.rest = self.rest.get(2..).unwrap_or_default();
+            let mut after_suffix = self.rest.chars();
+            after_suffix.nth(1);
+            self.rest = after_suffix.as_str();
         }
         match self.slots.insert(slot, value) {
             Some(other) if other != value => Err(invalid(format!("{pattern} has two values"))),
