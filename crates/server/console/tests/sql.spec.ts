@@ -101,3 +101,18 @@ test("the console works by keyboard, in a chosen theme and in a narrow window", 
   await ui.open(1, "nothing");
   await expect(page.getByText("There is no such screen.")).toBeVisible();
 });
+
+test("a linked query cannot be run until the editor has loaded", async ({ cluster, ui, page }) => {
+  await cluster.start(1);
+  let release = (): void => undefined;
+  const released = new Promise<void>((resolve) => (release = resolve));
+  await page.route("**/editor.js", (request) => released.then(() => request.continue()));
+  await ui.open(1);
+  await ui.open(1, `sql?q=${encodeURIComponent("SELECT 4000 + 321")}`);
+  const run = page.getByRole("button", { name: "Run" });
+  await expect(run).toBeDisabled();
+  await expect(page.getByRole("button", { name: "Explain" })).toBeDisabled();
+  release();
+  await run.click();
+  await expect(ui.panel("Result")).toContainText("4321");
+});

@@ -79,11 +79,11 @@
 <Panel title="Editor">
   {#snippet controls()}
     <IndexPicker />
-    <button disabled={running !== undefined} onclick={() => run(true)}>Explain</button>
+    <button disabled={editor === undefined || running !== undefined} onclick={() => run(true)}>Explain</button>
     {#if running}
       <button class="primary danger" onclick={() => running?.abort()}>Cancel</button>
     {:else}
-      <button class="primary" title="Ctrl+Enter" onclick={() => run()}>Run</button>
+      <button class="primary" title="Ctrl+Enter" disabled={editor === undefined} onclick={() => run()}>Run</button>
     {/if}
   {/snippet}
   <div class="editor" {@attach attachEditor}></div>
