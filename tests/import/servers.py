@@ -158,6 +158,8 @@ class Mariadb(Database):
         self.make_certificate()
         self.common = ["--no-defaults", f"--datadir={self.directory}/data", "--skip-name-resolve"]
         self.common += ["--innodb-log-file-size=16M", "--innodb-flush-log-at-trx-commit=2"]
+        # A server that starts deletes all temporary tables in this directory, also another one's.
+        self.common += [f"--tmpdir={self.directory}"]
         self.common += ["--user=root"] if os.geteuid() == 0 else []
         self.run("mariadb-install-db", *self.common, "--skip-test-db")
         (self.directory / "init.sql").write_text(
