@@ -23,6 +23,7 @@ pub(crate) fn all() -> impl Iterator<Item = (&'static str, Kernel)> {
         intervals::FUNCTIONS,
         json::access::FUNCTIONS,
         json::construction::FUNCTIONS,
+        json::expansion::FUNCTIONS,
         json::modification::FUNCTIONS,
         numbers::FUNCTIONS,
         patterns::FUNCTIONS,

@@ -11,6 +11,7 @@ use crate::value::Value;
 
 pub(super) mod access;
 pub(super) mod construction;
+pub(super) mod expansion;
 pub(super) mod modification;
 
 /// Parses the outermost level of a document.

@@ -5,13 +5,18 @@ use bigdecimal::{BigDecimal, ToPrimitive as _, Zero as _};
 
 use super::Scalars;
 use crate::call::Call;
-use crate::error::{Result, out_of_range, with_state};
+use crate::error::{Result, invalid_parameter, out_of_range, with_state};
 use crate::value::Value;
+
+/// The scale of a `numeric` result.
+const SERIES_SCALE_MAX: i64 = 10;
 
 pub(super) const FUNCTIONS: Scalars = &[
     ("div(numeric, numeric) numeric(38)", |call| {
         quotient(&call[0].numeric()?, &call[1].numeric()?).map(Value::Numeric)
     }),
+    // The rows of `generate_series` with fractions.
+    ("numeric_series(numeric, numeric, numeric = 1) numeric[]", series),
     ("scale(numeric) int", |call| Ok(scale(&call[0].numeric()?))),
     ("min_scale(numeric) int", |call| Ok(scale(&call[0].numeric()?.normalized()))),
     ("to_hex(int) text", |call| Ok(format!("{:x}", call[0].integer() & 0xffff_ffff).into())),
@@ -37,6 +42,24 @@ pub(super) const FUNCTIONS: Scalars = &[
 
 fn scale(number: &BigDecimal) -> Value<'static> {
     Value::Integer(number.fractional_digit_count().max(0))
+}
+
+fn series<'a>(call: &Call<'a>) -> Result<Value<'a>> {
+    let (first, last, step) = (call[0].numeric()?, call[1].numeric()?, call[2].numeric()?);
+    if step.is_zero() {
+        return Err(invalid_parameter("step size cannot equal zero"));
+    }
+    if [&first, &step].iter().any(|it| SERIES_SCALE_MAX < it.normalized().fractional_digit_count())
+    {
+        return Err(invalid_parameter(format!(
+            "a series has at most {SERIES_SCALE_MAX} decimal places"
+        )));
+    }
+    let count = quotient(&(last - &first + &step), &step)?.max(BigDecimal::zero());
+    let count = count.to_usize().unwrap_or(usize::MAX);
+    call.reserve(count.saturating_mul(2 * size_of::<Value<'_>>()))?;
+    let numbers = std::iter::successors(Some(first), |previous| Some(previous + &step));
+    Ok(Value::Array(numbers.take(count).map(Value::Numeric).collect()))
 }
 
 /// Divides, and truncates towards zero.

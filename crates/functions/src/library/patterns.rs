@@ -14,7 +14,12 @@ pub(super) const FUNCTIONS: Scalars = &[
     ("regexp_like(text, text, text) boolean", |call| {
         Ok(compiled(call, call[2].text())?.is_match(call[0].text()).into())
     }),
-    ("regexp_match(text, text, text = '') text[]", groups),
+    ("regexp_match(text, text, text = '') text[]", |call| {
+        let found = compiled(call, call[2].text())?.captures(call[0].text());
+        found.map_or(Ok(Value::Null), |it| groups(call, &it))
+    }),
+    // The rows of `regexp_matches`.
+    ("regexp_match_all(text, text, text = '') text[][]", all_groups),
     ("regexp_count(text, text, int = 1, text = '') int", |call| {
         let pattern = compiled(call, call[3].text())?;
         Ok(matches(&pattern, call[0].text(), counted(&call[2], 1)?).count().into())
@@ -112,10 +117,7 @@ fn position<'a>(call: &Call<'a>) -> Result<Value<'a>> {
     Ok(offset.map_or(0, |offset| call[0].text()[..offset].chars().count() + 1).into())
 }
 
-fn groups<'a>(call: &Call<'a>) -> Result<Value<'a>> {
-    let Some(found) = compiled(call, call[2].text())?.captures(call[0].text()) else {
-        return Ok(Value::Null);
-    };
+fn groups<'a>(call: &Call<'a>, found: &Captures<'_>) -> Result<Value<'a>> {
     let groups = found.iter().skip(usize::from(1 < found.len()));
     call.reserve(groups.clone().flatten().map(|it| it.len()).sum())?;
     Ok(Value::Array(groups.map(|group| group.map(|it| it.as_str()).into()).collect()))
@@ -158,4 +160,19 @@ fn split<'a>(call: &Call<'a>) -> Result<Value<'a>> {
     }
     parts.push(text[start..].into());
     Ok(Value::Array(parts))
+}
+
+fn all_groups<'a>(call: &Call<'a>) -> Result<Value<'a>> {
+    let flags = call[2].text();
+    let (pattern, count) = (
+        compiled(call, &flags.replace('g', ""))?,
+        if flags.contains('g') { usize::MAX } else { 1 },
+    );
+    let mut bytes = 0;
+    let rows = matches(&pattern, call[0].text(), 0).take(count).map(|found| {
+        let row = groups(call, &found)?;
+        bytes += row.len_bytes() + size_of::<Value<'_>>() * (1 + found.len());
+        call.reserve(bytes).map(|()| row)
+    });
+    rows.collect::<Result<_>>().map(Value::Array)
 }

@@ -88,7 +88,7 @@ fn element<'c>(call: &'c Call<'_>) -> Result<Option<&'c str>> {
     }
 }
 
-fn as_text(value: Option<&str>) -> Result<Value<'static>> {
+pub(super) fn as_text(value: Option<&str>) -> Result<Value<'static>> {
     Ok(match value {
         Some("null") => Value::Null,
         Some(text) if text.starts_with('"') => serde_json::from_str::<String>(text)

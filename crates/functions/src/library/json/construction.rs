@@ -20,6 +20,13 @@ pub(in crate::library) const FUNCTIONS: Scalars = &[
     ("jsonb_build_array(any?...) jsonb", |call| jsonb(&array(arguments(call)?, ","))),
     ("json_build_object(any?...) json", |call| Ok(object(arguments(call)?)?.into())),
     ("jsonb_build_object(any?...) jsonb", |call| jsonb(&object(arguments(call)?)?)),
+    // A row, as the name and the value of each field.
+    ("json_of_row(any?...) json", |call| {
+        let fields = arguments(call)?.chunks_exact(2);
+        let fields =
+            fields.map(|it| format!("{}:{}", json_string(&it[0].to_string()), encoded(&it[1])));
+        Ok(format!("{{{}}}", Vec::from_iter(fields).join(",")).into())
+    }),
     ("json_object(text[]) json", |call| Ok(object(call[0].elements())?.into())),
     ("jsonb_object(text[]) jsonb", |call| jsonb(&object(call[0].elements())?)),
     ("json_object(text[], text[]) json", |call| Ok(zipped(call)?.into())),
