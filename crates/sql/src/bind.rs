@@ -1,0 +1,149 @@
+//! Name resolution, and the order in which the clauses of a query apply.
+//!
+//! Syntax nodes are destructured in full, so that a clause which a newer parser adds cannot be
+//! ignored by accident.
+
+mod arrays;
+mod calls;
+mod casts;
+mod expressions;
+mod from;
+mod grouping;
+mod joins;
+mod literals;
+mod ordering;
+mod query;
+mod records;
+mod rows;
+mod scope;
+mod select;
+mod select_list;
+mod set_functions;
+mod set_operations;
+mod windows;
+mod with;
+
+use std::collections::BTreeSet;
+
+use arrow::datatypes::Schema;
+use sqlparser::ast;
+use sqlparser::tokenizer::Location;
+
+pub use self::literals::double_of;
+use self::scope::{Clause, Level, Scope};
+pub use self::set_functions::{SINGLE_VALUE, is_set_function};
+use crate::catalog::Catalog;
+use crate::columns::{ColumnId, Columns};
+use crate::decorrelate::Decorrelator;
+use crate::error::{Result, unsupported};
+use crate::expr::Expr;
+use crate::rel::{Copies, Op, Rel};
+
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Options {
+    /// Whether the query is the stored text of a view, whose columns must stay as released versions
+    /// had them: `*` over `USING` keeps its order, and `generate_series` in an expression is an
+    /// array unless it is qualified.
+    pub is_stored: bool,
+}
+
+/// A query without correlation.
+#[derive(Debug)]
+pub struct Bound {
+    /// Its root is a projection, whose columns have the names of the result.
+    pub rel: Rel,
+    pub columns: Columns,
+    /// The names of all columns that the query refers to, whatever their tables.
+    pub referenced: BTreeSet<String>,
+    /// Each `*` that would mean something else in a stored text.
+    pub stars: Vec<StarExpansion>,
+}
+
+/// The position of a `*`, and the qualified name of each of its columns.
+pub type StarExpansion = (Location, Vec<Vec<String>>);
+
+struct Binder<'a> {
+    catalog: &'a mut dyn Catalog,
+    options: Options,
+    columns: Columns,
+    copies: Copies,
+    /// The queries that are being bound, outermost first.
+    levels: Vec<Level>,
+    /// The `WITH` queries in scope, outermost first.
+    ctes: Vec<with::Cte>,
+    referenced: BTreeSet<String>,
+    stars: Vec<StarExpansion>,
+}
+
+/// Binds a query.
+///
+/// # Errors
+/// If it is invalid, or has a clause that is not supported.
+pub fn bind_query(
+    query: &ast::Query,
+    catalog: &mut dyn Catalog,
+    options: Options,
+) -> Result<Bound> {
+    let mut binder = Binder::new(catalog, options);
+    let mut output = binder.query(query)?;
+    if !output.is_sorted {
+        output.rel.add(Op::Sort, std::mem::take(&mut output.order));
+    }
+    // Nothing reads the result, so its types are not needed.
+    let list = output.items.into_iter().map(|item| (binder.columns.hidden(&item.name), item.expr));
+    let rel = Op::Project(list.collect()).over([output.rel]);
+    let Binder { catalog, mut columns, mut copies, referenced, stars, .. } = binder;
+    let rel = Decorrelator { catalog, columns: &mut columns, copies: &mut copies }.rel(rel)?;
+    Ok(Bound { rel, columns, referenced, stars })
+}
+
+/// Binds an expression over one row. The id of each of its columns is its position.
+///
+/// # Errors
+/// As [`bind_query`].
+pub fn bind_expr(
+    expr: &ast::Expr,
+    row: &Schema,
+    catalog: &mut dyn Catalog,
+) -> Result<(Expr, Columns)> {
+    let mut binder = Binder::new(catalog, Options::default());
+    let expr = binder.nested(|binder| {
+        let columns = binder.table_columns(row);
+        binder.level().scope = Scope::of_table(Vec::new(), columns);
+        binder.expr_in(Clause::windowed("a condition"), expr)
+    })?;
+    Ok((expr, binder.columns))
+}
+
+impl<'a> Binder<'a> {
+    fn new(catalog: &'a mut dyn Catalog, options: Options) -> Self {
+        Self {
+            catalog,
+            options,
+            columns: Columns::default(),
+            copies: Copies::default(),
+            levels: Vec::new(),
+            ctes: Vec::new(),
+            referenced: BTreeSet::new(),
+            stars: Vec::new(),
+        }
+    }
+
+    /// Adds a column of the current query, with the type of a value.
+    fn column_for(&mut self, name: &str, value: &Expr) -> ColumnId {
+        let data_type = self.catalog.type_of(value, &self.columns);
+        self.columns.add(name, data_type, self.levels.len())
+    }
+
+    fn table_columns(&mut self, schema: &Schema) -> Vec<ColumnId> {
+        let fields = schema.fields().iter();
+        fields
+            .map(|it| self.columns.add(it.name(), it.data_type().clone(), self.levels.len()))
+            .collect()
+    }
+}
+
+fn parts_of(name: &ast::ObjectName) -> Result<Vec<String>> {
+    let parts = name.0.iter().map(|part| Some(part.as_ident()?.value.clone()));
+    parts.collect::<Option<_>>().map_or_else(|| unsupported("a computed name"), Ok)
+}

@@ -1,0 +1,218 @@
+//! Array literals, subscripts, `ANY` and `ALL`.
+//!
+//! An array that is written out is expanded, so that each element is typed as if it stood alone.
+
+use std::sync::Arc;
+
+use alluvium_rows::cast::ArrayLiteral;
+use arrow::datatypes::{DataType, Field};
+use sqlparser::ast::{self, AccessExpr, BinaryOperator, Subscript};
+
+use super::Binder;
+use super::expressions::plain_operator;
+use crate::error::{Error, Result, unsupported};
+use crate::expr::{Expr, Kind, Literal, SubqueryKind};
+use crate::rel::{Op, Rel};
+
+/// The most elements that a value is compared with one by one, other than by `IN`.
+const COMPARISONS_MAX: usize = 32;
+
+/// Returns whether `generate_series` is an array among the arguments of a function.
+pub(super) fn takes_arrays(function: &str) -> bool {
+    const OTHERS: [&str; 7] = [
+        "arrow_typeof",
+        "cardinality",
+        "coalesce",
+        "empty",
+        "flatten",
+        "generate_subscripts",
+        "unnest",
+    ];
+    function.starts_with("array") || function.starts_with("list_") || OTHERS.contains(&function)
+}
+
+/// Makes a call of `generate_series` return one array instead of rows.
+pub(super) fn as_array(value: &mut Expr) {
+    if let (Kind::Unnest, [Expr { kind: Kind::Call(call), .. }]) =
+        (&value.kind, &mut value.args[..])
+        && call.name == "generate_series"
+        && !std::mem::replace(&mut call.is_array, true)
+    {
+        *value = value.args.remove(0);
+    }
+}
+
+/// Replaces a string by the array that it stands for.
+pub(super) fn expand_literal(value: &mut Expr) -> Result<()> {
+    let Some(text) = value.as_text() else { return Ok(()) };
+    let ArrayLiteral { dimensions, elements } =
+        ArrayLiteral::parse(text).map_err(|message| Error::Malformed { message })?;
+    let elements = elements.into_iter().map(|it| it.map_or(Expr::NULL, Expr::text)).collect();
+    *value = ArrayLiteral::nest(&dimensions, elements, |all| Kind::Array.of(all));
+    Ok(())
+}
+
+/// Returns how many dimensions an expression visibly has.
+pub(super) fn dimensions(array: &Expr) -> usize {
+    if array.kind == Kind::Array { 1 + array.args.first().map_or(0, dimensions) } else { 0 }
+}
+
+fn element_of(field: &Field) -> Option<&Field> {
+    let (DataType::List(element) | DataType::FixedSizeList(element, _)) = field.data_type() else {
+        return None;
+    };
+    element_of(element).or(Some(element))
+}
+
+/// Returns the innermost elements of an array that is written out, each with the array's casts.
+fn elements(array: &Expr) -> Option<Vec<Expr>> {
+    let cast = match &array.kind {
+        Kind::Array => {
+            return Some(
+                array
+                    .args
+                    .iter()
+                    .flat_map(|it| elements(it).unwrap_or_else(|| vec![it.clone()]))
+                    .collect(),
+            );
+        }
+        Kind::Cast { to, is_try: false } => {
+            Kind::Cast { to: Arc::new(element_of(to)?.clone().with_name("")), is_try: false }
+        }
+        Kind::Format { to, is_array: true } => Kind::Format { to: *to, is_array: false },
+        _ => return None,
+    };
+    Some(elements(&array.args[0])?.into_iter().map(|it| cast.clone().of([it])).collect())
+}
+
+fn is_string(array: &ast::Expr) -> bool {
+    match array {
+        ast::Expr::Cast { expr, .. } | ast::Expr::Nested(expr) => is_string(expr),
+        other => matches!(other, ast::Expr::Value(_)),
+    }
+}
+
+fn without_casts(value: &Expr) -> &Expr {
+    if let Kind::Cast { .. } | Kind::Format { .. } = value.kind {
+        without_casts(&value.args[0])
+    } else {
+        value
+    }
+}
+
+/// Writes `ANY` or `ALL` over an array that is written out as comparisons with its elements.
+fn compare_each(value: &Expr, op: &BinaryOperator, array: &Expr, is_all: bool) -> Option<Expr> {
+    let list = match without_casts(array).kind {
+        Kind::Literal(Literal::Null) => return Some(Expr::NULL.cast(DataType::Boolean)),
+        // The statement is only described, so one element of the parameter stands for all.
+        Kind::Parameter(_) if !array.args.is_empty() => {
+            vec![Kind::Subscript.of([array.clone(), Expr::integer(1)])]
+        }
+        _ => elements(array)?,
+    };
+    let is_nested = value
+        .any(&mut |it| matches!(it.kind, Kind::Binary(BinaryOperator::And | BinaryOperator::Or)));
+    match (op, is_all) {
+        _ if list.is_empty() => Some(Literal::Boolean(is_all).into()),
+        (BinaryOperator::Eq, false) | (BinaryOperator::NotEq, true) => {
+            Some(Kind::InList { is_negated: is_all }.of([vec![value.clone()], list].concat()))
+        }
+        _ if COMPARISONS_MAX < list.len()
+            || is_nested
+            || value.is_volatile()
+            || value.has_subquery() =>
+        {
+            None
+        }
+        _ => {
+            let join = if is_all { BinaryOperator::And } else { BinaryOperator::Or };
+            let each = list.into_iter().map(|element| value.clone().binary(op.clone(), element));
+            each.reduce(|all, next| all.binary(join.clone(), next))
+        }
+    }
+}
+
+impl Binder<'_> {
+    pub(super) fn quantified(
+        &mut self,
+        value: &ast::Expr,
+        op: &BinaryOperator,
+        set: &ast::Expr,
+        is_all: bool,
+    ) -> Result<Expr> {
+        use BinaryOperator::{Eq, Gt, GtEq, Lt, LtEq, NotEq};
+        let (value, op) = (self.expr(value)?, plain_operator(op));
+        if let ast::Expr::Subquery(query) = set {
+            return self.subquery(SubqueryKind::Quantified { op, is_all }, Some(value), query);
+        }
+        let mut array = self.expr(set)?;
+        as_array(&mut array);
+        // An array of arrays that is written out is compared with an array.
+        if dimensions(&array) <= 1 {
+            expand_literal(&mut array)?;
+            if let Some(comparisons) = compare_each(&value, &op, &array, is_all) {
+                self.copies.count_expr(&comparisons)?;
+                let is_named = !is_string(set) && self.level().clause.name != "WHERE";
+                let name = is_named
+                    .then(|| self.name_of(&Kind::Quantified { op, is_all }.of([value, array])));
+                return Ok(name
+                    .flatten()
+                    .into_iter()
+                    .fold(comparisons, |it, name| Kind::Named(name).of([it])));
+            }
+        }
+        // What follows evaluates each operand several times.
+        self.copies.count_expr(&array)?;
+        if matches!(op, Eq | NotEq | Lt | LtEq | Gt | GtEq) {
+            return Ok(Kind::Quantified { op, is_all }.of([value, array]));
+        }
+        let is_known = array.clone().unary(crate::expr::Unary::IsNotNull);
+        let element = self.columns.hidden("element");
+        let rows = Op::Unnest(vec![(element, array)]).over([Rel::UNIT]).keep([element]);
+        Ok(Expr::case([
+            is_known,
+            Kind::Subquery(SubqueryKind::Quantified { op, is_all }, Box::new(rows)).of([value]),
+        ]))
+    }
+
+    /// Binds a chain of subscripts and fields, whose first names are those of a column.
+    pub(super) fn access(&mut self, root: &ast::Expr, mut chain: &[AccessExpr]) -> Result<Expr> {
+        let mut value = if let ast::Expr::Identifier(first) = root {
+            let mut parts = vec![first.value.clone()];
+            while let [AccessExpr::Dot(ast::Expr::Identifier(next)), rest @ ..] = chain {
+                parts.push(next.value.clone());
+                chain = rest;
+            }
+            self.name(&parts)?
+        } else {
+            self.expr(root)?
+        };
+        as_array(&mut value);
+        for step in chain {
+            value = match step {
+                AccessExpr::Dot(ast::Expr::Identifier(field)) => {
+                    Expr::call("get_field", [value, Expr::text(&field.value)])
+                }
+                AccessExpr::Dot(index @ ast::Expr::Value(_))
+                | AccessExpr::Subscript(Subscript::Index { index }) => {
+                    Kind::Subscript.of([value, self.expr(index)?])
+                }
+                AccessExpr::Subscript(Subscript::Slice { lower_bound, upper_bound, stride }) => {
+                    let mut args = vec![value];
+                    for (bound, default) in [(lower_bound, 1), (upper_bound, -1), (stride, 1)] {
+                        args.push(
+                            bound
+                                .as_ref()
+                                .map_or(Ok(Expr::integer(default)), |it| self.expr(it))?,
+                        );
+                    }
+                    Expr::call("array_slice", args)
+                }
+                AccessExpr::Dot(other) => {
+                    return unsupported(format!("{other} as the name of a field"));
+                }
+            };
+        }
+        Ok(value)
+    }
+}

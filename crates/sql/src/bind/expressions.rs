@@ -1,0 +1,293 @@
+//! Operators, predicates, and the functions that have a grammar of their own.
+
+use arrow::datatypes::{DataType, TimeUnit};
+use sqlparser::ast::{self, BinaryOperator, Expr as Syntax, UnaryOperator};
+
+use super::arrays::as_array;
+use super::{Binder, literals, parts_of};
+use crate::error::{Result, invalid, refuse, unsupported};
+use crate::expr::{Expr, Kind, SubqueryKind, Unary};
+
+/// The collations that compare bytes, as all text is compared here.
+const COLLATIONS: [&str; 4] = ["default", "C", "POSIX", "ucs_basic"];
+
+/// Returns the operator that `OPERATOR(pg_catalog.~)` or the like names.
+pub(super) fn plain_operator(op: &BinaryOperator) -> BinaryOperator {
+    use BinaryOperator as Op;
+    let Op::PGCustomBinaryOperator(parts) = op else { return op.clone() };
+    let name = parts.join(".");
+    #[rustfmt::skip]
+    let known = [
+        Op::PGRegexMatch, Op::PGRegexIMatch, Op::PGRegexNotMatch, Op::PGRegexNotIMatch,
+        Op::Eq, Op::NotEq, Op::Lt, Op::LtEq, Op::Gt, Op::GtEq,
+    ];
+    let found =
+        known.into_iter().find(|it| it.to_string() == name.trim_start_matches("pg_catalog."));
+    found.unwrap_or_else(|| op.clone())
+}
+
+impl Binder<'_> {
+    pub(super) fn exprs<'s>(
+        &mut self,
+        exprs: impl IntoIterator<Item = &'s Syntax>,
+    ) -> Result<Vec<Expr>> {
+        exprs.into_iter().map(|expr| self.expr(expr)).collect()
+    }
+
+    pub(super) fn expr(&mut self, expr: &Syntax) -> Result<Expr> {
+        match expr {
+            Syntax::Value(value) => literals::value(&value.value),
+            Syntax::Interval(interval) => literals::interval(interval),
+            Syntax::Identifier(name) => self.name(std::slice::from_ref(&name.value)),
+            Syntax::CompoundIdentifier(parts) => {
+                self.name(&Vec::from_iter(parts.iter().map(|it| it.value.clone())))
+            }
+            Syntax::QualifiedWildcard(table, _) => {
+                Ok(self.whole_row(&self.range(&parts_of(table)?)?))
+            }
+            Syntax::CompoundFieldAccess { root, access_chain } => self.access(root, access_chain),
+            Syntax::Nested(inner) => self.expr(inner),
+            Syntax::UnaryOp { op, expr } => self.prefixed(*op, expr),
+            Syntax::BinaryOp { left, op, right } => self.binary(left, plain_operator(op), right),
+            Syntax::Function(function) => self.call(function),
+            Syntax::Cast { kind, expr, data_type, array, format } => {
+                refuse(&[
+                    (*array, "CAST to a type with ARRAY"),
+                    (format.is_some(), "CAST with FORMAT"),
+                ])?;
+                self.cast(
+                    expr,
+                    data_type,
+                    matches!(kind, ast::CastKind::TryCast | ast::CastKind::SafeCast),
+                )
+            }
+            Syntax::TypedString(ast::TypedString { data_type, value, uses_odbc_syntax: _ }) => {
+                match value.clone().into_string() {
+                    Some(text) => self.convert(Expr::text(text), data_type, false),
+                    None => invalid(format!("{data_type} must be followed by a string")),
+                }
+            }
+            Syntax::Case { case_token: _, end_token: _, operand, conditions, else_result } => {
+                let arms = conditions.iter().flat_map(|arm| [&arm.condition, &arm.result]);
+                let all = operand.as_deref().into_iter().chain(arms).chain(else_result.as_deref());
+                let mut args = self.exprs(all)?;
+                args.iter_mut().for_each(as_array);
+                Ok(Kind::Case { has_operand: operand.is_some() }.of(args))
+            }
+            Syntax::Collate { expr, collation } => {
+                let name = parts_of(collation)?.join(".");
+                match COLLATIONS.contains(&name.trim_start_matches("pg_catalog.")) {
+                    true => self.expr(expr),
+                    false => unsupported(format!("collation {name:?}")),
+                }
+            }
+            Syntax::Tuple(fields) => Ok(Expr::call("struct", self.exprs(fields)?)),
+            Syntax::Array(ast::Array { elem, named: _ }) => Ok(Kind::Array.of(self.exprs(elem)?)),
+            Syntax::Subquery(query) => self.subquery(SubqueryKind::Scalar, None, query),
+            _ => self.predicate(expr),
+        }
+    }
+
+    fn prefixed(&mut self, op: UnaryOperator, operand: &Syntax) -> Result<Expr> {
+        if let Some(literal) =
+            (op == UnaryOperator::Minus).then(|| literals::negative(operand)).flatten()
+        {
+            return Ok(literal);
+        }
+        let value = self.expr(operand)?;
+        Ok(match op {
+            UnaryOperator::Not => value.unary(Unary::Not),
+            UnaryOperator::Minus => value.unary(Unary::Minus),
+            UnaryOperator::Plus => value.unary(Unary::Plus),
+            _ => return unsupported(format!("the unary operator {op}")),
+        })
+    }
+
+    fn binary(&mut self, left: &Syntax, op: BinaryOperator, right: &Syntax) -> Result<Expr> {
+        let mut sides = self.exprs([left, right])?;
+        let is_array = |side: &Expr| self.catalog.type_of(side, &self.columns).is_nested();
+        if sides.iter().any(|it| it.kind == Kind::Unnest)
+            && (matches!(
+                op,
+                BinaryOperator::AtArrow | BinaryOperator::ArrowAt | BinaryOperator::PGOverlap
+            ) || sides.iter().any(is_array)
+                || (op == BinaryOperator::StringConcat
+                    && sides.iter().all(|it| it.kind == Kind::Unnest)))
+        {
+            sides.iter_mut().for_each(as_array);
+        }
+        Ok(Kind::Binary(op).of(sides))
+    }
+
+    fn predicate(&mut self, expr: &Syntax) -> Result<Expr> {
+        let (kind, operands): (Kind, Vec<&Syntax>) = match expr {
+            Syntax::IsNull(value) => return Ok(self.tested(value)?.unary(Unary::IsNull)),
+            Syntax::IsNotNull(value) => return Ok(self.tested(value)?.unary(Unary::IsNotNull)),
+            Syntax::IsTrue(value) => (Kind::Unary(Unary::IsTrue), vec![value]),
+            Syntax::IsNotTrue(value) => (Kind::Unary(Unary::IsNotTrue), vec![value]),
+            Syntax::IsFalse(value) => (Kind::Unary(Unary::IsFalse), vec![value]),
+            Syntax::IsNotFalse(value) => (Kind::Unary(Unary::IsNotFalse), vec![value]),
+            Syntax::IsUnknown(value) => (Kind::Unary(Unary::IsUnknown), vec![value]),
+            Syntax::IsNotUnknown(value) => (Kind::Unary(Unary::IsNotUnknown), vec![value]),
+            Syntax::IsDistinctFrom(left, right) => {
+                (Kind::IsDistinct { is_negated: false }, vec![left, right])
+            }
+            Syntax::IsNotDistinctFrom(left, right) => {
+                (Kind::IsDistinct { is_negated: true }, vec![left, right])
+            }
+            Syntax::Between { expr, negated, low, high } => {
+                (Kind::Between { is_negated: *negated }, vec![expr, low, high])
+            }
+            Syntax::InList { expr, list, negated } => match &list[..] {
+                [Syntax::Subquery(query)] => return self.in_subquery(expr, query, *negated),
+                _ => (
+                    Kind::InList { is_negated: *negated },
+                    [&**expr].into_iter().chain(list).collect(),
+                ),
+            },
+            Syntax::InSubquery { expr, subquery, negated } => {
+                return self.in_subquery(expr, subquery, *negated);
+            }
+            Syntax::Exists { subquery, negated } => {
+                return Ok(self
+                    .subquery(SubqueryKind::Exists, None, subquery)?
+                    .negated_if(*negated));
+            }
+            Syntax::AnyOp { left, compare_op, right, is_some: _ } => {
+                return self.quantified(left, compare_op, right, false);
+            }
+            Syntax::AllOp { left, compare_op, right } => {
+                return self.quantified(left, compare_op, right, true);
+            }
+            Syntax::Like { negated, any, expr: value, pattern, escape_char }
+            | Syntax::ILike { negated, any, expr: value, pattern, escape_char } => {
+                let form = (*negated, matches!(expr, Syntax::ILike { .. }));
+                return self.like([value, pattern], form, *any, escape_char.as_ref());
+            }
+            _ => return self.special_call(expr),
+        };
+        Ok(kind.of(self.exprs(operands)?))
+    }
+
+    fn in_subquery(
+        &mut self,
+        value: &Syntax,
+        query: &ast::Query,
+        is_negated: bool,
+    ) -> Result<Expr> {
+        let value = self.expr(value)?;
+        Ok(self.subquery(SubqueryKind::In, Some(value), query)?.negated_if(is_negated))
+    }
+
+    fn like(
+        &mut self,
+        sides: [&Syntax; 2],
+        (is_negated, ignores_case): (bool, bool),
+        is_any: bool,
+        escape: Option<&ast::ValueWithSpan>,
+    ) -> Result<Expr> {
+        if let Some((patterns, is_all)) =
+            if is_any { Some((sides[1], false)) } else { operand_of_all(sides[1]).zip(Some(true)) }
+        {
+            refuse(&[(escape.is_some(), "ESCAPE with ANY or ALL")])?;
+            let op = match (is_negated, ignores_case) {
+                (false, false) => BinaryOperator::PGLikeMatch,
+                (false, true) => BinaryOperator::PGILikeMatch,
+                (true, false) => BinaryOperator::PGNotLikeMatch,
+                (true, true) => BinaryOperator::PGNotILikeMatch,
+            };
+            return self.quantified(sides[0], &op, patterns, is_all);
+        }
+        let mut args = self.exprs(sides)?;
+        let mut escape = escape.map(|it| literals::value(&it.value)).transpose()?;
+        if let Some(other) = escape.take_if(|it| it.as_text() != Some("\\")) {
+            args[1] = Expr::call("like_escape", [args[1].take(), other]);
+        }
+        Ok(Kind::Like { is_negated, ignores_case, escape: escape.and(Some('\\')) }.of(args))
+    }
+
+    fn at_time_zone(&mut self, timestamp: &Syntax, zone: &Syntax) -> Result<Expr> {
+        let zone = self.expr(zone)?;
+        let Some(zone) = zone.as_text() else {
+            return unsupported("AT TIME ZONE with a computed zone; use timezone(zone, value)");
+        };
+        Ok(self.expr(timestamp)?.cast(DataType::Timestamp(TimeUnit::Nanosecond, Some(zone.into()))))
+    }
+
+    fn special_call(&mut self, expr: &Syntax) -> Result<Expr> {
+        use ast::CeilFloorKind::DateTimeField;
+        use ast::DateTimeField::NoDateTime;
+        let (name, args) = match expr {
+            Syntax::Extract { field, syntax: _, expr } => {
+                ("date_part", vec![Expr::text(field.to_string()), self.expr(expr)?])
+            }
+            Syntax::Ceil { expr, field: DateTimeField(NoDateTime) } => {
+                ("ceil", vec![self.expr(expr)?])
+            }
+            Syntax::Floor { expr, field: DateTimeField(NoDateTime) } => {
+                ("floor", vec![self.expr(expr)?])
+            }
+            Syntax::Position { expr, r#in } => ("strpos", self.exprs([&**r#in, expr])?),
+            Syntax::Overlay { expr, overlay_what, overlay_from, overlay_for } => (
+                "overlay",
+                self.exprs(
+                    [&**expr, overlay_what, overlay_from].into_iter().chain(overlay_for.as_deref()),
+                )?,
+            ),
+            Syntax::Substring { expr, substring_from, substring_for, special: _, shorthand } => {
+                let mut args = self.exprs(
+                    [expr].into_iter().chain(substring_from).chain(substring_for).map(|it| &**it),
+                )?;
+                match substring_from {
+                    None if substring_for.is_some() => args.insert(1, Expr::integer(1)),
+                    // Unlike `substring`, `substr` takes no pattern.
+                    Some(_) if *shorthand && args[1].as_text().is_some() => {
+                        args[1] = args[1].take().cast(DataType::Int64)
+                    }
+                    _ => {}
+                }
+                ("substr", args)
+            }
+            Syntax::Trim { trim_where, trim_what, expr, trim_characters } => {
+                let name = match trim_where {
+                    Some(ast::TrimWhereField::Leading) => "ltrim",
+                    Some(ast::TrimWhereField::Trailing) => "rtrim",
+                    Some(ast::TrimWhereField::Both) | None => "btrim",
+                };
+                (
+                    name,
+                    self.exprs(
+                        [&**expr]
+                            .into_iter()
+                            .chain(trim_what.as_deref())
+                            .chain(trim_characters.iter().flatten()),
+                    )?,
+                )
+            }
+            Syntax::AtTimeZone { timestamp, time_zone } => {
+                return self.at_time_zone(timestamp, time_zone);
+            }
+            // A stored row filter may have it, though a new statement may not.
+            Syntax::SimilarTo { negated, expr, pattern, escape_char: None } => {
+                return Ok(Kind::Binary(BinaryOperator::PGRegexMatch)
+                    .of(self.exprs([&**expr, pattern])?)
+                    .negated_if(*negated));
+            }
+            other => return unsupported(format!("the expression {other}")),
+        };
+        Ok(Expr::call(name, args))
+    }
+}
+
+/// The parser takes `ALL (array)` after `LIKE` for a call.
+fn operand_of_all(pattern: &Syntax) -> Option<&Syntax> {
+    let Syntax::Function(ast::Function { name, args: ast::FunctionArguments::List(list), .. }) =
+        pattern
+    else {
+        return None;
+    };
+    let [ast::FunctionArg::Unnamed(ast::FunctionArgExpr::Expr(array))] = &list.args[..] else {
+        return None;
+    };
+    name.to_string().eq_ignore_ascii_case("all").then_some(array)
+}

@@ -1,0 +1,130 @@
+//! Literals and their types.
+
+use alluvium_rows::cast::{parse_bytes, parse_interval};
+use arrow::compute::kernels::cast_utils::{
+    IntervalParseConfig, IntervalUnit, parse_interval_month_day_nano_config,
+};
+use arrow::datatypes::DataType;
+use sqlparser::ast::{self, Value};
+
+use crate::error::{Result, invalid, unsupported};
+use crate::expr::{Expr, Kind, Literal};
+use crate::types::INTERVAL;
+
+/// The digits that a double keeps.
+const DOUBLE_DIGITS: usize = 15;
+
+pub(super) fn value(value: &Value) -> Result<Expr> {
+    Ok(match value {
+        Value::Null => Expr::NULL,
+        Value::Boolean(truth) => Literal::Boolean(*truth).into(),
+        Value::Number(text, _) => number(text)?,
+        Value::SingleQuotedString(text)
+        | Value::EscapedStringLiteral(text)
+        | Value::NationalStringLiteral(text)
+        | Value::UnicodeStringLiteral(text)
+        | Value::DollarQuotedString(ast::DollarQuotedString { value: text, .. }) => {
+            Expr::text(text)
+        }
+        Value::HexStringLiteral(digits) => {
+            match parse_bytes(&format!("\\x{}{digits}", "0".repeat(digits.len() % 2))) {
+                Ok(bytes) => Literal::Bytes(bytes).into(),
+                Err(_) => return invalid(format!("invalid hexadecimal literal {value}")),
+            }
+        }
+        Value::Placeholder(name) if name == "$0" => return invalid("there is no parameter $0"),
+        Value::Placeholder(name) => Kind::Parameter(name.clone()).of([]),
+        _ => return unsupported(format!("the literal {value}")),
+    })
+}
+
+fn number(text: &str) -> Result<Expr> {
+    if let Ok(integer) =
+        text.parse().map(Literal::Integer).or_else(|_| text.parse().map(Literal::Unsigned))
+    {
+        return Ok(integer.into());
+    }
+    match (long_decimal(text), text.parse()) {
+        (Some(decimal), _) => Ok(Expr::text(text).cast(decimal)),
+        (None, Ok(double)) => Ok(Literal::Double(double).into()),
+        (None, Err(_)) => invalid(format!("invalid number {text}")),
+    }
+}
+
+/// Returns the value of a numeric literal that is bound as a double.
+#[must_use]
+pub fn double_of(text: &str) -> Option<f64> {
+    if let Kind::Literal(Literal::Double(double)) = number(text).ok()?.kind {
+        Some(double)
+    } else {
+        None
+    }
+}
+
+/// Returns the type of a number with more digits than a double keeps.
+fn long_decimal(text: &str) -> Option<DataType> {
+    let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
+    let digits = [whole.trim_start_matches('0'), fraction].concat();
+    let is_long = DOUBLE_DIGITS < digits.trim_start_matches('0').len();
+    let precision = u8::try_from(digits.len()).ok().filter(|it| *it <= 38)?;
+    (is_long && digits.bytes().all(|it| it.is_ascii_digit()))
+        .then_some(DataType::Decimal128(precision, fraction.len().try_into().ok()?))
+}
+
+/// Returns the literal that a minus sign makes of another.
+pub(super) fn negative(operand: &ast::Expr) -> Option<Expr> {
+    let positive = match operand {
+        ast::Expr::Value(literal) => value(&literal.value),
+        ast::Expr::Interval(it) if it.value.to_string().split_whitespace().count() <= 2 => {
+            interval(it)
+        }
+        _ => return None,
+    };
+    let Kind::Literal(literal) = positive.ok()?.kind else { return None };
+    Some(match literal {
+        Literal::Integer(integer) => Expr::integer(-integer),
+        Literal::Unsigned(large) => number(&format!("-{large}")).ok()?,
+        Literal::Double(double) => Literal::Double(-double).into(),
+        Literal::Interval(interval) => Literal::Interval(interval.checked_neg()?).into(),
+        _ => return None,
+    })
+}
+
+pub(super) fn interval(interval: &ast::Interval) -> Result<Expr> {
+    let ast::Interval {
+        value: amount,
+        leading_field,
+        leading_precision: None,
+        last_field: None,
+        fractional_seconds_precision: None,
+    } = interval
+    else {
+        return unsupported("an interval with a precision or a range of fields");
+    };
+    let Some(amount) = text_of(amount) else {
+        return unsupported("INTERVAL with a computed value; multiply INTERVAL '1 day'");
+    };
+    let text = leading_field.iter().fold(amount, |amount, unit| format!("{amount} {unit}"));
+    // Arrow knows more units than PostgreSQL, and its form is in the names of result columns.
+    let seconds = IntervalParseConfig::new(IntervalUnit::Second);
+    Ok(match parse_interval_month_day_nano_config(&text, seconds) {
+        Ok(parsed) if parse_interval(&text).is_none_or(|ours| ours == parsed) => {
+            Literal::Interval(parsed).into()
+        }
+        _ => Expr::text(text).cast(INTERVAL),
+    })
+}
+
+fn text_of(amount: &ast::Expr) -> Option<String> {
+    match amount {
+        ast::Expr::Value(ast::ValueWithSpan { value: Value::Number(text, _), .. }) => {
+            Some(text.clone())
+        }
+        ast::Expr::Value(literal) => literal.clone().into_string(),
+        ast::Expr::UnaryOp {
+            op: sign @ (ast::UnaryOperator::Minus | ast::UnaryOperator::Plus),
+            expr,
+        } => Some(format!("{sign}{}", text_of(expr)?)),
+        _ => None,
+    }
+}

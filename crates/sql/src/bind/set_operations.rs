@@ -1,0 +1,126 @@
+//! `UNION`, `INTERSECT`, `EXCEPT` and `VALUES`.
+
+use sqlparser::ast::{self, SetOperator, SetQuantifier};
+
+use super::Binder;
+use super::query::Output;
+use super::scope::Clause;
+use super::select_list::Item;
+use crate::columns::ColumnId;
+use crate::error::{Result, invalid, refuse};
+use crate::expr::{Expr, Kind};
+use crate::rel::{Op, Rel};
+
+pub(super) fn is_by_name(quantifier: SetQuantifier) -> bool {
+    matches!(
+        quantifier,
+        SetQuantifier::ByName | SetQuantifier::AllByName | SetQuantifier::DistinctByName
+    )
+}
+
+/// Gives both sides the columns of either, with NULL for those that one lacks.
+fn align(sides: &mut [Output; 2]) -> Result<()> {
+    let mut names: Vec<String> = Vec::new();
+    for item in sides.iter().flat_map(|side| &side.items) {
+        names.extend((!names.contains(&item.name)).then(|| item.name.clone()));
+    }
+    for side in sides {
+        let mut rest = std::mem::take(&mut side.items);
+        for name in &names {
+            let found = rest.iter().position(|it| it.name == *name).map(|nth| rest.remove(nth));
+            side.items.push(found.unwrap_or_else(|| Item::named(name, Expr::NULL)));
+        }
+        if let Some(repeated) = rest.first() {
+            return invalid(format!("column {:?} of UNION BY NAME is ambiguous", repeated.name));
+        }
+    }
+    Ok(())
+}
+
+impl Binder<'_> {
+    pub(super) fn set_operation(
+        &mut self,
+        op: SetOperator,
+        quantifier: SetQuantifier,
+        mut sides: [Output; 2],
+    ) -> Result<Output> {
+        if is_by_name(quantifier) {
+            refuse(&[(op != SetOperator::Union, "BY NAME without UNION")])?;
+            align(&mut sides)?;
+        }
+        if sides[0].items.len() != sides[1].items.len() {
+            return invalid(format!("each {op} query must have the same number of columns"));
+        }
+        let [left, right] = sides;
+        let inputs = [self.operand(left), self.projected(right)];
+        for (first, second) in inputs[0].columns().into_iter().zip(inputs[1].columns()) {
+            self.widen(first, &second.into());
+        }
+        let is_all = matches!(quantifier, SetQuantifier::All | SetQuantifier::AllByName);
+        Ok(self.output_of(match op {
+            SetOperator::Union if is_all => Op::UnionAll.over(inputs),
+            SetOperator::Union => Op::Distinct.over([Op::UnionAll.over(inputs)]),
+            SetOperator::Intersect => Op::Intersect { is_all }.over(inputs),
+            SetOperator::Except | SetOperator::Minus => Op::Except { is_all }.over(inputs),
+        }))
+    }
+
+    /// A chain of unions gets no projections in between, so that it can become one operator.
+    fn operand(&mut self, side: Output) -> Rel {
+        let below = if side.rel.op == Op::Distinct { &side.rel.inputs[0] } else { &side.rel };
+        let items = side.items.iter().map(|item| item.expr.as_column());
+        match below.op == Op::UnionAll && items.eq(below.columns().into_iter().map(Some)) {
+            true => side.rel,
+            false => self.projected(side),
+        }
+    }
+
+    /// Gives a column the type of another of its values, unless its own is at least as specific.
+    fn widen(&mut self, column: ColumnId, value: &Expr) {
+        let (own, other) =
+            (&self.columns[column].data_type, self.catalog.type_of(value, &self.columns));
+        if own.is_null()
+            || (own.is_numeric() && other.is_floating())
+            || (own.is_string() && other.is_temporal())
+        {
+            self.columns[column].data_type = other;
+        }
+    }
+
+    pub(super) fn values(
+        &mut self,
+        ast::Values { explicit_row: _, value_keyword, rows }: &ast::Values,
+    ) -> Result<Output> {
+        refuse(&[(*value_keyword, "VALUE; write VALUES")])?;
+        self.level().clause = Clause::plain("VALUES");
+        let rows = rows.iter().map(|row| self.exprs(&row.content)).collect::<Result<Vec<_>>>()?;
+        let width = rows.first().map_or(0, Vec::len);
+        if width == 0 || rows.iter().any(|row| row.len() != width) {
+            return invalid("VALUES lists must all be the same length, and not empty");
+        }
+        let mut columns = Vec::new();
+        for nth in 0..width {
+            let id = self.column_for(&format!("column{}", nth + 1), &Expr::NULL);
+            let mut cells = rows.iter().map(|row| &row[nth]);
+            // A list may be long, and is mostly of one type.
+            cells.by_ref().take(8).for_each(|cell| self.widen(id, cell));
+            cells
+                .find(|cell| **cell != Expr::NULL)
+                .into_iter()
+                .for_each(|cell| self.widen(id, cell));
+            columns.push(id);
+        }
+        if rows.iter().flatten().all(|it| matches!(it.kind, Kind::Literal(_)) || it.is_constant()) {
+            return Ok(self.output_of(Op::Values { columns, rows }.over([])));
+        }
+        let mut inputs = Vec::from_iter(rows.into_iter().map(|row| {
+            let ids = columns.iter().map(|id| self.columns.like(*id));
+            Op::Project(ids.zip(row).collect()).over([Rel::UNIT])
+        }));
+        Ok(self.output_of(if inputs.len() == 1 {
+            inputs.remove(0)
+        } else {
+            Op::UnionAll.over(inputs)
+        }))
+    }
+}

@@ -1,0 +1,166 @@
+//! `OVER` and `WINDOW`.
+
+use sqlparser::ast::{self, WindowFrameBound, WindowFrameUnits, WindowSpec};
+
+use super::Binder;
+use super::grouping::ORDER_SENSITIVE;
+use crate::error::{Result, invalid, refuse};
+use crate::expr::{Call, Expr, Kind, SortKey, Unary};
+
+/// Gives a window without `ORDER BY` the order of its input, if that makes no rows peers.
+pub(super) fn inherit_order(expr: &mut Expr, order: &[SortKey]) {
+    let Kind::Window(call) = &mut expr.kind else { return };
+    let name = call.name.as_str();
+    let reads_order = match &call.frame {
+        _ if order.is_empty() || !call.order.is_empty() => false,
+        _ if ["cume_dist", "dense_rank", "percent_rank", "rank"].contains(&name) => false,
+        Some(frame) => frame.units == WindowFrameUnits::Rows,
+        None => {
+            ["lag", "lead", "ntile", "row_number"].contains(&name)
+                || ORDER_SENSITIVE.contains(&name)
+        }
+    };
+    if reads_order {
+        call.frame.get_or_insert(ast::WindowFrame {
+            units: WindowFrameUnits::Rows,
+            start_bound: WindowFrameBound::Preceding(None),
+            end_bound: Some(WindowFrameBound::Following(None)),
+        });
+        expr.add_order(order);
+    }
+}
+
+/// Writes an offset such as `'1 day'::interval` or `(2)` as a plain literal.
+fn simplify_offset(offset: &mut ast::Expr) {
+    match offset {
+        ast::Expr::Nested(inner)
+        | ast::Expr::Cast {
+            expr: inner,
+            data_type: ast::DataType::Interval { fields: None, precision: None },
+            ..
+        } => {
+            *offset = inner.as_ref().clone();
+            simplify_offset(offset);
+        }
+        ast::Expr::Cast { expr: inner, .. } if inner.to_string().parse::<u16>().is_ok() => {
+            *offset = inner.as_ref().clone()
+        }
+        // The parser takes any offset that begins with a string for an interval.
+        ast::Expr::Interval(it)
+            if matches!(*it.value, ast::Expr::Cast { .. }) && it.leading_field.is_none() =>
+        {
+            *offset = it.value.as_ref().clone();
+            simplify_offset(offset);
+        }
+        ast::Expr::Value(ast::ValueWithSpan {
+            value: ast::Value::SingleQuotedString(_), ..
+        }) => {
+            *offset = ast::Expr::Interval(ast::Interval {
+                value: Box::new(offset.clone()),
+                leading_field: None,
+                leading_precision: None,
+                last_field: None,
+                fractional_seconds_precision: None,
+            });
+        }
+        _ => {}
+    }
+}
+
+impl Binder<'_> {
+    pub(super) fn define_windows(&mut self, windows: &[ast::NamedWindowDefinition]) -> Result<()> {
+        for ast::NamedWindowDefinition(name, window) in windows {
+            let window = match window {
+                ast::NamedWindowExpr::NamedWindow(other) => self.named_window(other)?,
+                ast::NamedWindowExpr::WindowSpec(window) => self.with_base(window)?,
+            };
+            if self.level().named_windows.insert(name.value.clone(), window).is_some() {
+                return invalid(format!("window {:?} is already defined", name.value));
+            }
+        }
+        Ok(())
+    }
+
+    fn named_window(&mut self, name: &ast::Ident) -> Result<WindowSpec> {
+        let found = self.level().named_windows.get(&name.value).cloned();
+        found.map_or_else(|| invalid(format!("window {:?} does not exist", name.value)), Ok)
+    }
+
+    /// Completes a window with the clauses of the one that it extends.
+    fn with_base(&mut self, window: &WindowSpec) -> Result<WindowSpec> {
+        let WindowSpec { window_name: Some(name), partition_by, order_by, window_frame } = window
+        else {
+            return Ok(window.clone());
+        };
+        let mut base = self.named_window(name)?;
+        let conflicts = [
+            (!partition_by.is_empty(), "PARTITION BY"),
+            (!order_by.is_empty() && !base.order_by.is_empty(), "ORDER BY"),
+            (base.window_frame.is_some(), "frame"),
+        ];
+        if let Some((_, clause)) = conflicts.iter().find(|it| it.0) {
+            return invalid(format!(
+                "cannot override the {clause} clause of window {:?}",
+                name.value
+            ));
+        }
+        base.order_by.extend_from_slice(order_by);
+        Ok(WindowSpec { window_frame: window_frame.clone(), ..base })
+    }
+
+    /// Adds a window to a call whose arguments and filter are bound, and returns its result.
+    pub(super) fn window_call(
+        &mut self,
+        mut call: Call,
+        mut args: Vec<Expr>,
+        window: &ast::WindowType,
+    ) -> Result<Expr> {
+        let WindowSpec { window_name: _, partition_by, order_by, window_frame } = match window {
+            ast::WindowType::NamedWindow(name) => self.named_window(name)?,
+            ast::WindowType::WindowSpec(window) => self.with_base(window)?,
+        };
+        call.frame = window_frame;
+        for bound in call
+            .frame
+            .iter_mut()
+            .flat_map(|it| it.end_bound.iter_mut().chain([&mut it.start_bound]))
+        {
+            if let WindowFrameBound::Preceding(Some(offset))
+            | WindowFrameBound::Following(Some(offset)) = bound
+            {
+                simplify_offset(offset);
+            }
+        }
+        let is_shift = ["lag", "lead"].contains(&call.name.as_str());
+        let default = (is_shift && call.arguments.len() == 3 && !args[2].is_constant())
+            .then(|| args.remove(2));
+        if default.is_some() {
+            refuse(&[(
+                call.ignores_nulls == Some(true),
+                "IGNORE NULLS with a default that is not constant",
+            )])?;
+            call.arguments.pop();
+        }
+        args.extend(
+            self.exprs(&partition_by)?
+                .into_iter()
+                .filter(|it| !matches!(it.kind, Kind::Literal(_))),
+        );
+        let mut expr = Kind::Window(Box::new(call)).of(args);
+        expr.add_order(&self.call_order(&order_by)?);
+        refuse(&[(
+            expr.args.iter().any(|it| it.function() == "generate_series"),
+            "generate_series in a window function",
+        )])?;
+        let windows = self.level().windows.iter().map(|(id, _)| *id).collect();
+        if expr.reads(&windows) {
+            return invalid("window function calls cannot be nested");
+        }
+        let level = self.levels.len();
+        let Some(default) = default else { return Ok(self.result_of(expr, level)) };
+        let mut has_row = expr.clone();
+        has_row.args[0] = Expr::TRUE;
+        let is_outside = self.result_of(has_row, level).unary(Unary::IsNull);
+        Ok(Expr::case([is_outside, default, self.result_of(expr, level)]))
+    }
+}

@@ -1,0 +1,101 @@
+//! `WITH` queries. Each is bound once, and copied to where it is used.
+
+use sqlparser::ast::{self, CteAsMaterialized, SetExpr, SetOperator, SetQuantifier};
+
+use super::Binder;
+use super::query::Output;
+use crate::error::{Result, invalid, refuse};
+use crate::rel::{Op, Rel};
+
+pub(super) struct Cte {
+    name: String,
+    output: Output,
+}
+
+impl Binder<'_> {
+    pub(super) fn with(
+        &mut self,
+        ast::With { with_token: _, recursive, cte_tables }: &ast::With,
+    ) -> Result<()> {
+        let first = self.ctes.len();
+        for ast::Cte { alias, query, from, materialized, closing_paren_token: _ } in cte_tables {
+            refuse(&[(from.is_some(), "FROM after a WITH query")])?;
+            let name = alias.name.value.clone();
+            if self.ctes[first..].iter().any(|other| other.name == name) {
+                return invalid(format!("WITH query name {name:?} specified more than once"));
+            }
+            let output = match recursive {
+                true => {
+                    self.query_around(query, &mut |binder, body| binder.recursion(alias, body))?
+                }
+                false => self.query(query)?,
+            };
+            let mut output = self.named(output, alias)?;
+            if (*materialized == Some(CteAsMaterialized::Materialized) || picks_rows(&output.rel))
+                && !output.rel.reads_work_table()
+            {
+                output.rel = output.rel.shared(self.copies.new_id());
+            }
+            self.ctes.push(Cte { name, output });
+        }
+        Ok(())
+    }
+
+    /// Returns a copy of the innermost `WITH` query of a name.
+    pub(super) fn cte(&mut self, name: &[String]) -> Result<Option<Output>> {
+        let Some(cte) = self.ctes.iter().rfind(|cte| name == [cte.name.as_str()]) else {
+            return Ok(None);
+        };
+        self.copies.count_rel(&cte.output.rel)?;
+        Ok(Some(cte.output.clone()))
+    }
+
+    /// Computes the items of a query as columns with the names of an alias.
+    fn named(&mut self, output: Output, alias: &ast::TableAlias) -> Result<Output> {
+        let mut source = self.derived(output);
+        self.alias(&mut source, alias)?;
+        let items = source.scope.columns.iter().map(|id| self.item_of(*id)).collect();
+        Ok(Output { rel: source.rel, items, order: source.order, is_sorted: false })
+    }
+
+    fn recursion(&mut self, alias: &ast::TableAlias, body: &SetExpr) -> Result<Output> {
+        let (left, quantifier, right) = match body {
+            SetExpr::SetOperation { left, op: SetOperator::Union, set_quantifier, right } => {
+                (left, *set_quantifier, right)
+            }
+            SetExpr::Query(query) => {
+                return self.query_around(query, &mut |binder, body| binder.recursion(alias, body));
+            }
+            _ => return self.body(body),
+        };
+        let (first, id) = (self.body(left)?, self.copies.new_id());
+        let columns = self.projection(first.items.clone()).into_iter().map(|it| it.0).collect();
+        let output = self.named(self.output_of(Op::WorkTable { id, columns }.over([])), alias)?;
+        self.ctes.push(Cte { name: alias.name.value.clone(), output });
+        let step = self.body(right)?;
+        self.ctes.pop();
+        let step_rows = self.projected(step.clone());
+        if !step_rows.any(&mut |it| matches!(it.op, Op::WorkTable { id: read, .. } if read == id)) {
+            return self.set_operation(SetOperator::Union, quantifier, [first, step]);
+        }
+        refuse(&[(
+            super::set_operations::is_by_name(quantifier),
+            "UNION BY NAME in a recursive query",
+        )])?;
+        if first.items.len() != step.items.len() {
+            return invalid("each UNION query must have the same number of columns");
+        }
+        let terms = [self.projected(first), step_rows];
+        Ok(self
+            .output_of(Op::Recursive { id, is_all: quantifier == SetQuantifier::All }.over(terms)))
+    }
+}
+
+/// Returns whether chance, ties or the order of a sum may decide what a query returns. Other queries
+/// are evaluated for each use, so that each reads only the rows and columns that it needs.
+fn picks_rows(rel: &Rel) -> bool {
+    rel.any(&mut |part| {
+        matches!(part.op, Op::Limit { .. } | Op::Window(_) | Op::Aggregate(_))
+            || part.op.is_volatile()
+    })
+}

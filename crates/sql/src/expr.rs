@@ -1,0 +1,339 @@
+//! Bound expressions. All operands are in one list, so that a walk needs no case for each kind.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use alluvium_types::TextFormat;
+use arrow::datatypes::{DataType, Field, FieldRef, IntervalMonthDayNano};
+use sqlparser::ast::{BinaryOperator, WindowFrame};
+
+use crate::columns::{ColumnId, ColumnSet};
+use crate::rel::Rel;
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct Expr {
+    pub kind: Kind,
+    pub args: Vec<Expr>,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum Kind {
+    Column(ColumnId),
+    Literal(Literal),
+    Parameter(String),
+    Unary(Unary),
+    Binary(BinaryOperator),
+    IsDistinct {
+        is_negated: bool,
+    },
+    Between {
+        is_negated: bool,
+    },
+    /// The value, and then the list.
+    InList {
+        is_negated: bool,
+    },
+    Like {
+        is_negated: bool,
+        ignores_case: bool,
+        escape: Option<char>,
+    },
+    /// The operand if there is one, pairs of `WHEN` and `THEN`, and `ELSE` if there is one.
+    Case {
+        has_operand: bool,
+    },
+    Cast {
+        to: FieldRef,
+        is_try: bool,
+    },
+    /// A cast to `uuid`, `json` or `jsonb`, or to an array of them.
+    Format {
+        to: TextFormat,
+        is_array: bool,
+    },
+    Array,
+    /// An element of an array, a map, a struct or a JSON document.
+    Subscript,
+    /// A comparison with `ANY` or `ALL` elements of an array.
+    Quantified {
+        op: BinaryOperator,
+        is_all: bool,
+    },
+    Call(Box<Call>),
+    Aggregate(Box<Call>),
+    Window(Box<Call>),
+    /// The root of the subquery is a projection. A bound query has only uncorrelated scalar ones.
+    Subquery(SubqueryKind, Box<Rel>),
+    /// A row for each element of an array. A bound query has [`crate::Op::Unnest`] instead.
+    Unnest,
+    Internal(Internal),
+    /// Its operand, which has this name in a result.
+    Named(String),
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum Literal {
+    Null,
+    Boolean(bool),
+    Integer(i64),
+    Unsigned(u64),
+    Double(f64),
+    Text(String),
+    Bytes(Vec<u8>),
+    Interval(IntervalMonthDayNano),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Unary {
+    Not,
+    Minus,
+    Plus,
+    IsNull,
+    IsNotNull,
+    IsTrue,
+    IsNotTrue,
+    IsFalse,
+    IsNotFalse,
+    IsUnknown,
+    IsNotUnknown,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub enum SubqueryKind {
+    Scalar,
+    Exists,
+    In,
+    Quantified { op: BinaryOperator, is_all: bool },
+}
+
+/// The functions that an engine provides for the binder. No statement can name them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Internal {
+    /// The element of an array. It fails if there are several.
+    OnlyRow,
+    /// A count or an array, with zero or an empty array for NULL.
+    OrEmpty,
+    /// Bytes that are equal exactly if all arguments are identical, NULLs included.
+    RowKey,
+    /// The numbers from one to the length of the longest of some arrays.
+    Positions,
+    /// The `bigint` of a `LIMIT` or `OFFSET`. It fails if that is negative.
+    RowCount,
+}
+
+/// A call. Its operands are the arguments, the filter, the partition keys and the sort keys.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Call {
+    pub name: String,
+    /// For each argument, the parameter that it names.
+    pub arguments: Vec<Option<String>>,
+    /// What was written for the argument of `count(*)`.
+    pub star: Option<String>,
+    /// Whether it is `generate_series` in the place of an array.
+    pub is_array: bool,
+    pub is_volatile: bool,
+    /// Tells the volatile calls of equal items of a select list apart.
+    pub(crate) instance: usize,
+    pub is_distinct: bool,
+    pub has_filter: bool,
+    pub ignores_nulls: Option<bool>,
+    pub order: Vec<Order>,
+    pub frame: Option<WindowFrame>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Order {
+    pub is_ascending: bool,
+    pub has_nulls_first: bool,
+}
+
+pub type SortKey = (Expr, Order);
+
+impl Order {
+    pub(crate) const ASCENDING: Self = Self { is_ascending: true, has_nulls_first: false };
+}
+
+impl Call {
+    fn positional(name: &str, count: usize) -> Box<Self> {
+        Box::new(Self { name: name.to_owned(), arguments: vec![None; count], ..Self::default() })
+    }
+}
+
+impl Kind {
+    pub(crate) fn of(self, args: impl Into<Vec<Expr>>) -> Expr {
+        Expr { kind: self, args: args.into() }
+    }
+}
+
+impl From<ColumnId> for Expr {
+    fn from(id: ColumnId) -> Self {
+        Kind::Column(id).of([])
+    }
+}
+
+impl From<Literal> for Expr {
+    fn from(literal: Literal) -> Self {
+        Kind::Literal(literal).of([])
+    }
+}
+
+impl Expr {
+    pub(crate) const NULL: Self = Self { kind: Kind::Literal(Literal::Null), args: Vec::new() };
+    pub(crate) const TRUE: Self =
+        Self { kind: Kind::Literal(Literal::Boolean(true)), args: Vec::new() };
+
+    pub(crate) fn integer(value: i64) -> Self {
+        Literal::Integer(value).into()
+    }
+
+    pub(crate) fn text(text: impl Into<String>) -> Self {
+        Literal::Text(text.into()).into()
+    }
+
+    pub(crate) fn call(name: &str, args: impl Into<Vec<Self>>) -> Self {
+        let args = args.into();
+        Kind::Call(Call::positional(name, args.len())).of(args)
+    }
+
+    pub(crate) fn aggregate(name: &str, argument: Self) -> Self {
+        Kind::Aggregate(Call::positional(name, 1)).of([argument])
+    }
+
+    /// Returns a call of a window function without arguments.
+    pub(crate) fn ranking(name: &str, partition: Vec<Self>, order: &[SortKey]) -> Self {
+        let mut call = Kind::Window(Call::positional(name, 0)).of(partition);
+        call.add_order(order);
+        call
+    }
+
+    /// Adds sort keys to an aggregate or a window function.
+    pub(crate) fn add_order(&mut self, keys: &[SortKey]) {
+        if let Kind::Aggregate(call) | Kind::Window(call) = &mut self.kind {
+            call.order.extend(keys.iter().map(|(_, order)| order));
+            self.args.extend(keys.iter().map(|(key, _)| key.clone()));
+        }
+    }
+
+    pub(crate) fn unary(self, op: Unary) -> Self {
+        Kind::Unary(op).of([self])
+    }
+
+    pub(crate) fn negated_if(self, is_negated: bool) -> Self {
+        if is_negated { self.unary(Unary::Not) } else { self }
+    }
+
+    pub(crate) fn binary(self, op: BinaryOperator, right: impl Into<Self>) -> Self {
+        Kind::Binary(op).of([self, right.into()])
+    }
+
+    pub(crate) fn equals(self, right: impl Into<Self>) -> Self {
+        self.binary(BinaryOperator::Eq, right)
+    }
+
+    pub(crate) fn and(self, right: Self) -> Self {
+        self.binary(BinaryOperator::And, right)
+    }
+
+    pub(crate) fn cast(self, to: DataType) -> Self {
+        Kind::Cast { to: Arc::new(Field::new("", to, true)), is_try: false }.of([self])
+    }
+
+    pub(crate) fn case(args: impl Into<Vec<Self>>) -> Self {
+        Kind::Case { has_operand: false }.of(args)
+    }
+
+    pub(crate) fn take(&mut self) -> Self {
+        std::mem::replace(self, Self::NULL)
+    }
+
+    /// Returns the column that it is.
+    #[must_use]
+    pub fn as_column(&self) -> Option<ColumnId> {
+        if let Kind::Column(id) = self.kind { Some(id) } else { None }
+    }
+
+    pub(crate) fn as_text(&self) -> Option<&str> {
+        if let Kind::Literal(Literal::Text(text)) = &self.kind { Some(text) } else { None }
+    }
+
+    /// Returns the function that it calls, or an empty name.
+    #[must_use]
+    pub fn function(&self) -> &str {
+        match &self.kind {
+            Kind::Call(call) | Kind::Aggregate(call) | Kind::Window(call) => &call.name,
+            _ => "",
+        }
+    }
+
+    /// Returns whether it is `generate_series` as a source of rows.
+    #[must_use]
+    pub fn is_series(&self) -> bool {
+        matches!(&self.kind, Kind::Call(call) if call.name == "generate_series" && !call.is_array)
+    }
+
+    /// Returns the fields of a row constructor.
+    pub(crate) fn as_row(&self) -> Option<&[Self]> {
+        matches!(self.function(), "row" | "struct").then_some(&self.args)
+    }
+
+    /// Returns whether any part of it, outside of subqueries, satisfies `test`.
+    pub fn any(&self, test: &mut dyn FnMut(&Self) -> bool) -> bool {
+        test(self) || self.args.iter().any(|arg| arg.any(test))
+    }
+
+    /// Visits each part of it, outside of subqueries.
+    pub fn each(&self, visit: &mut dyn FnMut(&Self)) {
+        visit(self);
+        self.args.iter().for_each(|arg| arg.each(visit));
+    }
+
+    pub(crate) fn has_subquery(&self) -> bool {
+        self.any(&mut |it| matches!(it.kind, Kind::Subquery(..)))
+    }
+
+    pub(crate) fn is_volatile(&self) -> bool {
+        self.any(&mut |it| matches!(&it.kind, Kind::Call(call) if call.is_volatile))
+    }
+
+    /// Returns whether it reads no column and no table.
+    pub(crate) fn is_constant(&self) -> bool {
+        !self.any(&mut |it| matches!(it.kind, Kind::Column(_) | Kind::Subquery(..)))
+    }
+
+    /// Returns the columns that it reads, also through subqueries.
+    pub(crate) fn columns(&self) -> ColumnSet {
+        let mut found = ColumnSet::new();
+        self.each(&mut |part| match &part.kind {
+            Kind::Subquery(_, rel) => found.extend(rel.outer_columns()),
+            _ => found.extend(part.as_column()),
+        });
+        found
+    }
+
+    pub(crate) fn reads(&self, columns: &ColumnSet) -> bool {
+        !self.columns().is_disjoint(columns)
+    }
+
+    /// Replaces the outermost parts for which `with` has a replacement, outside of subqueries.
+    pub(crate) fn replace(&mut self, with: &mut dyn FnMut(&Self) -> Option<Self>) {
+        match with(self) {
+            Some(replacement) => *self = replacement,
+            None => self.args.iter_mut().for_each(|arg| arg.replace(with)),
+        }
+    }
+
+    pub(crate) fn rename(&mut self, columns: &BTreeMap<ColumnId, ColumnId>) {
+        self.replace(&mut |part| Some((*columns.get(&part.as_column()?)?).into()));
+    }
+
+    /// Returns the conditions that `AND` joins, other than `TRUE`.
+    pub(crate) fn conjuncts(self) -> Vec<Self> {
+        match self.kind {
+            Kind::Binary(BinaryOperator::And) => {
+                self.args.into_iter().flat_map(Self::conjuncts).collect()
+            }
+            Kind::Literal(Literal::Boolean(true)) => Vec::new(),
+            _ => vec![self],
+        }
+    }
+}

@@ -1,0 +1,29 @@
+//! The SQL binder: from a syntax tree to relational operators without names or correlation.
+//!
+//! [`bind_query`] resolves every name to a [`ColumnId`] by PostgreSQL's scope rules, and turns each
+//! correlated subquery into joins. It refuses a clause that it does not implement. The crate knows
+//! no query engine: tables, functions and their types come from a [`Catalog`] (ADR 0066).
+//!
+//! Identifiers must already be folded, and are compared exactly. Binding recurses as deep as the
+//! statement nests.
+
+#![expect(clippy::wildcard_enum_match_arm, reason = "a rule concerns a few kinds of nodes")]
+
+mod bind;
+mod catalog;
+mod columns;
+mod decorrelate;
+mod error;
+mod expr;
+mod rel;
+mod types;
+
+pub use bind::{
+    Bound, Options, SINGLE_VALUE, StarExpansion, bind_expr, bind_query, double_of, is_set_function,
+};
+pub use catalog::{Catalog, FunctionKind, Table};
+pub use columns::{Column, ColumnId, ColumnSet, Columns};
+pub use error::Error;
+pub use expr::{Call, Expr, Internal, Kind, Literal, Order, SortKey, SubqueryKind, Unary};
+pub use rel::{Aggregate, Computed, JoinKind, Op, Rel};
+pub use types::{field_of, format_named};

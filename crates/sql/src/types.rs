@@ -1,0 +1,111 @@
+//! The Arrow types that SQL's type names stand for.
+
+use std::sync::Arc;
+
+use alluvium_types::TextFormat;
+use arrow::datatypes::{DataType, Field, FieldRef, IntervalUnit, TimeUnit};
+use sqlparser::ast::{ArrayElemTypeDef, DataType as Name, ExactNumberInfo, TimezoneInfo};
+
+use crate::error::{Result, invalid, unsupported};
+
+/// The decimal places of a `NUMERIC` that specifies none.
+pub(crate) const NUMERIC_SCALE: i8 = 10;
+
+pub(crate) const INTERVAL: DataType = DataType::Interval(IntervalUnit::MonthDayNano);
+
+/// Returns the format that a type name stands for.
+#[must_use]
+pub fn format_named(name: &Name) -> Option<TextFormat> {
+    TextFormat::named(name.to_string().to_lowercase().trim_start_matches("pg_catalog."))
+}
+
+/// Returns a nameless field of a type. `extension` is [`crate::Catalog::extension_type`].
+///
+/// # Errors
+/// If there is no such type, or it is one of [`format_named`].
+pub fn field_of(
+    name: &Name,
+    extension: &dyn Fn(&Name) -> Result<Option<FieldRef>>,
+) -> Result<FieldRef> {
+    if let Some(field) = extension(name)? {
+        return Ok(field);
+    }
+    let data_type = match name {
+        Name::Array(ArrayElemTypeDef::SquareBracket(element, Some(length))) => {
+            let Ok(length) = i32::try_from(*length) else {
+                return invalid(format!("array size {length} is out of range"));
+            };
+            DataType::FixedSizeList(as_element(&*field_of(element, extension)?), length)
+        }
+        Name::Array(
+            ArrayElemTypeDef::SquareBracket(element, None)
+            | ArrayElemTypeDef::AngleBracket(element),
+        ) => DataType::List(as_element(&*field_of(element, extension)?)),
+        _ => scalar(name)?,
+    };
+    Ok(Arc::new(Field::new("", data_type, true)))
+}
+
+pub(crate) fn as_element(field: &Field) -> FieldRef {
+    Arc::new(field.clone().with_name(Field::LIST_FIELD_DEFAULT_NAME))
+}
+
+fn scalar(name: &Name) -> Result<DataType> {
+    let is_zoned = |zone| matches!(zone, &TimezoneInfo::Tz | &TimezoneInfo::WithTimeZone);
+    Ok(match name {
+        Name::Bool | Name::Boolean => DataType::Boolean,
+        Name::TinyInt(_) => DataType::Int8,
+        Name::Int2(_) | Name::SmallInt(_) => DataType::Int16,
+        Name::Int4(_) | Name::Int(_) | Name::Integer(_) => DataType::Int32,
+        Name::Int8(_) | Name::BigInt(_) => DataType::Int64,
+        Name::TinyIntUnsigned(_) => DataType::UInt8,
+        Name::Int2Unsigned(_) | Name::SmallIntUnsigned(_) => DataType::UInt16,
+        Name::Int4Unsigned(_) | Name::IntUnsigned(_) | Name::IntegerUnsigned(_) => DataType::UInt32,
+        Name::Int8Unsigned(_) | Name::BigIntUnsigned(_) => DataType::UInt64,
+        Name::Float(ExactNumberInfo::None | ExactNumberInfo::Precision(25..))
+        | Name::Double(ExactNumberInfo::None)
+        | Name::DoublePrecision
+        | Name::Float8 => DataType::Float64,
+        Name::Float(_) | Name::Float4 | Name::Real => DataType::Float32,
+        Name::Numeric(size) | Name::Decimal(size) | Name::Dec(size) => decimal(size)?,
+        Name::Text
+        | Name::String(_)
+        | Name::Varchar(_)
+        | Name::Char(_)
+        | Name::Character(_)
+        | Name::CharVarying(_)
+        | Name::CharacterVarying(_) => DataType::Utf8,
+        Name::Custom(..) if ["name", "bpchar", "\"char\""].contains(&name.to_string().as_str()) => {
+            DataType::Utf8
+        }
+        Name::Bytea => DataType::Binary,
+        Name::Date => DataType::Date32,
+        Name::Time(None, zone) if !is_zoned(zone) => DataType::Time64(TimeUnit::Nanosecond),
+        Name::Timestamp(digits @ (None | Some(0 | 3 | 6 | 9)), zone) => {
+            let unit = match digits {
+                Some(0) => TimeUnit::Second,
+                Some(3) => TimeUnit::Millisecond,
+                Some(6) => TimeUnit::Microsecond,
+                _ => TimeUnit::Nanosecond,
+            };
+            DataType::Timestamp(unit, is_zoned(zone).then(|| "UTC".into()))
+        }
+        Name::Interval { fields: None, precision: None } => INTERVAL,
+        _ => return unsupported(format!("SQL type {name}")),
+    })
+}
+
+fn decimal(size: &ExactNumberInfo) -> Result<DataType> {
+    let (precision, scale) = match *size {
+        ExactNumberInfo::None => return Ok(DataType::Decimal128(38, NUMERIC_SCALE)),
+        ExactNumberInfo::Precision(precision) => (precision, 0),
+        ExactNumberInfo::PrecisionAndScale(precision, scale) => (precision, scale),
+    };
+    match (u8::try_from(precision), i8::try_from(scale), scale.unsigned_abs() <= precision) {
+        (Ok(precision @ 1..=38), Ok(scale), true) => Ok(DataType::Decimal128(precision, scale)),
+        (Ok(precision @ 39..=76), Ok(scale), true) => Ok(DataType::Decimal256(precision, scale)),
+        _ => invalid(format!(
+            "NUMERIC{size} needs a precision from 1 to 76, and a scale of at most the precision"
+        )),
+    }
+}
