@@ -15,8 +15,7 @@ use datafusion::sql::sqlparser::ast::ExprWithAlias;
 use alluvium_types::TextFormat;
 
 use crate::error::{Error, PredicateFault};
-use crate::parse::{Names, has_subquery, parse_predicate, unsupported};
-use crate::rewrite;
+use crate::parse::{Names, has_subquery, parse_predicate, precedence, unsupported};
 use crate::semantics::formats::coerce_condition;
 use crate::semantics::{Literals, typed_expr};
 
@@ -38,7 +37,7 @@ pub(crate) fn condition(
     }
     let schema = DFSchema::try_from(Arc::clone(columns))?;
     let literals = Literals::of(&parsed)?;
-    let mut expr = state.create_logical_expr_from_sql_expr(parsed, &schema)?;
+    let mut expr = crate::lower::expr(&parsed.expr, &schema, state)?;
     if let Some(reason) = fault_of(&expr)? {
         return refused(reason);
     }
@@ -70,12 +69,7 @@ fn fault_of_part(part: &Expr) -> Option<PredicateFault> {
             let function = call.func.name().to_owned();
             (!pure).then_some(PredicateFault::Volatile { function })
         }
-        Expr::ScalarVariable(..) => Some(PredicateFault::Parameter),
         Expr::Placeholder(_) => Some(PredicateFault::Parameter),
-        Expr::Exists(_)
-        | Expr::InSubquery(_)
-        | Expr::ScalarSubquery(_)
-        | Expr::SetComparison(_) => Some(PredicateFault::Subquery),
         Expr::AggregateFunction(_) | Expr::WindowFunction(_) | Expr::GroupingSet(_) => {
             Some(PredicateFault::Aggregate)
         }
@@ -90,6 +84,6 @@ pub(crate) fn check_clauses(text: &str) -> Result<(), Error> {
 
 fn parse(text: &str, names: &Names) -> Result<ExprWithAlias, Error> {
     let mut parsed = parse_predicate(text, names)?;
-    rewrite::expressions(&mut parsed.expr)?;
+    precedence::restore(&mut parsed.expr);
     Ok(parsed)
 }

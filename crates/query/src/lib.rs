@@ -57,6 +57,9 @@ mod identity;
 // The `WHERE` condition of a `DELETE` or a view.
 mod condition;
 
+// Bound queries and expressions as DataFusion's.
+mod lower;
+
 // Table scans over Parquet files, indexes and the log.
 mod scan;
 
@@ -86,9 +89,6 @@ mod snapshot;
 
 // Bounds on what DataFusion allocates outside its memory pool.
 mod memory;
-
-// Rewrites of the syntax tree.
-mod rewrite;
 
 // PostgreSQL's results where DataFusion's differ.
 mod semantics;
@@ -126,10 +126,9 @@ pub use error::{Error, PredicateFault, SharedError};
 pub use exec::stream::QueryStream;
 pub use identity::table_reference;
 pub use metrics::{CacheBytes, CacheReads, Seconds, Timings, seconds};
-pub use parse::parameters::{Literal, ParameterPlaces, bind, parameters};
+pub use parse::parameters::{Literal, ParameterPlaces, bind, list_of, parameters};
 pub use parse::{check_condition, is_change};
 pub use request::{CancelToken, Cancelled, QueryRequest};
-pub use rewrite::array_literals::list_of;
 pub use search::description::{IndexInfo, SearchTarget};
 pub use snapshot::uncommitted::{ChangedRows, Part, Pending, SessionNames};
 pub use sources::{BucketSource, JobReport, Sources, SystemSource};

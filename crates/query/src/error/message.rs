@@ -52,10 +52,8 @@ pub(super) fn of_datafusion(error: &DataFusionError) -> String {
         DataFusionError::SQL(error, _) => {
             error.to_string().trim_start_matches("sql parser error: ").to_owned()
         }
-        DataFusionError::Plan(text) => {
-            unknown_signature(text).unwrap_or_else(|| without_syntax_tree(text).to_owned())
-        }
-        DataFusionError::NotImplemented(text) => not_implemented(without_syntax_tree(text)),
+        DataFusionError::Plan(text) => unknown_signature(text).unwrap_or_else(|| text.clone()),
+        DataFusionError::NotImplemented(text) => not_implemented(text),
         other => other.message().into_owned(),
     };
     let mut text = with_vector_names(text.trim_end().trim_end_matches('.'));
@@ -110,24 +108,10 @@ fn unknown_signature(text: &str) -> Option<String> {
 }
 
 fn not_implemented(text: &str) -> String {
-    if let Some(node) = text.strip_prefix("Unsupported ast node ") {
-        return format!(
-            "this syntax is not supported ({})",
-            node.trim_start_matches("in sqltorel: ")
-        );
-    }
     match text.strip_prefix("Unsupported ").or_else(|| text.strip_suffix(" not implemented yet")) {
         Some(feature) => format!("{} is not supported", feature.replacen(": ", " ", 1)),
         None if text.contains("support") => text.to_owned(),
         None => format!("not supported: {text}"),
-    }
-}
-
-/// Cuts a message off where the debug output of a syntax tree starts.
-fn without_syntax_tree(text: &str) -> &str {
-    match text.contains("span: Span(") {
-        true => text.split(['(', '{', '[']).next().unwrap_or(text).trim_end_matches([' ', ':']),
-        false => text,
     }
 }
 

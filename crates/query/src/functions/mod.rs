@@ -16,6 +16,7 @@ use datafusion::logical_expr::Expr;
 use alluvium_functions::{Error, Function, Kind, Type};
 
 pub(crate) mod aggregate;
+pub(crate) mod clock;
 mod column_names;
 pub(crate) mod json;
 mod operators;

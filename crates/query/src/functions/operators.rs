@@ -1,9 +1,8 @@
-//! The operators and the special syntax that are calls of the library.
+//! The operators that are calls of the library.
 
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::DFSchema;
 use datafusion::error::Result as PlanResult;
-use datafusion::functions::{datetime, unicode};
 use datafusion::functions_nested::array_has::array_has_all_udf;
 use datafusion::logical_expr::planner::{ExprPlanner, PlannerResult, RawBinaryExpr};
 use datafusion::logical_expr::{Expr, ExprSchemable as _, cast};
@@ -40,16 +39,6 @@ impl ExprPlanner for Operators {
             }
             _ => call(name, vec![left, right]),
         }))
-    }
-
-    fn plan_extract(&self, args: Vec<Expr>) -> PlanResult<PlannerResult<Vec<Expr>>> {
-        Ok(PlannerResult::Planned(
-            Unresolved::udf("date_part", Some(datetime::date_part())).call(args),
-        ))
-    }
-
-    fn plan_substring(&self, args: Vec<Expr>) -> PlanResult<PlannerResult<Vec<Expr>>> {
-        Ok(PlannerResult::Planned(Unresolved::udf("substr", Some(unicode::substr())).call(args)))
     }
 }
 

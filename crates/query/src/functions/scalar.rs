@@ -1,6 +1,6 @@
 //! The library's scalar functions in a plan.
 //!
-//! The SQL planner knows neither JSON types nor exact literals, so it plans an [`Unresolved`] call.
+//! Lowering knows neither JSON types nor exact literals, so it plans an [`Unresolved`] call.
 //! Typing replaces that by a [`Resolved`] one, or by DataFusion's function of the same name.
 
 use std::sync::Arc;

@@ -7,7 +7,7 @@
 
 use std::ops::ControlFlow;
 
-use datafusion::sql::parser::{DFParserBuilder, Statement};
+use datafusion::sql::parser::{DFParser, DFParserBuilder, Statement};
 use datafusion::sql::sqlparser::ast::{
     ExprWithAlias, Ident, ObjectName, Query, Statement as SqlStatement, TableAlias, TableFactor,
     Visit, Visitor, VisitorMut,
@@ -26,14 +26,17 @@ pub(crate) use syntax_error::syntax;
 use walk::{Walk as _, WalkMut as _};
 
 pub(crate) mod as_of;
+pub(crate) mod calls;
 pub(crate) mod cursor;
 pub(crate) mod identifiers;
 mod kind;
 mod limits;
 pub(crate) mod parameters;
 mod passwords;
+pub(crate) mod precedence;
 pub(crate) mod relation;
 mod sources;
+mod synonyms;
 mod syntax_error;
 pub(crate) mod table_calls;
 pub(crate) mod unsupported;
@@ -112,9 +115,10 @@ pub(crate) fn parse_change(sql: &str) -> Result<SqlStatement, Error> {
         _ => tokens,
     };
     match parse_single(tokens)? {
-        Statement::Statement(statement) => {
+        Statement::Statement(mut statement) => {
             limits::check(statement.as_ref())?;
             unsupported::check(statement.as_ref())?;
+            precedence::separate_signs(statement.as_mut());
             Ok(*statement)
         }
         other @ (Statement::Explain(_)
@@ -190,9 +194,8 @@ pub(crate) fn first_keyword(tokens: &[TokenWithSpan]) -> Option<Keyword> {
 pub(crate) fn parse_predicate(text: &str, names: &Names) -> Result<ExprWithAlias, Error> {
     let tokens = names.fold(unqualify_calls(tokenize(text)?));
     let end = end_of(&tokens);
-    let mut parser =
-        DFParserBuilder::new(tokens).with_dialect(&DIALECT).build().map_err(|e| syntax(e, end))?;
-    let parsed = parser.parse_into_expr().map_err(|error| syntax(error, end))?;
+    let parsed = synonyms::parse(tokens, |it| parser(it)?.parse_into_expr());
+    let parsed = parsed.map_err(|error| syntax(error, end))?;
     limits::check(&parsed.expr)?;
 
     Ok(parsed)
@@ -273,9 +276,8 @@ pub(crate) fn has_subquery(expr: &impl Visit) -> bool {
 pub fn parse_single(tokens: Vec<TokenWithSpan>) -> Result<Statement, Error> {
     passwords::check(&tokens)?;
     let end = end_of(&tokens);
-    let builder = DFParserBuilder::new(tokens).with_dialect(&DIALECT);
-    let mut parser = builder.build().map_err(|error| syntax(error, end))?;
-    let mut statements = parser.parse_statements().map_err(|error| syntax(error, end))?;
+    let statements = synonyms::parse(tokens, |it| parser(it)?.parse_statements());
+    let mut statements = statements.map_err(|error| syntax(error, end))?;
     let count = statements.len();
     match (statements.pop_front(), count) {
         (Some(statement), 1) => Ok(statement),
@@ -283,11 +285,15 @@ pub fn parse_single(tokens: Vec<TokenWithSpan>) -> Result<Statement, Error> {
     }
 }
 
+fn parser(tokens: Vec<TokenWithSpan>) -> datafusion::error::Result<DFParser<'static>> {
+    DFParserBuilder::new(tokens).with_dialect(&DIALECT).build()
+}
+
 fn end_of(tokens: &[TokenWithSpan]) -> Location {
     tokens.last().map_or(Location::new(1, 1), |token| token.span.end)
 }
 
-/// Refuses everything but questions. What a query may contain is checked again on the plan.
+/// Refuses everything but questions. The binder checks what a query contains.
 fn check_reads_only(statement: Statement) -> Result<Statement, Error> {
     if is_query(sql_statement(&statement)?) { Ok(statement) } else { Err(refused(&statement)) }
 }
@@ -323,6 +329,13 @@ pub fn sql_statement_mut(statement: &mut Statement) -> Result<&mut SqlStatement,
     }
 }
 
+pub(crate) fn query_of_view(statement: &mut Statement) -> Result<&mut Query, Error> {
+    let SqlStatement::Query(query) = sql_statement_mut(statement)? else {
+        return Err(crate::error::invalid("a view must be a query"));
+    };
+    Ok(query)
+}
+
 fn is_query(statement: &SqlStatement) -> bool {
     matches!(
         statement,
@@ -337,7 +350,7 @@ fn is_query(statement: &SqlStatement) -> bool {
     )
 }
 
-fn refused(statement: &Statement) -> Error {
+pub(crate) fn refused(statement: &Statement) -> Error {
     let text = statement.to_string();
     let first = match statement {
         Statement::CreateExternalTable(_) => "CREATE EXTERNAL TABLE",

@@ -214,3 +214,10 @@ fn places(text: &str) -> Result<Vec<Occurrence>, Error> {
         Some(_) | None => Ok(places),
     }
 }
+
+/// Parses the text of an array of at most one dimension, in which `None` is NULL.
+#[must_use]
+pub fn list_of(text: &str) -> Option<Vec<Option<String>>> {
+    let literal = alluvium_rows::cast::ArrayLiteral::parse(text).ok()?;
+    (literal.dimensions.len() <= 1).then_some(literal.elements)
+}

@@ -19,10 +19,7 @@ pub(super) fn is_repeatable(plan: &LogicalPlan) -> PlanResult<bool> {
         }
         is_repeatable &= !matches!(
             node,
-            LogicalPlan::Explain(_)
-                | LogicalPlan::Analyze(_)
-                | LogicalPlan::DescribeTable(_)
-                | LogicalPlan::Extension(_)
+            LogicalPlan::Explain(_) | LogicalPlan::Analyze(_) | LogicalPlan::DescribeTable(_)
         );
         node.apply_expressions(|expr| {
             expr.apply(|part| {

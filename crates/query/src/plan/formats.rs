@@ -34,7 +34,7 @@ pub(crate) fn of_expr(expr: &Expr, inputs: &[&LogicalPlan]) -> Option<TextFormat
 
 /// Coerces the expressions of a plan: see `semantics::formats`.
 pub(crate) fn coerce(plan: LogicalPlan) -> PlanResult<LogicalPlan> {
-    Ok(FORMATS.coerce_plan(plan, &[])?.data)
+    Ok(FORMATS.coerce_plan(plan)?.data)
 }
 
 fn of_scan(formats: Formats, scan: &TableScan, column: &str) -> Option<TextFormat> {

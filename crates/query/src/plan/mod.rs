@@ -1,36 +1,35 @@
-//! Query planning: from SQL text through name lookup, rewrites and DataFusion to a running plan.
+//! Query planning: from SQL text through name lookup, the binder and DataFusion to a running plan.
 //!
 //! It recurses as deep as the statement nests, so it runs on `exec::planning_thread`.
 
 use std::sync::Arc;
 
-use datafusion::execution::context::{SQLOptions, SessionState};
+use datafusion::execution::context::SessionState;
 use datafusion::execution::{FunctionRegistry as _, SendableRecordBatchStream};
-use datafusion::logical_expr::LogicalPlan;
 use datafusion::sql::parser::Statement;
 
 use crate::cache::results::ResultLookup;
 use crate::catalog::QueryCatalog;
 use crate::catalog::postgres::{
-    definitions, object_functions, privileges, settings, simplify, user_functions,
+    definitions, object_functions, oid_aliases, privileges, settings, simplify, user_functions,
 };
 use crate::error::Error;
 use crate::exec::cancellation::CancelFlag;
 use crate::exec::error_mapping::from_datafusion;
 use crate::exec::registry::{Requester, cancel_function};
 use crate::exec::retry::Execution;
+use crate::lower::{self, result::restore_columns};
 use crate::name_lookup::names_in;
-use crate::parse::{Names, Parsed, is_explained};
-use crate::rewrite;
-use crate::rewrite::duplicate_columns::restore_columns;
+use crate::parse::{Names, Parsed, is_explained, precedence, sql_statement_mut};
 use crate::scope::QueryScope;
 use crate::search::{self, top_k::use_indexes};
-use crate::semantics::{Literals, check_decorrelated, typed_plan};
+use crate::semantics::{Literals, typed_plan};
 use crate::sources::Sources;
 use cacheability::is_repeatable;
 use point_lookup::is_point_lookup;
 use session::SharedSession;
 
+pub(crate) mod assignment;
 mod cacheability;
 pub(crate) mod formats;
 mod point_lookup;
@@ -54,6 +53,10 @@ impl Planner {
     ) -> Result<SessionState, Error> {
         let catalog = Arc::new(QueryCatalog::new(Arc::clone(scope)));
         let mut state = self.session.open(catalog, Arc::clone(&scope.stores), memory_bytes)?;
+        let start_ns = state
+            .execution_props()
+            .query_execution_start_time
+            .and_then(|it| it.timestamp_nanos_opt());
         if let Some(now_ms) = scope.pending.now_ms.and_then(|ms| i64::try_from(ms).ok()) {
             let now = chrono::DateTime::from_timestamp_millis(now_ms);
             state.execution_props_mut().query_execution_start_time = now;
@@ -61,6 +64,7 @@ impl Planner {
         let requester = Requester { user: scope.user.clone(), rights: scope.rights.clone() };
         let functions = std::iter::once(cancel_function(&scope.queries, requester))
             .chain(scope.user.iter().flat_map(|user| user_functions(user.as_str())))
+            .chain(crate::functions::clock::functions(start_ns, &scope.sources.clock))
             .chain(definitions(scope))
             .chain(privileges(scope))
             .chain(object_functions(scope))
@@ -93,8 +97,7 @@ impl Planner {
         Box::pin(self.bind_views(&names, scope, memory_bytes)).await?;
         let mut state = self.state(scope, memory_bytes)?;
         let recovered = |error| from_datafusion(error, &scope.stats, memory_bytes);
-        let plan = state.statement_to_plan(statement).await.map_err(recovered)?;
-        check_plan(&plan)?;
+        let plan = lower::statement(&statement, &state).map_err(recovered)?;
         // One partition keeps changes in log order.
         if is_point_lookup(&plan).map_err(recovered)?
             || crate::changes::is_read_by(&plan).map_err(recovered)?
@@ -112,7 +115,6 @@ impl Planner {
         }
         // The optimizer computes what is constant.
         let plan = state.optimize(&plan).map_err(recovered)?;
-        check_decorrelated(&plan).map_err(recovered)?;
         let plan = use_indexes(plan).map_err(recovered)?;
         // An approximate result depends on the index files and on the session's settings.
         let lookup = lookup.filter(|_| !plan.transformed);
@@ -136,7 +138,7 @@ impl Planner {
         let names = names_in(&parsed.relations, scope)?;
         let mut statement = parsed.resolve(&names)?;
         simplify(&mut statement, &|name| self.session.is_aggregate(name))?;
-        let literals = rewrite::statement(&mut statement)?;
+        let literals = prepare(&mut statement)?;
         if is_explained(&statement) {
             // It shows what is below a view.
             scope.require_read_all("EXPLAIN")?;
@@ -145,18 +147,11 @@ impl Planner {
     }
 }
 
-/// Refuses what a parsed question may still hide: SELECT INTO, data changes inside WITH, settings.
-#[expect(clippy::wildcard_enum_match_arm, reason = "any other plan has the change below it")]
-fn check_plan(plan: &LogicalPlan) -> Result<(), Error> {
-    let options =
-        SQLOptions::new().with_allow_ddl(false).with_allow_dml(false).with_allow_statements(false);
-    let refused = |_| {
-        let statement = match plan {
-            LogicalPlan::Ddl(_) => "SELECT INTO",
-            LogicalPlan::Explain(_) | LogicalPlan::Analyze(_) => "EXPLAIN",
-            _ => "a data-modifying statement in a query",
-        };
-        Error::NotAQuery { statement: statement.to_owned() }
-    };
-    options.verify_plan(plan).map_err(refused)
+/// Prepares a statement for the binder. Returns its numeric literals, which typing needs.
+pub(crate) fn prepare(statement: &mut Statement) -> Result<Literals, Error> {
+    let statement = sql_statement_mut(statement)?;
+    precedence::restore(statement);
+    oid_aliases::expand(statement);
+    assignment::mark_all_rows(statement);
+    Literals::of(statement)
 }

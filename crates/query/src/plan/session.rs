@@ -18,6 +18,7 @@ use alluvium_stdx::durable;
 use crate::catalog::QueryCatalog;
 use crate::catalog::postgres::Compatibility;
 use crate::error::{Error, is_full};
+use crate::lower::shared::SharingPlanner;
 use crate::memory::batch_split::BATCH_ROWS;
 use crate::memory::memory_pool;
 use crate::memory::output_size::{BoundConcat, BoundFunctions, bounded, bounded_string_agg};
@@ -71,18 +72,15 @@ impl SharedSession {
         let options = config.options_mut();
         // A file of this size is worth a second thread.
         options.optimizer.repartition_file_min_size = SPLIT_FILE_BYTES;
-        // Names are folded by `parse::identifiers`; a second folding would disagree with it.
-        options.sql_parser.enable_ident_normalization = false;
-        // Text keeps the type that the dataset's schema says.
-        options.sql_parser.map_string_types_to_utf8view = false;
         // A TIMESTAMPTZ is a moment: without a zone it would be a time of day somewhere. Files say it by this name.
         options.execution.time_zone = Some("UTC".to_owned());
         semantics::configure(options);
-        let builder = SessionStateBuilder::new().with_config(config).with_default_features();
+        let builder = SessionStateBuilder::new()
+            .with_config(config)
+            .with_default_features()
+            .with_query_planner(Arc::new(SharingPlanner));
         let mut template = semantics::with_rules(crate::functions::with_operators(builder)).build();
-        for function in semantics::functions() {
-            drop(template.register_udf(Arc::new(function)).map_err(Error::setup)?);
-        }
+        drop(template.register_udf(Arc::new(semantics::marker())).map_err(Error::setup)?);
         template.register_function_rewrite(Arc::new(CheckIntegers)).map_err(Error::setup)?;
         template.register_function_rewrite(Arc::new(AnyToInList)).map_err(Error::setup)?;
         template.register_function_rewrite(Arc::new(ByteaLiterals)).map_err(Error::setup)?;

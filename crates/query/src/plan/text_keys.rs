@@ -48,7 +48,10 @@ fn with_views(aggregate: &Aggregate) -> PlanResult<Option<LogicalPlan>> {
 
 /// Returns `plan` with those of the columns as views that it only passes on, unless there is none.
 #[expect(clippy::wildcard_enum_match_arm, reason = "other nodes may read any column")]
-fn reading_views(plan: &LogicalPlan, mut names: Vec<&str>) -> PlanResult<Option<LogicalPlan>> {
+fn reading_views<'a>(
+    plan: &'a LogicalPlan,
+    mut names: Vec<&'a str>,
+) -> PlanResult<Option<LogicalPlan>> {
     let input = match plan {
         LogicalPlan::TableScan(scan) => {
             remove_used(&mut names, &scan.filters);
@@ -60,11 +63,15 @@ fn reading_views(plan: &LogicalPlan, mut names: Vec<&str>) -> PlanResult<Option<
             &filter.input
         }
         LogicalPlan::Projection(Projection { expr, input, schema, .. }) => {
-            let computed = expr.iter().zip(schema.fields()).filter(|(it, _)| name_of(it).is_none());
-            for (expr, field) in computed {
-                remove_used(&mut names, [expr]);
-                names.retain(|name| name != field.name());
+            let (keys, mut others) = (std::mem::take(&mut names), Vec::new());
+            for (expr, field) in expr.iter().zip(schema.fields()) {
+                let value = if let Expr::Alias(alias) = expr { &alias.expr } else { expr };
+                match name_of(value).filter(|_| keys.contains(&field.name().as_str())) {
+                    Some(source) => names.push(source),
+                    None => others.push(value),
+                }
             }
+            remove_used(&mut names, others);
             input
         }
         _ => return Ok(None),

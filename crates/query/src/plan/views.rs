@@ -3,19 +3,20 @@
 use std::sync::Arc;
 
 use datafusion::catalog::TableProvider;
-use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder};
+use datafusion::logical_expr::{Expr, LogicalPlanBuilder};
 
+use alluvium_sql::Options;
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::QueryViewRecord;
 use alluvium_types::{DatasetName, LogIndex, QueryView, Rights};
 
-use super::{Planner, check_plan};
+use super::{Planner, prepare};
 use crate::error::Error;
 use crate::exec::error_mapping::from_datafusion;
 use crate::identity::referenced;
+use crate::lower::{self, Lowered};
 use crate::name_lookup::query_view;
-use crate::parse::{Names, parse_single, split_version, tokenize};
-use crate::rewrite;
+use crate::parse::{Names, parse_single, query_of_view, split_version, tokenize};
 use crate::scope::{QueryScope, WithinView};
 use crate::semantics::typed_plan;
 use crate::view::query::{QueryViewTable, inline};
@@ -48,11 +49,11 @@ impl Planner {
     /// Returns the plan of a view that is being defined, with the views in it as scans.
     pub(crate) async fn plan_definition(
         &self,
-        view: &QueryView,
+        view: (&QueryView, Options),
         scope: &Arc<QueryScope>,
         memory_bytes: usize,
-    ) -> Result<LogicalPlan, Error> {
-        let inner = inner_scope(view, (scope.at, scope.at), scope.rights.clone(), scope);
+    ) -> Result<Lowered, Error> {
+        let inner = inner_scope(view.0, (scope.at, scope.at), scope.rights.clone(), scope);
         self.plan_query(view, inner, &mut (memory_bytes, EXPANSIONS_MAX)).await
     }
 
@@ -68,8 +69,11 @@ impl Planner {
         let rights = owner_rights(&record, scope)?;
         let rights = rights.ok_or_else(|| broken("its owner was dropped".to_owned()))?;
         let inner = inner_scope(&record.view, (record.changed_at, at), rights, scope);
-        let (is_open, plan) =
-            (scope.can_read_all(), Box::pin(self.plan_query(&record.view, inner, budget)).await);
+        let (is_open, plan) = (
+            scope.can_read_all(),
+            Box::pin(self.plan_query((&record.view, Options { is_stored: true }), inner, budget))
+                .await,
+        );
         // After a rename in between, the name of a source may have meant another table.
         let current = catalog::query_view(scope.sources.view.as_ref(), &name)?;
         let current = current.ok_or_else(|| broken("it was dropped or renamed".to_owned()))?;
@@ -77,7 +81,7 @@ impl Planner {
             return Box::pin(self.view_table((name, current), (scope, at), budget)).await;
         }
         let plan = match plan {
-            Ok(plan) => plan,
+            Ok(lowered) => lowered.plan,
             Err(Error::NotPermitted { .. } | Error::RoleRequired { .. }) => {
                 return Err(broken("its owner may no longer read what it reads".to_owned()));
             }
@@ -100,10 +104,10 @@ impl Planner {
 
     async fn plan_query(
         &self,
-        view: &QueryView,
+        (view, options): (&QueryView, Options),
         scope: Arc<QueryScope>,
         budget: &mut (usize, usize),
-    ) -> Result<LogicalPlan, Error> {
+    ) -> Result<Lowered, Error> {
         let memory_bytes = budget.0;
         let recovered = |error| from_datafusion(error, &scope.stats, memory_bytes);
         for source in view.sources.iter().filter(|it| referenced(&it.written).is_none()) {
@@ -114,11 +118,13 @@ impl Planner {
             }
         }
         let mut statement = parse_single(tokenize(&view.query)?)?;
-        let literals = rewrite::statement(&mut statement)?;
+        let literals = prepare(&mut statement)?;
         let state = self.state(&scope, memory_bytes)?;
-        let plan = state.statement_to_plan(statement).await.map_err(recovered)?;
-        check_plan(&plan)?;
-        super::formats::coerce(plan).and_then(|plan| typed_plan(plan, &literals)).map_err(recovered)
+        let lowered =
+            lower::query(query_of_view(&mut statement)?, options, &state).map_err(recovered)?;
+        let plan =
+            super::formats::coerce(lowered.plan).and_then(|plan| typed_plan(plan, &literals));
+        Ok(Lowered { plan: plan.map_err(recovered)?, ..lowered })
     }
 }
 

@@ -6,21 +6,21 @@
 use std::sync::Arc;
 
 use datafusion::arrow::array::{Array as _, ArrayRef, AsArray as _, BooleanArray};
+use datafusion::arrow::compute;
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::DFSchema;
 use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::planner::{ExprPlanner, PlannerResult, RawBinaryExpr};
-use datafusion::logical_expr::{Expr, ScalarUDF, cast};
+use datafusion::logical_expr::{Expr, cast};
 
 use super::function::Function;
+use super::operand::Operand;
 use super::rewrite::{replace, type_of};
 use crate::vector::is_vector;
 
-/// `any_of(x = ANY(array), array)` is the comparison's right result.
-pub(crate) const ANY_OF: &str = "any_of";
-
-pub(super) fn any_of() -> ScalarUDF {
-    AnyOf.into_udf()
+/// Corrects a comparison with `ANY` elements of an array for NULLs, and for an empty array.
+pub(crate) fn any_of(is_found: Expr, array: Expr) -> Expr {
+    AnyOf.call(vec![is_found, array])
 }
 
 /// Casts an array literal to the type of the array on the other side of an operator.
@@ -52,7 +52,7 @@ impl ExprPlanner for LiteralOperands {
 struct AnyOf;
 
 impl Function for AnyOf {
-    const NAME: &'static str = ANY_OF;
+    const NAME: &'static str = "any_of";
     const IS_NAMED_BY_ARGUMENT: bool = true;
 
     fn result_type(&self, first: &DataType) -> DataType {
@@ -74,5 +74,40 @@ impl Function for AnyOf {
 
     fn is_always_nullable(&self) -> bool {
         true
+    }
+}
+
+/// Removes the field ids from the types of stored arrays that meet other arrays. DataFusion takes
+/// such types for equal in some places, and not in others.
+pub(super) fn unify_elements(operands: &mut [Operand<'_>]) -> bool {
+    let (are_equal, mut is_changed) =
+        (operands.windows(2).all(|it| it[0].data_type == it[1].data_type), false);
+    for operand in operands.iter_mut().filter(|_| !are_equal) {
+        let plain = WithoutIds.result_type(&operand.data_type);
+        if plain != operand.data_type {
+            replace(operand.expr, |array| WithoutIds.call(vec![array]));
+            (operand.data_type, is_changed) = (plain, true);
+        }
+    }
+    is_changed
+}
+
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct WithoutIds;
+
+impl Function for WithoutIds {
+    const NAME: &'static str = "without_ids";
+
+    fn result_type(&self, first: &DataType) -> DataType {
+        match first {
+            DataType::List(of) if !is_vector(first) => {
+                DataType::new_list(self.result_type(of.data_type()), true)
+            }
+            other => other.clone(),
+        }
+    }
+
+    fn evaluate(&self, args: &[ArrayRef]) -> PlanResult<ArrayRef> {
+        Ok(compute::cast(&args[0], &self.result_type(args[0].data_type()))?)
     }
 }

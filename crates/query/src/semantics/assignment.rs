@@ -21,7 +21,7 @@ use super::operand::{Kind, Scope};
 
 pub(crate) const ASSIGN: &str = "assign_to_column";
 
-pub(super) fn marker() -> ScalarUDF {
+pub(crate) fn marker() -> ScalarUDF {
     ScalarUDF::from(Marker { signature: Signature::variadic_any(Volatility::Immutable) })
 }
 
@@ -43,7 +43,7 @@ impl Scope<'_> {
     }
 }
 
-/// The call as the SQL planner sees it. Typing replaces it.
+/// The call as it is lowered. Typing replaces it.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Marker {
     signature: Signature,

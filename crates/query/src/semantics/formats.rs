@@ -11,7 +11,7 @@ use datafusion::common::{Column, DFSchema};
 use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{
-    Distinct, EmptyRelation, Expr, LogicalPlan, Operator, TableScan, WindowFunctionDefinition, lit,
+    EmptyRelation, Expr, LogicalPlan, Operator, TableScan, WindowFunctionDefinition, lit,
 };
 
 use alluvium_functions::result_formats;
@@ -25,7 +25,8 @@ use crate::functions::scalar::Unresolved;
 
 /// The functions whose result consists of values of their first argument.
 const SELECTORS: &str = "array_agg array_append array_concat array_element array_fill array_remove \
-    array_replace array_slice first_value lag last_value lead mode nth_value percentile_disc trim_array";
+    array_replace array_slice first_value lag last_value lead mode nth_value or_empty percentile_disc \
+    trim_array";
 
 #[derive(Clone, Copy)]
 pub(crate) struct Formats {
@@ -54,15 +55,12 @@ impl Formats {
             (LogicalPlan::TableScan(scan), _) => (self.of_scan)(self, scan, field.name()),
             (LogicalPlan::EmptyRelation(_), _) => format_of(field),
             (LogicalPlan::Projection(node), _) => self.of_expr(node.expr.get(nth)?, &inputs),
-            (LogicalPlan::Distinct(Distinct::On(node)), _) => {
-                self.of_expr(node.select_expr.get(nth)?, &inputs)
-            }
             (LogicalPlan::Values(node), _) => {
                 self.common(node.values.iter().filter_map(|row| row.get(nth)), &[])
             }
             (LogicalPlan::SubqueryAlias(_) | LogicalPlan::Subquery(_), _)
             | (LogicalPlan::RecursiveQuery(_), true) => self.of_output(inputs.first()?, nth),
-            (LogicalPlan::Unnest(node), true) => {
+            (LogicalPlan::Unnest(node), _) => {
                 self.of_output(&node.input, *node.dependency_indices.get(nth)?)
             }
             (LogicalPlan::Union(_), _) => {
@@ -95,9 +93,6 @@ impl Formats {
         match expr {
             Expr::Alias(alias) => self.of_expr(&alias.expr, inputs),
             Expr::Column(column) => self.of_column(column, inputs),
-            Expr::OuterReferenceColumn(_, column) if self.is_argument => {
-                self.of_column(column, inputs)
-            }
             Expr::ScalarSubquery(scalar) => self.of_output(&scalar.subquery, 0),
             Expr::Case(case) => {
                 let results =
@@ -125,6 +120,7 @@ impl Formats {
         let first = || self.of_argument(args.first()?, inputs);
         match (name, self.is_argument) {
             ("coalesce" | "nullif", _) | ("make_array", true) => self.common(args.iter(), inputs),
+            ("only_row", _) => first(),
             (_, true) if SELECTORS.split(' ').any(|it| it == name) => first(),
             _ => {
                 let preferred = result_formats(name).next()?;
@@ -149,28 +145,15 @@ impl Formats {
         formats.next()?.filter(|first| formats.all(|other| other == Some(*first)))
     }
 
-    /// `outer` has what the enclosing queries read, innermost first.
-    pub(crate) fn coerce_plan(
-        self,
-        plan: LogicalPlan,
-        outer: &[&LogicalPlan],
-    ) -> PlanResult<Transformed<LogicalPlan>> {
+    pub(crate) fn coerce_plan(self, plan: LogicalPlan) -> PlanResult<Transformed<LogicalPlan>> {
         let is_candidate = |expr: &Expr| match expr {
             Expr::BinaryExpr(it) => {
                 it.op == Operator::StringConcat || is_string(&it.left) || is_string(&it.right)
             }
-            Expr::InList(_)
-            | Expr::ScalarSubquery(_)
-            | Expr::Exists(_)
-            | Expr::InSubquery(_)
-            | Expr::SetComparison(_) => true,
+            Expr::InList(_) | Expr::ScalarSubquery(_) => true,
             _ => is_library_call(expr),
         };
-        // A lateral subquery reads the other side of its join.
-        let left =
-            if let LogicalPlan::Join(join) = &plan { Some(Arc::clone(&join.left)) } else { None };
-        let beside = Vec::from_iter(outer.iter().copied().chain(left.as_deref()));
-        plan.map_children(|input| self.coerce_plan(input, &beside))?.transform_data(|node| {
+        plan.map_children(|input| self.coerce_plan(input))?.transform_data(|node| {
             let mut has_candidate = false;
             node.apply_expressions(|expr| {
                 has_candidate |= expr.exists(|it| Ok(is_candidate(it)))?;
@@ -180,9 +163,9 @@ impl Formats {
                 return Ok(Transformed::no(node));
             }
             let inputs = Vec::from_iter(node.inputs().into_iter().cloned());
-            let inputs = Vec::from_iter(inputs.iter().chain(outer.iter().copied()));
+            let inputs = Vec::from_iter(&inputs);
             let cast = |text, format| json::cast(format).call(vec![text]);
-            node.map_subqueries(|it| self.coerce_plan(it, &inputs))?.transform_data(|node| {
+            node.map_subqueries(|it| self.coerce_plan(it))?.transform_data(|node| {
                 edit_expressions(node, &mut |expr| {
                     edit_up(expr, &mut |it| Ok(self.coerce(it, &inputs, cast)))
                 })
@@ -228,10 +211,10 @@ impl Formats {
         let Some(format) = format.flatten().filter(|it| *it != TextFormat::Uuid) else {
             return false;
         };
-        // Columns of enclosing queries may repeat the names of nearer ones.
-        let mut types =
-            (0..=inputs.len()).map(|end| type_of(argument, &merge_schema(&inputs[..end])));
-        let Some(data_type) = types.find(|it| !it.is_null()) else { return false };
+        let data_type = type_of(argument, &merge_schema(inputs));
+        if data_type.is_null() {
+            return false;
+        }
         // Unless it has the format as a result too, some of its values are unchecked text.
         let function = match (data_type, self.of_expr(argument, inputs)) {
             (DataType::List(of), _) if of.data_type().is_string() => json::array_cast(format),

@@ -8,13 +8,12 @@ use datafusion::common::tree_node::{Transformed, TreeNode as _};
 use datafusion::error::Result as PlanResult;
 use datafusion::execution::context::SessionState;
 use datafusion::logical_expr::utils::merge_schema;
-use datafusion::logical_expr::{Aggregate, Distinct, DistinctOn, Expr, LogicalPlan};
+use datafusion::logical_expr::{Aggregate, Distinct, Expr, LogicalPlan};
 use datafusion::optimizer::AnalyzerRule;
 use datafusion::optimizer::analyzer::type_coercion::TypeCoercionRewriter;
 
-use super::rewrite::{columns, edit_expressions, edit_up, outputs, project, subquery};
-use super::subqueries::VALUE;
-use super::{aggregates, casts, correlation, keys, scalars, set_operations, simplifier, windows};
+use super::rewrite::{columns, edit_expressions, edit_up};
+use super::{aggregates, casts, keys, scalars, set_operations, simplifier, windows};
 
 pub(crate) const GUARDS: &str = "guards";
 
@@ -72,23 +71,10 @@ fn guard_node(plan: LogicalPlan, schema: &DFSchema) -> PlanResult<Transformed<Lo
             let is_changed = keys::keys(exprs.map(unaliased), schema)?;
             Ok(Transformed::new_transformed(LogicalPlan::Sort(sort), is_changed))
         }
-        LogicalPlan::Filter(filter) => correlation::rename_namesakes(filter),
-        LogicalPlan::Aggregate(mut aggregate) => {
-            let is_changed = correlation::project_keys(&mut aggregate)?;
-            let mut guarded = keys::guard_groups(aggregate)?;
-            guarded.transformed |= is_changed;
-            Ok(guarded)
-        }
+        LogicalPlan::Aggregate(aggregate) => keys::guard_groups(aggregate),
         LogicalPlan::Distinct(Distinct::All(input)) if has_keys() => {
             let groups = Aggregate::try_new(Arc::clone(&input), columns(&input), Vec::new())?;
             Ok(Transformed::yes(keys::guard_groups(groups)?.data))
-        }
-        LogicalPlan::Distinct(Distinct::On(distinct)) => {
-            let DistinctOn { mut on_expr, select_expr, mut sort_expr, input, .. } = distinct;
-            let sorted = sort_expr.iter_mut().flatten().map(|key| &mut key.expr);
-            keys::keys(on_expr.iter_mut().chain(sorted).map(unaliased), schema)?;
-            let distinct = DistinctOn::try_new(on_expr, select_expr, sort_expr, input)?;
-            Ok(Transformed::yes(LogicalPlan::Distinct(Distinct::On(distinct))))
         }
         LogicalPlan::Join(join) if set_operations::keeps_duplicates(&join) => {
             set_operations::pair_duplicates(join).map(Transformed::yes)
@@ -103,23 +89,10 @@ fn unaliased(expr: &mut Expr) -> &mut Expr {
 }
 
 fn guard_tree(expr: &mut Expr, schema: &DFSchema) -> PlanResult<bool> {
-    edit_up(expr, &mut |node| {
-        correlation::check_subquery(node)?;
-        match node {
-            Expr::Cast(_) | Expr::TryCast(_) => casts::guard(node, schema),
-            Expr::AggregateFunction(call) => aggregates::guard(call, schema),
-            Expr::WindowFunction(call) => windows::guard(call, schema),
-            Expr::InSubquery(test) => {
-                if !keys::key(&mut test.expr, schema)? {
-                    return Ok(false);
-                }
-                let (mut exprs, input) = outputs(&test.subquery.subquery);
-                let mut candidate = exprs.remove(0).unalias();
-                keys::key(&mut candidate, input.schema())?;
-                test.subquery = subquery(project(vec![candidate.alias(VALUE)], input)?);
-                Ok(true)
-            }
-            _ => Ok(keys::guard(node, schema)? || scalars::guard(node, schema)?),
-        }
+    edit_up(expr, &mut |node| match node {
+        Expr::Cast(_) | Expr::TryCast(_) => casts::guard(node, schema),
+        Expr::AggregateFunction(call) => aggregates::guard(call, schema),
+        Expr::WindowFunction(call) => windows::guard(call, schema),
+        _ => Ok(keys::guard(node, schema)? || scalars::guard(node, schema)?),
     })
 }

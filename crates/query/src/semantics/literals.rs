@@ -1,10 +1,11 @@
-//! The exact values of a statement's numeric literals, which the SQL planner reads as doubles.
+//! The exact values of a statement's numeric literals, which the binder reads as doubles.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 use datafusion::arrow::datatypes::DECIMAL128_MAX_PRECISION;
 use datafusion::common::ScalarValue;
+use datafusion::logical_expr::{Expr, lit};
 use datafusion::sql::sqlparser::ast::{Value, ValueWithSpan, Visit, Visitor};
 
 use alluvium_rows::cast::plain_decimal;
@@ -51,7 +52,7 @@ impl Visitor for Literals {
 
     fn pre_visit_value(&mut self, value: &ValueWithSpan) -> ControlFlow<String> {
         let Value::Number(text, _) = &value.value else { return ControlFlow::Continue(()) };
-        let (Err(_), Ok(double)) = (text.parse::<i64>(), text.parse::<f64>()) else {
+        let Some(double) = alluvium_sql::double_of(text) else {
             return ControlFlow::Continue(());
         };
         let mantissa = text.split(['e', 'E']).next().unwrap_or_default();
@@ -68,6 +69,11 @@ impl Visitor for Literals {
         }
         ControlFlow::Continue(())
     }
+}
+
+/// Returns the decimal that a string literal spells.
+pub(crate) fn decimal_literal(text: &Expr) -> Option<Expr> {
+    Some(lit(Decimal::parse(text.as_literal()?.try_as_str()??)?.scalar()))
 }
 
 impl Decimal {

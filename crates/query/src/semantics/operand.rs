@@ -82,11 +82,6 @@ impl<'a> Scope<'a> {
         Self { schema, literals, inputs: Vec::new() }
     }
 
-    /// Returns the scope of a subquery's expressions over `input`.
-    pub(super) fn within(&self, input: Arc<LogicalPlan>) -> Self {
-        Self::over(vec![input], self.literals)
-    }
-
     pub(super) fn operand<'e>(&self, expr: &'e mut Expr) -> Operand<'e> {
         let data_type = type_of(expr, &self.schema);
         let inputs: Vec<&LogicalPlan> = self.inputs.iter().map(AsRef::as_ref).collect();

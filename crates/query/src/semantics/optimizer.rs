@@ -8,7 +8,6 @@ use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::{Expr, Limit, LogicalPlan};
 use datafusion::optimizer::{ApplyOrder, Optimizer, OptimizerConfig, OptimizerRule};
 
-use super::mark_joins::MarkJoins;
 use super::simplifier::ShieldedSimplifier;
 
 type Rule = Arc<dyn OptimizerRule + Send + Sync>;
@@ -20,8 +19,12 @@ pub(super) fn rules() -> Vec<Rule> {
             "simplify_expressions" => vec![Arc::new(ShieldedSimplifier::default())],
             "single_distinct_aggregation_to_group_by" => vec![unless(has_plain_sum)],
             "eliminate_group_by_constant" => vec![unless(has_no_group_column)],
-            "decorrelate_predicate_subquery" => vec![Arc::new(MarkJoins(Arc::clone(&rule))), rule],
-            "push_down_filter" => vec![unless(filters_grand_total)],
+            // The binder has done this.
+            "decorrelate_predicate_subquery"
+            | "decorrelate_lateral_join"
+            | "rewrite_set_comparison" => Vec::new(),
+            "common_sub_expression_eliminate" => vec![unless(repeats_call)],
+            "push_down_filter" => vec![unless(filters_barrier)],
             "extract_equijoin_predicate" => vec![unless(matches_nulls)],
             "eliminate_cross_join" => vec![unless(has_inner_join_on_nulls)],
             "replace_distinct_aggregate" | "eliminate_duplicated_expr" | "optimize_projections" => {
@@ -48,15 +51,40 @@ fn has_no_group_column(plan: &LogicalPlan) -> bool {
     !aggregate.group_expr.iter().any(|key| matches!(key, Expr::Column(_)))
 }
 
-/// The rule would move a condition without columns below an aggregate that has a row regardless.
-fn filters_grand_total(plan: &LogicalPlan) -> bool {
+/// The rule would move a condition without columns below an aggregate that has a row regardless,
+/// or into rows that are shared.
+fn filters_barrier(plan: &LogicalPlan) -> bool {
     let LogicalPlan::Filter(filter) = plan else { return false };
     match filter.input.as_ref() {
         LogicalPlan::Aggregate(below) => {
             matches!(below.group_expr[..], [] | [Expr::GroupingSet(_)])
         }
-        below => filters_grand_total(below),
+        LogicalPlan::Extension(_) => true,
+        below => filters_barrier(below),
     }
+}
+
+/// The rule would move a repeated window function into a projection, and lose the number of a
+/// grouping set beside a repeated aggregate.
+fn repeats_call(plan: &LogicalPlan) -> bool {
+    let search = plan.apply_with_subqueries(|mut node| {
+        let mut calls = Vec::new();
+        match node {
+            LogicalPlan::Aggregate(it) if matches!(it.group_expr[..], [Expr::GroupingSet(_)]) => {
+                calls.extend(&it.aggr_expr)
+            }
+            _ => {
+                while let LogicalPlan::Window(window) = node {
+                    calls.extend(&window.window_expr);
+                    node = &window.input;
+                }
+            }
+        }
+        let calls = Vec::from_iter(calls.into_iter().map(|it| it.clone().unalias_nested().data));
+        let is_found = (1..calls.len()).any(|nth| calls[..nth].contains(&calls[nth]));
+        Ok(if is_found { TreeNodeRecursion::Stop } else { TreeNodeRecursion::Continue })
+    });
+    !matches!(search, Ok(TreeNodeRecursion::Continue))
 }
 
 /// A join matches NULLs in all its keys or in none, and the rule would add keys compared with `=`.

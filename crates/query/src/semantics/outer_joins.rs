@@ -1,4 +1,4 @@
-//! The side of an outer join that is padded with NULLs.
+//! The side of an outer join that is padded with NULLs, and likewise the input of grouping sets.
 //!
 //! DataFusion carries what it knows about that side's columns through the join. A column that was
 //! constant then still counts as constant, so a sort, a group or a window by it is dropped.
@@ -11,6 +11,7 @@ use datafusion::error::Result as PlanResult;
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_expr::EquivalenceProperties;
 use datafusion::physical_expr::expressions::Column;
+use datafusion::physical_plan::aggregates::AggregateExec;
 use datafusion::physical_plan::joins::{HashJoinExec, NestedLoopJoinExec, SortMergeJoinExec};
 use datafusion::physical_plan::{
     DisplayAs, DisplayFormatType, ExecutionPlan, ExecutionPlanProperties as _, PlanProperties,
@@ -27,6 +28,12 @@ pub(super) fn forget_constants(plan: &Plan) -> PlanResult<Option<Plan>> {
         Some(JoinType::Left) => [false, true],
         Some(JoinType::Right) => [true, false],
         Some(JoinType::Full) => [true, true],
+        _ if plan
+            .downcast_ref::<AggregateExec>()
+            .is_some_and(|it| 1 < it.group_expr().groups().len()) =>
+        {
+            [true, false]
+        }
         _ => return Ok(None),
     };
     let (mut sides, mut is_changed): (Vec<Plan>, _) =

@@ -10,11 +10,13 @@ use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_expr::{AcrossPartitions, PhysicalExpr};
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
 use datafusion::physical_optimizer::optimizer::PhysicalOptimizer;
+use datafusion::physical_optimizer::output_requirements::OutputRequirements;
 use datafusion::physical_optimizer::projection_pushdown::ProjectionPushdown;
 use datafusion::physical_plan::filter::{FilterExec, FilterExecBuilder};
 use datafusion::physical_plan::joins::{HashJoinExec, NestedLoopJoinExec};
 use datafusion::physical_plan::limit::LocalLimitExec;
 use datafusion::physical_plan::projection::{ProjectionExec, remove_unnecessary_projections};
+use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties as _};
 
@@ -47,7 +49,19 @@ pub(super) fn rules() -> Vec<Rule> {
         optimize: |plan, _| replace_each(plan, super::outer_joins::forget_constants),
     });
     let rules = PhysicalOptimizer::new().rules.into_iter().flat_map(guarded);
-    std::iter::once(padded).chain(rules).collect()
+    let ordered = Arc::new(Guard { name: "OrderBesideSubqueries", optimize: require_order });
+    [padded, ordered].into_iter().chain(rules).collect()
+}
+
+/// DataFusion does not find the order of the result below the operator that runs subqueries, and
+/// would remove a sort whose keys are not returned.
+fn require_order(plan: Plan, config: &ConfigOptions) -> PlanResult<Plan> {
+    if plan.downcast_ref::<ScalarSubqueryExec>().is_none() {
+        return Ok(plan);
+    }
+    let mut inputs = Vec::from_iter(plan.children().into_iter().cloned());
+    inputs[0] = OutputRequirements::new_add_mode().optimize(Arc::clone(&inputs[0]), config)?;
+    plan.with_new_children(inputs)
 }
 
 fn replace_each(plan: Plan, replace: fn(&Plan) -> PlanResult<Option<Plan>>) -> PlanResult<Plan> {

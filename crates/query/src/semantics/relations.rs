@@ -20,7 +20,7 @@ use super::vectors::unify_vectors;
 
 /// Types one plan node, after its inputs and its expressions.
 ///
-/// `planned` has the columns that the SQL planner gave it, and `is_changed` whether they may differ.
+/// `planned` has the columns that lowering gave it, and `is_changed` whether they may differ.
 pub(super) fn type_node(
     plan: LogicalPlan,
     planned: &DFSchema,
@@ -67,7 +67,10 @@ pub(super) fn unify(column: &mut [Operand<'_>]) -> bool {
     if is_double && [Kind::Decimal, Kind::Other, Kind::Text].iter().all(|it| !has(column, *it)) {
         return to_doubles(column);
     }
-    unify_numbers(column).0 || unify_times(column) || unify_vectors(column)
+    unify_numbers(column).0
+        || unify_times(column)
+        || unify_vectors(column)
+        || super::arrays::unify_elements(column)
 }
 
 fn type_union(union: &Union, literals: &Literals) -> PlanResult<LogicalPlan> {

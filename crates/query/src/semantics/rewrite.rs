@@ -3,13 +3,11 @@
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::DataType;
+use datafusion::common::DFSchema;
 use datafusion::common::tree_node::{Transformed, TreeNode as _};
-use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
-use datafusion::logical_expr::{
-    Expr, ExprSchemable as _, LogicalPlan, Operator, Projection, Subquery, lit,
-};
+use datafusion::logical_expr::{Expr, ExprSchemable as _, LogicalPlan, Operator, Projection};
 
 pub(super) type Edit<'a> = dyn FnMut(&mut Expr) -> PlanResult<bool> + 'a;
 
@@ -89,18 +87,9 @@ pub(super) fn project(exprs: Vec<Expr>, input: Arc<LogicalPlan>) -> PlanResult<A
     Ok(Arc::new(LogicalPlan::Projection(Projection::try_new(exprs, input)?)))
 }
 
-pub(super) fn subquery(plan: Arc<LogicalPlan>) -> Subquery {
-    let outer_ref_columns = plan.all_out_ref_exprs();
-    Subquery { subquery: plan, outer_ref_columns, spans: Default::default() }
-}
-
 /// Returns `Null` for an expression without a valid type. Type coercion reports it later.
 pub(super) fn type_of(expr: &Expr, schema: &DFSchema) -> DataType {
     expr.get_type(schema).unwrap_or(DataType::Null)
-}
-
-pub(super) fn unknown() -> Expr {
-    lit(ScalarValue::Boolean(None))
 }
 
 pub(crate) fn is_comparison(op: Operator) -> bool {

@@ -61,6 +61,7 @@ pub(super) fn simplified(
     let context = SimplifyContext::builder()
         .with_schema(Arc::clone(&schema))
         .with_config_options(Arc::clone(state.config_options()))
+        .with_query_execution_start_time(state.execution_props().query_execution_start_time)
         .build();
     edit_up(&mut expr, &mut |node| Ok(shield(node)))?;
     expr = ExprSimplifier::new(context).simplify(expr)?;

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::DataType;
+use datafusion::common::DFSchema;
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TreeNode as _, TreeNodeRewriter as _};
-use datafusion::common::{DFSchema, ExprSchema as _, plan_err};
 use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::expr_rewriter::FunctionRewrite as _;
 use datafusion::logical_expr::{Expr, LogicalPlan, Operator};
@@ -24,9 +24,9 @@ use super::vectors::unify_vectors;
 use super::{relations, rows, subqueries, times, windows};
 use crate::functions::aggregate::Aggregate;
 
-/// Types a plan that the SQL planner made from a statement with these literals.
+/// Types a plan that was lowered from a statement with these literals.
 pub(crate) fn typed_plan(plan: LogicalPlan, literals: &Literals) -> PlanResult<LogicalPlan> {
-    Ok(type_plan(plan, literals, &[])?.data)
+    Ok(type_plan(plan, literals)?.data)
 }
 
 /// Types an expression without subqueries.
@@ -35,48 +35,27 @@ pub(crate) fn typed_expr(
     schema: DFSchema,
     literals: &Literals,
 ) -> PlanResult<Expr> {
-    Scope::of_columns(schema, literals).type_tree(&mut expr, &[])?;
+    Scope::of_columns(schema, literals).type_tree(&mut expr)?;
     Ok(expr)
 }
 
-/// `outer` has the columns of the enclosing queries, innermost first.
-fn type_plan(
-    plan: LogicalPlan,
-    literals: &Literals,
-    outer: &[&DFSchema],
-) -> PlanResult<Transformed<LogicalPlan>> {
+fn type_plan(plan: LogicalPlan, literals: &Literals) -> PlanResult<Transformed<LogicalPlan>> {
     let planned_types = Arc::clone(plan.schema());
-    let typed = plan.map_children(|input| type_plan(input, literals, outer))?;
+    let typed = plan.map_children(|input| type_plan(input, literals))?;
     let typed = typed.transform_data(|plan| {
         let inputs = plan.inputs().into_iter().cloned().map(Arc::new).collect();
         let scope = Scope::over(inputs, literals);
-        let enclosing = [&[&scope.schema], outer].concat();
-        let is_filter = matches!(plan, LogicalPlan::Filter(_) | LogicalPlan::Join(_));
-        plan.map_subqueries(|subquery| type_plan(subquery, literals, &enclosing))?.transform_data(
-            |plan| {
-                edit_expressions(plan, &mut |expr| {
-                    Ok(scope.type_tree(expr, outer)?
-                        | subqueries::make_three_valued(expr, is_filter, &scope.schema)?)
-                })
-            },
-        )
+        plan.map_subqueries(|subquery| type_plan(subquery, literals))?
+            .transform_data(|plan| edit_expressions(plan, &mut |expr| scope.type_tree(expr)))
     })?;
     let is_changed = typed.transformed;
     typed.transform_data(|plan| relations::type_node(plan, &planned_types, is_changed, literals))
 }
 
 impl Scope<'_> {
-    pub(super) fn type_tree(&self, expr: &mut Expr, outer: &[&DFSchema]) -> PlanResult<bool> {
-        if let Expr::OuterReferenceColumn(field, column) = expr {
-            let now = outer.iter().find_map(|schema| schema.field_from_column(column).ok());
-            if now.is_none() && field.name() == super::table_functions::UNRESOLVED {
-                return plan_err!("column {column} does not exist");
-            }
-            let now = now.filter(|now| now.data_type() != field.data_type());
-            return Ok(now.map(|now| *field = Arc::clone(now)).is_some());
-        }
+    fn type_tree(&self, expr: &mut Expr) -> PlanResult<bool> {
         Ok(self.expand(expr)?
-            | edit_children(expr, &mut |child| self.type_tree(child, outer))?
+            | edit_children(expr, &mut |child| self.type_tree(child))?
             | self.resolve_call(expr)?
             | self.type_node(expr)?)
     }
@@ -97,7 +76,7 @@ impl Scope<'_> {
                 *expr = listed.data;
                 Ok(listed.transformed)
             }
-            _ => Ok(rows::expand(expr) || subqueries::expand_list(expr)),
+            _ => Ok(rows::expand(expr)),
         }
     }
 
@@ -136,10 +115,7 @@ impl Scope<'_> {
                     | windows::type_frame(call, &self.schema)
                     | windows::refine_range_key(call, &self.schema)
             }
-            Expr::ScalarSubquery(_)
-            | Expr::Exists(_)
-            | Expr::InSubquery(_)
-            | Expr::SetComparison(_) => self.type_subquery(expr)?,
+            Expr::ScalarSubquery(_) => subqueries::make_nullable(expr, &self.schema)?,
             _ => false,
         };
         Ok(is_compared | is_typed)

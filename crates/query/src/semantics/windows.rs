@@ -99,7 +99,8 @@ pub(super) fn guard(call: &mut WindowFunction, schema: &DFSchema) -> PlanResult<
     guard_arguments(name, &mut params.args, params.distinct, schema)?;
     let mut types = params.args.iter().map(|arg| type_of(arg, schema));
     let is_float = types.any(|data_type| data_type.is_floating() || is_vector(&data_type));
-    if may_be_empty_between_rows(&params.window_frame) {
+    let cannot_slide = name == "string_agg" && !params.window_frame.start_bound.is_unbounded();
+    if cannot_slide || may_be_empty_between_rows(&params.window_frame) {
         params.args.push(params.filter.take().map_or(lit(true), |filter| *filter));
         let each = EachFrame {
             aggregate: Guarded::around(aggregate, false),

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use datafusion::arrow::datatypes::{
     DataType, Field as ArrowField, FieldRef, Schema, SchemaRef, TimeUnit,
 };
-use datafusion::common::Constraint;
-use datafusion::logical_expr::{CreateMemoryTable, DdlStatement, LogicalPlan};
-use datafusion::sql::parser::Statement;
+use datafusion::common::plan_err;
+use datafusion::error::Result as PlanResult;
+use datafusion::sql::sqlparser::ast::helpers::stmt_create_table::CreateTableBuilder;
 use datafusion::sql::sqlparser::ast::{
     ArrayElemTypeDef, ColumnOption, CreateTable, DataType as SqlType, Expr, Ident, OnCommit,
     PrimaryKeyConstraint, Query, SelectItem, SetExpr, Statement as SqlStatement, TableConstraint,
@@ -15,6 +15,7 @@ use datafusion::sql::sqlparser::ast::{
 use datafusion::sql::sqlparser::tokenizer::Token;
 
 use alluvium_rows::formatted::{format_of, marked};
+use alluvium_sql::format_named;
 use alluvium_types::limits::VECTOR_DIMENSIONS_MAX;
 use alluvium_types::{Error as SchemaError, PolicySetting, Property, TEMPORARY_SCHEMA, TextFormat};
 
@@ -25,8 +26,6 @@ use crate::exec::error_mapping::from_datafusion;
 use crate::parse::cursor::{Cursor, words};
 use crate::parse::{offsets, parse_change, unmark_versions};
 use crate::plan::Planner;
-use crate::rewrite::library::format_named;
-use crate::rewrite::numeric_literals::exact_float;
 use crate::schemas::{is_temporary, new_name};
 use crate::scope::QueryScope;
 
@@ -145,30 +144,64 @@ impl Planner {
             });
         }
         let properties = take_properties(&mut create)?;
-        let formats =
-            Vec::from_iter(create.columns.iter_mut().map(|it| take_format(&mut it.data_type)));
-        let statement = Statement::Statement(Box::new(SqlStatement::CreateTable(create)));
-        let plan = self.state(scope, memory_bytes)?.statement_to_plan(statement).await;
-        let plan = plan.map_err(|error| from_datafusion(error, &scope.stats, 0))?;
-        let LogicalPlan::Ddl(DdlStatement::CreateMemoryTable(table)) = plan else {
-            return Err(unsupported("this form of CREATE TABLE"));
-        };
-        let CreateMemoryTable { constraints, input, .. } = table;
-        let key: Vec<usize> = match &constraints[..] {
-            [] => Vec::new(),
-            [Constraint::PrimaryKey(key)] => key.clone(),
-            _ => return Err(invalid("a table can have only one primary key")),
-        };
-        let fields = input.schema().fields();
-        let key_columns = key.iter().map(|place| fields[*place].name().clone()).collect();
-        let fields = fields.iter().enumerate().map(|(place, field)| {
-            let is_nullable = field.is_nullable() && !key.contains(&place);
-            let field = ArrowField::new(field.name(), stored_type(field.data_type()), is_nullable);
-            formats[place].into_iter().fold(field, marked)
-        });
-        let schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
+        check_clauses(&create)?;
+        let (schema, key_columns) =
+            columns(create).map_err(|error| from_datafusion(error, &scope.stats, 0))?;
         let table = NewTable { name, schema, key_columns, if_absent };
         Ok(TableDefinition { table, settings, properties, rows: None })
+    }
+}
+
+/// Refuses all but columns and constraints.
+fn check_clauses(create: &CreateTable) -> Result<(), Error> {
+    let rest = CreateTable {
+        columns: Vec::new(),
+        constraints: Vec::new(),
+        if_not_exists: false,
+        ..create.clone()
+    };
+    let (rest, plain) = (rest.to_string(), CreateTableBuilder::new(rest.name).build().to_string());
+    let extra =
+        Vec::from_iter(rest.split(' ').filter(|word| plain.split(' ').all(|it| it != *word)));
+    if rest == plain {
+        Ok(())
+    } else {
+        Err(unsupported(format!("CREATE TABLE with {}", extra.join(" "))))
+    }
+}
+
+/// Returns the columns, and the names of those in the primary key.
+fn columns(create: CreateTable) -> PlanResult<(SchemaRef, Vec<String>)> {
+    let (mut keys, mut fields) = (Vec::new(), Vec::<ArrowField>::new());
+    for constraint in &create.constraints {
+        let TableConstraint::PrimaryKey(key) = constraint else { continue };
+        let names = key.columns.iter().map(|it| &it.column.expr);
+        keys.push(Vec::from_iter(names.map(|it| {
+            if let Expr::Identifier(name) = it { name.value.clone() } else { it.to_string() }
+        })));
+    }
+    for mut column in create.columns {
+        let (name, options) = (column.name.value, || column.options.iter().map(|it| &it.option));
+        if fields.iter().any(|other| *other.name() == name) {
+            return plan_err!("column {name:?} is specified more than once");
+        }
+        keys.extend(
+            options()
+                .filter(|it| matches!(it, ColumnOption::PrimaryKey(_)))
+                .map(|_| vec![name.clone()]),
+        );
+        let is_required = options().any(|it| *it == ColumnOption::NotNull)
+            || keys.iter().any(|key| key.contains(&name));
+        let format = take_format(&mut column.data_type);
+        let data_type = stored_type(&crate::lower::data_type(&column.data_type)?);
+        fields
+            .push(format.into_iter().fold(ArrowField::new(name, data_type, !is_required), marked));
+    }
+    let (schema, key) = (Schema::new(fields), keys.pop().unwrap_or_default());
+    match key.iter().find(|name| schema.index_of(name).is_err()) {
+        Some(name) => plan_err!("column {name:?} of the primary key does not exist"),
+        None if keys.is_empty() => Ok((Arc::new(schema), key)),
+        None => Err(invalid("a table can have only one primary key").into()),
     }
 }
 
@@ -239,8 +272,7 @@ pub(super) fn name_calls(query: &mut Query) {
     }
 }
 
-/// Takes the defaults and `ENFORCED` out of a statement, and refuses the constraints that are not
-/// supported.
+/// Returns the defaults and `ENFORCED`, and refuses the constraints that are not supported.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the parser knows other databases")]
 fn take_properties(create: &mut CreateTable) -> Result<Vec<Property>, Error> {
     let mut properties = Vec::new();
@@ -250,7 +282,6 @@ fn take_properties(create: &mut CreateTable) -> Result<Vec<Property>, Error> {
         if SERIAL.contains(&column.data_type.to_string().to_lowercase().as_str()) {
             return Err(unsupported(SEQUENCE));
         }
-        column.data_type = exact_float(std::mem::replace(&mut column.data_type, SqlType::Text));
         for option in &mut column.options {
             match &mut option.option {
                 ColumnOption::Null | ColumnOption::NotNull => {}
@@ -269,7 +300,6 @@ fn take_properties(create: &mut CreateTable) -> Result<Vec<Property>, Error> {
                 other => return Err(unsupported(other.to_string())),
             }
         }
-        column.options.retain(|option| !matches!(option.option, ColumnOption::Default(_)));
     }
     for constraint in &mut create.constraints {
         match constraint {

@@ -25,11 +25,11 @@ use crate::error::{Error, invalid, nearest, unsupported};
 use crate::exec::error_mapping::from_datafusion;
 use crate::functions::json::cast_name;
 use crate::name_lookup::{TableOrView, names_in, qualify, table_not_found};
+use crate::parse::calls::call;
 use crate::parse::cursor::{Cursor, words};
 use crate::parse::walk::WalkMut as _;
 use crate::parse::{Parsed, Relation, keep_printable, normalized};
 use crate::plan::Planner;
-use crate::rewrite::syntax::call;
 use crate::schemas::{self, is_temporary};
 use crate::scope::QueryScope;
 

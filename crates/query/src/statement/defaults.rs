@@ -11,7 +11,7 @@ use super::values::is_default;
 use crate::error::{Error, invalid};
 use crate::parse::walk::{Walk as _, WalkMut as _};
 use crate::parse::{Names, has_subquery, parse_predicate};
-use crate::rewrite::assignment::mark_value;
+use crate::plan::assignment::mark_single;
 
 /// The defaults of some columns of a table.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -39,7 +39,7 @@ impl Defaults {
         for field in arrow.fields().iter().filter(|field| !given.contains(field.name())) {
             let Some(text) = defaults.get(field.name()) else { continue };
             let mut value = parsed(text)?;
-            mark_value(&mut value, field);
+            mark_single(&mut value, field);
             found.columns.push(field.name().clone());
             found.values.push(format!("{value} AS c{}", found.values.len()));
         }

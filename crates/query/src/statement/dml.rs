@@ -112,7 +112,7 @@ fn shared_keys(target: &Target, selection: Option<Expr>, which: &str) -> String 
     let key = dataset.schema.key_columns.iter().map(|name| quoted(name)).collect::<Vec<_>>();
     let key = key.join(", ");
     let mut condition = selection;
-    crate::rewrite::precedence::restore(&mut condition);
+    crate::parse::precedence::restore(&mut condition);
     let parts = condition.iter().flat_map(conjuncts);
     let (on_keys, others): (Vec<&Expr>, Vec<&Expr>) =
         parts.partition(|it| compares_key(it, dataset));

@@ -13,7 +13,7 @@ use super::{Change, NewRows, column, defaults};
 use crate::error::{Error, invalid, unsupported};
 use crate::parse::{quoted, unmark_versions};
 use crate::plan::Planner;
-use crate::rewrite::assignment;
+use crate::plan::assignment;
 use crate::scope::QueryScope;
 use crate::snapshot::DatasetAt;
 

@@ -17,7 +17,7 @@ use super::{NewRows, column, defaults};
 use crate::error::{Error, invalid, unsupported};
 use crate::parse::{quoted, unmark_versions};
 use crate::plan::Planner;
-use crate::rewrite::assignment::mark_value;
+use crate::plan::assignment::mark_single;
 use crate::scope::QueryScope;
 use crate::snapshot::DatasetAt;
 
@@ -194,7 +194,7 @@ impl Target {
         for (name, value) in &mut values {
             defaults::resolve(value, self.defaults.get(name))?;
             refuse_default(value)?;
-            mark_value(value, self.dataset.arrow.field_with_name(name).expect("it is a column"));
+            mark_single(value, self.dataset.arrow.field_with_name(name).expect("it is a column"));
         }
         Ok(values)
     }
@@ -208,7 +208,7 @@ fn row_values(row: Expr) -> Result<Vec<Expr>, Error> {
         Expr::Tuple(values) => Ok(values),
         Expr::Nested(value) => Ok(vec![*value]),
         Expr::Function(call) if call.name.to_string().eq_ignore_ascii_case("row") => {
-            crate::rewrite::syntax::arguments(&call).ok_or_else(other)
+            crate::parse::calls::arguments(&call).ok_or_else(other)
         }
         Expr::Subquery(query) => {
             let SetExpr::Select(select) = query.body.as_ref() else { return Err(other()) };

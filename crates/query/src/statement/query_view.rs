@@ -5,11 +5,10 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{DataType, Field, Schema};
-use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
-use datafusion::logical_expr::{Expr as PlanExpr, LogicalPlan};
-use datafusion::sql::sqlparser::ast::{Expr, Ident, Statement, TableFactor, VisitorMut};
+use datafusion::sql::sqlparser::ast::{Expr, Ident, Select, SelectItem, TableFactor, VisitorMut};
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
 
+use alluvium_sql::{Options, StarExpansion};
 use alluvium_types::{Definition, Incarnation, QueryView, ViewSource};
 
 use super::Change;
@@ -17,16 +16,16 @@ use super::create_table::name_calls;
 use super::ddl::{Ddl, DdlAction};
 use crate::error::{Error, invalid, unsupported};
 use crate::identity::{key_named, table_reference};
+use crate::lower::result::with_output_names;
 use crate::name_lookup::{TableOrView, names_in, query_view};
 use crate::parse::table_calls::TableCall;
 use crate::parse::walk::WalkMut as _;
 use crate::parse::{
-    MAIN, NameSchemas, Parsed, keep_printable, normalized, quoted, quoted_if_needed, split_version,
-    sql_statement_mut,
+    MAIN, NameSchemas, Parsed, keep_printable, normalized, parse_single, query_of_view, quoted,
+    quoted_if_needed, split_version, tokenize,
 };
 use crate::plan::Planner;
 use crate::plan::formats::with_formats;
-use crate::rewrite::duplicate_columns::with_output_names;
 use crate::schemas;
 use crate::scope::QueryScope;
 use crate::view_sources::{Renamed, argument, of_argument};
@@ -48,12 +47,12 @@ impl Planner {
         let parsed = Parsed::of_tokens(tokens)?;
         let names = names_in(&parsed.relations, scope)?;
         let mut statement = parsed.resolve(&names)?;
-        let Statement::Query(query) = sql_statement_mut(&mut statement)? else {
-            return Err(invalid("a view must be a query"));
-        };
+        let query = query_of_view(&mut statement)?;
         query.walk_all(&mut NameSchemas { names: &names, names_main: true });
         query.walk_all(&mut QuoteCapitals);
+        query.walk_all(&mut QualifySeries);
         name_calls(query);
+        crate::parse::precedence::separate_signs(query);
         let mut calls = BindCalls { scope, tables: Vec::new(), columns: BTreeSet::new() };
         if let ControlFlow::Break(error) = query.walk_mut(&mut calls) {
             return Err(error);
@@ -71,8 +70,15 @@ impl Planner {
         }
         let (query, sources) = (query.to_string(), sources.into_values().collect());
         let mut view = QueryView { query, columns: Vec::new(), sources, owner: None };
-        let plan = self.plan_definition(&view, scope, memory_bytes).await?;
-        let used = &column_names(&plan) | &calls.columns;
+        let mut lowered =
+            self.plan_definition((&view, Options::default()), scope, memory_bytes).await?;
+        if !lowered.stars.is_empty() {
+            view.query = ExpandStars(&lowered.stars).apply(&view.query)?;
+            lowered = self
+                .plan_definition((&view, Options { is_stored: true }), scope, memory_bytes)
+                .await?;
+        }
+        let (plan, used) = (lowered.plan, &lowered.referenced | &calls.columns);
         for source in &mut view.sources {
             source.used = source.columns.iter().filter(|it| used.contains(*it)).cloned().collect();
         }
@@ -155,21 +161,37 @@ impl VisitorMut for BindCalls<'_> {
     }
 }
 
-/// Returns the names of all columns that a plan refers to, whatever their tables.
-fn column_names(plan: &LogicalPlan) -> BTreeSet<String> {
-    let mut names = BTreeSet::from_iter(plan.schema().fields().iter().map(|it| it.name().clone()));
-    let walked = plan.apply_with_subqueries(|node| {
-        node.apply_expressions(|expr| {
-            expr.apply(|part| {
-                if let PlanExpr::Column(column) | PlanExpr::OuterReferenceColumn(_, column) = part {
-                    names.insert(column.name.clone());
-                }
-                Ok(TreeNodeRecursion::Continue)
-            })
-        })
-    });
-    walked.expect("the visitor never fails");
-    names
+/// Writes out each `*` that would have another order in a stored text.
+struct ExpandStars<'a>(&'a [StarExpansion]);
+
+impl ExpandStars<'_> {
+    fn apply(mut self, text: &str) -> Result<String, Error> {
+        let mut tokens = tokenize(text)?;
+        tokens.iter_mut().try_for_each(keep_printable)?;
+        let mut statement = parse_single(tokens)?;
+        let query = query_of_view(&mut statement)?;
+        query.walk_all(&mut self);
+        Ok(query.to_string())
+    }
+}
+
+impl VisitorMut for ExpandStars<'_> {
+    type Break = ();
+
+    fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
+        let column = |parts: &Vec<String>| {
+            let parts = parts.iter().map(|part| Ident::with_quote('"', part));
+            SelectItem::UnnamedExpr(Expr::CompoundIdentifier(parts.collect()))
+        };
+        for item in std::mem::take(&mut select.projection) {
+            let is_at = |at| matches!(&item, SelectItem::Wildcard(it) if it.wildcard_token.0.span.start == at);
+            match self.0.iter().find(|(at, _)| is_at(*at)) {
+                Some((_, names)) => select.projection.extend(names.iter().map(column)),
+                None => select.projection.push(item),
+            }
+        }
+        ControlFlow::Continue(())
+    }
 }
 
 /// Returns the columns as the catalog lists them. A type that no table can hold is listed as text.
@@ -207,6 +229,22 @@ impl VisitorMut for QuoteCapitals {
         };
         for name in names.iter_mut().filter(|name| name.value != name.value.to_lowercase()) {
             name.quote_style = Some('"');
+        }
+        ControlFlow::Continue(())
+    }
+}
+
+/// Keeps `generate_series` returning rows in the stored text: see [`Options::is_stored`].
+struct QualifySeries;
+
+impl VisitorMut for QualifySeries {
+    type Break = ();
+
+    fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
+        if let Expr::Function(call) = expr
+            && call.name.to_string().trim_matches('"') == "generate_series"
+        {
+            call.name = ["pg_catalog", "generate_series"].map(Ident::new).to_vec().into();
         }
         ControlFlow::Continue(())
     }

@@ -1,6 +1,6 @@
 //! Value expressions of `INSERT` and `UPDATE`: constants and `DEFAULT`.
 
-use datafusion::sql::sqlparser::ast::{Expr, SetExpr, Statement, Value, Visit};
+use datafusion::sql::sqlparser::ast::{Expr, Visit};
 use datafusion::sql::sqlparser::tokenizer::Location;
 
 use crate::error::Error;
@@ -15,31 +15,6 @@ pub(super) fn is_constant(value: &Expr) -> bool {
             is_constant(expr)
         }
         _ => false,
-    }
-}
-
-/// Replaces each `DEFAULT` by NULL, in a statement that is planned only for the types of its parameters.
-#[expect(clippy::wildcard_enum_match_arm, reason = "no other statement gives values to columns")]
-pub(super) fn write_defaults(statement: &mut Statement) {
-    match statement {
-        Statement::Insert(insert) => {
-            let Some(source) = &mut insert.source else { return };
-            if let SetExpr::Values(values) = source.body.as_mut() {
-                for row in &mut values.rows {
-                    row.iter_mut().for_each(write_default);
-                }
-            }
-        }
-        Statement::Update(update) => {
-            update.assignments.iter_mut().for_each(|set| write_default(&mut set.value));
-        }
-        _ => {}
-    }
-}
-
-fn write_default(value: &mut Expr) {
-    if is_default(value) {
-        *value = Expr::value(Value::Null);
     }
 }
 

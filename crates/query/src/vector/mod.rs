@@ -35,7 +35,7 @@ pub(crate) use types::{any_type, dimensions};
 
 /// Adds the type, its operators, functions and aggregates to a session.
 ///
-/// It extends the session's type planner, `sum`, `avg` and list functions, so call it last.
+/// It extends the session's `sum`, `avg` and list functions, so call it last.
 pub(crate) fn install(mut state: SessionState) -> PlanResult<SessionState> {
     for function in functions::all(&state) {
         state.register_udf(Arc::new(function))?;
@@ -46,8 +46,7 @@ pub(crate) fn install(mut state: SessionState) -> PlanResult<SessionState> {
     let mut builder = SessionStateBuilder::new_from_existing(state);
     // First, because DataFusion's planners take a vector for a list.
     builder.expr_planners().get_or_insert_default().insert(0, Arc::new(operators::Operators));
-    let others = builder.type_planner().take();
-    Ok(builder.with_type_planner(Arc::new(types::Types { others })).build())
+    Ok(builder.build())
 }
 
 /// Reduces a batch size to what suits the widest vectors in a plan.

@@ -135,7 +135,6 @@ fn first_operand(expr: &mut Expr) -> &mut Expr {
     match expr {
         Expr::Between(between) => &mut between.expr,
         Expr::InList(list) => &mut list.expr,
-        Expr::InSubquery(test) => &mut test.expr,
         other => other,
     }
 }

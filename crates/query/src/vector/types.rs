@@ -5,7 +5,6 @@ use std::sync::Arc;
 use datafusion::arrow::datatypes::{DataType, Field, FieldRef};
 use datafusion::common::plan_err;
 use datafusion::error::Result as PlanResult;
-use datafusion::logical_expr::planner::TypePlanner;
 use datafusion::sql::sqlparser::ast::{ArrayElemTypeDef, DataType as SqlType, ObjectName};
 
 use alluvium_types::limits::VECTOR_DIMENSIONS_MAX;
@@ -54,28 +53,21 @@ pub(super) fn type_name(data_type: &DataType) -> String {
     }
 }
 
-/// Plans the names `vector` and `vector(n)`.
-#[derive(Debug)]
-pub(super) struct Types {
-    pub(super) others: Option<Arc<dyn TypePlanner>>,
-}
-
-impl TypePlanner for Types {
-    fn plan_type_field(&self, sql_type: &SqlType) -> PlanResult<Option<FieldRef>> {
-        let data_type = match sql_type {
-            SqlType::Custom(name, modifiers) if is_vector_name(name) => with_modifiers(modifiers)?,
-            // DataFusion would give `real[n]` the type of `vector(n)`.
-            SqlType::Array(ArrayElemTypeDef::SquareBracket(element, Some(length)))
-                if is_real(element) =>
-            {
-                let Ok(length) = i32::try_from(*length) else { return Ok(None) };
-                let element = Field::new("element", DataType::Float32, true);
-                DataType::FixedSizeList(Arc::new(element), length)
-            }
-            _ => return self.others.as_ref().map_or(Ok(None), |it| it.plan_type_field(sql_type)),
-        };
-        Ok(Some(Arc::new(Field::new("", data_type, true))))
-    }
+/// Returns the type that `vector`, `vector(n)` or `real[n]` names.
+pub(crate) fn field_named(sql_type: &SqlType) -> PlanResult<Option<FieldRef>> {
+    let data_type = match sql_type {
+        SqlType::Custom(name, modifiers) if is_vector_name(name) => with_modifiers(modifiers)?,
+        // `real[n]` must not get the type of `vector(n)`.
+        SqlType::Array(ArrayElemTypeDef::SquareBracket(element, Some(length)))
+            if is_real(element) =>
+        {
+            let Ok(length) = i32::try_from(*length) else { return Ok(None) };
+            let element = Field::new("element", DataType::Float32, true);
+            DataType::FixedSizeList(Arc::new(element), length)
+        }
+        _ => return Ok(None),
+    };
+    Ok(Some(Arc::new(Field::new("", data_type, true))))
 }
 
 fn is_vector_name(name: &ObjectName) -> bool {

@@ -23,7 +23,6 @@ use alluvium_types::DatasetName;
 use super::leakproof;
 use super::redaction::{Shown, ViewExec};
 use crate::scan::provider::delegate_scan;
-use crate::semantics::check_decorrelated;
 
 /// A view and its typed plan.
 #[derive(Debug)]
@@ -94,7 +93,6 @@ impl QueryViewTable {
         }
         let column = |place: &usize| Expr::Column(Column::from_name(schema.field(*place).name()));
         let plan = state.optimize(&plan.project(wanted.iter().map(column))?.build()?)?;
-        check_decorrelated(&plan)?;
         let input = state.query_planner().create_physical_plan(&plan, state).await?;
         let shown = (0..wanted.len()).map(|source| Shown { source, redaction: None }).collect();
         let schema = Arc::new(schema.project(&wanted)?);

@@ -86,7 +86,7 @@ async fn what_stands_beside_a_list_is_copied_for_few_rows_at_once() {
     let lists = |values: usize, rows: usize| {
         format!(
             "SELECT count(*), sum(length(a)) FROM (SELECT unnest(range(0, {values})) AS one, \
-             repeat('x', 1000) || value % 10 AS a FROM generate_series(1, {rows}))"
+             a FROM (SELECT repeat('x', 1000) || value % 10 AS a FROM generate_series(1, {rows})))"
         )
     };
     assert_eq!(lake.sql(&lists(1_000, 100)).await, ["100000|100100000"]);

@@ -1,57 +1,45 @@
-//! Rewrites that name result columns.
+//! The names of result columns.
 
-use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
-use datafusion::sql::sqlparser::parser::Parser;
+use crate::lake::{Lake, lines};
 
-use alluvium_query::internals::{MARK, make_names_unique, name_casts};
-
-fn check(text: &str, expect: &str) {
-    let parser = Parser::new(&PostgreSqlDialect {}).try_with_sql(text);
-    let mut query = parser.and_then(|mut parser| parser.parse_query()).expect(text);
-    name_casts(&mut query);
-    make_names_unique(&mut query);
-    assert_eq!(query.to_string().replace(MARK, "#"), expect, "{text}");
+/// Checks the names of a query's columns, and its rows.
+pub(crate) async fn check(query: &str, names: &str, rows: &str) {
+    let sql = format!("WITH t (id, a) AS (VALUES (1, 9), (2, 10)), u AS (SELECT 3 AS a) {query}");
+    let batches = Lake::new().try_sql(&sql).await.expect(query);
+    let fields = batches[0].schema_ref().fields().iter();
+    assert_eq!(Vec::from_iter(fields.map(|it| it.name().as_str())).join("|"), names, "{query}");
+    assert_eq!(lines(&batches).join(" "), rows, "{query}");
 }
 
-#[test]
-fn a_column_that_is_cast_keeps_its_name() {
-    check("SELECT id::INT FROM t", r#"SELECT id::INT AS "id" FROM t"#);
-    check(
-        "SELECT q.id FROM (SELECT (t.id)::TEXT::INT FROM t) AS q",
-        r#"SELECT q.id FROM (SELECT (t.id)::TEXT::INT AS "id" FROM t) AS q"#,
-    );
-    check(
-        "SELECT id::INT FROM t UNION SELECT b::INT FROM u ORDER BY id",
-        r#"SELECT id::INT AS "id" FROM t UNION SELECT b::INT AS "b" FROM u ORDER BY id"#,
-    );
-    check("SELECT lower(a)::TEXT FROM t", "SELECT lower(a)::TEXT FROM t");
+#[tokio::test]
+async fn a_column_that_is_cast_keeps_its_name() {
+    check("SELECT a::INT FROM u", "a", "3").await;
+    check("SELECT q.a FROM (SELECT (u.a)::TEXT::INT FROM u) AS q", "a", "3").await;
+    check("SELECT id::INT FROM t UNION SELECT a::INT FROM u ORDER BY id", "id", "1 2 3").await;
+    check("SELECT abs(a)::TEXT FROM u", "abs(u.a)", "3").await;
 }
 
-#[test]
-fn a_name_that_means_the_column_of_the_table_still_does() {
-    check(
-        "SELECT a::DATE FROM t ORDER BY a::DATE",
-        r#"SELECT a::DATE AS "a" FROM t ORDER BY a::DATE"#,
-    );
-    for order in ["ORDER BY EXTRACT(HOUR FROM a)", "ORDER BY t.a"] {
-        check(
-            &format!("SELECT a::DATE FROM t {order}"),
-            &format!(r##"SELECT a::DATE AS "a#0" FROM t {order}"##),
-        );
+#[tokio::test]
+async fn a_name_that_means_the_column_of_the_table_still_does() {
+    for (key, rows) in [("a", "10"), ("a::TEXT", "10"), ("abs(a)", "9"), ("t.a", "9")] {
+        check(&format!("SELECT a::TEXT FROM t ORDER BY {key} LIMIT 1"), "a", rows).await;
     }
 }
 
-#[test]
-fn columns_of_one_name_are_told_apart() {
-    check("SELECT 1, 1", r##"SELECT 1, 1 AS "1#1""##);
-    check("SELECT a, a::INT FROM t", r##"SELECT a, a::INT AS "a#1" FROM t"##);
-    check("SELECT *, a::INT FROM t", r##"SELECT *, a::INT AS "a#1" FROM t"##);
-    check("SELECT a, t.a FROM t", r##"SELECT a, t.a AS "a#1" FROM t"##);
-    check("SELECT a, b AS a FROM t", r##"SELECT a, b AS "a#1" FROM t"##);
-    check("SELECT 1::INT, 1::BIGINT", r##"SELECT 1::INT, 1::BIGINT AS "1::BIGINT#1""##);
-    check(
-        "SELECT DATE '2024-01-01', f('2024-01-01'), f(DATE '2024-01-01')",
-        r##"SELECT DATE '2024-01-01', f('2024-01-01'), f(DATE '2024-01-01') AS "f(DATE '2024-01-01')#2""##,
-    );
-    check("SELECT t.a, u.a FROM t, u", "SELECT t.a, u.a FROM t, u");
+#[tokio::test]
+async fn columns_of_one_name_are_told_apart() {
+    check("SELECT 1, 1", "Int64(1)|1", "1|1").await;
+    for list in ["a, a::INT", "*, a::INT", "a, u.a"] {
+        check(&format!("SELECT {list} FROM u"), "a|a", "3|3").await;
+    }
+    check("SELECT a, id AS a FROM t WHERE id = 1", "a|a", "9|1").await;
+    check("SELECT 1::INT, 1::BIGINT", "Int64(1)|1::BIGINT", "1|1").await;
+    check("SELECT 2, abs(2), abs(2::INT)", "Int64(2)|abs(Int64(2))|abs(2::INT)", "2|2|2").await;
+    check("SELECT t.a, u.a FROM t, u WHERE id = 1", "a|a", "9|3").await;
+}
+
+#[tokio::test]
+async fn a_column_without_an_alias_also_has_the_name_that_postgres_gives_it() {
+    let query = "SELECT sum, \"sum(t.a)\", * FROM (SELECT sum(a) FROM t) q";
+    check(query, "sum|sum(t.a)|sum(t.a)", "19|19|19").await;
 }

@@ -33,15 +33,15 @@ const CASES: &[(&str, &str, &[&str])] = &[
     ),
     ("times: extract", "SELECT extract(second FROM TIME '00:00:00.5') > 0", &["true"]),
     ("rows", "SELECT id FROM a WHERE (x, id) < (15, 0)", &["1"]),
-    ("rewrite::precedence", "SELECT true IS DISTINCT FROM false OR true", &["true"]),
-    ("subqueries: NULL", "SELECT id FROM a WHERE x NOT IN (SELECT y FROM c) OR id = 1", &["1"]),
+    ("parse::precedence", "SELECT true IS DISTINCT FROM false OR true", &["true"]),
+    ("binder: NOT IN", "SELECT id FROM a WHERE x NOT IN (SELECT y FROM c) OR id = 1", &["1"]),
     (
-        "subqueries: aggregate",
+        "binder: correlated aggregate",
         "SELECT id FROM a WHERE 0 IN (SELECT count(*) FROM c WHERE c.g = a.g)",
         &["3"],
     ),
     (
-        "table_functions",
+        "lower: names of scans",
         "SELECT (SELECT max(value) FROM generate_series(1, 3)) + (SELECT max(value) FROM generate_series(1, 5))",
         &["8"],
     ),
@@ -108,6 +108,11 @@ const CASES: &[(&str, &str, &[&str])] = &[
         "SELECT b.g IS NULL FROM a LEFT JOIN (SELECT * FROM a WHERE g = 1) AS b ON a.id = b.id \
          ORDER BY b.g DESC LIMIT 1",
         &["true"],
+    ),
+    (
+        "outer_joins: grouping sets",
+        "SELECT g FROM a WHERE g = 1 GROUP BY ROLLUP (g) ORDER BY g LIMIT 1",
+        &["1"],
     ),
     ("optimizer: constant key", "SELECT count(*) FROM a WHERE id > 9 GROUP BY 'all'", &[]),
     (

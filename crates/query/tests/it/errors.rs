@@ -177,7 +177,7 @@ async fn messages_have_no_prefixes_and_no_debug_output() {
         ("SELECT 1 INTO x", "SELECT INTO is not supported"),
         ("SELECT v SIMILAR TO 'a' FROM t", "SIMILAR TO is not supported; use LIKE or ~"),
         ("SELECT 1 / (id - id) FROM t", "division by zero"),
-        ("SELECT v IS NORMALIZED FROM t", "this syntax is not supported (IsNormalized)"),
+        ("SELECT v IS NORMALIZED FROM t", "the expression v IS NORMALIZED is not supported"),
         (
             "SELECT substring(v FROM true) FROM t",
             "function substr(text, boolean) does not exist; you might need to add explicit type casts",

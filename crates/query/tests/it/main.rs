@@ -3,6 +3,7 @@
 
 mod any_list;
 mod batch_split;
+mod binder;
 mod bytea;
 mod caches;
 mod cancellation;

@@ -1,69 +1,60 @@
-//! Rewrites of PostgreSQL syntax and numeric literals.
+//! PostgreSQL's syntax, and the types of numeric literals.
 
-use datafusion::sql::sqlparser::ast::ExactNumberInfo;
+use crate::lake::Lake;
 
-use alluvium_query::internals::{expand, parse_single, size_of, sql_statement_mut, tokenize};
+const TABLE: &str = "WITH t AS (SELECT value AS a, 2 AS b FROM generate_series(3, 8))";
 
-#[test]
-fn forms_of_postgres_are_spelled_as_they_are_planned() {
-    for (text, expect) in [
-        ("SELECT a FROM t FETCH FIRST 3 ROWS ONLY", "SELECT a FROM t LIMIT 3"),
-        ("SELECT a FROM t FETCH NEXT ROW ONLY", "SELECT a FROM t LIMIT 1"),
-        (
-            "SELECT a FROM t OFFSET 2 ROWS FETCH NEXT 3 ROWS ONLY",
-            "SELECT a FROM t LIMIT 3 OFFSET 2 ROWS",
-        ),
-        (
-            "SELECT a FROM (SELECT a FROM t FETCH FIRST ROW ONLY) AS t",
-            "SELECT a FROM (SELECT a FROM t LIMIT 1) AS t",
-        ),
-        ("SELECT mod(a, 2), localtimestamp", "SELECT a % 2, CAST(now() AS TIMESTAMP)"),
-        ("SELECT a ^ 2 ^ b", "SELECT power_of(power_of(a, 2), b)"),
-        ("SELECT -a ^ 2, -(a ^ 2)", "SELECT power_of(-a, 2), -(power_of(a, 2))"),
-        ("SELECT 2 ^ -a ^ b", "SELECT power_of(power_of(2, -a), b)"),
-        ("SELECT 2 ^ (a ^ b)", "SELECT power_of(2, (power_of(a, b)))"),
-        ("SELECT age(a)", "SELECT age(current_date(), a)"),
+#[tokio::test]
+async fn forms_of_postgres_have_its_results() {
+    let lake = Lake::new();
+    for (query, expected) in [
+        ("SELECT a FROM t ORDER BY a FETCH FIRST 3 ROWS ONLY", "3 4 5"),
+        ("SELECT a FROM t ORDER BY a FETCH NEXT ROW ONLY", "3"),
+        ("SELECT a FROM t ORDER BY a OFFSET 2 ROWS FETCH NEXT 3 ROWS ONLY", "5 6 7"),
+        ("SELECT a FROM (SELECT a FROM t ORDER BY a FETCH FIRST ROW ONLY) AS t", "3"),
+        ("SELECT a / 2 FROM t ORDER BY 1 FETCH FIRST 2 ROWS WITH TIES", "1 2 2"),
+        ("SELECT mod(7, 2), localtimestamp = CAST(now() AS TIMESTAMP)", "1|true"),
+        ("SELECT b ^ a ^ 2, -a ^ 2, -(a ^ 2) FROM t WHERE a = 3", "64.0|9.0|-9.0"),
+        ("SELECT 2 ^ -a ^ b, 2 ^ (a ^ b) FROM t WHERE a = 3", "0.015625|512.0"),
+        ("SELECT age(DATE '2020-01-01') = age(current_date, DATE '2020-01-01')", "true"),
+        ("SELECT isnull, q.isnull ISNULL FROM (SELECT 1 AS isnull) q", "1|false"),
     ] {
-        let mut statement = parse_single(tokenize(text).expect(text)).expect(text);
-        expand(sql_statement_mut(&mut statement).expect(text));
-        assert_eq!(statement.to_string(), expect);
+        assert_eq!(lake.sql(&format!("{TABLE} {query}")).await.join(" "), expected, "{query}");
     }
 }
 
-#[test]
-fn what_means_something_else_is_left() {
-    for text in [
-        "SELECT a FROM t ORDER BY a FETCH FIRST 3 ROWS WITH TIES",
-        "SELECT a FROM t FETCH FIRST 3 PERCENT ROWS ONLY",
-        "SELECT a FROM t LIMIT 2 FETCH FIRST 3 ROWS ONLY",
-        "SELECT mod(a), age(a, b), a % 2, localtimestamp(3)",
+#[tokio::test]
+async fn a_clause_that_is_not_implemented_is_refused_by_name() {
+    let lake = Lake::new();
+    for (query, name) in [
+        ("SELECT a FROM t FETCH FIRST 3 PERCENT ROWS ONLY", "PERCENT"),
+        ("SELECT a FROM t LIMIT 2 FETCH FIRST 3 ROWS ONLY", "FETCH together with LIMIT"),
+        ("SELECT mod(a) FROM t", "mod"),
+        ("SELECT localtimestamp(3)", "localtimestamp"),
+        ("SELECT TOP 1 a FROM t", "TOP"),
+        ("SELECT a FROM t WITH (NOLOCK)", "hint"),
+        ("SELECT abs(DISTINCT a) FROM t", "not an aggregate"),
     ] {
-        let mut statement = parse_single(tokenize(text).expect(text)).expect(text);
-        expand(sql_statement_mut(&mut statement).expect(text));
-        assert_eq!(statement.to_string(), text);
+        let error = lake.error(&format!("{TABLE} {query}")).await.to_string();
+        assert!(error.contains(name), "{query}: {error}");
     }
 }
 
-#[test]
-fn only_numbers_that_would_lose_digits_are_decimals() {
-    let check = |text: &str, expect: Option<(u64, i64)>| {
-        let expect = expect.map(|(all, behind)| ExactNumberInfo::PrecisionAndScale(all, behind));
-        assert_eq!(size_of(text), expect, "{text}");
-    };
-    for kept in [
-        "1",
-        "1.",
-        ".5",
-        "0.1",
-        "1e30",
-        "1.5e300",
-        "18446744073709551615",
-        "0.000000000000000000012",
-    ] {
-        check(kept, None);
+#[tokio::test]
+async fn only_numbers_that_would_lose_digits_are_decimals() {
+    let (lake, too_long) = (Lake::new(), "9".repeat(39));
+    let doubles = ["1.", ".5", "0.1", "1e30", "1.5e300", "0.000000000000000000012", &too_long];
+    for (number, expected) in doubles.map(|it| (it, "Float64")).into_iter().chain([
+        ("1", "Int64"),
+        ("18446744073709551615", "UInt64"),
+        ("18446744073709551616", "Decimal128(20, 0)"),
+        ("123456789012345678.91", "Decimal128(20, 2)"),
+        ("0.1234567890123456", "Decimal128(16, 16)"),
+    ]) {
+        assert_eq!(
+            lake.sql(&format!("SELECT arrow_typeof({number})")).await,
+            [expected],
+            "{number}"
+        );
     }
-    check("18446744073709551616", Some((20, 0)));
-    check("123456789012345678.91", Some((20, 2)));
-    check("0.1234567890123456", Some((16, 16)));
-    check(&"9".repeat(39), None);
 }

@@ -27,6 +27,7 @@ mod functions;
 pub(crate) mod identifiers;
 mod information_schema;
 mod objects;
+pub(crate) mod oid_aliases;
 pub(crate) mod privileges;
 mod recognition;
 pub(crate) mod relations;

@@ -14,12 +14,12 @@ use alluvium_types::{Object, TEMPORARY_SCHEMA};
 use super::PG_CATALOG;
 use super::dependent::{Comment, PG_CLASS, PG_NAMESPACE, comments};
 use super::identifiers::{named, quoted};
+use super::oid_aliases::{REGCLASS, REGCLASS_NAME};
 use super::relations::{Relation, TEMPORARY_OID, relations};
 use crate::error::Error;
 use crate::functions::Plain;
 use crate::name_lookup::{object, table_not_found};
 use crate::parse::normalized;
-use crate::rewrite::oid_aliases::{REGCLASS, REGCLASS_NAME};
 use crate::schemas::search_path;
 use crate::scope::QueryScope;
 

@@ -8,17 +8,15 @@
 use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
-    BinaryOperator, Expr, FunctionArguments, GroupByExpr, Ident, JoinOperator, Query, SelectItem,
-    SetExpr, Statement, TableFactor, UnaryOperator, Value, Visitor, VisitorMut,
+    BinaryOperator, Expr, Function, FunctionArguments, GroupByExpr, Ident, JoinOperator, Query,
+    SelectItem, SetExpr, Statement, TableFactor, Value, Visitor, VisitorMut,
 };
 
 use super::PG_CATALOG;
 use super::tables::EMPTY;
 use crate::parse::Relation;
+use crate::parse::calls::{arguments, call, template};
 use crate::parse::walk::{Walk as _, WalkMut as _};
-use crate::rewrite::built_ins::{subscripted, subscripts};
-use crate::rewrite::syntax::{call, template};
-use crate::schemas::is_built_in;
 
 /// The columns of `pg_index` whose subscripts begin at zero.
 const INDEX_VECTORS: [&str; 4] = ["indclass", "indcollation", "indkey", "indoption"];
@@ -52,8 +50,6 @@ struct Source {
     qualifier: Option<String>,
     /// The table of `pg_catalog` that it is.
     catalog: Option<String>,
-    /// Whether it may be a table or view of a user.
-    is_users: bool,
 }
 
 impl Visitor for Sources {
@@ -70,9 +66,8 @@ impl Visitor for Sources {
             _ => (&None, None),
         };
         let alias = alias.as_ref().map(|alias| alias.name.value.clone());
-        let is_users = own.as_ref().is_some_and(|it| !it.schema().is_some_and(is_built_in));
         let qualifier = alias.or_else(|| own.map(|relation| relation.name().name));
-        self.0.push(Source { qualifier, catalog: catalog_of(factor), is_users });
+        self.0.push(Source { qualifier, catalog: catalog_of(factor) });
         ControlFlow::Continue(())
     }
 }
@@ -94,10 +89,6 @@ impl Sources {
             }
             _ => false,
         }
-    }
-
-    fn are_built_in(&self) -> bool {
-        self.0.iter().all(|source| !source.is_users)
     }
 
     fn are_catalogs(&self) -> bool {
@@ -131,9 +122,11 @@ impl VisitorMut for Simplify<'_> {
                     let is_array = function.name.to_string().eq_ignore_ascii_case("array");
                     (is_array && self.has_no_rows(query)).then(|| call("make_array", Vec::new()))
                 }
-                _ => subscripted(function)
-                    .filter(|[array, _]| self.sources.is_column(array, "pg_index", &INDEX_VECTORS))
-                    .map(|arguments| subscripts(arguments, 0)),
+                _ => (function.name.to_string() == "generate_subscripts")
+                    .then(|| arguments(function)?.into_iter().next())
+                    .flatten()
+                    .filter(|array| self.sources.is_column(array, "pg_index", &INDEX_VECTORS))
+                    .map(|_| from_zero(function)),
             },
             Expr::BinaryOp {
                 left,
@@ -143,18 +136,6 @@ impl VisitorMut for Simplify<'_> {
                 && right.to_string() == "0" =>
             {
                 Some(template(&format!("$1 {op} '-'"), left))
-            }
-            Expr::InSubquery { expr, subquery, negated } if splits_search_path(subquery) => {
-                let expr = Box::new(template("$1 = ANY(current_schemas(false))", expr));
-                Some(if *negated { Expr::UnaryOp { op: UnaryOperator::Not, expr } } else { *expr })
-            }
-            // A keyword in PostgreSQL, but a table here may have a column of this name.
-            Expr::Identifier(name)
-                if name.quote_style.is_none()
-                    && name.value == "current_schema"
-                    && self.sources.are_built_in() =>
-            {
-                Some(call("current_schema", Vec::new()))
             }
             _ => None,
         };
@@ -204,6 +185,12 @@ impl Simplify<'_> {
     }
 }
 
+/// The qualified name keeps the result from being rewritten again.
+fn from_zero(subscripts: &Function) -> Expr {
+    let name = vec![Ident::new(PG_CATALOG), Ident::new("generate_subscripts")].into();
+    template("$1 - 1", &Expr::Function(Function { name, ..subscripts.clone() }))
+}
+
 /// Returns whether a condition on `pg_attribute` requires `attacl`, which is always NULL.
 fn needs_column_privileges(condition: &Expr) -> bool {
     match condition {
@@ -213,23 +200,4 @@ fn needs_column_privileges(condition: &Expr) -> bool {
         Expr::IsNotNull(column) => column.to_string() == "attacl",
         _ => false,
     }
-}
-
-/// Returns whether a subquery is the idiom that lists the schemas of the search path. It correlates
-/// two set-returning functions.
-fn splits_search_path(query: &Query) -> bool {
-    const PATH: &str = "string_to_array(current_setting('search_path'), ',')";
-    let SetExpr::Select(select) = query.body.as_ref() else { return false };
-    let [subscripts, schemas] = select.from.as_slice() else { return false };
-    let (TableFactor::Table { alias: Some(nth), .. }, TableFactor::Table { alias: Some(path), .. }) =
-        (&subscripts.relation, &schemas.relation)
-    else {
-        return false;
-    };
-    let schema = format!("TRIM({}[{}])", path.name, nth.name);
-    query.to_string()
-        == format!(
-            "SELECT CASE WHEN {schema} = '\"$user\"' THEN user ELSE {schema} END FROM \
-             generate_series(array_lower({PATH}, 1), array_upper({PATH}, 1)) {nth}, {PATH} {path}"
-        )
 }

@@ -1,8 +1,7 @@
 //! Type inference for the parameters of a prepared statement.
 //!
-//! DataFusion infers a type from the other side of an operator and from the target of an
-//! assignment. This adds casts, `LIMIT` and `OFFSET`, `ANY` and `ALL`, and alternatives such as
-//! the arguments of `coalesce`.
+//! A type comes from the other side of an operator, the target of an assignment, a cast, `LIMIT`
+//! and `OFFSET`, `ANY` and `ALL`, or alternatives such as the arguments of `coalesce`.
 
 #![expect(clippy::wildcard_enum_match_arm, reason = "few expressions determine a type")]
 
@@ -107,29 +106,33 @@ impl Inference {
         walked.expect("the visitor never fails");
     }
 
-    /// Gives a parameter that is the whole value of a column that column's type. `types` are those
-    /// of the last values of the outermost list that has any.
-    pub(super) fn add_assigned(&mut self, plan: &LogicalPlan, types: &[DataType]) {
-        let rows = match plan {
-            LogicalPlan::Values(values) => values.values.as_slice(),
-            LogicalPlan::Projection(list)
-                if !list.expr.iter().all(|it| it.try_as_col().is_some()) =>
-            {
-                std::slice::from_ref(&list.expr)
+    /// Gives a type to each parameter that is the whole value of a column of a plan.
+    pub(super) fn add_assigned(&mut self, plan: &LogicalPlan, nth: usize, to: &DataType) {
+        let passed = Expr::Column(plan.schema().qualified_field(nth).into());
+        let values = match plan {
+            LogicalPlan::Values(values) => values.values.iter().map(|row| &row[nth]).collect(),
+            LogicalPlan::Projection(list) => vec![&list.expr[nth]],
+            LogicalPlan::SubqueryAlias(_) | LogicalPlan::Union(_) => {
+                return plan
+                    .inputs()
+                    .into_iter()
+                    .for_each(|input| self.add_assigned(input, nth, to));
             }
-            LogicalPlan::Projection(_) | LogicalPlan::SubqueryAlias(_) => {
-                return self.add_assigned(plan.inputs()[0], types);
-            }
-            _ => &[],
+            _ => vec![&passed],
         };
-        for (value, data_type) in
-            rows.iter().flat_map(|row| row.iter().rev().zip(types.iter().rev()))
-        {
-            let value = match value.clone().unalias() {
-                Expr::ScalarFunction(mark) if mark.name() == ASSIGN => mark.args[0].clone(),
-                plain => plain,
-            };
-            self.expect(&value, data_type);
+        for value in values {
+            match value.clone().unalias() {
+                Expr::ScalarFunction(mark) if mark.name() == ASSIGN => {
+                    self.expect(&mark.args[0], to)
+                }
+                Expr::Column(column) => {
+                    for input in plan.inputs() {
+                        let source = input.schema().maybe_index_of_column(&column);
+                        source.into_iter().for_each(|nth| self.add_assigned(input, nth, to));
+                    }
+                }
+                plain => self.expect(&plain, to),
+            }
         }
     }
 

@@ -6,19 +6,16 @@ use std::sync::Arc;
 use datafusion::arrow::datatypes::{DataType, SchemaRef};
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::sql::parser::Statement;
-use datafusion::sql::sqlparser::ast::Statement as SqlStatement;
 
 use super::ParsedChange;
-use super::values::write_defaults;
 use crate::catalog::postgres::simplify;
 use crate::error::Error;
 use crate::exec::error_mapping::from_datafusion;
+use crate::lower::{self, result::with_output_names};
 use crate::name_lookup::names_in;
 use crate::parse::parameters::{Literal, bind, parameters};
 use crate::parse::{Parsed, is_change};
-use crate::plan::Planner;
-use crate::rewrite;
-use crate::rewrite::duplicate_columns::with_output_names;
+use crate::plan::{Planner, prepare};
 use crate::scope::QueryScope;
 use crate::semantics::typed_plan;
 
@@ -108,35 +105,27 @@ impl Planner {
         if !is_change(sql) {
             return self.plan(sql, scope, memory_bytes).await.map(Some);
         }
-        let change = self.change((ParsedChange::new(sql)?, false), scope, memory_bytes).await?;
+        let has_parameters = 0 < parameters(sql)?;
+        let change =
+            self.change((ParsedChange::new(sql)?, has_parameters), scope, memory_bytes).await?;
         let answer = match change.returning() {
             Some((_, question)) => Some(self.plan(question, scope, memory_bytes).await?),
             None => None,
         };
-        if parameters(sql)? == 0 {
-            return Ok(answer);
-        }
-        let whole = match queries::is_planned_whole(&change, scope)? {
-            true => self.plan(sql, scope, memory_bytes).await.ok(),
-            false => None,
-        };
-        match whole {
-            Some(planned) => inference.add(&planned.plan),
-            // DataFusion does not know this form of the statement.
-            None => {
-                let change =
-                    self.change((ParsedChange::new(sql)?, true), scope, memory_bytes).await?;
-                for (query, types) in queries::of(change, scope)? {
-                    let plan = self.plan(&query, scope, memory_bytes).await?.plan;
-                    inference.add_assigned(&plan, &types);
-                    inference.add(&plan);
-                }
+        if has_parameters {
+            for (query, types) in queries::of(change, scope)? {
+                let plan = self.plan(&query, scope, memory_bytes).await?.plan;
+                let columns = (0..plan.schema().fields().len()).rev();
+                columns
+                    .zip(types.iter().rev())
+                    .for_each(|(nth, to)| inference.add_assigned(&plan, nth, to));
+                inference.add(&plan);
             }
         }
         Ok(answer)
     }
 
-    /// Plans one statement as DataFusion has it.
+    /// Plans a statement that returns rows.
     pub(crate) async fn plan(
         &self,
         sql: &str,
@@ -147,12 +136,11 @@ impl Planner {
         let parsed = Parsed::of_any_kind(&sql)?;
         let names = names_in(&parsed.relations, scope)?;
         let mut statement: Statement = parsed.resolve(&names)?;
-        strip_returning(&mut statement);
         simplify(&mut statement, &|name| self.session.is_aggregate(name))?;
-        let literals = rewrite::statement(&mut statement)?;
+        let literals = prepare(&mut statement)?;
         Box::pin(self.bind_views(&names, scope, memory_bytes)).await?;
         let state = self.state(scope, memory_bytes)?;
-        let plan = state.statement_to_plan(statement).await;
+        let plan = lower::statement(&statement, &state);
         let plan = plan.map_err(|error| from_datafusion(error, &scope.stats, memory_bytes))?;
         // A parameter without a type can make typing fail where its value will not.
         let typed = typed_plan(plan.clone(), &literals);
@@ -161,24 +149,8 @@ impl Planner {
     }
 }
 
-/// A statement as the SQL planner gives it, and the columns of its result.
+/// A plan before typing, and the columns of its result.
 pub(crate) struct Planned {
     pub(crate) plan: LogicalPlan,
     pub(super) columns: SchemaRef,
-}
-
-/// Takes what DataFusion does not plan from a change: its answer, which is planned by itself, and what has no values of its own.
-/// `DEFAULT` it takes for a name.
-#[expect(clippy::wildcard_enum_match_arm, reason = "no other statement has an answer besides")]
-fn strip_returning(statement: &mut Statement) {
-    let Statement::Statement(statement) = statement else { return };
-    write_defaults(statement);
-    match statement.as_mut() {
-        SqlStatement::Insert(insert) => {
-            (insert.returning, insert.on, insert.table_alias) = (None, None, None);
-        }
-        SqlStatement::Update(update) => update.returning = None,
-        SqlStatement::Delete(delete) => delete.returning = None,
-        _ => {}
-    }
 }

@@ -16,21 +16,6 @@ fn is_uuid(column: &Field) -> bool {
     column.data_type == alluvium_types::DataType::Formatted(TextFormat::Uuid)
 }
 
-/// Returns whether DataFusion can infer the parameters from the statement as it is written.
-#[expect(clippy::wildcard_enum_match_arm, reason = "the others have no target table")]
-pub(super) fn is_planned_whole(change: &Change, scope: &QueryScope) -> Result<bool, Error> {
-    match change {
-        Change::Modify(_) | Change::Define(_) => Ok(false),
-        Change::Insert(NewRows { name, .. })
-        | Change::Update { name, .. }
-        | Change::Delete { name, .. } => {
-            let table = scope.pending.find(&scope.sources.view, name, scope.at)?;
-            Ok(!table.is_some_and(|table| table.schema.fields.iter().any(is_uuid)))
-        }
-        _ => Ok(true),
-    }
-}
-
 /// Returns each query with the types of the columns to which its last values are assigned.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the other statements take no parameters")]
 pub(super) fn of(

@@ -10,10 +10,12 @@ use std::ops::ControlFlow;
 use datafusion::arrow::datatypes::{DataType, Field};
 use datafusion::sql::sqlparser::ast::{
     DataType as SqlType, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, GroupByExpr, Query,
-    SelectItem, SetExpr, Statement, UnaryOperator, Value, VisitMut, VisitorMut,
+    SelectItem, SetExpr, UnaryOperator, Value, VisitMut, VisitorMut,
 };
 
-use super::syntax::call;
+use alluvium_sql::{SINGLE_VALUE, is_set_function};
+
+use crate::parse::calls::call;
 use crate::parse::walk::{Walk as _, WalkMut as _};
 use crate::semantics::ASSIGN;
 use crate::vector::is_vector;
@@ -50,7 +52,10 @@ pub(crate) fn mark_source(source: &mut Query, columns: &[&Field]) {
             for (item, column) in select.projection.iter_mut().zip(columns) {
                 if let SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } = item
                 {
-                    mark_value(expr, column);
+                    match column.data_type().is_nested() && function_of(expr) == "generate_series" {
+                        true => mark_single(expr, column),
+                        false => mark_value(expr, column),
+                    }
                 }
             }
         }
@@ -63,7 +68,11 @@ fn marked_type(to: &DataType, cells: &[&Expr]) -> Option<DataType> {
     match to {
         _ if !to.is_nested() || is_vector(to) => Some(to.clone()),
         // Text and arrays have no common type. The text of a type cannot hold a field id.
-        DataType::List(element) if cells.iter().any(|cell| shape(cell) == Shape::Text) => {
+        DataType::List(element)
+            if cells
+                .iter()
+                .any(|cell| matches!(cell, Expr::Value(it) if it.value != Value::Null)) =>
+        {
             Some(DataType::new_list(marked_type(element.data_type(), cells)?, true))
         }
         _ => None,
@@ -71,7 +80,7 @@ fn marked_type(to: &DataType, cells: &[&Expr]) -> Option<DataType> {
 }
 
 /// Marks a value that may be an exact number, unless its column holds doubles.
-pub(crate) fn mark_value(value: &mut Expr, column: &Field) {
+fn mark_value(value: &mut Expr, column: &Field) {
     let to = column.data_type();
     let is_exact = (to.is_numeric() || to.is_string()) && *to != DataType::Float64;
     if is_exact && value.any_expr(|part| matches!(shape(part), Shape::Fraction { .. })) {
@@ -79,39 +88,22 @@ pub(crate) fn mark_value(value: &mut Expr, column: &Field) {
     }
 }
 
-/// Replaces the text of each vector that an `INSERT` or `UPDATE` assigns by NULL.
-///
-/// DataFusion plans these statements only to infer the types of their parameters, and knows no cast
-/// from text to a vector column.
-pub(super) fn omit_vector_literals(statement: &mut Statement) {
-    let omit = |value: &mut Expr| {
-        if let Expr::Value(literal) = value
-            && matches!(&literal.value, Value::SingleQuotedString(text) if text.trim().starts_with('['))
-        {
-            literal.value = Value::Null;
-        }
-    };
-    match statement {
-        Statement::Update(update) => {
-            update.assignments.iter_mut().for_each(|set| omit(&mut set.value));
-        }
-        Statement::Insert(insert) => match insert.source.as_mut().map(|it| it.body.as_mut()) {
-            Some(SetExpr::Values(values)) => {
-                values.rows.iter_mut().flat_map(|row| row.iter_mut()).for_each(omit);
-            }
-            Some(SetExpr::Select(select)) => {
-                for item in &mut select.projection {
-                    if let SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } =
-                        item
-                    {
-                        omit(expr);
-                    }
-                }
-            }
-            _ => {}
-        },
-        _ => {}
+/// Marks the value of one row, which is computed in a select list but must not add rows to that.
+pub(crate) fn mark_single(value: &mut Expr, column: &Field) {
+    if value.any_expr(|part| is_set_function(&function_of(part))) {
+        *value = call(SINGLE_VALUE, vec![value.clone()]);
     }
+    mark_value(value, column);
+}
+
+fn function_of(value: &Expr) -> String {
+    let Expr::Function(call) = value else { return String::new() };
+    call.name
+        .0
+        .last()
+        .and_then(|it| it.as_ident())
+        .map(|it| it.value.to_lowercase())
+        .unwrap_or_default()
 }
 
 #[derive(Debug, PartialEq, Eq)]

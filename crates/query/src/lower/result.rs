@@ -9,25 +9,12 @@ use datafusion::arrow::datatypes::{Schema, SchemaRef};
 use datafusion::error::DataFusionError;
 use datafusion::execution::SendableRecordBatchStream;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
-use datafusion::sql::sqlparser::ast::Statement as SqlStatement;
 use futures::StreamExt as _;
 
 use alluvium_rows::formatted::{format_of, marked};
 
-use super::column_names::{MARK, make_names_unique};
-
-/// Gives a unique name to each result column that repeats the name of another.
-#[expect(clippy::wildcard_enum_match_arm, reason = "no other statement has columns of its own")]
-pub(super) fn rename_duplicates(statement: &mut SqlStatement) {
-    let query = match statement {
-        SqlStatement::Query(query) => Some(query),
-        SqlStatement::Insert(insert) => insert.source.as_mut(),
-        _ => None,
-    };
-    if let Some(query) = query {
-        make_names_unique(query);
-    }
-}
+/// Begins the suffix.
+pub(super) const MARK: char = '\u{2}';
 
 /// Returns the columns of an answer as they are called.
 pub(crate) fn with_output_names(schema: &SchemaRef) -> SchemaRef {

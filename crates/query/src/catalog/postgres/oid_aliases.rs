@@ -1,13 +1,15 @@
 //! Casts to `regclass`, `regtype`, `regnamespace` and `regproc`.
 //!
-//! A value of these types is an OID that is read and written as a name. DataFusion plans them as
+//! A value of these types is an OID that is read and written as a name. They are planned as
 //! integers.
 
 use std::ops::ControlFlow;
 
-use datafusion::sql::sqlparser::ast::{CastKind, Expr, Value, VisitMut, VisitorMut};
+use datafusion::sql::sqlparser::ast::{
+    CastKind, Expr, Select, SelectItem, Value, VisitMut, VisitorMut,
+};
 
-use super::syntax::{call, template};
+use crate::parse::calls::{call, template};
 use crate::parse::walk::WalkMut as _;
 
 /// The function that returns the OID of a table, given its name or its OID.
@@ -15,7 +17,7 @@ pub(crate) const REGCLASS: &str = "regclass";
 /// The function that returns the name of a table, given its OID.
 pub(crate) const REGCLASS_NAME: &str = "regclassout";
 
-pub(super) fn expand(part: &mut impl VisitMut) {
+pub(crate) fn expand(part: &mut impl VisitMut) {
     part.walk_all(&mut Casts);
 }
 
@@ -23,6 +25,22 @@ struct Casts;
 
 impl VisitorMut for Casts {
     type Break = ();
+
+    /// A column keeps its name through a cast, though that becomes a call.
+    fn pre_visit_select(&mut self, select: &mut Select) -> ControlFlow<()> {
+        for item in &mut select.projection {
+            let SelectItem::UnnamedExpr(expr) = &*item else { continue };
+            let casts = Vec::from_iter(std::iter::successors(as_cast(expr), |it| as_cast(it.0)));
+            let name = match casts.last().filter(|_| casts.iter().any(|it| it.1.starts_with("reg")))
+            {
+                Some((Expr::Identifier(name), _)) => name,
+                Some((Expr::CompoundIdentifier(parts), _)) => &parts[parts.len() - 1],
+                _ => continue,
+            };
+            *item = SelectItem::ExprWithAlias { expr: expr.clone(), alias: name.clone() };
+        }
+        ControlFlow::Continue(())
+    }
 
     fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
         let name =

@@ -1,0 +1,183 @@
+//! The tables, functions and types of a session, as the binder sees them.
+
+use std::sync::Arc;
+
+use datafusion::arrow::datatypes::{DataType, FieldRef};
+use datafusion::catalog::{MemTable, TableFunctionArgs, TableProvider};
+use datafusion::common::{DFSchema, TableReference, internal_err, plan_err};
+use datafusion::error::{DataFusionError, Result as PlanResult};
+use datafusion::execution::context::SessionState;
+use datafusion::functions_table::generate_series::GenerateSeriesTable;
+use datafusion::logical_expr::planner::TypePlanner as _;
+use datafusion::logical_expr::{ExprSchemable as _, Volatility};
+use datafusion::sql::sqlparser::ast;
+use datafusion_pg_catalog::pg_catalog::oid_type_planner::PgOidTypePlanner;
+use futures::FutureExt as _;
+
+use alluvium_sql::{Catalog, Columns, Error, Expr, FunctionKind, Kind, Table};
+
+use super::expressions::{Exprs, Purpose};
+use super::series;
+use crate::error::nearest;
+use crate::scan::DatasetTable;
+use crate::semantics::{Literals, guarded_filter, typed_expr};
+
+type Provider = Arc<dyn TableProvider>;
+
+pub(super) struct SessionCatalog<'a> {
+    pub(super) state: &'a SessionState,
+    /// By [`Table::id`].
+    pub(super) scans: Vec<Scan>,
+    no_columns: DFSchema,
+}
+
+/// One use of a table.
+pub(super) struct Scan {
+    written: Vec<String>,
+    /// No other scan of the query has it. DataFusion compares scans by their names.
+    pub(super) name: TableReference,
+    pub(super) provider: Provider,
+}
+
+fn failed(error: DataFusionError) -> Error {
+    Error::Catalog { source: Box::new(error) }
+}
+
+pub(super) fn extension_type(name: &ast::DataType) -> Result<Option<FieldRef>, Error> {
+    let vector = crate::vector::types::field_named(name).transpose();
+    vector.map_or_else(|| PgOidTypePlanner.plan_type_field(name), |it| it.map(Some)).map_err(failed)
+}
+
+pub(super) fn provider(name: &[String], state: &SessionState) -> PlanResult<Provider> {
+    let reference = match Vec::from_iter(name.iter().map(String::as_str))[..] {
+        [table] => TableReference::bare(table),
+        [schema, table] => TableReference::partial(schema, table),
+        [database, schema, table] => TableReference::full(database, schema, table),
+        _ => return plan_err!("table name {:?} has too many parts", name.join(".")),
+    };
+    let schema = state.schema_for_ref(reference.clone())?;
+    match tokio::task::unconstrained(schema.table(reference.table())).now_or_never().transpose()? {
+        Some(Some(table)) => Ok(table),
+        Some(None) => plan_err!("table {:?} does not exist", name.join(".")),
+        None => internal_err!("the lookup of table {reference} had to wait"),
+    }
+}
+
+impl<'a> SessionCatalog<'a> {
+    pub(super) fn new(state: &'a SessionState) -> Self {
+        Self { state, scans: Vec::new(), no_columns: DFSchema::empty() }
+    }
+
+    fn exprs<'e>(&'e self, columns: &'e Columns, purpose: Purpose<'e>) -> Exprs<'e> {
+        Exprs { state: self.state, schema: &self.no_columns, columns, purpose }
+    }
+
+    fn add(&mut self, written: Vec<String>, provider: Provider) -> Table {
+        let (id, mut name) = (self.scans.len(), written.join("."));
+        if self.scans.iter().any(|other| other.name.table() == name) {
+            name = format!("{name}#{id}");
+        }
+        let stored = provider.downcast_ref::<DatasetTable>();
+        let table = Table {
+            id,
+            schema: provider.schema(),
+            key: stored.map(|it| it.key_columns().to_vec()).unwrap_or_default(),
+            is_repeatable: stored.is_some()
+                || provider.is::<MemTable>()
+                || provider.is::<GenerateSeriesTable>(),
+        };
+        self.scans.push(Scan { written, name: TableReference::bare(name), provider });
+        table
+    }
+
+    fn call(&mut self, name: &str, args: &[Expr]) -> PlanResult<Option<Table>> {
+        let Some(function) = self.state.table_functions().get(name) else { return Ok(None) };
+        let mut values = self.exprs(&Columns::default(), Purpose::Row).lower_all(args)?;
+        let is_series = matches!(name, "generate_series" | "range");
+        if is_series && series::unify(&mut values, &self.no_columns)? == series::Elements::Fractions
+        {
+            return Ok(None);
+        }
+        for (value, written) in values.iter_mut().zip(args) {
+            if !written.any(&mut |part| matches!(part.kind, Kind::Parameter(_))) {
+                let typed =
+                    typed_expr(std::mem::take(value), DFSchema::empty(), &Literals::default())?;
+                *value = guarded_filter(typed, DFSchema::empty(), self.state)?;
+            }
+        }
+        if is_series && values.iter().any(|value| value.as_literal().is_none_or(|it| it.is_null()))
+        {
+            return Ok(None);
+        }
+        let provider = function
+            .create_table_provider_with_args(TableFunctionArgs::new(&values, self.state))?;
+        let texts = Vec::from_iter(values.iter().map(ToString::to_string));
+        Ok(Some(self.add(vec![format!("{name}({})", texts.join(", "))], provider)))
+    }
+}
+
+impl Catalog for SessionCatalog<'_> {
+    fn table(&mut self, name: &[String]) -> Result<Table, Error> {
+        let found = match self.scans.iter().find(|scan| scan.written == name) {
+            Some(earlier) => Arc::clone(&earlier.provider),
+            None => provider(name, self.state).map_err(failed)?,
+        };
+        Ok(self.add(name.to_vec(), found))
+    }
+
+    fn table_function(&mut self, name: &str, args: &[Expr]) -> Result<Option<Table>, Error> {
+        self.call(name, args).map_err(failed)
+    }
+
+    fn function(&self, name: &str) -> Result<FunctionKind, Error> {
+        let state = self.state;
+        let (scalars, aggregates) = (state.scalar_functions(), state.aggregate_functions());
+        Ok(match (scalars.get(name), aggregates.get(name)) {
+            (Some(it), _) if it.signature().volatility == Volatility::Volatile => {
+                FunctionKind::Volatile
+            }
+            (Some(_), _) => FunctionKind::Scalar,
+            (_, Some(it)) if it.supports_within_group_clause() => FunctionKind::OrderedSet,
+            (_, Some(_)) => FunctionKind::Aggregate,
+            _ if name == "make_map" => FunctionKind::Scalar,
+            _ if state.window_functions().contains_key(name) => FunctionKind::Window,
+            _ if state.table_functions().contains_key(name) => {
+                let message =
+                    format!("{name} is a table function; call it in FROM, with constant arguments");
+                return Err(Error::Invalid { message });
+            }
+            _ => {
+                let known =
+                    scalars.keys().chain(aggregates.keys()).chain(state.window_functions().keys());
+                let mut message = format!("function {name} does not exist");
+                message.extend(
+                    nearest(name, known.map(String::as_str))
+                        .map(|it| format!("; did you mean {it}?")),
+                );
+                return Err(Error::Invalid { message });
+            }
+        })
+    }
+
+    fn extension_type(&self, name: &ast::DataType) -> Result<Option<FieldRef>, Error> {
+        extension_type(name)
+    }
+
+    fn type_of(&self, expr: &Expr, columns: &Columns) -> DataType {
+        if let Some(id) = expr.as_column() {
+            return columns[id].data_type.clone();
+        }
+        let lowered = self.exprs(columns, Purpose::Type).lower(expr);
+        lowered.and_then(|it| it.get_type(&self.no_columns)).unwrap_or(DataType::Null)
+    }
+
+    fn name_of(&self, expr: &Expr, columns: &Columns, level: usize) -> Option<String> {
+        Some(
+            self.exprs(columns, Purpose::Name { level })
+                .lower(expr)
+                .ok()?
+                .schema_name()
+                .to_string(),
+        )
+    }
+}

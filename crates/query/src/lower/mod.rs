@@ -1,0 +1,90 @@
+//! Binds a statement with `alluvium_sql`, and lowers the result to a logical plan (ADR 0066).
+//!
+//! The plan has no correlated subquery, and no two of its columns share a name. `semantics` types
+//! it next.
+
+#![expect(clippy::wildcard_enum_match_arm, reason = "a rule concerns a few kinds of nodes")]
+
+use std::collections::BTreeSet;
+
+use datafusion::arrow::datatypes::DataType;
+use datafusion::common::DFSchema;
+use datafusion::error::{DataFusionError, Result as PlanResult};
+use datafusion::execution::context::SessionState;
+use datafusion::logical_expr::{Expr, LogicalPlan};
+use datafusion::sql::sqlparser::ast;
+
+use alluvium_sql::{Error as BindError, Options, StarExpansion};
+
+use crate::error::{Error, invalid, nearest, unsupported};
+use catalog::SessionCatalog;
+use expressions::{Exprs, Purpose};
+use relations::Relations;
+
+mod calls;
+mod catalog;
+mod expressions;
+mod literals;
+mod operators;
+mod relations;
+pub(crate) mod result;
+mod series;
+pub(crate) mod shared;
+mod statements;
+mod usage;
+
+pub(crate) use statements::statement;
+
+/// The plan of a query, with what a view's definition needs from [`alluvium_sql::Bound`].
+pub(crate) struct Lowered {
+    pub(crate) plan: LogicalPlan,
+    pub(crate) referenced: BTreeSet<String>,
+    pub(crate) stars: Vec<StarExpansion>,
+}
+
+pub(crate) fn query(
+    query: &ast::Query,
+    options: Options,
+    state: &SessionState,
+) -> PlanResult<Lowered> {
+    let mut catalog = SessionCatalog::new(state);
+    let bound = alluvium_sql::bind_query(query, &mut catalog, options).map_err(from_binder)?;
+    let plan = Relations::new(&bound, &catalog).result(&bound.rel)?;
+    Ok(Lowered { plan, referenced: bound.referenced, stars: bound.stars })
+}
+
+/// Lowers an expression over one row, without subqueries.
+pub(crate) fn expr(expr: &ast::Expr, schema: &DFSchema, state: &SessionState) -> PlanResult<Expr> {
+    let bound = alluvium_sql::bind_expr(expr, schema.as_arrow(), &mut SessionCatalog::new(state));
+    let (expr, columns) = bound.map_err(from_binder)?;
+    Exprs { state, schema, columns: &columns, purpose: Purpose::Row }.lower(&expr)
+}
+
+pub(crate) fn data_type(name: &ast::DataType) -> PlanResult<DataType> {
+    let field = alluvium_sql::field_of(name, &catalog::extension_type).map_err(from_binder)?;
+    Ok(field.data_type().clone())
+}
+
+fn from_binder(error: BindError) -> DataFusionError {
+    let own = match error {
+        BindError::Invalid { message } => return DataFusionError::Plan(message),
+        BindError::Catalog { source } => {
+            return source.downcast().map_or_else(DataFusionError::External, |error| *error);
+        }
+        BindError::Malformed { message } => invalid(message),
+        BindError::Unsupported { what } => unsupported(what),
+        BindError::NotAQuery { statement } => Error::NotAQuery { statement: statement.to_owned() },
+        BindError::TooLarge { what, value, limit } => Error::TooComplex { what, value, limit },
+        BindError::UnknownColumn { qualifier, name, visible } => {
+            let under = |table: &str| {
+                if table.is_empty() { name.clone() } else { format!("{table}.{name}") }
+            };
+            let (name, suggestion) = match visible.iter().find(|(_, other)| *other == name) {
+                Some((table, _)) => (under(&qualifier), Some(under(table))),
+                None => (name.clone(), nearest(&name, visible.iter().map(|it| it.1.as_str()))),
+            };
+            Error::ColumnNotFound { name, suggestion }
+        }
+    };
+    own.into()
+}

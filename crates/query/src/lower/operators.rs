@@ -1,0 +1,146 @@
+//! Binary operators, `ANY` and `ALL`.
+
+use datafusion::arrow::datatypes::DataType;
+use datafusion::common::plan_err;
+use datafusion::error::Result as PlanResult;
+use datafusion::execution::FunctionRegistry as _;
+use datafusion::functions_nested::expr_fn::{array_has, array_max, array_min};
+use datafusion::logical_expr::planner::{PlannerResult, RawBinaryExpr};
+use datafusion::logical_expr::{Expr, ExprSchemable as _, Like, Operator, binary_expr, cast};
+use datafusion::sql::sqlparser::ast::BinaryOperator as Written;
+
+use super::expressions::Exprs;
+use super::literals::INTERVAL;
+use crate::semantics::any_of;
+use crate::semantics::power_and_age::POWER;
+
+/// The operators that DataFusion evaluates, and prints as SQL writes them.
+#[rustfmt::skip]
+const PLAIN: [Operator; 25] = {
+    use Operator::*;
+    [
+        Eq, And, Or, Lt, LtEq, Gt, GtEq, Plus, Minus, Multiply, Divide, Modulo, StringConcat,
+        RegexMatch, RegexIMatch, RegexNotMatch, RegexNotIMatch,
+        LikeMatch, ILikeMatch, NotLikeMatch, NotILikeMatch,
+        BitwiseAnd, BitwiseOr, BitwiseShiftLeft, BitwiseShiftRight,
+    ]
+};
+
+pub(super) fn plain(op: &Written) -> PlanResult<Operator> {
+    let text = match op {
+        Written::NotEq => return Ok(Operator::NotEq),
+        Written::Spaceship => return Ok(Operator::IsNotDistinctFrom),
+        Written::PGBitwiseXor | Written::BitwiseXor | Written::Xor => {
+            return Ok(Operator::BitwiseXor);
+        }
+        other => other.to_string(),
+    };
+    let found = PLAIN.into_iter().find(|it| it.to_string() == text);
+    found.map_or_else(|| plan_err!("operator {text} does not exist for these types"), Ok)
+}
+
+/// Compares a value with `ANY` or `ALL` elements of a computed array.
+pub(super) fn quantified(
+    value: Expr,
+    (op, is_all): (&Written, bool),
+    array: Expr,
+) -> PlanResult<Expr> {
+    let op = plain(op)?;
+    let op = op.negate().filter(|_| is_all).unwrap_or(op);
+    let against =
+        |extreme: fn(Expr) -> Expr| binary_expr(value.clone(), op, extreme(array.clone()));
+    let is_found = match op {
+        Operator::Eq => array_has(array.clone(), value),
+        Operator::Gt | Operator::GtEq => against(array_min),
+        Operator::Lt | Operator::LtEq => against(array_max),
+        _ => against(array_min).or(against(array_max)),
+    };
+    let any = any_of(is_found, array);
+    Ok(if is_all { !any } else { any })
+}
+
+/// Returns the name that released versions give to the result of [`quantified`].
+pub(super) fn quantified_name(
+    value: &Expr,
+    (op, is_all): (&Written, bool),
+    array: &Expr,
+) -> PlanResult<String> {
+    let (op, value, array) = (plain(op)?, value.schema_name(), array.schema_name());
+    let (has, least, greatest) = (
+        format!("array_has({array},{value})"),
+        format!("array_min({array})"),
+        format!("array_max({array})"),
+    );
+    let extreme =
+        if matches!(op, Operator::Gt | Operator::GtEq) == is_all { &greatest } else { &least };
+    let test = match (op, is_all) {
+        (Operator::Eq, false) => return Ok(has),
+        (Operator::NotEq, true) => has,
+        (Operator::NotEq, false) => format!("{least} != {value} OR {greatest} != {value}"),
+        (Operator::Eq, true) => format!("NOT {least} = {value} AND {greatest} = {value}"),
+        (_, false) => format!("{extreme} {} {value}", op.swap().unwrap_or(op)),
+        (_, true) => format!("NOT {value} {op} {extreme}"),
+    };
+    Ok(match is_all {
+        false => format!(
+            "CASE WHEN {extreme} IS NOT NULL THEN {test} \
+             WHEN {array} IS NOT NULL THEN Boolean(false) ELSE Boolean(NULL) END"
+        ),
+        true => format!(
+            "CASE WHEN {array} IS NULL THEN Boolean(NULL) \
+             WHEN cardinality({array}) = UInt64(0) THEN Boolean(true) \
+             WHEN {value} IS NULL THEN Boolean(NULL) WHEN {test} THEN Boolean(false) \
+             WHEN array_position({array},NULL,Int64(1)) IS NOT NULL THEN Boolean(NULL) \
+             ELSE Boolean(true) END"
+        ),
+    })
+}
+
+impl Exprs<'_> {
+    pub(super) fn binary(&self, left: Expr, op: &Written, right: Expr) -> PlanResult<Expr> {
+        let function = match op {
+            Written::PGExp => POWER,
+            Written::PGStartsWith => "starts_with",
+            _ => return self.overloaded(RawBinaryExpr { op: op.clone(), left, right }),
+        };
+        Ok(self.state.udf(function)?.call(vec![left, right]))
+    }
+
+    /// The operators of vectors, arrays, JSON and intervals are calls.
+    fn overloaded(&self, mut expr: RawBinaryExpr) -> PlanResult<Expr> {
+        for planner in self.state.expr_planners() {
+            expr = match planner.plan_binary_op(expr, self.schema)? {
+                PlannerResult::Original(other) => other,
+                PlannerResult::Planned(call) => return Ok(call),
+            };
+        }
+        let (is_negated, ignores_case) = match (plain(&expr.op)?, self.is_naming()) {
+            (Operator::LikeMatch, false) => (false, false),
+            (Operator::ILikeMatch, false) => (false, true),
+            (Operator::NotLikeMatch, false) => (true, false),
+            (Operator::NotILikeMatch, false) => (true, true),
+            (op, _) => return Ok(self.operator(expr.left, op, expr.right)),
+        };
+        Ok(Expr::Like(Like::new(
+            is_negated,
+            expr.left.into(),
+            expr.right.into(),
+            None,
+            ignores_case,
+        )))
+    }
+
+    pub(super) fn operator(&self, left: Expr, op: Operator, right: Expr) -> Expr {
+        let mut left = self.beside(left, op, &right);
+        let mut right = self.beside(right, op, &left);
+        // A stored interval is a duration, which DataFusion cannot add to a date.
+        if let Operator::Plus | Operator::Minus = op {
+            match [&left, &right].map(|side| side.get_type(self.schema)) {
+                [Ok(DataType::Date32), Ok(DataType::Duration(_))] => right = cast(right, INTERVAL),
+                [Ok(DataType::Duration(_)), Ok(DataType::Date32)] => left = cast(left, INTERVAL),
+                _ => {}
+            }
+        }
+        binary_expr(left, op, right)
+    }
+}

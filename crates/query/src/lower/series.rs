@@ -1,0 +1,37 @@
+//! The arguments of `generate_series`, in the types that DataFusion's functions take.
+
+use datafusion::arrow::datatypes::{DataType, TimeUnit};
+use datafusion::common::DFSchema;
+use datafusion::error::Result as PlanResult;
+use datafusion::logical_expr::{Expr, ExprSchemable as _, cast};
+
+use super::literals::INTERVAL;
+
+#[derive(PartialEq, Eq)]
+pub(super) enum Elements {
+    Integers,
+    Timestamps,
+    /// DataFusion has no such series, so the arguments stay as they are.
+    Fractions,
+}
+
+pub(super) fn unify(args: &mut [Expr], schema: &DFSchema) -> PlanResult<Elements> {
+    let types = args.iter().map(|arg| arg.get_type(schema)).collect::<PlanResult<Vec<_>>>()?;
+    let zone = types
+        .iter()
+        .find_map(|it| if let DataType::Timestamp(_, zone) = it { zone.clone() } else { None });
+    let (elements, bound, step) = if types.iter().any(DataType::is_temporal) {
+        (Elements::Timestamps, DataType::Timestamp(TimeUnit::Nanosecond, zone), INTERVAL)
+    } else if types.iter().any(|it| it.is_floating() || it.is_decimal()) {
+        return Ok(Elements::Fractions);
+    } else {
+        (Elements::Integers, DataType::Int64, DataType::Int64)
+    };
+    for ((arg, from), to) in args.iter_mut().zip(types).zip([bound.clone(), bound, step]) {
+        let is_alike = if to.is_temporal() { from.is_temporal() } else { from.is_integer() };
+        if from != to && (is_alike || from.is_null() || from.is_string()) {
+            *arg = cast(std::mem::take(arg), to);
+        }
+    }
+    Ok(elements)
+}
