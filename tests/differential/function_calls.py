@@ -44,6 +44,7 @@ PATTERNS = r"""
 ~<text> [LIKE|ILIKE] <like>[| ESCAPE '!']
 ~<text> [~|~*|!~] <pattern>
 substring(<text> FROM <pattern>)
+~ARRAY(SELECT m::text FROM [regexp_matches|regexp_split_to_table](<text>, <pattern>[|, <flags>]) m)
 ~[regexp_like|regexp_match|regexp_split_to_array](<text>, <pattern>[|, <flags>])
 regexp_replace(<text>, <pattern>, <replacement>[|, <flags>|, <small>|, <nth>, <count>, <flags>])
 ~regexp_count(<text>, <pattern>[|, <small>|, <nth>, <flags>])
@@ -148,6 +149,11 @@ coalesce(<jsonb>, '{}') || '{"b":[]}'
 <jsonb> ?| <path>
 <jsonb> [?&|#-] <path>
 <jsonb> - [<key>|<small>|<path>]
+ARRAY(SELECT e::text FROM json_[array_elements|array_elements_text|object_keys](<json>) e)
+(SELECT json_object_agg(key, value) FROM json_each[|_text](<json>))
+ARRAY(SELECT e::text FROM jsonb_[array_elements|array_elements_text|object_keys](<jsonb>) e)
+(SELECT json_object_agg(key, value) FROM jsonb_each[|_text](<jsonb>))
+row_to_json(ROW(<text>, <json>, <ints>))
 [json_typeof|json_array_length|json_strip_nulls](<json>)
 [jsonb_typeof|jsonb_array_length|jsonb_strip_nulls|jsonb_pretty](<jsonb>)
 json_extract_path[|_text](<json>, <key>, <key>)

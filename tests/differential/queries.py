@@ -13,6 +13,7 @@ from tree import Node, commas, optional, sql
 
 JOINS = ["JOIN", "JOIN", "LEFT JOIN", "LEFT JOIN", "RIGHT JOIN", "FULL JOIN", "CROSS JOIN"]
 SET_OPERATORS = ["UNION", "UNION ALL", "EXCEPT", "EXCEPT ALL", "INTERSECT", "INTERSECT ALL"]
+CORRELATIONS = ["="] * 5 + ["<", "<>", "IS NOT DISTINCT FROM"]
 MAX_NESTING = 2
 
 
@@ -51,6 +52,7 @@ class Queries:
         self.chance = self.expressions.chance
         self.numbers = count(1)
         self.nesting = 0
+        self.lateral_columns: tuple[Node, ...] = ()
 
     def condition(self, scope: Scope, depth: int) -> Node:
         return self.predicates.generate(scope, depth)
@@ -92,7 +94,13 @@ class Queries:
 
     def select(self, source: Source, outputs: list[Output]) -> Node:
         scope = Scope(source.columns, self.nesting < MAX_NESTING)
-        where = self.where(scope, 0.65)
+        if self.lateral_columns and self.chance(0.8):
+            operator = self.random.choice(CORRELATIONS)
+            where = optional(" WHERE {}", self.link(source.columns, self.lateral_columns, operator))
+            if self.chance(0.3):
+                scope = replace(scope, values=scope.values + self.lateral_columns)
+        else:
+            where = self.where(scope, 0.65)
         form = self.random.choice(["plain"] * 5 + ["grouped"] * 3 + ["window"] * 2)
         if form == "grouped":
             values, tail = self.grouped(Scope(source.columns), outputs)
@@ -200,7 +208,10 @@ class Queries:
         join_counts = [0, 0, 0, 0, 1, 1, 2] if self.nesting == 0 else [0] * 6 + [1]
         for _ in range(self.random.choice(join_counts)):
             tag = object()
-            right, join = self.relation(tag), self.random.choice(JOINS)
+            join = self.random.choice(JOINS)
+            may_be_lateral = self.nesting < MAX_NESTING and join not in ("RIGHT JOIN", "FULL JOIN")
+            is_lateral = may_be_lateral and self.chance(0.2)
+            right = self.lateral(source) if is_lateral else self.relation(tag)
             on = "" if join == "CROSS JOIN" else self.join_condition(join, source, right)
             clause = optional(" {} {}{}", join, right.node, on, tag=tag)
             is_unique = source.unique is not None and right.unique is not None
@@ -212,15 +223,25 @@ class Queries:
         """Returns a table or a derived table. `tag` is that of the join that adds it."""
         alias = f"a{next(self.numbers)}"
         if self.nesting < MAX_NESTING and self.chance(0.15):
-            self.nesting += 1
-            query, outputs = self.query()
-            self.nesting -= 1
-            ordering = self.ordering(outputs) if self.chance(0.2) else ""
-            columns = tuple(Node((f"{alias}.{output.name}",), output.kind) for output in outputs)
-            return Source(sql(None, "({}{}) {}", query, ordering, alias), columns, None)
+            return self.derived(alias, 0.2)
         table = self.random.choice(self.tables)
         key = Node((f"{alias}.id", self.aggregates.direction()), tag=tag)
         return Source(Node((f"{table.name} {alias}",)), columns_of(table, alias), [key])
+
+    def lateral(self, left: Source) -> Source:
+        """Returns a query of any form, over tables that are filtered by the columns of `left`."""
+        enclosing, self.lateral_columns = self.lateral_columns, left.columns + self.lateral_columns
+        derived = self.derived(f"a{next(self.numbers)}", 0.4)
+        self.lateral_columns = enclosing
+        return replace(derived, node=sql(None, "LATERAL {}", derived.node))
+
+    def derived(self, alias: str, ordered_share: float) -> Source:
+        self.nesting += 1
+        query, outputs = self.query()
+        self.nesting -= 1
+        ordering = self.ordering(outputs) if self.chance(ordered_share) else ""
+        columns = tuple(Node((f"{alias}.{output.name}",), output.kind) for output in outputs)
+        return Source(sql(None, "({}{}) {}", query, ordering, alias), columns, None)
 
     def link(self, left: tuple[Node, ...], right: tuple[Node, ...], operator: str) -> Node:
         """Returns a comparison of a column of each side."""
@@ -246,7 +267,7 @@ class Queries:
         source = self.source()
         tests = []
         if self.chance(correlated_share):
-            operator = self.random.choice(["="] * 10 + ["<", "<>", "IS NOT DISTINCT FROM"])
+            operator = self.random.choice(CORRELATIONS)
             tests.append(self.link(source.columns, outer.values, operator))
         if self.chance(0.4):
             visible = source.columns + (outer.values if tests and self.chance(0.15) else ())
@@ -263,7 +284,7 @@ class Queries:
 
     def scalar_subquery(self, outer: Scope, kind: str) -> Node:
         if self.chance(0.2):
-            inner, rows = self.subquery_rows(outer, 0.05)
+            inner, rows = self.subquery_rows(outer, 0.6)
             value, direction = self.expressions.leaf(inner, kind), self.aggregates.direction()
             return sql(kind, "(SELECT {}{} ORDER BY 1{} LIMIT 1)", value, rows, direction)
         inner, rows = self.subquery_rows(outer, 0.6)

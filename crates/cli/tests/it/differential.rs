@@ -23,6 +23,12 @@ fn generated_statements_give_the_results_of_postgresql_in_every_layout() {
 
 mod slow {
     #[test]
+    fn statements_keep_the_names_and_types_of_the_release() {
+        let kept = std::env::var("ALLUVIUM_RELEASED_BINARIES").expect("run `cargo xtask nextest`");
+        super::run("released.py", &["--released", &format!("{kept}/alluvium-356b83f5-debug")]);
+    }
+
+    #[test]
     fn functions_give_the_results_of_postgresql_for_generated_arguments() {
         super::run("functions.py", &[]);
     }
