@@ -5,11 +5,12 @@ use std::sync::Arc;
 use datafusion::arrow::datatypes::{DataType, FieldRef};
 use datafusion::catalog::{MemTable, TableFunctionArgs, TableProvider};
 use datafusion::common::{DFSchema, TableReference, internal_err, plan_err};
+use datafusion::datasource::source_as_provider;
 use datafusion::error::{DataFusionError, Result as PlanResult};
 use datafusion::execution::context::SessionState;
 use datafusion::functions_table::generate_series::GenerateSeriesTable;
 use datafusion::logical_expr::planner::TypePlanner as _;
-use datafusion::logical_expr::{ExprSchemable as _, Volatility};
+use datafusion::logical_expr::{ExprSchemable as _, LogicalPlan, Volatility};
 use datafusion::sql::sqlparser::ast;
 use datafusion_pg_catalog::pg_catalog::oid_type_planner::PgOidTypePlanner;
 use futures::FutureExt as _;
@@ -37,6 +38,13 @@ pub(super) struct Scan {
     /// No other scan of the query has it. DataFusion compares scans by their names.
     pub(super) name: TableReference,
     pub(super) provider: Provider,
+}
+
+/// Returns the table of which a view's query sees only the columns that it had at the definition.
+fn whole_table(provider: &Provider) -> Option<Provider> {
+    let plan = provider.get_logical_plan()?;
+    let [LogicalPlan::TableScan(scan)] = plan.inputs()[..] else { return None };
+    source_as_provider(&scan.source).ok()
 }
 
 fn failed(error: DataFusionError) -> Error {
@@ -77,7 +85,8 @@ impl<'a> SessionCatalog<'a> {
         if self.scans.iter().any(|other| other.name.table() == name) {
             name = format!("{name}#{id}");
         }
-        let stored = provider.downcast_ref::<DatasetTable>();
+        let whole = whole_table(&provider);
+        let stored = whole.as_ref().unwrap_or(&provider).downcast_ref::<DatasetTable>();
         let table = Table {
             id,
             schema: provider.schema(),

@@ -24,6 +24,7 @@ use alluvium_sql::{
 
 use super::literals::literal_as;
 use super::relations::Relations;
+use crate::error::{Error, PredicateFault};
 use crate::functions::{self, json};
 use crate::semantics::internal_call;
 
@@ -178,7 +179,7 @@ impl Exprs<'_> {
                 }));
             }
             (_, Purpose::Plan(_) | Purpose::Row) => {
-                return plan_err!("a subquery is not allowed here");
+                return Err(Error::Predicate { reason: PredicateFault::Subquery }.into());
             }
             (SubqueryKind::Scalar, _) => {
                 let column = &self.columns[rel.columns()[0]];

@@ -31,6 +31,17 @@ pub(super) fn guard(call: &mut AggregateFunction, schema: &DFSchema) -> PlanResu
     if !call.func.supports_within_group_clause() {
         is_changed |= keys::keys(params.order_by.iter_mut().map(|key| &mut key.expr), schema)?;
     }
+    // PostgreSQL sorts to find duplicates, and queries rely on that order. DataFusion can sort only by
+    // the argument itself, which an interval's key is not.
+    if let ("array_agg" | "string_agg", true, [value, ..], []) =
+        (call.func.name(), params.distinct, &params.args[..], &params.order_by[..])
+        && let data_type = type_of(value, schema)
+        && !(data_type.is_nested() || data_type == INTERVAL)
+        && value.any_column_refs()
+        && !value.is_volatile()
+    {
+        params.order_by.push(value.clone().sort(true, false));
+    }
     let is_wrapped = match call.func.name() {
         _ if call.func.inner().is::<Guarded>() => false,
         "array_agg" | "string_agg" => !params.order_by.is_empty(),

@@ -101,16 +101,6 @@ impl Scope<'_> {
                         .order_by
                         .extend(params.args.iter().map(|it| it.clone().sort(true, false)));
                 }
-                // PostgreSQL sorts to find duplicates, and queries rely on that order.
-                if params.distinct
-                    && params.order_by.is_empty()
-                    && matches!(call.func.name(), "array_agg" | "string_agg")
-                {
-                    params
-                        .order_by
-                        .extend(params.args.first().map(|it| it.clone().sort(true, false)));
-                    return Ok(true);
-                }
                 return self.resolve_aggregate(&mut call.func, &mut params.args, &params.order_by);
             }
             Expr::WindowFunction(call) => {

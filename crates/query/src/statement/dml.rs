@@ -13,7 +13,7 @@ use super::target::{Unqualified, one_table};
 use super::values::is_constant;
 use super::{Change, column};
 use crate::error::{Error, unsupported};
-use crate::parse::walk::WalkMut as _;
+use crate::parse::walk::{Walk as _, WalkMut as _};
 use crate::parse::{has_subquery, quoted, unmark_versions};
 use crate::plan::Planner;
 use crate::scope::QueryScope;
@@ -40,10 +40,13 @@ impl Planner {
         let (others, mut which) = (delete.using.unwrap_or_default(), delete.selection);
         let is_plain =
             target.dataset.is_keyed() && !target.dataset.has_formats() && others.is_empty();
-        if is_general || !is_plain || has_subquery(&which) {
+        let called = alias.map_or(table, |alias| ObjectName::from(vec![alias]));
+        let name = called.0.last().and_then(|part| part.as_ident()).map(|it| &it.value);
+        let may_read_row = which.any_expr(|part| matches!((part, name), (Expr::Identifier(word), Some(name)) if word.value.eq_ignore_ascii_case(name)));
+        if is_general || !is_plain || has_subquery(&which) || may_read_row {
             return Ok(general(change, &target, Vec::new(), (&others, which)));
         }
-        let called = alias.map_or(table, |alias| ObjectName::from(vec![alias]));
+
         which.walk_all(&mut Unqualified { table: &called });
         let predicate = which.map_or_else(|| "true".to_owned(), |all| all.to_string());
         let returning = change.returning.map(|query| format!("{query} WHERE {predicate}"));

@@ -66,11 +66,7 @@ impl Binder<'_> {
     ) -> Result<Expr> {
         let (key, level) = (without_parentheses(key), self.levels.len() - 1);
         if let ast::Expr::Identifier(name) = key
-            && self.levels[level]
-                .scope
-                .columns
-                .iter()
-                .all(|id| self.columns[*id].name != name.value)
+            && !self.is_input(&name.value)
             && let Some(item) = self.item_named(&name.value)?
         {
             return Ok(item);
@@ -94,6 +90,16 @@ impl Binder<'_> {
             Some(item) => self.copies.of_expr(&item.expr),
             None => self.expr(key),
         }
+    }
+
+    /// A second name hides an alias only once the statement has used it.
+    fn is_input(&self, name: &String) -> bool {
+        let mut columns =
+            self.levels[self.levels.len() - 1].scope.columns.iter().map(|id| &self.columns[*id]);
+        columns.any(|it| {
+            it.name == *name
+                || (it.second_name.as_ref() == Some(name) && self.referenced.contains(name))
+        })
     }
 
     /// Makes columns of the select list and the keys. Equal items stay apart: they may be volatile.

@@ -64,6 +64,7 @@ impl Binder<'_> {
             _ if order.is_empty() => bind_body(self, body)?,
             SetExpr::Query(inner)
                 if inner.body.as_select().is_some()
+                    && inner.order_by.is_none()
                     && inner.limit_clause.is_none()
                     && inner.fetch.is_none() =>
             {

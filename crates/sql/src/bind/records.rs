@@ -48,8 +48,12 @@ impl Binder<'_> {
                 matches!(to, ast::DataType::Array(_)),
                 "an array in a column definition list; use jsonb",
             )])?;
-            let member =
-                |function| Expr::call(function, [object.clone(), Expr::text(&column.name.value)]);
+            // An unquoted name may have taken the spelling of a table's column.
+            let key = match column.name.quote_style {
+                Some(_) => column.name.value.clone(),
+                None => column.name.value.to_lowercase(),
+            };
+            let member = |function| Expr::call(function, [object.clone(), Expr::text(&key)]);
             let text = match format_named(to) {
                 Some(TextFormat::Json | TextFormat::Jsonb) => {
                     Expr::call("nullif", [member("json_member"), Expr::text("null")])

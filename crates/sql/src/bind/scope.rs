@@ -11,6 +11,8 @@ use crate::error::{Error, Result, invalid};
 use crate::expr::Expr;
 use crate::rel::{Computed, Rel};
 
+const DEFAULT_SCHEMA: &str = "public";
+
 /// One query among those that are being bound.
 #[derive(Default)]
 pub(super) struct Level {
@@ -74,9 +76,12 @@ pub(super) struct Range {
 }
 
 impl Range {
-    /// Either name may omit the schema.
-    pub(super) fn is_called(&self, name: &[String]) -> bool {
-        !self.name.is_empty() && self.name.iter().rev().zip(name.iter().rev()).all(|(a, b)| a == b)
+    /// Either name may omit the schema. If `is_exact`, a table without one is in the default schema.
+    fn is_called(&self, name: &[String], is_exact: bool) -> bool {
+        let is_elsewhere =
+            matches!((&self.name[..], name), ([_], [.., schema, _]) if schema != DEFAULT_SCHEMA);
+        !(self.name.is_empty() || (is_exact && is_elsewhere))
+            && self.name.iter().rev().zip(name.iter().rev()).all(|(a, b)| a == b)
     }
 }
 
@@ -178,10 +183,16 @@ impl Binder<'_> {
         }
     }
 
+    /// Returns whether a table in scope has exactly this name. Otherwise a schema may precede an alias.
+    fn has_table(&self, name: &[String]) -> bool {
+        self.levels.iter().flat_map(|level| &level.scope.tables).any(|it| it.is_called(name, true))
+    }
+
     /// Finds a column in the innermost query that has it.
     pub(super) fn column(&mut self, table: &[String], name: &str) -> Result<Option<ColumnId>> {
+        let is_exact = self.has_table(table);
         for Level { scope, .. } in self.levels.iter().rev() {
-            let tables = scope.tables.iter().filter(|it| it.is_called(table));
+            let tables = scope.tables.iter().filter(|it| it.is_called(table, is_exact));
             let found = match table {
                 [] => self.only_named(scope.columns.iter(), name)?,
                 _ => self.only_named(tables.flat_map(|it| &it.columns), name)?,
@@ -218,8 +229,9 @@ impl Binder<'_> {
 
     /// Finds a table in the innermost query that has it.
     pub(super) fn range(&self, name: &[String]) -> Result<Range> {
+        let is_exact = self.has_table(name);
         for level in self.levels.iter().rev() {
-            let mut found = level.scope.tables.iter().filter(|it| it.is_called(name));
+            let mut found = level.scope.tables.iter().filter(|it| it.is_called(name, is_exact));
             match (found.next(), found.next()) {
                 (None, _) => {}
                 (Some(only), None) => return Ok(only.clone()),

@@ -10,6 +10,7 @@ use crate::rel::{Op, Rel};
 pub(super) struct Cte {
     name: String,
     output: Output,
+    is_used: bool,
 }
 
 impl Binder<'_> {
@@ -36,17 +37,19 @@ impl Binder<'_> {
             {
                 output.rel = output.rel.shared(self.copies.new_id());
             }
-            self.ctes.push(Cte { name, output });
+            self.ctes.push(Cte { name, output, is_used: false });
         }
         Ok(())
     }
 
     /// Returns a copy of the innermost `WITH` query of a name.
     pub(super) fn cte(&mut self, name: &[String]) -> Result<Option<Output>> {
-        let Some(cte) = self.ctes.iter().rfind(|cte| name == [cte.name.as_str()]) else {
+        let Some(cte) = self.ctes.iter_mut().rfind(|cte| name == [cte.name.as_str()]) else {
             return Ok(None);
         };
-        self.copies.count_rel(&cte.output.rel)?;
+        if std::mem::replace(&mut cte.is_used, true) {
+            self.copies.count_rel(&cte.output.rel)?;
+        }
         Ok(Some(cte.output.clone()))
     }
 
@@ -71,7 +74,7 @@ impl Binder<'_> {
         let (first, id) = (self.body(left)?, self.copies.new_id());
         let columns = self.projection(first.items.clone()).into_iter().map(|it| it.0).collect();
         let output = self.named(self.output_of(Op::WorkTable { id, columns }.over([])), alias)?;
-        self.ctes.push(Cte { name: alias.name.value.clone(), output });
+        self.ctes.push(Cte { name: alias.name.value.clone(), output, is_used: false });
         let step = self.body(right)?;
         self.ctes.pop();
         let step_rows = self.projected(step.clone());

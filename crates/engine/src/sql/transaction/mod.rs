@@ -492,7 +492,9 @@ pub(crate) fn needs_general_form(error: &Error) -> bool {
         Error::Statement(StatementFault::SharedKey)
             | Error::Query(
                 Query::KeyNotUnique { .. }
-                    | Query::Predicate { reason: PredicateFault::Volatile { .. } }
+                    | Query::Predicate {
+                        reason: PredicateFault::Volatile { .. } | PredicateFault::Subquery
+                    }
             )
     )
 }
