@@ -77,7 +77,7 @@ fn fault_of_part(part: &Expr) -> Option<PredicateFault> {
     }
 }
 
-/// Rejects clauses that DataFusion would ignore. Those of a view were checked at its creation.
+/// Refuses unsupported clauses. Those of a view were checked at its creation.
 pub(crate) fn check_clauses(text: &str) -> Result<(), Error> {
     unsupported::check(&parse(text, &Names::default())?.expr)
 }

@@ -1,4 +1,4 @@
-//! Rejects clauses that DataFusion would ignore, or evaluate differently from PostgreSQL.
+//! Refuses some clauses before binding, also in writes, with a hint at what to use instead.
 
 use std::ops::ControlFlow;
 
