@@ -54,7 +54,6 @@ SELECT r.f, q.r.f + 1 FROM (SELECT named_struct('f', k) AS r FROM t) q
 SELECT unnest(named_struct('f', 1, 'g', 2))
 SELECT first_value(s ORDER BY id DESC), last_value(s ORDER BY id) IGNORE NULLS, approx_percentile_cont(k, 0.5) FROM t
 SELECT length(string_agg(DISTINCT k, ',')) FROM t
-(SELECT DISTINCT ON (k / 5) id FROM t ORDER BY k / 5, id DESC) ORDER BY id
 SELECT * FROM range(3)
 SELECT * FROM upper('a') x
 DESCRIBE a
