@@ -293,7 +293,7 @@ fn end_of(tokens: &[TokenWithSpan]) -> Location {
     tokens.last().map_or(Location::new(1, 1), |token| token.span.end)
 }
 
-/// Refuses everything but questions. The binder checks what a query contains.
+/// Refuses everything but queries. The binder checks what a query contains.
 fn check_reads_only(statement: Statement) -> Result<Statement, Error> {
     if is_query(sql_statement(&statement)?) { Ok(statement) } else { Err(refused(&statement)) }
 }

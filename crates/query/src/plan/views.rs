@@ -93,7 +93,7 @@ impl Planner {
             Err(_) => return Err(broken(format!("it cannot be planned at index {at}"))),
         };
         if plan.schema().fields().len() != record.view.columns.len() {
-            return Err(broken("its query has other columns now; create it again".to_owned()));
+            return Err(broken("its query returns different columns; recreate it".to_owned()));
         }
         scope.stats.note_name(name.as_str(), at, scope.at);
         let named = plan.schema().columns().into_iter().zip(&record.view.columns);
