@@ -41,8 +41,32 @@ impl Zone {
         match ABBREVIATIONS.into_iter().find(|(_, names)| has_name(names)) {
             Some((hours, _)) => FixedOffset::east_opt(hours * 3_600).map(Self::Fixed),
             None if name.starts_with(['+', '-']) => None,
-            None => name.parse().ok().map(Self::Named),
+            None => Self::iana_name(name)?.parse().ok().map(Self::Named),
         }
+    }
+
+    /// Returns the spelling of an IANA name that is written in any case.
+    #[must_use]
+    pub fn iana_name(name: &str) -> Option<&'static str> {
+        let mut names = chrono_tz::TZ_VARIANTS.iter().map(|zone| zone.name());
+        name.starts_with(char::is_alphabetic)
+            .then(|| names.find(|it| it.eq_ignore_ascii_case(name)))?
+    }
+
+    /// Reads a POSIX zone without daylight saving time, such as `UTC+2`, `<+03>-3` or `+02:00`. Its
+    /// offset is west of Greenwich.
+    #[must_use]
+    pub fn of_posix(text: &str) -> Option<Self> {
+        let west = match text.strip_prefix('<') {
+            Some(quoted) => quoted.split_once('>')?.1,
+            None => text.trim_start_matches(|it: char| it.is_ascii_alphabetic()),
+        };
+        let (sign, digits) = match west.strip_prefix('-') {
+            Some(digits) => ('+', digits),
+            None => ('-', west.strip_prefix('+').unwrap_or(west)),
+        };
+        Self::of_offset(&format!("{sign}{digits}"))
+            .filter(|_| digits.len() <= 2 || digits.contains(':'))
     }
 
     /// Reads an offset east of Greenwich: `+2`, `-08:00` or `+0530`.
