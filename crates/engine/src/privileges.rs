@@ -115,7 +115,7 @@ impl Identity {
             Command::Transaction(transaction) => {
                 transaction.steps.iter().try_for_each(|step| match step {
                     Step::Unchanged { .. } | Step::AllUnchanged(_) | Step::NotErased { .. } | Step::Report(_) => Ok(()),
-                    Step::Define(Definition::EnforceKeysByDefault(_)) => self.check_role(Role::Admin),
+                    Step::Define(Definition::EnforceKeysByDefault(_) | Definition::SetDialect(_)) => self.check_role(Role::Admin),
                     Step::Create(_)
                     | Step::CreateWith(_)
                     | Step::CreateIndex(..)

@@ -41,6 +41,8 @@ pub(crate) fn is_kept(table: Table) -> bool {
         | Table::BranchName
         | Table::QueryView
         | Table::Properties
+        | Table::Dialect
+        | Table::DeclaredTypes
         | Table::Namespace
         | Table::BranchNamespace
         | Table::Index => true,

@@ -45,8 +45,8 @@ pub use conflicts::{KeyCheck, check_keys};
 pub use current::{current_files, deltas, deltas_beside, first_delta, tombstone_sizes};
 pub(crate) use definitions::{branch_namespace, namespace};
 pub use definitions::{
-    dependents, enforces_keys, has_namespace, namespaces, properties, query_view, query_views,
-    view_changed_at, view_names,
+    declared_types, dependents, dialect, enforces_keys, has_namespace, namespaces, properties,
+    query_view, query_views, view_changed_at, view_names,
 };
 pub(crate) use erasure::root_of;
 pub use erasure::{

@@ -128,7 +128,11 @@ pub fn record(bytes: &[u8]) -> bool {
         Table::Family | Table::EnforceKeys | Table::FormerName => value.is_empty(),
         Table::Namespace => is_record::<Option<String>>(table, value),
         Table::QueryView => is_record::<crate::record::QueryViewRecord>(table, value),
-        Table::Properties => is_record::<crate::record::Properties>(table, value),
+        Table::Properties => is_record::<crate::record::PropertiesRecord>(table, value),
+        Table::Dialect => is_record::<alluvium_types::Dialect>(table, value),
+        Table::DeclaredTypes => {
+            is_record::<std::collections::BTreeMap<String, String>>(table, value)
+        }
         Table::Branch => is_record::<crate::record::BranchRecord>(table, value),
         Table::BranchName => is_record::<NameRecord>(table, value),
         Table::BranchNamespace => is_record::<crate::record::BranchNamespace>(table, value),

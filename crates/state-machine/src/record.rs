@@ -15,6 +15,7 @@ mod lineage;
 mod search;
 
 pub use clones::{BaseRecord, BranchNamespace, BranchRecord, CloneRecord, TrashRecord};
+pub(crate) use definitions::PropertiesRecord;
 pub use definitions::{Properties, QueryViewRecord};
 pub use erasure::{ErasedFile, ErasureCompletion, ErasurePart, ErasureRecord, ErasureStage};
 pub use lineage::{ConnectorRecord, LineageRecord, PersonalColumns};

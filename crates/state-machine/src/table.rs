@@ -125,11 +125,15 @@ pub enum Table {
     BranchBase = 55,
     /// The names that tables had on a merged branch, by root and name. Latest only; empty values.
     FormerName = 56,
+    /// The dialect of SQL, once it was set: one key. Latest only.
+    Dialect = 57,
+    /// The declared types of a table's columns by their names; absent without any. Latest only.
+    DeclaredTypes = 58,
 }
 
 impl Table {
     /// All tables, in the order of their bytes.
-    pub const ALL: [Self; 56] = [
+    pub const ALL: [Self; 58] = [
         Self::Clock,
         Self::Session,
         Self::SessionResult,
@@ -186,6 +190,8 @@ impl Table {
         Self::BranchNamespace,
         Self::BranchBase,
         Self::FormerName,
+        Self::Dialect,
+        Self::DeclaredTypes,
     ];
 
     /// Returns the byte that stands for the table in stored keys.
@@ -258,7 +264,7 @@ impl Key {
         Self(name.as_str().as_bytes().to_vec())
     }
 
-    /// A key of [`Table::Properties`].
+    /// A key of [`Table::Properties`] and [`Table::DeclaredTypes`].
     #[must_use]
     pub fn object(object: &Object) -> Self {
         match object {

@@ -22,6 +22,7 @@
 use bincode::config::{Configuration, Fixint, Limit, LittleEndian};
 use bytes::{BufMut, Bytes, BytesMut};
 
+use crate::definition::{Definition, Property};
 use crate::limits::{BODY_BYTES_MAX, ENTRY_BYTES_MAX, HEADER_BYTES_MAX, KIB, UPLOAD_PARTS_MAX};
 use crate::{
     BucketChange, CatalogChange, Command, DataType, Drop, Envelope, Error, Evolve, Incarnation,
@@ -339,7 +340,10 @@ fn version_of_step(step: &Step) -> u16 {
         Step::Create(register) => version_of_register(register),
         Step::CreateWith(with) => version_of_register(&with.register).max(9),
         Step::CreateIndex(..) => 9,
-        Step::AllUnchanged(_) => IDENTITY_FORMAT,
+        Step::AllUnchanged(_)
+        | Step::Define(
+            Definition::SetDialect(_) | Definition::SetProperty(_, Property::DeclaredType(..)),
+        ) => IDENTITY_FORMAT,
         Step::Define(_) | Step::RemoveFiles(..) | Step::Report(_) => DEFINITION_FORMAT,
         // An older binary would not find the table of an earlier step.
         Step::Evolve(Evolve { dataset, .. }) | Step::Drop(Drop { dataset })

@@ -55,6 +55,8 @@ pub enum Definition {
     CommentSchema(String, Option<String>),
     /// Sets whether the keys of new tables are enforced.
     EnforceKeysByDefault(bool),
+    /// Sets the dialect of SQL. It needs entry format 14.
+    SetDialect(crate::Dialect),
 }
 
 impl Definition {
@@ -93,6 +95,9 @@ pub enum Property {
     Default(String, Option<String>),
     /// Whether writes must keep its key unique. Only the entry that creates a table can set it.
     EnforcedKey(bool),
+    /// The type of a text column as PostgreSQL prints it, such as `character varying(30)`. The
+    /// proposer of a row checks its length. It needs entry format 14.
+    DeclaredType(String, Option<String>),
 }
 
 /// A view over any query.

@@ -17,6 +17,7 @@ pub mod codec;
 mod command;
 mod connector;
 mod definition;
+mod dialect;
 mod erasure;
 mod error;
 pub mod fuzz;
@@ -58,6 +59,7 @@ pub use definition::{
     Definition, DefinitionFault, NamespaceChange, Property, QueryView, TEMPORARY_SCHEMA,
     ViewSource, is_schema_name,
 };
+pub use dialect::{Dialect, declared_length};
 pub use erasure::ErasureChange;
 pub use error::Error;
 pub use ids::{

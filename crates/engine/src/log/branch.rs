@@ -98,7 +98,7 @@ fn main_only_definition(definition: &Definition) -> Option<&'static str> {
         | Definition::DropView(_)
         | Definition::Rename(Object::View(_), _)
         | Definition::SetProperty(Object::View(_), _) => Some("views"),
-        Definition::EnforceKeysByDefault(_) => Some("system settings"),
+        Definition::EnforceKeysByDefault(_) | Definition::SetDialect(_) => Some("system settings"),
         Definition::ExpectTable { .. }
         | Definition::ExpectView { .. }
         | Definition::CreateSchema(_)

@@ -439,6 +439,7 @@ fn definition(change: &Definition, name_of: TableNames<'_>) -> String {
         }
         Definition::DropView(name) => format!("drop view {name}"),
         Definition::SetProperty(object, _) => format!("set a property of {}", named(object)),
+        Definition::SetDialect(dialect) => format!("dialect = {}", dialect.name()),
         Definition::EnforceKeysByDefault(is_on) => format!("enforce_keys = {is_on}"),
     }
 }

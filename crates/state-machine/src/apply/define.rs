@@ -41,8 +41,9 @@ pub(super) fn apply(draft: &mut Draft<'_>, definition: &Definition) -> Result<()
         Definition::SetProperty(view @ Object::View(_), property) => {
             properties::set(draft, view, property)
         }
+        Definition::SetDialect(dialect) => draft.put(Table::Dialect, Key::empty(), dialect),
         Definition::EnforceKeysByDefault(is_on) => {
-            match (is_on, catalog::enforces_keys(draft.view())?) {
+            match (is_on, draft.view().get(Table::EnforceKeys, &Key::empty())?.is_some()) {
                 (true, false) => draft.put_bytes(Table::EnforceKeys, Key::empty(), Vec::new()),
                 (false, true) => draft.delete(Table::EnforceKeys, Key::empty()),
                 (true, true) | (false, false) => {}

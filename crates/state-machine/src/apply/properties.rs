@@ -1,12 +1,13 @@
-//! The comments of tables and views, the defaults of columns, and whether a key is enforced.
+//! The comments of tables and views, the defaults and declared types of columns, and whether a
+//! key is enforced.
 
 use std::collections::BTreeMap;
 
-use alluvium_types::{Field, LogIndex, Object, Property, Rejection};
+use alluvium_types::{Field, LogIndex, Object, Property, Rejection, declared_length};
 
 use super::draft::{Draft, Stop};
 use super::query_views;
-use crate::record::Properties;
+use crate::record::{Properties, PropertiesRecord};
 use crate::{Key, Table, catalog};
 
 pub(super) fn set(draft: &mut Draft<'_>, object: &Object, property: &Property) -> Result<(), Stop> {
@@ -36,6 +37,18 @@ pub(super) fn set(draft: &mut Draft<'_>, object: &Object, property: &Property) -
         Property::Comment(text) => record.comment.clone_from(text),
         Property::ColumnComment(column, text) => assign(&mut record.comments, column, text)?,
         Property::Default(column, text) => assign(&mut record.defaults, column, text)?,
+        Property::DeclaredType(column, text) => {
+            // Rows are checked when they are proposed, so no row may exist or be on its way that
+            // a new limit would refuse.
+            let limit = |text: Option<&String>| {
+                text.and_then(|it| declared_length(it)).unwrap_or(usize::MAX)
+            };
+            let old = record.declared_types.get(column);
+            if old.is_some() && limit(text.as_ref()) < limit(old) {
+                return Err(draft.illegal("the length of a column can only be increased"));
+            }
+            assign(&mut record.declared_types, column, text)?;
+        }
         Property::EnforcedKey(is_enforced) if is_new_and_keyed => {
             record.is_key_enforced = *is_enforced;
         }
@@ -58,7 +71,7 @@ pub(super) fn copy(
         let id = before.iter().find(|field| field.name == column)?.id;
         Some((after.iter().find(|field| field.id == id)?.name.clone(), text))
     };
-    for texts in [&mut record.comments, &mut record.defaults] {
+    for texts in [&mut record.comments, &mut record.defaults, &mut record.declared_types] {
         *texts = std::mem::take(texts).into_iter().filter_map(renamed).collect();
     }
     put(draft, to, &record)
@@ -66,12 +79,24 @@ pub(super) fn copy(
 
 /// Stores properties; those that are all unset take no record.
 pub(super) fn put(draft: &mut Draft<'_>, object: &Object, record: &Properties) -> Result<(), Stop> {
-    let key = Key::object(object);
-    if *record != Properties::default() {
-        return draft.put(Table::Properties, key, record);
+    let Properties { comment, comments, defaults, is_key_enforced, declared_types } =
+        record.clone();
+    let record: PropertiesRecord = (comment, comments, defaults, is_key_enforced);
+    put_unless_default(draft, Table::Properties, Key::object(object), &record)?;
+    put_unless_default(draft, Table::DeclaredTypes, Key::object(object), &declared_types)
+}
+
+fn put_unless_default<T: Default + PartialEq + bincode::Encode>(
+    draft: &mut Draft<'_>,
+    table: Table,
+    key: Key,
+    record: &T,
+) -> Result<(), Stop> {
+    if *record != T::default() {
+        return draft.put(table, key, record);
     }
-    if draft.view().get(Table::Properties, &key)?.is_some() {
-        draft.delete(Table::Properties, key);
+    if draft.view().get(table, &key)?.is_some() {
+        draft.delete(table, key);
     }
     Ok(())
 }

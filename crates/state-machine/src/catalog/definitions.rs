@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use alluvium_types::{DatasetName, LogIndex, Object};
+use alluvium_types::{DatasetName, Dialect, LogIndex, Object};
 
 use super::{by_name, view_named, views};
-use crate::record::{BranchNamespace, Properties, QueryViewRecord};
+use crate::record::{BranchNamespace, Properties, PropertiesRecord, QueryViewRecord};
 use crate::view::{View, ViewError, decode_record, record_at};
 use crate::{Key, Table};
 
@@ -124,7 +124,31 @@ pub fn dependents(view: &dyn View, name: &DatasetName) -> Result<Vec<DatasetName
 /// # Errors
 /// A local fault.
 pub fn properties(view: &dyn View, object: &Object) -> Result<Properties, ViewError> {
-    Ok(record_at(view, Table::Properties, &Key::object(object), LogIndex::MAX)?.unwrap_or_default())
+    let record = record_at(view, Table::Properties, &Key::object(object), LogIndex::MAX)?;
+    let (comment, comments, defaults, is_key_enforced): PropertiesRecord =
+        record.unwrap_or_default();
+    let declared_types = declared_types(view, object)?;
+    Ok(Properties { comment, comments, defaults, is_key_enforced, declared_types })
+}
+
+/// Returns [`Properties::declared_types`].
+///
+/// # Errors
+/// A local fault.
+pub fn declared_types(
+    view: &dyn View,
+    object: &Object,
+) -> Result<BTreeMap<String, String>, ViewError> {
+    Ok(record_at(view, Table::DeclaredTypes, &Key::object(object), LogIndex::MAX)?
+        .unwrap_or_default())
+}
+
+/// Returns the dialect of SQL.
+///
+/// # Errors
+/// A local fault.
+pub fn dialect(view: &dyn View) -> Result<Dialect, ViewError> {
+    Ok(record_at(view, Table::Dialect, &Key::empty(), LogIndex::MAX)?.unwrap_or_default())
 }
 
 /// Returns whether the keys of new tables are enforced.
@@ -132,5 +156,6 @@ pub fn properties(view: &dyn View, object: &Object) -> Result<Properties, ViewEr
 /// # Errors
 /// A local fault.
 pub fn enforces_keys(view: &dyn View) -> Result<bool, ViewError> {
-    Ok(view.get(Table::EnforceKeys, &Key::empty())?.is_some())
+    Ok(view.get(Table::EnforceKeys, &Key::empty())?.is_some()
+        || dialect(view)? == Dialect::Postgresql)
 }

@@ -28,4 +28,10 @@ pub struct Properties {
     pub defaults: BTreeMap<String, String>,
     /// Whether writes must keep its key unique.
     pub is_key_enforced: bool,
+    /// See [`alluvium_types::Property::DeclaredType`].
+    pub declared_types: BTreeMap<String, String>,
 }
+
+/// The fields of [`Properties`] that format 13 has. The declared types are a record of their own.
+pub(crate) type PropertiesRecord =
+    (Option<String>, BTreeMap<String, String>, BTreeMap<String, String>, bool);

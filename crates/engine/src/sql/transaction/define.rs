@@ -333,7 +333,7 @@ impl Transaction {
                 vec![self.table(*dataset)?.record.name]
             }
             Definition::Rename(Object::View(name), _) => vec![name.clone()],
-            Definition::EnforceKeysByDefault(_) => {
+            Definition::EnforceKeysByDefault(_) | Definition::SetDialect(_) => {
                 self.executor.proposer.who.check_role(Role::Admin)?;
                 Vec::new()
             }

@@ -61,7 +61,12 @@ struct ColumnProperty {
     reason: &'static str,
 }
 
-const COLUMN_PROPERTIES: [ColumnProperty; 2] = [
+const COLUMN_PROPERTIES: [ColumnProperty; 3] = [
+    ColumnProperty {
+        texts: |it| &it.declared_types,
+        set: Property::DeclaredType,
+        reason: "lengths differ",
+    },
     ColumnProperty { texts: |it| &it.defaults, set: Property::Default, reason: "defaults differ" },
     ColumnProperty {
         texts: |it| &it.comments,
