@@ -42,7 +42,7 @@ pub(crate) use functions::user_functions;
 pub(crate) use information_schema::InformationSchema;
 pub(crate) use objects::object_functions;
 pub(crate) use privileges::privileges;
-use recognition::is_catalog_table;
+pub(crate) use recognition::is_catalog_table;
 pub use recognition::reads_only_catalog;
 pub(crate) use settings::settings;
 

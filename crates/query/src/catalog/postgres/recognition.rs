@@ -20,7 +20,7 @@ const AFTER_FROM: [&str; 6] = ["GROUP", "ORDER", "RECURSIVE", "SELECT", "VALUES"
 const OTHER_ACCESS: [&str; 4] = ["DELETE", "INTO", "TABLE", "UPDATE"];
 
 /// Returns whether a name without a schema means a table of `pg_catalog`.
-pub(super) fn is_catalog_table(name: &str) -> bool {
+pub(crate) fn is_catalog_table(name: &str) -> bool {
     PG_CATALOG_TABLES.contains(&name) || OTHER_TABLES.contains(&name)
 }
 
