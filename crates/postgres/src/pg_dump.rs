@@ -67,7 +67,7 @@ const SOURCES: [Source; 9] = [
             // A dump is restored with an empty search path.
             (
                 "atttypname",
-                "replace(format_type(x.atttypid, x.atttypmod), 'vector', 'public.vector') \
+                "format_type(x.atttypid, x.atttypmod) \
                  || repeat('[]', x.attndims - 1)",
             ),
             ("typstorage", "x.attstorage"),
@@ -134,12 +134,6 @@ pub(crate) fn replacement(text: &str) -> Option<String> {
     }
     if ABSENT.iter().any(|condition| text.contains(condition)) {
         return Some(NO_ROWS.to_owned());
-    }
-    // `pg_dump` removes the last character of a view's query, expecting a semicolon.
-    if let Some(call) = text.strip_suffix(" AS viewdef")
-        && call.starts_with("SELECT pg_catalog.pg_get_viewdef(")
-    {
-        return Some(format!("{call} || ';' AS viewdef"));
     }
     let (columns, from) = split(text.trim_start().strip_prefix("SELECT")?)?;
     let mut words = from.split(|it: char| !it.is_alphanumeric() && it != '_');

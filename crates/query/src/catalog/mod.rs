@@ -19,7 +19,9 @@ use crate::schemas;
 use crate::scope::QueryScope;
 use crate::system;
 use crate::view_sources;
-use postgres::{INFORMATION_SCHEMA, InformationSchema, PG_CATALOG, PgSchema, relations};
+use postgres::{
+    INFORMATION_SCHEMA, InformationSchema, PG_CATALOG, PgSchema, current_database, relations,
+};
 
 pub(crate) mod postgres;
 
@@ -45,12 +47,14 @@ impl CatalogProviderList for QueryCatalog {
     }
 
     fn catalog_names(&self) -> Vec<String> {
-        vec![CATALOG.to_owned()]
+        vec![current_database(&self.scope).to_owned()]
     }
 
     fn catalog(&self, name: &str) -> Option<Arc<dyn CatalogProvider>> {
         let scope = Arc::clone(&self.scope);
-        (name == CATALOG).then(|| Arc::new(Self { scope }) as Arc<dyn CatalogProvider>)
+        [CATALOG, current_database(&self.scope)]
+            .contains(&name)
+            .then(|| Arc::new(Self { scope }) as Arc<dyn CatalogProvider>)
     }
 }
 

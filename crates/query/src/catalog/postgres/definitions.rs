@@ -13,7 +13,7 @@ use datafusion::logical_expr::{
 };
 
 use alluvium_state_machine::catalog;
-use alluvium_types::{DatasetName, Object, QueryView, ViewColumn};
+use alluvium_types::{DatasetName, Dialect, Object, QueryView, ViewColumn};
 
 use super::identifiers::{named, quoted};
 use super::relations::{Relation, key_name, relations};
@@ -86,9 +86,15 @@ impl ScalarUDFImpl for Definition {
         };
         let all = relations(&self.scope)?;
         let (made, column) = (made.as_primitive::<Int32Type>(), column.as_primitive::<Int32Type>());
+        // `pg_get_viewdef(oid)` ends as in PostgreSQL, and `pg_dump` removes that character. The
+        // other forms are released without it.
+        let is_terminated = self.made == DefinitionKind::View && arguments.args.len() == 1;
+        let end = if is_terminated { ";" } else { "" };
         let said = made.iter().zip(column).zip(names.as_string::<i32>());
         let said = said.map(|((number, column), name)| match (number, name) {
-            (Some(number), _) => self.definition(&all, number, column.unwrap_or(0)),
+            (Some(number), _) => {
+                Ok(self.definition(&all, number, column.unwrap_or(0))?.map(|text| text + end))
+            }
             (None, Some(name)) => view_named(name, &self.scope),
             (None, None) => Ok(None),
         });
@@ -160,10 +166,11 @@ fn query_text(view: &QueryView, scope: &QueryScope) -> Result<String, Error> {
     for source in view.sources.iter().filter(|it| it.written != it.name.as_str()) {
         renamed.0.push((source.written.clone(), qualified(&source.name, scope)?));
     }
+    let (_, query) = Dialect::of_stored(&view.query);
     if renamed.0.is_empty() {
-        return Ok(view.query.clone());
+        return Ok(query.to_owned());
     }
-    let mut tokens = tokenize(&view.query)?;
+    let mut tokens = tokenize(query)?;
     tokens.iter_mut().try_for_each(keep_printable)?;
     let mut statement = parse_single(tokens)?;
     sql_statement_mut(&mut statement)?.walk_all(&mut renamed);
@@ -197,7 +204,7 @@ fn view_query(name: &DatasetName, scope: &QueryScope) -> Result<Option<String>, 
     let mut text = format!("SELECT {} FROM {base}", columns.join(", "));
     if let Some(filter) = &record.definition.filter {
         text.push_str(" WHERE ");
-        text.push_str(&filter.predicate);
+        text.push_str(Dialect::of_stored(&filter.predicate).1);
     }
     Ok(Some(text + &redaction_clause(&record.definition.columns, quoted)))
 }

@@ -3,14 +3,19 @@
 use alluvium_state_machine::catalog;
 use alluvium_types::Object;
 
-use super::relations::{Relation, relations, schemas};
-use super::tables::{Columns, numbers, small, texts};
+use super::built_in::by_oid;
+use super::extension::EXTENSION_OID;
+use super::relations::{Relation, SYSTEM_OID, relations, schemas};
+use super::tables::{Columns, flags, numbers, small, texts};
+use super::types::{VECTOR, VECTOR_ARRAY};
 use crate::error::Error;
 use crate::scope::QueryScope;
 
 /// The OIDs of the catalogs themselves.
 pub(super) const PG_CLASS: i32 = 1_259;
-pub(super) const PG_NAMESPACE: i32 = 2_615;
+const PG_EXTENSION: i32 = 3_079;
+const PG_TYPE: i32 = 1_247;
+const PG_NAMESPACE: i32 = 2_615;
 const PG_REWRITE: i32 = 2_618;
 
 /// A row of `pg_description`.
@@ -65,9 +70,7 @@ fn defaults(relations: &[Relation]) -> Columns {
     let mut all = Vec::new();
     for table in relations {
         for (number, field) in (1_i16..).zip(table.columns.fields()) {
-            all.extend(
-                table.properties.defaults.get(field.name()).map(|it| (table.oid, number, it)),
-            );
+            all.extend(table.default_of(field).map(|it| (table.oid, number, it)));
         }
     }
     vec![
@@ -90,13 +93,32 @@ fn rules(relations: &[Relation]) -> Columns {
         ("rulename", texts(views().map(|_| "_RETURN"))),
         ("ev_class", numbers(views().map(|view| view.oid))),
         ("ev_type", texts(views().map(|_| "1"))),
+        ("is_instead", flags(views().map(|_| true))),
         ("ev_enabled", texts(views().map(|_| "O"))),
     ]
 }
 
+/// An object: the OID of its catalog, and its own.
+type Address = (i32, i32);
+
+/// Returns the built-in objects outside `pg_catalog`, as members of the preinstalled extensions.
+/// That is how `pg_dump` and schema tools tell them from users' objects.
+fn extension_members(
+    relations: &[Relation],
+    scope: &QueryScope,
+) -> Result<Vec<(Address, Address, &'static str)>, Error> {
+    let extensions: Vec<_> = by_oid(("pg_extension", "extname"), scope)?;
+    let (core, _) = extensions.iter().find(|it| it.1 == "plpgsql").expect("it is preinstalled");
+    let system = relations.iter().filter(|it| it.namespace == SYSTEM_OID);
+    let system = system.map(|it| (PG_CLASS, it.oid)).chain([(PG_NAMESPACE, SYSTEM_OID)]);
+    let types = [VECTOR, VECTOR_ARRAY].map(|oid| ((PG_TYPE, oid), EXTENSION_OID));
+    let members = system.map(|member| (member, *core)).chain(types);
+    Ok(members.map(|(member, extension)| (member, (PG_EXTENSION, extension), "e")).collect())
+}
+
 /// What a view reads is part of its definition, so it takes the same role to see it.
 fn dependencies(relations: &[Relation], scope: &QueryScope) -> Result<Columns, Error> {
-    let (mut all, metadata) = (Vec::new(), scope.sources.view.as_ref());
+    let (mut all, metadata) = (extension_members(relations, scope)?, scope.sources.view.as_ref());
     for view in views(relations).filter(|_| scope.can_read_all()) {
         let Some(Object::View(name)) = &view.object else { continue };
         let mut sources =
@@ -105,14 +127,15 @@ fn dependencies(relations: &[Relation], scope: &QueryScope) -> Result<Columns, E
             catalog::query_view(metadata, name)?.into_iter().flat_map(|it| it.view.sources);
         sources.extend(others.map(|source| source.name));
         let is_read = |it: &&Relation| sources.iter().any(|source| source.as_str() == it.stored);
-        all.push((view.oid + 1, view.oid, "i"));
-        all.extend(relations.iter().filter(is_read).map(|source| (view.oid + 1, source.oid, "n")));
+        let rule = (PG_REWRITE, view.oid + 1);
+        all.push((rule, (PG_CLASS, view.oid), "i"));
+        all.extend(relations.iter().filter(is_read).map(|it| (rule, (PG_CLASS, it.oid), "n")));
     }
     Ok(vec![
-        ("classid", numbers(all.iter().map(|_| PG_REWRITE))),
-        ("objid", numbers(all.iter().map(|it| it.0))),
-        ("refclassid", numbers(all.iter().map(|_| PG_CLASS))),
-        ("refobjid", numbers(all.iter().map(|it| it.1))),
+        ("classid", numbers(all.iter().map(|it| it.0.0))),
+        ("objid", numbers(all.iter().map(|it| it.0.1))),
+        ("refclassid", numbers(all.iter().map(|it| it.1.0))),
+        ("refobjid", numbers(all.iter().map(|it| it.1.1))),
         ("deptype", texts(all.iter().map(|it| it.2))),
     ])
 }

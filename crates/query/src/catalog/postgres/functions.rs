@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use datafusion::arrow::array::{
-    Array as _, ArrayRef, AsArray, Int32Array, ListArray, StringArray, StructArray,
+    Array as _, ArrayRef, AsArray, Int32Array, ListArray, StringArray, StructArray, new_null_array,
 };
 use datafusion::arrow::datatypes::{DataType, Field, Fields};
 use datafusion::common::ScalarValue;
@@ -15,10 +15,11 @@ use datafusion::logical_expr::{
     ColumnarValue, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility, create_udf,
 };
 
-use super::extension::format_type;
 use super::identifiers::quoted;
+use super::server::UTF8;
 use super::sleep::Sleep;
 use super::types;
+use crate::error::Error;
 use crate::functions::Plain;
 
 /// What programs read to know which dialect and catalog they meet.
@@ -30,8 +31,34 @@ pub(super) const OWNER: &str = "alluvium";
 /// The number that Postgres gives who made the server.
 pub(super) const OWNER_NUMBER: i32 = 10;
 
+/// The functions that return NULL.
+const UNDEFINED: [&str; 10] = [
+    "pg_get_function_arguments",
+    "pg_get_function_identity_arguments",
+    "pg_get_function_result",
+    "pg_get_function_sqlbody",
+    "pg_get_partkeydef",
+    "pg_get_ruledef",
+    "pg_get_serial_sequence",
+    "pg_get_statisticsobjdef_columns",
+    "pg_get_triggerdef",
+    "shobj_description",
+];
+/// The visibility functions for objects that users cannot create.
+const ALWAYS_VISIBLE: [&str; 9] = [
+    "pg_collation_is_visible",
+    "pg_conversion_is_visible",
+    "pg_function_is_visible",
+    "pg_opclass_is_visible",
+    "pg_operator_is_visible",
+    "pg_opfamily_is_visible",
+    "pg_statistics_obj_is_visible",
+    "pg_ts_config_is_visible",
+    "pg_type_is_visible",
+];
+
 pub(super) fn all() -> Vec<ScalarUDF> {
-    vec![
+    let mut all = vec![
         constant("version", VERSION),
         constant("current_user", OWNER),
         constant("session_user", OWNER),
@@ -50,15 +77,22 @@ pub(super) fn all() -> Vec<ScalarUDF> {
                 Ok(ColumnarValue::Array(Arc::new(found)))
             }),
         ),
-        format_type(),
         places(),
         same("pg_get_userbyid", Some(OWNER)),
-        nothing("shobj_description"),
-        nothing("pg_get_function_arguments"),
-        nothing("pg_get_function_identity_arguments"),
-        nothing("pg_get_function_result"),
-        nothing("pg_get_ruledef"),
-        nothing("pg_get_serial_sequence"),
+        same("pg_tablespace_location", Some("")),
+        constant("getdatabaseencoding", "UTF8"),
+        Plain::of_texts(("pg_char_to_encoding", 1..=1), |row| {
+            Ok(row[0].map(|it| if it.eq_ignore_ascii_case("UTF8") { UTF8 } else { -1 }.to_string()))
+        })
+        .returning(DataType::Int32)
+        .into(),
+        // Owning an object grants no privilege.
+        Plain::new(("acldefault", 2..=2), text_array(), |_, rows| {
+            Ok(new_null_array(&text_array(), rows))
+        })
+        .into(),
+        option_parts("pg_option_names", 0),
+        option_parts("pg_option_values", 1),
         // Every node takes writes.
         create_udf(
             "pg_is_in_recovery",
@@ -69,9 +103,7 @@ pub(super) fn all() -> Vec<ScalarUDF> {
                 Ok(ColumnarValue::Scalar(ScalarValue::Boolean(Some(false))))
             }),
         ),
-        always("pg_collation_is_visible", true),
-        always("pg_function_is_visible", true),
-        always("pg_type_is_visible", true),
+        always("pg_relation_is_publishable", false),
         always("pg_is_other_temp_schema", false),
         // That of the library does not quote capitals.
         Plain::of_texts(("quote_ident", 1..=1), |row| Ok(row[0].map(quoted))).into(),
@@ -79,7 +111,32 @@ pub(super) fn all() -> Vec<ScalarUDF> {
         Plain::of_texts(("pg_get_expr", 2..=3), |row| Ok(row[0].map(str::to_owned))).into(),
         ScalarUDF::from(TypeOf { signature: Signature::any(1, Volatility::Stable) }),
         AsyncScalarUDF::new(Arc::new(Sleep::new())).into_scalar_udf(),
-    ]
+    ];
+    all.extend(UNDEFINED.map(|name| same(name, None)));
+    all.extend(ALWAYS_VISIBLE.map(|name| always(name, true)));
+    all
+}
+
+fn text_array() -> DataType {
+    DataType::new_list(DataType::Utf8, true)
+}
+
+/// Applies a function to the text of each element of some arrays.
+pub(super) fn map_elements(
+    arrays: &ArrayRef,
+    map: impl Fn(&str) -> Result<Option<String>, Error>,
+) -> PlanResult<ArrayRef> {
+    let arrays = alluvium_rows::cast::cast(arrays, &text_array())?;
+    let (field, offsets, values, nulls) = arrays.as_list::<i32>().clone().into_parts();
+    let values = values.as_string::<i32>().iter().map(|it| it.map_or(Ok(None), &map));
+    let values = Arc::new(values.collect::<Result<StringArray, Error>>()?);
+    Ok(Arc::new(ListArray::try_new(field, offsets, values, nulls)?))
+}
+
+/// One side of each `name=value` of an array: a column of `pg_options_to_table`.
+fn option_parts(name: &'static str, side: usize) -> ScalarUDF {
+    let part = move |option: &str| Ok(option.splitn(2, '=').nth(side).map(str::to_owned));
+    Plain::new((name, 1..=1), text_array(), move |all, _| map_elements(&all[0], part)).into()
 }
 
 /// Returns the functions that say who asks.
@@ -156,11 +213,6 @@ impl ScalarUDFImpl for Constant {
 fn same(name: &'static str, answer: Option<&'static str>) -> ScalarUDF {
     let signature = Signature::variadic_any(Volatility::Stable);
     ScalarUDF::from(Constant { name, answer, signature })
-}
-
-/// A function of what no dataset has.
-fn nothing(name: &'static str) -> ScalarUDF {
-    same(name, None)
 }
 
 /// `pg_typeof(value)`: what its type is called.

@@ -9,16 +9,18 @@ use datafusion::catalog::information_schema::InformationSchemaProvider;
 use datafusion::catalog::{MemTable, SchemaProvider, TableProvider};
 use datafusion::error::DataFusionError;
 
+use super::current_database;
 use super::definitions::view_definition;
 use super::relations::{Relation, key_name, keyed, relations};
-use super::types::column_type;
 use crate::catalog::QueryCatalog;
 use crate::error::Error;
-use crate::parse::CATALOG;
 use crate::scope::QueryScope;
 
 /// The tables that are made here.
 const NAMES: [&str; 4] = ["columns", "key_column_usage", "table_constraints", "views"];
+
+/// The longest character of UTF-8.
+const CHARACTER_BYTES_MAX: i32 = 4;
 
 /// The schema in one query.
 #[derive(Debug)]
@@ -45,10 +47,11 @@ impl SchemaProvider for InformationSchema {
     }
 
     async fn table(&self, name: &str) -> Result<Option<Arc<dyn TableProvider>>, DataFusionError> {
+        let database = current_database(&self.scope);
         let made = match name {
-            "columns" => columns(&relations(&self.scope)?),
-            "key_column_usage" => key_columns(&relations(&self.scope)?),
-            "table_constraints" => constraints(&relations(&self.scope)?),
+            "columns" => columns(&relations(&self.scope)?, database),
+            "key_column_usage" => key_columns(&relations(&self.scope)?, database),
+            "table_constraints" => constraints(&relations(&self.scope)?, database),
             "views" => views(&relations(&self.scope)?, &self.scope)?,
             _ => return self.others.table(name).await,
         };
@@ -84,18 +87,19 @@ fn yes_or_no(is_so: bool) -> &'static str {
     if is_so { "YES" } else { "NO" }
 }
 
-fn columns(relations: &[Relation]) -> Vec<Column> {
+fn columns(relations: &[Relation], database: &str) -> Vec<Column> {
     let mut all = Vec::new();
     for relation in relations {
         for (place, field) in (1_i32..).zip(relation.columns.fields()) {
-            all.push((relation, place, field, column_type(field)));
+            all.push((relation, place, field, relation.type_of(field)));
         }
     }
     let (all, rows) = (|| all.iter(), all.len());
-    let defaults = all().map(|(table, _, field, _)| table.properties.defaults.get(field.name()));
+    let defaults = all().map(|(table, _, field, _)| table.default_of(field));
+    let lengths = || all().map(|(table, _, field, _)| table.length_of(field));
     let exact = || all().map(|(_, _, field, _)| sizes(field));
     vec![
-        same("table_catalog", CATALOG, rows),
+        same("table_catalog", database, rows),
         texts("table_schema", all().map(|(relation, ..)| relation.schema())),
         texts("table_name", all().map(|(relation, ..)| &relation.name)),
         texts("column_name", all().map(|(_, _, field, _)| field.name())),
@@ -103,14 +107,14 @@ fn columns(relations: &[Relation]) -> Vec<Column> {
         ("column_default", Arc::new(defaults.collect::<StringArray>()), true),
         texts("is_nullable", all().map(|(_, _, field, _)| yes_or_no(field.is_nullable()))),
         texts("data_type", all().map(|(.., called)| called.kind())),
-        numbers("character_maximum_length", all().map(|_| None)),
-        numbers("character_octet_length", all().map(|_| None)),
+        numbers("character_maximum_length", lengths()),
+        numbers("character_octet_length", lengths().map(|it| it?.checked_mul(CHARACTER_BYTES_MAX))),
         numbers("numeric_precision", exact().map(|sizes| sizes.digits)),
         numbers("numeric_precision_radix", exact().map(|sizes| sizes.base)),
         numbers("numeric_scale", exact().map(|sizes| sizes.behind)),
         numbers("datetime_precision", exact().map(|sizes| sizes.of_second)),
         nothing("interval_type", rows),
-        same("udt_catalog", CATALOG, rows),
+        same("udt_catalog", database, rows),
         texts("udt_schema", all().map(|(.., called)| called.schema())),
         texts("udt_name", all().map(|(.., called)| &called.short)),
         same("is_identity", "NO", rows),
@@ -156,14 +160,14 @@ fn sizes(field: &Field) -> Sizes {
     }
 }
 
-fn constraints(relations: &[Relation]) -> Vec<Column> {
+fn constraints(relations: &[Relation], database: &str) -> Vec<Column> {
     let keyed = || keyed(relations);
     let rows = keyed().count();
     vec![
-        same("constraint_catalog", CATALOG, rows),
+        same("constraint_catalog", database, rows),
         texts("constraint_schema", keyed().map(Relation::schema)),
         texts("constraint_name", keyed().map(|relation| key_name(&relation.name))),
-        same("table_catalog", CATALOG, rows),
+        same("table_catalog", database, rows),
         texts("table_schema", keyed().map(Relation::schema)),
         texts("table_name", keyed().map(|relation| &relation.name)),
         same("constraint_type", "PRIMARY KEY", rows),
@@ -173,7 +177,7 @@ fn constraints(relations: &[Relation]) -> Vec<Column> {
     ]
 }
 
-fn key_columns(relations: &[Relation]) -> Vec<Column> {
+fn key_columns(relations: &[Relation], database: &str) -> Vec<Column> {
     let mut all = Vec::new();
     for relation in keyed(relations) {
         for (place, column) in (1_i32..).zip(relation.key_columns()) {
@@ -182,10 +186,10 @@ fn key_columns(relations: &[Relation]) -> Vec<Column> {
     }
     let (all, rows) = (|| all.iter(), all.len());
     vec![
-        same("constraint_catalog", CATALOG, rows),
+        same("constraint_catalog", database, rows),
         texts("constraint_schema", all().map(|(relation, ..)| relation.schema())),
         texts("constraint_name", all().map(|(relation, ..)| key_name(&relation.name))),
-        same("table_catalog", CATALOG, rows),
+        same("table_catalog", database, rows),
         texts("table_schema", all().map(|(relation, ..)| relation.schema())),
         texts("table_name", all().map(|(relation, ..)| &relation.name)),
         texts("column_name", all().map(|(.., column)| column)),
@@ -200,7 +204,7 @@ fn views(relations: &[Relation], scope: &QueryScope) -> Result<Vec<Column>, Erro
     let definitions: ArrayRef = Arc::new(definitions.collect::<Result<StringArray, Error>>()?);
     let rows = views().count();
     Ok(vec![
-        same("table_catalog", CATALOG, rows),
+        same("table_catalog", current_database(scope), rows),
         texts("table_schema", views().map(Relation::schema)),
         texts("table_name", views().map(|view| &view.name)),
         ("view_definition", definitions, true),

@@ -4,7 +4,6 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use datafusion::arrow::datatypes::Schema;
 use datafusion::catalog::{MemTable, MemoryCatalogProvider, SchemaProvider, TableProvider};
 use datafusion::error::{DataFusionError, Result as PlanResult};
 use datafusion::execution::context::SessionState;
@@ -20,6 +19,7 @@ use crate::parse::{CATALOG, Parsed, Relation, normalized, offsets, sql_statement
 use crate::scope::QueryScope;
 use crate::semantics::power_and_age;
 
+mod built_in;
 pub(crate) mod definitions;
 mod dependent;
 mod extension;
@@ -31,19 +31,21 @@ pub(crate) mod oid_aliases;
 pub(crate) mod privileges;
 mod recognition;
 pub(crate) mod relations;
+mod server;
 pub(crate) mod settings;
 mod sleep;
 mod tables;
 mod translation;
 pub(crate) mod types;
 
+pub(crate) use built_in::is_catalog_table;
 pub(crate) use definitions::definitions;
 pub(crate) use functions::user_functions;
 pub(crate) use information_schema::InformationSchema;
 pub(crate) use objects::object_functions;
 pub(crate) use privileges::privileges;
-pub(crate) use recognition::is_catalog_table;
 pub use recognition::reads_only_catalog;
+pub(crate) use server::current_database;
 pub(crate) use settings::settings;
 
 /// The schema of Postgres' own tables.
@@ -135,19 +137,16 @@ impl SchemaProvider for PgSchema {
     }
 
     async fn table(&self, name: &str) -> Result<Option<Arc<dyn TableProvider>>, DataFusionError> {
-        let constant = self.scope.pg_catalog.table(name).await?;
-        let columns = constant.as_ref().map_or_else(|| Arc::new(Schema::empty()), |it| it.schema());
-        match (tables::table(name, &self.scope, &columns)?, constant) {
-            (Some(rows), _) => {
-                Ok(Some(Arc::new(MemTable::try_new(rows.schema(), vec![vec![rows]])?)))
-            }
-            (None, Some(constant)) => extension::with_rows(name, constant).await.map(Some),
-            (None, None) => Ok(None),
+        let name = name.to_ascii_lowercase();
+        if !is_catalog_table(&name) {
+            return Ok(None);
         }
+        let rows = tables::table(&name, &self.scope)?;
+        Ok(Some(Arc::new(MemTable::try_new(rows.schema(), vec![vec![rows]])?)))
     }
 
     fn table_exist(&self, name: &str) -> bool {
-        self.scope.pg_catalog.table_exist(name)
+        is_catalog_table(name)
     }
 }
 

@@ -1,6 +1,7 @@
 //! Functions of the schemas and tables that a user sees: `to_regclass`, `obj_description`,
 //! `current_schema`, sizes and the like.
 
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::{Arc, OnceLock};
 
@@ -11,44 +12,27 @@ use datafusion::logical_expr::ScalarUDF;
 use alluvium_state_machine::catalog;
 use alluvium_types::{Object, TEMPORARY_SCHEMA};
 
-use super::PG_CATALOG;
-use super::dependent::{Comment, PG_CLASS, PG_NAMESPACE, comments};
+use super::built_in::{TABLES, by_oid, table_oid};
+use super::dependent::{Comment, PG_CLASS, comments};
+use super::functions::map_elements;
 use super::identifiers::{named, quoted};
 use super::oid_aliases::{REGCLASS, REGCLASS_NAME};
 use super::relations::{Relation, TEMPORARY_OID, relations};
+use super::{PG_CATALOG, current_database, types};
 use crate::error::Error;
 use crate::functions::Plain;
 use crate::name_lookup::{object, table_not_found};
-use crate::parse::normalized;
+use crate::parse::{MAIN, normalized};
 use crate::schemas::search_path;
 use crate::scope::QueryScope;
-
-/// Postgres' own tables, whose numbers are the same everywhere.
-pub(super) const TABLES: [(&str, u32); 17] = [
-    ("pg_attrdef", 2_604),
-    ("pg_attribute", 1_249),
-    ("pg_authid", 1_260),
-    ("pg_class", 1_259),
-    ("pg_constraint", 2_606),
-    ("pg_database", 1_262),
-    ("pg_description", 2_609),
-    ("pg_index", 2_610),
-    ("pg_namespace", 2_615),
-    ("pg_proc", 1_255),
-    ("pg_type", 1_247),
-    ("pg_rewrite", 2_618),
-    ("pg_depend", 2_608),
-    ("pg_extension", 3_079),
-    ("pg_trigger", 2_620),
-    ("pg_cast", 2_605),
-    ("pg_tablespace", 1_213),
-];
 
 /// The catalog of one query, read when a function first needs it.
 struct Objects {
     scope: Arc<QueryScope>,
     relations: OnceLock<Vec<Relation>>,
     comments: OnceLock<Vec<Comment>>,
+    type_names: OnceLock<BTreeMap<i32, String>>,
+    function_oids: OnceLock<BTreeMap<String, i32>>,
 }
 
 type Lookup = fn(&Objects, &[Option<&str>]) -> Result<Option<String>, Error>;
@@ -56,13 +40,13 @@ type Lookup = fn(&Objects, &[Option<&str>]) -> Result<Option<String>, Error>;
 pub(crate) fn object_functions(scope: &Arc<QueryScope>) -> impl Iterator<Item = ScalarUDF> {
     use DataType::{Boolean, Int32, Int64, Utf8};
     let size: Lookup = |all, row| all.size(row[0]);
-    let functions: [(_, RangeInclusive<usize>, _, Lookup); 13] = [
+    let functions: [(_, RangeInclusive<usize>, _, Lookup); 17] = [
         ("to_regclass", 1..=1, Int32, |all, row| Ok(all.oid(row[0])?.map(|it| it.to_string()))),
         (REGCLASS, 1..=1, Int32, |all, row| Ok(all.existing(row[0])?.map(|it| it.to_string()))),
         (REGCLASS_NAME, 1..=1, Utf8, |all, row| all.name(row[0])),
         ("obj_description", 1..=2, Utf8, |all, row| {
-            let is_schema = row.get(1) == Some(&Some("pg_namespace"));
-            all.comment(if is_schema { PG_NAMESPACE } else { PG_CLASS }, row[0], Some("0"))
+            let catalog = row.get(1).map_or(Some(PG_CLASS), |name| table_oid((*name)?));
+            catalog.map_or(Ok(None), |catalog| all.comment(catalog, row[0], Some("0")))
         }),
         ("col_description", 2..=2, Utf8, |all, row| all.comment(PG_CLASS, row[0], row[1])),
         ("pg_table_is_visible", 1..=1, Boolean, |all, row| all.is_visible(row[0])),
@@ -71,19 +55,32 @@ pub(crate) fn object_functions(scope: &Arc<QueryScope>) -> impl Iterator<Item = 
             Ok(Some(if has_one { TEMPORARY_OID } else { 0 }.to_string()))
         }),
         ("current_schema", 0..=0, Utf8, |all, _| Ok(search_path(&all.scope)?.into_iter().next())),
+        ("current_database", 0..=0, Utf8, |all, _| Ok(Some(current_database(&all.scope).into()))),
+        ("format_type", 2..=2, Utf8, |all, row| all.type_name(row[0], row[1])),
+        ("regproc", 1..=1, Int32, |all, row| Ok(all.function(row[0])?.map(|it| it.to_string()))),
+        ("pg_database_size", 1..=1, Int64, |all, row| {
+            let bytes = all.relations()?.iter().map(|it| all.bytes(it)).sum::<Result<u64, _>>()?;
+            Ok(row[0].map(|_| bytes.to_string()))
+        }),
         ("pg_relation_size", 1..=2, Int64, size),
         ("pg_table_size", 1..=1, Int64, size),
         ("pg_total_relation_size", 1..=1, Int64, size),
         ("pg_indexes_size", 1..=1, Int64, |_, row| Ok(row[0].map(|_| "0".to_owned()))),
         ("pg_size_pretty", 1..=1, Utf8, |_, row| Ok(row[0].and_then(pretty))),
     ];
-    let (relations, comments) = (OnceLock::new(), OnceLock::new());
-    let all = Arc::new(Objects { scope: Arc::clone(scope), relations, comments });
+    let all = Arc::new(Objects {
+        scope: Arc::clone(scope),
+        relations: OnceLock::new(),
+        comments: OnceLock::new(),
+        type_names: OnceLock::new(),
+        function_oids: OnceLock::new(),
+    });
+    let lists = [current_schemas(Arc::clone(scope)), type_names(Arc::clone(&all))];
     let functions = functions.into_iter().map(move |(name, arguments, result, lookup)| {
         let all = Arc::clone(&all);
         Plain::of_texts((name, arguments), move |row| Ok(lookup(&all, row)?)).returning(result)
     });
-    functions.chain([current_schemas(Arc::clone(scope))]).map(|function| function.stable().into())
+    functions.chain(lists).map(|function| function.stable().into())
 }
 
 fn current_schemas(scope: Arc<QueryScope>) -> Plain {
@@ -103,6 +100,14 @@ fn current_schemas(scope: Arc<QueryScope>) -> Plain {
             Ok(Arc::new(lists.finish()))
         },
     )
+}
+
+/// The cast from `regtype[]` to `text[]`.
+fn type_names(all: Arc<Objects>) -> Plain {
+    let texts = DataType::new_list(DataType::Utf8, true);
+    Plain::new(("pg_type_names", 1..=1), texts, move |arguments, _| {
+        map_elements(&arguments[0], |oid| all.type_name(Some(oid), None))
+    })
 }
 
 /// Writes a size in the first unit in which it is below 10,240.
@@ -135,10 +140,8 @@ impl Objects {
         }
         let relation = named(text)?;
         let name = normalized(relation.parts.last().expect("a name has a part"));
-        let own = TABLES.iter().find(|(known, _)| *known == name);
-        if let Some((_, oid)) = own.filter(|_| relation.schema().is_none_or(|it| it == PG_CATALOG))
-        {
-            return Ok(Some(oid.cast_signed()));
+        if let (Some(oid), None | Some(PG_CATALOG)) = (table_oid(&name), relation.schema()) {
+            return Ok(Some(oid));
         }
         let stored = object(&relation, &self.scope).ok().map(|(stored, _)| stored);
         let is_meant = |it: &&Relation| match &stored {
@@ -176,6 +179,31 @@ impl Objects {
         }))
     }
 
+    /// Returns the name of a type, with its schema unless the search path finds it.
+    fn type_name(&self, oid: Option<&str>, typmod: Option<&str>) -> Result<Option<String>, Error> {
+        let Some(oid) = oid else { return Ok(None) };
+        let names = cached(&self.type_names, || by_oid(("pg_type", "typname"), &self.scope))?;
+        let Some((oid, short)) = oid.parse().ok().and_then(|it| names.get_key_value(&it)) else {
+            return Ok(Some(if oid == "0" { "-" } else { "???" }.to_owned()));
+        };
+        let name = types::format_type(short, typmod.and_then(|it| it.parse().ok()).unwrap_or(-1));
+        let is_hidden = matches!(*oid, types::VECTOR | types::VECTOR_ARRAY)
+            && !search_path(&self.scope)?.iter().any(|schema| schema == MAIN);
+        Ok(Some(if is_hidden { format!("{MAIN}.{name}") } else { name }))
+    }
+
+    /// Returns the OID of a `regproc`. Of overloaded functions, it is that of the last.
+    fn function(&self, name: Option<&str>) -> Result<Option<i32>, Error> {
+        let oids = cached(&self.function_oids, || {
+            let all: Vec<_> = by_oid(("pg_proc", "proname"), &self.scope)?;
+            let none = ("-".to_owned(), 0);
+            Ok(all.into_iter().map(|(oid, name)| (name, oid)).chain([none]).collect())
+        })?;
+        Ok(name
+            .and_then(|it| oids.get(it.trim_start_matches("pg_catalog.").trim_matches('"')))
+            .copied())
+    }
+
     fn comment(
         &self,
         catalog: i32,
@@ -198,9 +226,12 @@ impl Objects {
         Ok(Some((first == Some(relation.schema())).to_string()))
     }
 
-    /// Returns the bytes of a table's data files and unsealed rows.
     fn size(&self, table: Option<&str>) -> Result<Option<String>, Error> {
-        let Some(relation) = self.find(table)? else { return Ok(None) };
+        self.find(table)?.map(|it| Ok(self.bytes(it)?.to_string())).transpose()
+    }
+
+    /// Returns the bytes of a table's data files and unsealed rows.
+    fn bytes(&self, relation: &Relation) -> Result<u64, Error> {
         let (view, at, mut bytes) = (self.scope.sources.view.as_ref(), self.scope.at, 0);
         if let (Some(Object::Dataset(table)), "r") = (&relation.object, relation.kind) {
             let files = catalog::current_files(view, *table, at)?;
@@ -212,6 +243,6 @@ impl Objects {
                 .map(|it| it.1.bytes)
                 .sum::<u64>();
         }
-        Ok(Some(bytes.to_string()))
+        Ok(bytes)
     }
 }

@@ -17,9 +17,9 @@ use datafusion::logical_expr::{
 use alluvium_state_machine::catalog;
 use alluvium_types::{Object, Rights, Role, UserName};
 
+use super::built_in::{TABLES, is_catalog_table};
 use super::functions::{OWNER, OWNER_NUMBER};
 use super::identifiers::named;
-use super::objects::TABLES;
 use super::relations::{Relation, relations, schemas};
 use super::{INFORMATION_SCHEMA, InformationSchema, PG_CATALOG};
 use crate::error::{Error, invalid};
@@ -319,7 +319,7 @@ impl HasPrivilege {
         let folded = name.to_lowercase();
         let schema = relation.schema().map(str::to_lowercase);
         let is_open = match schema.as_deref() {
-            None | Some(PG_CATALOG) => scope.pg_catalog.table_exist(&folded),
+            None | Some(PG_CATALOG) => is_catalog_table(&folded),
             Some(INFORMATION_SCHEMA) => {
                 InformationSchema::new(Arc::clone(scope)).table_exist(&folded)
             }

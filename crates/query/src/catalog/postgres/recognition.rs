@@ -4,25 +4,17 @@
 //! the parser does not know all of them, and a connection's stack is too small for it.
 
 use datafusion::sql::sqlparser::tokenizer::Token;
-use datafusion_pg_catalog::pg_catalog::PG_CATALOG_TABLES;
 
-use super::PG_CATALOG;
+use super::{PG_CATALOG, is_catalog_table};
 use crate::parse::cursor::{Cursor, words};
 use crate::parse::normalized;
 
-/// Tables of `pg_catalog` that the library does not list.
-const OTHER_TABLES: [&str; 4] = ["pg_indexes", "pg_seclabels", "pg_transform", "pg_user_mappings"];
 /// Table functions that read no table, besides those that begin with `pg_`.
 const FUNCTIONS: [&str; 2] = ["generate_series", "unnest"];
 /// Keywords after which a comma no longer separates tables.
 const AFTER_FROM: [&str; 6] = ["GROUP", "ORDER", "RECURSIVE", "SELECT", "VALUES", "WHERE"];
 /// Keywords with which a query writes, or names a table outside `FROM`.
 const OTHER_ACCESS: [&str; 4] = ["DELETE", "INTO", "TABLE", "UPDATE"];
-
-/// Returns whether a name without a schema means a table of `pg_catalog`.
-pub(crate) fn is_catalog_table(name: &str) -> bool {
-    PG_CATALOG_TABLES.contains(&name) || OTHER_TABLES.contains(&name)
-}
 
 /// Returns whether a text is one query, and every table in it is certainly one of `pg_catalog`.
 #[must_use]

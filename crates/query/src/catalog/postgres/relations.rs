@@ -6,13 +6,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use datafusion::arrow::datatypes::{Schema, SchemaRef};
+use datafusion::arrow::datatypes::{Field, Schema, SchemaRef};
 use xxhash_rust::xxh3::xxh3_64;
 
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::{IndexRecord, Properties};
-use alluvium_types::{Incarnation, Object, Role, TEMPORARY_SCHEMA};
+use alluvium_types::{Dialect, Incarnation, Object, Role, TEMPORARY_SCHEMA, declared_length};
 
+use super::types::{PgType, column_type};
 use super::{INFORMATION_SCHEMA, PG_CATALOG};
 use crate::error::Error;
 use crate::parse::{MAIN, SYSTEM};
@@ -30,16 +31,20 @@ const NUMBERS_EACH: u64 = 2;
 /// How many tables can have numbers of their own.
 const ROOM: u64 = (FIRST_INDEX as u64 - FIRST_FREE) / NUMBERS_EACH;
 pub(super) const PG_CATALOG_OID: i32 = 11;
+pub(super) const INFORMATION_SCHEMA_OID: i32 = 13_000;
+pub(super) const SYSTEM_OID: i32 = 13_001;
 /// The OID of the schema `public`.
 pub(super) const MAIN_OID: i32 = 2_200;
+/// PostgreSQL's comment on `public`. A dump would set any other, even none.
+const MAIN_COMMENT: &str = "standard public schema";
 /// The OID of the schema of temporary tables.
 pub(super) const TEMPORARY_OID: i32 = 13_002;
 /// Schemas and their numbers; Postgres always gives these to the first two.
 const NAMESPACES: [(&str, i32); 5] = [
     (PG_CATALOG, PG_CATALOG_OID),
     (MAIN, MAIN_OID),
-    (INFORMATION_SCHEMA, 13_000),
-    (SYSTEM, 13_001),
+    (INFORMATION_SCHEMA, INFORMATION_SCHEMA_OID),
+    (SYSTEM, SYSTEM_OID),
     (TEMPORARY_SCHEMA, TEMPORARY_OID),
 ];
 /// The first number of a table about the log.
@@ -75,6 +80,7 @@ pub(super) struct SecondaryIndex {
     /// Where its columns stand, from one.
     pub(super) columns: Vec<i16>,
     pub(super) definition: String,
+    pub(super) is_btree: bool,
 }
 
 /// A schema.
@@ -97,7 +103,14 @@ fn secondary_indexes(
             |id| (1..).zip(&dataset.schema.fields).find(|(_, it)| it.id == id).map(|it| it.0);
         let columns = index.columns.iter().copied().filter_map(place).collect();
         let definition = definition(&index, dataset);
-        SecondaryIndex { oid: oid_of_name(&index.name), name: index.name, columns, definition }
+        let is_btree = index.method().name() == "btree";
+        SecondaryIndex {
+            oid: oid_of_name(&index.name),
+            name: index.name,
+            columns,
+            definition,
+            is_btree,
+        }
     };
     Ok(catalog::indexes(scope.sources.view.as_ref(), dataset.key())?
         .into_iter()
@@ -143,6 +156,20 @@ impl Relation {
         self.namespace == TEMPORARY_OID
     }
 
+    /// Returns the SQL of a column's default.
+    pub(super) fn default_of(&self, column: &Field) -> Option<&str> {
+        self.properties.defaults.get(column.name()).map(|stored| Dialect::of_stored(stored).1)
+    }
+
+    pub(super) fn type_of(&self, column: &Field) -> PgType {
+        column_type(column, self.properties.declared_types.get(column.name()).map(String::as_str))
+    }
+
+    /// Returns the `n` of a `varchar(n)` or `char(n)` column.
+    pub(super) fn length_of(&self, column: &Field) -> Option<i32> {
+        declared_length(self.properties.declared_types.get(column.name())?)?.try_into().ok()
+    }
+
     /// Returns the names of its key columns, in their order.
     pub(super) fn key_columns(&self) -> impl Iterator<Item = &str> {
         let place = |place: &i16| usize::try_from(*place - 1).expect("places begin at one");
@@ -164,7 +191,8 @@ pub(crate) fn schemas(scope: &QueryScope) -> Result<Vec<Namespace>, Error> {
             .iter()
             .any(|it| crate::schemas::is_temporary(it));
     let built_in = NAMESPACES.iter().filter(|(_, oid)| has_temporary || *oid != TEMPORARY_OID);
-    let all = built_in.map(|(name, _)| ((*name).to_owned(), None));
+    let all = built_in
+        .map(|(name, _)| ((*name).to_owned(), (*name == MAIN).then(|| MAIN_COMMENT.to_owned())));
     let all = all.chain(catalog::namespaces(scope.sources.view.as_ref())?);
     Ok(all.map(|(name, comment)| Namespace { oid: namespace_oid(&name), name, comment }).collect())
 }

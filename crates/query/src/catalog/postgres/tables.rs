@@ -1,11 +1,13 @@
 //! The rows of `pg_class`, `pg_attribute` and the other catalogs that depend on users' objects.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use datafusion::arrow::array::{
     ArrayRef, BooleanArray, Int16Array, Int32Array, ListBuilder, PrimitiveBuilder, RecordBatch,
     StringArray, StringBuilder, new_null_array,
 };
+use datafusion::arrow::compute::{cast, filter, is_not_null};
 use datafusion::arrow::datatypes::{DataType, Field, Int16Type, Schema, SchemaRef};
 use datafusion::common::ScalarValue;
 
@@ -15,7 +17,8 @@ use alluvium_types::Role;
 use super::definitions::{index_definition, view_definition};
 use super::functions::{OWNER, OWNER_NUMBER};
 use super::relations::{PG_CATALOG_OID, Relation, key_name, keyed, relations, schemas};
-use super::{dependent, planned, settings, types};
+use super::types::TYPMOD_OFFSET;
+use super::{built_in, dependent, planned, server, settings};
 use crate::error::Error;
 use crate::scope::QueryScope;
 use crate::vector;
@@ -27,30 +30,42 @@ const BTREE_OID: i32 = 403;
 pub(super) const EMPTY: [&str; 6] =
     ["pg_auth_members", "pg_enum", "pg_inherits", "pg_policy", "pg_sequence", "pg_trigger"];
 
-/// Returns the rows of a table that depends on datasets; `schema` is what Postgres' has.
-pub(super) fn table(
-    name: &str,
-    scope: &QueryScope,
-    schema: &SchemaRef,
-) -> Result<Option<RecordBatch>, Error> {
-    let columns = match name {
+/// Returns the rows of a catalog table. The binder hides the last column, `tableoid`, from `*`.
+pub(super) fn table(name: &str, scope: &QueryScope) -> Result<RecordBatch, Error> {
+    let mut rows = built_in::rows(name, scope)?;
+    if let Some(columns) = computed(name, scope)? {
+        rows = fill(rows.schema_ref(), columns)?;
+    }
+    let Some(oid) = built_in::table_oid(name) else { return Ok(rows) };
+    let (schema, mut columns, count) = rows.into_parts();
+    let mut fields = schema.fields().to_vec();
+    fields.push(Arc::new(Field::new("tableoid", DataType::Int32, false)));
+    columns.push(numbers(std::iter::repeat_n(oid, count)));
+    RecordBatch::try_new(Arc::new(Schema::new(fields)), columns).map_err(Error::rows)
+}
+
+/// Returns the rows that replace the built-in ones of a table.
+fn computed(name: &str, scope: &QueryScope) -> Result<Option<Columns>, Error> {
+    Ok(Some(match name {
         _ if EMPTY.contains(&name) => Vec::new(),
+        "pg_database" => server::databases(scope),
+        "pg_roles" => server::roles(),
+        "pg_stat_gssapi" => server::gssapi(),
+        "pg_init_privs" => initial_privileges(&relations(scope)?, scope)?,
         "pg_collation" => collations(),
         "pg_namespace" => namespaces(scope)?,
         "pg_indexes" => index_list(&relations(scope)?),
         "pg_class" => classes(&relations(scope)?, scope)?,
-        "pg_attribute" => attributes(&relations(scope)?),
+        "pg_attribute" => {
+            attributes(&relations(scope)?, &built_in::by_oid(("pg_type", "typstorage"), scope)?)
+        }
         "pg_constraint" => constraints(&relations(scope)?),
         "pg_index" => indexes(&relations(scope)?),
         "pg_settings" => settings::rows(&scope.settings),
         "pg_tables" => tables(&relations(scope)?),
         "pg_views" => views(&relations(scope)?, scope)?,
-        _ => match dependent::rows(name, scope)? {
-            Some(columns) => columns,
-            None => return Ok(None),
-        },
-    };
-    fill(schema, columns).map(Some)
+        _ => return dependent::rows(name, scope),
+    }))
 }
 
 /// Columns of a table by their names.
@@ -68,7 +83,7 @@ pub(super) fn texts<T: AsRef<str>>(values: impl Iterator<Item = T>) -> ArrayRef 
     Arc::new(StringArray::from_iter_values(values))
 }
 
-fn flags(values: impl Iterator<Item = bool>) -> ArrayRef {
+pub(super) fn flags(values: impl Iterator<Item = bool>) -> ArrayRef {
     Arc::new(values.map(Some).collect::<BooleanArray>())
 }
 
@@ -84,7 +99,6 @@ fn namespaces(scope: &QueryScope) -> Result<Columns, Error> {
         ("oid", numbers(all.iter().map(|schema| schema.oid))),
         ("nspname", texts(all.iter().map(|schema| &schema.name))),
         ("nspowner", numbers(all.iter().map(|_| OWNER_NUMBER))),
-        ("nspacl", new_null_array(&DataType::new_list(DataType::Utf8, true), all.len())),
     ])
 }
 
@@ -117,7 +131,6 @@ fn classes(relations: &[Relation], scope: &QueryScope) -> Result<Columns, Error>
         ("relhasindex", flags(all().map(|it| !it.key.is_empty() || !it.indexes.is_empty()))),
         ("relispopulated", flags(all().map(|_| true))),
         ("relreplident", texts(all().map(|_| "d"))),
-        ("reloptions", new_null_array(&DataType::Utf8, relations.len())),
         ("relacl", access_lists(relations, scope)?),
     ])
 }
@@ -141,25 +154,38 @@ fn access_lists(relations: &[Relation], scope: &QueryScope) -> Result<ArrayRef, 
     Ok(Arc::new(lists.finish()))
 }
 
-fn attributes(relations: &[Relation]) -> Columns {
+/// Every grant is listed as initial, so that a dump restores where its users do not exist.
+fn initial_privileges(relations: &[Relation], scope: &QueryScope) -> Result<Columns, Error> {
+    let (all, lists) = (|| relations.iter(), access_lists(relations, scope)?);
+    let has_grants = is_not_null(&lists).map_err(Error::rows)?;
+    let columns = [
+        ("objoid", numbers(all().map(|relation| relation.oid))),
+        ("classoid", numbers(all().map(|_| dependent::PG_CLASS))),
+        ("privtype", texts(all().map(|_| "i"))),
+        ("initprivs", lists),
+    ];
+    let kept = columns.iter().map(|(name, values)| Ok((*name, filter(values, &has_grants)?)));
+    planned(kept.collect())
+}
+
+fn attributes(relations: &[Relation], storage: &BTreeMap<i32, String>) -> Columns {
     let mut all = Vec::new();
     for relation in relations {
         for (number, field) in (1_i16..).zip(relation.columns.fields()) {
-            let has_default = relation.properties.defaults.contains_key(field.name());
-            all.push((relation.oid, number, field, (types::column_type(field).oid, has_default)));
+            all.push((relation, number, field, relation.type_of(field).oid));
         }
     }
     let all = || all.iter();
     vec![
-        ("attrelid", numbers(all().map(|(relation, ..)| *relation))),
+        ("attrelid", numbers(all().map(|(relation, ..)| relation.oid))),
         ("attname", texts(all().map(|(_, _, field, _)| field.name()))),
-        ("atttypid", numbers(all().map(|(.., (oid, _))| *oid))),
-        ("atthasdef", flags(all().map(|(.., (_, has_default))| *has_default))),
+        ("atttypid", numbers(all().map(|(.., oid)| *oid))),
+        ("atthasdef", flags(all().map(|(table, _, field, _)| table.default_of(field).is_some()))),
         ("attnum", small(all().map(|(_, number, ..)| *number))),
-        ("atttypmod", numbers(all().map(|(_, _, field, _)| modifier(field.data_type())))),
+        ("atttypmod", numbers(all().map(|(table, _, field, _)| modifier(table, field)))),
         ("attndims", small(all().map(|(_, _, field, _)| dimensions(field.data_type())))),
         ("attnotnull", flags(all().map(|(_, _, field, _)| !field.is_nullable()))),
-        ("attstorage", texts(all().map(|_| "p"))),
+        ("attstorage", texts(all().map(|(.., oid)| storage.get(oid).map_or("p", |it| it)))),
         ("attstattarget", numbers(all().map(|_| -1))),
         ("attislocal", flags(all().map(|_| true))),
     ]
@@ -170,12 +196,16 @@ fn dimensions(data_type: &DataType) -> i16 {
     1 + dimensions(element.data_type())
 }
 
-/// Returns the typmod: a decimal's precision and scale, a vector's dimensions, or else -1.
-fn modifier(data_type: &DataType) -> i32 {
+/// Returns the typmod: a length, a decimal's precision and scale, a vector's dimensions, or -1.
+fn modifier(table: &Relation, column: &Field) -> i32 {
+    if let Some(length) = table.length_of(column) {
+        return length.saturating_add(TYPMOD_OFFSET);
+    }
+    let data_type = column.data_type();
     let DataType::Decimal128(precision, scale) = data_type else {
         return vector::dimensions(data_type).map_or(-1, i32::from);
     };
-    ((i32::from(*precision) << 16) | i32::from(*scale)) + 4
+    ((i32::from(*precision) << 16) | i32::from(*scale)) + TYPMOD_OFFSET
 }
 
 fn constraints(relations: &[Relation]) -> Columns {
@@ -190,12 +220,7 @@ fn constraints(relations: &[Relation]) -> Columns {
         ("convalidated", flags(keyed().map(|_| true))),
         ("conislocal", flags(keyed().map(|_| true))),
         ("conkey", lists(keyed().map(|relation| &relation.key))),
-        ("confkey", new_null_array(&list_type(), keyed().count())),
     ]
-}
-
-fn list_type() -> DataType {
-    DataType::List(Arc::new(Field::new_list_field(DataType::Int16, true)))
 }
 
 fn indexes(relations: &[Relation]) -> Columns {
@@ -210,6 +235,9 @@ fn indexes(relations: &[Relation]) -> Columns {
     };
     let is_enforced =
         |oid| relations.iter().any(|it| it.oid == oid && it.properties.is_key_enforced);
+    // A dump leaves out an index that is not ready. PostgreSQL lacks the other access methods.
+    let secondary = relations.iter().flat_map(|table| &table.indexes);
+    let is_ready = keyed(relations).map(|_| true).chain(secondary.map(|index| index.is_btree));
     let zeros: Vec<Vec<i16>> = all().map(|(_, _, columns, _)| vec![0; columns.len()]).collect();
     vec![
         ("indexrelid", numbers(all().map(|(index, ..)| *index))),
@@ -219,9 +247,10 @@ fn indexes(relations: &[Relation]) -> Columns {
         ("indisprimary", flags(all().map(|(.., is_key)| *is_key))),
         ("indisunique", flags(all().map(|(_, table, _, is_key)| *is_key && is_enforced(*table)))),
         ("indisvalid", flags(all().map(|_| true))),
-        ("indisready", flags(all().map(|_| true))),
+        ("indisready", flags(is_ready)),
         ("indislive", flags(all().map(|_| true))),
         ("indkey", lists(all().map(|(_, _, columns, _)| *columns))),
+        ("indcollation", lists(zeros.iter())),
         ("indclass", lists(zeros.iter())),
         ("indoption", lists(zeros.iter())),
     ]
@@ -237,7 +266,6 @@ fn index_list(relations: &[Relation]) -> Columns {
         ("schemaname", texts(all.iter().map(|(table, ..)| table.schema()))),
         ("tablename", texts(all.iter().map(|(table, ..)| &table.name))),
         ("indexname", texts(all.iter().map(|(_, name, _)| name))),
-        ("tablespace", new_null_array(&DataType::Utf8, all.len())),
         ("indexdef", texts(all.iter().map(|(.., definition)| definition))),
     ]
 }
@@ -246,6 +274,7 @@ fn tables(relations: &[Relation]) -> Columns {
     let tables = || relations.iter().filter(|relation| relation.kind == "r");
     vec![
         ("schemaname", texts(tables().map(Relation::schema))),
+        ("hasindexes", flags(tables().map(|it| !it.key.is_empty() || !it.indexes.is_empty()))),
         ("tableowner", texts(tables().map(|_| OWNER))),
         ("tablename", texts(tables().map(|relation| &relation.name))),
     ]
@@ -272,6 +301,10 @@ pub(super) fn fill(schema: &SchemaRef, known: Columns) -> Result<RecordBatch, Er
         let column = match known {
             Some(values) => Arc::clone(values),
             None if field.is_nullable() => new_null_array(field.data_type(), rows),
+            None if field.data_type().is_list() => {
+                cast(&lists(std::iter::repeat_n(&Vec::new(), rows)), field.data_type())
+                    .map_err(Error::rows)?
+            }
             None => {
                 let nothing = planned(ScalarValue::new_default(field.data_type()))?;
                 planned(nothing.to_array_of_size(rows))?

@@ -10,12 +10,13 @@ use super::PG_CATALOG;
 use crate::parse::MAIN;
 use crate::vector;
 
-pub(super) const INTERVAL_ARRAY: i32 = 1_187;
+/// The typmod of a text or decimal type includes the size of PostgreSQL's length header.
+pub(super) const TYPMOD_OFFSET: i32 = 4;
 pub(super) const VECTOR: i32 = vector::OID.cast_signed();
 pub(super) const VECTOR_ARRAY: i32 = vector::ARRAY_OID.cast_signed();
 
 /// Types by number: the short name that the catalog has, and those that SQL has, the first of which is shown.
-const TYPES: [(i32, &str, &[&str]); 21] = [
+const TYPES: [(i32, &str, &[&str]); 23] = [
     (16, "bool", &["boolean"]),
     (17, "bytea", &["bytea"]),
     (20, "int8", &["bigint"]),
@@ -25,6 +26,8 @@ const TYPES: [(i32, &str, &[&str]); 21] = [
     (114, "json", &["json"]),
     (700, "float4", &["real"]),
     (701, "float8", &["double precision"]),
+    (1_042, "bpchar", &["character", "char"]),
+    (1_043, "varchar", &["character varying"]),
     (1_082, "date", &["date"]),
     (1_083, "time", &["time without time zone"]),
     (1_114, "timestamp", &["timestamp without time zone"]),
@@ -76,13 +79,41 @@ pub fn numbered(name: &str) -> Option<i32> {
     TYPES.iter().find(|(_, short, names)| is_it(short, names)).map(|(oid, ..)| *oid)
 }
 
-/// Returns the type of a column, which for text depends on its format.
-pub(super) fn column_type(field: &Field) -> PgType {
-    let Some(name) = format_of(field).map(TextFormat::name) else {
-        return pg_type(field.data_type());
+/// Returns the type of a column, which for text depends on its format or its declared type.
+pub(super) fn column_type(field: &Field, declared: Option<&str>) -> PgType {
+    let name = format_of(field).map(TextFormat::name).or_else(|| declared?.split('(').next());
+    match TYPES.iter().find(|(.., names)| Some(names[0]) == name) {
+        Some(&(oid, short, names)) => {
+            PgType { oid, short: short.to_owned(), name: names[0].to_owned(), is_list: false }
+        }
+        None => pg_type(field.data_type()),
+    }
+}
+
+/// Returns the SQL name of the type with this name in `pg_type`.
+pub(super) fn format_type(short: &str, typmod: i32) -> String {
+    if let Some(element) = short.strip_prefix('_') {
+        return format_type(element, typmod) + "[]";
+    }
+    let name = match short {
+        "char" => "\"char\"",
+        "timetz" => "time with time zone",
+        "varbit" => "bit varying",
+        _ => TYPES.iter().find(|it| it.1 == short).map_or(short, |(.., names)| names[0]),
     };
-    let oid = numbered(name).expect("each format is listed");
-    PgType { oid, short: name.to_owned(), name: name.to_owned(), is_list: false }
+    match (short, typmod.saturating_sub(TYPMOD_OFFSET)) {
+        _ if typmod < 0 => name.to_owned(),
+        ("bpchar" | "varchar", length @ 1..) => format!("{name}({length})"),
+        ("numeric", size @ 0..) => match (size >> 16, size & 0xffff) {
+            (precision, 0) => format!("{name}({precision})"),
+            (precision, scale) => format!("{name}({precision},{scale})"),
+        },
+        ("bit" | "varbit" | "vector", _) => format!("{name}({typmod})"),
+        ("time" | "timetz" | "timestamp" | "timestamptz", _) => {
+            name.replacen(' ', &format!("({typmod}) "), 1)
+        }
+        _ => name.to_owned(),
+    }
 }
 
 /// Returns what a type is called.

@@ -154,7 +154,8 @@ const SETTINGS: &[Case] = &[
     (
         "COMMENT ON TABLE t IS 'branch'; COMMENT ON COLUMN t.a IS 'first'",
         "COMMENT ON COLUMN t.b IS 'second'",
-        "SELECT description FROM pg_catalog.pg_description => branch first second",
+        "SELECT description FROM pg_catalog.pg_description WHERE objoid <> 2200 \
+         => branch first second",
     ),
     ("COMMENT ON COLUMN t.b IS 'x'", "ALTER TABLE t DROP COLUMN b", "t(): a column was dropped"),
     (
