@@ -16,6 +16,8 @@ use datafusion_pg_catalog::pg_catalog::PG_CATALOG_TABLES;
 use futures::FutureExt as _;
 
 use super::relations::{INFORMATION_SCHEMA_OID, PG_CATALOG_OID};
+use super::server::BUILT_IN_OWNER;
+use super::tables::numbers;
 use super::{extension, planned};
 use crate::error::Error;
 use crate::scope::QueryScope;
@@ -46,7 +48,8 @@ pub(super) const TABLES: [(&str, i32); 62] = [
 ];
 
 /// The columns that the library lacks, with the tables that it lacks altogether.
-const ADDED_COLUMNS: [(&str, DataType, &str); 11] = [
+const ADDED_COLUMNS: [(&str, DataType, &str); 12] = [
+    ("pg_class", DataType::Utf8, "reloptions"),
     ("pg_collation", DataType::Utf8, "colliculocale"),
     ("pg_database", DataType::Utf8, "datcollversion"),
     ("pg_indexes", DataType::Utf8, "schemaname tablename indexname tablespace indexdef"),
@@ -116,6 +119,9 @@ fn converted(column: &str, values: ArrayRef) -> PlanResult<ArrayRef> {
         "pronamespace" | "typnamespace" => {
             let own = |oid| if oid == PG_CATALOG_OID { oid } else { INFORMATION_SCHEMA_OID };
             return Ok(Arc::new(values.as_primitive::<Int32Type>().unary::<_, Int32Type>(own)));
+        }
+        _ if column.ends_with("owner") && values.data_type().is_integer() => {
+            return Ok(numbers(std::iter::repeat_n(BUILT_IN_OWNER, values.len())));
         }
         _ if column.ends_with("acl") || column.ends_with("options") => {
             return Ok(new_null_array(&DataType::new_list(DataType::Utf8, true), values.len()));

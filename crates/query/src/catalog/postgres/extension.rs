@@ -5,8 +5,8 @@ use datafusion::arrow::compute::concat_batches;
 use datafusion::common::ScalarValue;
 use datafusion::error::Result as PlanResult;
 
-use super::functions::OWNER_NUMBER;
 use super::relations::{MAIN_OID, PG_CATALOG_OID};
+use super::server::BUILT_IN_OWNER;
 use super::tables::{Columns, fill, numbers, texts};
 use super::types::{VECTOR, VECTOR_ARRAY};
 
@@ -29,7 +29,7 @@ fn extension() -> Columns {
     vec![
         ("oid", numbers([EXTENSION_OID].into_iter())),
         ("extname", texts(["vector"].iter())),
-        ("extowner", numbers([OWNER_NUMBER].into_iter())),
+        ("extowner", numbers([BUILT_IN_OWNER].into_iter())),
         ("extnamespace", numbers([MAIN_OID].into_iter())),
         ("extversion", texts([VERSION].iter())),
     ]
@@ -43,7 +43,7 @@ fn functions() -> Columns {
         ("oid", numbers((EXTENSION_OID + 1..).take(names.len()))),
         ("proname", texts(names.iter())),
         ("pronamespace", numbers(names.iter().map(|_| PG_CATALOG_OID))),
-        ("proowner", numbers(names.iter().map(|_| OWNER_NUMBER))),
+        ("proowner", numbers(names.iter().map(|_| BUILT_IN_OWNER))),
         ("prokind", texts(names.iter().map(|_| "f"))),
         ("prorettype", numbers([VECTOR, cstring, VECTOR, bytea, integer].into_iter())),
     ]
@@ -57,7 +57,7 @@ fn types() -> PlanResult<Columns> {
         ("oid", numbers([VECTOR, VECTOR_ARRAY].into_iter())),
         ("typname", each("vector", "_vector")),
         ("typnamespace", both(MAIN_OID.into())?),
-        ("typowner", both(OWNER_NUMBER.into())?),
+        ("typowner", both(BUILT_IN_OWNER.into())?),
         ("typlen", both((-1_i16).into())?),
         ("typtype", both("b".into())?),
         ("typcategory", each("U", "A")),

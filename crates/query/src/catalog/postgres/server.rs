@@ -5,6 +5,8 @@ use super::tables::{Columns, flags, numbers, texts};
 use crate::parse::CATALOG;
 use crate::scope::QueryScope;
 
+/// The predefined role `pg_database_owner`.
+pub(super) const BUILT_IN_OWNER: i32 = 6_171;
 const FIRST_DATABASE_OID: i32 = 16_384;
 const DEFAULT_TABLESPACE_OID: i32 = 1_663;
 /// PostgreSQL's number for the encoding.
@@ -36,15 +38,16 @@ pub(super) fn databases(scope: &QueryScope) -> Columns {
     ]
 }
 
-/// Every owner column refers to this role. It has no name, so a dump assigns no owners.
+/// The owner of users' objects has no name, so that a dump assigns no owners.
 pub(super) fn roles() -> Columns {
+    let both = |value| flags([value; 2].into_iter());
     vec![
-        ("oid", numbers([OWNER_NUMBER].into_iter())),
-        ("rolname", texts([""].iter())),
-        ("rolsuper", flags([false].into_iter())),
-        ("rolinherit", flags([true].into_iter())),
-        ("rolcanlogin", flags([false].into_iter())),
-        ("rolconnlimit", numbers([-1].into_iter())),
+        ("oid", numbers([OWNER_NUMBER, BUILT_IN_OWNER].into_iter())),
+        ("rolname", texts(["", "pg_database_owner"].iter())),
+        ("rolsuper", both(false)),
+        ("rolinherit", both(true)),
+        ("rolcanlogin", both(false)),
+        ("rolconnlimit", numbers([-1; 2].into_iter())),
     ]
 }
 

@@ -120,12 +120,14 @@ impl ScalarUDFImpl for SetConfig {
     }
 
     fn invoke_with_args(&self, arguments: ScalarFunctionArgs) -> PlanResult<ColumnarValue> {
-        match self.has_session {
-            true => Ok(arguments.args[1].clone()),
-            false => {
-                let what = "set_config outside a PostgreSQL session";
-                Err(Error::NotSupported { what: what.to_owned() }.into())
+        let what = match (self.has_session, &arguments.args[0]) {
+            (false, _) => "set_config outside a PostgreSQL session",
+            // The connection has not applied a name from `pg_settings`.
+            (true, ColumnarValue::Array(names)) if !names.is_empty() => {
+                "set_config with arguments other than three constants"
             }
-        }
+            (true, _) => return Ok(arguments.args[1].clone()),
+        };
+        Err(Error::NotSupported { what: what.to_owned() }.into())
     }
 }
