@@ -84,7 +84,7 @@ pub async fn scrub<F: Future<Output = ()> + Send>(
 }
 
 pub async fn plan_change(node: &Node, text: &str) -> Result<(LogIndex, Change), Error> {
-    node.executor().plan_change(text).await
+    node.executor().plan_change(&text.into()).await
 }
 
 pub async fn create_view(
@@ -93,7 +93,7 @@ pub async fn create_view(
     text: &str,
     change: Change,
 ) -> Result<Written, Error> {
-    node.executor().create_view(caller, text, change).await
+    node.executor().create_view(caller, &text.into(), change).await
 }
 
 pub async fn target_schema(node: &Node, table: &str) -> Result<Schema, Error> {

@@ -116,7 +116,7 @@ impl Session {
 
     async fn copy_out(&mut self, question: &str, format: Option<&CopyFormat>) -> Result<u64, Stop> {
         let values = if format.is_some() { Format::UnifiedText } else { Format::UnifiedBinary };
-        let mut rows = self.ask(question, &values).await?;
+        let mut rows = self.ask(&question.into(), &values).await?;
         let (is_binary, columns, formats) = told(format, rows.columns());
         let begin = CopyOutResponse::new(is_binary, columns, formats);
         self.feed(PgWireBackendMessage::CopyOutResponse(begin)).await?;

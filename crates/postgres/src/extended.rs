@@ -3,7 +3,8 @@
 //! A result must have the columns that were described. Invariant: after an error, messages are
 //! discarded until the client's next `Sync`.
 
-use alluvium_engine::{Control, Literal, Modes, bind, is_transactional, statements};
+use alluvium_engine::Statement;
+use alluvium_engine::{Control, Literal, Modes, is_transactional, statements};
 use arrow::datatypes::SchemaRef;
 use pgwire::api::Type;
 use pgwire::api::portal::{Format, Portal as Bound};
@@ -27,6 +28,8 @@ use crate::{introspection, types};
 const NAMES_MAX: usize = 4_096;
 /// The maximum total size of their SQL text, including bound parameter values.
 const TEXT_BYTES_MAX: usize = 16 * 1024 * 1024;
+/// The total size of the texts whose syntax trees are kept. A tree is some hundred times larger.
+const CACHED_BYTES_MAX: usize = 128 * 1024;
 /// The byte with which `Describe` and `Close` select a prepared statement instead of a portal.
 const STATEMENT: u8 = b'S';
 /// The message type byte of `Sync`.
@@ -35,10 +38,9 @@ const SYNC: u8 = b'S';
 /// A prepared statement.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Prepared {
-    text: String,
-    /// The positions of the parameters in the text: found by the first `Bind`, and shared by all
-    /// clones.
-    places: std::sync::Arc<std::sync::OnceLock<alluvium_engine::ParameterPlaces>>,
+    statement: Statement,
+    /// Whether its portals share the tokens and the tree of `statement`.
+    is_cached: bool,
     /// The kind of statement, or `None` for an empty query string.
     what: Option<Control>,
     parameters: Vec<Type>,
@@ -50,10 +52,17 @@ pub(crate) struct Prepared {
 /// A portal: a prepared statement with its parameter values bound.
 pub(crate) struct Portal {
     prepared: Prepared,
-    /// The SQL text with the parameter values substituted.
-    text: String,
+    /// The statement with its parameter values, and their size.
+    statement: Statement,
+    value_bytes: usize,
     format: Format,
     progress: Progress,
+}
+
+impl Prepared {
+    fn for_portal(&self) -> Statement {
+        if self.is_cached { self.statement.clone() } else { self.statement.text().into() }
+    }
 }
 
 impl Portal {
@@ -101,15 +110,16 @@ impl Session {
             None => (text, parse.type_oids.iter().map(|oid| types::from_oid(*oid)).collect()),
         };
         let spoken = statements(&text).map_err(|error| Failure::of_text(&error.into(), &text))?;
-        let prepared = match spoken.as_slice() {
-            [] => Prepared { text, ..Prepared::default() },
+        let mut prepared = match spoken.as_slice() {
+            [] => Prepared::default(),
             [only] => self.prepare(&only.text, &only.what, &declared).await?,
             [_, _, ..] => {
                 let message = "a prepared statement cannot contain multiple statements";
                 return Err(Failure::new(state::SYNTAX, message).into());
             }
         };
-        self.check_room(&prepared.text)?;
+        prepared.is_cached = self.check_room(prepared.statement.text().len())? <= CACHED_BYTES_MAX;
+        prepared.statement = prepared.for_portal();
         let is_unknown = |nth: &usize| declared.get(*nth).is_some_and(Option::is_none);
         let mut unknown_types = Vec::from_iter(parse.type_oids.iter().copied().enumerate());
         unknown_types.retain(|(nth, oid)| *oid != 0 && is_unknown(nth));
@@ -124,9 +134,10 @@ impl Session {
         what: &Control,
         declared: &[Option<Type>],
     ) -> Result<Prepared, Stop> {
+        let statement = Statement::from(text);
         let prepared = |parameters, columns| Prepared {
             unknown_types: Vec::new(),
-            text: text.to_owned(),
+            statement: statement.clone(),
             what: Some(what.clone()),
             parameters,
             columns,
@@ -146,16 +157,16 @@ impl Session {
         }
         let told =
             |(index, declared): (usize, &Option<Type>)| typed_parameter(index, declared.as_ref()?);
-        let count = alluvium_engine::parameters(text).map_err(alluvium_engine::Error::from)?;
+        let count = statement.open_parameters().map_err(alluvium_engine::Error::from)?;
         let mut casts: Vec<Option<Literal>> = declared.iter().enumerate().map(told).collect();
         casts.resize(count.max(casts.len()), None);
-        let typed = bind(text, &casts).map_err(alluvium_engine::Error::from)?;
+        let typed = statement.with_values(casts);
         let described = match &self.block {
-            Block::Open(open) => open.transaction.describe(&typed).await,
-            Block::None => self.node.describe_statement(&typed).await,
+            Block::Open(open) => open.transaction.describe_prepared(&typed).await,
+            Block::None => self.node.describe_prepared(&typed).await,
             Block::Failed(_) => return Err(failed_transaction().into()),
         };
-        let described = described.map_err(|error| Failure::of_text(&error, &typed))?;
+        let described = described.map_err(|error| Failure::of_text(&error, text))?;
         let inferred = |place: usize| {
             let found = described.parameters.get(place)?.as_ref()?;
             types::parameter_type(found)
@@ -183,28 +194,28 @@ impl Session {
             let message = format!("binary parameters of the type with OID {oid} are not supported");
             return Err(Failure::new(state::NOT_SUPPORTED, message).into());
         }
-        let text =
-            parameters::bound((&prepared.text, &prepared.places), &portal, &prepared.parameters)?;
+        let value_bytes = bound.parameters.iter().flatten().map(bytes::Bytes::len).sum();
+        let statement = parameters::bound(&prepared.for_portal(), &portal, &prepared.parameters)?;
         let (format, progress) = (portal.result_column_format.clone(), Progress::Bound);
         let name = bound.portal_name.clone().unwrap_or_default();
         if self.portals.len() >= NAMES_MAX && !self.portals.contains_key(&name) {
             let message = format!("too many portals in this session (limit {NAMES_MAX})");
             return Err(Failure::new("53000", message).into());
         }
-        self.check_room(&text)?;
-        self.portals.insert(name, Portal { prepared, text, format, progress });
+        self.portals.remove(&name);
+        self.check_room(statement.text().len() + value_bytes)?;
+        self.portals.insert(name, Portal { prepared, statement, value_bytes, format, progress });
         Ok(self.feed(PgWireBackendMessage::BindComplete(BindComplete::new())).await?)
     }
 
-    /// Fails if storing `text` would take the session's prepared statements and portals over
-    /// `TEXT_BYTES_MAX`.
-    fn check_room(&self, text: &str) -> Result<(), Failure> {
-        let prepared = self.prepared.values().map(|prepared| prepared.text.len());
+    /// Returns the size of the prepared statements and portals with `bytes` more, within the limit.
+    fn check_room(&self, bytes: usize) -> Result<usize, Failure> {
+        let prepared = self.prepared.values().map(|prepared| prepared.statement.text().len());
         let portals = self.portals.values();
-        let portals = portals.map(|portal| portal.text.len() + portal.prepared.text.len());
+        let portals = portals.map(|portal| portal.statement.text().len() + portal.value_bytes);
         let kept: usize = prepared.chain(portals).sum();
-        match kept + text.len() <= TEXT_BYTES_MAX {
-            true => Ok(()),
+        match kept + bytes <= TEXT_BYTES_MAX {
+            true => Ok(kept + bytes),
             false => {
                 let message = format!(
                     "prepared statements and portals exceed the limit of {TEXT_BYTES_MAX} bytes \
@@ -226,13 +237,15 @@ impl Session {
             return Err(no_transaction().into());
         }
         let format = if is_binary { Format::UnifiedBinary } else { Format::UnifiedText };
-        let rows = self.ask(question, &format).await?;
-        let (text, what) = (question.to_owned(), Some(Control::Question));
+        let rows = self.ask(&question.into(), &format).await?;
+        let what = Some(Control::Question);
         let (parameters, columns) = (Vec::new(), Some(rows.schema()));
-        let prepared =
-            Prepared { text: text.clone(), what, parameters, columns, ..Prepared::default() };
+        let prepared = Prepared { what, parameters, columns, ..Prepared::default() };
         let progress = Progress::Running { rows, tag: "FETCH" };
-        self.portals.insert(name.to_owned(), Portal { prepared, text, format, progress });
+        self.portals.insert(
+            name.to_owned(),
+            Portal { prepared, statement: question.into(), value_bytes: 0, format, progress },
+        );
         Ok(Outcome::Done("DECLARE CURSOR".to_owned()))
     }
 
@@ -286,12 +299,12 @@ impl Session {
             if matches!(what, Control::Change)
                 && matches!(self.block, Block::None)
                 && !self.is_synced()
-                && is_transactional(&portal.text)
+                && is_transactional(portal.statement.text())
             {
                 self.begin(&Modes::default(), true).await?;
             }
             let told = (portal.prepared.columns.as_ref(), &portal.format);
-            portal.progress = match Box::pin(self.run(&portal.text, &what, told)).await? {
+            portal.progress = match Box::pin(self.run(&portal.statement, &what, told)).await? {
                 Outcome::Rows { rows, tag } => {
                     let rows = match &portal.prepared.columns {
                         Some(told) => rows.described_as(told, &portal.format)?,
@@ -325,6 +338,8 @@ impl Session {
                 }
             }
         }
+        // It has been planned.
+        portal.statement = portal.prepared.statement.clone();
         self.portals.insert(name, portal);
         Ok(())
     }

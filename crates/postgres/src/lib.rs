@@ -30,6 +30,7 @@ mod set_show;
 mod settings;
 mod simple;
 mod statement;
+mod time_zone;
 mod types;
 mod vector;
 

@@ -2,11 +2,9 @@
 //!
 //! Invariant: a value means the same in either format, and is refused if it is not of its type.
 
-use std::sync::OnceLock;
+use alluvium_engine::Statement;
 
-use alluvium_engine::{
-    ArrayLiteral, Literal, ParameterPlaces, TextFormat, bind, canonical_text, plain_decimal,
-};
+use alluvium_engine::{ArrayLiteral, Literal, TextFormat, canonical_text, plain_decimal};
 use bytes::Buf as _;
 use chrono::{DateTime, FixedOffset, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta};
 use pgwire::api::Type;
@@ -58,37 +56,24 @@ pub(crate) fn typed_parameter(index: usize, data_type: &Type) -> Option<Literal>
     Some(Literal::Parameter { number: index + 1, sql_type })
 }
 
-/// Returns a statement with the values of a portal in place of its parameters. `places` caches the
-/// parameter positions for the next portal.
+/// Returns a statement with the values of a portal.
 pub(crate) fn bound(
-    (text, places): (&str, &OnceLock<ParameterPlaces>),
+    statement: &Statement,
     portal: &Portal<()>,
     types: &[Type],
-) -> Result<String, Failure> {
-    let values = values(portal, types)?;
-    if values.is_empty() {
-        return Ok(text.to_owned());
-    }
-    let failure = |error| Failure::from(alluvium_engine::Error::from(error));
-    let places = if let Some(places) = places.get() {
-        places
-    } else {
-        let found = ParameterPlaces::of(text).map_err(failure)?;
-        places.get_or_init(|| found)
-    };
+) -> Result<Statement, Failure> {
     // A NULL keeps a type that changes the arithmetic around it, as in `coalesce($1, 1) / 2`, or
     // the meaning of `<=>`.
-    let cast = |(index, (value, data_type)): (usize, (&Literal, &Type))| {
-        let is_fractional = [Type::FLOAT4, Type::FLOAT8, Type::NUMERIC].contains(data_type);
-        let keeps_type = is_fractional || *data_type == *VECTOR;
-        (keeps_type && *value == Literal::Null).then(|| typed_parameter(index, data_type))?
+    let typed = |(value, data_type): (Literal, &Type)| {
+        let keeps_type = [Type::FLOAT4, Type::FLOAT8, Type::NUMERIC].contains(data_type)
+            || *data_type == *VECTOR;
+        Some(
+            sql_type(data_type)
+                .filter(|_| keeps_type && value == Literal::Null)
+                .map_or(value, |it| Literal::NullOf { sql_type: it.to_owned() }),
+        )
     };
-    let casts: Vec<_> = values.iter().zip(types).enumerate().map(cast).collect();
-    let values: Vec<_> = values.into_iter().map(Some).collect();
-    match casts.iter().any(Option::is_some) {
-        true => places.bind(text, &casts).and_then(|cast| bind(&cast, &values)).map_err(failure),
-        false => places.bind(text, &values).map_err(failure),
-    }
+    Ok(statement.with_values(values(portal, types)?.into_iter().zip(types).map(typed).collect()))
 }
 
 /// Returns the value of each parameter.

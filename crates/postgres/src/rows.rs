@@ -30,6 +30,8 @@ pub(crate) struct Rows {
     batches: Batches,
     current: Option<Encoded>,
     cancelled: Cancelled,
+    /// The zone in which instants are written, unless it is UTC.
+    zone: Option<Arc<str>>,
     /// The number of rows sent so far.
     pub(crate) sent: u64,
 }
@@ -103,7 +105,19 @@ impl Rows {
         batches: Batches,
         cancelled: Cancelled,
     ) -> Self {
-        Self { schema, fields: Arc::new(fields), batches, current: None, cancelled, sent: 0 }
+        Self {
+            schema,
+            fields: Arc::new(fields),
+            batches,
+            current: None,
+            cancelled,
+            zone: None,
+            sent: 0,
+        }
+    }
+
+    pub(crate) fn in_zone(self, zone: Option<Arc<str>>) -> Self {
+        Self { zone, ..self }
     }
 
     /// Makes the rows use the columns that were described when the statement was prepared.
@@ -141,6 +155,7 @@ impl Rows {
             batches: stream::empty().boxed(),
             current: Some(current),
             cancelled: self.cancelled.clone(),
+            zone: None,
             sent: 0,
         })
     }
@@ -194,7 +209,11 @@ impl Rows {
             };
             let values =
                 values.map_err(|error| Failure::new(state::OUT_OF_RANGE, error.to_string()));
-            as_described(values?, described)
+            let values = as_described(values?, described)?;
+            let Some(zone) = &self.zone else { return Ok(values) };
+            let to = alluvium_engine::with_zone(values.data_type(), zone);
+            cast_with_options(&values, &to, &strict)
+                .map_err(|error| Failure::new(state::INTERNAL, error.to_string()))
         };
         let columns = batch.columns().iter().zip(self.schema.fields()).map(prepare);
         let columns = columns.collect::<Result<Vec<_>, Failure>>()?;

@@ -3,6 +3,7 @@
 //! A failed statement does not end the session. Invariant: every query cycle ends with
 //! `ReadyForQuery`, which reports the transaction status.
 
+use alluvium_engine::Dialect;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -46,6 +47,8 @@ pub(crate) struct Session {
     pub(crate) database: Option<String>,
     /// The value of `search_path` that was last passed to the node.
     pub(crate) search_path: Option<String>,
+    /// The value of `TimeZone` that was last reported to the client.
+    reported_zone: String,
     /// The credentials that the client authenticated with, if authentication is on.
     pub(crate) proved: Option<Proved>,
     pub(crate) socket: Socket,
@@ -217,6 +220,7 @@ impl Session {
             node: node.with_sql_session(),
             database: startup.parameters.get("database").cloned(),
             search_path: None,
+            reported_zone: String::new(),
             proved: None,
             socket,
             cancel_key: sessions.enter(draw_number()),
@@ -249,7 +253,13 @@ impl Session {
         self.socket.codec_mut().expect_statements();
         self.socket.get_ref().open();
         self.feed(PgWireBackendMessage::Authentication(Authentication::Ok)).await?;
-        for (name, value) in &startup.parameters {
+        // JDBC sends the zone of its machine. Released versions ignore that, and so does their dialect.
+        let takes_zone = self.node.dialect().map_err(Failure::from)? == Dialect::Postgresql;
+        for (name, value) in startup
+            .parameters
+            .iter()
+            .filter(|it| takes_zone || !it.0.eq_ignore_ascii_case("timezone"))
+        {
             // Drivers send parameters of their own accord, so unsupported ones are ignored.
             // `ParameterStatus` below reports the values in effect.
             drop(self.set(&name.to_lowercase(), Some(value), false));
@@ -266,6 +276,7 @@ impl Session {
             }
         }
         self.settings.end_startup();
+        self.reported_zone = self.shown("timezone")?.1;
         for name in REPORTED {
             let (_, value) = self.shown(name)?;
             let status = ParameterStatus::new(name.to_owned(), value);
@@ -396,6 +407,12 @@ impl Session {
     }
 
     async fn ready(&mut self) -> Result<(), PgWireError> {
+        let zone = self.settings.get("timezone").expect("it is a setting");
+        if zone != self.reported_zone {
+            zone.clone_into(&mut self.reported_zone);
+            let status = ParameterStatus::new("TimeZone".to_owned(), zone.to_owned());
+            self.feed(PgWireBackendMessage::ParameterStatus(status)).await?;
+        }
         let status = match self.block {
             Block::None => TransactionStatus::Idle,
             Block::Open(_) => TransactionStatus::Transaction,

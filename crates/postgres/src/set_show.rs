@@ -1,6 +1,7 @@
 //! `SET`, `SHOW` and `RESET`, and their equivalents in queries: `set_config`, `current_setting` and
 //! `pg_settings`.
 
+use alluvium_engine::Statement;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -37,8 +38,14 @@ impl Session {
         }
     }
 
-    /// Passes the session's search path to the node, if it has changed.
+    /// Returns the time zone, unless it is UTC.
+    pub(crate) fn zone(&self) -> Option<Arc<str>> {
+        crate::time_zone::name(self.settings.get("timezone").expect("it is a setting"))
+    }
+
+    /// Passes the session's time zone and search path to the node.
     pub(crate) fn sync_names(&mut self) {
+        self.node.set_sql_time_zone(self.zone().as_deref());
         let path = self.settings.get("search_path").expect("it is a setting");
         if self.search_path.as_deref() != Some(path) {
             self.node.set_sql_names(schemas_in(path, &self.caller.actor), self.database.clone());
@@ -131,14 +138,17 @@ impl Session {
     /// the query or the planner needs them.
     pub(crate) fn set_within(
         &mut self,
-        question: &str,
+        query: &Statement,
     ) -> Result<Option<Arc<BTreeMap<String, String>>>, Failure> {
-        let folded = question.to_lowercase();
-        if !self.settings.affect_plans() && !WITHIN.iter().any(|name| folded.contains(name)) {
+        if !self.settings.affect_plans() && !WITHIN.iter().any(|name| query.mentions(name)) {
             return Ok(None);
         }
         let found = names().map(|name| self.shown(name)).collect::<Result<BTreeMap<_, _>, _>>()?;
-        for Setting { name, value, is_local } in settings_within(question).map_err(Error::from)? {
+        let calls =
+            query.mentions("set_config").then(|| settings_within(&query.text_with_values()?));
+        for Setting { name, value, is_local } in
+            calls.transpose().map_err(Error::from)?.unwrap_or_default()
+        {
             self.set(&name, value.as_deref(), is_local)?;
         }
         if matches!(self.block, Block::None) {

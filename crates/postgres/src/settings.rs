@@ -29,6 +29,8 @@ enum Accepts {
     One(&'static [&'static str]),
     /// A duration. A number without a unit is in milliseconds.
     Time,
+    /// A time zone.
+    Zone,
     /// `on` or `off`.
     Switch,
     /// A transaction isolation level.
@@ -87,7 +89,7 @@ const KNOWN: [(&str, &str, Accepts); 39] = [
     ("statement_timeout", "0", Accepts::Time),
     ("synchronize_seqscans", "off", Accepts::Switch),
     ("synchronous_commit", "on", Accepts::One(&["on"])),
-    ("timezone", "UTC", Accepts::One(&["utc", "etc/utc", "gmt", "0"])),
+    ("timezone", "UTC", Accepts::Zone),
     ("transaction_isolation", "repeatable read", Accepts::Nothing),
     ("transaction_read_only", "off", Accepts::Nothing),
     ("xmloption", "content", Accepts::Nothing),
@@ -130,10 +132,15 @@ fn checked(name: &str, value: &str) -> Result<String, Failure> {
     let (name, default, takes) = known(name)?;
     let folded = value.to_lowercase();
     let is_default = default.eq_ignore_ascii_case(value);
+    let zone;
     let shown = match (takes, folded.as_str()) {
         (Accepts::Any, _) => Some(value),
         (Accepts::One(values), other) => {
             (is_default || values.contains(&other)).then_some(*default)
+        }
+        (Accepts::Zone, _) => {
+            zone = crate::time_zone::shown(value);
+            zone.as_deref()
         }
         (Accepts::Time, _) => time(value).map(|_| value),
         (Accepts::Switch, "on" | "true") => Some("on"),
@@ -151,6 +158,7 @@ fn checked(name: &str, value: &str) -> Result<String, Failure> {
     shown.map(str::to_owned).ok_or_else(|| {
         let expected = match takes {
             Accepts::Time => "a duration such as 500ms, 5s or 2min".to_owned(),
+            Accepts::Zone => "a zone such as Europe/Berlin, or a number of hours".to_owned(),
             Accepts::Switch => "on or off".to_owned(),
             Accepts::Isolation => "an isolation level".to_owned(),
             Accepts::Number(limit) => format!("a whole number up to {limit}"),

@@ -38,7 +38,8 @@ impl Session {
     }
 
     async fn answer(&mut self, text: &str, what: &Control, is_last: bool) -> Result<(), Stop> {
-        let tag = match Box::pin(self.run(text, what, (None, &Format::UnifiedText))).await? {
+        let tag = match Box::pin(self.run(&text.into(), what, (None, &Format::UnifiedText))).await?
+        {
             Outcome::Rows { mut rows, tag } => {
                 self.feed(PgWireBackendMessage::RowDescription(rows.description())).await?;
                 while let Some(row) = rows.next().await? {

@@ -3,6 +3,7 @@
 //! Success is never reported for work that was not done. Invariant: a failed transaction block
 //! accepts only `COMMIT`, `ROLLBACK` and `ROLLBACK TO SAVEPOINT`.
 
+use alluvium_engine::Statement;
 use alluvium_engine::{Control, Error, Executed, Modes, Returned, SqlOptions};
 use arrow::datatypes::SchemaRef;
 use pgwire::api::portal::Format;
@@ -30,11 +31,11 @@ pub(crate) fn done(tag: &str) -> Result<Outcome, Stop> {
 }
 
 impl Session {
-    /// Runs a statement whose parameter values are already substituted. `told` holds the result
+    /// Runs a statement with its parameter values. `told` holds the result
     /// columns that were described to the client.
     pub(crate) async fn run(
         &mut self,
-        text: &str,
+        sql: &Statement,
         what: &Control,
         (told, format): (Option<&SchemaRef>, &Format),
     ) -> Result<Outcome, Stop> {
@@ -46,10 +47,10 @@ impl Session {
         match what {
             Control::LockShared => done("LOCK TABLE"),
             Control::Question => {
-                Ok(Outcome::Rows { rows: self.ask(text, format).await?, tag: "SELECT" })
+                Ok(Outcome::Rows { rows: self.ask(sql, format).await?, tag: "SELECT" })
             }
             Control::Change => {
-                let changed = self.change(text, (told, format)).await;
+                let changed = self.change(sql, (told, format)).await;
                 self.send_notices(changed.is_ok()).await?;
                 self.answer_of(changed?, format)
             }
@@ -90,7 +91,7 @@ impl Session {
                 self.prepared.clear();
                 done("DEALLOCATE ALL")
             }
-            Control::Discard => self.discard(text),
+            Control::Discard => self.discard(sql.text()),
             Control::ResetAll => self.reset_all(),
             Control::Unlisten => done("UNLISTEN"),
         }
@@ -109,10 +110,10 @@ impl Session {
     }
 
     /// Starts a query. Its rows are read as they are sent.
-    pub(crate) async fn ask(&mut self, text: &str, format: &Format) -> Result<Rows, Stop> {
+    pub(crate) async fn ask(&mut self, sql: &Statement, format: &Format) -> Result<Rows, Stop> {
         // A session can lower the node's statement timeout, but not raise it.
         let timeout = self.settings.timeout().map(|own| own.min(self.node.statement_timeout()));
-        let settings = self.set_within(text)?;
+        let settings = self.set_within(sql)?;
         let row_limit = self.node.row_limit(None);
         let options = SqlOptions { timeout, settings, row_limit, ..SqlOptions::default() };
         let mut cancellation = self.cancel_key.statement();
@@ -120,16 +121,16 @@ impl Session {
             match &mut self.block {
                 Block::Open(open) => {
                     open.is_fresh = false;
-                    open.transaction.sql(text, options).await
+                    open.transaction.query(sql, options).await
                 }
-                Block::None | Block::Failed(_) => self.node.sql(text, options).await,
+                Block::None | Block::Failed(_) => self.node.query(sql, options).await,
             }
         };
         let answer = tokio::select! {
-            answer = asked => answer.map_err(|error| Failure::of_text(&error, text))?,
+            answer = asked => answer.map_err(|error| Failure::of_text(&error, sql.text()))?,
             () = cancellation.wait() => return Err(cancelled().into()),
         };
-        Ok(Rows::of(answer, format, cancellation)?)
+        Ok(Rows::of(answer, format, cancellation)?.in_zone(self.zone()))
     }
 
     /// Fails if the transaction is read-only.
@@ -149,7 +150,7 @@ impl Session {
 
     async fn change(
         &mut self,
-        text: &str,
+        sql: &Statement,
         (told, format): (Option<&SchemaRef>, &Format),
     ) -> Result<Executed, Stop> {
         self.check_writes()?;
@@ -157,7 +158,7 @@ impl Session {
         let changed = match &mut self.block {
             Block::Open(open) => {
                 open.is_fresh = false;
-                let changing = Box::pin(open.transaction.execute(text));
+                let changing = Box::pin(open.transaction.execute_prepared(sql));
                 // Nothing has been proposed to the log yet, so a cancelled write has no effect.
                 let changed = waited(changing, over, &mut cancellation).await;
                 changed.map_err(|why| Failure::new(state::CANCELLED, why))?
@@ -165,16 +166,18 @@ impl Session {
             Block::None | Block::Failed(_) => {
                 #[expect(clippy::result_large_err, reason = "the engine takes its own error")]
                 let accepts = |rows: &Returned| check_returned(rows, told, format);
-                let changing = Box::pin(self.node.execute_if(&self.caller, text, accepts));
+                let changing = Box::pin(self.node.execute_prepared(&self.caller, sql, accepts));
                 let done = waited(changing, over, &mut cancellation).await.map_err(unknown)?;
                 // Only a query error has a position in the statement.
                 return match done {
-                    Err(error @ Error::Query(_)) => Err(Failure::of_text(&error, text).into()),
+                    Err(error @ Error::Query(_)) => {
+                        Err(Failure::of_text(&error, sql.text()).into())
+                    }
                     done => Ok(done.map_err(|error| Failure::of_write(&error))?),
                 };
             }
         };
-        Ok(changed.map_err(|error| Failure::of_text(&error, text))?)
+        Ok(changed.map_err(|error| Failure::of_text(&error, sql.text()))?)
     }
 
     fn answer_of(&self, changed: Executed, format: &Format) -> Result<Outcome, Stop> {
@@ -188,7 +191,7 @@ impl Session {
             // client that it had.
             Block::None | Block::Failed(_) => Cancelled::never(),
         };
-        let rows = Rows::returned(rows, format, cancellation)?;
+        let rows = Rows::returned(rows, format, cancellation)?.in_zone(self.zone());
         Ok(Outcome::Rows { rows, tag })
     }
 

@@ -2,42 +2,49 @@
 //!
 //! It must be immutable: it has the same value for a row on every node and at any time.
 
+use crate::mode::SqlMode;
+use crate::parse::statement::Statement;
+use crate::semantics::Typing;
+use datafusion::common::tree_node::TreeNode as _;
+use datafusion::logical_expr::ExprSchemable as _;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{DataType, SchemaRef};
 use datafusion::common::DFSchema;
-use datafusion::common::tree_node::{TreeNode, TreeNodeRecursion};
+use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::error::DataFusionError;
 use datafusion::execution::context::SessionState;
-use datafusion::logical_expr::{Expr, ExprSchemable, Volatility};
-use datafusion::sql::sqlparser::ast::ExprWithAlias;
+use datafusion::logical_expr::{Expr, Volatility};
 
 use alluvium_types::TextFormat;
 
 use crate::error::{Error, PredicateFault};
-use crate::parse::{Names, has_subquery, parse_predicate, precedence, unsupported};
+use crate::parse::{Names, has_subquery, precedence, unsupported};
 use crate::semantics::formats::coerce_condition;
-use crate::semantics::{Literals, typed_expr};
+use crate::semantics::typed_expr;
 
 /// Plans a condition over columns. It is the same for a row whoever evaluates it, and whenever.
 ///
 /// Errors of ours are inside those of DataFusion.
 pub(crate) fn condition(
-    state: &SessionState,
+    (state, mode): (&SessionState, &SqlMode),
     columns: &SchemaRef,
     format_of: &dyn Fn(&str) -> Option<TextFormat>,
-    text: &str,
+    written: &Statement,
 ) -> Result<Expr, DataFusionError> {
     let mut names = Names::default();
     columns.fields().iter().for_each(|field| names.add(field.name()));
     let refused = |reason| Err(Error::Predicate { reason }.into());
-    let parsed = parse(text, &names)?;
+    let mut parsed = written.condition()?;
+    names.prefers_lowercase = mode.is_postgresql();
+    names.fold(&mut parsed);
+    precedence::restore(&mut parsed);
     if has_subquery(&parsed) {
         return refused(PredicateFault::Subquery);
     }
     let schema = DFSchema::try_from(Arc::clone(columns))?;
-    let literals = Literals::of(&parsed)?;
-    let mut expr = crate::lower::expr(&parsed.expr, &schema, state)?;
+    let typing = Typing::of(&parsed, mode.clone())?;
+    let mut expr = crate::lower::expr(&parsed, &schema, state, mode)?;
     if let Some(reason) = fault_of(&expr)? {
         return refused(reason);
     }
@@ -46,8 +53,8 @@ pub(crate) fn condition(
         let data_type = alluvium_rows::schema::type_name(&data_type);
         return refused(PredicateFault::NotBoolean { data_type });
     }
-    coerce_condition(&mut expr, columns, format_of)?;
-    typed_expr(expr, schema, &literals)
+    coerce_condition(&mut expr, columns, format_of, mode.dialect)?;
+    typed_expr(expr, schema, &typing)
 }
 
 /// Finds the first part of an expression whose value depends on more than one row and its text.
@@ -78,12 +85,6 @@ fn fault_of_part(part: &Expr) -> Option<PredicateFault> {
 }
 
 /// Refuses unsupported clauses. Those of a view were checked at its creation.
-pub(crate) fn check_clauses(text: &str) -> Result<(), Error> {
-    unsupported::check(&parse(text, &Names::default())?.expr)
-}
-
-fn parse(text: &str, names: &Names) -> Result<ExprWithAlias, Error> {
-    let mut parsed = parse_predicate(text, names)?;
-    precedence::restore(&mut parsed.expr);
-    Ok(parsed)
+pub(crate) fn check_clauses(written: &Statement) -> Result<(), Error> {
+    unsupported::check(&written.condition()?)
 }

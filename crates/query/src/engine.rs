@@ -3,6 +3,7 @@
 //! Every part of a statement is read as of the request's log index, or of an earlier one that the
 //! statement names with `AS OF`.
 
+use crate::parse::statement::Statement;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -215,9 +216,8 @@ impl QueryEngine {
     }
 
     /// Returns where a statement runs. One that only looks as if it were about running queries keeps nobody but these waiting.
-    fn lane_of(&self, sql: &str) -> &Lane {
-        let folded = sql.to_lowercase().replace('"', "");
-        if registry::NAMES.iter().any(|name| folded.contains(name)) {
+    fn lane_of(&self, sql: &Statement) -> &Lane {
+        if registry::NAMES.iter().any(|name| name.split('.').all(|part| sql.mentions(part))) {
             return &self.monitoring;
         }
         match is_streaming(sql, |function| self.planner.session.is_aggregate(function)) {
@@ -230,16 +230,28 @@ impl QueryEngine {
     ///
     /// # Errors
     /// Why it is refused or cannot be planned; failures while running come through the stream.
-    pub async fn run(&self, sql: &str, request: QueryRequest) -> Result<QueryStream, Error> {
+    pub async fn run(
+        &self,
+        sql: impl Into<Statement>,
+        request: QueryRequest,
+    ) -> Result<QueryStream, Error> {
+        self.run_statement(&sql.into(), request).await
+    }
+
+    async fn run_statement(
+        &self,
+        sql: &Statement,
+        request: QueryRequest,
+    ) -> Result<QueryStream, Error> {
         let by_key = KeySelect::read(sql);
         let lane = if by_key.is_some() { &self.streaming } else { self.lane_of(sql) };
         let default = Duration::from_millis(self.config.default_timeout_ms);
         let timeout = request.timeout.unwrap_or(default).min(lane.time_max);
         let mut limits = Limits::new(timeout, request.cancel.cancelled());
         let requester = (request.rights.clone(), request.user.clone());
-        let scope = self.scope(request.at, &request.pending, requester);
+        let scope = self.scope(request.at, &request.pending, requester)?;
         let scope = Arc::new(QueryScope { settings: request.settings.clone(), ..scope });
-        let mut listed = self.list(sql, &request, &scope);
+        let mut listed = self.list(sql.text(), &request, &scope);
         let memory_bytes = lane.memory_of(&request);
         let mut is_complete = false;
         let started = async {
@@ -251,8 +263,7 @@ impl QueryEngine {
             }
             let (stop, memory) = (CancelFlag::default(), (Arc::clone(&lane.memory), memory_bytes));
             let (tell, planned) = oneshot::channel();
-            let started =
-                self.start(sql.to_owned(), Arc::clone(&scope), memory, (stop.clone(), tell));
+            let started = self.start(sql.clone(), Arc::clone(&scope), memory, (stop.clone(), tell));
             runner::start(lane.spawner.as_ref(), stop, planned, started).await
         };
         let started = limits.hold(started).await;
@@ -350,7 +361,7 @@ impl QueryEngine {
     ) -> Result<SearchTarget, Error> {
         description::target(
             name,
-            &Arc::new(self.scope(at, &Arc::default(), (rights.clone(), None))),
+            &Arc::new(self.scope(at, &Arc::default(), (rights.clone(), None))?),
         )
     }
 
@@ -390,7 +401,7 @@ impl QueryEngine {
     /// Plans a statement once there is memory for it, and starts it.
     fn start(
         &self,
-        sql: String,
+        sql: Statement,
         scope: Arc<QueryScope>,
         (memory, memory_bytes): (Arc<AdmissionQueue>, usize),
         (stop, planned): (CancelFlag, oneshot::Sender<SchemaRef>),
@@ -415,13 +426,15 @@ impl QueryEngine {
         at: LogIndex,
         pending: &Arc<Pending>,
         (rights, user): (Rights, Option<UserName>),
-    ) -> QueryScope {
+    ) -> Result<QueryScope, Error> {
         let view: SharedView = match pending.catalog.is_empty() {
             true => Arc::clone(&self.view),
             false => Arc::new(Previewed::new(Arc::clone(&self.view), Arc::clone(&pending.catalog))),
         };
-        QueryScope {
+        Ok(QueryScope {
             at,
+            mode: pending.mode(self.view.as_ref())?,
+            text: Arc::default(),
             names_at: self.names_at.unwrap_or(at).max(at),
             within: None,
             bound: Arc::default(),
@@ -441,6 +454,6 @@ impl QueryEngine {
             results: Arc::clone(&self.results),
             dependencies: Arc::new(self.results.dependencies(!pending.is_empty())),
             stats: Arc::new(QueryStats::default()),
-        }
+        })
     }
 }

@@ -309,6 +309,14 @@ pub enum Error {
         /// The key, encoded.
         key: Vec<u8>,
     },
+    /// A text has more characters than its column allows.
+    #[error("value too long for type {declared} in column {column:?}")]
+    TooLong {
+        /// The column.
+        column: String,
+        /// Its type.
+        declared: String,
+    },
     /// Rows of a type or shape that cannot be converted.
     #[error("could not convert rows")]
     Rows {

@@ -2,6 +2,7 @@
 //!
 //! Each returns whether the text was accepted, and panics on a bug. They are not for production.
 
+use crate::mode::SqlMode;
 use std::panic::resume_unwind;
 use std::sync::{Arc, OnceLock};
 
@@ -30,8 +31,7 @@ pub fn statement(bytes: &[u8]) -> bool {
     planned(text, |text| {
         let names = Names::default();
         let is_question = Parsed::new(text).and_then(|parsed| parsed.resolve(&names)).is_ok();
-        let is_any = Parsed::of_any_kind(text).and_then(|parsed| parsed.resolve(&names)).is_ok();
-        is_question || is_any || ParsedChange::new(text).is_ok()
+        is_question || ParsedChange::new(&text.into()).is_ok()
     })
 }
 
@@ -43,7 +43,9 @@ pub fn statement(bytes: &[u8]) -> bool {
 pub fn predicate(bytes: &[u8]) -> bool {
     let Ok(text) = str::from_utf8(bytes) else { return false };
     planned(text, |text| {
-        check_clauses(text).is_ok() && condition(state(), &columns(), &|_| None, text).is_ok()
+        check_clauses(&text.into()).is_ok()
+            && condition((state(), &SqlMode::default()), &columns(), &|_| None, &text.into())
+                .is_ok()
     })
 }
 

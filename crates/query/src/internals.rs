@@ -25,7 +25,6 @@ pub use crate::semantics::any_list::AnyToInList;
 pub use crate::semantics::bytea::ByteaLiterals;
 pub use crate::semantics::checked_sum::{DistinctSumAccumulator, Groups, SumAccumulator, sum_of};
 pub use crate::semantics::power_and_age::{age, power};
-pub use crate::statement::describe::inference::without_quantifiers;
 pub use crate::statement::grants::ParsedAccess;
 pub use crate::statement::maintenance::ParsedMaintenance;
 pub use crate::statement::pin::ParsedPin;
@@ -35,3 +34,8 @@ pub use crate::vector::kernels::{LANES, cosine_distance, inner_product, l1_dista
 pub use crate::vector::types::any_type;
 pub use crate::view::redaction::{STARS, hashed, masked};
 pub use alluvium_functions::quoted_if_needed;
+
+/// Returns the SQL of a query that was derived from a write.
+pub fn derived_sql(query: &crate::Statement) -> Result<String, crate::Error> {
+    Ok(crate::parse::printed(&query.query()?))
+}

@@ -101,6 +101,9 @@ pub mod vector;
 // Tokens, syntax trees, identifiers and parameters.
 mod parse;
 
+// The dialect and the time zone.
+mod mode;
+
 // What a query has read and returned.
 mod stats;
 
@@ -126,14 +129,16 @@ pub use error::{Error, PredicateFault, SharedError};
 pub use exec::stream::QueryStream;
 pub use identity::table_reference;
 pub use metrics::{CacheBytes, CacheReads, Seconds, Timings, seconds};
+pub use mode::SqlMode;
 pub use parse::parameters::{Literal, ParameterPlaces, bind, list_of, parameters};
+pub use parse::statement::Statement;
 pub use parse::{check_condition, is_change};
 pub use request::{CancelToken, Cancelled, QueryRequest};
 pub use search::description::{IndexInfo, SearchTarget};
 pub use snapshot::uncommitted::{ChangedRows, Part, Pending, SessionNames};
 pub use sources::{BucketSource, JobReport, Sources, SystemSource};
 pub use statement::clones::{CatalogStatement, NewClone};
-pub use statement::create_table::storable;
+pub use statement::create_table::{storable, table_schema};
 pub use statement::ddl::{Ddl, DdlAction, TableDefinition};
 pub use statement::defaults::Defaults;
 pub use statement::delete_keys::ResolvedKeys;
@@ -143,8 +148,11 @@ pub use statement::history::{HistoryStatement, Restore};
 pub use statement::index::IndexStatement;
 pub use statement::key_statements::KeyUpdate;
 pub use statement::literal_insert::LiteralInsert;
-pub use statement::modify::{Action, ActionKind, Modification, SOURCE_TABLE, Source, TARGET_TABLE};
+pub use statement::modify::{
+    Action, ActionKind, Modification, RETURNED_TABLE, SOURCE_TABLE, Source, TARGET_TABLE,
+};
 pub use statement::view_sql::NewView;
+pub use statement::with_writes::Steps;
 pub use statement::{Change, NewRows, NewTable};
 pub use stats::QueryStats;
 pub use system::{failure_rows, failures_in};

@@ -28,6 +28,7 @@ use crate::view::ViewAt;
 /// Returns the names that a statement over these tables may mean.
 pub(crate) fn names_in(relations: &[Relation], scope: &QueryScope) -> Result<Names, Error> {
     let mut names = Names::default();
+    names.prefers_lowercase = scope.mode.is_postgresql();
     for relation in relations {
         resolve_name(relation, scope, &mut names)?;
     }
@@ -80,12 +81,35 @@ fn resolve_name(relation: &Relation, scope: &QueryScope, names: &mut Names) -> R
     // Resolved once: a tag may be created again while the statement is planned.
     let version = versioned.version.map(|_| Version::Index(at));
     let word = VersionedName { name: table.to_owned(), version }.join();
-    names.add_table(relation.location(), schema, word);
+    names.add_table(relation, schema, word);
     Ok(())
 }
 
 /// Returns a name as one word, with the schema that it has or that the search path gives it.
 pub(crate) fn qualify(relation: &Relation, scope: &QueryScope) -> Result<Relation, Error> {
+    match scope.mode.is_postgresql() {
+        true => on_path(&prefer_lowercase(relation.clone(), scope)?, scope),
+        false => on_path(relation, scope),
+    }
+}
+
+/// Folds an unquoted name if there is a table of that name, as PostgreSQL always does.
+pub(crate) fn prefer_lowercase(written: Relation, scope: &QueryScope) -> Result<Relation, Error> {
+    let VersionedName { name, version } = written.name();
+    if written.is_quoted() || name == name.to_lowercase() {
+        return Ok(written);
+    }
+    let mut folded = written.clone();
+    folded.parts.last_mut().expect("a name has a part").value =
+        VersionedName { name: name.to_lowercase(), version }.join();
+    Ok(if TableOrView::is_visible(&on_path(&folded, scope)?.name().name, scope.at, scope)? {
+        folded
+    } else {
+        written
+    })
+}
+
+fn on_path(relation: &Relation, scope: &QueryScope) -> Result<Relation, Error> {
     let last = relation.parts.last().expect("a name has a part");
     let within = |schema: &str| {
         let value = schemas::stored(schema, &last.value);

@@ -64,14 +64,12 @@ pub(crate) fn search_path(scope: &QueryScope) -> Result<Vec<String>, Error> {
 
 /// Returns the schema that a name has, if it has one. Its database must be this one.
 pub(crate) fn schema_of(relation: &Relation, scope: &QueryScope) -> Result<Option<String>, Error> {
-    let is_own = |database: &Ident| {
-        let mut names = [CATALOG].into_iter().chain(scope.pending.names.database.as_deref());
-        names.any(|name| name == database.value || name == normalized(database))
-    };
     match relation.parts.as_slice() {
         [_] => Ok(None),
         [schema, _] => schema_named(schema, scope).map(Some),
-        [database, schema, _] if is_own(database) => schema_named(schema, scope).map(Some),
+        [database, schema, _] if is_own_database(database, scope) => {
+            schema_named(schema, scope).map(Some)
+        }
         _ => Err(unsupported(format!("a table of another database than {CATALOG}"))),
     }
 }
@@ -91,4 +89,10 @@ pub(crate) fn new_name(relation: &Relation, scope: &QueryScope) -> Result<String
 /// Returns whether a name in the catalog is that of a temporary table.
 pub(crate) fn is_temporary(name: &str) -> bool {
     name.split_once('.').is_some_and(|(schema, _)| schema == TEMPORARY_SCHEMA)
+}
+
+/// Returns whether a name means the one database.
+pub(crate) fn is_own_database(database: &Ident, scope: &QueryScope) -> bool {
+    let mut names = [CATALOG].into_iter().chain(scope.pending.names.database.as_deref());
+    names.any(|name| name == database.value || name == normalized(database))
 }

@@ -1,5 +1,9 @@
 //! The state of one query: its log index, its user, and its handles to what all queries share.
 
+use crate::mode::SqlMode;
+use crate::parse::statement::Statement;
+use alluvium_types::Schema;
+use datafusion::sql::sqlparser::ast::Query;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -32,6 +36,9 @@ pub(crate) struct QueryScope {
     pub(crate) at: LogIndex,
     /// The index at which its names are resolved: `at`, or the present if all of it reads the past.
     pub(crate) names_at: LogIndex,
+    pub(crate) mode: SqlMode,
+    /// The text of the write that is being analyzed.
+    pub(crate) text: Arc<str>,
     /// The view whose query is being planned, if one is.
     pub(crate) within: Option<Arc<WithinView>>,
     /// What the transaction has changed that it belongs to.
@@ -81,6 +88,18 @@ pub(crate) struct WithinView {
 }
 
 impl QueryScope {
+    /// Returns a query as a part of the write that is being analyzed.
+    pub(crate) fn derive(&self, query: Query) -> Statement {
+        Statement::of_query(&self.text, query)
+    }
+
+    /// Returns the same scope with an empty table that only this statement has.
+    pub(crate) fn with_table(&self, name: &str, schema: Schema) -> Arc<Self> {
+        let mut pending = Pending::clone(&self.pending);
+        pending.bind(name, schema, self.at, Vec::new());
+        Arc::new(Self { pending: Arc::new(pending), ..self.clone() })
+    }
+
     /// Returns the index at which a table without `AS OF` is read.
     pub(crate) fn default_index(&self) -> LogIndex {
         self.within.as_ref().map_or(self.at, |view| view.at)

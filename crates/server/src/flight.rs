@@ -7,7 +7,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use alluvium_engine::{Identity, Node, bind};
+use alluvium_engine::{Identity, Node};
 use alluvium_types::ErrorKind;
 use arrow::datatypes::{DataType, Field, Schema};
 use arrow_flight::sql::server::{FlightSqlService, PeekableFlightDataStream};
@@ -125,7 +125,7 @@ impl FlightSqlService for Flight {
     ) -> Result<Response<FlightInfo>, Status> {
         let flight = self.admitted(&request)?;
         refuse_transaction(query.transaction_id.as_ref())?;
-        flight.ask(&query.query, request).await
+        flight.ask(Handle::new(query.query), request).await
     }
 
     async fn do_get_statement(
@@ -149,7 +149,7 @@ impl FlightSqlService for Flight {
         let flight = self.admitted(&request)?;
         refuse_transaction(ticket.transaction_id.as_ref())?;
         let limit = limit(request.metadata());
-        Ok(count(without_session(limit, flight.change(&ticket.query)).await?.count))
+        Ok(count(without_session(limit, flight.change(&ticket.query.as_str().into())).await?.count))
     }
 
     async fn do_action_create_prepared_statement(
@@ -191,13 +191,11 @@ impl FlightSqlService for Flight {
     ) -> Result<DoPutPreparedStatementResult, Status> {
         let flight = self.admitted(&request)?;
         let handle = Handle::read(&query.prepared_statement_handle)?;
-        let values = literals(&rows::all(request.into_inner()).await?)?;
-        let bound = match values.as_slice() {
-            [] => handle,
-            [only] => {
-                let bound = bind(handle.unbound(), only).map_err(alluvium_engine::Error::from);
-                handle.bound(bound.map_err(|error| flight.failed(&error))?)
-            }
+        let mut rows = rows::all(request.into_inner()).await?;
+        rows.retain(|it| 0 < it.num_rows());
+        let bound = match literals(&rows)?.len() {
+            0 => handle,
+            1 => handle.bound(rows.remove(0)),
             _ => return Err(misuse("a query takes exactly one row of parameters")),
         };
         Ok(DoPutPreparedStatementResult { prepared_statement_handle: Some(bound.to_bytes()) })
@@ -210,7 +208,7 @@ impl FlightSqlService for Flight {
     ) -> Result<Response<FlightInfo>, Status> {
         let flight = self.admitted(&request)?;
         let handle = Handle::read(&query.prepared_statement_handle)?;
-        flight.ask(handle.text(), request).await
+        flight.ask(handle, request).await
     }
 
     async fn do_put_prepared_statement_update(
@@ -223,7 +221,7 @@ impl FlightSqlService for Flight {
         let limit = limit(request.metadata());
         let changed = async {
             let values = literals(&rows::all(request.into_inner()).await?)?;
-            flight.change_each(handle.unbound(), values).await
+            flight.change_each(&handle.statement()?, values).await
         };
         Ok(count(without_session(limit, changed).await?))
     }

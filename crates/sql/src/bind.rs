@@ -6,11 +6,13 @@
 mod arrays;
 mod calls;
 mod casts;
+mod dialect;
 mod expressions;
 mod from;
 mod grouping;
 mod joins;
 mod literals;
+mod names;
 mod ordering;
 mod query;
 mod records;
@@ -23,13 +25,16 @@ mod set_operations;
 mod windows;
 mod with;
 
+use alluvium_types::Dialect;
 use std::collections::BTreeSet;
 
 use arrow::datatypes::Schema;
 use sqlparser::ast;
 use sqlparser::tokenizer::Location;
 
+pub use self::dialect::IN_DIALECT;
 pub use self::literals::double_of;
+pub use self::names::postgres_name;
 use self::scope::{Clause, Level, Scope};
 pub use self::set_functions::{SINGLE_VALUE, is_set_function};
 use crate::catalog::Catalog;
@@ -45,6 +50,9 @@ pub struct Options {
     /// had them: `*` over `USING` keeps its order, and `generate_series` in an expression is an
     /// array unless it is qualified.
     pub is_stored: bool,
+    pub dialect: Dialect,
+    /// Whether the session has another time zone than UTC.
+    pub has_zone: bool,
 }
 
 /// A query without correlation.
@@ -105,8 +113,9 @@ pub fn bind_expr(
     expr: &ast::Expr,
     row: &Schema,
     catalog: &mut dyn Catalog,
+    options: Options,
 ) -> Result<(Expr, Columns)> {
-    let mut binder = Binder::new(catalog, Options::default());
+    let mut binder = Binder::new(catalog, options);
     let expr = binder.nested(|binder| {
         let columns = binder.table_columns(row);
         binder.level().scope = Scope::of_table(Vec::new(), columns);

@@ -75,7 +75,9 @@ pub enum Kind {
 pub enum Literal {
     Null,
     Boolean(bool),
+    Int(i32),
     Integer(i64),
+    Decimal { unscaled: i128, precision: u8, scale: i8 },
     Unsigned(u64),
     Double(f64),
     Text(String),

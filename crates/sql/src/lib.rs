@@ -19,11 +19,12 @@ mod rel;
 mod types;
 
 pub use bind::{
-    Bound, Options, SINGLE_VALUE, StarExpansion, bind_expr, bind_query, double_of, is_set_function,
+    Bound, IN_DIALECT, Options, SINGLE_VALUE, StarExpansion, bind_expr, bind_query, double_of,
+    is_set_function, postgres_name,
 };
 pub use catalog::{Catalog, FunctionKind, Table};
 pub use columns::{Column, ColumnId, ColumnSet, Columns};
 pub use error::Error;
 pub use expr::{Call, Expr, Internal, Kind, Literal, Order, SortKey, SubqueryKind, Unary};
 pub use rel::{Aggregate, Computed, JoinKind, Op, Rel};
-pub use types::{field_of, format_named};
+pub use types::{UNSIZED_NUMERIC, declared_type, field_of, format_named};

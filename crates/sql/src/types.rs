@@ -1,16 +1,24 @@
 //! The Arrow types that SQL's type names stand for.
 
+use alluvium_types::Dialect;
 use std::sync::Arc;
 
 use alluvium_types::TextFormat;
 use arrow::datatypes::{DataType, Field, FieldRef, IntervalUnit, TimeUnit};
-use sqlparser::ast::{ArrayElemTypeDef, DataType as Name, ExactNumberInfo, TimezoneInfo};
+use sqlparser::ast::{
+    ArrayElemTypeDef, CharacterLength, DataType as Name, ExactNumberInfo, TimezoneInfo,
+};
 
 use crate::error::{Result, invalid, unsupported};
 
 /// The decimal places of a `NUMERIC` that specifies none.
 pub(crate) const NUMERIC_SCALE: i8 = 10;
 
+/// The name of the field of a cast to `NUMERIC` without a size, in the PostgreSQL dialect. It keeps
+/// the places of an exact number.
+pub const UNSIZED_NUMERIC: &str = "numeric";
+/// PostgreSQL's limit for the length of a `varchar`.
+const LENGTH_MAX: u64 = 10 * 1024 * 1024;
 pub(crate) const INTERVAL: DataType = DataType::Interval(IntervalUnit::MonthDayNano);
 
 /// Returns the format that a type name stands for.
@@ -25,6 +33,7 @@ pub fn format_named(name: &Name) -> Option<TextFormat> {
 /// If there is no such type, or it is one of [`format_named`].
 pub fn field_of(
     name: &Name,
+    dialect: Dialect,
     extension: &dyn Fn(&Name) -> Result<Option<FieldRef>>,
 ) -> Result<FieldRef> {
     if let Some(field) = extension(name)? {
@@ -35,15 +44,45 @@ pub fn field_of(
             let Ok(length) = i32::try_from(*length) else {
                 return invalid(format!("array size {length} is out of range"));
             };
-            DataType::FixedSizeList(as_element(&*field_of(element, extension)?), length)
+            DataType::FixedSizeList(as_element(&*field_of(element, dialect, extension)?), length)
         }
         Name::Array(
             ArrayElemTypeDef::SquareBracket(element, None)
             | ArrayElemTypeDef::AngleBracket(element),
-        ) => DataType::List(as_element(&*field_of(element, extension)?)),
+        ) => DataType::List(as_element(&*field_of(element, dialect, extension)?)),
+        Name::Timestamp(None, zone) if dialect == Dialect::Postgresql => {
+            scalar(&Name::Timestamp(Some(6), *zone))?
+        }
+        Name::Time(None | Some(6), TimezoneInfo::None | TimezoneInfo::WithoutTimeZone)
+            if dialect == Dialect::Postgresql =>
+        {
+            DataType::Time64(TimeUnit::Microsecond)
+        }
         _ => scalar(name)?,
     };
     Ok(Arc::new(Field::new("", data_type, true)))
+}
+
+/// Returns a `varchar` or a `char` as [`alluvium_types::Property::DeclaredType`] has it.
+///
+/// # Errors
+/// If its length is out of range.
+pub fn declared_type(name: &Name) -> Result<Option<String>> {
+    let (kind, length) = match name {
+        Name::Char(None) | Name::Character(None) => return Ok(Some("character(1)".to_owned())),
+        Name::Char(length) | Name::Character(length) => ("character", length),
+        Name::Varchar(length) | Name::CharVarying(length) | Name::CharacterVarying(length) => {
+            ("character varying", length)
+        }
+        _ => return Ok(None),
+    };
+    match length {
+        None => Ok(Some(kind.to_owned())),
+        Some(CharacterLength::IntegerLength { length: length @ 1..=LENGTH_MAX, unit: None }) => {
+            Ok(Some(format!("{kind}({length})")))
+        }
+        Some(_) => invalid(format!("the length of {name} must be from 1 to {LENGTH_MAX}")),
+    }
 }
 
 pub(crate) fn as_element(field: &Field) -> FieldRef {

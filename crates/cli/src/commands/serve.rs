@@ -1,5 +1,7 @@
 //! `alluvium serve`: runs a node and its client ports until a signal or a fatal error.
 
+use futures::FutureExt as _;
+use futures::future::{pending, select};
 use std::io::{self, Write};
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
@@ -62,13 +64,18 @@ pub(super) async fn run(arguments: &Serve, settings: &Settings) -> Result<(), Fa
         if let Some((place, every)) = backups.clone() {
             node.schedule_backups(place, every)?;
         }
+        let dialect = arguments.dialect.as_deref().filter(|_| is_first);
+        let mut setting = Box::pin(set_dialect(node.clone(), dialect).fuse());
+        // A node without a leader serves meanwhile.
+        let _is_set = tokio::time::timeout(DIALECT_WAIT, &mut setting).await;
         if is_first {
             announce((scheme, listen), postgres, &node)?;
             is_first = false;
         }
         tracing::info!(address = %listen, directory = %directory.display(), "serving");
         let ports = Ports { server, sessions, auth };
-        match Box::pin(serve(ports, node, signals)).await? {
+        let served = Box::pin(serve(ports, node, signals));
+        match select(served, setting.then(|()| pending())).await.factor_first().0? {
             Some(again) => signals = again,
             None => break,
         }
@@ -86,6 +93,28 @@ const LOCK_RETRY: Duration = Duration::from_millis(200);
 const OPENING_GRACE: Duration = Duration::from_secs(10);
 /// How long calls may go on, and how long closing may take, when the node has failed.
 const FAULT_GRACE: Duration = Duration::from_millis(500);
+
+/// How long the start waits for `--dialect` to take effect, and the pause between two attempts.
+const DIALECT_WAIT: Duration = Duration::from_secs(3);
+const DIALECT_RETRY: Duration = Duration::from_millis(100);
+
+/// Sets the dialect, once the cluster has a leader and every member knows that setting.
+async fn set_dialect(node: Node, dialect: Option<&str>) {
+    let (caller, mut failures) = (alluvium_engine::Caller::named("serve"), 0_u32);
+    while let Some(name) = dialect.filter(|name| node.dialect().is_ok_and(|it| it.name() != *name))
+    {
+        let Err(error) =
+            node.execute(&caller, &format!("ALTER SYSTEM SET dialect = '{name}'")).await
+        else {
+            return;
+        };
+        failures = failures.saturating_add(1);
+        if failures.is_power_of_two() {
+            tracing::warn!(%error, "could not set the dialect yet");
+        }
+        tokio::time::sleep(DIALECT_RETRY).await;
+    }
+}
 
 fn drop_grace_of(arguments: &Serve) -> Result<Option<Duration>, Failure> {
     let parse = |text| if text == "0" { Ok(Duration::ZERO) } else { parse_duration(text) };

@@ -1,5 +1,8 @@
 //! The facade's methods for queries, statements and transactions.
 
+use alluvium_query::Statement;
+use alluvium_state_machine::catalog;
+use alluvium_types::Dialect;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -45,6 +48,14 @@ impl Node {
         let mut names = alluvium_query::SessionNames::default();
         (names.search_path, names.database) = (search_path, database);
         self.session.iter().for_each(|session| session.set_names(names.clone()));
+    }
+
+    /// Sets the time zone of this handle's SQL session: an IANA name, or an offset such as `+02:00`.
+    /// `None` is UTC. With an unknown zone, the statements that need it fail.
+    pub fn set_sql_time_zone(&self, zone: Option<&str>) {
+        self.session
+            .iter()
+            .for_each(|session| session.set_zone(zone.filter(|it| *it != "UTC").map(Arc::from)));
     }
 
     /// Drops the temporary tables of this handle's SQL session.
@@ -120,7 +131,7 @@ impl Node {
         text: &str,
         accepts: impl Fn(&Returned) -> Result<(), Error> + Send + Sync,
     ) -> Result<Executed, Error> {
-        self.executor().execute_if(caller, text, &accepts).await
+        self.execute_prepared(caller, &text.into(), accepts).await
     }
 
     /// Returns a statement's parameter types and result columns without running it.
@@ -128,7 +139,45 @@ impl Node {
     /// # Errors
     /// If the statement is invalid.
     pub async fn describe_statement(&self, text: &str) -> Result<Described, Error> {
-        self.executor().describe_statement(text).await
+        self.describe_prepared(&text.into()).await
+    }
+
+    /// As [`Node::sql`], for a statement that may have parameter values.
+    ///
+    /// # Errors
+    /// As [`Node::sql`].
+    pub async fn query(&self, sql: &Statement, options: SqlOptions) -> Result<QueryStream, Error> {
+        let executor = self.executor();
+        executor.sql_over(sql, options, &executor.pending()).await
+    }
+
+    /// As [`Node::execute_if`], for a statement that may have parameter values.
+    ///
+    /// # Errors
+    /// As [`Node::execute_if`].
+    pub async fn execute_prepared(
+        &self,
+        caller: &Caller,
+        sql: &Statement,
+        accepts: impl Fn(&Returned) -> Result<(), Error> + Send + Sync,
+    ) -> Result<Executed, Error> {
+        self.executor().execute_if(caller, sql, &accepts).await
+    }
+
+    /// As [`Node::describe_statement`], for a statement that may have parameter values.
+    ///
+    /// # Errors
+    /// As [`Node::describe_statement`].
+    pub async fn describe_prepared(&self, sql: &Statement) -> Result<Described, Error> {
+        self.executor().describe_statement(sql).await
+    }
+
+    /// Returns the dialect of SQL, as far as this node has applied the log.
+    ///
+    /// # Errors
+    /// If the metadata cannot be read.
+    pub fn dialect(&self) -> Result<Dialect, Error> {
+        Ok(catalog::dialect(self.cx().view())?)
     }
 
     /// Defines a view as `CREATE VIEW` does.

@@ -79,7 +79,8 @@ impl Searcher {
     /// Runs a query after [`Self::resolve`], which saves it a second round trip to the leader.
     async fn run(&self, text: &str, options: SqlOptions) -> Result<QueryStream, Error> {
         let (executor, pending) = (&self.executor, Arc::default());
-        match executor.sql_at(text, executor.cx.applied(), options.clone(), &pending).await {
+        match executor.sql_at(&text.into(), executor.cx.applied(), options.clone(), &pending).await
+        {
             Err(Error::Overtaken { .. }) => Box::pin(executor.sql(text, options)).await,
             planned => planned,
         }

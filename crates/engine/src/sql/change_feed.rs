@@ -216,7 +216,7 @@ impl SqlExecutor {
         let text = format!("SELECT * FROM changes('\"{table}\"', '{start}', {end})");
         let options = SqlOptions { local: true, ..SqlOptions::default() };
         let rewritten_at = catalog::rewritten_at(self.cx.view(), dataset)?;
-        let rest = Some(self.sql_at(&text, at, options, &Arc::default()).await?);
+        let rest = Some(self.sql_at(&text.as_str().into(), at, options, &Arc::default()).await?);
         if cursor.is_outdated_by(catalog::rewritten_at(self.cx.view(), dataset)?) {
             return Err(StatementFault::CursorErased { index: cursor.index }.into());
         }

@@ -128,8 +128,9 @@ impl SqlExecutor {
             format!("SELECT * FROM \"{}\" AS OF {at}", table_reference(*source)),
             Arc::new(Pending::without_files()),
         );
-        let mut rows =
-            self.sql_at(&text, self.cx.applied(), SqlOptions::default(), &unsealed).await?;
+        let mut rows = self
+            .sql_at(&text.as_str().into(), self.cx.applied(), SqlOptions::default(), &unsealed)
+            .await?;
         let gone = Error::Rejected(Rejection::DatasetNotFound { dataset: *source });
         let version = catalog::table_at(self.cx.view(), *source, at)?.ok_or(gone)?.schema_version;
         let schema = catalog::schema(self.cx.view(), *source, version, at)?;

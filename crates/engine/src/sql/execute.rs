@@ -3,6 +3,7 @@
 //! A statement takes effect whole at one index, or not at all. An `UPDATE` changes the rows that it
 //! read, and none that were added or changed since.
 
+use alluvium_query::Statement;
 use alluvium_query::{Change, Described, KeyUpdate, LiteralInsert, NewRows, NewTable, NewView};
 use alluvium_state_machine::catalog;
 use alluvium_types::{
@@ -47,31 +48,31 @@ impl Executed {
 
 impl SqlExecutor {
     pub(crate) async fn execute(&self, caller: &Caller, text: &str) -> Result<Executed, Error> {
-        self.execute_if(caller, text, &|_rows| Ok(())).await
+        self.execute_if(caller, &text.into(), &|_rows| Ok(())).await
     }
 
     pub(crate) fn execute_if<'a>(
         &'a self,
         caller: &'a Caller,
-        text: &'a str,
+        sql: &'a Statement,
         accepts: &'a (dyn Fn(&Returned) -> Result<(), Error> + Send + Sync),
     ) -> BoxFuture<'a, Result<Executed, Error>> {
         Box::pin(async move {
             let is_plain = self.session.as_ref().is_none_or(|session| session.is_plain());
-            if let Some(insert) = is_plain.then(|| LiteralInsert::read(text)).flatten()
+            if let Some(insert) = is_plain.then(|| LiteralInsert::read(sql)).flatten()
                 && let Some(added) = Box::pin(self.insert_literals(caller, &insert)).await?
             {
                 return Ok(Executed::of("INSERT", &added));
             }
-            if let Some(update) = is_plain.then(|| KeyUpdate::read(text)).flatten()
+            if let Some(update) = is_plain.then(|| KeyUpdate::read(sql)).flatten()
                 && let Some(changed) = Box::pin(self.update_by_key(caller, &update)).await?
             {
                 return Ok(Executed::of("UPDATE", &changed));
             }
-            let (at, change) = self.plan_change(text).await?;
-            let mut alone = Alone::of(text, &change);
+            let (at, change) = self.plan_change(sql).await?;
+            let mut alone = Alone::of(sql, &change);
             if !alone.needs_transaction && !self.is_reported(caller, &change).await? {
-                match Box::pin(self.execute_change(caller, text, at, change)).await {
+                match Box::pin(self.execute_change(caller, sql, at, change)).await {
                     Err(error) if needs_general_form(&error) => alone.is_general = true,
                     done => return done,
                 }
@@ -94,7 +95,7 @@ impl SqlExecutor {
     async fn execute_change(
         &self,
         caller: &Caller,
-        text: &str,
+        sql: &Statement,
         at: LogIndex,
         change: Change,
     ) -> Result<Executed, Error> {
@@ -111,10 +112,12 @@ impl SqlExecutor {
                 Ok(Executed::of("ALTER TABLE", &self.alter(caller, &name, steps).await?))
             }
             Change::Alter { name: None, .. } => unchanged("ALTER TABLE"),
-            Change::Insert(rows) => self.execute_insert(caller, text, rows, at).await,
+            Change::Insert(rows) => self.execute_insert(caller, sql, rows, at).await,
             Change::Delete { name, predicate, .. } => {
-                let hidden =
-                    self.tables.tombstone_predicate(caller, &name, &predicate, true).await?;
+                let hidden = self
+                    .tables
+                    .tombstone_predicate(caller, &name, (&predicate, &self.pending()), true)
+                    .await?;
                 Ok(Executed::of("DELETE", &hidden))
             }
             Change::Update { name, rows, shared_keys, .. } => {
@@ -128,7 +131,7 @@ impl SqlExecutor {
             }
             Change::Access(statement) => self.execute_access(caller, statement, at).await,
             change @ Change::PutView { .. } => {
-                let put = Box::pin(self.create_view(caller, text, change)).await?;
+                let put = Box::pin(self.create_view(caller, sql, change)).await?;
                 Ok(Executed::of("CREATE VIEW", &put))
             }
             Change::RotateKey { name } => {
@@ -141,7 +144,9 @@ impl SqlExecutor {
             }
             Change::DropView { name: None } => unchanged("DROP VIEW"),
             Change::CreateExtension => unchanged("CREATE EXTENSION"),
-            Change::Modify(_) | Change::Define(_) => unreachable!("these run as a transaction"),
+            Change::Modify(_) | Change::Define(_) | Change::With(_) => {
+                unreachable!("these run as a transaction")
+            }
             Change::Pin { name, is_pinned } => {
                 let statement = if is_pinned { "PIN TABLE" } else { "UNPIN TABLE" };
                 let changed = self.tables.pin_dataset(caller, &name, is_pinned).await?;
@@ -158,13 +163,13 @@ impl SqlExecutor {
     }
 
     /// Resolves a statement against the current catalog, again if an expiry overtakes it.
-    pub(crate) async fn plan_change(&self, text: &str) -> Result<(LogIndex, Change), Error> {
+    pub(crate) async fn plan_change(&self, sql: &Statement) -> Result<(LogIndex, Change), Error> {
         loop {
             let at = self.proposer.linearizable().await?;
             let change = self
                 .tables
                 .query
-                .change(text, at, (&self.pending(), &self.proposer.who.rights))
+                .change(sql, at, (&self.pending(), &self.proposer.who.rights))
                 .await;
             match change.map_err(|error| Error::from(error).overtaken_at(at)) {
                 Err(Error::Overtaken { .. }) => {}
@@ -175,13 +180,13 @@ impl SqlExecutor {
 
     pub(crate) fn describe_statement<'a>(
         &'a self,
-        text: &'a str,
+        sql: &'a Statement,
     ) -> BoxFuture<'a, Result<Described, Error>> {
         Box::pin(async move {
             self.cx.check_trusted()?;
             let at = self.proposer.linearizable().await?;
             let rights = &self.proposer.who.rights;
-            Ok(self.tables.query.describe(text, at, (&self.pending(), rights)).await?)
+            Ok(self.tables.query.describe(sql, at, (&self.pending(), rights)).await?)
         })
     }
 
@@ -248,14 +253,14 @@ impl SqlExecutor {
     async fn execute_insert(
         &self,
         caller: &Caller,
-        text: &str,
+        sql: &Statement,
         new: NewRows,
         at: LogIndex,
     ) -> Result<Executed, Error> {
         if let Some(added) = self.insert(caller, &new, at).await? {
             return Ok(Executed::of("INSERT", &added));
         }
-        let alone = Alone::of(text, &Change::Insert(new));
+        let alone = Alone::of(sql, &Change::Insert(new));
         Box::pin(self.execute_alone(caller, &alone, &|_rows| Ok(()))).await
     }
 
@@ -304,7 +309,7 @@ impl SqlExecutor {
         &self,
         caller: &Caller,
         name: &str,
-        (rows, shared_keys): (&str, &str),
+        (rows, shared_keys): (&Statement, &Statement),
     ) -> Result<Written, Error> {
         let mut conflicts = 0;
         while conflicts < TRIES_MAX {
@@ -318,7 +323,7 @@ impl SqlExecutor {
             let changed_at = catalog::counters(self.cx.view(), target.record.dataset)?.changed_at;
             let newest = self.proposer.linearizable().await?;
             let pending = self.pending();
-            let read = |text| self.sql_at(text, newest, SqlOptions::default(), &pending);
+            let read = |sql| self.sql_at(sql, newest, SqlOptions::default(), &pending);
             let both = async { Ok((read(shared_keys).await?.collect().await?, read(rows).await?)) };
             let (shared, mut output) = match both.await {
                 Err(Error::Overtaken { .. }) => continue,
@@ -339,7 +344,7 @@ impl SqlExecutor {
                 schema.fields().iter().map(|field| field.name().clone()).collect();
             let mut count = 0;
             while let Some(batch) = output.next().await {
-                let batch = placed(&batch?, &columns, &schema)?;
+                let batch = placed(&batch?, &columns, &schema, &self.mode()?)?;
                 count += batch.num_rows();
                 appender.push(batch).await?;
             }
@@ -390,7 +395,7 @@ impl SqlExecutor {
     pub(crate) async fn create_view(
         &self,
         caller: &Caller,
-        text: &str,
+        sql: &Statement,
         mut change: Change,
     ) -> Result<Written, Error> {
         for _ in 0..TRIES_MAX {
@@ -405,7 +410,7 @@ impl SqlExecutor {
                     if caller.expected_index.is_none() => {}
                 output => return Ok(Written { index: output?.index, count: 1 }),
             }
-            (_, change) = self.plan_change(text).await?;
+            (_, change) = self.plan_change(sql).await?;
         }
         Err(Error::Contended { tries: TRIES_MAX })
     }

@@ -63,7 +63,7 @@ impl SqlExecutor {
         let arrow = alluvium_rows::to_arrow(&target.schema);
         let mut output = self.sql(rows, SqlOptions::default()).await?;
         while let Some(batch) = output.next().await {
-            Box::pin(loader.push(placed(&batch?, columns, &arrow)?)).await?;
+            Box::pin(loader.push(placed(&batch?, columns, &arrow, &self.mode()?)?)).await?;
         }
         let loaded = Box::pin(loader.commit(caller, guard)).await?;
         Ok(Written { index: loaded.index, count: loaded.rows })

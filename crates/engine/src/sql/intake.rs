@@ -1,6 +1,7 @@
 //! Conversion of incoming rows to the columns and types of a table, for `INSERT`, `UPDATE` and
 //! `COPY`.
 
+use alluvium_query::SqlMode;
 use std::sync::Arc;
 
 use alluvium_query::{Change, Defaults, NewRows, Pending};
@@ -25,6 +26,7 @@ pub struct Intake {
     columns: Vec<String>,
     schema: SchemaRef,
     defaults: Defaults,
+    mode: SqlMode,
     /// What `now()` is in them.
     now_ms: Option<u64>,
 }
@@ -42,6 +44,7 @@ impl Intake {
             schema: alluvium_rows::to_arrow(&target.schema),
             defaults: Defaults::of(&view, (target.record.dataset, &target.schema), columns)?,
             now_ms: pending.now_ms,
+            mode: pending.mode(&view)?,
         })
     }
 
@@ -76,14 +79,14 @@ impl Intake {
     /// # Errors
     /// [`StatementFault::NotAValue`] if a value is invalid for its column's type.
     pub fn rows(&self, texts: &RecordBatch) -> Result<RecordBatch, Error> {
-        placed(texts, &self.columns, &self.schema)
+        placed(texts, &self.columns, &self.schema, &self.mode)
     }
 }
 
 impl SqlExecutor {
     pub(crate) fn intake<'a>(&'a self, insert: &'a str) -> BoxFuture<'a, Result<Intake, Error>> {
         Box::pin(async move {
-            let (at, change) = self.plan_change(insert).await?;
+            let (at, change) = self.plan_change(&insert.into()).await?;
             let (new, pending) = (new_rows(change), self.pending());
             if is_temporary(&new.name) {
                 let transaction = self.begin(Caller::default(), Isolation::Snapshot).await?;
@@ -101,19 +104,18 @@ impl SqlExecutor {
         intake: &Intake,
         given: &RecordBatch,
     ) -> Result<RecordBatch, Error> {
-        let Intake { columns, schema, defaults, now_ms, .. } = intake;
+        let Intake { columns, schema, defaults, now_ms, mode, .. } = intake;
         let (found, expected) = (given.num_columns(), columns.len());
         if found != expected {
             return Err(StatementFault::ColumnCount { found, expected }.into());
         }
-        if defaults.columns().is_empty() || given.num_rows() == 0 {
-            return placed(given, columns, schema);
-        }
+        let Some(query) = defaults.query(given.num_rows()).filter(|_| 0 < given.num_rows()) else {
+            return placed(given, columns, schema, mode);
+        };
         let mut pending = Pending::default();
-        pending.now_ms = *now_ms;
+        (pending.now_ms, pending.zone) = (*now_ms, mode.zone.clone());
         let options = SqlOptions { local: true, ..SqlOptions::default() };
-        let output =
-            self.sql_over(&defaults.query(given.num_rows()), options, &Arc::new(pending)).await?;
+        let output = self.sql_over(&query, options, &Arc::new(pending)).await?;
         let values = concat_batches(&output.schema(), &output.collect().await?);
         let values = values.map_err(alluvium_rows::Error::from)?;
         let all = [columns, defaults.columns()].concat();
@@ -122,6 +124,7 @@ impl SqlExecutor {
             &RecordBatch::try_from_iter(values).map_err(alluvium_rows::Error::from)?,
             &all,
             schema,
+            mode,
         )
     }
 }
@@ -142,9 +145,10 @@ pub fn placed(
     batch: &RecordBatch,
     columns: &[String],
     schema: &SchemaRef,
+    mode: &SqlMode,
 ) -> Result<RecordBatch, Error> {
     let of_field = |field: &Arc<Field>| match columns.iter().position(|name| name == field.name()) {
-        Some(place) => assigned(batch.column(place), field),
+        Some(place) => assigned(batch.column(place), field, mode),
         None => Ok(nulls(field, batch.num_rows())),
     };
     let values = schema.fields().iter().map(of_field).collect::<Result<Vec<_>, _>>()?;
@@ -166,12 +170,12 @@ fn nulls(field: &Field, rows: usize) -> ArrayRef {
 }
 
 /// Casts values to a column's type. Vectors are left to `conform`, whose errors name the row.
-fn assigned(values: &ArrayRef, field: &Field) -> Result<ArrayRef, Error> {
+fn assigned(values: &ArrayRef, field: &Field, mode: &SqlMode) -> Result<ArrayRef, Error> {
     let is_vector = vector::dimensions(field.data_type()).is_some();
     if is_vector && vector::is_convertible(values.data_type()) {
         return Ok(Arc::clone(values));
     }
-    let assigned = alluvium_rows::cast::assign(values.as_ref(), field.data_type());
+    let assigned = mode.assign(values, field.data_type());
     Ok(assigned
         .map_err(|reason| StatementFault::NotAValue { column: field.name().clone(), reason })?)
 }

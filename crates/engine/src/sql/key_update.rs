@@ -56,8 +56,11 @@ impl SqlExecutor {
         let Some((target, key)) = self.key_to_update(update, at) else { return Ok(None) };
         let dataset = target.record.dataset;
         let _lease = self.inventory.leases.take(at);
-        let request =
-            QueryRequest { rights: self.proposer.who.rights.clone(), ..QueryRequest::at(at) };
+        let request = QueryRequest {
+            rights: self.proposer.who.rights.clone(),
+            pending: self.pending(),
+            ..QueryRequest::at(at)
+        };
         let found = self.tables.query.updated_row(update, &request);
         let Ok(Some(rows)) = tokio::time::timeout(self.cx.config.statement_timeout, found).await
         else {
@@ -70,7 +73,7 @@ impl SqlExecutor {
         let (conditional, unchanged) = self.tables.conditions(caller, read)?;
         let schema = alluvium_rows::to_arrow(&target.schema);
         let columns: Vec<String> = schema.fields().iter().map(|it| it.name().clone()).collect();
-        let Ok(rows) = placed(&rows, &columns, &schema) else { return Ok(None) };
+        let Ok(rows) = placed(&rows, &columns, &schema, &self.mode()?) else { return Ok(None) };
         let mut appender =
             self.tables.appender(conditional, update.table(), true).unless_changed(unchanged);
         appender.push(rows).await?;

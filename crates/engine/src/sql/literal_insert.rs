@@ -1,6 +1,7 @@
 //! The path of `INSERT .. VALUES` with only literals: straight to the appender, without a query
 //! plan or a read index.
 
+use alluvium_query::SqlMode;
 use alluvium_query::{Defaults, LiteralInsert};
 use alluvium_state_machine::catalog;
 use alluvium_types::{ErrorKind, LogIndex, Schema};
@@ -30,7 +31,9 @@ impl SqlExecutor {
             Err(error) if error.kind() == ErrorKind::Unavailable => return Err(error),
             Err(_) => return Ok(None),
         };
-        let Some((rows, given)) = table_rows(insert, &schema) else { return Ok(None) };
+        let Some((rows, given)) = table_rows(insert, &schema, &self.mode()?) else {
+            return Ok(None);
+        };
         if !Defaults::of(self.cx.view(), (dataset, &schema), &given)?.columns().is_empty() {
             return Ok(None);
         }
@@ -40,11 +43,15 @@ impl SqlExecutor {
 }
 
 /// Returns the rows, and the columns for which each of them has a value of its own.
-pub fn table_rows(insert: &LiteralInsert, schema: &Schema) -> Option<(RecordBatch, Vec<String>)> {
+pub fn table_rows(
+    insert: &LiteralInsert,
+    schema: &Schema,
+    mode: &SqlMode,
+) -> Option<(RecordBatch, Vec<String>)> {
     let table = alluvium_rows::to_arrow(schema);
-    let rows = insert.rows(&table, &schema.key_columns)?;
+    let rows = insert.rows(&table, &schema.key_columns, mode)?;
     let columns: Vec<String> = rows.schema().fields().iter().map(|it| it.name().clone()).collect();
-    let rows = placed(&rows, &columns, &table).ok()?;
+    let rows = placed(&rows, &columns, &table, mode).ok()?;
     let given = columns.into_iter().enumerate().filter(|(at, _)| !insert.has_default(*at));
     Some((rows, given.map(|(_, name)| name).collect()))
 }

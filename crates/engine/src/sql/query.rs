@@ -1,5 +1,7 @@
 //! Running a query: choosing its log index, leasing its files, and mapping its errors.
 
+use alluvium_query::SqlMode;
+use alluvium_query::Statement;
 use std::sync::Arc;
 
 use alluvium_query::{Pending, QueryRequest, QueryStats};
@@ -68,7 +70,7 @@ impl SqlExecutor {
     }
 
     pub(crate) async fn sql(&self, text: &str, options: SqlOptions) -> Result<QueryStream, Error> {
-        self.sql_over(text, options, &self.pending()).await
+        self.sql_over(&text.into(), options, &self.pending()).await
     }
 
     /// Returns what a statement outside a transaction sees besides the log, and its time.
@@ -76,15 +78,23 @@ impl SqlExecutor {
         let mut pending = Pending::default();
         if let Some(session) = &self.session {
             pending = Pending::clone(&session.temporary().pending);
-            pending.names = session.names();
+            (pending.names, pending.zone) = (session.names(), session.zone());
         }
         pending.now_ms = Some(self.cx.clock.wall_ms());
         Arc::new(pending)
     }
 
+    /// Returns the mode of a statement outside a transaction.
+    pub(crate) fn mode(&self) -> Result<SqlMode, Error> {
+        Ok(SqlMode {
+            dialect: alluvium_state_machine::catalog::dialect(self.cx.view())?,
+            zone: self.session.as_ref().and_then(|it| it.zone()),
+        })
+    }
+
     pub(crate) fn sql_over<'a>(
         &'a self,
-        text: &'a str,
+        query: &'a Statement,
         options: SqlOptions,
         pending: &'a Arc<Pending>,
     ) -> BoxFuture<'a, Result<QueryStream, Error>> {
@@ -92,7 +102,7 @@ impl SqlExecutor {
             let mut newest = self.read_index(&options).await?;
             // Each further try follows another expiry, so this ends when they pause.
             loop {
-                match self.sql_at(text, newest, options.clone(), pending).await {
+                match self.sql_at(query, newest, options.clone(), pending).await {
                     Err(Error::Overtaken { floor, .. }) => {
                         self.cx.wait_applied(floor).await?;
                         newest = self.cx.applied();
@@ -107,7 +117,7 @@ impl SqlExecutor {
     /// the changes of a transaction over what the log says.
     pub(crate) async fn sql_at(
         &self,
-        text: &str,
+        query: &Statement,
         current: LogIndex,
         options: SqlOptions,
         pending: &Arc<Pending>,
@@ -132,7 +142,7 @@ impl SqlExecutor {
         let cancel = request.cancel.clone();
         let explain = self.error_mapper(options.as_of.is_none().then_some(at));
         let engine = self.tables.engine_as_of(options.as_of, newest);
-        let planned = engine.run(text, request).instrument(alluvium_trace::part("plan"));
+        let planned = engine.run(query, request).instrument(alluvium_trace::part("plan"));
         let batches = planned.await.map_err(|error| explain(error))?;
         self.audit_read(at, &batches.stats);
         let (limit, needs_guard) = (batches.timeout, !batches.is_complete);

@@ -1,4 +1,4 @@
-//! What a SQL connection keeps between its transactions: its search path and its temporary tables.
+//! What a SQL connection keeps between its transactions: its settings and its temporary tables.
 //!
 //! A temporary table is one that a transaction has created and that no commit ever proposes. It
 //! stays in the memory of this node, and goes with the last handle of its session.
@@ -18,6 +18,7 @@ pub(crate) struct SqlSession(Mutex<State>);
 struct State {
     temporary: Temporary,
     names: Arc<SessionNames>,
+    zone: Option<Arc<str>>,
     notices: Vec<String>,
 }
 
@@ -42,6 +43,14 @@ impl SqlSession {
 
     pub(crate) fn set_names(&self, names: SessionNames) {
         self.state().names = Arc::new(names);
+    }
+
+    pub(crate) fn zone(&self) -> Option<Arc<str>> {
+        self.state().zone.clone()
+    }
+
+    pub(crate) fn set_zone(&self, zone: Option<Arc<str>>) {
+        self.state().zone = zone;
     }
 
     pub(crate) fn temporary(&self) -> Temporary {

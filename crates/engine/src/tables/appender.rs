@@ -121,9 +121,10 @@ impl Appender {
             .backpressure()
             .await_backlog(|| self.tables.inventory.jobs.has_failures())
             .await?;
-        let schema = self.target().await?.schema.clone();
-        let batch = alluvium_rows::conform(&batch, &schema)
+        let target = self.target().await?.clone();
+        let batch = alluvium_rows::conform(&batch, &target.schema)
             .map_err(|error| error.moved_by(self.rows_before + self.rows_waiting()))?;
+        let (batch, schema) = (target.fit(self.tables.cx.view(), batch)?, target.schema);
         if let Some(keys) = &mut self.new_keys {
             keys.extend(keys_of(&schema, std::slice::from_ref(&batch))?);
         }

@@ -1,5 +1,6 @@
 //! Deletes: tombstones by key, and by a predicate that is resolved to keys.
 
+use alluvium_query::Statement;
 use std::sync::Arc;
 
 use alluvium_query::{Pending, ResolvedKeys};
@@ -39,7 +40,13 @@ impl Tables {
         }
         match keys {
             TombstoneKeys::Predicate(predicate) => {
-                self.tombstone_predicate(caller, name, &predicate, false).await
+                self.tombstone_predicate(
+                    caller,
+                    name,
+                    (&(&predicate).into(), &Arc::default()),
+                    false,
+                )
+                .await
             }
             TombstoneKeys::Batches(batches) => {
                 let blocks = keys::of_batches(&KeyEncoder::new(&target.schema)?, &batches)?;
@@ -64,7 +71,7 @@ impl Tables {
         let at = self.proposer.linearizable().await?;
         let _lease = self.inventory.leases.take(at);
         self.inventory.await_files(at, false).await?;
-        let (resolved, _) = self.resolve(&target, at, predicate, &Arc::default()).await?;
+        let (resolved, _) = self.resolve(&target, at, &predicate.into(), &Arc::default()).await?;
         Ok(Written { index: at, count: resolved.rows })
     }
 
@@ -74,7 +81,7 @@ impl Tables {
         &self,
         target: &Target,
         at: LogIndex,
-        predicate: &str,
+        predicate: &Statement,
         pending: &Arc<Pending>,
     ) -> Result<(ResolvedKeys, Option<Vec<Vec<u8>>>), Error> {
         self.proposer.who.audit_names(at, target.record.name.as_str());
@@ -90,22 +97,21 @@ impl Tables {
         &self,
         caller: &Caller,
         name: &str,
-        predicate: &str,
+        (predicate, pending): (&Statement, &Arc<Pending>),
         counts_rows: bool,
     ) -> Result<Written, Error> {
         let mut conflicts = 0;
         while conflicts < PREDICATE_TRIES_MAX {
             let target = self.proposer.target(name).await?;
             if let Some(first) = self.proposer.recorded(caller).await? {
-                let asked = predicate_hash(target.record.dataset, predicate);
+                let asked = predicate_hash(target.record.dataset, predicate.text());
                 return answered(caller, first, asked);
             }
             let changed_at = catalog::counters(self.cx.view(), target.record.dataset)?.changed_at;
             let at = self.proposer.linearizable().await?;
             let _lease = self.inventory.leases.take(at);
             self.inventory.await_files(at, false).await?;
-            let (resolved, keys) = match self.resolve(&target, at, predicate, &Arc::default()).await
-            {
+            let (resolved, keys) = match self.resolve(&target, at, predicate, pending).await {
                 Err(Error::Overtaken { .. }) => continue,
                 resolved => resolved?,
             };
@@ -115,7 +121,7 @@ impl Tables {
             let blocks = keys::blocks_of(resolved.keys)?;
             let read = TableRead { dataset: target.record.dataset, at, changed_at, keys };
             let (conditional, unchanged) = self.conditions(caller, read)?;
-            let text = Some(predicate.to_owned());
+            let text = Some(predicate.text().to_owned());
             match self.tombstone_keys((&conditional, unchanged), &target, blocks, text).await {
                 Err(Error::Rejected(Rejection::ExpectedIndex { .. }))
                     if caller.expected_index.is_none() =>

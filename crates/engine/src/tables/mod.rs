@@ -9,6 +9,7 @@ pub(crate) mod delete;
 pub(crate) mod drops;
 pub(crate) mod key_locks;
 pub(crate) mod keys;
+mod lengths;
 pub(crate) mod listing;
 pub(crate) mod personal;
 pub(crate) mod types;

@@ -78,11 +78,15 @@ fn unknown_unit(name: &str) -> Error {
     invalid_parameter(format!("unit {name:?} is not supported for this type"))
 }
 
-fn zone(call: &Call<'_>, nth: usize) -> Result<Zone> {
+/// After a colon, the name is that of a session's zone: an IANA name, or an offset east of Greenwich.
+pub(super) fn zone(call: &Call<'_>, nth: usize) -> Result<Zone> {
     let name = call[nth].text();
     let unknown = || format!("unknown time zone {name:?}; use a name such as Europe/Berlin");
-    Ok(*call
-        .cached([name, ""], || Zone::named(name).ok_or_else(|| invalid_parameter(unknown())))?)
+    let read = || match name.strip_prefix(':') {
+        Some(own) => own.parse().ok().map(Zone::Named),
+        None => Zone::named(name).or_else(|| Zone::of_posix(name)),
+    };
+    Ok(*call.cached([name, ""], || read().ok_or_else(|| invalid_parameter(unknown())))?)
 }
 
 pub(super) fn instant(zone: Zone, local: NaiveDateTime) -> Result<Value<'static>> {

@@ -21,6 +21,7 @@ pub(super) const FUNCTIONS: Scalars = &[
     ("to_number(text, text) numeric", numbers::to_number),
     ("to_date(anytext, text) date", time_input::to_date),
     ("to_timestamp(anytext, text) timestamptz", time_input::to_timestamp),
+    ("to_timestamp_in(anytext, text, text) timestamptz", time_input::to_timestamp),
 ];
 
 /// A longer pattern precedes its beginnings.

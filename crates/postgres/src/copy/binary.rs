@@ -213,7 +213,7 @@ impl Reader {
 /// Returns a value as text, in the form that a text `COPY` would supply.
 fn text_of(value: Literal) -> Option<String> {
     match value {
-        Literal::Null => None,
+        Literal::Null | Literal::NullOf { .. } => None,
         Literal::Boolean(is_true) => Some(is_true.to_string()),
         Literal::Integer(number) => Some(number.to_string()),
         Literal::Text(text) | Literal::Of { text, .. } => Some(text),

@@ -1,5 +1,6 @@
 //! The text and binary formats of scalar values.
 
+use alluvium_engine::Zone;
 use std::fmt::{self, Write as _};
 use std::sync::LazyLock;
 
@@ -95,11 +96,18 @@ pub(super) fn text(values: &dyn Array, row: usize, out: &mut BytesMut) -> Result
         }
         DataType::Timestamp(_, zone) => {
             let micros = at::<TimestampMicrosecondType>(values, row);
-            let time = timestamp_us_to_datetime(micros).ok_or_else(out_of_range)?;
+            let utc = timestamp_us_to_datetime(micros).ok_or_else(out_of_range)?;
+            let local = zone.as_deref().filter(|it| *it != "UTC").and_then(|it| it.parse().ok());
+            let offset = local.map(|it| Zone::Named(it).offset_at(utc));
+            let time = offset
+                .map_or(Some(utc), |it| utc.checked_add_offset(it))
+                .ok_or_else(out_of_range)?;
             let era = date(time.date(), out);
             out.put_u8(b' ');
             clock(time.num_seconds_from_midnight().into(), time.nanosecond().into(), out);
-            if zone.is_some() {
+            if let Some(offset) = offset {
+                out.put_slice(offset.to_string().trim_end_matches(":00").as_bytes());
+            } else if zone.is_some() {
                 out.put_slice(b"+00");
             }
             out.put_slice(era);

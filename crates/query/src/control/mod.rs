@@ -286,7 +286,11 @@ fn declare(mut said: Vec<Declare>) -> Result<Control, Error> {
         return unsupported("a SCROLL or WITH HOLD cursor");
     }
     let name = names.pop().map(|name| name.value).unwrap_or_default();
-    Ok(Control::Declare { name, question: question.to_string(), is_binary: binary == Some(true) })
+    Ok(Control::Declare {
+        name,
+        question: crate::parse::printed(&question),
+        is_binary: binary == Some(true),
+    })
 }
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "cursors go forward")]
@@ -357,7 +361,7 @@ fn value(value: &Expr) -> Result<String, Error> {
             other => Ok(other.to_string()),
         },
         Expr::Identifier(word) => Ok(word.value.clone()),
-        Expr::UnaryOp { .. } => Ok(value.to_string()),
+        Expr::UnaryOp { .. } | Expr::Interval(_) => Ok(value.to_string()),
         other => unsupported(format!("the expression {other} as the value of a setting")),
     }
 }

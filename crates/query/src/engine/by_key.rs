@@ -52,11 +52,11 @@ impl QueryEngine {
         request: &QueryRequest,
     ) -> Option<RecordBatch> {
         let requester = (request.rights.clone(), request.user.clone());
-        let scope = Arc::new(self.scope(request.at, &request.pending, requester));
+        let scope = Arc::new(self.scope(request.at, &request.pending, requester).ok()?);
         let (dataset, key) = table_and_key(&update.filter, &scope)?;
         let columns: Vec<usize> = (0..dataset.schema.fields.len()).collect();
         match self.look_up(&scope, &dataset, &key, &columns).await?.as_slice() {
-            [row] => update.apply(row, &dataset.schema),
+            [row] => update.apply(row, &dataset.schema, &scope.mode),
             _ => None,
         }
     }

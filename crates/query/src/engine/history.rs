@@ -47,7 +47,7 @@ impl QueryEngine {
         at: LogIndex,
         rights: &Rights,
     ) -> Result<DatasetKey, Error> {
-        let scope = self.scope(at, &Arc::default(), (rights.clone(), None));
+        let scope = self.scope(at, &Arc::default(), (rights.clone(), None))?;
         match TableOrView::by_name(&followed(name, cursor, &scope)?, at, &scope)? {
             Some(found) => Ok(found.dataset()),
             None => Err(table_not_found(name, at, &scope)?),

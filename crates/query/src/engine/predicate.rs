@@ -1,5 +1,6 @@
 //! Resolves the condition of a `DELETE` to the keys that it matches.
 
+use crate::parse::statement::Statement;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -32,7 +33,7 @@ impl QueryEngine {
         predicate: &str,
         (pending, user): (&Arc<Pending>, Option<UserName>),
     ) -> Result<ResolvedKeys, Error> {
-        Ok(self.read_matching_keys(dataset, at, predicate, (pending, user)).await?.0)
+        Ok(self.read_matching_keys(dataset, at, &predicate.into(), (pending, user)).await?.0)
     }
 
     /// Like [`Self::resolve_predicate`], and also returns its [`keys_read`](crate::QueryStats::keys_read).
@@ -43,7 +44,7 @@ impl QueryEngine {
         &self,
         dataset: &DatasetRecord,
         at: LogIndex,
-        predicate: &str,
+        predicate: &Statement,
         (pending, user): (&Arc<Pending>, Option<UserName>),
     ) -> Result<(ResolvedKeys, Option<Vec<Vec<u8>>>), Error> {
         let request = QueryRequest { user, ..QueryRequest::at(at) };
@@ -51,8 +52,8 @@ impl QueryEngine {
         let mut limits = Limits::new(default, request.cancel.cancelled());
         let memory_bytes = self.streaming.memory_of(&request);
         // The predicate can name only the table's own columns.
-        let scope = Arc::new(self.scope(at, pending, (Rights::default(), None)));
-        let shown = format!("DELETE FROM {} WHERE {predicate}", dataset.name);
+        let scope = Arc::new(self.scope(at, pending, (Rights::default(), None))?);
+        let shown = format!("DELETE FROM {} WHERE {}", dataset.name, predicate.text());
         let mut listed = self.list(&shown, &request, &scope);
         listed.begin();
         let resolved = self.resolve(dataset.clone(), Arc::clone(&scope), predicate, memory_bytes);
@@ -65,11 +66,11 @@ impl QueryEngine {
         &self,
         dataset: DatasetRecord,
         scope: Arc<QueryScope>,
-        predicate: &str,
+        predicate: &Statement,
         memory_bytes: usize,
     ) -> impl Future<Output = Result<ResolvedKeys, Error>> + use<> {
         let (memory, planner) = (Arc::clone(&self.streaming.memory), Arc::clone(&self.planner));
-        let text = predicate.to_owned();
+        let predicate = predicate.clone();
         async move {
             let memory = memory.take(memory_bytes).await?;
             let (planned, _memory) = on_planning_thread(move || async move {
@@ -80,7 +81,7 @@ impl QueryEngine {
                     None => DatasetAt::of(&scope.sources.view, dataset, scope.at)?,
                 };
                 let planned =
-                    delete_keys::plan(&state, &scope, dataset, &text, memory_bytes).await?;
+                    delete_keys::plan(&state, &scope, dataset, &predicate, memory_bytes).await?;
                 Ok((planned, memory))
             })
             .await?;

@@ -1,5 +1,7 @@
 //! Analyzes statements against the catalog, without running them.
 
+use crate::parse::statement::Statement;
+use crate::scope::QueryScope;
 use std::sync::Arc;
 
 use alluvium_types::{LogIndex, Rights, Role};
@@ -18,14 +20,20 @@ impl QueryEngine {
     /// A syntax error, or an unknown name.
     pub async fn describe(
         &self,
-        sql: &str,
+        sql: impl Into<Statement>,
         at: LogIndex,
         (pending, rights): (&Arc<Pending>, &Rights),
     ) -> Result<Described, Error> {
-        let (planner, scope) =
-            (Arc::clone(&self.planner), Arc::new(self.scope(at, pending, (rights.clone(), None))));
-        let lane = self.lane_of(sql);
-        let (sql, memory_bytes) = (sql.to_owned(), self.config.memory_bytes);
+        let sql = sql.into();
+        let (planner, scope) = (
+            Arc::clone(&self.planner),
+            Arc::new(QueryScope {
+                text: sql.shared_text(),
+                ..self.scope(at, pending, (rights.clone(), None))?
+            }),
+        );
+        let lane = self.lane_of(&sql);
+        let memory_bytes = self.config.memory_bytes;
         self.plan(lane, move || async move {
             Box::pin(planner.describe(&sql, &scope, memory_bytes)).await
         })
@@ -40,11 +48,11 @@ impl QueryEngine {
     /// A syntax error, an unknown name, or [`Error::NotSupported`].
     pub async fn change(
         &self,
-        sql: &str,
+        sql: impl Into<Statement>,
         at: LogIndex,
         seen: (&Arc<Pending>, &Rights),
     ) -> Result<Change, Error> {
-        self.analyze(sql, at, seen, false).await
+        self.analyze(sql.into(), at, seen, false).await
     }
 
     /// As [`Self::change`], but an `UPDATE` or `DELETE` always becomes a [`Change::Modify`], which
@@ -54,23 +62,28 @@ impl QueryEngine {
     /// As [`Self::change`].
     pub async fn general_change(
         &self,
-        sql: &str,
+        sql: impl Into<Statement>,
         at: LogIndex,
         seen: (&Arc<Pending>, &Rights),
     ) -> Result<Change, Error> {
-        self.analyze(sql, at, seen, true).await
+        self.analyze(sql.into(), at, seen, true).await
     }
 
     async fn analyze(
         &self,
-        sql: &str,
+        sql: Statement,
         at: LogIndex,
         (pending, rights): (&Arc<Pending>, &Rights),
         is_general: bool,
     ) -> Result<Change, Error> {
-        let (planner, scope) =
-            (Arc::clone(&self.planner), Arc::new(self.scope(at, pending, (rights.clone(), None))));
-        let (sql, memory_bytes) = (sql.to_owned(), self.config.memory_bytes);
+        let (planner, scope) = (
+            Arc::clone(&self.planner),
+            Arc::new(QueryScope {
+                text: sql.shared_text(),
+                ..self.scope(at, pending, (rights.clone(), None))?
+            }),
+        );
+        let memory_bytes = self.config.memory_bytes;
         let lane = if rights.everywhere(Role::Admin) { &self.admin } else { &self.streaming };
         self.plan(lane, move || async move {
             Box::pin(planner.change((ParsedChange::new(&sql)?, is_general), &scope, memory_bytes))

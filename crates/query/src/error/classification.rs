@@ -22,6 +22,7 @@ impl Error {
             Self::TableAmbiguous { .. } => Some("42P09"),
             Self::ParameterMissing { .. } => Some("08P01"),
             Self::ViewBroken { .. } | Self::OtherTable { .. } => Some("55000"),
+            Self::TooLong { .. } => Some("22001"),
             Self::Plan { .. } => Some("42000"),
             Self::Evaluation { source } => Some(state_of(source)),
             Self::TooComplex { .. } => Some("54001"),
@@ -96,6 +97,7 @@ impl Error {
             | Self::TooComplex { .. }
             | Self::TooManyRows { .. }
             | Self::QueueFull { .. } => ErrorKind::ResourceExhausted,
+            Self::TooLong { .. } => ErrorKind::InvalidArgument,
             Self::Deadline { .. } | Self::Cancelled => ErrorKind::DeadlineExceeded,
             Self::KeyNotUnique { .. } | Self::ViewBroken { .. } | Self::OtherTable { .. } => {
                 ErrorKind::Precondition

@@ -3,9 +3,8 @@
 //! They need little memory and have their own admission queue. Only tokens are read, because
 //! parsing needs the planning thread. When in doubt, a query is not streaming.
 
+use crate::parse::statement::{Derived, Statement};
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
-
-use crate::parse::cursor::words;
 
 /// Bytes of a text that is looked at: a longer one is not worth it.
 pub const TEXT_BYTES_MAX: usize = 4 * 1024;
@@ -28,11 +27,11 @@ const KEEPING: [&str; 12] = [
 const SHORT: [&str; 8] = ["count", "sum", "min", "max", "avg", "mean", "bool_and", "bool_or"];
 
 /// Says whether a statement only hands on rows of one table, or makes one row of them all.
-pub fn is_streaming(sql: &str, is_aggregate: impl Fn(&str) -> bool) -> bool {
-    if TEXT_BYTES_MAX < sql.len() {
-        return false;
+pub fn is_streaming(sql: &Statement, is_aggregate: impl Fn(&str) -> bool) -> bool {
+    if sql.derivation().is_some() || TEXT_BYTES_MAX < sql.text().len() {
+        return sql.derivation() == Some(Derived::StreamingQuery);
     }
-    let Ok(tokens) = words(sql) else { return false };
+    let tokens = sql.words();
     let is_select = |word: &Option<String>| word.as_deref() == Some("select");
     let found: Vec<Option<String>> = tokens.iter().map(word).collect();
     let keeps = |(at, word): (usize, &Option<String>)| {
@@ -44,7 +43,7 @@ pub fn is_streaming(sql: &str, is_aggregate: impl Fn(&str) -> bool) -> bool {
     found.first().is_some_and(is_select)
         && found.iter().filter(|word| is_select(word)).count() == 1
         && !found.iter().enumerate().any(keeps)
-        && !has_tables(&tokens, &found)
+        && !has_tables(tokens, &found)
 }
 
 /// Returns a word in small letters. One in quotes may name a function.

@@ -1,5 +1,6 @@
 //! Calls of scalar, aggregate and window functions.
 
+use crate::mode::SqlMode;
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::plan_err;
 use datafusion::error::Result as PlanResult;
@@ -108,7 +109,8 @@ impl Exprs<'_> {
             }
             "generate_series"
                 if !call.is_array
-                    && series::unify(&mut args, self.schema)? == Elements::Fractions =>
+                    && series::unify(&mut args, self.schema, &SqlMode::of(self.state))?
+                        == Elements::Fractions =>
             {
                 return Ok(crate::functions::call("numeric_series", args));
             }

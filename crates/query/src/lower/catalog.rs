@@ -1,5 +1,6 @@
 //! The tables, functions and types of a session, as the binder sees them.
 
+use crate::mode::SqlMode;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{DataType, FieldRef};
@@ -21,7 +22,7 @@ use super::expressions::{Exprs, Purpose};
 use super::series;
 use crate::error::nearest;
 use crate::scan::DatasetTable;
-use crate::semantics::{Literals, guarded_filter, typed_expr};
+use crate::semantics::{Typing, guarded_filter, typed_expr};
 
 type Provider = Arc<dyn TableProvider>;
 
@@ -102,16 +103,21 @@ impl<'a> SessionCatalog<'a> {
     fn call(&mut self, name: &str, args: &[Expr]) -> PlanResult<Option<Table>> {
         let Some(function) = self.state.table_functions().get(name) else { return Ok(None) };
         let mut values = self.exprs(&Columns::default(), Purpose::Row).lower_all(args)?;
+        let mode = SqlMode::of(self.state);
         let is_series = matches!(name, "generate_series" | "range");
-        if is_series && series::unify(&mut values, &self.no_columns)? == series::Elements::Fractions
+        if is_series
+            && series::unify(&mut values, &self.no_columns, &mode)? == series::Elements::Fractions
         {
             return Ok(None);
         }
         for (value, written) in values.iter_mut().zip(args) {
             if !written.any(&mut |part| matches!(part.kind, Kind::Parameter(_))) {
-                let typed =
-                    typed_expr(std::mem::take(value), DFSchema::empty(), &Literals::default())?;
-                *value = guarded_filter(typed, DFSchema::empty(), self.state)?;
+                let typed = typed_expr(
+                    std::mem::take(value),
+                    DFSchema::empty(),
+                    &Typing::without_literals(mode.clone()),
+                )?;
+                *value = guarded_filter(typed, DFSchema::empty(), self.state, &mode)?;
             }
         }
         if is_series && values.iter().any(|value| value.as_literal().is_none_or(|it| it.is_null()))

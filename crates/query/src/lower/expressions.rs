@@ -3,6 +3,7 @@
 //! The binder also asks for the type and the name of an expression before there is a plan. Columns
 //! and subqueries are then variables, which carry their type and name with them.
 
+use crate::mode::SqlMode;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{DataType, Field, FieldRef, TimeUnit};
@@ -59,6 +60,10 @@ fn literal(value: &Literal) -> Expr {
     match value {
         Literal::Null => lit(ScalarValue::Null),
         Literal::Boolean(it) => lit(*it),
+        Literal::Int(it) => lit(*it),
+        Literal::Decimal { unscaled, precision, scale } => {
+            lit(ScalarValue::Decimal128(Some(*unscaled), *precision, *scale))
+        }
         Literal::Integer(it) => lit(*it),
         Literal::Unsigned(it) => lit(*it),
         Literal::Double(it) => lit(*it),
@@ -239,8 +244,13 @@ impl Exprs<'_> {
 
     /// A `bigint` that is cast to a timestamp counts seconds.
     fn cast(&self, mut value: Expr, to: &FieldRef) -> PlanResult<Expr> {
-        if let DataType::Timestamp(TimeUnit::Nanosecond, zone) = to.data_type()
-            && value.get_type(self.schema)? == DataType::Int64
+        if let DataType::Timestamp(unit, zone) = to.data_type()
+            && match SqlMode::of(self.state).is_postgresql() {
+                true => value.get_type(self.schema)?.is_integer(),
+                false => {
+                    *unit == TimeUnit::Nanosecond && value.get_type(self.schema)? == DataType::Int64
+                }
+            }
         {
             value = cast(value, DataType::Timestamp(TimeUnit::Second, zone.clone()));
         }

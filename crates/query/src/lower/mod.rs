@@ -5,6 +5,8 @@
 
 #![expect(clippy::wildcard_enum_match_arm, reason = "a rule concerns a few kinds of nodes")]
 
+use crate::mode::SqlMode;
+use alluvium_types::Dialect;
 use std::collections::BTreeSet;
 
 use datafusion::arrow::datatypes::DataType;
@@ -42,26 +44,44 @@ pub(crate) struct Lowered {
     pub(crate) stars: Vec<StarExpansion>,
 }
 
+fn options(mode: &SqlMode, is_stored: bool) -> Options {
+    Options { is_stored, dialect: mode.dialect, has_zone: mode.zone.is_some() }
+}
+
+/// For `is_stored`, see [`Options`].
 pub(crate) fn query(
     query: &ast::Query,
-    options: Options,
+    is_stored: bool,
     state: &SessionState,
 ) -> PlanResult<Lowered> {
     let mut catalog = SessionCatalog::new(state);
-    let bound = alluvium_sql::bind_query(query, &mut catalog, options).map_err(from_binder)?;
+    let bound =
+        alluvium_sql::bind_query(query, &mut catalog, options(&SqlMode::of(state), is_stored))
+            .map_err(from_binder)?;
     let plan = Relations::new(&bound, &catalog).result(&bound.rel)?;
     Ok(Lowered { plan, referenced: bound.referenced, stars: bound.stars })
 }
 
 /// Lowers an expression over one row, without subqueries.
-pub(crate) fn expr(expr: &ast::Expr, schema: &DFSchema, state: &SessionState) -> PlanResult<Expr> {
-    let bound = alluvium_sql::bind_expr(expr, schema.as_arrow(), &mut SessionCatalog::new(state));
+pub(crate) fn expr(
+    expr: &ast::Expr,
+    schema: &DFSchema,
+    state: &SessionState,
+    mode: &SqlMode,
+) -> PlanResult<Expr> {
+    let bound = alluvium_sql::bind_expr(
+        expr,
+        schema.as_arrow(),
+        &mut SessionCatalog::new(state),
+        options(mode, false),
+    );
     let (expr, columns) = bound.map_err(from_binder)?;
     Exprs { state, schema, columns: &columns, purpose: Purpose::Row }.lower(&expr)
 }
 
-pub(crate) fn data_type(name: &ast::DataType) -> PlanResult<DataType> {
-    let field = alluvium_sql::field_of(name, &catalog::extension_type).map_err(from_binder)?;
+pub(crate) fn data_type(name: &ast::DataType, dialect: Dialect) -> PlanResult<DataType> {
+    let field =
+        alluvium_sql::field_of(name, dialect, &catalog::extension_type).map_err(from_binder)?;
     Ok(field.data_type().clone())
 }
 

@@ -1,5 +1,6 @@
 //! The arguments of `generate_series`, in the types that DataFusion's functions take.
 
+use crate::mode::SqlMode;
 use datafusion::arrow::datatypes::{DataType, TimeUnit};
 use datafusion::common::DFSchema;
 use datafusion::error::Result as PlanResult;
@@ -15,11 +16,15 @@ pub(super) enum Elements {
     Fractions,
 }
 
-pub(super) fn unify(args: &mut [Expr], schema: &DFSchema) -> PlanResult<Elements> {
+pub(super) fn unify(args: &mut [Expr], schema: &DFSchema, mode: &SqlMode) -> PlanResult<Elements> {
     let types = args.iter().map(|arg| arg.get_type(schema)).collect::<PlanResult<Vec<_>>>()?;
     let zone = types
         .iter()
         .find_map(|it| if let DataType::Timestamp(_, zone) = it { zone.clone() } else { None });
+    let are_dates =
+        mode.is_postgresql() && !types.iter().any(|it| matches!(it, DataType::Timestamp(..)));
+    let zone = zone.or_else(|| are_dates.then(|| "UTC".into()));
+    let zone = mode.zone_for(&DataType::Timestamp(TimeUnit::Nanosecond, zone.clone())).or(zone);
     let (elements, bound, step) = if types.iter().any(DataType::is_temporal) {
         (Elements::Timestamps, DataType::Timestamp(TimeUnit::Nanosecond, zone), INTERVAL)
     } else if types.iter().any(|it| it.is_floating() || it.is_decimal()) {

@@ -14,8 +14,6 @@ use datafusion::sql::sqlparser::ast::{
     self, DescribeAlias, ShowStatementFilter, ShowStatementOptions, Statement as Sql,
 };
 
-use alluvium_sql::Options;
-
 use super::catalog::provider;
 use super::result::with_output_names;
 use crate::error::unsupported;
@@ -42,7 +40,7 @@ const FUNCTIONS: &str = "
     FROM signatures JOIN information_schema.routines ON routine_name = function_name";
 
 pub(crate) fn statement(whole: &Statement, state: &SessionState) -> PlanResult<LogicalPlan> {
-    let query = |query| super::query(query, Options::default(), state).map(|it| it.plan);
+    let query = |query| super::query(query, false, state).map(|it| it.plan);
     let inner = match whole {
         Statement::Statement(inner) => inner.as_ref(),
         Statement::Explain(explain) => return explained(explain, state),

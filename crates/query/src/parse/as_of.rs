@@ -104,22 +104,6 @@ impl VersionedName {
     }
 }
 
-/// Writes versions out that were joined to their names, as in the text of a parsed statement.
-pub(crate) fn unmark_versions(text: &str) -> String {
-    let mut parts = text.split(MARKER);
-    let mut spelled = parts.next().unwrap_or_default().to_owned();
-    for part in parts {
-        let is_of_version = |c: char| c.is_ascii_alphanumeric() || "@#_-.".contains(c);
-        let (version, rest) = part.split_at(part.find(|c| !is_of_version(c)).unwrap_or(part.len()));
-        let version =
-            Version::decode(version).map_or_else(|| version.to_owned(), |it| it.to_string());
-        // A quoted name ends behind its version.
-        let (quote, rest) = rest.strip_prefix('"').map_or(("", rest), |rest| ("\"", rest));
-        spelled.push_str(&format!("{quote} AS OF {version}{rest}"));
-    }
-    spelled
-}
-
 /// Takes a word apart that [`VersionedName::join`] made, or a plain one.
 pub(crate) fn split_version(word: &str) -> VersionedName {
     let marked = word.rsplit_once(MARKER);

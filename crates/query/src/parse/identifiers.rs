@@ -1,5 +1,10 @@
 //! Case folding and quoting of identifiers.
 
+use super::Relation;
+use super::folding::Folding;
+use super::walk::WalkMut as _;
+use datafusion::sql::sqlparser::ast::VisitMut;
+use datafusion::sql::sqlparser::keywords::Keyword;
 use std::collections::{BTreeMap, BTreeSet};
 
 use datafusion::sql::sqlparser::ast::Ident;
@@ -14,7 +19,13 @@ pub struct Names {
     /// Lower case to the spellings that fold to it.
     folded: BTreeMap<String, BTreeSet<String>>,
     /// Tables that were resolved already, with their schemas, by where the statement names them.
-    tables: BTreeMap<(u64, u64), (String, String)>,
+    tables: BTreeMap<(Location, String), (String, String)>,
+    /// Likewise, those of the built-in schemas that a statement names in another way.
+    built_in: BTreeMap<(Location, String), (String, String)>,
+    /// Whether the tables of `public` are qualified too.
+    pub(crate) names_main: bool,
+    /// Whether a name in lowercase is preferred to one that is spelled as the unquoted word.
+    pub(crate) prefers_lowercase: bool,
 }
 
 impl Names {
@@ -24,14 +35,19 @@ impl Names {
         self.folded.entry(name.to_lowercase()).or_default().insert(name.to_owned());
     }
 
-    /// Says which table the word at `location` names, version included.
-    pub(crate) fn add_table(&mut self, location: Location, schema: &str, name: String) {
-        self.tables.insert((location.line, location.column), (schema.to_owned(), name));
+    /// Records the table that a name means, version included.
+    pub(crate) fn add_table(&mut self, written: &Relation, schema: &str, name: String) {
+        self.tables.insert(key_of(written), (schema.to_owned(), name));
     }
 
-    /// Returns the schema of the table that the word at `location` names.
-    pub(crate) fn schema_at(&self, location: Location) -> Option<&str> {
-        self.tables.get(&(location.line, location.column)).map(|(schema, _)| schema.as_str())
+    pub(crate) fn add_built_in(&mut self, written: &Relation, schema: String, name: String) {
+        self.built_in.insert(key_of(written), (schema, name));
+    }
+
+    /// Returns the schema and the table that a name means.
+    pub(super) fn table(&self, written: &Relation) -> Option<&(String, String)> {
+        let key = key_of(written);
+        self.tables.get(&key).or_else(|| self.built_in.get(&key))
     }
 
     /// Returns the schema and the name of each table, version included.
@@ -39,31 +55,19 @@ impl Names {
         self.tables.values()
     }
 
-    /// Spells every unquoted word as the catalog does, or in lower case when the catalog has no such name.
-    ///
-    /// Quoted words stay. A word keeps its meaning as a keyword, so the grammar does not change.
-    pub(crate) fn fold(&self, mut tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
-        for position in 0..tokens.len() {
-            let is_call =
-                matches!(tokens.get(position + 1).map(|token| &token.token), Some(Token::LParen));
-            let start = tokens[position].span.start;
-            let Token::Word(word) = &mut tokens[position].token else { continue };
-            if let Some((_, table)) = self.tables.get(&(start.line, start.column)) {
-                word.value = table.clone();
-                word.quote_style = Some('"');
-            } else if word.quote_style.is_none() {
-                word.value =
-                    if is_call { word.value.to_lowercase() } else { self.spell(&word.value) };
-            }
-        }
-        tokens
+    /// Spells every unquoted name as the catalog does, or else in lowercase.
+    pub(crate) fn fold(&self, tree: &mut impl VisitMut) {
+        tree.walk_all(&mut Folding(self));
     }
 
-    fn spell(&self, word: &str) -> String {
+    pub(super) fn spell(&self, word: &str) -> String {
+        let folded = word.to_lowercase();
+        if self.prefers_lowercase && self.exact.contains(&folded) {
+            return folded;
+        }
         if self.exact.contains(word) || split_version(word).version.is_some() {
             return word.to_owned();
         }
-        let folded = word.to_lowercase();
         match self.folded.get(&folded).map(|spellings| (spellings.len(), spellings.first())) {
             Some((1, Some(only))) => only.clone(),
             // Several spellings: the word stays as written and is reported as not found.
@@ -71,6 +75,11 @@ impl Names {
             None => folded,
         }
     }
+}
+
+/// The names in a derived query may have no location.
+fn key_of(written: &Relation) -> (Location, String) {
+    (written.location(), written.name().name)
 }
 
 /// Removes the schema from each call of a built-in function, as in `pg_catalog.unnest(..)`.
@@ -84,7 +93,9 @@ pub(super) fn unqualify_calls(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> 
     for token in tokens {
         if token.token == Token::LParen
             && let Some(at) = kept.iter().rposition(|it| !matches!(it.token, Token::Whitespace(_)))
-            && let [.., schema, dot, _name] = &kept[..=at]
+            && let [before @ .., schema, dot, _name] = &kept[..=at]
+// The table of a write is followed by its columns.
+&& !before.last().is_some_and(|it| matches!(super::keyword(it), Some(Keyword::INTO | Keyword::TABLE | Keyword::EXISTS)))
             && dot.token == Token::Period
             && matches!(&schema.token, Token::Word(word) if is_built_in(&word.value))
         {

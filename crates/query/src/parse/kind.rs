@@ -1,20 +1,28 @@
 //! Distinguishes writes from queries by their first words.
 
+use super::statement::{Derived, Statement};
+use super::walk::Walk as _;
+use datafusion::sql::sqlparser::ast::{
+    Expr, GroupByExpr, SetExpr, Statement as SqlStatement, TableFactor, TableWithJoins,
+};
 use datafusion::sql::sqlparser::keywords::Keyword;
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
 
 use super::cursor::Cursor;
-use super::{first_keyword, keyword, tokenize};
+use super::{first_keyword, keyword};
 
 /// Returns whether a statement is a write or DDL, and not a query.
 #[must_use]
 pub fn is_change(sql: &str) -> bool {
-    let Ok(tokens) = tokenize(sql) else { return false };
-    if is_pin(&tokens) {
+    Statement::from(sql).is_change()
+}
+
+pub(super) fn begins_change(tokens: &[TokenWithSpan]) -> bool {
+    if is_pin(tokens) {
         return true;
     }
     matches!(
-        first_keyword(&tokens),
+        first_keyword(tokens),
         Some(
             Keyword::INSERT
                 | Keyword::UPDATE
@@ -30,14 +38,23 @@ pub fn is_change(sql: &str) -> bool {
                 | Keyword::ANALYZE
                 | Keyword::VACUUM
         )
-    ) || is_of_history(&tokens)
-        || is_dml_after_with(&tokens)
+    ) || is_of_history(tokens)
+        || is_dml_after_with(tokens)
 }
 
-/// Returns whether a statement is `WITH .. INSERT`, or the like.
+/// Returns whether a statement has a write in its `WITH` clause, or after it.
 fn is_dml_after_with(tokens: &[TokenWithSpan]) -> bool {
     if first_keyword(tokens) != Some(Keyword::WITH) {
         return false;
+    }
+    let words = Cursor::new(tokens);
+    let is_write = |at: usize| {
+        tokens[at - 1].token == Token::LParen
+            && (words.is(at - 2, "AS") || words.is(at - 2, "MATERIALIZED"))
+            && ["INSERT", "UPDATE", "DELETE", "MERGE"].into_iter().any(|verb| words.is(at, verb))
+    };
+    if (2..tokens.len()).any(is_write) {
+        return true;
     }
     let (mut depth, mut follows_query) = (0_usize, false);
     for token in tokens.iter().filter(|token| !matches!(token.token, Token::Whitespace(_))) {
@@ -67,4 +84,29 @@ pub(crate) fn is_pin(tokens: &[TokenWithSpan]) -> bool {
     let first = tokens.iter().position(|token| !matches!(token.token, Token::Whitespace(_)));
     let words = Cursor::new(tokens);
     first.is_some_and(|first| words.is(first, "PIN") || words.is(first, "UNPIN"))
+}
+
+/// Classifies a derived statement. Any call over a column may be an aggregate.
+#[expect(clippy::wildcard_enum_match_arm, reason = "when in doubt, a query is not streaming")]
+pub(super) fn of_tree(statement: &SqlStatement) -> Derived {
+    let query = match statement {
+        SqlStatement::Query(query) => query,
+        other if super::is_query(other) => return Derived::Query,
+        _ => return Derived::Change,
+    };
+    let is_write = |body: &SetExpr| {
+        matches!(
+            body,
+            SetExpr::Insert(_) | SetExpr::Update(_) | SetExpr::Delete(_) | SetExpr::Merge(_)
+        )
+    };
+    match query.body.as_ref() {
+        body if is_write(body) || query.with.iter().flat_map(|it| &it.cte_tables).any(|it| is_write(&it.query.body)) => Derived::Change,
+        SetExpr::Select(select) if query.with.is_none() && query.order_by.is_none() && select.distinct.is_none() && select.qualify.is_none()
+            && matches!(&select.from[..], [TableWithJoins { relation: TableFactor::Table { .. }, joins }] if joins.is_empty())
+            && matches!(&select.group_by, GroupByExpr::Expressions(keys, _) if keys.is_empty())
+            && !super::has_subquery(select)
+            && !select.projection.any_expr(|it| matches!(it, Expr::Function(call) if call.any_expr(|it| matches!(it, Expr::Identifier(_) | Expr::CompoundIdentifier(_))))) => Derived::StreamingQuery,
+        _ => Derived::Query,
+    }
 }

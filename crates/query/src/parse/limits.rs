@@ -44,6 +44,7 @@ pub(super) fn check_tokens(tokens: &[TokenWithSpan]) -> Result<(), Error> {
             token.token,
             Token::Whitespace(_)
                 | Token::Number(..)
+                | Token::Placeholder(_)
                 | Token::SingleQuotedString(_)
                 | Token::Comma
                 | Token::LParen
@@ -52,11 +53,31 @@ pub(super) fn check_tokens(tokens: &[TokenWithSpan]) -> Result<(), Error> {
         )
     };
     let deepening: Vec<_> = tokens.iter().filter(deepens).map(|token| &token.token).collect();
-    check_value("keywords, identifiers and operators", deepening.len(), TOKENS_MAX)?;
+    check_value(
+        "keywords, identifiers and operators",
+        deepening.len() - in_parameter_casts(tokens),
+        TOKENS_MAX,
+    )?;
     let is_dimension = |pair: &&[&Token]| matches!(pair, [Token::RBracket, Token::LBracket]);
     let dimensions = deepening.windows(2).filter(is_dimension).count();
     check_value("array dimensions", dimensions, DIMENSIONS_MAX)?;
     check_value("levels of nested square brackets", nested(&deepening), NESTED_MAX)
+}
+
+/// Counts the tokens of the casts in a list such as `$1::int, $2::double precision`.
+fn in_parameter_casts(tokens: &[TokenWithSpan]) -> usize {
+    let items = tokens.split(|it| matches!(it.token, Token::Comma | Token::LParen | Token::RParen));
+    let of_item = |item: &[TokenWithSpan]| {
+        let mut solid =
+            item.iter().map(|it| &it.token).filter(|it| !matches!(it, Token::Whitespace(_)));
+        matches!((solid.next()?, solid.next()?), (Token::Placeholder(_), Token::DoubleColon))
+            .then_some(())?;
+        // The longest name of a type has four words.
+        solid.try_fold(1, |count, it| {
+            (matches!(it, Token::Word(_)) && count <= 4).then_some(count + 1)
+        })
+    };
+    items.filter_map(of_item).sum()
 }
 
 fn nested(tokens: &[&Token]) -> usize {

@@ -9,8 +9,7 @@ use std::ops::ControlFlow;
 
 use datafusion::sql::parser::{DFParser, DFParserBuilder, Statement};
 use datafusion::sql::sqlparser::ast::{
-    ExprWithAlias, Ident, ObjectName, Query, Statement as SqlStatement, TableAlias, TableFactor,
-    Visit, Visitor, VisitorMut,
+    ExprWithAlias, Query, Statement as SqlStatement, Visit, Visitor,
 };
 use datafusion::sql::sqlparser::dialect::PostgreSqlDialect;
 use datafusion::sql::sqlparser::keywords::Keyword;
@@ -23,32 +22,39 @@ use cursor::Cursor;
 use identifiers::unqualify_calls;
 use sources::Sources;
 pub(crate) use syntax_error::syntax;
-use walk::{Walk as _, WalkMut as _};
+use walk::Walk as _;
 
 pub(crate) mod as_of;
+pub(crate) mod build;
 pub(crate) mod calls;
 pub(crate) mod cursor;
+mod folding;
 pub(crate) mod identifiers;
 mod kind;
 mod limits;
 pub(crate) mod parameters;
 mod passwords;
 pub(crate) mod precedence;
+mod printing;
 pub(crate) mod relation;
 mod sources;
+pub(crate) mod statement;
+pub(crate) mod substitution;
 mod synonyms;
 mod syntax_error;
 pub(crate) mod table_calls;
 pub(crate) mod unsupported;
 pub(crate) mod walk;
+pub(crate) mod writes;
 
 pub(crate) use alluvium_functions::quoted_if_needed;
-pub(crate) use as_of::{Version, VersionedName, split_version, unmark_versions};
+pub(crate) use as_of::{Version, VersionedName, split_version};
 pub(crate) use identifiers::{Names, normalized, quoted};
 pub use kind::is_change;
 pub(crate) use kind::is_pin;
 pub(crate) use limits::check_bytes;
 pub(crate) use passwords::{may_contain_password, without_found};
+pub(crate) use printing::printed;
 pub(crate) use relation::{CATALOG, MAIN, Relation, SYSTEM, is_main};
 
 /// The dialect of every statement: what psql and its friends send.
@@ -57,129 +63,86 @@ pub(crate) const DIALECT: PostgreSqlDialect = PostgreSqlDialect {};
 /// pgvector's operator for the L1 distance.
 const L1_DISTANCE: &str = "<+>";
 
-/// A statement's tokens before its names are resolved.
+/// A query before its names are resolved.
 pub struct Parsed {
-    tokens: Vec<TokenWithSpan>,
+    tree: Statement,
     /// The tables that it reads, as written.
     pub relations: Vec<Relation>,
 }
 
 impl Parsed {
-    /// Parses `sql` far enough to know its tables.
-    pub fn new(sql: &str) -> Result<Self, Error> {
-        Self::of_tokens(tokenize(sql)?)
+    /// Refuses a statement that is no query.
+    pub fn new(statement: impl Into<statement::Statement>) -> Result<Self, Error> {
+        Self::of_tree(statement.into().tree()?)
     }
 
-    /// Parses tokens far enough to know their tables.
-    pub(crate) fn of_tokens(tokens: Vec<TokenWithSpan>) -> Result<Self, Error> {
-        let tokens = as_of::mark(tokens)?;
-        let statement = check_reads_only(parse_single(tokens.clone())?)?;
-        limits::check(sql_statement(&statement)?)?;
-        unsupported::check(sql_statement(&statement)?)?;
-        let Sources { named, tables: relations, .. } = Sources::of(sql_statement(&statement)?);
-        check_versions(&tokens, &named)?;
-        Ok(Self { tokens, relations })
+    /// Parses the query of a view, which will be stored as text.
+    pub(crate) fn of_view(tokens: Vec<TokenWithSpan>) -> Result<Self, Error> {
+        match tokens
+            .iter()
+            .any(|it| matches!(&it.token, Token::Word(word) if word.value.contains('"')))
+        {
+            true => Err(crate::error::unsupported("a double quote within an identifier in a view")),
+            false => Self::of_tree(parse_tree(tokens)?),
+        }
     }
 
-    /// Parses a statement of any kind, to describe its parameters and its result.
-    pub(crate) fn of_any_kind(sql: &str) -> Result<Self, Error> {
-        let mut tokens = as_of::mark(tokenize(sql)?)?;
-        name_target(&mut tokens);
-        let statement = parse_single(tokens.clone())?;
-        limits::check(sql_statement(&statement)?)?;
-        // What a statement creates does not exist yet.
-        let relations = match first_keyword(&tokens) {
-            Some(Keyword::CREATE) => Vec::new(),
-            _ => Sources::of(sql_statement(&statement)?).tables,
-        };
-        Ok(Self { tokens, relations })
+    fn of_tree(tree: Statement) -> Result<Self, Error> {
+        let tree = check_reads_only(tree)?;
+        Ok(Self { relations: Sources::of(sql_statement(&tree)?).tables, tree })
     }
 
     /// Returns the statement with every name folded by `names`.
-    pub fn resolve(self, names: &Names) -> Result<Statement, Error> {
-        let mut statement = parse_single(names.fold(unqualify_calls(self.tokens)))?;
-        let inner = sql_statement_mut(&mut statement)?;
-        inner.walk_all(&mut NameSchemas { names, names_main: false });
-        inner.walk_all(&mut NameVersions);
-        Ok(statement)
+    pub fn resolve(mut self, names: &Names) -> Result<Statement, Error> {
+        names.fold(sql_statement_mut(&mut self.tree)?);
+        Ok(self.tree)
     }
 }
 
-/// Parses DML or DDL in the standard grammar. Unquoted names in `CREATE` are folded to lowercase.
-pub(crate) fn parse_change(sql: &str) -> Result<SqlStatement, Error> {
-    let mut tokens = as_of::mark(tokenize(sql)?)?;
-    name_target(&mut tokens);
-    tokens.iter_mut().try_for_each(keep_printable)?;
-    let tokens = match first_keyword(&tokens) {
-        Some(Keyword::CREATE) => Names::default().fold(tokens),
-        _ => tokens,
-    };
-    match parse_single(tokens)? {
-        Statement::Statement(mut statement) => {
-            limits::check(statement.as_ref())?;
-            unsupported::check(statement.as_ref())?;
-            precedence::separate_signs(statement.as_mut());
-            Ok(*statement)
+/// Parses a statement of the standard grammar. Unquoted names in `CREATE` are folded to lowercase.
+fn parse_tree(tokens: Vec<TokenWithSpan>) -> Result<Statement, Error> {
+    let (verb, mut tokens) = (first_keyword(&tokens), as_of::mark(tokens)?);
+    writes::adapt(&mut tokens);
+    let mut versioned = Vec::new();
+    for token in &mut tokens {
+        let Token::Word(word) = &mut token.token else { continue };
+        if word.value.contains(as_of::MARKER) {
+            versioned.push(token.span.start);
+        } else if verb == Some(Keyword::CREATE) && word.quote_style.is_none() {
+            word.value = word.value.to_lowercase();
         }
-        other @ (Statement::Explain(_)
-        | Statement::CreateExternalTable(_)
-        | Statement::CopyTo(_)
-        | Statement::Reset(_)) => Err(refused(&other)),
     }
+    let tree = parse_single(unqualify_calls(tokens))?;
+    let statement = sql_statement(&tree)?;
+    limits::check(statement)?;
+    unsupported::check(statement)?;
+    if !versioned.is_empty() && verb != Some(Keyword::DROP) {
+        check_versions(&versioned, &Sources::of(statement).named)?;
+    }
+    Ok(tree)
 }
 
-/// Makes a token one that is the same when the parsed statement is printed and parsed again: the printer takes two quotes in
-/// a text for one that is escaped.
-#[expect(clippy::wildcard_enum_match_arm, reason = "any other token is printed")]
-pub(crate) fn keep_printable(token: &mut TokenWithSpan) -> Result<(), Error> {
-    let refused = |what: &str| Err(Error::NotSupported { what: what.to_owned() });
-    if let Token::Word(word) = &token.token {
-        return match word.quote_style.is_some() && word.value.contains('"') {
-            true => refused("a double quote within an identifier in DML or DDL"),
-            false => Ok(()),
-        };
-    }
-    // Most tokens of a long INSERT are of these kinds, and printing them would double its cost.
-    let has_marker = match &token.token {
-        Token::Number(..) | Token::Comma | Token::LParen | Token::RParen => false,
-        Token::SingleQuotedString(text) => text.contains(as_of::MARKER),
-        other => other.to_string().contains(as_of::MARKER),
-    };
-    if has_marker {
-        return refused("the character U+0001 in DML or DDL");
-    }
-    if let Token::SingleQuotedString(text) | Token::NationalStringLiteral(text) = &mut token.token
-        && text.contains('\'')
-    {
-        *text = text.replace('\'', "''");
-    }
-    Ok(())
+/// Returns the tree of DML or DDL in the standard grammar.
+pub(crate) fn parse_change(
+    statement: impl Into<statement::Statement>,
+) -> Result<SqlStatement, Error> {
+    let tree = statement.into().tree()?;
+    if let Statement::Statement(inner) = tree { Ok(*inner) } else { Err(refused(&tree)) }
 }
 
-/// `INSERT INTO local` and `INSERT INTO directory` name a table, whatever they say to other databases.
-fn name_target(tokens: &mut [TokenWithSpan]) {
-    let mut solid = tokens.iter_mut().filter(|token| !matches!(token.token, Token::Whitespace(_)));
-    let begins = |token: Option<&mut TokenWithSpan>, word| {
-        token.is_some_and(|token| keyword(token) == Some(word))
-    };
-    if begins(solid.next(), Keyword::INSERT)
-        && begins(solid.next(), Keyword::INTO)
-        && let Some(TokenWithSpan { token: Token::Word(word), .. }) = solid.next()
-        && matches!(word.keyword, Keyword::LOCAL | Keyword::DIRECTORY)
-    {
-        word.keyword = Keyword::NoKeyword;
-    }
+/// Returns whether a statement has a table or a `WITH` query of this name in a `FROM` clause.
+pub(crate) fn is_named_in(statement: &SqlStatement, name: &str) -> bool {
+    Sources::of(statement)
+        .named
+        .iter()
+        .any(|it| matches!(&it.parts[..], [only] if normalized(only) == name))
 }
 
 /// Refuses an index that belongs to no table: behind an alias, it would be passed over.
-fn check_versions(tokens: &[TokenWithSpan], tables: &[Relation]) -> Result<(), Error> {
-    let is_table = |place: Location| tables.iter().any(|table| table.location() == place);
-    let is_stray = |token: &&TokenWithSpan| {
-        matches!(&token.token, Token::Word(word) if split_version(&word.value).version.is_some())
-            && !is_table(token.span.start)
-    };
-    tokens.iter().find(is_stray).map_or(Ok(()), |token| {
-        let Location { line, column } = token.span.start;
+fn check_versions(versioned: &[Location], tables: &[Relation]) -> Result<(), Error> {
+    let stray =
+        versioned.iter().find(|place| tables.iter().all(|table| table.location() != **place));
+    stray.map_or(Ok(()), |&Location { line, column }| {
         let message = "AS OF must follow the table name, before its alias".to_owned();
         Err(Error::Syntax { message, line, column })
     })
@@ -191,8 +154,8 @@ pub(crate) fn first_keyword(tokens: &[TokenWithSpan]) -> Option<Keyword> {
 }
 
 /// Parses an expression over one dataset's columns; the whole text must be used.
-pub(crate) fn parse_predicate(text: &str, names: &Names) -> Result<ExprWithAlias, Error> {
-    let tokens = names.fold(unqualify_calls(tokenize(text)?));
+pub(crate) fn parse_predicate(text: &str) -> Result<ExprWithAlias, Error> {
+    let tokens = unqualify_calls(tokenize(text)?);
     let end = end_of(&tokens);
     let parsed = synonyms::parse(tokens, |it| parser(it)?.parse_into_expr());
     let parsed = parsed.map_err(|error| syntax(error, end))?;
@@ -206,7 +169,7 @@ pub(crate) fn parse_predicate(text: &str, names: &Names) -> Result<ExprWithAlias
 /// # Errors
 /// If it is not, or has a subquery.
 pub fn check_condition(text: &str) -> Result<(), Error> {
-    let parsed = parse_predicate(text, &Names::default())?;
+    let parsed = parse_predicate(text)?;
     match parsed.alias.is_some() || has_subquery(&parsed.expr) {
         true => Err(crate::error::invalid("a filter must be one condition without subqueries")),
         false => Ok(()),
@@ -360,46 +323,6 @@ pub(crate) fn refused(statement: &Statement) -> Error {
         | Statement::Reset(_) => text.split_whitespace().next().unwrap_or("an empty statement"),
     };
     Error::NotAQuery { statement: first.to_uppercase() }
-}
-
-/// Qualifies each table with the schema in which it was found, and removes its database.
-pub(crate) struct NameSchemas<'a> {
-    pub(crate) names: &'a Names,
-    /// Whether `public` is added too.
-    pub(crate) names_main: bool,
-}
-
-impl VisitorMut for NameSchemas<'_> {
-    type Break = ();
-
-    fn pre_visit_relation(&mut self, name: &mut ObjectName) -> ControlFlow<()> {
-        if let Some(last) = name.0.last().and_then(|part| part.as_ident())
-            && let Some(schema) = self.names.schema_at(last.span.start)
-            && (self.names_main || schema != MAIN || 2 < name.0.len())
-        {
-            *name = ObjectName::from(vec![Ident::with_quote('"', schema), last.clone()]);
-        }
-        ControlFlow::Continue(())
-    }
-}
-
-/// Gives tables with a version their plain name as alias, so that `t AS OF 5` is still called `t`.
-struct NameVersions;
-
-impl VisitorMut for NameVersions {
-    type Break = ();
-
-    fn pre_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<()> {
-        if let TableFactor::Table { name, alias: alias @ None, .. } = factor {
-            let last = name.0.last().and_then(|part| part.as_ident());
-            let versioned = last.map(|part| split_version(&part.value));
-            if let Some(VersionedName { name, version: Some(_) }) = versioned {
-                let name = Ident::with_quote('"', name);
-                *alias = Some(TableAlias { explicit: true, name, columns: Vec::new(), at: None });
-            }
-        }
-        ControlFlow::Continue(())
-    }
 }
 
 /// The token as an unquoted keyword.

@@ -1,7 +1,8 @@
-//! Parameter binding: writes values into a statement as literals, in place of `$1`, `$2` and so on.
+//! The values of `$1`, `$2` and so on, and their text for statements that have no syntax tree.
 //!
 //! Parameters are found by the tokenizer, so `$1` in a string or a comment is left alone.
 
+use datafusion::sql::sqlparser::ast::Value;
 use std::fmt::Write as _;
 
 use datafusion::sql::sqlparser::keywords::Keyword;
@@ -18,6 +19,11 @@ pub const PARAMETERS_MAX: usize = 65_535;
 pub enum Literal {
     /// NULL.
     Null,
+    /// The NULL of a type.
+    NullOf {
+        /// The type's name in SQL.
+        sql_type: String,
+    },
     /// A truth value.
     Boolean(bool),
     /// A whole number.
@@ -46,7 +52,7 @@ pub enum Literal {
 
 impl Literal {
     /// Returns the digits before and after the point of a decimal, or the most in a list of them.
-    fn decimal_digits(&self) -> Option<(u8, u8)> {
+    pub(super) fn decimal_digits(&self) -> Option<(u8, u8)> {
         if let Self::List(values) = self {
             let mut values = values.iter().filter(|value| **value != Self::Null);
             let first = values.next()?.decimal_digits()?;
@@ -64,6 +70,7 @@ impl Literal {
     fn write(&self, out: &mut String) {
         match self {
             Self::Null => out.push_str("NULL"),
+            Self::NullOf { sql_type } => write_to(out, format_args!("CAST(NULL AS {sql_type})")),
             Self::Boolean(true) => out.push_str("TRUE"),
             Self::Boolean(false) => out.push_str("FALSE"),
             Self::Integer(number @ 0..) => write_to(out, format_args!("{number}")),
@@ -177,7 +184,26 @@ impl ParameterPlaces {
 /// # Errors
 /// [`Error::Syntax`]; [`Error::TooComplex`] for a number that is too high.
 pub fn parameters(text: &str) -> Result<usize, Error> {
-    Ok(places(text)?.into_iter().map(|place| place.number).max().unwrap_or(0))
+    highest(tokens_of(text)?.iter().filter_map(number_at))
+}
+
+pub(super) fn highest(numbers: impl Iterator<Item = usize>) -> Result<usize, Error> {
+    match numbers.max().unwrap_or(0) {
+        count @ ..=PARAMETERS_MAX => Ok(count),
+        value => Err(Error::TooComplex { what: "parameters", value, limit: PARAMETERS_MAX }),
+    }
+}
+
+pub(crate) fn number_of(name: &str) -> Option<usize> {
+    name.strip_prefix('$')?.parse().ok()
+}
+
+pub(crate) fn number_at(token: &TokenWithSpan) -> Option<usize> {
+    if let Token::Placeholder(name) = &token.token { number_of(name) } else { None }
+}
+
+pub(crate) fn number_in(value: &Value) -> Option<usize> {
+    if let Value::Placeholder(name) = value { number_of(name) } else { None }
 }
 
 /// One occurrence of a parameter.
@@ -194,8 +220,7 @@ fn places(text: &str) -> Result<Vec<Occurrence>, Error> {
     let token_at = |index: usize| tokens.get(index).map(|token| &token.token);
     let is_word = |index: usize, keywords: &[Keyword]| matches!(token_at(index), Some(Token::Word(word)) if keywords.contains(&word.keyword));
     let place = |(index, token): (usize, &TokenWithSpan)| {
-        let Token::Placeholder(name) = &token.token else { return None };
-        let number = name.strip_prefix('$')?.parse().ok()?;
+        let number = number_at(token)?;
         let is_cast = token_at(index + 1) == Some(&Token::DoubleColon)
             || (index >= 2
                 && is_word(index - 2, &[Keyword::CAST])
@@ -207,12 +232,7 @@ fn places(text: &str) -> Result<Vec<Occurrence>, Error> {
         Some(Occurrence { number, span: token.span, numeric_end })
     };
     let places: Vec<Occurrence> = tokens.iter().enumerate().filter_map(place).collect();
-    match places.iter().map(|place| place.number).max() {
-        Some(value) if PARAMETERS_MAX < value => {
-            Err(Error::TooComplex { what: "parameters", value, limit: PARAMETERS_MAX })
-        }
-        Some(_) | None => Ok(places),
-    }
+    highest(places.iter().map(|place| place.number)).and(Ok(places))
 }
 
 /// Parses the text of an array of at most one dimension, in which `None` is NULL.

@@ -128,24 +128,3 @@ fn raised(base: Expr, powers: Expr) -> Expr {
     };
     Expr::BinaryOp { left, op: BinaryOperator::PGExp, right }
 }
-
-/// Writes `- -a` as `-(-a)`, in a tree that will be printed: two minus signs begin a comment.
-pub(crate) fn separate_signs(part: &mut impl VisitMut) {
-    part.walk_all(&mut Signs);
-}
-
-struct Signs;
-
-impl VisitorMut for Signs {
-    type Break = ();
-
-    fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
-        if let Expr::UnaryOp { op: UnaryOperator::Minus | UnaryOperator::Plus, expr: operand } =
-            expr
-            && matches!(**operand, Expr::UnaryOp { .. })
-        {
-            **operand = Expr::Nested(operand.clone());
-        }
-        ControlFlow::Continue(())
-    }
-}

@@ -1,22 +1,18 @@
 //! Marks the values of `INSERT` and `UPDATE` that must be converted for their column one by one.
-//!
-//! In a `VALUES` list only the first row is marked, so that a long list stays within the limits of
-//! a statement. [`mark_all_rows`] repeats the mark once the text is parsed.
 
 #![expect(clippy::wildcard_enum_match_arm, reason = "few expressions are constants")]
 
-use std::ops::ControlFlow;
+use crate::parse::build::text;
 
 use datafusion::arrow::datatypes::{DataType, Field};
 use datafusion::sql::sqlparser::ast::{
-    DataType as SqlType, Expr, FunctionArg, FunctionArgExpr, FunctionArguments, GroupByExpr, Query,
-    SelectItem, SetExpr, UnaryOperator, Value, VisitMut, VisitorMut,
+    DataType as SqlType, Expr, GroupByExpr, Query, SelectItem, SetExpr, UnaryOperator, Value,
 };
 
 use alluvium_sql::{SINGLE_VALUE, is_set_function};
 
 use crate::parse::calls::call;
-use crate::parse::walk::{Walk as _, WalkMut as _};
+use crate::parse::walk::Walk as _;
 use crate::semantics::ASSIGN;
 use crate::vector::is_vector;
 
@@ -31,12 +27,13 @@ pub(crate) fn mark_source(source: &mut Query, columns: &[&Field]) {
                 let cells: Vec<&Expr> =
                     values.rows.iter().filter_map(|row| row.get(index)).collect();
                 let to = marked_type(column.data_type(), &cells);
-                if let Some(to) = to.filter(|_| !have_one_type(&cells, column))
-                    && let Some(first) = values.rows.first_mut().and_then(|row| row.get_mut(index))
-                {
-                    let target = [column.name().replace('\'', "''"), to.to_string()];
-                    let target = target.map(|text| Expr::value(Value::SingleQuotedString(text)));
-                    *first = mark(first, target);
+                if let Some(to) = to.filter(|_| !have_one_type(&cells, column)) {
+                    for cell in values.rows.iter_mut().filter_map(|row| row.get_mut(index)) {
+                        *cell = call(
+                            ASSIGN,
+                            vec![cell.clone(), text(column.name()), text(&to.to_string())],
+                        );
+                    }
                 }
             }
             if let [only] = values.rows.as_mut_slice() {
@@ -137,7 +134,6 @@ fn shape(value: &Expr) -> Shape<'_> {
         Expr::UnaryOp { op: UnaryOperator::Minus, expr } if matches!(**expr, Expr::Value(_)) => {
             shape(expr)
         }
-        // A negative parameter is written like this.
         Expr::Cast { data_type: SqlType::BigInt(_), .. } => Shape::Integer { is_short: false },
         Expr::Cast { data_type, .. } => Shape::Cast(data_type),
         _ => Shape::Other,
@@ -159,47 +155,4 @@ fn have_one_type(cells: &[&Expr], column: &Field) -> bool {
         Some(Shape::Fraction { .. } | Shape::Other) => false,
         Some(first) => shapes().all(|shape| shape == first),
     }
-}
-
-/// Gives each cell of a `VALUES` list the mark that the first one of its column has.
-pub(super) fn mark_all_rows(part: &mut impl VisitMut) {
-    part.walk_all(&mut AllRows);
-}
-
-struct AllRows;
-
-impl VisitorMut for AllRows {
-    type Break = ();
-
-    fn post_visit_query(&mut self, query: &mut Query) -> ControlFlow<()> {
-        if let SetExpr::Values(values) = query.body.as_mut()
-            && let Some((first, others)) = values.rows.split_first_mut()
-        {
-            for (index, target) in first.iter().map(target_of).enumerate() {
-                let Some(target) = target else { continue };
-                for cell in others.iter_mut().filter_map(|row| row.get_mut(index)) {
-                    *cell = mark(cell, target.clone());
-                }
-            }
-        }
-        ControlFlow::Continue(())
-    }
-}
-
-fn mark(cell: &Expr, [name, to]: [Expr; 2]) -> Expr {
-    call(ASSIGN, vec![cell.clone(), name, to])
-}
-
-/// Returns the column's name and type in a mark.
-fn target_of(cell: &Expr) -> Option<[Expr; 2]> {
-    let Expr::Function(mark) = cell else { return None };
-    let FunctionArguments::List(list) = &mark.args else { return None };
-    let literal = |argument: &FunctionArg| match argument {
-        FunctionArg::Unnamed(FunctionArgExpr::Expr(value @ Expr::Value(_))) => Some(value.clone()),
-        _ => None,
-    };
-    let ([_, name, to], true) = (list.args.as_slice(), mark.name.to_string() == ASSIGN) else {
-        return None;
-    };
-    Some([literal(name)?, literal(to)?])
 }

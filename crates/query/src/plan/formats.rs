@@ -1,5 +1,7 @@
 //! The text formats of the tables that a plan scans, and of its result.
 
+use crate::semantics::documents::Documents;
+use alluvium_types::Dialect;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{Schema, SchemaRef};
@@ -35,6 +37,11 @@ pub(crate) fn of_expr(expr: &Expr, inputs: &[&LogicalPlan]) -> Option<TextFormat
 /// Coerces the expressions of a plan: see `semantics::formats`.
 pub(crate) fn coerce(plan: LogicalPlan) -> PlanResult<LogicalPlan> {
     Ok(FORMATS.coerce_plan(plan)?.data)
+}
+
+/// Has documents compared by their keys. The formats of the result must be taken before.
+pub(crate) fn compare_documents(plan: LogicalPlan, dialect: Dialect) -> PlanResult<LogicalPlan> {
+    Documents { formats: FORMATS, dialect }.compare_in(plan)
 }
 
 fn of_scan(formats: Formats, scan: &TableScan, column: &str) -> Option<TextFormat> {

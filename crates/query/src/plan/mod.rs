@@ -2,11 +2,16 @@
 //!
 //! It recurses as deep as the statement nests, so it runs on `exec::planning_thread`.
 
+use crate::catalog::postgres::{PG_CATALOG, is_catalog_table};
+use crate::mode::SqlMode;
+use crate::parse::normalized;
+use crate::parse::statement::Statement;
+use crate::schemas;
 use std::sync::Arc;
 
 use datafusion::execution::context::SessionState;
 use datafusion::execution::{FunctionRegistry as _, SendableRecordBatchStream};
-use datafusion::sql::parser::Statement;
+use datafusion::sql::parser::Statement as Tree;
 
 use crate::cache::results::ResultLookup;
 use crate::catalog::QueryCatalog;
@@ -23,7 +28,7 @@ use crate::name_lookup::names_in;
 use crate::parse::{Names, Parsed, is_explained, precedence, sql_statement_mut};
 use crate::scope::QueryScope;
 use crate::search::{self, top_k::use_indexes};
-use crate::semantics::{Literals, typed_plan};
+use crate::semantics::{Typing, typed_plan};
 use crate::sources::Sources;
 use cacheability::is_repeatable;
 use point_lookup::is_point_lookup;
@@ -36,7 +41,7 @@ mod point_lookup;
 pub(crate) mod session;
 mod text_filters;
 mod text_keys;
-mod views;
+pub(crate) mod views;
 
 /// Plans the statements of an engine.
 pub(crate) struct Planner {
@@ -53,6 +58,10 @@ impl Planner {
     ) -> Result<SessionState, Error> {
         let catalog = Arc::new(QueryCatalog::new(Arc::clone(scope)));
         let mut state = self.session.open(catalog, Arc::clone(&scope.stores), memory_bytes)?;
+        state.config_mut().set_extension(Arc::new(scope.mode.clone()));
+        if let Some(zone) = &scope.mode.zone {
+            state.config_mut().options_mut().execution.time_zone = Some(zone.to_string());
+        }
         let start_ns = state
             .execution_props()
             .query_execution_start_time
@@ -80,15 +89,19 @@ impl Planner {
     /// Plans one statement and starts it; no row is read before the answer is polled.
     pub(crate) async fn start(
         &self,
-        sql: &str,
+        sql: &Statement,
         scope: &Arc<QueryScope>,
         memory_bytes: usize,
         stop: &CancelFlag,
     ) -> Result<SendableRecordBatchStream, Error> {
-        let sql = self.session.compatibility.translate(sql);
-        let (statement, literals, names) = self.parse(&sql, scope)?;
-        let lookup =
-            ResultLookup::of(&sql, &scope.dependencies, scope.user.as_ref(), &scope.rights);
+        let (statement, typing, names) = self.resolve(sql, scope)?;
+        if is_explained(&statement) {
+            // It shows what is below a view.
+            scope.require_read_all("EXPLAIN")?;
+        }
+        let lookup = sql.cache_key(&scope.mode).and_then(|key| {
+            ResultLookup::of(&key, &scope.dependencies, scope.user.as_ref(), &scope.rights)
+        });
         if let Some(answer) =
             lookup.as_ref().and_then(|lookup| scope.results.get(lookup, &scope.stats))
         {
@@ -109,7 +122,8 @@ impl Planner {
         });
         let plan = formats::coerce(plan).map_err(recovered)?;
         let formats = formats::with_formats(plan.schema().inner(), &plan);
-        let mut plan = typed_plan(plan, &literals).map_err(recovered)?;
+        let plan = formats::compare_documents(plan, scope.mode.dialect).map_err(recovered)?;
+        let mut plan = typed_plan(plan, &typing).map_err(recovered)?;
         if !scope.bound().is_empty() {
             plan = crate::view::query::inline(plan).map_err(recovered)?;
         }
@@ -132,26 +146,44 @@ impl Planner {
         })
     }
 
-    /// Parses a statement and spells its names as the catalog does.
-    fn parse(&self, sql: &str, scope: &QueryScope) -> Result<(Statement, Literals, Names), Error> {
-        let parsed = Parsed::new(sql)?;
-        let names = names_in(&parsed.relations, scope)?;
+    /// Returns the tree of a query, with its names as the catalog spells them.
+    pub(crate) fn resolve(
+        &self,
+        sql: &Statement,
+        scope: &QueryScope,
+    ) -> Result<(Tree, Typing, Names), Error> {
+        let mut parsed = Parsed::new(sql)?;
+        let mut built_in = Vec::new();
+        parsed.relations.retain(|relation| {
+            let (schema, table) = match &relation.parts[..] {
+                // `pg_catalog` comes first on every search path.
+                [table] if is_catalog_table(&normalized(table)) => (PG_CATALOG.to_owned(), table),
+                [database, schema, table]
+                    if schemas::is_built_in(&schema.value)
+                        && schemas::is_own_database(database, scope) =>
+                {
+                    (normalized(schema), table)
+                }
+                _ => return true,
+            };
+            built_in.push((relation.clone(), schema, normalized(table)));
+            false
+        });
+        let mut names = names_in(&parsed.relations, scope)?;
+        built_in
+            .into_iter()
+            .for_each(|(written, schema, table)| names.add_built_in(&written, schema, table));
         let mut statement = parsed.resolve(&names)?;
         simplify(&mut statement, &|name| self.session.is_aggregate(name))?;
-        let literals = prepare(&mut statement)?;
-        if is_explained(&statement) {
-            // It shows what is below a view.
-            scope.require_read_all("EXPLAIN")?;
-        }
-        Ok((statement, literals, names))
+        let typing = prepare(&mut statement, &scope.mode)?;
+        Ok((statement, typing, names))
     }
 }
 
-/// Prepares a statement for the binder. Returns its numeric literals, which typing needs.
-pub(crate) fn prepare(statement: &mut Statement) -> Result<Literals, Error> {
+/// Prepares a statement for the binder.
+fn prepare(statement: &mut Tree, mode: &SqlMode) -> Result<Typing, Error> {
     let statement = sql_statement_mut(statement)?;
     precedence::restore(statement);
     oid_aliases::expand(statement);
-    assignment::mark_all_rows(statement);
-    Literals::of(statement)
+    Typing::of(statement, mode.clone())
 }

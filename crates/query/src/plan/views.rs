@@ -1,11 +1,13 @@
 //! Plans the views over queries that a statement reads, each with the privileges of its owner.
 
+use crate::mode::SqlMode;
+use crate::semantics::fix_instants;
+use alluvium_types::Dialect;
 use std::sync::Arc;
 
 use datafusion::catalog::TableProvider;
 use datafusion::logical_expr::{Expr, LogicalPlanBuilder};
 
-use alluvium_sql::Options;
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::QueryViewRecord;
 use alluvium_types::{DatasetName, LogIndex, QueryView, Rights};
@@ -24,6 +26,13 @@ use crate::view_sources::with_columns;
 
 /// The most views over queries that one statement expands, counting each use.
 const EXPANSIONS_MAX: usize = 1_024;
+
+/// How the text of a view is bound: see [`alluvium_sql::Options::is_stored`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Reading {
+    AsWritten,
+    Stored,
+}
 
 impl Planner {
     /// Plans the views among the tables of a statement, and binds their names in its scope.
@@ -49,7 +58,7 @@ impl Planner {
     /// Returns the plan of a view that is being defined, with the views in it as scans.
     pub(crate) async fn plan_definition(
         &self,
-        view: (&QueryView, Options),
+        view: (&QueryView, Reading),
         scope: &Arc<QueryScope>,
         memory_bytes: usize,
     ) -> Result<Lowered, Error> {
@@ -71,8 +80,7 @@ impl Planner {
         let inner = inner_scope(&record.view, (record.changed_at, at), rights, scope);
         let (is_open, plan) = (
             scope.can_read_all(),
-            Box::pin(self.plan_query((&record.view, Options { is_stored: true }), inner, budget))
-                .await,
+            Box::pin(self.plan_query((&record.view, Reading::Stored), inner, budget)).await,
         );
         // After a rename in between, the name of a source may have meant another table.
         let current = catalog::query_view(scope.sources.view.as_ref(), &name)?;
@@ -107,7 +115,7 @@ impl Planner {
 
     async fn plan_query(
         &self,
-        (view, options): (&QueryView, Options),
+        (view, reading): (&QueryView, Reading),
         scope: Arc<QueryScope>,
         budget: &mut (usize, usize),
     ) -> Result<Lowered, Error> {
@@ -121,12 +129,15 @@ impl Planner {
             }
         }
         let mut statement = parse_single(tokenize(&view.query)?)?;
-        let literals = prepare(&mut statement)?;
+        let typing = prepare(&mut statement, &scope.mode)?;
         let state = self.state(&scope, memory_bytes)?;
         let lowered =
-            lower::query(query_of_view(&mut statement)?, options, &state).map_err(recovered)?;
-        let plan =
-            super::formats::coerce(lowered.plan).and_then(|plan| typed_plan(plan, &literals));
+            lower::query(query_of_view(&mut statement)?, reading == Reading::Stored, &state)
+                .map_err(recovered)?;
+        let plan = super::formats::coerce(lowered.plan)
+            .and_then(|plan| super::formats::compare_documents(plan, scope.mode.dialect))
+            .and_then(|plan| typed_plan(plan, &typing))
+            .and_then(|plan| fix_instants(plan, &scope.mode, reading == Reading::AsWritten));
         Ok(Lowered { plan: plan.map_err(recovered)?, ..lowered })
     }
 }
@@ -146,5 +157,6 @@ fn inner_scope(
     outer: &QueryScope,
 ) -> Arc<QueryScope> {
     let within = Some(Arc::new(WithinView { sources: view.sources.clone(), defined_at, at }));
-    Arc::new(QueryScope { bound: Arc::default(), within, rights, ..outer.clone() })
+    let mode = SqlMode { dialect: Dialect::of_stored(&view.query).0, ..outer.mode.clone() };
+    Arc::new(QueryScope { mode, bound: Arc::default(), within, rights, ..outer.clone() })
 }

@@ -4,6 +4,7 @@
 //! `assign_to_column(value, 'column', 'type')` converts it at once, so that the rows of a `VALUES`
 //! list need no common type of their own.
 
+use crate::mode::SqlMode;
 use std::sync::Arc;
 
 use datafusion::arrow::array::ArrayRef;
@@ -38,7 +39,8 @@ impl Scope<'_> {
             operand.make_exact();
         }
         *expr = std::mem::take(value);
-        target.map_or(Ok(()), |target| target.apply(expr))?;
+        target
+            .map_or(Ok(()), |target| Assigned { mode: self.mode.clone(), ..target }.apply(expr))?;
         Ok(true)
     }
 }
@@ -82,6 +84,7 @@ fn invalid() -> datafusion::error::DataFusionError {
 struct Assigned {
     column: String,
     to: DataType,
+    mode: SqlMode,
 }
 
 impl Assigned {
@@ -89,7 +92,7 @@ impl Assigned {
         match target {
             [] => Ok(None),
             [Some(ScalarValue::Utf8(Some(column))), Some(ScalarValue::Utf8(Some(to)))] => {
-                Ok(Some(Self { column: column.clone(), to: to.parse()? }))
+                Ok(Some(Self { column: column.clone(), to: to.parse()?, mode: SqlMode::default() }))
             }
             _ => Err(invalid()),
         }
@@ -104,7 +107,7 @@ impl Function for Assigned {
     }
 
     fn evaluate(&self, args: &[ArrayRef]) -> PlanResult<ArrayRef> {
-        alluvium_rows::cast::assign(&args[0], &self.to).map_err(|reason| {
+        self.mode.assign(&args[0], &self.to).map_err(|reason| {
             let message = format!("invalid value for column {:?}: {reason}", self.column);
             ArrowError::CastError(message).into()
         })

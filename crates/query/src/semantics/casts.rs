@@ -3,6 +3,7 @@
 //! Arrow truncates where PostgreSQL rounds. The optimizer also moves a cast to the other side of a
 //! comparison, and pruning casts a file's bounds, whether or not the cast keeps values and order.
 
+use crate::mode::{SqlMode, zone_named_by};
 use datafusion::arrow::array::{Array, ArrayRef, AsArray as _, StringArray, new_null_array};
 use datafusion::arrow::compute::{can_cast_types, concat};
 use datafusion::arrow::datatypes::DataType;
@@ -10,13 +11,14 @@ use datafusion::arrow::error::ArrowError;
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::{Cast, Expr, TryCast};
+use std::sync::Arc;
 
 use super::function::Function;
 use super::rewrite::type_of;
 use crate::vector;
 
 /// Replaces a cast by [`Convert`], unless DataFusion's is right.
-pub(super) fn guard(expr: &mut Expr, schema: &DFSchema) -> PlanResult<bool> {
+pub(super) fn guard(expr: &mut Expr, schema: &DFSchema, mode: &SqlMode) -> PlanResult<bool> {
     let is_try = matches!(expr, Expr::TryCast(_));
     let (Expr::Cast(Cast { expr: value, field }) | Expr::TryCast(TryCast { expr: value, field })) =
         expr
@@ -24,11 +26,12 @@ pub(super) fn guard(expr: &mut Expr, schema: &DFSchema) -> PlanResult<bool> {
         return Ok(false);
     };
     let (from, to) = (type_of(value, schema), field.data_type().clone());
-    if !is_ours(&from, &to) || (!is_try && keeps_values(&from, &to)) {
+    let zone = mode.zone_for(if zone_named_by(&to).is_some() { &to } else { &from });
+    if !is_ours(&from, &to) || (!is_try && zone.is_none() && keeps_values(&from, &to)) {
         return Ok(false);
     }
     *expr = std::mem::take(value.as_mut());
-    Convert { to, is_try }.apply(expr)?;
+    Convert { to, is_try, zone }.apply(expr)?;
     Ok(true)
 }
 
@@ -47,7 +50,7 @@ pub(super) fn hide_from_far_date(expr: &mut Expr) -> bool {
     let is_far = day.unsigned_abs() > DAYS_MAX;
     if is_far {
         let time = std::mem::take(cast.expr.as_mut());
-        *binary.left = Convert { to: DataType::Date32, is_try: false }.call(vec![time]);
+        *binary.left = Convert { to: DataType::Date32, is_try: false, zone: None }.call(vec![time]);
     }
     is_far
 }
@@ -99,12 +102,21 @@ struct Convert {
     to: DataType,
     /// Whether a value that cannot be converted becomes NULL.
     is_try: bool,
+    /// The zone of local times, unless it is the one that the types name.
+    zone: Option<Arc<str>>,
 }
 
 impl Convert {
+    fn convert(&self, values: &dyn Array) -> Result<ArrayRef, ArrowError> {
+        match &self.zone {
+            Some(zone) => alluvium_rows::cast::cast_in(values, &self.to, zone),
+            None => cast(values, &self.to),
+        }
+    }
+
     fn or_null(&self, values: &dyn Array) -> PlanResult<ArrayRef> {
         let half = values.len() / 2;
-        match cast(values, &self.to) {
+        match self.convert(values) {
             Ok(converted) => Ok(converted),
             Err(_) if half == 0 => Ok(new_null_array(&self.to, values.len())),
             Err(_) => {
@@ -124,8 +136,7 @@ impl Function for Convert {
     }
 
     fn evaluate(&self, args: &[ArrayRef]) -> PlanResult<ArrayRef> {
-        let converted =
-            if self.is_try { self.or_null(&args[0])? } else { cast(&args[0], &self.to)? };
+        let converted = if self.is_try { self.or_null(&args[0])? } else { self.convert(&args[0])? };
         match args[0].data_type() {
             DataType::Date32 | DataType::Timestamp(..) if self.to.is_string() => {
                 without_plus(&converted)

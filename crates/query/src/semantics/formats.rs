@@ -3,6 +3,8 @@
 //! DataFusion sees only text: field metadata does not survive all of its rewrites. The format of a
 //! value is found by following it back to a column or a function.
 
+use super::documents::Documents;
+use alluvium_types::Dialect;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{DataType, Schema};
@@ -38,7 +40,7 @@ pub(crate) struct Formats {
 }
 
 impl Formats {
-    fn of_argument(self, expr: &Expr, inputs: &[&LogicalPlan]) -> Option<TextFormat> {
+    pub(super) fn of_argument(self, expr: &Expr, inputs: &[&LogicalPlan]) -> Option<TextFormat> {
         Self { is_argument: true, ..self }.of_expr(expr, inputs)
     }
 
@@ -232,6 +234,7 @@ pub(crate) fn coerce_condition(
     expr: &mut Expr,
     columns: &Schema,
     format_of: &dyn Fn(&str) -> Option<TextFormat>,
+    dialect: Dialect,
 ) -> PlanResult<bool> {
     let fields = columns
         .fields()
@@ -244,7 +247,10 @@ pub(crate) fn coerce_condition(
         let written = text.as_literal().and_then(|it| it.try_as_str()?);
         written.and_then(|it| canonical_text(it, format).ok()).map_or(text, lit)
     };
-    edit_up(expr, &mut |part| Ok(formats.coerce(part, &[&table], normalized)))
+    edit_up(expr, &mut |part| {
+        Ok(formats.coerce(part, &[&table], normalized)
+            | Documents { formats, dialect }.compare(part, &[&table]))
+    })
 }
 
 fn is_untyped_output(plan: &LogicalPlan, nth: usize) -> bool {

@@ -19,6 +19,10 @@ pub(super) trait Function: Debug + Eq + Hash + Send + Sync + Sized + 'static {
     /// Whether an unnamed result column is named as if it were the first argument.
     const IS_NAMED_BY_ARGUMENT: bool = false;
 
+    fn name(&self) -> &'static str {
+        Self::NAME
+    }
+
     fn result_type(&self, first: &DataType) -> DataType;
 
     fn evaluate(&self, args: &[ArrayRef]) -> PlanResult<ArrayRef>;
@@ -77,14 +81,14 @@ struct Udf<F> {
 
 impl<F: Function> ScalarUDFImpl for Udf<F> {
     fn name(&self) -> &str {
-        F::NAME
+        self.function.name()
     }
 
     fn schema_name(&self, args: &[Expr]) -> PlanResult<String> {
         let names: Vec<String> = args.iter().map(|arg| arg.schema_name().to_string()).collect();
         Ok(match names.first().filter(|_| F::IS_NAMED_BY_ARGUMENT) {
             Some(first) => first.clone(),
-            None => format!("{}({})", F::NAME, names.join(",")),
+            None => format!("{}({})", self.name(), names.join(",")),
         })
     }
 

@@ -1,5 +1,6 @@
 //! The second stage: replaces what DataFusion would evaluate wrongly. It changes no type.
 
+use crate::mode::SqlMode;
 use std::sync::Arc;
 
 use datafusion::common::DFSchema;
@@ -25,8 +26,11 @@ impl AnalyzerRule for Guards {
         GUARDS
     }
 
-    fn analyze(&self, plan: LogicalPlan, _config: &ConfigOptions) -> PlanResult<LogicalPlan> {
-        Ok(plan.transform_up_with_subqueries(guard_plan)?.data)
+    fn analyze(&self, plan: LogicalPlan, config: &ConfigOptions) -> PlanResult<LogicalPlan> {
+        // Typing has applied the dialect, which differs between the views of one plan.
+        let zone = config.execution.time_zone.as_deref().filter(|it| *it != "UTC").map(Arc::from);
+        let mode = SqlMode { zone, ..SqlMode::default() };
+        Ok(plan.transform_up_with_subqueries(|node| guard_plan(node, &mode))?.data)
     }
 }
 
@@ -35,28 +39,29 @@ pub(crate) fn guarded_filter(
     mut expr: Expr,
     schema: DFSchema,
     state: &SessionState,
+    mode: &SqlMode,
 ) -> PlanResult<Expr> {
     for rewrite in state.analyzer().function_rewrites() {
         let rewrite = |part| rewrite.rewrite(part, &schema, state.config_options());
         expr = expr.transform_up(rewrite)?.data;
     }
     expr = expr.rewrite(&mut TypeCoercionRewriter::new(&schema))?.data;
-    guard_tree(&mut expr, &schema)?;
+    guard_tree(&mut expr, &schema, mode)?;
     simplifier::simplified(expr, schema, state)
 }
 
-fn guard_plan(mut plan: LogicalPlan) -> PlanResult<Transformed<LogicalPlan>> {
+fn guard_plan(mut plan: LogicalPlan, mode: &SqlMode) -> PlanResult<Transformed<LogicalPlan>> {
     let schema = merge_schema(&plan.inputs());
     let mut is_changed = false;
     if let LogicalPlan::Join(join) = &mut plan {
         // A column of one side may be ambiguous among those of both.
         for (left, right) in &mut join.on {
             for (key, schema) in [(left, join.left.schema()), (right, join.right.schema())] {
-                is_changed |= guard_tree(key, schema)? | keys::key(key, schema)?;
+                is_changed |= guard_tree(key, schema, mode)? | keys::key(key, schema)?;
             }
         }
     }
-    let edited = edit_expressions(plan, &mut |expr| guard_tree(expr, &schema))?;
+    let edited = edit_expressions(plan, &mut |expr| guard_tree(expr, &schema, mode))?;
     let mut guarded = edited.transform_data(|plan| guard_node(plan, &schema))?;
     guarded.transformed |= is_changed;
     Ok(guarded)
@@ -88,9 +93,9 @@ fn unaliased(expr: &mut Expr) -> &mut Expr {
     expr
 }
 
-fn guard_tree(expr: &mut Expr, schema: &DFSchema) -> PlanResult<bool> {
+fn guard_tree(expr: &mut Expr, schema: &DFSchema, mode: &SqlMode) -> PlanResult<bool> {
     edit_up(expr, &mut |node| match node {
-        Expr::Cast(_) | Expr::TryCast(_) => casts::guard(node, schema),
+        Expr::Cast(_) | Expr::TryCast(_) => casts::guard(node, schema, mode),
         Expr::AggregateFunction(call) => aggregates::guard(call, schema),
         Expr::WindowFunction(call) => windows::guard(call, schema),
         _ => Ok(keys::guard(node, schema)? || scalars::guard(node, schema)?),

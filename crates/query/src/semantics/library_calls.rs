@@ -66,7 +66,7 @@ fn make_exact(operands: &mut [Operand<'_>], function: &Function) {
         .for_each(|(it, _)| it.make_exact());
 }
 
-fn sql_types(operands: &[Operand<'_>]) -> Vec<Type> {
+pub(super) fn sql_types(operands: &[Operand<'_>]) -> Vec<Type> {
     let sql_type = |operand: &Operand<'_>| match operand.kind {
         Kind::Text => Type::Unknown,
         Kind::Exact | Kind::Approximate => Type::Numeric,
@@ -146,6 +146,12 @@ impl Scope<'_> {
         let function = resolved(call.function, &types);
         let by = match (&field, &function) {
             (None, _) => Evaluator::Library,
+            (Some(_), Ok(_))
+                if self.mode.is_postgresql()
+                    && matches!(call.function, "to_char" | "to_date" | "to_timestamp") =>
+            {
+                Evaluator::Library
+            }
             (Some(_), Ok(_)) => evaluator(call.function, args, &types),
             (Some(_), Err(_)) => Evaluator::DataFusion,
         };
@@ -157,7 +163,11 @@ impl Scope<'_> {
         let function = function?;
         let own =
             function.data_type(arg_fields.first().map_or(&DataType::Null, |it| it.data_type()));
-        let holds_result = |to: &DataType| !to.is_null() && to.is_floating() == own.is_floating();
+        let holds_result = |to: &DataType| {
+            !to.is_null()
+                && to.is_floating() == own.is_floating()
+                && !(self.mode.is_postgresql() && own.is_temporal())
+        };
         let to = field.map(|it| it.data_type().clone()).filter(holds_result).unwrap_or(own);
         make_exact(&mut self.operands(args.iter_mut()), &function);
         *func = Arc::new(Resolved::udf(function, to));

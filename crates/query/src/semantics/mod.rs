@@ -33,6 +33,9 @@ pub(crate) mod bytea;
 mod casts;
 pub(crate) mod checked_sum;
 mod counts;
+mod dialect;
+pub(crate) mod documents;
+mod floats;
 pub(crate) mod formats;
 mod function;
 mod guards;
@@ -58,15 +61,18 @@ mod times;
 mod typing;
 mod vectors;
 mod windows;
+mod zones;
 
 pub(crate) use arrays::any_of;
 pub(crate) use assignment::{ASSIGN, marker};
+pub(crate) use dialect::dialect_marker;
 pub(crate) use guards::{GUARDS, guarded_filter};
 pub(crate) use keys::{for_statistics, without_key};
-pub(crate) use literals::{Literals, decimal_literal};
+pub(crate) use literals::decimal_literal;
 pub(crate) use rewrite::is_comparison;
 pub(crate) use subqueries::internal_call;
-pub(crate) use typing::{typed_expr, typed_plan};
+pub(crate) use typing::{Typing, typed_expr, typed_plan};
+pub(crate) use zones::fix_instants;
 
 /// Turns off the optimizations that are unsound, and a check that fails on right plans.
 pub(crate) fn configure(options: &mut ConfigOptions) {

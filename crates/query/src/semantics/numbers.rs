@@ -4,6 +4,7 @@
 //! too, and the result is a double: [`AsDouble`] marks it, so that the next operator can go on with
 //! the exact value. A decimal beside a float becomes a double.
 
+use crate::mode::SqlMode;
 use datafusion::arrow::datatypes::DataType;
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::expr::ScalarFunction;
@@ -190,7 +191,12 @@ fn divide_as_integers(sides: &mut [Operand<'_>; 2], digits: Digits) -> bool {
     true
 }
 
-fn quotient(sides: &mut [Operand<'_>; 2], left: Digits, right: Digits) -> Option<Expr> {
+fn quotient(
+    sides: &mut [Operand<'_>; 2],
+    left: Digits,
+    right: Digits,
+    mode: &SqlMode,
+) -> Option<Expr> {
     sides.iter_mut().for_each(Operand::make_exact);
     if left.precision().max(right.precision()) > PRECISION_MAX || left.scale.min(right.scale) < 0 {
         return None;
@@ -198,7 +204,11 @@ fn quotient(sides: &mut [Operand<'_>; 2], left: Digits, right: Digits) -> Option
     sides[0].cast_to(&left.data_type(PRECISION_MAX));
     sides[1].cast_to(&right.data_type(PRECISION_MAX));
     let whole = left.whole + right.scale;
-    let scale = (PRECISION_MAX - whole).min(QUOTIENT_SCALE).max(left.scale + 4);
+    let scale = match mode.is_postgresql() {
+        // The types of sums have far more digits than their values.
+        true => QUOTIENT_SCALE.max(left.scale).max(right.scale),
+        false => (PRECISION_MAX - whole).min(QUOTIENT_SCALE).max(left.scale + 4),
+    };
     let to = Digits { whole, scale }.data_type(PRECISION_MAX);
     Some(Quotient { to }.call(sides.iter_mut().map(|side| std::mem::take(side.expr)).collect()))
 }
@@ -229,7 +239,7 @@ impl Scope<'_> {
             if !has_decimal {
                 return divide_as_integers(sides, left.max(right));
             }
-            let Some(quotient) = quotient(sides, left, right) else { return true };
+            let Some(quotient) = quotient(sides, left, right, &self.mode) else { return true };
             *expr = quotient;
             return true;
         }
@@ -335,11 +345,13 @@ impl Scope<'_> {
 }
 
 /// Gives the average of a decimal the places of a quotient. DataFusion adds four to its argument's.
-pub(super) fn widen_for_average(value: &mut Operand<'_>) -> bool {
+pub(super) fn widen_for_average(value: &mut Operand<'_>, mode: &SqlMode) -> bool {
     /// The digits that the sum and the four further places need.
     const RESERVED: i32 = 13;
     let digits = digits_of(value);
-    let scale = (PRECISION_MAX - RESERVED - digits.whole).min(QUOTIENT_SCALE - 4);
+    let room =
+        if mode.is_postgresql() { PRECISION_MAX } else { PRECISION_MAX - RESERVED - digits.whole };
+    let scale = room.min(QUOTIENT_SCALE - 4);
     value.kind == Kind::Decimal
         && scale > digits.scale
         && value.cast_to(&Digits { scale, ..digits }.data_type(PRECISION_MAX))
@@ -356,6 +368,7 @@ fn has_extract(integer: &Expr) -> bool {
 fn literal_places(args: &[Expr]) -> Option<i32> {
     match args {
         [] => Some(0),
+        [Expr::Literal(ScalarValue::Int32(Some(places @ -30..=30)), _)] => Some(*places),
         [Expr::Literal(ScalarValue::Int64(Some(places @ -30..=30)), _)] => {
             (*places).try_into().ok()
         }

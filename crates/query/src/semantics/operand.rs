@@ -3,6 +3,7 @@
 //! PostgreSQL types `1.5` and `avg(integer)` as `numeric`. Here they are doubles, and [`Kind`]
 //! tells them from the doubles that PostgreSQL has too.
 
+use crate::mode::SqlMode;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::DataType;
@@ -13,8 +14,9 @@ use datafusion::logical_expr::{Expr, LogicalPlan, cast, lit};
 use super::arithmetic::AsDouble;
 use super::counts::is_count;
 use super::function::Function as _;
-use super::literals::{Decimal, Literals};
+use super::literals::Decimal;
 use super::rewrite::{replace, type_of};
+use super::typing::Typing;
 
 /// The functions whose result is `numeric` in PostgreSQL if no argument is a float.
 const NUMERIC_FUNCTIONS: [&str; 20] = [
@@ -56,9 +58,11 @@ pub(super) enum Kind {
 }
 
 /// What the expressions of one plan node read.
+#[derive(Clone)]
 pub(super) struct Scope<'a> {
     pub(super) schema: DFSchema,
-    literals: &'a Literals,
+    pub(super) mode: SqlMode,
+    typing: &'a Typing,
     inputs: Vec<Arc<LogicalPlan>>,
 }
 
@@ -73,13 +77,13 @@ pub(super) struct Operand<'a> {
 }
 
 impl<'a> Scope<'a> {
-    pub(super) fn over(inputs: Vec<Arc<LogicalPlan>>, literals: &'a Literals) -> Self {
+    pub(super) fn over(inputs: Vec<Arc<LogicalPlan>>, typing: &'a Typing) -> Self {
         let schema = merge_schema(&inputs.iter().map(AsRef::as_ref).collect::<Vec<_>>());
-        Self { schema, literals, inputs }
+        Self { schema, mode: typing.mode.clone(), typing, inputs }
     }
 
-    pub(super) fn of_columns(schema: DFSchema, literals: &'a Literals) -> Self {
-        Self { schema, literals, inputs: Vec::new() }
+    pub(super) fn of_columns(schema: DFSchema, typing: &'a Typing) -> Self {
+        Self { schema, mode: typing.mode.clone(), typing, inputs: Vec::new() }
     }
 
     pub(super) fn operand<'e>(&self, expr: &'e mut Expr) -> Operand<'e> {
@@ -115,8 +119,11 @@ impl<'a> Scope<'a> {
 
     fn decimal_of(&self, literal: &ScalarValue) -> Option<Decimal> {
         match literal {
-            ScalarValue::Float64(Some(value)) => self.literals.exact(*value),
+            ScalarValue::Float64(Some(value)) => self.typing.literals.exact(*value),
             ScalarValue::Int64(Some(value)) => {
+                Some(Decimal { unscaled: (*value).into(), scale: 0 })
+            }
+            ScalarValue::Int32(Some(value)) => {
                 Some(Decimal { unscaled: (*value).into(), scale: 0 })
             }
             ScalarValue::Utf8(Some(text)) => Decimal::parse(text),

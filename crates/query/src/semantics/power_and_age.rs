@@ -22,9 +22,12 @@ const MONTHS_OF_YEAR: i32 = 12;
 
 /// Returns the functions.
 pub(crate) fn arithmetic() -> [ScalarUDF; 2] {
-    let numbers = Signature::exact(vec![DataType::Float64; 2], Volatility::Immutable);
     let moments = Signature::user_defined(Volatility::Immutable);
-    [ScalarUDF::from(Power { signature: numbers }), ScalarUDF::from(Age { signature: moments })]
+    [power_function(), ScalarUDF::from(Age { signature: moments })]
+}
+
+pub(super) fn power_function() -> ScalarUDF {
+    Power { signature: Signature::exact(vec![DataType::Float64; 2], Volatility::Immutable) }.into()
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]

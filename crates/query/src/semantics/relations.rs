@@ -10,11 +10,11 @@ use datafusion::logical_expr::expr_rewriter::{NamePreserver, coerce_plan_expr_fo
 use datafusion::logical_expr::{Expr, LogicalPlan, LogicalPlanBuilder, Union, Values};
 use datafusion::optimizer::analyzer::type_coercion::TypeCoercionRewriter;
 
-use super::literals::Literals;
 use super::numbers::{to_doubles, unify_numbers};
 use super::operand::{Kind, Operand, Scope, has};
 use super::rewrite::{outputs, project, replace, type_of};
 use super::times::unify_times;
+use super::typing::Typing;
 use super::unsupported;
 use super::vectors::unify_vectors;
 
@@ -25,16 +25,16 @@ pub(super) fn type_node(
     plan: LogicalPlan,
     planned: &DFSchema,
     mut is_changed: bool,
-    literals: &Literals,
+    typing: &Typing,
 ) -> PlanResult<Transformed<LogicalPlan>> {
     let plan = match plan {
         LogicalPlan::Union(union) if is_changed || !has_one_schema(&union) => {
-            return type_union(&union, literals).map(Transformed::yes);
+            return type_union(&union, typing).map(Transformed::yes);
         }
-        LogicalPlan::Values(values) if is_changed => type_values(values, literals)?,
+        LogicalPlan::Values(values) if is_changed => type_values(values, typing)?,
         LogicalPlan::Join(mut join) if !join.on.is_empty() => {
             let [left, right] =
-                [&join.left, &join.right].map(|side| Scope::over(vec![Arc::clone(side)], literals));
+                [&join.left, &join.right].map(|side| Scope::over(vec![Arc::clone(side)], typing));
             for (one, other) in &mut join.on {
                 is_changed |= left.compare(&mut [left.operand(one), right.operand(other)]);
             }
@@ -73,10 +73,10 @@ pub(super) fn unify(column: &mut [Operand<'_>]) -> bool {
         || super::arrays::unify_elements(column)
 }
 
-fn type_union(union: &Union, literals: &Literals) -> PlanResult<LogicalPlan> {
+fn type_union(union: &Union, typing: &Typing) -> PlanResult<LogicalPlan> {
     let (mut exprs, inputs): (Vec<_>, Vec<_>) = union.inputs.iter().map(outputs).unzip();
     let scopes: Vec<_> =
-        inputs.iter().map(|it| Scope::over(vec![Arc::clone(it)], literals)).collect();
+        inputs.iter().map(|it| Scope::over(vec![Arc::clone(it)], typing)).collect();
     for index in 0..union.schema.fields().len() {
         let mut column: Vec<&mut Expr> = exprs.iter_mut().map(|row| &mut row[index]).collect();
         let names: Vec<_> =
@@ -93,8 +93,8 @@ fn type_union(union: &Union, literals: &Literals) -> PlanResult<LogicalPlan> {
     TypeCoercionRewriter::coerce_union(union)
 }
 
-fn type_values(mut values: Values, literals: &Literals) -> PlanResult<LogicalPlan> {
-    let scope = Scope::over(Vec::new(), literals);
+fn type_values(mut values: Values, typing: &Typing) -> PlanResult<LogicalPlan> {
+    let scope = Scope::over(Vec::new(), typing);
     let mut is_retyped = false;
     for (index, field) in values.schema.fields().iter().enumerate() {
         let is_planned =

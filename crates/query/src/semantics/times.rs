@@ -217,6 +217,12 @@ impl Scope<'_> {
         if !are_mixed(operands) {
             return unify_units(operands);
         }
+        if operands.iter().any(|it| self.mode.zone_for(&it.data_type).is_some()) {
+            operands
+                .iter_mut()
+                .filter(|it| it.kind != Kind::Text)
+                .for_each(|it| _ = super::zones::to_instant(it));
+        }
         let zoned = operands.iter().find(|operand| zone_of(operand).is_some());
         let zone = zoned.and_then(zone_of);
         let (zone, date_zone) = match zoned.map(|zoned| &*zoned.expr) {
@@ -255,6 +261,24 @@ impl Scope<'_> {
         is_moved
     }
 
+    /// Truncates a date in microseconds where nanoseconds would overflow, or a cast hides the unit.
+    pub(super) fn widen_truncated_date(&self, expr: &mut Expr) -> bool {
+        let (inner, is_cast) = match expr {
+            Expr::Cast(it) => (it.expr.as_mut(), true),
+            other => (other, false),
+        };
+        let Expr::ScalarFunction(call) = inner else { return false };
+        let ("date_trunc", [_, day], false) =
+            (call.func.name(), &mut call.args[..], self.mode.is_postgresql())
+        else {
+            return false;
+        };
+        let mut day = self.operand(day);
+        is_date(&day)
+            && (is_cast || exceeds_nanoseconds(day.expr))
+            && day.cast_to(&DataType::Timestamp(TimeUnit::Microsecond, None))
+    }
+
     /// Types `+` and `-` so that no part of either side is cut off.
     pub(super) fn type_time_arithmetic(&self, expr: &mut Expr) -> bool {
         let Expr::BinaryExpr(binary) = expr else { return false };
@@ -277,7 +301,9 @@ impl Scope<'_> {
         let needed = needed.unwrap_or(TimeUnit::Microsecond);
         let to = match &time.data_type {
             DataType::Date32 | DataType::Date64 => match constant(span.expr) {
-                Some(ScalarValue::IntervalMonthDayNano(Some(days))) if days.nanoseconds == 0 => {
+                Some(ScalarValue::IntervalMonthDayNano(Some(days)))
+                    if days.nanoseconds == 0 && !self.mode.is_postgresql() =>
+                {
                     return false;
                 }
                 _ => DataType::Timestamp(needed.max(TimeUnit::Microsecond), None),

@@ -1,5 +1,9 @@
 //! The first stage: decides the type of every expression, before DataFusion coerces any.
 
+use super::literals::Literals;
+use crate::error::Error;
+use crate::mode::SqlMode;
+use datafusion::sql::sqlparser::ast::Visit;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::DataType;
@@ -14,7 +18,7 @@ use datafusion::optimizer::analyzer::type_coercion::TypeCoercionRewriter;
 use super::any_list::AnyToInList;
 use super::arithmetic::AsDouble;
 use super::function::Function as _;
-use super::literals::Literals;
+
 use super::numbers::{
     compare_numbers, to_doubles, unify_numbers, widen_for_average, widen_for_default,
 };
@@ -24,40 +28,62 @@ use super::vectors::unify_vectors;
 use super::{relations, rows, subqueries, times, windows};
 use crate::functions::aggregate::Aggregate;
 
-/// Types a plan that was lowered from a statement with these literals.
-pub(crate) fn typed_plan(plan: LogicalPlan, literals: &Literals) -> PlanResult<LogicalPlan> {
-    Ok(type_plan(plan, literals)?.data)
+/// What typing needs to know of a statement.
+#[derive(Debug)]
+pub(crate) struct Typing {
+    pub(super) literals: Literals,
+    pub(super) mode: SqlMode,
+}
+
+impl Typing {
+    pub(crate) fn of(syntax: &impl Visit, mode: SqlMode) -> Result<Self, Error> {
+        Ok(Self { literals: Literals::of(syntax)?, mode })
+    }
+
+    pub(crate) fn without_literals(mode: SqlMode) -> Self {
+        Self { literals: Literals::default(), mode }
+    }
+}
+
+pub(crate) fn typed_plan(plan: LogicalPlan, typing: &Typing) -> PlanResult<LogicalPlan> {
+    Ok(type_plan(plan, typing)?.data)
 }
 
 /// Types an expression without subqueries.
-pub(crate) fn typed_expr(
-    mut expr: Expr,
-    schema: DFSchema,
-    literals: &Literals,
-) -> PlanResult<Expr> {
-    Scope::of_columns(schema, literals).type_tree(&mut expr)?;
+pub(crate) fn typed_expr(mut expr: Expr, schema: DFSchema, typing: &Typing) -> PlanResult<Expr> {
+    Scope::of_columns(schema, typing).type_tree(&mut expr)?;
     Ok(expr)
 }
 
-fn type_plan(plan: LogicalPlan, literals: &Literals) -> PlanResult<Transformed<LogicalPlan>> {
+fn type_plan(plan: LogicalPlan, typing: &Typing) -> PlanResult<Transformed<LogicalPlan>> {
     let planned_types = Arc::clone(plan.schema());
-    let typed = plan.map_children(|input| type_plan(input, literals))?;
+    let typed = plan.map_children(|input| type_plan(input, typing))?;
     let typed = typed.transform_data(|plan| {
         let inputs = plan.inputs().into_iter().cloned().map(Arc::new).collect();
-        let scope = Scope::over(inputs, literals);
-        plan.map_subqueries(|subquery| type_plan(subquery, literals))?
+        let scope = Scope::over(inputs, typing);
+        plan.map_subqueries(|subquery| type_plan(subquery, typing))?
             .transform_data(|plan| edit_expressions(plan, &mut |expr| scope.type_tree(expr)))
     })?;
     let is_changed = typed.transformed;
-    typed.transform_data(|plan| relations::type_node(plan, &planned_types, is_changed, literals))
+    typed.transform_data(|plan| relations::type_node(plan, &planned_types, is_changed, typing))
 }
 
 impl Scope<'_> {
     fn type_tree(&self, expr: &mut Expr) -> PlanResult<bool> {
+        if let Some(dialect) = super::dialect::take_marker(expr) {
+            let mut scope = self.clone();
+            scope.mode.dialect = dialect;
+            return scope.type_tree(expr).and(Ok(true));
+        }
         Ok(self.expand(expr)?
+            | self.widen_truncated_date(expr)
             | edit_children(expr, &mut |child| self.type_tree(child))?
+            | self.adapt_operands(expr)?
+            | self.localize_operands(expr)
             | self.resolve_call(expr)?
-            | self.type_node(expr)?)
+            | self.type_node(expr)?
+            | self.localize_arithmetic(expr)
+            | self.adapt_result(expr))
     }
 
     /// Writes a shorthand as the comparisons that it stands for, so that each is typed by itself.
@@ -133,7 +159,7 @@ impl Scope<'_> {
                 let mut args = self.operands(args);
                 has(&args, Kind::Decimal) && to_doubles(&mut args)
             }
-            ("avg", [value]) => widen_for_average(&mut self.operand(value)),
+            ("avg", [value]) => widen_for_average(&mut self.operand(value), &self.mode),
             // DataFusion casts the default to the type of the value.
             ("lag" | "lead", [value, _, default]) => {
                 let mut both = self.operands([value, default]);

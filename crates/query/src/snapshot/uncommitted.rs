@@ -2,6 +2,9 @@
 //!
 //! They never reach a cache that queries share.
 
+use crate::mode::SqlMode;
+use alluvium_state_machine::{Previewed, View};
+use alluvium_types::DatasetOptions;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -37,6 +40,8 @@ pub struct Pending {
     pub names: Arc<SessionNames>,
     /// What `now()` returns, in milliseconds since 1970; by default the start of the statement.
     pub now_ms: Option<u64>,
+    /// The session's time zone, as [`SqlMode::zone`].
+    pub zone: Option<Arc<str>>,
 }
 
 /// The settings of a session that decide what a table's name means.
@@ -88,6 +93,15 @@ pub struct ChangedRows {
 }
 
 impl Pending {
+    /// Returns the mode of a statement that sees these changes.
+    ///
+    /// # Errors
+    /// If the metadata cannot be read.
+    pub fn mode(&self, view: &dyn View) -> Result<SqlMode, Error> {
+        let dialect = catalog::dialect(&Previewed::new(view, self.catalog.as_ref()))?;
+        Ok(SqlMode { dialect, zone: self.zone.clone() })
+    }
+
     /// Returns changes under which a scan sees only unsealed rows.
     #[must_use]
     pub fn without_files() -> Self {
@@ -166,6 +180,26 @@ impl Pending {
         let made = DatasetAt::with_schema(record, register.schema.clone(), at);
         self.made.insert(register.name.to_string(), made);
         dataset
+    }
+
+    /// Makes rows readable as a table without a key, for one statement.
+    ///
+    /// # Panics
+    /// If the name is not that of a table.
+    pub fn bind(&mut self, name: &str, schema: Schema, at: LogIndex, rows: Vec<RecordBatch>) {
+        let (name, bucket) =
+            (name.parse().expect("a table's name"), "local".parse().expect("a bucket's name"));
+        let schema = Schema { key_columns: Vec::new(), ..schema };
+        let dataset =
+            self.make(&Register { name, schema, bucket, options: DatasetOptions::standard() }, at);
+        rows.into_iter().for_each(|rows| self.add(dataset, rows));
+    }
+
+    /// Replaces the changes of one table's rows by those that `other` has.
+    pub fn adopt(&mut self, dataset: DatasetKey, other: &Self) {
+        self.forget(dataset);
+        self.changed.extend(other.changed.get(&dataset).map(|it| (dataset, it.clone())));
+        self.removed.extend(other.removed.get(&dataset).map(|it| (dataset, it.clone())));
     }
 
     /// Ends a dataset, and forgets what was changed in it.

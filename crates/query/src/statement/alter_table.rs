@@ -2,21 +2,24 @@
 //!
 //! Each action names a column as it was before the first action.
 
+use crate::parse::{MAIN, Names};
+use alluvium_state_machine::catalog;
+use alluvium_types::declared_length;
+use datafusion::sql::sqlparser::ast::ColumnDef;
+use datafusion::sql::sqlparser::ast::helpers::stmt_create_table::CreateTableBuilder;
 use std::sync::Arc;
 
 use datafusion::sql::sqlparser::ast::{
-    AlterColumnOperation, AlterTable, AlterTableOperation, Ident, ObjectName,
-    Statement as SqlStatement, TableConstraint,
+    AlterColumnOperation, AlterTable, AlterTableOperation, Ident, ObjectName, TableConstraint,
 };
 
 use alluvium_types::{Definition, Field, Object, Property, SchemaChange};
 
-use super::create_table::check_vector;
 use super::ddl::{Ddl, DdlAction, TableDefinition};
 use super::defaults::stored;
 use super::{Change, column};
 use crate::error::{Error, invalid, unsupported};
-use crate::parse::{normalized, parse_change, quoted};
+use crate::parse::{normalized, quoted};
 use crate::plan::Planner;
 use crate::scope::QueryScope;
 use crate::snapshot::DatasetAt;
@@ -40,25 +43,25 @@ impl Planner {
             }
             found => found?,
         };
-        let (name, mut steps, mut defaults) = (dataset.name().to_owned(), Vec::new(), Vec::new());
+        let (name, mut steps, mut properties) = (dataset.name().to_owned(), Vec::new(), Vec::new());
         for operation in alter.operations {
             let within = (scope, memory_bytes);
-            steps.extend(self.steps(operation, (&dataset, &mut defaults), within).await?);
+            steps.extend(self.steps(operation, (&dataset, &mut properties), within).await?);
         }
-        if defaults.is_empty() {
+        if properties.is_empty() {
             return Ok(Change::Alter { name: Some(name), steps });
         }
         let is_added = |column: &String| {
             steps.iter().any(|step| matches!(step, SchemaChange::Add(it) if it.name == *column))
         };
         let (mut before, mut after, mut filled) = (Vec::new(), Vec::new(), Vec::new());
-        for (column, text) in defaults {
+        for (column, property) in properties {
             let is_added = is_added(&column);
-            filled.extend(is_added.then(|| format!("{} = DEFAULT", quoted(&column))));
-            let set = Definition::SetProperty(
-                Object::Dataset(dataset.key()),
-                Property::Default(column, text),
+            filled.extend(
+                (is_added && matches!(property, Property::Default(..)))
+                    .then(|| format!("{} = DEFAULT", quoted(&column))),
             );
+            let set = Definition::SetProperty(Object::Dataset(dataset.key()), property);
             if is_added { &mut after } else { &mut before }.push(DdlAction::Define(set));
         }
         let fill = format!("UPDATE public.{} SET {}", quoted(&name), filled.join(", "));
@@ -72,7 +75,7 @@ impl Planner {
     async fn steps(
         &self,
         operation: AlterTableOperation,
-        (dataset, defaults): (&DatasetAt, &mut Vec<(String, Option<String>)>),
+        (dataset, properties): (&DatasetAt, &mut Vec<(String, Property)>),
         within: (&Arc<QueryScope>, usize),
     ) -> Result<Vec<SchemaChange>, Error> {
         match operation {
@@ -82,12 +85,12 @@ impl Planner {
                 column_position: None,
                 ..
             } => {
-                let (added, default) = self.field(&column_def.to_string(), within).await?;
+                let (added, own) = self.field(column_def, within).await?;
                 let is_there = dataset.schema.fields.iter().any(|field| field.name == added.name);
                 let is_done = if_not_exists && is_there;
-                if default.is_some() && !is_done {
-                    defaults.push((added.name.clone(), default));
-                }
+                properties.extend(
+                    own.into_iter().filter(|_| !is_done).map(|it| (added.name.clone(), it)),
+                );
                 Ok(if is_done { Vec::new() } else { vec![SchemaChange::Add(added)] })
             }
             AlterTableOperation::DropColumn {
@@ -114,10 +117,10 @@ impl Planner {
                 column_name,
                 op: AlterColumnOperation::SetDataType { data_type, using: None, .. },
             } => {
-                let column = named(dataset, column_name)?;
-                check_vector(&column, &data_type)?;
-                let to = self.field(&format!("altered {data_type}"), within).await?.0.data_type;
-                Ok(vec![SchemaChange::Widen { column, to }])
+                let name = Ident::with_quote('"', named(dataset, column_name)?);
+                let altered = ColumnDef { name, data_type, options: Vec::new() };
+                let (field, mut own) = self.field(altered, within).await?;
+                retyped(field, own.pop(), (dataset, properties), within.0)
             }
             AlterTableOperation::AlterColumn {
                 column_name,
@@ -126,10 +129,12 @@ impl Planner {
             } => {
                 let column = named(dataset, column_name)?;
                 let text = match op {
-                    AlterColumnOperation::SetDefault { value } => stored(&column, &value)?,
+                    AlterColumnOperation::SetDefault { value } => {
+                        stored(&column, &value, within.0.mode.dialect)?
+                    }
                     _ => None,
                 };
-                defaults.push((column, text));
+                properties.push((column.clone(), Property::Default(column, text)));
                 Ok(Vec::new())
             }
             AlterTableOperation::AddConstraint {
@@ -140,29 +145,55 @@ impl Planner {
         }
     }
 
-    /// Returns what `CREATE TABLE` makes of a column, and its default.
+    /// Returns what `CREATE TABLE` makes of a column, and its properties.
     async fn field(
         &self,
-        column: &str,
+        mut column: ColumnDef,
         (scope, memory_bytes): (&Arc<QueryScope>, usize),
-    ) -> Result<(Field, Option<String>), Error> {
-        let statement = parse_change(&format!("CREATE TABLE public.altered ({column})"))?;
-        let SqlStatement::CreateTable(create) = statement else {
-            unreachable!("it says CREATE TABLE")
-        };
-        let TableDefinition { table, mut properties, .. } =
+    ) -> Result<(Field, Vec<Property>), Error> {
+        column.name.value = normalized(&column.name);
+        Names::default().fold(&mut column);
+        let create = CreateTableBuilder::new([MAIN, "altered"].map(Ident::new).to_vec().into())
+            .columns(vec![column])
+            .build();
+        let TableDefinition { table, properties, .. } =
             self.create(create, Vec::new(), (scope, memory_bytes)).await?;
         if !table.key_columns.is_empty() {
             return Err(unsupported("changing the primary key of a table"));
         }
         let schema = alluvium_rows::from_arrow(&table.schema, &[]);
         let schema = schema.map_err(|error| invalid(error.to_string()))?;
-        let default =
-            if let Some(Property::Default(_, text)) = properties.pop() { text } else { None };
-        Ok((schema.fields.into_iter().next().expect("it has one column"), default))
+        Ok((schema.fields.into_iter().next().expect("it has one column"), properties))
     }
 }
 
 fn named(dataset: &DatasetAt, name: Ident) -> Result<String, Error> {
     column(dataset, &ObjectName::from(vec![name]))
+}
+
+/// Gives a column another type. No row is read, so its length cannot decrease.
+fn retyped(
+    Field { name: column, data_type: to, .. }: Field,
+    new: Option<Property>,
+    (dataset, properties): (&DatasetAt, &mut Vec<(String, Property)>),
+    scope: &QueryScope,
+) -> Result<Vec<SchemaChange>, Error> {
+    let old =
+        catalog::declared_types(scope.sources.view.as_ref(), &Object::Dataset(dataset.key()))?
+            .remove(&column);
+    let new = if let Some(Property::DeclaredType(_, name)) = new { name } else { None };
+    let limit =
+        |name: &Option<String>| name.as_deref().and_then(declared_length).unwrap_or(usize::MAX);
+    if limit(&new) < limit(&old) {
+        return Err(unsupported(format!(
+            "a lower length for column {column:?}; a type can only be widened"
+        )));
+    }
+    if old.is_some() || new.is_some() {
+        properties.push((column.clone(), Property::DeclaredType(column.clone(), new)));
+        if dataset.schema.field(&column).is_some_and(|it| it.data_type == to) {
+            return Ok(Vec::new());
+        }
+    }
+    Ok(vec![SchemaChange::Widen { column, to }])
 }

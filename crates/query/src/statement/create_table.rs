@@ -1,5 +1,7 @@
 //! `CREATE TABLE`: columns, defaults, one primary key and the settings of `WITH`; or a query.
 
+use crate::parse::writes::NOTHING;
+use alluvium_types::Dialect;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{
@@ -24,7 +26,7 @@ use super::{NewTable, defaults, maintenance, relation_of};
 use crate::error::{Error, invalid, unsupported};
 use crate::exec::error_mapping::from_datafusion;
 use crate::parse::cursor::{Cursor, words};
-use crate::parse::{offsets, parse_change, unmark_versions};
+use crate::parse::{offsets, parse_change};
 use crate::plan::Planner;
 use crate::schemas::{is_temporary, new_name};
 use crate::scope::QueryScope;
@@ -129,12 +131,18 @@ impl Planner {
             (vec![Ident::new("new")].into(), false, None);
         let if_absent = create.if_not_exists;
         if let Some(mut query) = create.query.take() {
-            if !create.columns.is_empty() || !create.constraints.is_empty() {
-                return Err(unsupported("CREATE TABLE AS with a column list; name them with AS"));
+            if create.columns.iter().any(|it| it.data_type.to_string() != NOTHING)
+                || !create.constraints.is_empty()
+            {
+                return Err(unsupported(
+                    "CREATE TABLE AS with types or constraints; cast the columns",
+                ));
             }
             name_calls(&mut query);
-            let rows = unmark_versions(&query.to_string());
-            let schema = storable(&self.plan(&rows, scope, memory_bytes).await?.columns);
+            let rows = scope.derive(*query);
+            let planned = self.plan(&rows, scope, memory_bytes).await?;
+            let schema =
+                storable(&super::create_as::columns(&planned, &create.columns, &scope.mode)?);
             let table = NewTable { name, schema, key_columns: Vec::new(), if_absent };
             return Ok(TableDefinition {
                 table,
@@ -143,10 +151,10 @@ impl Planner {
                 rows: Some(rows),
             });
         }
-        let properties = take_properties(&mut create)?;
+        let properties = take_properties(&mut create, scope.mode.dialect)?;
         check_clauses(&create)?;
-        let (schema, key_columns) =
-            columns(create).map_err(|error| from_datafusion(error, &scope.stats, 0))?;
+        let (schema, key_columns) = columns(create, scope.mode.dialect)
+            .map_err(|error| from_datafusion(error, &scope.stats, 0))?;
         let table = NewTable { name, schema, key_columns, if_absent };
         Ok(TableDefinition { table, settings, properties, rows: None })
     }
@@ -171,7 +179,7 @@ fn check_clauses(create: &CreateTable) -> Result<(), Error> {
 }
 
 /// Returns the columns, and the names of those in the primary key.
-fn columns(create: CreateTable) -> PlanResult<(SchemaRef, Vec<String>)> {
+fn columns(create: CreateTable, dialect: Dialect) -> PlanResult<(SchemaRef, Vec<String>)> {
     let (mut keys, mut fields) = (Vec::new(), Vec::<ArrowField>::new());
     for constraint in &create.constraints {
         let TableConstraint::PrimaryKey(key) = constraint else { continue };
@@ -193,7 +201,7 @@ fn columns(create: CreateTable) -> PlanResult<(SchemaRef, Vec<String>)> {
         let is_required = options().any(|it| *it == ColumnOption::NotNull)
             || keys.iter().any(|key| key.contains(&name));
         let format = take_format(&mut column.data_type);
-        let data_type = stored_type(&crate::lower::data_type(&column.data_type)?);
+        let data_type = stored_type(&crate::lower::data_type(&column.data_type, dialect)?);
         fields
             .push(format.into_iter().fold(ArrowField::new(name, data_type, !is_required), marked));
     }
@@ -250,6 +258,14 @@ pub fn storable(result: &Schema) -> SchemaRef {
     Arc::new(Schema::new(result.fields().iter().map(column).collect::<Vec<_>>()))
 }
 
+/// Returns the schema in which a statement keeps an intermediate result.
+///
+/// # Errors
+/// If two columns have one name, or a type cannot be stored.
+pub fn table_schema(result: &Schema) -> Result<alluvium_types::Schema, Error> {
+    alluvium_rows::from_arrow(&storable(result), &[]).map_err(|error| invalid(error.to_string()))
+}
+
 /// Names a column that is a call after its function, as PostgreSQL does.
 pub(super) fn name_calls(query: &mut Query) {
     let mut body = query.body.as_mut();
@@ -272,9 +288,9 @@ pub(super) fn name_calls(query: &mut Query) {
     }
 }
 
-/// Returns the defaults and `ENFORCED`, and refuses the constraints that are not supported.
+/// Returns the declared types, the defaults and `ENFORCED`, and refuses other constraints.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the parser knows other databases")]
-fn take_properties(create: &mut CreateTable) -> Result<Vec<Property>, Error> {
+fn take_properties(create: &mut CreateTable, dialect: Dialect) -> Result<Vec<Property>, Error> {
     let mut properties = Vec::new();
     for column in &mut create.columns {
         let name = &column.name.value;
@@ -282,11 +298,16 @@ fn take_properties(create: &mut CreateTable) -> Result<Vec<Property>, Error> {
         if SERIAL.contains(&column.data_type.to_string().to_lowercase().as_str()) {
             return Err(unsupported(SEQUENCE));
         }
+        if dialect == Dialect::Postgresql {
+            let declared = alluvium_sql::declared_type(&column.data_type)
+                .map_err(|it| invalid(it.to_string()))?;
+            properties.extend(declared.map(|it| Property::DeclaredType(name.clone(), Some(it))));
+        }
         for option in &mut column.options {
             match &mut option.option {
                 ColumnOption::Null | ColumnOption::NotNull => {}
                 ColumnOption::Default(value) => {
-                    let stored = defaults::stored(name, value)?;
+                    let stored = defaults::stored(name, value, dialect)?;
                     properties
                         .extend(stored.map(|text| Property::Default(name.clone(), Some(text))));
                 }

@@ -3,6 +3,11 @@
 //! A view that selects columns and rows of one table or view is stored as that, and may have
 //! redactions. Its filter is planned here, to check it. Any other is a `query_view`.
 
+use crate::mode::SqlMode;
+use crate::parse::printed;
+use crate::semantics::guarded_filter;
+use alluvium_types::TextFormat;
+use datafusion::execution::SessionState;
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -28,7 +33,7 @@ use crate::name_lookup::{TableOrView, names_in, qualify, table_not_found};
 use crate::parse::calls::call;
 use crate::parse::cursor::{Cursor, words};
 use crate::parse::walk::WalkMut as _;
-use crate::parse::{Parsed, Relation, keep_printable, normalized};
+use crate::parse::{Parsed, Relation, normalized};
 use crate::plan::Planner;
 use crate::schemas::{self, is_temporary};
 use crate::scope::QueryScope;
@@ -227,12 +232,11 @@ impl Planner {
     /// Checks that a question is columns and rows of one table, and says which, and of what.
     fn definition(
         &self,
-        mut question: Vec<TokenWithSpan>,
+        question: Vec<TokenWithSpan>,
         scope: &Arc<QueryScope>,
         memory_bytes: usize,
     ) -> Result<(ViewDefinition, Footing), Error> {
-        question.iter_mut().try_for_each(keep_printable)?;
-        let parsed = Parsed::of_tokens(question)?;
+        let parsed = Parsed::of_view(question)?;
         let names = names_in(&parsed.relations, scope)?;
         let Statement::Statement(statement) = parsed.resolve(&names)? else {
             return Err(unsupported_definition());
@@ -265,21 +269,44 @@ impl Planner {
             if let TableOrView::Dataset(table) = &found {
                 filter.walk_all(&mut FormatLiterals(&table.schema));
             }
-            let predicate = filter.to_string();
+            let predicate = printed(&filter);
             let state = self.state(scope, memory_bytes)?;
             let recovered = |error| from_datafusion(error, &scope.stats, memory_bytes);
             let formats = |column: &str| match &found {
                 TableOrView::Dataset(table) => table.format_of(column),
                 TableOrView::View(_) => None,
             };
-            let planned = condition(&state, &base, &formats, &predicate).map_err(recovered)?;
+            let planned = row_filter((&state, &scope.mode), &base, &formats, &predicate)
+                .map_err(recovered)?;
             let columns: BTreeSet<String> =
                 planned.column_refs().into_iter().map(|column| column.name.clone()).collect();
-            Ok::<_, Error>(RowFilter { predicate, columns: columns.into_iter().collect() })
+            Ok::<_, Error>(RowFilter {
+                predicate: scope.mode.dialect.stored(&predicate),
+                columns: columns.into_iter().collect(),
+            })
         });
         let base = found.name().parse().expect("it was found by this name");
         Ok((ViewDefinition { base, columns, filter: filter.transpose()? }, found.footing()))
     }
+}
+
+/// Plans a row filter. It is evaluated in UTC, so it must mean the same in the session's zone.
+fn row_filter(
+    (state, mode): (&SessionState, &SqlMode),
+    columns: &SchemaRef,
+    formats: &dyn Fn(&str) -> Option<TextFormat>,
+    text: &str,
+) -> datafusion::error::Result<datafusion::logical_expr::Expr> {
+    let planned = |mode: &SqlMode| condition((state, mode), columns, formats, &text.into());
+    let evaluated = |mode: &SqlMode| {
+        guarded_filter(planned(mode)?, Arc::clone(columns).try_into()?, state, mode)
+    };
+    if mode.zone.is_some()
+        && evaluated(mode)? != evaluated(&SqlMode { zone: None, ..mode.clone() })?
+    {
+        return Err(unsupported("redaction with a filter that depends on the time zone; write offsets, or set the time zone to UTC").into());
+    }
+    planned(mode)
 }
 
 /// Returns the columns that a question shows of a table.

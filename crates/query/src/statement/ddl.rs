@@ -1,6 +1,7 @@
 //! DDL that runs as a transaction, and the statements of it that have a grammar of our own: schemas,
 //! renames, comments, `TRUNCATE`, and upkeep that Alluvium does by itself.
 
+use crate::parse::statement::Statement;
 use std::sync::Arc;
 
 use datafusion::sql::sqlparser::ast::{Ident, ObjectName};
@@ -64,7 +65,7 @@ pub struct TableDefinition {
     /// Its defaults, and whether its key is enforced.
     pub properties: Vec<Property>,
     /// The query for its first rows.
-    pub rows: Option<String>,
+    pub rows: Option<Statement>,
 }
 
 impl From<NewTable> for TableDefinition {
@@ -123,6 +124,14 @@ impl Planner {
                     .into_iter()
                     .try_for_each(|parts| object(&Relation { parts }, scope).map(|_| ()))?;
                 (statement, Vec::new())
+            }
+            ParsedDdl::Dialect(dialect) => {
+                ("ALTER SYSTEM", defining(Some(Definition::SetDialect(dialect))))
+            }
+            ParsedDdl::EnforceKeys(false) if scope.mode.is_postgresql() => {
+                return Err(invalid(
+                    "the postgresql dialect enforces keys; create a table with PRIMARY KEY (..) NOT ENFORCED",
+                ));
             }
             ParsedDdl::EnforceKeys(is_on) => {
                 ("ALTER SYSTEM", defining(Some(Definition::EnforceKeysByDefault(is_on))))

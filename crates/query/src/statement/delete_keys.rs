@@ -2,6 +2,8 @@
 //!
 //! The keys go into the log as a tombstone, so no replica evaluates the condition again.
 
+use crate::parse::statement::Statement;
+use futures::TryStreamExt as _;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -13,7 +15,6 @@ use datafusion::execution::context::SessionState;
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{Expr, LogicalPlanBuilder, Operator, ident, is_not_true, is_true};
 use datafusion::physical_plan::{ExecutionPlan, execute_stream};
-use futures::TryStreamExt;
 
 use alluvium_rows::KeyEncoder;
 use alluvium_types::LogIndex;
@@ -56,18 +57,23 @@ pub(crate) async fn plan(
     state: &SessionState,
     scope: &Arc<QueryScope>,
     dataset: DatasetAt,
-    text: &str,
+    written: &Statement,
     memory_bytes: usize,
 ) -> Result<Planned, Error> {
     if !dataset.is_keyed() {
         return Err(Error::Predicate { reason: PredicateFault::Keyless });
     }
-    check_clauses(text)?;
+    check_clauses(written)?;
     let encoder = KeyEncoder::new(&dataset.schema);
     let encoder = encoder.map_err(Error::rows)?;
     let recovered = |error| from_datafusion(error, &scope.stats, memory_bytes);
-    let predicate = condition(state, &dataset.arrow, &|column| dataset.format_of(column), text)
-        .map_err(recovered)?;
+    let predicate = condition(
+        (state, &scope.mode),
+        &dataset.arrow,
+        &|column| dataset.format_of(column),
+        written,
+    )
+    .map_err(recovered)?;
     let (name, index) = (dataset.name().to_owned(), dataset.at);
     let key_columns = dataset.schema.key_columns.clone();
     let table: Arc<dyn TableProvider> = Arc::new(DatasetTable::new(dataset, Arc::clone(scope)));

@@ -1,5 +1,7 @@
 //! `INSERT`, with or without `ON CONFLICT`, translated to the query that produces its rows.
 
+use crate::parse::build::{self, Rows};
+use datafusion::sql::sqlparser::ast::{BinaryOperator, JoinConstraint};
 use std::sync::Arc;
 
 use datafusion::sql::sqlparser::ast::{
@@ -11,7 +13,6 @@ use super::modify::{ActionKind, Modification, SOURCE_TABLE, Source, TARGET_TABLE
 use super::values::{is_constant, refuse_default};
 use super::{Change, NewRows, column, defaults};
 use crate::error::{Error, invalid, unsupported};
-use crate::parse::{quoted, unmark_versions};
 use crate::plan::Planner;
 use crate::plan::assignment;
 use crate::scope::QueryScope;
@@ -40,9 +41,7 @@ impl Planner {
         let alias = insert.table_alias.as_ref().map(|alias| &alias.alias);
         let mut target = self.target((name, alias), with.as_ref(), scope)?;
         let change = target.modification("INSERT", insert.returning.as_deref())?;
-        let called = alias.or(name.0.last().and_then(|part| part.as_ident()));
-        let (called, mut source) =
-            (called.map(Ident::to_string).unwrap_or_default(), insert.source);
+        let mut source = insert.source;
         if let (Some(source), Some(mut with)) = (&mut source, with) {
             with.cte_tables.extend(source.with.take().into_iter().flat_map(|own| own.cte_tables));
             source.with = Some(with);
@@ -60,7 +59,14 @@ impl Planner {
         }
         let (rows, is_literal) = rows_of(source, &columns, &target)?;
         let (name, returning) = (change.name.clone(), change.returning.clone());
-        let new = NewRows { name, columns, rows, is_literal, replaces: false, returning };
+        let new = NewRows {
+            name,
+            columns,
+            rows: scope.derive(rows),
+            is_literal,
+            replaces: false,
+            returning,
+        };
         let Some(update) = conflict_action(insert.on, &target.dataset)? else {
             return Ok(Change::Insert(new));
         };
@@ -70,17 +76,17 @@ impl Planner {
             if selection.is_none() && is_whole_replacement(&target.dataset, &new.columns, &values) {
                 return Ok(Change::Insert(NewRows { replaces: true, ..new }));
             }
-            target.qualifier = called;
+            target.qualifier = vec![target.called().clone()];
             let from = conflicting_rows(&target, selection);
-            change.actions.push(target.action(ActionKind::Update, values, &from));
+            change.actions.push(target.action(ActionKind::Update, values, from));
         }
         Ok(Change::Modify(Box::new(Modification { source: Some(Source::Proposed(new)), ..change })))
     }
 
     /// Returns the number of columns of a query, if it can be planned. Running it reports why not.
     async fn width(&self, query: &Query, within: (&Arc<QueryScope>, usize)) -> Option<usize> {
-        let text = unmark_versions(&query.to_string());
-        Some(Box::pin(self.plan(&text, within.0, within.1)).await.ok()?.columns.fields().len())
+        let query = within.0.derive(query.clone());
+        Some(Box::pin(self.plan(&query, within.0, within.1)).await.ok()?.columns.fields().len())
     }
 }
 
@@ -99,24 +105,26 @@ pub(super) fn target_columns(
     }
 }
 
+/// Returns the one row of `DEFAULT VALUES`.
+fn default_values(width: usize) -> Query {
+    let mut query = build::template("VALUES (DEFAULT)");
+    if let SetExpr::Values(values) = query.body.as_mut() {
+        values.rows[0].resize(width, Expr::Identifier(Ident::new("DEFAULT")));
+    }
+    query
+}
+
 /// Returns the query for the rows, and whether they are constants.
 fn rows_of(
     source: Option<Box<Query>>,
     columns: &[String],
     target: &Target,
-) -> Result<(String, bool), Error> {
-    let Some(mut source) = source else {
-        // `DEFAULT VALUES`: one row.
-        let keyword = |name: &String| (name.clone(), Expr::Identifier(Ident::new("DEFAULT")));
-        let values = target.values(columns.iter().map(keyword).collect())?;
-        let texts: Vec<String> = values.iter().map(|(_, value)| value.to_string()).collect();
-        let is_literal = values.iter().all(|(_, value)| is_constant(value));
-        return Ok((format!("VALUES ({})", texts.join(", ")), is_literal));
-    };
+) -> Result<(Query, bool), Error> {
+    let mut source = source.map_or_else(|| default_values(columns.len()), |it| *it);
     let mut is_literal = false;
     if let SetExpr::Values(values) = source.body.as_mut() {
         for (value, name) in values.rows.iter_mut().flat_map(|row| row.iter_mut().zip(columns)) {
-            defaults::resolve(value, target.defaults.get(name))?;
+            defaults::resolve(value, target.defaults.get(name), target.dialect)?;
         }
         is_literal = values.rows.iter().all(|row| row.iter().all(is_constant));
     }
@@ -124,7 +132,7 @@ fn rows_of(
     let field =
         |name: &String| target.dataset.arrow.field_with_name(name).expect("it was found there");
     assignment::mark_source(&mut source, &columns.iter().map(field).collect::<Vec<_>>());
-    Ok((unmark_versions(&source.to_string()), is_literal))
+    Ok((source, is_literal))
 }
 
 /// Returns what a conflict does, if there can be one: an update, or nothing.
@@ -162,15 +170,25 @@ fn conflict_action(
     }))
 }
 
-/// Returns the existing rows joined with the proposed ones, from the `FROM` list on.
-fn conflicting_rows(target: &Target, condition: Option<Expr>) -> String {
-    let own = &target.qualifier;
-    let key = target.dataset.schema.key_columns.iter().map(|name| quoted(name));
-    let key: Vec<_> = key.map(|name| format!("{own}.{name} = excluded.{name}")).collect();
-    let mut from =
-        format!("{TARGET_TABLE} AS {own} JOIN {SOURCE_TABLE} AS excluded ON {}", key.join(" AND "));
-    from.extend(condition.map(|condition| format!(" WHERE {condition}")));
-    from
+/// Returns the existing rows joined with the proposed ones.
+fn conflicting_rows(target: &Target, condition: Option<Expr>) -> Rows {
+    let (own, new) = (&target.qualifier, [Ident::new("excluded")]);
+    let equal = |name: &String| {
+        build::binary(build::column(own, name), BinaryOperator::Eq, build::column(&new, name))
+    };
+    let on = target
+        .dataset
+        .schema
+        .key_columns
+        .iter()
+        .map(equal)
+        .reduce(build::and)
+        .expect("a conflict needs a key");
+    let table =
+        |name, called: &[Ident]| build::table(vec![build::name(name)], called.first().cloned());
+    Rows::of(table(TARGET_TABLE, own))
+        .join(table(SOURCE_TABLE, &new), JoinConstraint::On(on))
+        .filter(condition)
 }
 
 /// Returns whether `DO UPDATE` does what an upsert does: the new row replaces the old one.

@@ -3,21 +3,21 @@
 //! They report no errors. Whatever is not recognized, or might be read differently, is `None` and
 //! left to the planner.
 
+use crate::mode::SqlMode;
+use crate::parse::statement::Statement;
 use std::sync::Arc;
 
 use datafusion::arrow::array::{Array as _, ArrayRef, AsArray as _, Int64Array, RecordBatch};
 use datafusion::arrow::compute::cast;
 use datafusion::arrow::datatypes::{DataType as ArrowType, Int64Type};
-use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan, Word};
+use datafusion::sql::sqlparser::tokenizer::Token;
 
 use alluvium_types::{DataType, KeyValue, Schema, encode_key};
 
 use super::tokens::{Cell, cell, integer, keywords, separated, sign, values};
-use crate::parse::cursor::{Cursor, words};
-use crate::parse::{is_main, keep_printable};
+use crate::parse::cursor::Cursor;
+use crate::parse::is_main;
 
-/// A longer text is not tokenized twice.
-const TEXT_BYTES_MAX: usize = 16 * 1024;
 /// Without quotes, these and the words that begin with `current_` are not names.
 const NOT_NAMES: [&str; 12] = [
     "all",
@@ -70,13 +70,13 @@ enum Value {
 }
 
 impl KeyFilter {
-    fn read(table: String, cursor: &mut Cursor<'_>) -> Option<Self> {
+    fn read(table: String, cursor: &mut Cursor<'_>, sql: &Statement) -> Option<Self> {
         keywords(cursor, &["WHERE"])?;
         let mut equal = Vec::new();
         while equal.is_empty() || cursor.take("AND") {
             let column = column(cursor)?;
             sign(cursor, &Token::Eq)?;
-            equal.push((column, cell(cursor)?));
+            equal.push((column, cell(cursor, sql)?));
         }
         cursor.end().ok()?;
         Some(Self { table, equal })
@@ -115,13 +115,13 @@ impl KeyFilter {
 }
 
 impl KeySelect {
-    pub(crate) fn read(sql: &str) -> Option<Self> {
-        let tokens = tokens_after("SELECT", sql)?;
-        let cursor = &mut Cursor::new(&tokens[1..]);
+    pub(crate) fn read(sql: &Statement) -> Option<Self> {
+        let cursor = &mut Cursor::new(sql.words());
+        keywords(cursor, &["SELECT"])?;
         let columns =
             if cursor.sign(&Token::Mul) { None } else { Some(separated(cursor, column)?) };
         keywords(cursor, &["FROM"])?;
-        Some(Self { columns, filter: KeyFilter::read(table(cursor)?, cursor)? })
+        Some(Self { columns, filter: KeyFilter::read(table(cursor)?, cursor, sql)? })
     }
 
     /// Returns the positions of the selected columns, unless one is unknown or repeated.
@@ -136,17 +136,17 @@ impl KeySelect {
 impl KeyUpdate {
     /// Recognizes the statement by its tokens.
     #[must_use]
-    pub fn read(sql: &str) -> Option<Self> {
-        let tokens = tokens_after("UPDATE", sql)?;
-        let cursor = &mut Cursor::new(&tokens[1..]);
+    pub fn read(sql: &Statement) -> Option<Self> {
+        let cursor = &mut Cursor::new(sql.words());
+        keywords(cursor, &["UPDATE"])?;
         let table = table(cursor)?;
         keywords(cursor, &["SET"])?;
         let assignments = separated(cursor, |cursor| {
             let column = name(cursor)?;
             sign(cursor, &Token::Eq)?;
-            Some((column, value(cursor)?))
+            Some((column, value(cursor, sql)?))
         })?;
-        Some(Self { assignments, filter: KeyFilter::read(table, cursor)? })
+        Some(Self { assignments, filter: KeyFilter::read(table, cursor, sql)? })
     }
 
     /// Returns the table's name as it is written.
@@ -163,13 +163,18 @@ impl KeyUpdate {
 
     /// Returns the new version of a whole row. Its values still have to be assigned to the columns'
     /// types.
-    pub(crate) fn apply(&self, row: &RecordBatch, schema: &Schema) -> Option<RecordBatch> {
+    pub(crate) fn apply(
+        &self,
+        row: &RecordBatch,
+        schema: &Schema,
+        mode: &SqlMode,
+    ) -> Option<RecordBatch> {
         let mut assigned: Vec<Option<ArrayRef>> = vec![None; schema.fields.len()];
         for (name, value) in &self.assignments {
             let at = schema.fields.iter().position(|field| field.name == *name)?;
             let to = row.column(at).data_type();
             let value = match value {
-                Value::Literal(cell) => values(&[cell], to)?,
+                Value::Literal(cell) => values(&[cell], to, mode)?,
                 Value::Sum(column, addend) if to.is_signed_integer() => {
                     sum(row.column(self.filter.position(column, schema)?), *addend, to)?
                 }
@@ -193,24 +198,6 @@ fn sum(value: &ArrayRef, addend: i64, to: &ArrowType) -> Option<ArrayRef> {
         false => Some(wide.as_primitive::<Int64Type>().value(0).checked_add(addend)?),
     };
     Some(Arc::new(Int64Array::from(vec![sum])))
-}
-
-/// Returns the tokens of a short statement that begins with a keyword.
-fn tokens_after(keyword: &str, sql: &str) -> Option<Vec<TokenWithSpan>> {
-    let first = sql.trim_start().get(..keyword.len())?;
-    if TEXT_BYTES_MAX < sql.len() || !first.eq_ignore_ascii_case(keyword) {
-        return None;
-    }
-    let tokens = words(sql).ok().filter(|tokens| Cursor::new(tokens).is(0, keyword))?;
-    // The planner refuses some names and characters.
-    let mut quoted = tokens.iter().filter(|it| {
-        matches!(
-            &it.token,
-            Token::SingleQuotedString(_) | Token::Word(Word { quote_style: Some(_), .. })
-        )
-    });
-    quoted.try_for_each(|token| keep_printable(&mut token.clone())).ok()?;
-    Some(tokens)
 }
 
 /// Reads a name that folding does not change.
@@ -239,9 +226,9 @@ fn table(cursor: &mut Cursor<'_>) -> Option<String> {
     (schema.as_deref().is_none_or(is_main) && !name.starts_with("pg_")).then_some(name)
 }
 
-fn value(cursor: &mut Cursor<'_>) -> Option<Value> {
+fn value(cursor: &mut Cursor<'_>, sql: &Statement) -> Option<Value> {
     let start = cursor.at;
-    if let Some(cell) = cell(cursor) {
+    if let Some(cell) = cell(cursor, sql) {
         return Some(Value::Literal(cell));
     }
     cursor.at = start;
@@ -250,6 +237,6 @@ fn value(cursor: &mut Cursor<'_>) -> Option<Value> {
     if !is_minus {
         sign(cursor, &Token::Plus)?;
     }
-    let addend = integer(&cell(cursor)?)?;
+    let addend = integer(&cell(cursor, sql)?)?;
     Some(Value::Sum(column, if is_minus { addend.checked_neg()? } else { addend }))
 }

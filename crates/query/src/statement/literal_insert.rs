@@ -3,14 +3,17 @@
 //! It reports no errors. Whatever it does not recognize, or might read differently, is `None` and
 //! left to the planner.
 
+use crate::mode::SqlMode;
+use crate::parse::normalized;
+use crate::parse::statement::Statement;
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::Schema as ArrowSchema;
 use datafusion::sql::sqlparser::tokenizer::Token;
 
 use super::insert::replaces_whole_rows;
 use super::tokens::{Cell, cell, keywords, name, parenthesized, separated, sign, values};
-use crate::parse::cursor::{Cursor, words};
-use crate::parse::{is_main, keep_printable};
+use crate::parse::cursor::Cursor;
+use crate::parse::is_main;
 
 /// An `INSERT` of literal rows, optionally with an `ON CONFLICT` clause that makes it an upsert.
 #[derive(Debug, Clone)]
@@ -33,11 +36,11 @@ struct Conflict {
 impl LiteralInsert {
     /// Recognizes the statement by its tokens.
     #[must_use]
-    pub fn read(sql: &str) -> Option<Self> {
-        let tokens = words(sql).ok()?;
-        let cursor = &mut Cursor::new(&tokens);
+    pub fn read(sql: &Statement) -> Option<Self> {
+        let cursor = &mut Cursor::new(sql.words());
         keywords(cursor, &["INSERT", "INTO"])?;
         let table = match cursor.name().ok()?.as_slice() {
+            [.., table] if normalized(table) != table.value => return None,
             [table] => table.value.clone(),
             [schema, table] if is_main(&schema.value) => table.value.clone(),
             _ => return None,
@@ -47,13 +50,11 @@ impl LiteralInsert {
         keywords(cursor, &["VALUES"])?;
         let value = |cursor: &mut Cursor<'_>| match cursor.take("DEFAULT") {
             true => Some(None),
-            false => cell(cursor).map(Some),
+            false => cell(cursor, sql).map(Some),
         };
         let rows = separated(cursor, |cursor| parenthesized(cursor, value))?;
         let conflict = if cursor.take("ON") { Some(conflict(cursor)?) } else { None };
         cursor.end().ok()?;
-        // The planner refuses some names and characters.
-        tokens.into_iter().try_for_each(|mut token| keep_printable(&mut token)).ok()?;
         Some(Self { table, columns, rows, conflict })
     }
 
@@ -79,7 +80,7 @@ impl LiteralInsert {
     /// their literals, and still have to be assigned to the columns' types. `DEFAULT` is NULL, which
     /// is right only for a column without a default: see [`Self::has_default`].
     #[must_use]
-    pub fn rows(&self, table: &ArrowSchema, key: &[String]) -> Option<RecordBatch> {
+    pub fn rows(&self, table: &ArrowSchema, key: &[String], mode: &SqlMode) -> Option<RecordBatch> {
         let all: Vec<String> = table.fields().iter().map(|field| field.name().clone()).collect();
         let columns = if self.columns.is_empty() { &all } else { &self.columns };
         let is_upsert = |Conflict { target, assigned }: &Conflict| {
@@ -95,7 +96,10 @@ impl LiteralInsert {
         let column = |(at, name): (usize, &String)| {
             let cells = self.rows.iter().map(|row| row[at].as_ref().unwrap_or(&Cell::Null));
             let cells: Vec<&Cell> = cells.collect();
-            Some((name.clone(), values(&cells, table.field_with_name(name).ok()?.data_type())?))
+            Some((
+                name.clone(),
+                values(&cells, table.field_with_name(name).ok()?.data_type(), mode)?,
+            ))
         };
         let columns: Option<Vec<_>> = columns.iter().enumerate().map(column).collect();
         RecordBatch::try_from_iter(columns?).ok()

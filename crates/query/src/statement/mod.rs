@@ -3,6 +3,8 @@
 //! Nothing here reads rows or changes state. A clause that cannot be honored is rejected, never
 //! ignored.
 
+use crate::parse::cursor::Cursor;
+use crate::parse::statement::Statement;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::SchemaRef;
@@ -28,7 +30,9 @@ use modify::Modification;
 use pin::ParsedPin;
 
 mod alter_table;
+mod capture;
 pub(crate) mod clones;
+mod create_as;
 pub(crate) mod create_table;
 pub(crate) mod create_view;
 pub(crate) mod ddl;
@@ -54,6 +58,7 @@ mod target;
 mod tokens;
 mod values;
 pub(crate) mod view_sql;
+pub(crate) mod with_writes;
 
 pub(crate) use target::{Unqualified, plain_table};
 
@@ -81,20 +86,20 @@ pub enum Change {
         /// The dataset.
         name: String,
         /// Which rows.
-        predicate: String,
+        predicate: Statement,
         /// The question that is asked of them before they are gone.
-        returning: Option<String>,
+        returning: Option<Statement>,
     },
     /// `UPDATE`: rows that take the place of those with the same keys.
     Update {
         /// The dataset.
         name: String,
         /// The question whose answer has all columns of the dataset, changed rows alone.
-        rows: String,
+        rows: Statement,
         /// The question that has an answer when a changed row shares its key with another one.
-        shared_keys: String,
+        shared_keys: Statement,
         /// The question that is asked of the changed rows alone.
-        returning: Option<String>,
+        returning: Option<Statement>,
     },
     /// `CREATE VIEW`.
     PutView {
@@ -155,6 +160,8 @@ pub enum Change {
     Modify(Box<Modification>),
     /// DDL that runs as a transaction.
     Define(Ddl),
+    /// A statement with writes in its `WITH` clause.
+    With(with_writes::Steps),
 }
 
 /// A dataset to be registered.
@@ -178,13 +185,13 @@ pub struct NewRows {
     /// The columns that the answer of `rows` stands for, in its order; the others are NULL.
     pub columns: Vec<String>,
     /// The question whose answer is added.
-    pub rows: String,
+    pub rows: Statement,
     /// Whether they say themselves what they are: then they are the same however often they are asked for.
     pub is_literal: bool,
     /// Whether they take the place of rows with the same keys.
     pub replaces: bool,
     /// The question that is asked of the new rows alone.
-    pub returning: Option<String>,
+    pub returning: Option<Statement>,
 }
 
 /// A parsed statement that changes something. Only the first variant is in the standard grammar.
@@ -203,15 +210,22 @@ pub(crate) enum ParsedChange {
 }
 
 impl ParsedChange {
-    pub(crate) fn new(sql: &str) -> Result<Self, Error> {
+    pub(crate) fn new(sql: &Statement) -> Result<Self, Error> {
         match Self::extension(sql)? {
             Some(extension) => Ok(extension),
-            None => Ok(Self::Statement(Box::new(parse_change(&merge::with_no_ops(sql)?)?))),
+            None => Ok(Self::Statement(Box::new(parse_change(sql)?))),
         }
     }
 
     /// Parses a statement if it has a grammar of our own.
-    fn extension(sql: &str) -> Result<Option<Self>, Error> {
+    fn extension(statement: &Statement) -> Result<Option<Self>, Error> {
+        let words = Cursor::new(statement.words());
+        let is_dml = ["INSERT", "UPDATE", "DELETE", "WITH"].iter().any(|verb| words.is(0, verb))
+            || words.is(1, "INTO");
+        if is_dml || !statement.is_change() || statement.derivation().is_some() {
+            return Ok(None);
+        }
+        let sql = &*statement.text_with_values()?;
         if let Some(ddl) = ParsedDdl::read(sql)? {
             return Ok(Some(Self::Ddl(ddl)));
         }
@@ -284,13 +298,20 @@ impl Planner {
         is_general: bool,
         (scope, memory_bytes): (&Arc<QueryScope>, usize),
     ) -> Result<Change, Error> {
+        if let Some(steps) = with_writes::steps(&statement, scope)? {
+            return Ok(Change::With(steps));
+        }
         let (with, statement) = modify::split_with(statement);
         let is_general = is_general || with.is_some();
         match statement {
             SqlStatement::Insert(insert) => self.insert(insert, with, (scope, memory_bytes)).await,
-            SqlStatement::Delete(delete) => self.delete(delete, (with, is_general), scope),
-            SqlStatement::Update(update) => self.update(update, (with, is_general), scope),
-            SqlStatement::Merge(merge) => self.merge(merge, with, scope),
+            SqlStatement::Delete(delete) => {
+                self.delete(delete, (with, is_general), (scope, memory_bytes)).await
+            }
+            SqlStatement::Update(update) => {
+                self.update(update, (with, is_general), (scope, memory_bytes)).await
+            }
+            SqlStatement::Merge(merge) => self.merge(merge, with, (scope, memory_bytes)).await,
             SqlStatement::CreateTable(create) => {
                 Ok(self.create(create, settings, (scope, memory_bytes)).await?.into_change())
             }

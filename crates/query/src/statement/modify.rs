@@ -1,11 +1,19 @@
 //! The general form of a statement that changes rows: queries that return the old rows and the new
 //! values. The engine finds the old rows in the table by their values, so they need no unique key.
 
+use super::capture::is_merge_action;
+use crate::name_lookup::prefer_lowercase;
+use crate::parse::MAIN;
+use crate::parse::build::{self, Rows};
+use crate::parse::statement::Statement;
+use alluvium_types::{Dialect, Schema};
+use datafusion::sql::sqlparser::ast::{Query, TableFactor, Value};
 use std::collections::BTreeMap;
-use std::fmt::Display;
+use std::sync::Arc;
 
 use datafusion::sql::sqlparser::ast::{
-    Assignment, AssignmentTarget, Expr, Ident, ObjectName, SelectItem, SetExpr, Statement, With,
+    Assignment, AssignmentTarget, Expr, Ident, ObjectName, SelectItem, SetExpr,
+    Statement as SqlStatement, With,
 };
 
 use alluvium_state_machine::catalog;
@@ -15,7 +23,6 @@ use super::returning::returning_query;
 use super::values::refuse_default;
 use super::{NewRows, column, defaults};
 use crate::error::{Error, invalid, unsupported};
-use crate::parse::{quoted, unmark_versions};
 use crate::plan::Planner;
 use crate::plan::assignment::mark_single;
 use crate::scope::QueryScope;
@@ -25,6 +32,9 @@ use crate::snapshot::DatasetAt;
 pub const SOURCE_TABLE: &str = "_alluvium_source";
 /// The table under which the action of `ON CONFLICT` reads the existing rows.
 pub const TARGET_TABLE: &str = "_alluvium_target";
+
+/// The table under which `RETURNING` reads the rows of [`Modification::returned`].
+pub const RETURNED_TABLE: &str = "_alluvium_returned";
 
 /// A statement that changes the rows of one table.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -43,14 +53,17 @@ pub struct Modification {
     /// Whether each row decides its own change, so that the table can be processed in parts.
     pub is_row_by_row: bool,
     /// The `RETURNING` query, over the deleted, updated and inserted rows.
-    pub returning: Option<String>,
+    pub returning: Option<Statement>,
+    /// The columns that it reads, if they are more than the table's. The query of each action ends
+    /// with the further ones.
+    pub returned: Option<Schema>,
 }
 
 /// The input of a [`Modification`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Source {
     /// The query after `USING` in a `MERGE`.
-    Query(String),
+    Query(Statement),
     /// The rows of `INSERT .. ON CONFLICT`. Those with a new key are inserted.
     Proposed(NewRows),
 }
@@ -62,7 +75,7 @@ pub struct Action {
     /// What happens to the rows of the query.
     pub kind: ActionKind,
     /// Returns all columns of each old row, unless it inserts, and then the values of `columns`.
-    pub query: String,
+    pub query: Statement,
     /// The columns that get a value.
     pub columns: Vec<String>,
 }
@@ -82,12 +95,15 @@ pub enum ActionKind {
 pub(super) struct Target {
     pub(super) dataset: DatasetAt,
     /// Its name and alias, as an item of `FROM`.
-    pub(super) from: String,
+    pub(super) from: TableFactor,
     /// The qualifier of its columns.
-    pub(super) qualifier: String,
+    pub(super) qualifier: Vec<Ident>,
     pub(super) defaults: BTreeMap<String, String>,
-    /// The statement's `WITH` clause, or nothing.
-    with: String,
+    /// See [`super::capture`].
+    pub(super) captured: Vec<Expr>,
+    pub(super) dialect: Dialect,
+    with: Option<With>,
+    text: Arc<str>,
 }
 
 impl Planner {
@@ -97,27 +113,30 @@ impl Planner {
         with: Option<&With>,
         scope: &QueryScope,
     ) -> Result<Target, Error> {
-        let dataset = self.dataset(name, scope)?;
+        let name = prefer_lowercase(super::relation_of(name)?, scope)?.parts;
+        let dataset = self.dataset(&name.clone().into(), scope)?;
         let object = Object::Dataset(dataset.key());
         // A `WITH` query does not hide the target, so then the target is named with a schema.
         let is_namesake = |it: &Ident| {
             let mut queries = with.iter().flat_map(|with| &with.cte_tables);
             queries.any(|query| query.alias.name.value.eq_ignore_ascii_case(&it.value))
         };
-        let from = match (name.0.as_slice(), alias) {
-            ([only], _) if only.as_ident().is_some_and(is_namesake) => {
-                let alias = alias.map_or_else(|| only.to_string(), Ident::to_string);
-                format!("public.{} AS {alias}", quoted(dataset.name()))
-            }
-            (_, Some(alias)) => format!("{name} AS {alias}"),
-            (_, None) => name.to_string(),
+        let from = match &name[..] {
+            [only] if is_namesake(only) => build::table(
+                vec![build::name(MAIN), build::name(dataset.name())],
+                alias.or(Some(only)).cloned(),
+            ),
+            _ => build::table(name.clone(), alias.cloned()),
         };
         Ok(Target {
             defaults: catalog::properties(scope.sources.view.as_ref(), &object)?.defaults,
             dataset,
             from,
-            qualifier: alias.map_or_else(|| name.to_string(), Ident::to_string),
-            with: with.map(|with| format!("{with} ")).unwrap_or_default(),
+            qualifier: alias.map_or(name, |it| vec![it.clone()]),
+            captured: Vec::new(),
+            dialect: scope.mode.dialect,
+            with: with.cloned(),
+            text: Arc::clone(&scope.text),
         })
     }
 }
@@ -136,29 +155,51 @@ impl Target {
             actions: Vec::new(),
             refuses_repeats: false,
             is_row_by_row: false,
-            returning: returning_query(returning, &self.from)?,
+            returning: returning_query(returning, &self.from)?
+                .map(|it| Statement::of_query(&self.text, it)),
+            returned: None,
         })
     }
 
     /// Returns a query with the statement's `WITH` clause.
-    pub(super) fn query(&self, select: impl Display) -> String {
-        unmark_versions(&format!("{}{select}", self.with))
+    pub(super) fn query(&self, query: Query) -> Statement {
+        Statement::of_query(&self.text, Query { with: self.with.clone(), ..query })
     }
 
-    /// Returns an action on the rows of `from`, which is the query from its `FROM` list on.
+    /// Returns its alias, or else its own name.
+    pub(super) fn called(&self) -> &Ident {
+        self.qualifier.last().expect("a name has a part")
+    }
+
+    /// Returns an action on some rows.
     pub(super) fn action(
         &self,
         kind: ActionKind,
         values: Vec<(String, Expr)>,
-        from: &str,
+        rows: Rows,
     ) -> Action {
         let fields = self.dataset.schema.fields.iter().filter(|_| kind != ActionKind::Insert);
-        let old = fields.map(|field| format!("{}.{}", self.qualifier, quoted(&field.name)));
-        let all = old.chain(values.iter().map(|(_, value)| format!("({value})")));
-        let all: Vec<_> =
-            all.zip(0..).map(|(it, nth)| format!("{it} AS _alluvium_{nth}")).collect();
-        let query = self.query(format_args!("SELECT {} FROM {from}", all.join(", ")));
-        Action { kind, query, columns: values.into_iter().map(|(name, _)| name).collect() }
+        let old = fields.map(|field| build::column(&self.qualifier, &field.name));
+        // `WHEN NOT MATCHED BY SOURCE` reads the target alone.
+        let is_alone =
+            kind != ActionKind::Insert && matches!(&rows.from[..], [only] if only.joins.is_empty());
+        let verb = match kind {
+            ActionKind::Delete => "DELETE",
+            ActionKind::Update => "UPDATE",
+            ActionKind::Insert => "INSERT",
+        };
+        let captured = self.captured.iter().map(|value| match (is_merge_action(value), is_alone) {
+            (true, _) => build::text(verb),
+            (false, true) => Expr::value(Value::Null),
+            (false, false) => value.clone(),
+        });
+        let (columns, values): (Vec<_>, Vec<_>) = values.into_iter().unzip();
+        let all = old
+            .chain(values)
+            .chain(captured)
+            .zip(0..)
+            .map(|(it, nth)| build::item(it, &format!("_alluvium_{nth}")));
+        Action { kind, query: self.query(rows.select(all)), columns }
     }
 
     /// Returns each column of a `SET` clause with its value.
@@ -192,7 +233,7 @@ impl Target {
             }
         }
         for (name, value) in &mut values {
-            defaults::resolve(value, self.defaults.get(name))?;
+            defaults::resolve(value, self.defaults.get(name), self.dialect)?;
             refuse_default(value)?;
             mark_single(value, self.dataset.arrow.field_with_name(name).expect("it is a column"));
         }
@@ -230,8 +271,8 @@ fn row_values(row: Expr) -> Result<Vec<Expr>, Error> {
 
 /// Separates `WITH .. INSERT`, or the like, into its two parts.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the others are queries")]
-pub(super) fn split_with(statement: Statement) -> (Option<With>, Statement) {
-    let Statement::Query(mut query) = statement else { return (None, statement) };
+pub(super) fn split_with(statement: SqlStatement) -> (Option<With>, SqlStatement) {
+    let SqlStatement::Query(mut query) = statement else { return (None, statement) };
     match *query.body {
         SetExpr::Insert(inner)
         | SetExpr::Update(inner)
@@ -239,7 +280,7 @@ pub(super) fn split_with(statement: Statement) -> (Option<With>, Statement) {
         | SetExpr::Merge(inner) => (query.with, inner),
         body => {
             *query.body = body;
-            (None, Statement::Query(query))
+            (None, SqlStatement::Query(query))
         }
     }
 }

@@ -1,5 +1,7 @@
 //! `CREATE VIEW` over any query: its text with exact names, its sources and its columns.
 
+use crate::parse::printed;
+use crate::plan::views::Reading;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -8,7 +10,7 @@ use datafusion::arrow::datatypes::{DataType, Field, Schema};
 use datafusion::sql::sqlparser::ast::{Expr, Ident, Select, SelectItem, TableFactor, VisitorMut};
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
 
-use alluvium_sql::{Options, StarExpansion};
+use alluvium_sql::StarExpansion;
 use alluvium_types::{Definition, Incarnation, QueryView, ViewSource};
 
 use super::Change;
@@ -21,8 +23,8 @@ use crate::name_lookup::{TableOrView, names_in, query_view};
 use crate::parse::table_calls::TableCall;
 use crate::parse::walk::WalkMut as _;
 use crate::parse::{
-    MAIN, NameSchemas, Parsed, keep_printable, normalized, parse_single, query_of_view, quoted,
-    quoted_if_needed, split_version, tokenize,
+    MAIN, Parsed, normalized, parse_single, query_of_view, quoted, quoted_if_needed, split_version,
+    tokenize,
 };
 use crate::plan::Planner;
 use crate::plan::formats::with_formats;
@@ -37,22 +39,22 @@ impl Planner {
     pub(super) async fn query_view(
         &self,
         (name, replaces, columns): (String, bool, &[Ident]),
-        mut tokens: Vec<TokenWithSpan>,
+        tokens: Vec<TokenWithSpan>,
         (scope, memory_bytes): (&Arc<QueryScope>, usize),
     ) -> Result<Change, Error> {
         if tokens.iter().any(|token| matches!(token.token, Token::Placeholder(_))) {
             return Err(invalid("a view cannot have parameters"));
         }
-        tokens.iter_mut().try_for_each(keep_printable)?;
-        let parsed = Parsed::of_tokens(tokens)?;
-        let names = names_in(&parsed.relations, scope)?;
+        let parsed = Parsed::of_view(tokens)?;
+        let mut names = names_in(&parsed.relations, scope)?;
+        names.names_main = true;
         let mut statement = parsed.resolve(&names)?;
         let query = query_of_view(&mut statement)?;
-        query.walk_all(&mut NameSchemas { names: &names, names_main: true });
+
         query.walk_all(&mut QuoteCapitals);
         query.walk_all(&mut QualifySeries);
         name_calls(query);
-        crate::parse::precedence::separate_signs(query);
+
         let mut calls = BindCalls { scope, tables: Vec::new(), columns: BTreeSet::new() };
         if let ControlFlow::Break(error) = query.walk_mut(&mut calls) {
             return Err(error);
@@ -68,15 +70,15 @@ impl Planner {
         if is_temporary {
             query.walk_all(&mut by_reference(sources.values_mut(), scope)?);
         }
-        let (query, sources) = (query.to_string(), sources.into_values().collect());
+        let (query, sources) =
+            (scope.mode.dialect.stored(&printed(query)), sources.into_values().collect());
         let mut view = QueryView { query, columns: Vec::new(), sources, owner: None };
         let mut lowered =
-            self.plan_definition((&view, Options::default()), scope, memory_bytes).await?;
+            self.plan_definition((&view, Reading::AsWritten), scope, memory_bytes).await?;
         if !lowered.stars.is_empty() {
-            view.query = ExpandStars(&lowered.stars).apply(&view.query)?;
-            lowered = self
-                .plan_definition((&view, Options { is_stored: true }), scope, memory_bytes)
-                .await?;
+            view.query =
+                scope.mode.dialect.stored(&ExpandStars(&lowered.stars).apply(&view.query)?);
+            lowered = self.plan_definition((&view, Reading::Stored), scope, memory_bytes).await?;
         }
         let (plan, used) = (lowered.plan, &lowered.referenced | &calls.columns);
         for source in &mut view.sources {
@@ -166,12 +168,11 @@ struct ExpandStars<'a>(&'a [StarExpansion]);
 
 impl ExpandStars<'_> {
     fn apply(mut self, text: &str) -> Result<String, Error> {
-        let mut tokens = tokenize(text)?;
-        tokens.iter_mut().try_for_each(keep_printable)?;
+        let tokens = tokenize(text)?;
         let mut statement = parse_single(tokens)?;
         let query = query_of_view(&mut statement)?;
         query.walk_all(&mut self);
-        Ok(query.to_string())
+        Ok(printed(query))
     }
 }
 
@@ -234,7 +235,7 @@ impl VisitorMut for QuoteCapitals {
     }
 }
 
-/// Keeps `generate_series` returning rows in the stored text: see [`Options::is_stored`].
+/// Keeps `generate_series` returning rows in the stored text: see [`Reading`].
 struct QualifySeries;
 
 impl VisitorMut for QualifySeries {

@@ -2,6 +2,11 @@
 //!
 //! It is planned with the user's privileges before any row is written.
 
+use super::describe::Planned;
+use super::modify::RETURNED_TABLE;
+use crate::parse::build::Rows;
+use crate::parse::statement::Statement;
+use datafusion::sql::sqlparser::ast::{Query, TableFactor};
 use std::sync::Arc;
 
 use datafusion::common::tree_node::TreeNode as _;
@@ -18,7 +23,7 @@ use crate::scope::QueryScope;
 impl Change {
     /// Returns the dataset whose rows are changed, and the question that is asked of them; nothing when none is.
     #[must_use]
-    pub fn returning(&self) -> Option<(&str, &str)> {
+    pub fn returning(&self) -> Option<(&str, &Statement)> {
         let (name, question) = match self {
             Self::Insert(new) => (&new.name, &new.returning),
             Self::Delete { name, returning, .. } | Self::Update { name, returning, .. } => {
@@ -27,6 +32,7 @@ impl Change {
             Self::Modify(change) => (&change.name, &change.returning),
             Self::Create(_)
             | Self::Define(_)
+            | Self::With(_)
             | Self::CreateWith(..)
             | Self::Index(_)
             | Self::History(_)
@@ -42,24 +48,36 @@ impl Change {
             | Self::PauseJob { .. }
             | Self::RotateKey { .. } => return None,
         };
-        Some((name.as_str(), question.as_deref()?))
+        Some((name.as_str(), question.as_ref()?))
     }
 }
 
 /// Returns the query for `items` of a table, which is given as the statement writes it.
 pub(super) fn returning_query(
     items: Option<&[SelectItem]>,
-    table: &str,
-) -> Result<Option<String>, Error> {
+    table: &TableFactor,
+) -> Result<Option<Query>, Error> {
     let Some(items) = items else { return Ok(None) };
     if items.iter().any(has_subquery) {
         return Err(unsupported("a subquery in RETURNING; run it as a separate query"));
     }
-    let items = items.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-    Ok(Some(format!("SELECT {items} FROM {table}")))
+    Ok(Some(Rows::of(table.clone()).select(items.to_vec())))
 }
 
 impl Planner {
+    pub(super) async fn plan_returning(
+        &self,
+        change: &Change,
+        scope: &Arc<QueryScope>,
+        memory_bytes: usize,
+    ) -> Result<Option<Planned>, Error> {
+        let Some((_, query)) = change.returning() else { return Ok(None) };
+        let returned = if let Change::Modify(it) = change { it.returned.clone() } else { None };
+        let scope =
+            returned.map_or_else(|| Arc::clone(scope), |it| scope.with_table(RETURNED_TABLE, it));
+        self.plan(query, &scope, memory_bytes).await.map(Some)
+    }
+
     /// Plans what a change answers, and refuses what is no value of each row.
     pub(super) async fn check_returning(
         &self,
@@ -67,8 +85,10 @@ impl Planner {
         scope: &Arc<QueryScope>,
         memory_bytes: usize,
     ) -> Result<(), Error> {
-        let Some((_, question)) = change.returning() else { return Ok(()) };
-        let plan = self.plan(question, scope, memory_bytes).await?.plan;
+        let Some(Planned { plan, .. }) = self.plan_returning(change, scope, memory_bytes).await?
+        else {
+            return Ok(());
+        };
         let is_of_rows = |part: &LogicalPlan| {
             matches!(
                 part,

@@ -4,6 +4,10 @@
 
 #![expect(clippy::wildcard_enum_match_arm, reason = "everything else is left to the planner")]
 
+use crate::mode::SqlMode;
+use crate::parse::cursor::words;
+use crate::parse::parameters::{Literal, number_at};
+use crate::parse::statement::Statement;
 use std::sync::Arc;
 
 use datafusion::arrow::array::{ArrayRef, BooleanArray, Int64Array, NullArray, StringArray};
@@ -23,12 +27,12 @@ pub(super) enum Cell {
     Boolean(bool),
     /// With its sign.
     Number(String),
-    /// A string, or `CAST('string' AS type)`, as which a typed parameter is written.
+    /// A string, `CAST('string' AS type)`, or a typed parameter.
     Text(String, DataType),
 }
 
 /// Builds one column, if its cells are all of one kind.
-pub(super) fn values(cells: &[&Cell], to: &DataType) -> Option<ArrayRef> {
+pub(super) fn values(cells: &[&Cell], to: &DataType, mode: &SqlMode) -> Option<ArrayRef> {
     let Some(first) = cells.iter().find(|cell| ***cell != Cell::Null) else {
         return Some(Arc::new(NullArray::new(cells.len())));
     };
@@ -52,7 +56,7 @@ pub(super) fn values(cells: &[&Cell], to: &DataType) -> Option<ArrayRef> {
                 Cell::Text(text, own) if own == from => Some(text.as_str()),
                 _ => None,
             })?;
-            cast(&texts, from).ok()?
+            mode.assign(&(Arc::new(texts) as ArrayRef), from).ok()?
         }
         Cell::Number(_) | Cell::Null => return None,
     })
@@ -107,7 +111,20 @@ pub(super) fn parenthesized<T>(
     sign(cursor, &Token::RParen).map(|()| items)
 }
 
-pub(super) fn cell(cursor: &mut Cursor<'_>) -> Option<Cell> {
+pub(super) fn cell(cursor: &mut Cursor<'_>, statement: &Statement) -> Option<Cell> {
+    if let Some(number) = cursor.tokens.get(cursor.at).and_then(number_at) {
+        cursor.at += 1;
+        return Some(match statement.value(number)? {
+            Literal::Null => Cell::Null,
+            Literal::Boolean(truth) => Cell::Boolean(*truth),
+            Literal::Integer(number) => Cell::Number(number.to_string()),
+            Literal::Text(text) => Cell::Text(text.clone(), DataType::Utf8),
+            Literal::Of { text, sql_type } => {
+                Cell::Text(text.clone(), cast_type(&mut Cursor::new(&words(sql_type).ok()?))?)
+            }
+            _ => return None,
+        });
+    }
     for (word, cell) in
         [("NULL", Cell::Null), ("TRUE", Cell::Boolean(true)), ("FALSE", Cell::Boolean(false))]
     {
@@ -149,7 +166,7 @@ fn number(cursor: &mut Cursor<'_>) -> Option<String> {
     Some(digits)
 }
 
-/// Reads the types with which `parse::parameters` writes values.
+/// Reads the most common types of parameters.
 fn cast_type(cursor: &mut Cursor<'_>) -> Option<DataType> {
     for (word, data_type) in [
         ("BIGINT", DataType::Int64),

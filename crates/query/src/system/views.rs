@@ -2,6 +2,7 @@
 //!
 //! The key of a view's hashes is never shown.
 
+use alluvium_types::Dialect;
 use std::sync::Arc;
 
 use datafusion::arrow::array::{ArrayRef, RecordBatch, StringArray, UInt64Array};
@@ -44,7 +45,13 @@ pub(super) fn rows(scope: &QueryScope, at: LogIndex) -> Result<RecordBatch, Erro
         text(&|name, _| Some(name.to_string())),
         text(&|_, record| Some(record.definition.base.to_string())),
         text(&|_, record| each(record, |column| Some(column.name.clone()))),
-        text(&|_, record| record.definition.filter.as_ref().map(|all| all.predicate.clone())),
+        text(&|_, record| {
+            record
+                .definition
+                .filter
+                .as_ref()
+                .map(|all| Dialect::of_stored(&all.predicate).1.to_owned())
+        }),
         text(&|_, record| each(record, redaction)),
         Arc::new(changed),
         text(&|name, record| {
@@ -75,7 +82,7 @@ fn query_rows(scope: &QueryScope) -> Result<RecordBatch, Error> {
         text(&|_| Some(String::new())),
         Arc::new(UInt64Array::from_iter_values(views.iter().map(|(_, it)| it.changed_at.0))),
         text(&|_| None),
-        text(&|view| Some(view.query.clone())),
+        text(&|view| Some(Dialect::of_stored(&view.query).1.to_owned())),
     ];
     batch(schema(), columns)
 }

@@ -4,6 +4,9 @@
 //! applies to `AS OF` queries, so that an older one cannot reveal what has been redacted since. It
 //! reads the same table at every index, and fails where that had other columns under their names.
 
+use crate::mode::SqlMode;
+use crate::parse::statement::Statement;
+use alluvium_types::Dialect;
 use std::fmt;
 use std::sync::Arc;
 
@@ -172,7 +175,8 @@ impl ViewAt {
             fields.push(shown(column, below.field_with_name(&column.source)?));
         }
         if let Some(filter) = &mut record.definition.filter {
-            filter.predicate = format!("{always} OR ({}\n)", filter.predicate);
+            let (dialect, own) = Dialect::of_stored(&filter.predicate);
+            filter.predicate = dialect.stored(&format!("{always} OR ({own}\n)"));
             filter.columns.extend(names());
         }
         let arrow = Arc::new(ArrowSchema::new(fields));
@@ -371,8 +375,11 @@ impl ViewTable {
                 let planner = state.as_any().downcast_ref::<SessionState>();
                 let planner = planner.expect("queries are planned by DataFusion's own session");
                 let formats = |column: &str| stored_format(self.base.as_ref(), column);
-                let filter = condition(planner, &base, &formats, &filter.predicate)?;
-                let filter = guarded_filter(filter, Arc::clone(&base).try_into()?, planner)?;
+                // The time zone of a reader must not decide which rows they see.
+                let (dialect, text) = Dialect::of_stored(&filter.predicate);
+                let mode = SqlMode { dialect, zone: None };
+                let filter = condition((planner, &mode), &base, &formats, &Statement::from(text))?;
+                let filter = guarded_filter(filter, Arc::clone(&base).try_into()?, planner, &mode)?;
                 below.push(filter.clone());
                 Some(filter)
             }

@@ -4,7 +4,7 @@ use alluvium_query::internals::{TEXT_BYTES_MAX, is_streaming};
 
 fn check(sql: &str, expected: bool) {
     let is_aggregate = |name: &str| ["count", "max", "array_agg"].contains(&name);
-    assert_eq!(is_streaming(sql, is_aggregate), expected, "{sql}");
+    assert_eq!(is_streaming(&sql.into(), is_aggregate), expected, "{sql}");
 }
 
 #[test]

@@ -1,8 +1,6 @@
 //! Parsing of statements about users, maintenance and pins, and of quantified parameters.
 
-use std::collections::BTreeSet;
-
-use alluvium_query::internals::{ParsedAccess, ParsedMaintenance, ParsedPin, without_quantifiers};
+use alluvium_query::internals::{ParsedAccess, ParsedMaintenance, ParsedPin};
 use alluvium_query::{AccessStatement, Password};
 use alluvium_types::{PolicySetting, Role};
 
@@ -118,12 +116,4 @@ fn a_pin_names_one_table_and_nothing_else() {
         let error = read(wrong).expect_err(wrong);
         assert!(error.contains(expected), "{wrong}: {error}");
     }
-}
-
-#[test]
-fn only_a_quantifier_over_a_bare_parameter_is_removed() {
-    let sql = "SELECT ALL ($4), 'é' = ANY($1), a <> all ( $2 ), a = ANY($3::int[])";
-    let (text, lists) = without_quantifiers(sql).expect("it has valid tokens");
-    assert_eq!(text, "SELECT ALL ($4), 'é' =    ($1), a <>     ( $2 ), a = ANY($3::int[])");
-    assert_eq!(lists, BTreeSet::from([1, 2]));
 }

@@ -66,7 +66,9 @@ pub(super) fn view_to(view: ViewInfo) -> v1::View {
     let definition = definition.map(|definition| v1::ViewDefinition {
         base: definition.base.to_string(),
         columns: definition.columns.into_iter().map(column_to).collect(),
-        filter: definition.filter.map(|filter| filter.predicate),
+        filter: definition
+            .filter
+            .map(|filter| alluvium_types::Dialect::of_stored(&filter.predicate).1.to_owned()),
     });
     v1::View { name: name.to_string(), columns, definition, changed_at: changed_at.0 }
 }

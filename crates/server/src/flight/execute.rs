@@ -2,10 +2,11 @@
 //!
 //! A write runs once, in `GetFlightInfo` or `DoPut`. Fetching its ticket only returns the result.
 
+use alluvium_engine::Statement;
 use std::future::Future;
 use std::time::Duration;
 
-use alluvium_engine::{Caller, Executed, SqlOptions, bind, is_change};
+use alluvium_engine::{Caller, Executed, SqlOptions};
 use arrow_flight::sql::{ProstMessageExt as _, TicketStatementQuery};
 use arrow_flight::{FlightDescriptor, FlightInfo};
 use futures::TryStreamExt as _;
@@ -36,26 +37,29 @@ impl Flight {
     /// or never.
     pub(super) async fn ask(
         &self,
-        text: &str,
+        handle: Handle,
         request: Request<FlightDescriptor>,
     ) -> Result<Response<FlightInfo>, Status> {
         let limit = limit(request.metadata());
-        let question = match is_change(text) {
+        let mut sql = handle.statement()?;
+        let handle = match sql.is_change() {
             true => {
-                let done = without_session(limit, self.change(text)).await?;
+                let done = without_session(limit, self.change(&sql)).await?;
                 if let Some(rows) = &done.rows {
                     let statement_handle = statement::of_rows(rows);
                     let ticket = TicketStatementQuery { statement_handle };
                     return info(&rows.schema, &ticket.as_any(), request);
                 }
-                result_query(&done)
+                let text = result_query(&done);
+                sql = text.as_str().into();
+                Handle::new(text)
             }
-            false => text.to_owned(),
+            false => handle,
         };
-        let described = self.node.describe_statement(&question).await;
+        let described = self.node.describe_prepared(&sql).await;
         let described = described.map_err(|error| self.failed(&error))?;
         let schema = described.columns.unwrap_or_else(changed_schema);
-        let statement_handle = Handle::new(question).numbered().announced(&schema).to_bytes();
+        let statement_handle = handle.numbered().announced(&schema).to_bytes();
         info(&schema, &TicketStatementQuery { statement_handle }.as_any(), request)
     }
 
@@ -69,32 +73,31 @@ impl Flight {
         let timeout = Some(limit.min(self.node.statement_timeout()));
         let row_limit = self.node.row_limit(None);
         let options = SqlOptions { timeout, row_limit, ..SqlOptions::default() };
-        let answer =
-            self.node.sql(handle.text(), options).await.map_err(|error| self.failed(&error))?;
+        let answer = self
+            .node
+            .query(&handle.statement()?, options)
+            .await
+            .map_err(|error| self.failed(&error))?;
         let (schema, node) = (handle.as_announced(&answer.schema()), self.node.clone());
         let batches = answer.map_err(move |error| engine_status(&node, &error));
         Ok(sent(schema, self.active.until_cancelled(handle.number(), batches)))
     }
 
-    pub(super) async fn change(&self, text: &str) -> Result<Executed, Status> {
+    pub(super) async fn change(&self, sql: &Statement) -> Result<Executed, Status> {
         let caller = Caller::named(ACTOR);
-        let done = self.node.execute_if(&caller, text, returned::check).await;
+        let done = self.node.execute_prepared(&caller, sql, returned::check).await;
         done.map_err(|error| self.failed(&error))
     }
 
     /// Runs a statement once for each set of values, all or none of it.
     pub(super) async fn change_each(
         &self,
-        text: &str,
+        sql: &Statement,
         rows: Vec<Vec<Option<alluvium_engine::Literal>>>,
     ) -> Result<u64, Status> {
-        let bound = |values: &Vec<_>| {
-            let bound = bind(text, values).map_err(alluvium_engine::Error::from);
-            bound.map_err(|error| self.failed(&error))
-        };
         match rows.as_slice() {
-            [] => Ok(self.change(text).await?.count),
-            [only] => Ok(self.change(&bound(only)?).await?.count),
+            [] => Ok(self.change(sql).await?.count),
+            [only] => Ok(self.change(&sql.with_values(only.clone())).await?.count),
             rows => {
                 let together = async {
                     let isolation = alluvium_engine::Isolation::Snapshot;
@@ -103,8 +106,10 @@ impl Flight {
                         self.node.begin(caller, isolation).await?.naming_conflicts().implicit(true);
                     let mut count = 0;
                     for values in rows {
-                        let text = bind(text, values)?;
-                        count += transaction.execute(&text).await?.count;
+                        count += transaction
+                            .execute_prepared(&sql.with_values(values.clone()))
+                            .await?
+                            .count;
                     }
                     transaction.commit().await?;
                     Ok::<_, alluvium_engine::Error>(count)

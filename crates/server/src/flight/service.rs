@@ -43,20 +43,21 @@ impl FlightService for FlightSql {
         let flight = self.0.admitted(&request)?;
         let any = Any::decode(request.get_ref().cmd.clone()).ok();
         let command = any.and_then(|any| Command::try_from(any).ok());
-        let text = match command.ok_or_else(|| misuse("the descriptor has no valid command"))? {
-            Command::CommandStatementQuery(query) => {
-                refuse_transaction(query.transaction_id.as_ref())?;
-                query.query
-            }
-            Command::CommandPreparedStatementQuery(query) => {
-                Handle::read(&query.prepared_statement_handle)?.text().to_owned()
-            }
-            _ => {
-                let schema = self.0.get_flight_info(request).await?.into_inner().schema;
-                return Ok(Response::new(SchemaResult { schema }));
-            }
-        };
-        let described = flight.node.describe_statement(&text).await;
+        let statement =
+            match command.ok_or_else(|| misuse("the descriptor has no valid command"))? {
+                Command::CommandStatementQuery(query) => {
+                    refuse_transaction(query.transaction_id.as_ref())?;
+                    query.query.as_str().into()
+                }
+                Command::CommandPreparedStatementQuery(query) => {
+                    Handle::read(&query.prepared_statement_handle)?.statement()?
+                }
+                _ => {
+                    let schema = self.0.get_flight_info(request).await?.into_inner().schema;
+                    return Ok(Response::new(SchemaResult { schema }));
+                }
+            };
+        let described = flight.node.describe_prepared(&statement).await;
         let columns = described.map_err(|error| flight.failed(&error))?.columns;
         let columns = columns.map_or_else(Schema::empty, |columns| results::as_sent(&columns));
         Ok(Response::new(SchemaResult { schema: rows::schema_bytes(&columns)? }))

@@ -2,12 +2,14 @@
 //!
 //! It must not lose a digit of a value. Invariant: a handle has everything in it that its statement needs.
 
+use alluvium_engine::Statement;
 use alluvium_engine::{Literal, Returned, draw_number};
 use alluvium_rows::vector;
 use arrow::array::{Array, AsArray as _, RecordBatch};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, FieldRef, Int64Type, Schema, SchemaRef};
 use arrow::util::display::{ArrayFormatter, FormatOptions};
+use bytes::Buf as _;
 use bytes::{BufMut as _, Bytes, BytesMut};
 use tonic::Status;
 
@@ -19,9 +21,6 @@ const LENGTH_BYTES: usize = size_of::<u32>();
 
 /// What the ticket of rows that are there already begins with: no statement is so long.
 const ROWS: [u8; LENGTH_BYTES] = u32::MAX.to_le_bytes();
-
-/// What separates the texts of a handle from its nullability flags. UTF-8 never has this byte.
-const FLAGS: u8 = 0xff;
 
 /// Returns the ticket of the rows that a change answered with: they are in it, because nothing is kept here.
 pub(super) fn of_rows(rows: &Returned) -> Bytes {
@@ -40,21 +39,22 @@ pub(super) fn rows_of(ticket: &Bytes) -> Result<Option<(SchemaRef, Vec<RecordBat
     }
 }
 
-/// A statement: its text, and the same with values in it once there are some. On the wire it is the length of the first, the
-/// number, the first, and the second. A ticket also has [`FLAGS`] and one byte for each column.
+/// A statement with its values. On the wire it is the lengths of the text and the values, the
+/// number, the text, the values, and in a ticket one byte for each column.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Handle {
     /// What tells a ticket from others with the same text; zero when it is none.
     number: u64,
     text: String,
-    bound: Option<String>,
+    /// One row as an Arrow stream, or nothing.
+    values: Bytes,
     /// Which result columns were announced as nullable.
     nullable: Vec<bool>,
 }
 
 impl Handle {
     pub(super) fn new(text: String) -> Self {
-        Self { number: 0, text, bound: None, nullable: Vec::new() }
+        Self { number: 0, text, values: Bytes::new(), nullable: Vec::new() }
     }
 
     /// Makes it one that has a number of its own, which nobody guesses.
@@ -68,8 +68,11 @@ impl Handle {
         self.number
     }
 
-    pub(super) fn bound(self, text: String) -> Self {
-        Self { bound: Some(text), ..self }
+    pub(super) fn bound(self, row: RecordBatch) -> Self {
+        Self {
+            values: returned::to_stream(&Returned { schema: row.schema(), batches: vec![row] }),
+            ..self
+        }
     }
 
     /// Records the schema that `GetFlightInfo` returns with this ticket.
@@ -87,43 +90,43 @@ impl Handle {
         Schema::new_with_metadata(fields.collect::<Vec<_>>(), schema.metadata().clone()).into()
     }
 
-    /// Returns the text without values.
-    pub(super) fn unbound(&self) -> &str {
-        &self.text
-    }
-
-    /// Returns the text that runs.
-    pub(super) fn text(&self) -> &str {
-        self.bound.as_deref().unwrap_or(&self.text)
+    pub(super) fn statement(&self) -> Result<Statement, Status> {
+        let statement = Statement::from(&self.text);
+        if self.values.is_empty() {
+            return Ok(statement);
+        }
+        match &returned::of_stream(&self.values)?.1[..] {
+            rows @ [row] if row.num_rows() == 1 => {
+                Ok(statement.with_values(literals(rows)?.remove(0)))
+            }
+            _ => Err(misuse("invalid statement handle")),
+        }
     }
 
     pub(super) fn to_bytes(&self) -> Bytes {
-        let length = u32::try_from(self.text.len()).expect("a message is shorter");
         let mut bytes = BytesMut::new();
-        bytes.put_u32_le(length);
+        for length in [self.text.len(), self.values.len()] {
+            bytes.put_u32_le(length.try_into().expect("a message is shorter"));
+        }
         bytes.put_u64_le(self.number);
         bytes.put_slice(self.text.as_bytes());
-        bytes.put_slice(self.bound.as_deref().unwrap_or_default().as_bytes());
-        if !self.nullable.is_empty() {
-            bytes.put_u8(FLAGS);
-            bytes.extend(self.nullable.iter().copied().map(u8::from));
-        }
+        bytes.put_slice(&self.values);
+        bytes.extend(self.nullable.iter().copied().map(u8::from));
         bytes.freeze()
     }
 
-    pub(super) fn read(bytes: &[u8]) -> Result<Self, Status> {
-        let read = || {
-            let (length, rest) = bytes.split_at_checked(LENGTH_BYTES)?;
-            let (number, texts) = rest.split_at_checked(size_of::<u64>())?;
-            let number = u64::from_le_bytes(number.try_into().ok()?);
-            let length = u32::from_le_bytes(length.try_into().ok()?);
-            let (text, bound) = texts.split_at_checked(usize::try_from(length).ok()?)?;
-            let mut parts = bound.splitn(2, |byte| *byte == FLAGS);
-            let (bound, flags) = (parts.next()?, parts.next().unwrap_or_default());
-            let nullable = flags.iter().map(|flag| *flag != 0).collect();
-            let (text, bound) = (std::str::from_utf8(text).ok()?, std::str::from_utf8(bound).ok()?);
-            let bound = Some(bound.to_owned()).filter(|bound| !bound.is_empty());
-            Some(Self { number, text: text.to_owned(), bound, nullable })
+    pub(super) fn read(mut bytes: &[u8]) -> Result<Self, Status> {
+        let mut read = || {
+            let (text, values) = (bytes.try_get_u32_le().ok()?, bytes.try_get_u32_le().ok()?);
+            let number = bytes.try_get_u64_le().ok()?;
+            let text = std::str::from_utf8(bytes.split_off(..text as usize)?).ok()?.to_owned();
+            let values = Bytes::copy_from_slice(bytes.split_off(..values as usize)?);
+            Some(Self {
+                number,
+                text,
+                values,
+                nullable: bytes.iter().map(|flag| *flag != 0).collect(),
+            })
         };
         read().ok_or_else(|| misuse("invalid statement handle"))
     }
@@ -207,9 +210,12 @@ mod tests {
     fn a_handle_reads_back_and_nonsense_does_not() {
         let handle = Handle::new("SELECT $1 AS é".to_owned());
         assert_eq!(Handle::read(&handle.to_bytes()).expect("its own"), handle);
-        let bound = handle.bound("SELECT 7 AS é".to_owned());
+        let seven = std::sync::Arc::new(arrow::array::Int64Array::from(vec![7]));
+        let bound = handle.bound(RecordBatch::try_from_iter([("a", seven as _)]).expect("one row"));
         let read = Handle::read(&bound.to_bytes()).expect("its own");
-        assert_eq!((read.unbound(), read.text()), ("SELECT $1 AS é", "SELECT 7 AS é"));
+        let expected =
+            Statement::from("SELECT $1 AS é").with_values(vec![Some(Literal::Integer(7))]);
+        assert_eq!(read.statement().expect("its own"), expected);
         let numbered = || Handle::new("SELECT 1".to_owned()).numbered();
         let (one, other) = (numbered(), numbered());
         assert_ne!(one.number(), other.number());

@@ -33,6 +33,14 @@ pub(super) fn takes_arrays(function: &str) -> bool {
 
 /// Makes a call of `generate_series` return one array instead of rows.
 pub(super) fn as_array(value: &mut Expr) {
+    // A series of integers has a cast in the PostgreSQL dialect.
+    if let (Kind::Cast { to, .. }, [Expr { kind: Kind::Unnest, args }]) =
+        (&value.kind, &value.args[..])
+        && to.name() == super::dialect::SERIES
+        && args[0].is_series()
+    {
+        *value = value.args.remove(0);
+    }
     if let (Kind::Unnest, [Expr { kind: Kind::Call(call), .. }]) =
         (&value.kind, &mut value.args[..])
         && call.name == "generate_series"

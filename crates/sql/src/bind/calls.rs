@@ -1,5 +1,6 @@
 //! Calls of functions, aggregates and window functions.
 
+use alluvium_types::Dialect;
 use alluvium_types::TextFormat;
 use arrow::datatypes::{DataType, TimeUnit};
 use sqlparser::ast::{self, BinaryOperator, FunctionArg, FunctionArgExpr, FunctionArgumentClause};
@@ -95,6 +96,17 @@ impl Binder<'_> {
     pub(super) fn call(&mut self, function: &ast::Function) -> Result<Expr> {
         let written = Written::of(function)?;
         let name = written.call.name.clone();
+        if let (super::IN_DIALECT, [_, named]) = (name.as_str(), written.args)
+            && let Some(dialect) = Dialect::named(named.to_string().trim_matches('\''))
+        {
+            return self.in_dialect(dialect, |binder| binder.written_call(function, written));
+        }
+        let result = self.written_call(function, written)?;
+        Ok(self.typed_result(&name, result))
+    }
+
+    fn written_call(&mut self, function: &ast::Function, written: Written<'_>) -> Result<Expr> {
+        let name = written.call.name.clone();
         if let ast::FunctionArguments::Subquery(query) = &function.args {
             refuse(&[(name != "array", "a subquery without parentheses as an argument")])?;
             return self.array_subquery(query);
@@ -148,7 +160,7 @@ impl Binder<'_> {
                 }
                 let (call, args) = self.operands(written)?;
                 let mut value = self.scalar(call, args)?;
-                if self.options.is_stored && function.name.0.len() == 1 {
+                if self.options.is_stored && !self.is_postgresql() && function.name.0.len() == 1 {
                     as_array(&mut value);
                 }
                 Ok(value)

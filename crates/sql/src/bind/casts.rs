@@ -1,5 +1,7 @@
 //! Explicit casts.
 
+use crate::types::{UNSIZED_NUMERIC, declared_type};
+use alluvium_types::declared_length;
 use std::sync::Arc;
 
 use alluvium_rows::cast::plain_decimal;
@@ -74,7 +76,21 @@ impl Binder<'_> {
         if let Some(to) = format_named(element).filter(|_| !is_try && actual <= 1) {
             return Ok(Kind::Format { to, is_array: actual == 1 }.of([value]));
         }
-        let mut to = field_of(name, &|name| self.catalog.extension_type(name))?;
+        let mut to =
+            field_of(name, self.options.dialect, &|name| self.catalog.extension_type(name))?;
+        if self.is_postgresql() {
+            if let Some(length) = declared_type(name)?.as_deref().and_then(declared_length) {
+                let length = Expr::integer(length.try_into().expect("it was checked"));
+                return Ok(
+                    Expr::call("left", [value.cast(DataType::Utf8), length]).cast(DataType::Utf8)
+                );
+            }
+            if let Name::Numeric(ExactNumberInfo::None) | Name::Decimal(ExactNumberInfo::None) =
+                name
+            {
+                Arc::make_mut(&mut to).set_name(UNSIZED_NUMERIC);
+            }
+        }
         for _ in declared..actual {
             to = Arc::new(Field::new("", DataType::List(as_element(&to)), true));
         }

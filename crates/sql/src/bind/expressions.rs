@@ -36,7 +36,7 @@ impl Binder<'_> {
 
     pub(super) fn expr(&mut self, expr: &Syntax) -> Result<Expr> {
         match expr {
-            Syntax::Value(value) => literals::value(&value.value),
+            Syntax::Value(value) => literals::value(&value.value, self.options.dialect),
             Syntax::Interval(interval) => literals::interval(interval),
             Syntax::Identifier(name) => self.name(std::slice::from_ref(&name.value)),
             Syntax::CompoundIdentifier(parts) => {
@@ -89,8 +89,9 @@ impl Binder<'_> {
     }
 
     fn prefixed(&mut self, op: UnaryOperator, operand: &Syntax) -> Result<Expr> {
-        if let Some(literal) =
-            (op == UnaryOperator::Minus).then(|| literals::negative(operand)).flatten()
+        if let Some(literal) = (op == UnaryOperator::Minus)
+            .then(|| literals::negative(operand, self.options.dialect))
+            .flatten()
         {
             return Ok(literal);
         }
@@ -199,7 +200,8 @@ impl Binder<'_> {
             return self.quantified(sides[0], &op, patterns, is_all);
         }
         let mut args = self.exprs(sides)?;
-        let mut escape = escape.map(|it| literals::value(&it.value)).transpose()?;
+        let mut escape =
+            escape.map(|it| literals::value(&it.value, self.options.dialect)).transpose()?;
         if let Some(other) = escape.take_if(|it| it.as_text() != Some("\\")) {
             args[1] = Expr::call("like_escape", [args[1].take(), other]);
         }
@@ -208,8 +210,17 @@ impl Binder<'_> {
 
     fn at_time_zone(&mut self, timestamp: &Syntax, zone: &Syntax) -> Result<Expr> {
         let zone = self.expr(zone)?;
+        if self.is_postgresql() {
+            return Ok(Expr::call("timezone", [zone, self.expr(timestamp)?]));
+        }
         let Some(zone) = zone.as_text() else {
             return unsupported("AT TIME ZONE with a computed zone; use timezone(zone, value)");
+        };
+        // A type that names UTC is computed in the session's zone.
+        let zone = if self.options.has_zone && matches!(zone, "UTC" | "+00:00") {
+            "Etc/UTC"
+        } else {
+            zone
         };
         Ok(self.expr(timestamp)?.cast(DataType::Timestamp(TimeUnit::Nanosecond, Some(zone.into()))))
     }
@@ -219,7 +230,8 @@ impl Binder<'_> {
         use ast::DateTimeField::NoDateTime;
         let (name, args) = match expr {
             Syntax::Extract { field, syntax: _, expr } => {
-                ("date_part", vec![Expr::text(field.to_string()), self.expr(expr)?])
+                let source = self.expr(expr)?;
+                return Ok(self.extract(&field.to_string(), source));
             }
             Syntax::Ceil { expr, field: DateTimeField(NoDateTime) } => {
                 ("ceil", vec![self.expr(expr)?])

@@ -1,6 +1,7 @@
 //! Literals and their types.
 
 use alluvium_rows::cast::{parse_bytes, parse_interval};
+use alluvium_types::Dialect;
 use arrow::compute::kernels::cast_utils::{
     IntervalParseConfig, IntervalUnit, parse_interval_month_day_nano_config,
 };
@@ -14,10 +15,14 @@ use crate::types::INTERVAL;
 /// The digits that a double keeps.
 const DOUBLE_DIGITS: usize = 15;
 
-pub(super) fn value(value: &Value) -> Result<Expr> {
+pub(super) fn value(value: &Value, dialect: Dialect) -> Result<Expr> {
     Ok(match value {
         Value::Null => Expr::NULL,
         Value::Boolean(truth) => Literal::Boolean(*truth).into(),
+        // A long number is the value of a parameter, and a `bigint`.
+        Value::Number(text, false) if dialect == Dialect::Postgresql => {
+            super::dialect::number(text).map_or_else(|| number(text), |it| Ok(it.into()))?
+        }
         Value::Number(text, _) => number(text)?,
         Value::SingleQuotedString(text)
         | Value::EscapedStringLiteral(text)
@@ -72,9 +77,14 @@ fn long_decimal(text: &str) -> Option<DataType> {
 }
 
 /// Returns the literal that a minus sign makes of another.
-pub(super) fn negative(operand: &ast::Expr) -> Option<Expr> {
+pub(super) fn negative(operand: &ast::Expr, dialect: Dialect) -> Option<Expr> {
     let positive = match operand {
-        ast::Expr::Value(literal) => value(&literal.value),
+        ast::Expr::Value(ast::ValueWithSpan { value: Value::Number(text, false), .. })
+            if dialect == Dialect::Postgresql =>
+        {
+            return super::dialect::number(&format!("-{text}")).map(Expr::from);
+        }
+        ast::Expr::Value(literal) => value(&literal.value, dialect),
         ast::Expr::Interval(it) if it.value.to_string().split_whitespace().count() <= 2 => {
             interval(it)
         }
@@ -82,7 +92,7 @@ pub(super) fn negative(operand: &ast::Expr) -> Option<Expr> {
     };
     let Kind::Literal(literal) = positive.ok()?.kind else { return None };
     Some(match literal {
-        Literal::Integer(integer) => Expr::integer(-integer),
+        Literal::Integer(integer) => Expr::integer(integer.checked_neg()?),
         Literal::Unsigned(large) => number(&format!("-{large}")).ok()?,
         Literal::Double(double) => Literal::Double(-double).into(),
         Literal::Interval(interval) => Literal::Interval(interval.checked_neg()?).into(),

@@ -73,7 +73,8 @@ impl Binder<'_> {
         }
         let items = &self.levels[level].items;
         if let ast::Expr::Value(ast::ValueWithSpan {
-            value: ast::Value::Number(number, _), ..
+            value: ast::Value::Number(number, false),
+            ..
         }) = key
         {
             return match number.parse::<usize>().ok().and_then(|it| items.get(it.checked_sub(1)?)) {

@@ -114,7 +114,14 @@ impl Binder<'_> {
             }
         };
         let mut bind = |name, value: Option<&ast::Expr>| {
-            value.map(|it| self.expr_in(Clause::plain(name), it)).transpose()
+            let count = value.map(|it| self.expr_in(Clause::plain(name), it)).transpose()?;
+            Ok::<_, Error>(count.map(|it| {
+                if let Kind::Literal(crate::Literal::Int(rows)) = it.kind {
+                    Expr::integer(rows.into())
+                } else {
+                    it
+                }
+            }))
         };
         let (mut count, offset) = (bind("LIMIT", count)?, bind("OFFSET", offset)?);
         let mut has_ties = false;

@@ -1,5 +1,6 @@
 //! The select list: `*`, and the names of result columns.
 
+use super::names::written_name;
 use arrow::datatypes::DataType;
 use sqlparser::ast::{self, SelectItem, SelectItemQualifiedWildcardKind};
 
@@ -26,48 +27,6 @@ impl Item {
     pub(super) fn named(name: &str, expr: Expr) -> Self {
         Self { expr, name: name.to_owned(), second_name: None, position: None }
     }
-}
-
-/// Returns the last part of the name that an expression is, whatever it is cast to.
-fn written_name(expr: &ast::Expr) -> Option<&str> {
-    match expr {
-        ast::Expr::Identifier(name) => Some(&name.value),
-        ast::Expr::CompoundIdentifier(parts) => Some(&parts.last()?.value),
-        ast::Expr::Cast { expr, .. } | ast::Expr::Nested(expr) => written_name(expr),
-        _ => None,
-    }
-}
-
-/// Returns the name that PostgreSQL gives to an item without an alias.
-fn postgres_name(expr: &ast::Expr) -> Option<&str> {
-    use ast::Expr as Syntax;
-    Some(match expr {
-        Syntax::Function(call) => &call.name.0.last()?.as_ident()?.value,
-        Syntax::Cast { expr, .. } | Syntax::Nested(expr) | Syntax::Collate { expr, .. } => {
-            postgres_name(expr)?
-        }
-        Syntax::CompoundFieldAccess { root, access_chain } => {
-            let field = access_chain.iter().rev().find_map(|it| match it {
-                ast::AccessExpr::Dot(field) => written_name(field),
-                ast::AccessExpr::Subscript(_) => None,
-            });
-            field.or_else(|| postgres_name(root))?
-        }
-        Syntax::Subquery(query) => match query.body.as_select()?.projection.first()? {
-            SelectItem::UnnamedExpr(expr) => postgres_name(expr)?,
-            _ => return None,
-        },
-        Syntax::Array(_) => "array",
-        Syntax::Case { .. } => "case",
-        Syntax::Ceil { .. } => "ceil",
-        Syntax::Exists { negated: false, .. } => "exists",
-        Syntax::Extract { .. } => "extract",
-        Syntax::Floor { .. } => "floor",
-        Syntax::Position { .. } => "position",
-        Syntax::Substring { shorthand: true, .. } => "substr",
-        Syntax::Substring { .. } => "substring",
-        _ => written_name(expr)?,
-    })
 }
 
 fn set_instance(expr: &mut Expr, instance: usize) {
@@ -123,12 +82,15 @@ impl Binder<'_> {
 
     fn unnamed(&mut self, written: &ast::Expr, earlier: &[Item]) -> Result<Item> {
         let expr = self.expr(written)?;
+        if self.is_postgresql() {
+            return Ok(Item::named(&super::names::postgres_name(written), expr));
+        }
         let is_field =
             expr.function() == "get_field" && matches!(written, ast::Expr::CompoundIdentifier(_));
         if let Some(name) = written_name(written).filter(|it| !is_field && *it != expr.function()) {
             return Ok(Item::named(name, expr));
         }
-        let second_name = postgres_name(written).unwrap_or("?column?");
+        let second_name = &super::names::postgres_name(written);
         let plain = if expr.kind == Kind::Unary(Unary::Plus) { &expr.args[0] } else { &expr };
         let name = match plain.as_column().map(|id| &self.columns[id]) {
             Some(column) if column.call.is_none() => column.name.clone(),

@@ -93,8 +93,10 @@ impl Binder<'_> {
             (_, false) => {
                 invalid(format!("set-returning functions are not allowed in {}", clause.name))
             }
-            (_, true) => match &mut columns_of(name, args)?[..] {
-                [(_, only)] => Ok(only.take()),
+            (_, true) => match (self.series_cast(name, &args), &mut columns_of(name, args)?[..]) {
+                (to, [(_, only)]) => {
+                    Ok(to.into_iter().fold(only.take(), |rows, cast| cast.of([rows])))
+                }
                 _ => unsupported(format!(
                     "{name} with several columns in an expression; call it in FROM"
                 )),
@@ -179,16 +181,27 @@ impl Binder<'_> {
     ) -> Result<Source> {
         let table = alias.map_or(name, |it| &it.name.value);
         let streamed = if has_ordinality { None } else { self.table_function(name, &args)? };
-        let is_streamed = streamed.is_some();
+        let (is_streamed, to) = (streamed.is_some(), self.series_cast(name, &args));
         let mut source = match streamed {
             Some(source) => source,
             None => self.computed_rows(name, args, has_ordinality, table)?,
         };
+        if let Some(to) = to {
+            let mut columns = source.scope.columns.clone();
+            let value = to.of([columns[0].into()]);
+            columns[0] = self.column_for(table, &value);
+            source.rel.add(Op::Extend, vec![(columns[0], value)]);
+            source.scope = Scope::of_table(Vec::new(), columns);
+        }
         if source.scope.columns.len() == 1 + usize::from(has_ordinality) {
+            let is_renamed = self.is_postgresql() && is_set_function(name);
             let only = &mut self.columns[source.scope.columns[0]];
             if !name.contains("array_elements") {
                 (only.second_name, only.adopts_second_name) =
                     (Some(table.to_owned()), name == "generate_series");
+                if is_renamed {
+                    table.clone_into(&mut only.name);
+                }
             }
             source.scope.tables[0].is_scalar = !has_ordinality;
         }

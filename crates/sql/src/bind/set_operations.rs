@@ -1,5 +1,7 @@
 //! `UNION`, `INTERSECT`, `EXCEPT` and `VALUES`.
 
+use crate::expr::Literal;
+use alluvium_types::Dialect;
 use sqlparser::ast::{self, SetOperator, SetQuantifier};
 
 use super::Binder;
@@ -81,6 +83,9 @@ impl Binder<'_> {
             (&self.columns[column].data_type, self.catalog.type_of(value, &self.columns));
         if own.is_null()
             || (own.is_numeric() && other.is_floating())
+            || (own.is_integer()
+                && (other.is_decimal() || other == arrow::datatypes::DataType::Int64)
+                && self.is_postgresql())
             || (own.is_string() && other.is_temporal())
         {
             self.columns[column].data_type = other;
@@ -93,13 +98,26 @@ impl Binder<'_> {
     ) -> Result<Output> {
         refuse(&[(*value_keyword, "VALUE; write VALUES")])?;
         self.level().clause = Clause::plain("VALUES");
-        let rows = rows.iter().map(|row| self.exprs(&row.content)).collect::<Result<Vec<_>>>()?;
+        let written = rows;
+        let mut rows =
+            rows.iter().map(|row| self.exprs(&row.content)).collect::<Result<Vec<_>>>()?;
         let width = rows.first().map_or(0, Vec::len);
         if width == 0 || rows.iter().any(|row| row.len() != width) {
             return invalid("VALUES lists must all be the same length, and not empty");
         }
         let mut columns = Vec::new();
         for nth in 0..width {
+            // A double would round such an integer, so the fractions beside it are exact.
+            let is_long = |cell: &Expr| matches!(cell.kind, Kind::Literal(Literal::Integer(it)) if 1 << f64::MANTISSA_DIGITS < it.unsigned_abs());
+            if rows.iter().any(|row| is_long(&row[nth])) {
+                for (row, written) in rows.iter_mut().zip(written) {
+                    if let Kind::Literal(Literal::Double(_)) = row[nth].kind {
+                        row[nth] =
+                            self.in_dialect(Dialect::Postgresql, |it| it.expr(&written[nth]))?;
+                    }
+                }
+            }
+
             let id = self.column_for(&format!("column{}", nth + 1), &Expr::NULL);
             let mut cells = rows.iter().map(|row| &row[nth]);
             // A list may be long, and is mostly of one type.

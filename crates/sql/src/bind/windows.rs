@@ -33,6 +33,13 @@ pub(super) fn inherit_order(expr: &mut Expr, order: &[SortKey]) {
 /// Writes an offset such as `'1 day'::interval` or `(2)` as a plain literal.
 fn simplify_offset(offset: &mut ast::Expr) {
     match offset {
+        ast::Expr::Value(ast::ValueWithSpan { value: ast::Value::Number(_, is_long), .. }) => {
+            *is_long = false
+        }
+        // The statement is only described.
+        ast::Expr::Value(ast::ValueWithSpan {
+            value: value @ ast::Value::Placeholder(_), ..
+        }) => *value = ast::Value::Number("0".to_owned(), false),
         ast::Expr::Nested(inner)
         | ast::Expr::Cast {
             expr: inner,
@@ -42,8 +49,9 @@ fn simplify_offset(offset: &mut ast::Expr) {
             *offset = inner.as_ref().clone();
             simplify_offset(offset);
         }
-        ast::Expr::Cast { expr: inner, .. } if inner.to_string().parse::<u16>().is_ok() => {
-            *offset = inner.as_ref().clone()
+        ast::Expr::Cast { expr: inner, .. } if is_whole_or_quoted(inner) => {
+            *offset = inner.as_ref().clone();
+            simplify_offset(offset);
         }
         // The parser takes any offset that begins with a string for an interval.
         ast::Expr::Interval(it)
@@ -64,6 +72,19 @@ fn simplify_offset(offset: &mut ast::Expr) {
             });
         }
         _ => {}
+    }
+}
+
+/// Returns whether the operand of a cast is an offset that the cast would not round.
+fn is_whole_or_quoted(operand: &ast::Expr) -> bool {
+    match operand {
+        ast::Expr::Value(literal) => {
+            !matches!(&literal.value, ast::Value::Number(it, _) if it.parse::<u64>().is_err())
+        }
+        ast::Expr::Cast { expr, .. } => {
+            matches!(&**expr, ast::Expr::Value(it) if matches!(it.value, ast::Value::Placeholder(_)))
+        }
+        _ => false,
     }
 }
 

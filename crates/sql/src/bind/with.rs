@@ -71,7 +71,7 @@ impl Binder<'_> {
             }
             _ => return self.body(body),
         };
-        let (first, id) = (self.body(left)?, self.copies.new_id());
+        let (mut first, id) = (self.body(left)?, self.copies.new_id());
         let columns = self.projection(first.items.clone()).into_iter().map(|it| it.0).collect();
         let output = self.named(self.output_of(Op::WorkTable { id, columns }.over([])), alias)?;
         self.ctes.push(Cte { name: alias.name.value.clone(), output, is_used: false });
@@ -88,6 +88,11 @@ impl Binder<'_> {
         if first.items.len() != step.items.len() {
             return invalid("each UNION query must have the same number of columns");
         }
+        first
+            .items
+            .iter_mut()
+            .zip(&step.items)
+            .for_each(|(own, next)| self.widen_for_step(&mut own.expr, &next.expr));
         let terms = [self.projected(first), step_rows];
         Ok(self
             .output_of(Op::Recursive { id, is_all: quantifier == SetQuantifier::All }.over(terms)))

@@ -201,7 +201,8 @@ pub(super) async fn check_survivors(
 /// Returns for each append that is there its rows and the sum of their numbers.
 async fn appends(backend: &Backend) -> Result<BTreeMap<i64, (i64, i64)>, Failure> {
     let query = format!(
-        "SELECT append, count(*) AS rows, sum(row) AS numbers FROM {DATASET} GROUP BY append"
+        "SELECT append, count(*) AS rows, sum(row)::bigint AS numbers FROM {DATASET} \
+         GROUP BY append"
     );
     let batches = backend.sql(&query, ReadPoint::default()).await?.collect().await?;
     let mut found = BTreeMap::new();

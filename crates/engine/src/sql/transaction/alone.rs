@@ -2,6 +2,7 @@
 //!
 //! No later statement reads its new rows, so they are staged when they are many, and not kept.
 
+use alluvium_query::Statement;
 use alluvium_query::{CatalogStatement, Change, IndexStatement};
 use alluvium_rows::{slice_bytes, split};
 use alluvium_types::{DatasetKey, Outcome, Rejection, StageContent};
@@ -27,10 +28,10 @@ const OVERFLOW_BYTES: u64 = 16 * 1024 * 1024;
 
 /// What is known of a statement before its transaction begins.
 pub(crate) struct Alone<'a> {
-    text: &'a str,
+    sql: &'a Statement,
     statement: &'static str,
     /// The table whose rows it changes.
-    table: Option<String>,
+    pub(super) table: Option<String>,
     has_returning: bool,
     /// Whether it conflicts with every write to what it has read of that table.
     is_serializable: bool,
@@ -58,7 +59,7 @@ pub(super) struct Overflow {
 
 impl<'a> Alone<'a> {
     #[expect(clippy::wildcard_enum_match_arm, reason = "the others never name a temporary table")]
-    pub(crate) fn of(text: &'a str, change: &Change) -> Self {
+    pub(crate) fn of(sql: &'a Statement, change: &Change) -> Self {
         let (statement, table, has_rows) = match change {
             Change::Insert(new) => ("INSERT", Some(&new.name), true),
             Change::Update { name, .. } => ("UPDATE", Some(name), true),
@@ -73,9 +74,9 @@ impl<'a> Alone<'a> {
             | Change::Index(IndexStatement::Create { table: name, .. }) => ("", Some(name), false),
             _ => ("", None, false),
         };
-        let has_returning = change.returning().is_some();
+        let has_returning = change.returning().is_some() || matches!(change, Change::With(_));
         Self {
-            text,
+            sql,
             statement,
             needs_transaction: has_returning
                 || matches!(change, Change::Modify(_) | Change::Define(_))
@@ -171,7 +172,7 @@ impl Transaction {
                 self.unchanged.insert(dataset, expected);
             }
         }
-        let done = self.execute_as(alone.text, alone.is_general).await?;
+        let done = self.execute_as(alone.sql, alone.is_general).await?;
         done.rows.iter().try_for_each(accepts)?;
         if let (Some(overflow), Some(_)) = (&mut self.alone, caller.session) {
             overflow.count = Some(done.count);

@@ -140,7 +140,7 @@ impl Transaction {
             DdlAction::DropTable { name, purges } => self.drop_table(&name, purges).await?,
             DdlAction::Truncate(name) => self.truncate(self.writable(&name)?.record.dataset),
             DdlAction::Evolve(name, changes) => self.evolve(&name, changes)?,
-            DdlAction::Execute(text) => drop(self.execute_as(&text, false).await?),
+            DdlAction::Execute(text) => drop(self.execute_as(&text.as_str().into(), false).await?),
             DdlAction::Define(definition) => self.change_definition(definition).await?,
         }
         Ok(1)

@@ -4,10 +4,12 @@
 //! A transaction reads at one index, with its own changes on top. Nothing is proposed before the
 //! commit, which fails if rows that it depends on have changed.
 
+use alluvium_query::SqlMode;
+use alluvium_query::Statement;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use alluvium_query::{Change, ChangedRows, NewRows, NewTable, Pending};
+use alluvium_query::{Change, ChangedRows, NewTable, Pending};
 use alluvium_rows::{KeyEncoder, slice_bytes};
 use alluvium_state_machine::record::DatasetRecord;
 use alluvium_state_machine::{Preview, Previewed, View, catalog};
@@ -26,7 +28,6 @@ use crate::sql::intake::{Intake, new_rows};
 use crate::sql::query::SqlExecutor;
 use crate::sql::stream::QueryStream;
 use crate::sql::transaction::returning::Returned;
-use crate::tables::conflicts::keys_of;
 use crate::tables::keys;
 use alone::Overflow;
 use conflict::Usage;
@@ -115,18 +116,30 @@ impl Transaction {
     /// # Errors
     /// As [`Node::sql`](crate::Node::sql).
     pub async fn sql(&mut self, text: &str, options: SqlOptions) -> Result<QueryStream, Error> {
-        self.sql_over(text, options, &self.seen()).await
+        self.query(&text.into(), options).await
+    }
+
+    /// As [`Self::sql`], for a statement that may have parameter values.
+    ///
+    /// # Errors
+    /// As [`Self::sql`].
+    pub async fn query(
+        &mut self,
+        sql: &Statement,
+        options: SqlOptions,
+    ) -> Result<QueryStream, Error> {
+        self.sql_over(sql, options, &self.seen()).await
     }
 
     async fn sql_over(
         &mut self,
-        text: &str,
+        sql: &Statement,
         options: SqlOptions,
         pending: &Arc<Pending>,
     ) -> Result<QueryStream, Error> {
         // The index is applied here, so it needs no second confirmation.
         let options = SqlOptions { local: true, ..options };
-        let output = self.executor.sql_at(text, self.at, options, pending).await?;
+        let output = self.executor.sql_at(sql, self.at, options, pending).await?;
         for dataset in output.datasets() {
             self.depend_on_read(dataset, output.keys_read(dataset))?;
         }
@@ -138,8 +151,19 @@ impl Transaction {
     /// # Errors
     /// As [`Node::describe_statement`](crate::Node::describe_statement).
     pub async fn describe(&self, text: &str) -> Result<alluvium_query::Described, Error> {
+        self.describe_prepared(&text.into()).await
+    }
+
+    /// As [`Self::describe`], for a statement that may have parameter values.
+    ///
+    /// # Errors
+    /// As [`Self::describe`].
+    pub async fn describe_prepared(
+        &self,
+        sql: &Statement,
+    ) -> Result<alluvium_query::Described, Error> {
         let seen = (&self.seen(), &self.executor.proposer.who.rights);
-        Ok(self.executor.tables.query.describe(text, self.at, seen).await?)
+        Ok(self.executor.tables.query.describe(sql, self.at, seen).await?)
     }
 
     /// Runs a statement whose changes only this transaction sees until it commits.
@@ -147,16 +171,24 @@ impl Transaction {
     /// # Errors
     /// As [`Node::execute`](crate::Node::execute); the transaction is then unchanged.
     pub async fn execute(&mut self, text: &str) -> Result<Executed, Error> {
-        self.usage.statements += 1;
-        self.execute_as(text, false).boxed().await
+        self.execute_prepared(&text.into()).await
     }
 
-    async fn execute_as(&mut self, text: &str, is_general: bool) -> Result<Executed, Error> {
+    /// As [`Self::execute`], for a statement that may have parameter values.
+    ///
+    /// # Errors
+    /// As [`Self::execute`].
+    pub async fn execute_prepared(&mut self, sql: &Statement) -> Result<Executed, Error> {
+        self.usage.statements += 1;
+        self.execute_as(sql, false).boxed().await
+    }
+
+    async fn execute_as(&mut self, sql: &Statement, is_general: bool) -> Result<Executed, Error> {
         let before = self.save();
-        let mut done = Box::pin(self.change(text, is_general)).await;
+        let mut done = Box::pin(self.change(sql, is_general)).await;
         if !is_general && done.as_ref().is_err_and(needs_general_form) {
             self.go_back(before.clone());
-            done = Box::pin(self.change(text, true)).await;
+            done = Box::pin(self.change(sql, true)).await;
         }
         if done.is_err() {
             self.go_back(before);
@@ -164,24 +196,25 @@ impl Transaction {
         done.map_err(|error| error.overtaken_at(self.at))
     }
 
-    async fn change(&mut self, text: &str, is_general: bool) -> Result<Executed, Error> {
+    async fn change(&mut self, sql: &Statement, is_general: bool) -> Result<Executed, Error> {
         self.pending = self.seen();
         let (query, seen) =
             (&self.executor.tables.query, (&self.pending, &self.executor.proposer.who.rights));
         let change = match is_general {
-            true => query.general_change(text, self.at, seen).await?,
-            false => query.change(text, self.at, seen).await?,
+            true => query.general_change(sql, self.at, seen).await?,
+            false => query.change(sql, self.at, seen).await?,
         };
         #[expect(clippy::wildcard_enum_match_arm, reason = "the others are DDL")]
         let (statement, (count, rows)) = match change {
             Change::Insert(rows) => ("INSERT", self.insert(&rows).await?),
             Change::Delete { name, predicate, returning } => {
-                ("DELETE", self.delete(&name, &predicate, returning.as_deref()).await?)
+                ("DELETE", self.delete(&name, &predicate, returning.as_ref()).await?)
             }
             Change::Update { name, rows, shared_keys, returning } => {
-                ("UPDATE", self.update(&name, (&rows, &shared_keys), returning.as_deref()).await?)
+                ("UPDATE", self.update(&name, (&rows, &shared_keys), returning.as_ref()).await?)
             }
             Change::Modify(change) => (change.statement, Box::pin(self.modify(&change)).await?),
+            Change::With(steps) => return Box::pin(self.execute_steps(&steps)).await,
             other => {
                 let (statement, count) = Box::pin(self.define(other)).await?;
                 (statement, (count, None))
@@ -202,7 +235,7 @@ impl Transaction {
     }
 
     fn intake_of(&self, target: &Target, columns: &[String]) -> Result<Intake, Error> {
-        Intake::new(target, columns, (self.executor.cx.view(), &self.pending))
+        Intake::new(target, columns, (self.executor.cx.view(), &self.seen()))
     }
 
     /// Returns the isolation level.
@@ -233,7 +266,7 @@ impl Transaction {
     /// checked at the commit.
     pub fn append(&mut self, name: &str, batch: &RecordBatch) -> Result<(), Error> {
         let target = self.writable(name)?;
-        let batch = alluvium_rows::conform(batch, &target.schema)?;
+        let batch = target.fit(&self.catalog(), alluvium_rows::conform(batch, &target.schema)?)?;
         if target.is_key_enforced(&self.catalog())? {
             self.unchecked.insert(target.record.dataset);
         }
@@ -248,14 +281,22 @@ impl Transaction {
         Ok(self.target(name)?.schema)
     }
 
-    /// Returns the changes, with the search path that the session has now.
+    /// Returns the changes, with the settings that the session has now.
     fn seen(&self) -> Arc<Pending> {
         let mut pending = Arc::clone(&self.pending);
-        let names = self.executor.session.as_ref().map(|session| session.names());
-        if let Some(names) = names.filter(|names| *names != pending.names) {
-            Arc::make_mut(&mut pending).names = names;
+        let settings =
+            self.executor.session.as_ref().map(|session| (session.names(), session.zone()));
+        if let Some((names, zone)) =
+            settings.filter(|it| it.0 != pending.names || it.1 != pending.zone)
+        {
+            let pending = Arc::make_mut(&mut pending);
+            (pending.names, pending.zone) = (names, zone);
         }
         pending
+    }
+
+    fn mode(&self) -> Result<SqlMode, Error> {
+        Ok(self.pending.mode(self.executor.cx.view())?)
     }
 
     /// Returns the metadata with the transaction's DDL.
@@ -283,59 +324,6 @@ impl Transaction {
         Ok(Target { record, schema })
     }
 
-    async fn insert(&mut self, new: &NewRows) -> Result<StatementOutput, Error> {
-        let target = self.writable(&new.name)?;
-        let batches = self.rows(&new.rows, &new.columns, &target).await?;
-        let returned = self.returned(new.returning.as_deref(), &target, &batches).await?;
-        let count = match new.replaces {
-            true => self.replace(&target, batches)?,
-            false => {
-                let count = count(&batches);
-                self.check_new_keys(&target, &batches).await?;
-                self.add(&target, batches)?;
-                count
-            }
-        };
-        Ok((count, returned))
-    }
-
-    async fn delete(
-        &mut self,
-        name: &str,
-        predicate: &str,
-        returning: Option<&str>,
-    ) -> Result<StatementOutput, Error> {
-        let target = self.keyed_target(name)?;
-        let (found, read) =
-            self.executor.tables.resolve(&target, self.at, predicate, &self.pending).await?;
-        let returned = self.returned_last(returning).await?;
-        self.depend_on_read(target.record.dataset, read)?;
-        self.depend_on_keys(target.record.dataset, &found.keys)?;
-        let keys: BTreeSet<Vec<u8>> = found.keys.into_iter().collect();
-        let (dataset, pending) = (target.record.dataset, Arc::make_mut(&mut self.pending));
-        pending.hide(dataset, &target.schema, keys, Some(predicate))?;
-        Ok((found.rows, returned))
-    }
-
-    async fn update(
-        &mut self,
-        name: &str,
-        (rows, shared_keys): (&str, &str),
-        returning: Option<&str>,
-    ) -> Result<StatementOutput, Error> {
-        let target = self.keyed_target(name)?;
-        let shared = self.sql(shared_keys, SqlOptions::default()).await?.collect().await?;
-        if 0 < count(&shared) {
-            return Err(StatementFault::SharedKey.into());
-        }
-        let columns: Vec<String> =
-            target.schema.fields.iter().map(|field| field.name.clone()).collect();
-        let batches = self.rows(rows, &columns, &target).await?;
-        let returned = self.returned(returning, &target, &batches).await?;
-        self.depend_on_keys(target.record.dataset, &keys_of(&target.schema, &batches)?)?;
-        Ok((self.replace(&target, batches)?, returned))
-    }
-
     /// Finds a dataset that is to be changed.
     fn writable(&self, name: &str) -> Result<Target, Error> {
         let target = self.target(name)?;
@@ -358,11 +346,11 @@ impl Transaction {
     /// Reads the rows that a statement adds, as the dataset takes them.
     async fn rows(
         &mut self,
-        query: &str,
+        query: &Statement,
         columns: &[String],
         target: &Target,
     ) -> Result<Vec<RecordBatch>, Error> {
-        let mut output = self.sql(query, SqlOptions::default()).await?;
+        let mut output = self.query(query, SqlOptions::default()).await?;
         let (found, expected) = (output.schema().fields().len(), columns.len());
         if found != expected {
             return Err(StatementFault::ColumnCount { found, expected }.into());
@@ -372,7 +360,8 @@ impl Transaction {
         while let Some(batch) = output.next().await {
             let batch = self.executor.complete_rows(&intake, &batch?).await?;
             let batch = alluvium_rows::conform(&batch, &target.schema);
-            let batch = batch.map_err(|error| error.moved_by(rows))?;
+            let batch =
+                target.fit(&self.catalog(), batch.map_err(|error| error.moved_by(rows))?)?;
             rows += batch.num_rows();
             bytes = check_limit(bytes.saturating_add(slice_bytes(&batch)), self.bytes_max)?;
             batches.push(batch);
@@ -418,9 +407,11 @@ mod conflict;
 mod define;
 pub(crate) mod merge;
 mod modify;
+mod plain_writes;
 pub(crate) mod returning;
 mod unique;
 mod validation;
+mod with_writes;
 
 impl SqlExecutor {
     pub(crate) async fn begin(

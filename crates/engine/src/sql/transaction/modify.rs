@@ -4,6 +4,7 @@
 //! is found again by the hash of its values. In a table with a key, its key is deleted and the other
 //! rows of that key are written again; in one without, the same is done with its data file.
 
+use alluvium_query::SqlMode;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -18,7 +19,7 @@ use arrow::compute::filter_record_batch;
 use futures::StreamExt as _;
 
 use super::{StatementOutput, Transaction, check_bytes, count};
-use crate::api::{RegisterOptions, SqlOptions};
+use crate::api::SqlOptions;
 use crate::error::{Error, StatementFault};
 use crate::log::targets::Target;
 use crate::sql::intake::placed;
@@ -45,10 +46,10 @@ impl Transaction {
         match &change.source {
             None => {}
             Some(Source::Query(query)) => {
-                let output = self.sql(query, SqlOptions::default()).await?;
+                let output = self.query(query, SqlOptions::default()).await?;
                 let schema = alluvium_rows::from_arrow(&storable(&output.schema()), &[])?;
                 let rows = self.collect(output, &schema, |_| Ok(None)).await?;
-                self.bind(&mut seen, SOURCE_TABLE, &schema, rows)?;
+                seen.bind(SOURCE_TABLE, schema, self.at, rows);
             }
             Some(Source::Proposed(new)) => {
                 changes.inserted = self.propose_rows((&target, change), new, &mut seen).await?;
@@ -67,7 +68,7 @@ impl Transaction {
         }
         let (done, added) = finish(changes, (&target, change))?;
         let dataset = target.record.dataset;
-        let returned = self.returned(change.returning.as_deref(), &target, &done.shown).await?;
+        let returned = self.returned_by(change, &target, done.shown).await?;
         self.depend_on_keys(dataset, &keys)?;
         self.depend_on_keys(dataset, &keys_of(&target.schema, &added)?)?;
         Arc::make_mut(&mut self.pending).hide(
@@ -89,28 +90,39 @@ impl Transaction {
         seen: &Arc<Pending>,
         changes: &mut Changes,
     ) -> Result<(), Error> {
-        let mut bytes = self.bytes;
+        let (mut bytes, mode) = (self.bytes, self.mode()?);
         for Action { kind, query, columns, .. } in &change.actions {
             let mut output = self.sql_over(query, SqlOptions::default(), seen).await?;
             let intake = self.intake_of(target, columns)?;
             while let Some(batch) = output.next().await {
-                let batch = batch?;
+                let (batch, captured) = Captured::split(batch?, (target, change));
                 if *kind == ActionKind::Insert {
-                    let new = conform(
-                        &self.executor.complete_rows(&intake, &batch).await?,
-                        &target.schema,
+                    let new = self.executor.complete_rows(&intake, &batch).await?;
+                    let new = captured.after(
+                        target.fit(&self.catalog(), conform(&new, &target.schema)?)?,
+                        &mode,
                     )?;
                     bytes = check_bytes(bytes + slice_bytes(&new))?;
                     changes.inserted.push(new);
                     continue;
                 }
-                let old = table_rows(&batch, &target.schema, &[])?;
-                let new = (*kind == ActionKind::Update)
-                    .then(|| table_rows(&batch, &target.schema, columns));
+                let (old, is_new) =
+                    (table_rows(&batch, &target.schema, &[], &mode)?, *kind == ActionKind::Update);
+                let kept = match is_new {
+                    true => Some(target.fit(
+                        &self.catalog(),
+                        table_rows(&batch, &target.schema, columns, &mode)?,
+                    )?),
+                    false => change.returning.as_ref().map(|_| old.clone()),
+                };
                 if !target.schema.key_columns.is_empty() {
                     changes.keys.extend(keys_of(&target.schema, std::slice::from_ref(&old))?);
                 }
-                let added = changes.matches.add(&old, new.transpose()?, change.returning.is_some());
+                let added = changes.matches.add(
+                    &old,
+                    kept.map(|it| captured.after(it, &mode)).transpose()?,
+                    is_new,
+                );
                 bytes = check_bytes(bytes + added)?;
             }
         }
@@ -142,27 +154,9 @@ impl Transaction {
             let is_wanted = |key: Vec<u8>| taken.contains(&key) == is_taken;
             proposed.iter().map(|rows| having(rows, &target.schema, is_wanted)).collect()
         };
-        self.bind(seen, SOURCE_TABLE, &target.schema, select(true)?)?;
-        self.bind(seen, TARGET_TABLE, &target.schema, existing)?;
+        seen.bind(SOURCE_TABLE, target.schema.clone(), self.at, select(true)?);
+        seen.bind(TARGET_TABLE, target.schema.clone(), self.at, existing);
         select(false)
-    }
-
-    /// Makes rows readable as a table, for one statement.
-    fn bind(
-        &self,
-        seen: &mut Pending,
-        name: &str,
-        schema: &Schema,
-        rows: Vec<RecordBatch>,
-    ) -> Result<(), Error> {
-        let columns = alluvium_rows::to_arrow(schema);
-        let mut register =
-            self.executor.tables.register_of(name, &columns, RegisterOptions::keyed(&[]))?;
-        // The rows have the table's field ids, which are part of the type of a list or a struct.
-        register.schema.fields.clone_from(&schema.fields);
-        let dataset = seen.make(&register, self.at);
-        rows.into_iter().for_each(|rows| seen.add(dataset, rows));
-        Ok(())
     }
 
     /// Returns the rows of sorted keys.
@@ -191,7 +185,12 @@ impl Transaction {
         let seen = Arc::new(seen.restricted(target.record.dataset, part));
         let options = SqlOptions { local: true, ..SqlOptions::default() };
         self.executor
-            .sql_at(&format!("SELECT * FROM {}", target.sql_name()), self.at, options, &seen)
+            .sql_at(
+                &format!("SELECT * FROM {}", target.sql_name()).as_str().into(),
+                self.at,
+                options,
+                &seen,
+            )
             .await
     }
 
@@ -204,12 +203,45 @@ impl Transaction {
     ) -> Result<Vec<RecordBatch>, Error> {
         let (mut all, mut bytes) = (Vec::new(), self.bytes);
         while let Some(batch) = output.next().await {
-            let rows = table_rows(&batch?, schema, &[])?;
+            let rows = table_rows(&batch?, schema, &[], &self.mode()?)?;
             let rows = filter(&rows)?.unwrap_or(rows);
             bytes = check_bytes(bytes + slice_bytes(&rows))?;
             all.extend((0 < rows.num_rows()).then_some(rows));
         }
         Ok(all)
+    }
+}
+
+/// The further columns of [`Modification::returned`] for one batch.
+struct Captured<'a> {
+    schema: Option<&'a Schema>,
+    values: Vec<arrow::array::ArrayRef>,
+}
+
+impl<'a> Captured<'a> {
+    /// Takes them from the result of an action.
+    fn split(
+        mut result: RecordBatch,
+        (target, change): (&Target, &'a Modification),
+    ) -> (RecordBatch, Self) {
+        let schema = change.returned.as_ref();
+        let count = schema.map_or(0, |it| it.fields.len() - target.schema.fields.len());
+        let first = result.num_columns() - count;
+        let values = (0..count).map(|_| result.remove_column(first)).collect();
+        (result, Self { schema, values })
+    }
+
+    /// Adds them to rows of the table.
+    fn after(&self, rows: RecordBatch, mode: &SqlMode) -> Result<RecordBatch, Error> {
+        let Some(schema) = self.schema else { return Ok(rows) };
+        let columns =
+            schema.fields.iter().map(|it| &it.name).zip([rows.columns(), &self.values].concat());
+        table_rows(
+            &RecordBatch::try_from_iter(columns).map_err(alluvium_rows::Error::from)?,
+            schema,
+            &[],
+            mode,
+        )
     }
 }
 
@@ -234,14 +266,17 @@ fn finish(
     let (mut shown, mut added) = matches.into_rows()?;
     added.append(&mut inserted);
     shown.extend(added.iter().filter(|_| change.returning.is_some()).cloned());
-    Ok((Done { count, shown }, added))
+    let own = Vec::from_iter(0..target.schema.fields.len());
+    let added: Result<_, _> = added.iter().map(|rows| rows.project(&own)).collect();
+    Ok((Done { count, shown }, added.map_err(alluvium_rows::Error::from)?))
 }
 
 /// Returns the first columns of a result as rows of a table. The further ones replace `columns`.
-fn table_rows(
+pub(super) fn table_rows(
     result: &RecordBatch,
     schema: &Schema,
     columns: &[String],
+    mode: &SqlMode,
 ) -> Result<RecordBatch, Error> {
     let names = Vec::from_iter(schema.fields.iter().map(|field| field.name.clone()));
     let place = |(nth, name): (usize, &String)| {
@@ -249,7 +284,7 @@ fn table_rows(
     };
     let values = result.project(&Vec::from_iter(names.iter().enumerate().map(place)));
     let values = values.map_err(alluvium_rows::Error::from)?;
-    Ok(conform(&placed(&values, &names, &alluvium_rows::to_arrow(schema))?, schema)?)
+    Ok(conform(&placed(&values, &names, &alluvium_rows::to_arrow(schema), mode)?, schema)?)
 }
 
 /// Returns the rows whose keys pass a test.

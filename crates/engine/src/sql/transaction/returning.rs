@@ -2,6 +2,9 @@
 //!
 //! The result is computed in full before anything is written, and returned after the commit.
 
+use crate::sql::stream::QueryStream;
+use alluvium_query::Statement;
+use alluvium_query::{Modification, RETURNED_TABLE};
 use std::sync::Arc;
 
 use alluvium_query::Pending;
@@ -31,7 +34,7 @@ impl Transaction {
     /// Answers what is asked of rows that are about to be written.
     pub(super) async fn returned(
         &self,
-        query: Option<&str>,
+        query: Option<&Statement>,
         target: &Target,
         rows: &[RecordBatch],
     ) -> Result<Option<Returned>, Error> {
@@ -40,26 +43,50 @@ impl Transaction {
         Box::pin(self.run_returning(query, &Arc::new(shown))).await.map(Some)
     }
 
+    /// As [`Self::returned`], for rows that may have the further columns of a modification.
+    pub(super) async fn returned_by(
+        &self,
+        change: &Modification,
+        target: &Target,
+        rows: Vec<RecordBatch>,
+    ) -> Result<Option<Returned>, Error> {
+        let (Some(query), Some(schema)) = (&change.returning, &change.returned) else {
+            return self.returned(change.returning.as_ref(), target, &rows).await;
+        };
+        let mut seen = Pending::clone(&self.pending);
+        seen.bind(RETURNED_TABLE, schema.clone(), self.at, rows);
+        Box::pin(self.run_returning(query, &Arc::new(seen))).await.map(Some)
+    }
+
     /// Answers what is asked of rows that are about to go.
     pub(super) async fn returned_last(
         &self,
-        query: Option<&str>,
+        query: Option<&Statement>,
     ) -> Result<Option<Returned>, Error> {
         let Some(query) = query else { return Ok(None) };
         Box::pin(self.run_returning(query, &self.pending)).await.map(Some)
     }
 
-    async fn run_returning(&self, query: &str, pending: &Arc<Pending>) -> Result<Returned, Error> {
+    async fn run_returning(
+        &self,
+        query: &Statement,
+        pending: &Arc<Pending>,
+    ) -> Result<Returned, Error> {
         let memory_bytes = Some(ONE_PART_BYTES);
         let row_limit = self.executor.cx.row_limit(None);
         let options = SqlOptions { local: true, memory_bytes, row_limit, ..SqlOptions::default() };
-        let mut output = self.executor.sql_at(query, self.at, options, pending).await?;
+        Returned::of(self.executor.sql_at(query, self.at, options, pending).await?).await
+    }
+}
+
+impl Returned {
+    pub(super) async fn of(mut output: QueryStream) -> Result<Self, Error> {
         let (schema, mut batches, mut bytes) = (output.schema(), Vec::new(), 0_u64);
         while let Some(batch) = output.next().await {
             let batch = batch?;
             bytes = check_bytes(bytes.saturating_add(slice_bytes(&batch)))?;
             batches.push(batch);
         }
-        Ok(Returned { schema, batches })
+        Ok(Self { schema, batches })
     }
 }

@@ -1,12 +1,13 @@
 //! Enforced keys in a transaction (ADR 0062).
 
+use crate::tables::conflicts::keys_of;
 use std::sync::Arc;
 
 use alluvium_query::Pending;
 use alluvium_types::Rejection;
 use arrow::array::RecordBatch;
 
-use super::{Transaction, count, is_new, keys_of};
+use super::{Transaction, count, is_new};
 use crate::error::{Error, StatementFault};
 use crate::log::targets::Target;
 

@@ -51,7 +51,12 @@ async fn an_update_by_key_checks_only_that_key_for_duplicates() {
         let text = format!("UPDATE t AS u SET n = n WHERE {condition}");
         let (_, change) = plan_change(&node, &text).await.expect(condition);
         let Change::Update { shared_keys, .. } = change else { panic!("{change:?}") };
-        assert_eq!(shared_keys.contains("WHERE true GROUP BY"), reads_all, "{condition}");
+        let sql = alluvium_query::internals::derived_sql(&shared_keys).expect("a query");
+        assert_eq!(
+            !sql.split("GROUP BY").next().expect("a text").contains("WHERE"),
+            reads_all,
+            "{condition}"
+        );
         let done = node.execute(&Caller::named("test"), &text).await;
         assert_eq!(done.expect(condition).count, count, "{condition}");
     }

@@ -24,15 +24,15 @@ const LITERALS: &str = "NULL;DEFAULT;TRUE;0;-0;-0.0;7;-7;007;32768;16777217;9007
 
 async fn planned(node: &Node, sql: &str, schema: &Schema) -> Result<RecordBatch, Error> {
     let new = new_rows(plan_change(node, sql).await?.1);
-    let batches = node.sql(&new.rows, SqlOptions::default()).await?.collect().await?;
-    placed(&batches[0], &new.columns, &alluvium_rows::to_arrow(schema))
+    let batches = node.query(&new.rows, SqlOptions::default()).await?.collect().await?;
+    placed(&batches[0], &new.columns, &alluvium_rows::to_arrow(schema), &Default::default())
 }
 
 /// Returns whether the statement takes the short path, after checking that it makes no difference.
 async fn is_literal(node: &Node, sql: &str) -> bool {
-    let Some(insert) = LiteralInsert::read(sql) else { return false };
+    let Some(insert) = LiteralInsert::read(&sql.into()) else { return false };
     let Ok(schema) = target_schema(node, insert.table()).await else { return false };
-    let Some(rows) = table_rows(&insert, &schema) else { return false };
+    let Some(rows) = table_rows(&insert, &schema, &Default::default()) else { return false };
     let expected = planned(node, sql, &schema).await;
     let expected = expected.unwrap_or_else(|error| panic!("{sql}: {error}"));
     let conformed = |rows| alluvium_rows::conform(rows, &schema).map_err(|it| it.to_string());

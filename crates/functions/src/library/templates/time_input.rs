@@ -57,7 +57,11 @@ pub(super) fn to_date<'a>(call: &Call<'a>) -> Result<Value<'a>> {
 
 pub(super) fn to_timestamp<'a>(call: &Call<'a>) -> Result<Value<'a>> {
     let (local, offset) = read(call)?;
-    instant(Zone::Fixed(offset), local)
+    let is_offset = |token: &Token| matches!(token, Token::Field(it) if it.pattern.starts_with("TZ") || it.pattern == "OF");
+    match call.len() == 2 || template(call, TIME_PATTERNS)?.iter().any(is_offset) {
+        true => instant(Zone::Fixed(offset), local),
+        false => instant(crate::library::dates::zone(call, 2)?, local),
+    }
 }
 
 fn invalid(message: String) -> Error {

@@ -20,7 +20,7 @@ use super::relations::{Relation, key_name, relations};
 use crate::error::Error;
 use crate::name_lookup::object;
 use crate::parse::walk::WalkMut as _;
-use crate::parse::{MAIN, keep_printable, parse_single, sql_statement_mut, tokenize};
+use crate::parse::{MAIN, parse_single, printed, sql_statement_mut, tokenize};
 use crate::schemas::split;
 use crate::scope::QueryScope;
 use crate::view::redaction_clause;
@@ -170,11 +170,11 @@ fn query_text(view: &QueryView, scope: &QueryScope) -> Result<String, Error> {
     if renamed.0.is_empty() {
         return Ok(query.to_owned());
     }
-    let mut tokens = tokenize(query)?;
-    tokens.iter_mut().try_for_each(keep_printable)?;
+    let tokens = tokenize(query)?;
+
     let mut statement = parse_single(tokens)?;
     sql_statement_mut(&mut statement)?.walk_all(&mut renamed);
-    Ok(statement.to_string())
+    Ok(printed(sql_statement_mut(&mut statement)?))
 }
 
 /// Returns what a view asks; nothing for what is none of somebody's.

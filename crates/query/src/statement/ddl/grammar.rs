@@ -1,5 +1,6 @@
 //! The grammar of the DDL that the SQL parser lacks, and the refusal of objects that Alluvium lacks.
 
+use alluvium_types::Dialect;
 use datafusion::sql::sqlparser::ast::{CreateTable, Ident, Statement};
 use datafusion::sql::sqlparser::tokenizer::Token;
 
@@ -42,6 +43,7 @@ pub(crate) enum ParsedDdl {
     Truncate(Vec<Vec<Ident>>),
     Upkeep { statement: &'static str, tables: Vec<Vec<Ident>> },
     EnforceKeys(bool),
+    Dialect(Dialect),
     CreateAs { statement: Box<CreateTable>, has_rows: bool },
 }
 
@@ -115,22 +117,42 @@ fn drop_schemas(words: &mut Cursor<'_>) -> Result<ParsedDdl, Error> {
     Ok(ParsedDdl::DropSchemas { names, if_exists, cascade })
 }
 
+/// Reads `= value` or `TO value`.
+fn setting<T: Default>(
+    words: &mut Cursor<'_>,
+    expected: &str,
+    read: fn(&str) -> Option<T>,
+) -> Result<T, Error> {
+    if !words.sign(&Token::Eq) {
+        words.expect("TO")?;
+    }
+    if words.take("DEFAULT") {
+        return Ok(T::default());
+    }
+    let value = words
+        .next()
+        .and_then(|it| read(&it.to_string().trim_matches('\'').to_lowercase()))
+        .ok_or_else(|| words.expected(expected))?;
+    words.at += 1;
+    Ok(value)
+}
+
 fn alter(words: &mut Cursor<'_>) -> Result<Option<ParsedDdl>, Error> {
     if words.take_all(&["SYSTEM", "RESET", "enforce_keys"]) {
         return Ok(Some(ParsedDdl::EnforceKeys(false)));
     }
     if words.take_all(&["SYSTEM", "SET", "enforce_keys"]) {
-        if !words.sign(&Token::Eq) {
-            words.expect("TO")?;
-        }
-        let value = words.next().map(|it| it.to_string().trim_matches('\'').to_lowercase());
-        let is_on = match value.as_deref() {
-            Some("on" | "true") => true,
-            Some("off" | "false") => false,
-            Some(_) | None => return Err(words.expected("on or off")),
+        let switch = |word: &str| {
+            ["off", "false", "on", "true"].iter().position(|it| *it == word).map(|nth| 2 <= nth)
         };
-        words.at += 1;
-        return Ok(Some(ParsedDdl::EnforceKeys(is_on)));
+        return setting(words, "on or off", switch).map(|it| Some(ParsedDdl::EnforceKeys(it)));
+    }
+    if words.take_all(&["SYSTEM", "RESET", "dialect"]) {
+        return Ok(Some(ParsedDdl::Dialect(Dialect::default())));
+    }
+    if words.take_all(&["SYSTEM", "SET", "dialect"]) {
+        return setting(words, "'postgresql' or 'alluvium'", Dialect::named)
+            .map(|it| Some(ParsedDdl::Dialect(it)));
     }
     let kinds = [("TABLE", Kind::Table), ("VIEW", Kind::View)];
     let Some((_, kind)) = kinds.into_iter().find(|(word, _)| words.take(word)) else {

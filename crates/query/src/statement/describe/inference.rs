@@ -5,6 +5,7 @@
 
 #![expect(clippy::wildcard_enum_match_arm, reason = "few expressions determine a type")]
 
+use crate::parse::parameters::number_of;
 use std::collections::{BTreeMap, BTreeSet};
 
 use datafusion::arrow::datatypes::DataType;
@@ -12,54 +13,19 @@ use datafusion::common::DFSchema;
 use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
 use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{Expr, ExprSchemable as _, LogicalPlan, Operator};
-use datafusion::sql::sqlparser::keywords::Keyword;
-use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
 
 use alluvium_functions::{Type, resolve};
 use alluvium_types::TextFormat;
 
 use super::Described;
-use crate::error::Error;
 use crate::functions::json::array_cast_name;
 use crate::functions::scalar::Unresolved;
-use crate::parse::{offsets, tokens_of};
 use crate::plan::formats::of_expr;
 use crate::semantics::{ASSIGN, is_comparison};
 use crate::vector;
 
 /// The operators whose parameters are text in a release, as those of DataFusion's functions are.
 const TAKE_TEXT: [&str; 4] = ["interval_div", "interval_mul", "json_at_path", "json_at_path_text"];
-
-/// Rewrites `x = ANY($1)` to `x = ($1)`, so that the planner infers the element type. Returns
-/// the text, in which all positions are unchanged, and the numbers of those parameters.
-pub fn without_quantifiers(sql: &str) -> Result<(String, BTreeSet<usize>), Error> {
-    let tokens = tokens_of(sql)?;
-    let tokens: Vec<&TokenWithSpan> =
-        tokens.iter().filter(|token| !matches!(token.token, Token::Whitespace(_))).collect();
-    let quantified = |window: &[&TokenWithSpan]| {
-        let [operator, word, open, parameter, close] = window else { return None };
-        let (Token::Word(quantifier), Token::LParen, Token::Placeholder(name), Token::RParen) =
-            (&word.token, &open.token, &parameter.token, &close.token)
-        else {
-            return None;
-        };
-        let comparisons = [Token::Eq, Token::Neq, Token::Lt, Token::LtEq, Token::Gt, Token::GtEq];
-        let is_quantified = comparisons.contains(&operator.token)
-            && matches!(quantifier.keyword, Keyword::ANY | Keyword::SOME | Keyword::ALL);
-        is_quantified.then_some((word.span.start, quantifier.value.len(), number_of(name)?))
-    };
-    let found: Vec<_> = tokens.windows(5).filter_map(quantified).collect();
-    let starts = offsets(sql, found.iter().map(|(start, ..)| *start));
-    let mut text = sql.to_owned();
-    for (start, (_, length, _)) in starts.into_iter().zip(&found) {
-        text.replace_range(start..start + length, &" ".repeat(*length));
-    }
-    Ok((text, found.into_iter().map(|(.., number)| number).collect()))
-}
-
-fn number_of(name: &str) -> Option<usize> {
-    name.strip_prefix('$')?.parse().ok()
-}
 
 /// The types that a statement gives its parameters, by their numbers.
 #[derive(Debug, Default)]
@@ -175,6 +141,14 @@ impl Inference {
             {
                 let list = DataType::new_list(DataType::Utf8, true);
                 call.args.iter().for_each(|operand| self.add_cast(operand, &list));
+            }
+            Expr::WindowFunction(call) => {
+                let count = match call.fun.name() {
+                    "ntile" => call.params.args.first(),
+                    "lag" | "lead" | "nth_value" => call.params.args.get(1),
+                    _ => None,
+                };
+                count.into_iter().for_each(|it| self.expect(it, &DataType::Int64));
             }
             Expr::Not(operand) => self.expect(operand, &DataType::Boolean),
             Expr::BinaryExpr(binary) if binary.op == Operator::StringConcat => {}

@@ -1,28 +1,30 @@
 //! The parameter types and result columns of a prepared statement. No row is read.
 
+use super::Change;
+use super::create_table::table_schema;
+use crate::parse::sql_statement_mut;
+use crate::parse::statement::Statement;
+use crate::parse::walk::WalkMut as _;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{DataType, SchemaRef};
 use datafusion::logical_expr::LogicalPlan;
-use datafusion::sql::parser::Statement;
 
 use super::ParsedChange;
-use crate::catalog::postgres::simplify;
 use crate::error::Error;
 use crate::exec::error_mapping::from_datafusion;
 use crate::lower::{self, result::with_output_names};
-use crate::name_lookup::names_in;
-use crate::parse::parameters::{Literal, bind, parameters};
-use crate::parse::{Parsed, is_change};
-use crate::plan::{Planner, prepare};
+use crate::parse::parameters::Literal;
+use crate::plan::Planner;
 use crate::scope::QueryScope;
 use crate::semantics::typed_plan;
 
 pub(crate) mod inference;
 mod queries;
+mod syntax;
 
-use inference::{Inference, without_quantifiers};
+use inference::Inference;
 
 /// What a statement takes and gives.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,25 +44,29 @@ impl Planner {
     /// Plans a statement as far as its types are known.
     pub(crate) async fn describe(
         &self,
-        sql: &str,
+        sql: &Statement,
         scope: &Arc<QueryScope>,
         memory_bytes: usize,
     ) -> Result<Described, Error> {
-        let count = parameters(sql)?;
+        let count = sql.open_parameters()?;
         if ParsedChange::extension(sql)?.is_some() {
             return Ok(Described { parameters: vec![None; count], columns: None });
         }
-        let (sql, lists) = match count {
-            0 => (sql.to_owned(), BTreeSet::new()),
-            _ => without_quantifiers(sql)?,
-        };
-        let planned = |as_text| Box::pin(self.described(&sql, as_text, scope, memory_bytes));
+        let (mut tree, mut found) = (sql.tree()?, syntax::Parameters::default());
+        sql_statement_mut(&mut tree)?.walk_all(&mut found);
+        let sql = Statement::derived(&scope.text, tree);
+        let planned =
+            |as_text| Box::pin(self.described(&sql, (count, as_text), scope, memory_bytes));
         let (inference, columns) = match planned(BTreeSet::new()).await {
             // Some expressions cannot be planned with a parameter of unknown type.
             Err(Error::Plan { .. }) if count > 0 => planned((1..=count).collect()).await?,
             described => described?,
         };
-        let type_of = |number| inference.type_of(number, lists.contains(&number));
+        let type_of = |number| {
+            inference
+                .type_of(number, found.lists.contains(&number))
+                .or_else(|| found.counts.get(&number).and(Some(DataType::Int64)))
+        };
         let parameters: Vec<_> = (1..=count).map(type_of).collect();
         let unknown: BTreeSet<_> =
             (1..=count).filter(|number| parameters[number - 1].is_none()).collect();
@@ -76,8 +82,8 @@ impl Planner {
     /// Returns the parameter types and the columns, with the parameters in `as_text` cast to text.
     async fn described(
         &self,
-        sql: &str,
-        as_text: BTreeSet<usize>,
+        sql: &Statement,
+        (count, as_text): (usize, BTreeSet<usize>),
         scope: &Arc<QueryScope>,
         memory_bytes: usize,
     ) -> Result<(Inference, Option<SchemaRef>), Error> {
@@ -85,33 +91,46 @@ impl Planner {
             let sql_type = "VARCHAR".to_owned();
             as_text.contains(&number).then_some(Literal::Parameter { number, sql_type })
         };
-        let sql = match as_text.is_empty() {
-            true => sql.to_owned(),
-            false => bind(sql, &(1..=parameters(sql)?).map(text).collect::<Vec<_>>())?,
-        };
+        let sql = sql.with_values((1..=count).map(text).collect());
         let mut inference = Inference::new(as_text);
-        let answer = self.plans(&sql, &mut inference, (scope, memory_bytes)).await?;
-        answer.iter().for_each(|planned| inference.add(&planned.plan));
+        let answer = self.plans((&sql, 0 < count), &mut inference, (scope, memory_bytes)).await?;
         Ok((inference, answer.map(|answer| answer.columns)))
     }
 
     /// Infers the types of a change's parameters, and plans the result of a statement if it has one.
     async fn plans(
         &self,
-        sql: &str,
+        (sql, has_parameters): (&Statement, bool),
         inference: &mut Inference,
         (scope, memory_bytes): (&Arc<QueryScope>, usize),
     ) -> Result<Option<Planned>, Error> {
-        if !is_change(sql) {
-            return self.plan(sql, scope, memory_bytes).await.map(Some);
+        if !sql.is_change() {
+            return self
+                .plan(sql, scope, memory_bytes)
+                .await
+                .inspect(|it| inference.add(&it.plan))
+                .map(Some);
         }
-        let has_parameters = 0 < parameters(sql)?;
         let change =
             self.change((ParsedChange::new(sql)?, has_parameters), scope, memory_bytes).await?;
-        let answer = match change.returning() {
-            Some((_, question)) => Some(self.plan(question, scope, memory_bytes).await?),
-            None => None,
-        };
+        if let Change::With(steps) = change {
+            let mut scope = Arc::clone(scope);
+            for (table, step) in &steps.first {
+                if let Some(result) =
+                    Box::pin(self.plans((step, has_parameters), inference, (&scope, memory_bytes)))
+                        .await?
+                {
+                    scope = scope.with_table(table, table_schema(&result.columns)?);
+                }
+            }
+            return Box::pin(self.plans(
+                (&steps.last, has_parameters),
+                inference,
+                (&scope, memory_bytes),
+            ))
+            .await;
+        }
+        let answer = self.plan_returning(&change, scope, memory_bytes).await?;
         if has_parameters {
             for (query, types) in queries::of(change, scope)? {
                 let plan = self.plan(&query, scope, memory_bytes).await?.plan;
@@ -122,28 +141,23 @@ impl Planner {
                 inference.add(&plan);
             }
         }
-        Ok(answer)
+        Ok(answer.inspect(|it| inference.add(&it.plan)))
     }
 
     /// Plans a statement that returns rows.
     pub(crate) async fn plan(
         &self,
-        sql: &str,
+        sql: &Statement,
         scope: &Arc<QueryScope>,
         memory_bytes: usize,
     ) -> Result<Planned, Error> {
-        let sql = self.session.compatibility.translate(sql);
-        let parsed = Parsed::of_any_kind(&sql)?;
-        let names = names_in(&parsed.relations, scope)?;
-        let mut statement: Statement = parsed.resolve(&names)?;
-        simplify(&mut statement, &|name| self.session.is_aggregate(name))?;
-        let literals = prepare(&mut statement)?;
+        let (statement, typing, names) = self.resolve(sql, scope)?;
         Box::pin(self.bind_views(&names, scope, memory_bytes)).await?;
         let state = self.state(scope, memory_bytes)?;
         let plan = lower::statement(&statement, &state);
         let plan = plan.map_err(|error| from_datafusion(error, &scope.stats, memory_bytes))?;
         // A parameter without a type can make typing fail where its value will not.
-        let typed = typed_plan(plan.clone(), &literals);
+        let typed = typed_plan(plan.clone(), &typing);
         let columns = with_output_names(typed.as_ref().unwrap_or(&plan).schema().inner());
         Ok(Planned { columns: crate::plan::formats::with_formats(&columns, &plan), plan })
     }

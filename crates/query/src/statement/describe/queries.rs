@@ -1,12 +1,16 @@
 //! The queries of a change, in a form that can be planned without running any of them.
 
+use crate::parse::MAIN;
+use crate::parse::build::{self, Rows};
+use crate::parse::statement::Statement;
+use crate::statement::capture::CAPTURED;
 use datafusion::arrow::datatypes::DataType;
+use datafusion::sql::sqlparser::ast::Query;
 
 use alluvium_types::{Field, TextFormat};
 
 use super::Described;
 use crate::error::Error;
-use crate::parse::quoted;
 use crate::scope::QueryScope;
 use crate::statement::ddl::DdlAction;
 use crate::statement::modify::{SOURCE_TABLE, Source, TARGET_TABLE};
@@ -21,7 +25,7 @@ fn is_uuid(column: &Field) -> bool {
 pub(super) fn of(
     change: Change,
     scope: &QueryScope,
-) -> Result<Vec<(String, Vec<DataType>)>, Error> {
+) -> Result<Vec<(Statement, Vec<DataType>)>, Error> {
     let types = |table: &str, columns: &[String]| {
         let table = scope.pending.find(&scope.sources.view, table, scope.at)?;
         let type_of = |name: &String| match table.as_ref()? {
@@ -41,19 +45,32 @@ pub(super) fn of(
             }
         }
         Change::Modify(change) => {
-            let table = format!("SELECT * FROM public.{}", quoted(&change.name));
+            let table =
+                Rows::of(build::table(vec![build::name(MAIN), build::name(&change.name)], None))
+                    .all();
             let source = match change.source {
-                Some(Source::Query(query)) => query,
+                Some(Source::Query(query)) => query.query()?,
                 Some(Source::Proposed(new)) => {
                     queries.push(of_rows(new)?);
                     table.clone()
                 }
                 None => table.clone(),
             };
-            let with = format!("WITH {SOURCE_TABLE} AS ({source}), {TARGET_TABLE} AS ({table})");
+            let with = build::with([(SOURCE_TABLE, source), (TARGET_TABLE, table)]);
+            let captured = change
+                .returned
+                .iter()
+                .flat_map(|it| &it.fields)
+                .filter(|it| it.name.starts_with(CAPTURED));
             for action in change.actions {
-                let query = format!("{with} SELECT * FROM ({}) AS action", action.query);
-                queries.push((query, types(&change.name, &action.columns)?));
+                let query = Query {
+                    with: Some(with.clone()),
+                    ..Rows::of(build::subquery(action.query.query()?, "action")).all()
+                };
+                let types = types(&change.name, &action.columns)?
+                    .into_iter()
+                    .chain(captured.clone().map(|_| DataType::Null));
+                queries.push((scope.derive(query), types.collect()));
             }
         }
         _ => {}

@@ -246,7 +246,8 @@ impl Comparison<'_> {
         let dropped = Vec::from_iter(self.columns.dropped(side).into_iter().map(alone));
         let (own, options) =
             (self.columns.of(side), SqlOptions { local: true, ..SqlOptions::default() });
-        let mut output = self.executor.sql_at(text, self.at, options, &Arc::default()).await?;
+        let mut output =
+            self.executor.sql_at(&text.into(), self.at, options, &Arc::default()).await?;
         while let Some(batch) = output.next().await {
             let batch = batch?;
             let dropped = dropped.iter().map(|column| adapt(&batch, own, column));

@@ -50,8 +50,12 @@ impl Transaction {
             if is_changed || copies_all || (part == Part::Uncommitted && !own.is_empty()) {
                 let mut rows = self.scan(target, &seen, part).await?;
                 while let Some(batch) = rows.next().await {
-                    let kept =
-                        changes.matches.remove_from(&table_rows(&batch?, &target.schema, &[])?)?;
+                    let kept = changes.matches.remove_from(&table_rows(
+                        &batch?,
+                        &target.schema,
+                        &[],
+                        &self.mode()?,
+                    )?)?;
                     self.add_final(target, kept).await?;
                 }
             }
@@ -60,7 +64,7 @@ impl Transaction {
             }
         }
         self.add_changed(changes, (target, change), &mut done).await?;
-        Ok((done.count, self.returned(change.returning.as_deref(), target, &done.shown).await?))
+        Ok((done.count, self.returned_by(change, target, done.shown).await?))
     }
 
     /// Returns the parts of a table, the unsealed rows first, and the number of rows in its files.
@@ -85,7 +89,8 @@ impl Transaction {
     ) -> Result<bool, Error> {
         let mut rows = self.scan(target, seen, part.clone()).await?;
         while let Some(batch) = rows.next().await {
-            if changes.matches.is_any_of(&table_rows(&batch?, &target.schema, &[])?) {
+            if changes.matches.is_any_of(&table_rows(&batch?, &target.schema, &[], &self.mode()?)?)
+            {
                 return Ok(true);
             }
         }

@@ -35,17 +35,17 @@ fn hashes(rows: &RecordBatch) -> Vec<u128> {
 }
 
 impl Matches {
-    /// Adds old rows, and what replaces each. Returns the bytes that this takes.
+    /// Adds old rows, and what is kept for each. Returns the bytes that this takes.
     pub(super) fn add(
         &mut self,
         old: &RecordBatch,
-        new: Option<RecordBatch>,
-        keeps_old: bool,
+        rows: Option<RecordBatch>,
+        is_new: bool,
     ) -> u64 {
-        let (first, is_new) = (self.sorted.len(), new.is_some());
+        let first = self.sorted.len();
         self.sorted.extend(hashes(old).into_iter().zip(first..).map(|(hash, nth)| (hash, nth, 0)));
         self.is_found.resize(self.sorted.len(), false);
-        let rows = new.or_else(|| keeps_old.then(|| old.clone()));
+
         let bytes = rows.as_ref().map_or(0, slice_bytes) + MATCH_BYTES * old.num_rows() as u64;
         self.batches.extend(rows.map(|rows| Batch { first, rows, is_new }));
         bytes

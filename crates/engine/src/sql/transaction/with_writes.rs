@@ -1,0 +1,80 @@
+//! Runs a statement that has writes in its `WITH` clause.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use alluvium_query::{Pending, Statement, Steps, table_schema};
+
+use super::alone::Alone;
+use super::modify::table_rows;
+use super::returning::Returned;
+use super::{Transaction, check_bytes, count};
+use crate::api::SqlOptions;
+use crate::error::Error;
+use crate::sql::execute::Executed;
+
+impl Transaction {
+    pub(super) async fn execute_steps(&mut self, steps: &Steps) -> Result<Executed, Error> {
+        // A statement stages the rows of only one table.
+        let alone = self.alone.take();
+        let done = self.run_steps(steps).await;
+        self.alone = alone;
+        done
+    }
+
+    /// Each step starts from the tables as they were, so no two may change the same one.
+    async fn run_steps(&mut self, Steps { first, last, .. }: &Steps) -> Result<Executed, Error> {
+        let (mut before, mut changed) = (Arc::clone(&self.pending), BTreeSet::new());
+        let (mut after, mode, mut done) = (Pending::clone(&before), self.mode()?, None);
+        for (name, step) in
+            first.iter().map(|(name, step)| (Some(name), step)).chain([(None, last)])
+        {
+            self.pending = Arc::clone(&before);
+            let result = if step.is_change() {
+                let seen = (&before, &self.executor.proposer.who.rights);
+                let change = self.executor.tables.query.change(step, self.at, seen).await?;
+                let table = Alone::of(step, &change).table.unwrap_or_default();
+                let dataset = self.writable(&table)?.record.dataset;
+                if !changed.insert(dataset) {
+                    let what = format!(
+                        "changing table {table:?} twice in one statement; use MERGE, ON CONFLICT or a transaction"
+                    );
+                    return Err(alluvium_query::Error::NotSupported { what }.into());
+                }
+                let result = self.execute_as(step, false).await?;
+                after.adopt(dataset, &self.pending);
+                result
+            } else {
+                self.select(step, name.is_none()).await?
+            };
+            if let (Some(name), Some(rows)) = (name, &result.rows) {
+                let schema = table_schema(&rows.schema)?;
+                let rows = rows
+                    .batches
+                    .iter()
+                    .map(|it| table_rows(it, &schema, &[], &mode))
+                    .collect::<Result<Vec<_>, _>>()?;
+                let held = before.changes().flat_map(|(_, it)| &it.rows).chain(&rows);
+                check_bytes(held.map(alluvium_rows::slice_bytes).sum())?;
+                Arc::make_mut(&mut before).bind(name, schema, self.at, rows);
+            }
+            done = Some(result);
+        }
+        self.pending = Arc::new(after);
+        Ok(done.expect("there is a last step"))
+    }
+
+    async fn select(&mut self, query: &Statement, is_result: bool) -> Result<Executed, Error> {
+        let row_limit = self.executor.cx.row_limit(None).filter(|_| is_result);
+        let rows = Returned::of(
+            self.query(query, SqlOptions { row_limit, ..SqlOptions::default() }).await?,
+        )
+        .await?;
+        Ok(Executed {
+            statement: "SELECT",
+            index: self.at,
+            count: count(&rows.batches),
+            rows: Some(rows),
+        })
+    }
+}

@@ -1,0 +1,75 @@
+//! What a statement's results depend on besides its text and the data (ADR 0067).
+
+use std::sync::Arc;
+
+use alluvium_functions::Type;
+use alluvium_rows::cast::{assign, cast, cast_in, error_message, with_zone};
+use alluvium_types::Dialect;
+use arrow::array::ArrayRef;
+use arrow::datatypes::DataType;
+use datafusion::execution::SessionState;
+
+/// The dialect of the cluster and the time zone of a session.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
+pub struct SqlMode {
+    /// The dialect.
+    pub dialect: Dialect,
+    /// An IANA name or an offset such as `+02:00`; `None` is UTC.
+    pub zone: Option<Arc<str>>,
+}
+
+/// Returns the zone that a type of instants, or of lists of them, names.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the others hold no instants")]
+pub(crate) fn zone_named_by(data_type: &DataType) -> Option<&str> {
+    match data_type {
+        DataType::Timestamp(_, zone) => zone.as_deref(),
+        DataType::List(element) => zone_named_by(element.data_type()),
+        _ => None,
+    }
+}
+
+/// Returns whether PostgreSQL prints the values of a type in another way than Arrow does.
+pub(crate) fn has_other_text(data_type: &DataType) -> bool {
+    data_type.is_floating() || data_type.is_temporal() || data_type.is_binary()
+}
+
+impl SqlMode {
+    pub(crate) fn of(state: &SessionState) -> Self {
+        state.config().get_extension::<Self>().as_deref().cloned().unwrap_or_default()
+    }
+
+    pub(crate) fn is_postgresql(&self) -> bool {
+        self.dialect == Dialect::Postgresql
+    }
+
+    /// Returns the zone in which the instants of a type are read and computed, unless that is the
+    /// one that the type names.
+    pub(crate) fn zone_for(&self, data_type: &DataType) -> Option<Arc<str>> {
+        match (zone_named_by(data_type)?, &self.zone) {
+            ("UTC" | "+00:00", zone) => zone.clone(),
+            (own, Some(zone)) => (self.is_postgresql() || own == &**zone).then(|| Arc::clone(zone)),
+            (_, None) => self.is_postgresql().then(|| "UTC".into()),
+        }
+    }
+
+    /// Converts values for a column, as `INSERT`, `UPDATE` and `COPY` do.
+    ///
+    /// # Errors
+    /// Why the column cannot hold one of the values.
+    pub fn assign(&self, values: &ArrayRef, to: &DataType) -> Result<ArrayRef, String> {
+        let from = values.data_type();
+        let zone = self.zone_for(to).or_else(|| self.zone_for(from));
+        if self.is_postgresql() && to.is_string() && has_other_text(from) {
+            let local = cast(values, &zone.map_or_else(|| from.clone(), |it| with_zone(from, &it)));
+            let print = alluvium_functions::resolve("array_out", &[Type::of(from, None)]);
+            let print = print.expect("it takes any type");
+            let texts =
+                print.evaluate(&[local.map_err(|it| error_message(&it))?], values.len(), to);
+            return texts.map_err(|error| error.to_string());
+        }
+        let Some(zone) = zone else { return assign(values, to) };
+        // The types alone may be refused.
+        assign(&values.slice(0, 0), to)?;
+        cast_in(values, to, &zone).map_err(|error| error_message(&error))
+    }
+}

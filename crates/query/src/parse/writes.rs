@@ -1,0 +1,96 @@
+//! The syntax of writes that the parser lacks, replaced by tokens that it takes.
+
+use datafusion::sql::sqlparser::keywords::Keyword;
+use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
+
+use super::cursor::Cursor;
+
+/// The column that `THEN DO NOTHING` assigns, and the type of a column of `CREATE TABLE (a) AS`.
+pub(crate) const NOTHING: &str = "_alluvium_nothing";
+
+/// Replaces so many tokens at a position.
+type Edit = (usize, usize, Vec<Token>);
+
+/// Takes tokens without whitespace.
+pub(super) fn adapt(tokens: &mut Vec<TokenWithSpan>) {
+    let words = Cursor::new(tokens);
+    let is_insert = words.is(0, "INSERT") && words.is(1, "INTO");
+    let mut edits = match words.is(0, "MERGE") || words.is(0, "WITH") {
+        true => merge(&words),
+        false => column_names(words).unwrap_or_default(),
+    };
+    edits.sort_by_key(|edit| edit.0);
+    for (at, count, new) in edits.into_iter().rev() {
+        let span = tokens[at].span;
+        tokens.splice(at..at + count, new.into_iter().map(|it| TokenWithSpan::new(it, span)));
+    }
+    // These name a table here, whatever they mean to other databases.
+    if let Some(TokenWithSpan { token: Token::Word(word), .. }) =
+        tokens.get_mut(2).filter(|_| is_insert)
+        && matches!(word.keyword, Keyword::LOCAL | Keyword::DIRECTORY)
+    {
+        word.keyword = Keyword::NoKeyword;
+    }
+}
+
+fn merge(words: &Cursor<'_>) -> Vec<Edit> {
+    use Token::{Eq, LParen, RParen};
+    let (word, mut inserts, mut edits) = (Token::make_keyword, false, Vec::new());
+    for at in 1..words.tokens.len() {
+        if words.is(at - 1, "MERGE") && words.is(at, "INTO") {
+            edits.extend(joined_source(words, at).into_iter().flatten());
+        } else if words.is(at, "MATCHED") {
+            inserts = words.is(at - 1, "NOT") && !words.is(at + 2, "SOURCE");
+        } else if words.is(at - 1, "THEN") && words.is(at, "DO") && words.is(at + 1, "NOTHING") {
+            edits.push((
+                at,
+                2,
+                match inserts {
+                    true => vec![
+                        word("INSERT"),
+                        LParen,
+                        word(NOTHING),
+                        RParen,
+                        word("VALUES"),
+                        LParen,
+                        word("NULL"),
+                        RParen,
+                    ],
+                    false => vec![word("UPDATE"), word("SET"), word(NOTHING), Eq, word("NULL")],
+                },
+            ));
+        } else if words.is(at - 1, "INSERT")
+            && words.is(at, "DEFAULT")
+            && words.is(at + 1, "VALUES")
+        {
+            edits.push((at, 2, vec![word("VALUES"), LParen, word("DEFAULT"), RParen]));
+        }
+    }
+    edits
+}
+
+/// Puts the source of a `MERGE` in parentheses, if it is a join.
+fn joined_source(words: &Cursor<'_>, start: usize) -> Option<[Edit; 2]> {
+    let mut depth = 0;
+    let outermost = (start..words.tokens.len()).filter(|at| {
+        let token = &words.tokens[*at].token;
+        depth += i32::from(*token == Token::LParen) - i32::from(*token == Token::RParen);
+        depth == 0
+    });
+    let head = Vec::from_iter(outermost.take_while(|at| !words.is(*at, "MATCHED")));
+    let find = |word| head.iter().copied().filter(move |at| words.is(*at, word));
+    let (using, join, on) = (find("USING").next()?, find("JOIN").next()?, find("ON").next_back()?);
+    (using < join && join < on)
+        .then(|| [(using + 1, 0, vec![Token::LParen]), (on, 0, vec![Token::RParen])])
+}
+
+/// Gives a type to each name in `CREATE TABLE t (a, b) AS`.
+fn column_names(mut words: Cursor<'_>) -> Option<Vec<Edit>> {
+    words.at = (1..4).find(|at| words.is(0, "CREATE") && words.is(*at, "TABLE"))? + 1;
+    words.take_all(&["IF", "NOT", "EXISTS"]);
+    words.name().and_then(|_| words.expect_sign(&Token::LParen, "(")).ok()?;
+    let ends = words.list(|words| words.ident().map(|_| words.at)).ok()?;
+    words
+        .take("AS")
+        .then(|| ends.into_iter().map(|at| (at, 0, vec![Token::make_keyword(NOTHING)])).collect())
+}
