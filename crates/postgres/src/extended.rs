@@ -22,7 +22,7 @@ use crate::parameters::{self, typed_parameter};
 use crate::rows::{Rows, description, fields, text_schema};
 use crate::session::{Block, Session};
 use crate::statement::{Outcome, failed_transaction, no_transaction};
-use crate::{introspection, types};
+use crate::types;
 
 /// The maximum number of prepared statements in a session, and likewise of portals.
 const NAMES_MAX: usize = 4_096;
@@ -104,11 +104,7 @@ impl Session {
                 format!("too many prepared statements in this session (limit {NAMES_MAX})");
             return Err(Failure::new("53000", message).into());
         }
-        let (text, declared): (String, Vec<Option<Type>>) = match introspection::replacement(&text)
-        {
-            Some((lookup, parameter)) => (lookup, vec![Some(parameter)]),
-            None => (text, parse.type_oids.iter().map(|oid| types::from_oid(*oid)).collect()),
-        };
+        let declared = Vec::from_iter(parse.type_oids.iter().map(|oid| types::from_oid(*oid)));
         let spoken = statements(&text).map_err(|error| Failure::of_text(&error.into(), &text))?;
         let mut prepared = match spoken.as_slice() {
             [] => Prepared::default(),

@@ -9,11 +9,12 @@ use alluvium_engine::{Error, Isolation, Modes, Setting, settings_within};
 use pgwire::error::PgWireError;
 
 use crate::failure::{Failure, Stop, state};
-use crate::pg_dump;
 use crate::session::{Block, Session};
 use crate::settings::{BRANCH, names};
 use crate::statement::{Outcome, done};
 
+/// The server version reported to `pg_dump`, which refuses a server that is newer than itself.
+const PG_DUMP_VERSION: &str = "14.0";
 /// The functions and the view through which a query accesses settings.
 const WITHIN: [&str; 3] = ["current_setting", "pg_settings", "set_config"];
 
@@ -108,8 +109,8 @@ impl Session {
         done("SET")
     }
 
-    pub(crate) fn is_pg_dump(&self) -> bool {
-        self.settings.get("application_name").is_ok_and(|name| name == pg_dump::APPLICATION)
+    fn is_pg_dump(&self) -> bool {
+        self.settings.get("application_name").is_ok_and(|name| name == "pg_dump")
     }
 
     /// Returns the name and value of a setting, as `SHOW` reports them.
@@ -126,7 +127,7 @@ impl Session {
         let value = match name {
             "transaction_isolation" if isolation == Isolation::Serializable => "serializable",
             "transaction_read_only" if self.is_read_only() => "on",
-            "server_version" if self.is_pg_dump() => pg_dump::SERVER_VERSION,
+            "server_version" if self.is_pg_dump() => PG_DUMP_VERSION,
             BRANCH => self.node.branch(),
             "session_authorization" => &self.caller.actor,
             name => self.settings.get(name)?,

@@ -11,16 +11,10 @@ use pgwire::messages::response::{CommandComplete, EmptyQueryResponse};
 use crate::failure::{Failure, Stop};
 use crate::session::{Block, Session};
 use crate::statement::Outcome;
-use crate::{introspection, pg_dump};
 
 impl Session {
     /// Runs the query string of a `Query` message and sends the results.
     pub(crate) async fn simple(&mut self, text: &str) -> Result<(), Stop> {
-        let replaced = match self.is_pg_dump() {
-            true => pg_dump::replacement(text),
-            false => introspection::without_parameters(text),
-        };
-        let text = replaced.as_deref().unwrap_or(text);
         let spoken = statements(text).map_err(|error| Failure::of_text(&error.into(), text))?;
         if spoken.is_empty() {
             let empty = PgWireBackendMessage::EmptyQueryResponse(EmptyQueryResponse::new());

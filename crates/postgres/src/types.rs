@@ -79,7 +79,9 @@ pub(crate) fn column_type(field: &Field) -> Result<Type, Failure> {
         Some(TextFormat::Uuid) => Ok(Type::UUID),
         Some(TextFormat::Json) => Ok(Type::JSON),
         Some(TextFormat::Jsonb) => Ok(Type::JSONB),
-        None => pg_type(field.data_type()),
+        None => Described::type_oid(field)
+            .and_then(from_oid)
+            .map_or_else(|| pg_type(field.data_type()), Ok),
     }
 }
 
@@ -88,6 +90,7 @@ pub(crate) fn parameter_type(inferred: &DataType) -> Option<Type> {
     match inferred {
         _ if *inferred == Described::UUID => Some(Type::UUID),
         DataType::List(it) if *it.data_type() == Described::UUID => Some(Type::UUID_ARRAY),
+        _ if Described::is_oid_array(inferred) => Some(Type::OID_ARRAY),
         other => pg_type(other).ok(),
     }
 }

@@ -116,7 +116,6 @@ mod metrics;
 // Errors, their messages and their SQLSTATEs.
 mod error;
 
-pub use catalog::postgres::reads_only_catalog;
 pub use changes::cursor::FeedCursor;
 pub use changes::{CHANGE_COLUMN, CHANGE_INDEX_COLUMN};
 pub use control::{

@@ -6,6 +6,7 @@
 mod arrays;
 mod calls;
 mod casts;
+mod catalog_types;
 mod dialect;
 mod expressions;
 mod from;
@@ -32,6 +33,7 @@ use arrow::datatypes::Schema;
 use sqlparser::ast;
 use sqlparser::tokenizer::Location;
 
+pub use self::catalog_types::CatalogType;
 pub use self::dialect::IN_DIALECT;
 pub use self::literals::double_of;
 pub use self::names::postgres_name;
@@ -97,8 +99,7 @@ pub fn bind_query(
     if !output.is_sorted {
         output.rel.add(Op::Sort, std::mem::take(&mut output.order));
     }
-    // Nothing reads the result, so its types are not needed.
-    let list = output.items.into_iter().map(|item| (binder.columns.hidden(&item.name), item.expr));
+    let list = output.items.into_iter().map(|item| binder.result_column(&item.name, item.expr));
     let rel = Op::Project(list.collect()).over([output.rel]);
     let Binder { catalog, mut columns, mut copies, referenced, stars, .. } = binder;
     let rel = Decorrelator { catalog, columns: &mut columns, copies: &mut copies }.rel(rel)?;
@@ -141,7 +142,9 @@ impl<'a> Binder<'a> {
     /// Adds a column of the current query, with the type of a value.
     fn column_for(&mut self, name: &str, value: &Expr) -> ColumnId {
         let data_type = self.catalog.type_of(value, &self.columns);
-        self.columns.add(name, data_type, self.levels.len())
+        let id = self.columns.add(name, data_type, self.levels.len());
+        self.columns[id].catalog_type = self.catalog_type(value);
+        id
     }
 
     fn table_columns(&mut self, schema: &Schema) -> Vec<ColumnId> {

@@ -5,6 +5,7 @@ use std::ops::{Index, IndexMut};
 
 use arrow::datatypes::DataType;
 
+use crate::bind::CatalogType;
 use crate::expr::Expr;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -23,6 +24,7 @@ pub struct Column {
     pub(crate) adopts_second_name: bool,
     /// See [`crate::Catalog::type_of`].
     pub data_type: DataType,
+    pub catalog_type: Option<CatalogType>,
     /// The nesting level of the query that it belongs to.
     pub level: usize,
     /// The aggregate or window function whose result it is, as it was written.
@@ -40,6 +42,7 @@ impl Columns {
             second_name: None,
             adopts_second_name: false,
             data_type,
+            catalog_type: None,
             level,
             call: None,
         });

@@ -19,8 +19,8 @@ mod rel;
 mod types;
 
 pub use bind::{
-    Bound, IN_DIALECT, Options, SINGLE_VALUE, StarExpansion, bind_expr, bind_query, double_of,
-    is_set_function, postgres_name,
+    Bound, CatalogType, IN_DIALECT, Options, SINGLE_VALUE, StarExpansion, bind_expr, bind_query,
+    double_of, is_set_function, postgres_name,
 };
 pub use catalog::{Catalog, FunctionKind, Table};
 pub use columns::{Column, ColumnId, ColumnSet, Columns};

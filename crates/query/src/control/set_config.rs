@@ -33,9 +33,19 @@ pub fn settings_within(sql: &str) -> Result<Vec<Setting>, Error> {
         word.value.eq_ignore_ascii_case("set_config")
     };
     let calls = tokens.windows(2).enumerate().filter(|(_, pair)| is_call(pair));
+    let calls = calls.filter(|(place, _)| !is_for_each_setting(&tokens[place + 2..]));
     let what = "set_config with arguments other than three constants";
     let refused = || Error::NotSupported { what: what.to_owned() };
     calls.map(|(place, _)| setting(&tokens[place + 2..]).ok_or_else(refused)).collect()
+}
+
+/// Returns whether a call is `set_config(name, ..) FROM pg_settings`, with which a client changes a
+/// setting only if it exists. The function itself refuses that, if the query finds a row.
+fn is_for_each_setting(tokens: &[&Token]) -> bool {
+    let [name, Token::Comma, _, Token::Comma, _, Token::RParen, from, table, ..] = tokens else {
+        return false;
+    };
+    format!("{name} {from} {table}").eq_ignore_ascii_case("name FROM pg_settings")
 }
 
 /// Reads what stands behind the bracket of a call.

@@ -27,7 +27,7 @@ use alluvium_sql::{Bound, ColumnId, Columns, Computed, JoinKind, Kind, Op, Rel};
 use super::catalog::SessionCatalog;
 use super::expressions::{Exprs, Purpose, sort_key};
 use super::literals::literal_as;
-use super::result::MARK;
+use super::result::{MARK, with_catalog_type};
 use super::shared::Shared;
 use super::usage::Usage;
 
@@ -119,11 +119,12 @@ impl<'a> Relations<'a> {
             (self.lower(&root.inputs[0])?, BTreeSet::new(), Vec::new());
         for (id, value) in root.columns().into_iter().zip(root.op.exprs()) {
             let (name, value) = (&self.columns[id].name, self.over(input.schema()).lower(value)?);
-            list.push(match (taken.insert(name), value.try_as_col()) {
+            let item = match (taken.insert(name), value.try_as_col()) {
                 (false, _) => value.alias(format!("{name}{MARK}{}", list.len())),
                 (true, Some(column)) if column.name == *name => value,
                 (true, _) => value.alias(name),
-            });
+            };
+            list.push(with_catalog_type(item, self.columns[id].catalog_type));
         }
         project(input, list)
     }

@@ -1,20 +1,68 @@
 //! Duplicate column names, as in `SELECT 1, 1`. A result may have them, and a plan may not.
 //!
-//! Duplicates get a suffix for planning, which is removed from the result.
+//! Duplicates get a suffix for planning, which is removed from the result. The result also gets the
+//! types that Arrow lacks, as metadata.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use datafusion::arrow::array::{RecordBatch, RecordBatchOptions};
-use datafusion::arrow::datatypes::{Schema, SchemaRef};
+use datafusion::arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use datafusion::error::DataFusionError;
 use datafusion::execution::SendableRecordBatchStream;
+use datafusion::logical_expr::Expr;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use futures::StreamExt as _;
 
 use alluvium_rows::formatted::{format_of, marked};
+use alluvium_sql::CatalogType;
+
+use crate::Described;
 
 /// Begins the suffix.
 pub(super) const MARK: char = '\u{2}';
+
+/// The metadata of a result column that has a type of `pg_catalog`.
+const TYPE_OID: &str = "alluvium.pg_type";
+
+impl Described {
+    /// Returns the OID of a result column's type, if that is `"char"` or `oid[]`.
+    #[must_use]
+    pub fn type_oid(column: &Field) -> Option<u32> {
+        column.metadata().get(TYPE_OID)?.parse().ok()
+    }
+
+    /// Returns whether a parameter of this type is an `oid[]`.
+    #[must_use]
+    pub fn is_oid_array(parameter: &DataType) -> bool {
+        CatalogType::of_array(parameter) == Some(CatalogType::OidArray)
+    }
+}
+
+/// Records the catalog type of an item of the final projection.
+pub(super) fn with_catalog_type(item: Expr, catalog_type: Option<CatalogType>) -> Expr {
+    let oid = match catalog_type {
+        Some(CatalogType::Char) => "18",
+        Some(CatalogType::OidArray) => "1028",
+        _ => return item,
+    };
+    let (_, name) = item.qualified_name();
+    let metadata = BTreeMap::from([(TYPE_OID.to_owned(), oid.to_owned())]);
+    item.unalias().alias_with_metadata(name, Some(metadata.into()))
+}
+
+/// Gives a column the catalog type that it had before typing, unless that has widened it.
+pub(crate) fn restore_type(mut column: Field, planned: &Field) -> Field {
+    let fits = match column.data_type() {
+        DataType::List(element) => *element.data_type() == DataType::Int32,
+        other => other.is_string(),
+    };
+    match planned.metadata().get(TYPE_OID).filter(|_| fits) {
+        Some(oid) => column.metadata_mut().insert(TYPE_OID.to_owned(), oid.clone()),
+        None => column.metadata_mut().remove(TYPE_OID),
+    };
+    column
+}
 
 /// Returns the columns of an answer as they are called.
 pub(crate) fn with_output_names(schema: &SchemaRef) -> SchemaRef {
@@ -34,9 +82,15 @@ pub(crate) fn restore_columns(
     planned: &Schema,
 ) -> SendableRecordBatchStream {
     let mut schema = with_output_names(&answer.schema());
-    if planned.fields().iter().any(|field| format_of(field).is_some()) {
+    if planned
+        .fields()
+        .iter()
+        .any(|field| format_of(field).is_some() || Described::type_oid(field).is_some())
+    {
         let fields = schema.fields().iter().zip(planned.fields()).map(|(field, planned)| {
-            format_of(planned).into_iter().fold(field.as_ref().clone(), marked)
+            format_of(planned)
+                .into_iter()
+                .fold(restore_type(field.as_ref().clone(), planned), marked)
         });
         schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
     }

@@ -82,6 +82,11 @@ fn synonym(before: &[&Token], rest: &[&Token]) -> Option<(usize, Vec<Token>)> {
         ([.., trim, Token::LParen], [from, ..]) if is(from, "from") && is(trim, "trim") => {
             (1, Vec::new())
         }
+        (_, [operator, Token::LParen, schema, Token::Period, name, Token::RParen, any, ..])
+            if is(operator, "operator") && is(schema, "pg_catalog") && is(any, "all any some") =>
+        {
+            (6, vec![(*name).clone()])
+        }
         (_, [_, Token::LParen | Token::LBracket | Token::Lt | Token::Period, ..]) => return None,
         ([.., last], [test, ..]) if is(test, "isnull") && ends_operand(last) => {
             (1, vec![word("IS"), word("NULL")])

@@ -13,6 +13,7 @@ use alluvium_rows::formatted::marked;
 use alluvium_types::TextFormat;
 
 use crate::changes::ChangesTable;
+use crate::lower::result::restore_type;
 use crate::search::functions::SearchTable;
 use crate::semantics::formats::Formats;
 use crate::view::query::QueryViewTable;
@@ -24,7 +25,9 @@ const FORMATS: Formats = Formats { of_scan, is_argument: false };
 pub(crate) fn with_formats(columns: &SchemaRef, plan: &LogicalPlan) -> SchemaRef {
     let fields = columns.fields().iter().enumerate().map(|(nth, field)| {
         let format = field.data_type().is_string().then(|| FORMATS.of_output(plan, nth)).flatten();
-        format.map_or_else(|| Arc::clone(field), |it| Arc::new(marked(field.as_ref().clone(), it)))
+        format
+            .into_iter()
+            .fold(restore_type(field.as_ref().clone(), plan.schema().field(nth)), marked)
     });
     Arc::new(Schema::new_with_metadata(fields.collect::<Vec<_>>(), columns.metadata().clone()))
 }

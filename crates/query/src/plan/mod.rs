@@ -16,7 +16,7 @@ use datafusion::sql::parser::Statement as Tree;
 use crate::cache::results::ResultLookup;
 use crate::catalog::QueryCatalog;
 use crate::catalog::postgres::{
-    definitions, object_functions, oid_aliases, privileges, settings, simplify, user_functions,
+    definitions, object_functions, oid_aliases, privileges, settings, user_functions,
 };
 use crate::error::Error;
 use crate::exec::cancellation::CancelFlag;
@@ -174,7 +174,6 @@ impl Planner {
             .into_iter()
             .for_each(|(written, schema, table)| names.add_built_in(&written, schema, table));
         let mut statement = parsed.resolve(&names)?;
-        simplify(&mut statement, &|name| self.session.is_aggregate(name))?;
         let typing = prepare(&mut statement, &scope.mode)?;
         Ok((statement, typing, names))
     }

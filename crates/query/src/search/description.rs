@@ -110,8 +110,12 @@ fn options(index: &IndexRecord) -> String {
     text
 }
 
-pub(crate) fn definition(index: &IndexRecord, dataset: &DatasetAt) -> String {
-    let (name, table) = (quoted_if_needed(&index.name), quoted_if_needed(dataset.name()));
+pub(crate) fn definition(
+    index: &IndexRecord,
+    dataset: &DatasetAt,
+    (schema, table): (&str, &str),
+) -> String {
+    let [name, schema, table] = [&index.name, schema, table].map(quoted_if_needed);
     let columns: Vec<String> =
         column_names(index, dataset).iter().map(|it| quoted_if_needed(it)).collect();
     let (method, columns) = (index.method(), columns.join(", "));
@@ -122,7 +126,7 @@ pub(crate) fn definition(index: &IndexRecord, dataset: &DatasetAt) -> String {
         .map(|it| format!(" WITH ({it})"))
         .unwrap_or_default();
     format!(
-        "CREATE INDEX {name} ON {MAIN}.{table} USING {} ({columns}{class}){with}",
+        "CREATE INDEX {name} ON {schema}.{table} USING {} ({columns}{class}){with}",
         method.name()
     )
 }
@@ -154,7 +158,7 @@ pub(crate) fn indexes(sources: &Sources, dataset: &DatasetAt) -> Result<Vec<Inde
             bytes: covered.map(|(_, segment)| segment.bytes).sum(),
             recall: index.measured.as_ref().map(|measured| measured.recall.fraction()),
             autotune: index.options.autotune.is_on,
-            definition: definition(index, dataset),
+            definition: definition(index, dataset, (MAIN, dataset.name())),
         }
     };
     Ok(indexes.iter().map(describe).collect())

@@ -1,4 +1,4 @@
-//! Names, OIDs and types in `pg_catalog`, and the recognition of catalog queries.
+//! Names, OIDs and types in `pg_catalog`.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use datafusion::arrow::datatypes::{DataType, Field, TimeUnit};
 use alluvium_query::internals::{
     PgType, any_type, named, numbered, oid_of, pg_type, quoted_if_needed,
 };
-use alluvium_query::{reads_only_catalog, vector};
+use alluvium_query::vector;
 use alluvium_types::{Incarnation, LogIndex};
 
 #[test]
@@ -28,33 +28,6 @@ fn a_name_is_read_again_as_it_was_written() {
     }
     for wrong in ["", "a b", "a.", "'a'", "a, b"] {
         assert!(named(wrong).is_err(), "{wrong}");
-    }
-}
-
-#[test]
-fn a_query_that_may_read_or_write_user_data_is_no_catalog_query() {
-    for sql in [
-        "SELECT a, b FROM pg_class c, pg_catalog.pg_type t WHERE a IS DISTINCT FROM b ORDER BY a, b;",
-        "SELECT 'FROM t' FROM unnest('{1}'::oid[]) s (n) JOIN (SELECT a, b FROM pg_am) m ON f(a, b)",
-        "WITH RECURSIVE w AS (SELECT oid FROM pg_depend UNION SELECT oid FROM w) SELECT * FROM w",
-        "SELECT (WITH RECURSIVE w (n) AS (SELECT 1 FROM w) SELECT n FROM w) FROM pg_type",
-    ] {
-        assert!(reads_only_catalog(sql), "{sql}");
-    }
-    for sql in [
-        "SELECT * FROM pg_mine",
-        "SELECT * FROM public.pg_class",
-        "SELECT * FROM pg_class JOIN pg_am ON f(1, 2), t",
-        "SELECT * FROM (t JOIN pg_class ON true)",
-        "SELECT (SELECT 1 FROM t) FROM pg_class",
-        "SELECT * FROM pg_class, changes('t', 0)",
-        "SELECT 1 FROM pg_class; SELECT 2",
-        "WITH pg_class AS (SELECT 1) SELECT * FROM pg_class",
-        "WITH RECURSIVE w AS (SELECT 1) UPDATE t SET a = 1",
-        "SELECT (WITH RECURSIVE t AS (SELECT 1) SELECT 1) FROM t",
-        "INSERT INTO t SELECT oid FROM pg_class",
-    ] {
-        assert!(!reads_only_catalog(sql), "{sql}");
     }
 }
 

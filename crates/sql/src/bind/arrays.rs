@@ -203,7 +203,8 @@ impl Binder<'_> {
                 }
                 AccessExpr::Dot(index @ ast::Expr::Value(_))
                 | AccessExpr::Subscript(Subscript::Index { index }) => {
-                    Kind::Subscript.of([value, self.expr(index)?])
+                    let element = Kind::Subscript.of([value, self.expr(index)?]);
+                    self.on_catalog_types(element)
                 }
                 AccessExpr::Subscript(Subscript::Slice { lower_bound, upper_bound, stride }) => {
                     let mut args = vec![value];

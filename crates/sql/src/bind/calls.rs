@@ -257,7 +257,7 @@ impl Binder<'_> {
             }
             (name, _) => {
                 call.is_volatile = self.catalog.function(name)? == FunctionKind::Volatile;
-                Kind::Call(Box::new(call)).of(args)
+                self.on_catalog_types(Kind::Call(Box::new(call)).of(args))
             }
         })
     }

@@ -94,6 +94,6 @@ impl Binder<'_> {
         for _ in declared..actual {
             to = Arc::new(Field::new("", DataType::List(as_element(&to)), true));
         }
-        Ok(Kind::Cast { to, is_try }.of([value]))
+        Ok(self.on_catalog_types(Kind::Cast { to, is_try }.of([value])))
     }
 }

@@ -117,7 +117,7 @@ impl Binder<'_> {
         {
             sides.iter_mut().for_each(as_array);
         }
-        Ok(Kind::Binary(op).of(sides))
+        Ok(self.on_catalog_types(Kind::Binary(op).of(sides)))
     }
 
     fn predicate(&mut self, expr: &Syntax) -> Result<Expr> {

@@ -135,6 +135,9 @@ impl Binder<'_> {
                 self.scan(&table)
             }
         };
+        if matches!(&name[..], [.., schema, _] if schema == "pg_catalog") {
+            self.as_catalog_table(&mut source.scope);
+        }
         self.qualify(&mut source, name);
         Ok(source)
     }
@@ -178,6 +181,7 @@ impl Binder<'_> {
         source.scope = Scope::of_table(name, columns);
         if let ([old], [new]) = (&mut tables[..], &mut source.scope.tables[..]) {
             (new.key, new.is_scalar) = (std::mem::take(&mut old.key), old.is_scalar);
+            new.system = old.system;
         }
         if let Some(key) = source.rel.group_key() {
             source.scope.tables[0].key = key;

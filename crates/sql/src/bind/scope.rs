@@ -69,6 +69,8 @@ pub(super) struct Range {
     pub(super) name: Vec<String>,
     pub(super) columns: Vec<ColumnId>,
     pub(super) key: Vec<ColumnId>,
+    /// The `tableoid` of a catalog table, which is not part of its row.
+    pub(super) system: Option<ColumnId>,
     /// A column that is NULL where an outer join has no row of it, and true elsewhere.
     pub(super) presence: Option<ColumnId>,
     /// Whether it is a function whose row is its only value.
@@ -91,6 +93,7 @@ impl Scope {
             name,
             columns: columns.clone(),
             key: Vec::new(),
+            system: None,
             presence: None,
             is_scalar: false,
         };
@@ -193,9 +196,10 @@ impl Binder<'_> {
         let is_exact = self.has_table(table);
         for Level { scope, .. } in self.levels.iter().rev() {
             let tables = scope.tables.iter().filter(|it| it.is_called(table, is_exact));
+            let system = tables.clone().flat_map(|it| &it.system);
             let found = match table {
-                [] => self.only_named(scope.columns.iter(), name)?,
-                _ => self.only_named(tables.flat_map(|it| &it.columns), name)?,
+                [] => self.only_named(scope.columns.iter().chain(system), name)?,
+                _ => self.only_named(tables.flat_map(|it| &it.columns).chain(system), name)?,
             };
             let Some(id) = found else { continue };
             let column = &mut self.columns[id];

@@ -34,6 +34,9 @@ fn array_columns(function: &str) -> &'static [ArrayColumn] {
         "jsonb_each" => &[(KEY, "jsonb_keys"), (VALUE, "jsonb_values")],
         "jsonb_each_text" => &[(KEY, "jsonb_keys"), (VALUE, "jsonb_value_texts")],
         "jsonb_object_keys" => &[(None, "jsonb_keys")],
+        "pg_options_to_table" => {
+            &[(Some("option_name"), "pg_option_names"), (Some("option_value"), "pg_option_values")]
+        }
         "regexp_matches" => &[(None, "regexp_match_all")],
         "regexp_split_to_table" => &[(None, "regexp_split_to_array")],
         "string_to_table" => &[(None, "string_to_array")],
@@ -51,7 +54,11 @@ pub fn is_set_function(name: &str) -> bool {
 }
 
 /// Returns the columns of a set-returning function, each as the elements of an array.
-fn columns_of(name: &str, args: Vec<Expr>) -> Result<Vec<(Option<&'static str>, Expr)>> {
+fn columns_of(
+    name: &str,
+    lower_bound: i64,
+    args: Vec<Expr>,
+) -> Result<Vec<(Option<&'static str>, Expr)>> {
     let arrays = match (name, &args[..]) {
         ("unnest", [_, ..]) => args.into_iter().map(|array| (None, array)).collect(),
         ("range", _) => vec![(Some("value"), Expr::call(name, args))],
@@ -60,8 +67,10 @@ fn columns_of(name: &str, args: Vec<Expr>) -> Result<Vec<(Option<&'static str>, 
                 "array_length",
                 [array.clone(), dimension.clone().cast(DataType::Int64)],
             );
-            let end = length.cast(DataType::Int64).binary(BinaryOperator::Plus, Expr::integer(1));
-            vec![(None, Expr::call("range", [Expr::integer(1), end]))]
+            let end = length
+                .cast(DataType::Int64)
+                .binary(BinaryOperator::Plus, Expr::integer(lower_bound));
+            vec![(None, Expr::call("range", [Expr::integer(lower_bound), end]))]
         }
         _ => Vec::from_iter(
             array_columns(name).iter().map(|(own, array)| (*own, Expr::call(array, args.clone()))),
@@ -93,7 +102,10 @@ impl Binder<'_> {
             (_, false) => {
                 invalid(format!("set-returning functions are not allowed in {}", clause.name))
             }
-            (_, true) => match (self.series_cast(name, &args), &mut columns_of(name, args)?[..]) {
+            (_, true) => match (
+                self.series_cast(name, &args),
+                &mut columns_of(name, self.lower_bound(&args), args)?[..],
+            ) {
                 (to, [(_, only)]) => {
                     Ok(to.into_iter().fold(only.take(), |rows, cast| cast.of([rows])))
                 }
@@ -221,7 +233,7 @@ impl Binder<'_> {
     ) -> Result<Source> {
         let mut items = Vec::new();
         if is_set_function(name) || name == "range" {
-            let columns = columns_of(name, args)?;
+            let columns = columns_of(name, self.lower_bound(&args), args)?;
             let plain = if columns.len() == 1 { table } else { name };
             for (own, call) in columns {
                 let is_named_by_call =

@@ -57,6 +57,8 @@ impl Binder<'_> {
         let inputs = [self.operand(left), self.projected(right)];
         for (first, second) in inputs[0].columns().into_iter().zip(inputs[1].columns()) {
             self.widen(first, &second.into());
+            let other = self.columns[second].catalog_type;
+            self.columns[first].catalog_type.take_if(|own| Some(*own) != other);
         }
         let is_all = matches!(quantifier, SetQuantifier::All | SetQuantifier::AllByName);
         Ok(self.output_of(match op {

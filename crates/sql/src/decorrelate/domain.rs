@@ -12,7 +12,7 @@ use sqlparser::ast::BinaryOperator;
 
 use super::Decorrelator;
 use crate::columns::{ColumnId, ColumnSet};
-use crate::error::{Result, unsupported};
+use crate::error::Result;
 use crate::expr::{Expr, Internal, Kind, Unary};
 use crate::rel::{Aggregate, JoinKind, Op, Rel, pass_on};
 
@@ -25,6 +25,16 @@ struct Domain {
     outer: ColumnSet,
     /// The new id of each shared operator that it has been pushed into.
     shared: BTreeMap<usize, usize>,
+    /// The recursive queries that it has been pushed into. Their work tables have its key.
+    recursions: Vec<usize>,
+}
+
+impl Domain {
+    /// Returns whether some rows differ between its values.
+    fn affects(&self, rel: &Rel) -> bool {
+        rel.depends_on(&self.outer)
+            || rel.any(&mut |it| matches!(&it.op, Op::WorkTable { id, .. } if self.recursions.contains(id)))
+    }
 }
 
 /// The rows of a subquery for all of a domain.
@@ -103,7 +113,7 @@ impl Decorrelator<'_> {
             let number = Expr::ranking("row_number", vec![key_of(&outer)], &[]);
             rows.ranked((self.columns.hidden("number"), number), None, Some(Expr::integer(1)))
         };
-        let mut domain = Domain { rows, outer, shared: BTreeMap::new() };
+        let mut domain = Domain { rows, outer, shared: BTreeMap::new(), recursions: Vec::new() };
         let pushed = self.push_exactly(right, &mut domain)?;
         Ok((pushed.rel, vec![key_of(&domain.outer).equals(pushed.key)]))
     }
@@ -142,7 +152,7 @@ impl Decorrelator<'_> {
     }
 
     fn push(&mut self, rel: Rel, domain: &mut Domain) -> Result<Partitioned> {
-        if !rel.depends_on(&domain.outer) {
+        if !domain.affects(&rel) {
             let mut each = self.scan(domain)?;
             if rel.op != Op::Unit {
                 each.rel = Op::Join(JoinKind::Inner, Vec::new()).over([each.rel, rel]);
@@ -151,8 +161,10 @@ impl Decorrelator<'_> {
         }
         let Rel { mut op, mut inputs } = rel;
         match &mut op {
-            Op::Recursive { .. } => {
-                unsupported("a recursive query that reads a column of an outer query")
+            Op::WorkTable { columns, .. } => {
+                let key = self.columns.hidden("domain");
+                columns.push(key);
+                Ok(Partitioned::without_values(op.over([]), key))
             }
             Op::Aggregate(it) if it.sets.iter().any(Vec::is_empty) => {
                 self.push_into_totals(it.clone(), inputs.remove(0), domain)
@@ -172,7 +184,11 @@ impl Decorrelator<'_> {
             | Op::UnionAll
             | Op::Intersect { .. }
             | Op::Except { .. }
+            | Op::Recursive { .. }
             | Op::Shared(_) => {
+                if let Op::Recursive { id, .. } = op {
+                    domain.recursions.push(id);
+                }
                 if let Op::Shared(id) = &mut op {
                     *id = *domain.shared.entry(*id).or_insert_with(|| self.copies.new_id());
                 }
@@ -237,13 +253,13 @@ impl Decorrelator<'_> {
         mut sides: [Rel; 2],
         domain: &mut Domain,
     ) -> Result<Partitioned> {
-        if kind == JoinKind::Inner && sides[1].depends_on(&domain.outer) {
+        if kind == JoinKind::Inner && domain.affects(&sides[1]) {
             sides.reverse();
         }
         let [left, right] = sides;
         let mut left = self.push(left, domain)?;
         self.localize(&mut op, &mut left, domain)?;
-        if kind != JoinKind::Full && !right.depends_on(&domain.outer) {
+        if kind != JoinKind::Full && !domain.affects(&right) {
             return Ok(Partitioned { rel: op.over([left.rel, right]), ..left });
         }
         let right = self.push(right, domain)?;

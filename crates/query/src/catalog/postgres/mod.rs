@@ -7,12 +7,11 @@ use datafusion::catalog::{MemTable, MemoryCatalogProvider, SchemaProvider, Table
 use datafusion::error::{DataFusionError, Result as PlanResult};
 use datafusion::execution::context::SessionState;
 use datafusion::prelude::SessionContext;
-use datafusion::sql::parser::Statement;
 use datafusion_pg_catalog::pg_catalog::context::EmptyContextProvider;
 use datafusion_pg_catalog::pg_catalog::setup_pg_catalog;
 
 use crate::error::Error;
-use crate::parse::{CATALOG, sql_statement_mut};
+use crate::parse::CATALOG;
 use crate::scope::QueryScope;
 use crate::semantics::power_and_age;
 
@@ -26,13 +25,11 @@ mod information_schema;
 mod objects;
 pub(crate) mod oid_aliases;
 pub(crate) mod privileges;
-mod recognition;
 pub(crate) mod relations;
 mod server;
 pub(crate) mod settings;
 mod sleep;
 mod tables;
-mod translation;
 pub(crate) mod types;
 
 pub(crate) use built_in::is_catalog_table;
@@ -41,7 +38,6 @@ pub(crate) use functions::user_functions;
 pub(crate) use information_schema::InformationSchema;
 pub(crate) use objects::object_functions;
 pub(crate) use privileges::privileges;
-pub use recognition::reads_only_catalog;
 pub(crate) use server::current_database;
 pub(crate) use settings::settings;
 
@@ -69,15 +65,6 @@ impl Compatibility {
         let constant = constant.expect("it was just registered");
         Ok((context.state(), Self { constant }))
     }
-}
-
-/// Rewrites the parts of a statement that read `pg_catalog` and could not be planned. Its names must
-/// be resolved.
-pub(crate) fn simplify(
-    statement: &mut Statement,
-    is_aggregate: &dyn Fn(&str) -> bool,
-) -> Result<(), Error> {
-    sql_statement_mut(statement).map(|statement| translation::simplify(statement, is_aggregate))
 }
 
 /// The schema of Postgres' own tables in one query.

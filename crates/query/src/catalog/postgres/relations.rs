@@ -98,11 +98,12 @@ fn secondary_indexes(
     dataset: &DatasetAt,
     scope: &QueryScope,
 ) -> Result<Vec<SecondaryIndex>, Error> {
+    let table = split(dataset.name(), scope)?;
     let describe = |index: IndexRecord| {
         let place =
             |id| (1..).zip(&dataset.schema.fields).find(|(_, it)| it.id == id).map(|it| it.0);
         let columns = index.columns.iter().copied().filter_map(place).collect();
-        let definition = definition(&index, dataset);
+        let definition = definition(&index, dataset, table);
         let is_btree = index.method().name() == "btree";
         SecondaryIndex {
             oid: oid_of_name(&index.name),

@@ -54,5 +54,10 @@ pub(super) fn roles() -> Columns {
 /// The connection does not use GSSAPI. Its process ID is that of `pg_backend_pid()`.
 pub(super) fn gssapi() -> Columns {
     let no = || flags([false].into_iter());
-    vec![("pid", numbers([1].into_iter())), ("gss_authenticated", no()), ("encrypted", no())]
+    vec![
+        ("credentials_delegated", no()),
+        ("pid", numbers([1].into_iter())),
+        ("gss_authenticated", no()),
+        ("encrypted", no()),
+    ]
 }

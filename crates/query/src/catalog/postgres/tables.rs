@@ -27,7 +27,7 @@ use crate::vector;
 const BTREE_OID: i32 = 403;
 
 /// The catalogs of objects that Alluvium does not have.
-pub(super) const EMPTY: [&str; 6] =
+const EMPTY: [&str; 6] =
     ["pg_auth_members", "pg_enum", "pg_inherits", "pg_policy", "pg_sequence", "pg_trigger"];
 
 /// Returns the rows of a catalog table. The binder hides the last column, `tableoid`, from `*`.
