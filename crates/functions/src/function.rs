@@ -82,6 +82,7 @@ impl Function {
         match self.overload.signature.result {
             Pattern::Element if !is_cast => element.clone(),
             Pattern::Array if !is_cast => DataType::new_list(element.clone(), true),
+            Pattern::Any => first.clone(),
             Pattern::WholeNumeric => DataType::Decimal128(38, 0),
             _ => self.result.data_type(),
         }

@@ -33,7 +33,11 @@ pub(crate) fn all() -> impl Iterator<Item = (&'static str, Kernel)> {
         bytes::FUNCTIONS,
     ];
     let scalars = scalars.into_iter().flatten().map(|it| (it.0, Kernel::Scalar(it.1)));
-    let aggregates = json::construction::AGGREGATES.map(|it| (it.0, Kernel::Aggregate(it.1)));
+    let aggregates = json::construction::AGGREGATES
+        .into_iter()
+        .chain(intervals::AGGREGATES)
+        .chain(bytes::AGGREGATES)
+        .map(|it| (it.0, Kernel::Aggregate(it.1)));
     let ordered = ordered_sets::AGGREGATES.map(|it| (it.0, Kernel::OrderedSet(it.1)));
     scalars.chain(aggregates).chain(ordered)
 }

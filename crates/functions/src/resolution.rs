@@ -89,7 +89,14 @@ fn matched(overload: &'static Overload, arguments: &[Type]) -> Option<(u32, Func
         };
         casts.push((from.clone(), to));
     }
-    Some((cost, Function { overload, casts, result: concrete(&signature.result, &Type::Other) }))
+    Some((
+        cost,
+        Function {
+            overload,
+            casts,
+            result: concrete(&signature.result, arguments.first().unwrap_or(&Type::Other)),
+        },
+    ))
 }
 
 /// Returns the type that `T` stands for.

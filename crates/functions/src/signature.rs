@@ -9,7 +9,7 @@ use crate::types::Type;
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Pattern {
     Exact(Type),
-    /// `any`: a value with its own type.
+    /// `any`: a value with its own type. As a result, the type of the first argument.
     Any,
     /// `anytext`: any value, cast to text.
     AnyText,

@@ -141,7 +141,11 @@ pub struct Call {
     pub ignores_nulls: Option<bool>,
     pub order: Vec<Order>,
     pub frame: Option<WindowFrame>,
-}
+pub exclusion: Option<Exclusion>, }
+
+/// The rows that `EXCLUDE` removes from a window frame.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Exclusion { CurrentRow, Group, Ties }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Order {

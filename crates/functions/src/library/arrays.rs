@@ -24,6 +24,19 @@ pub(super) const FUNCTIONS: Scalars = &[
     ("array_replace(T[], T?, T?) T[]", replace),
     ("array_fill(T?, int[]) T[]", fill),
     ("trim_array(T[], int) T[]", trim),
+    // `array_dims`.
+    ("array_bounds(anyshape) text", |call| {
+        Ok(call[0]
+            .elements()
+            .iter()
+            .map(|it| format!("[1:{it}]"))
+            .reduce(|all, next| all + &next)
+            .into())
+    }),
+    // `a[1:2][3:4]`, with the bounds of each dimension.
+    ("array_slices(any, bigint...) any", |call| {
+        Ok(sliced(&call[0], &call[1..]).unwrap_or(Value::Array(Vec::new())))
+    }),
     // `@>`, `&&`, and the cast to text.
     ("arraycontains(T[], T[]) boolean", |call| {
         Ok(call[1].elements().iter().all(|it| has(&call[0], it)).into())
@@ -74,4 +87,17 @@ fn trim<'a>(call: &Call<'a>) -> Result<Value<'a>> {
     let kept = usize::try_from(count).ok().and_then(|count| elements.len().checked_sub(count));
     let invalid = || format!("cannot trim {count} elements from an array of {}", elements.len());
     Ok(Value::Array(elements[..kept.ok_or_else(|| with_state("2202E", invalid()))?].to_vec()))
+}
+
+/// Returns `None` if no element is within the bounds.
+fn sliced<'a>(value: &Value<'a>, bounds: &[Value<'_>]) -> Option<Value<'a>> {
+    let ([Value::Integer(lower), Value::Integer(upper), rest @ ..], false) =
+        (bounds, value.is_null())
+    else {
+        return Some(value.clone());
+    };
+    let Value::Array(elements) = value else { return None };
+    let within = (1..).zip(elements).filter(|(nth, _)| (lower..=upper).contains(&nth));
+    let kept = Vec::from_iter(within.filter_map(|(_, it)| sliced(it, rest)));
+    (!kept.is_empty()).then_some(Value::Array(kept))
 }

@@ -8,6 +8,7 @@ use super::Scalars;
 use super::text::substring;
 use crate::call::Call;
 use crate::error::{Error, Result, invalid_parameter, invalid_text, with_state};
+use crate::function::Aggregate;
 use crate::value::Value;
 
 /// It also reads text without padding, which earlier versions wrote.
@@ -21,6 +22,9 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
 const BASE64_LINE_BYTES: usize = 57;
 
 pub(super) const FUNCTIONS: Scalars = &[
+    ("bytea_btrim(bytea, bytea) bytea", |call| Ok(trimmed(call, [true, true]))),
+    ("bytea_ltrim(bytea, bytea) bytea", |call| Ok(trimmed(call, [true, false]))),
+    ("bytea_rtrim(bytea, bytea) bytea", |call| Ok(trimmed(call, [false, true]))),
     ("length(bytea) int", |call| Ok(call[0].bytes().len().into())),
     ("octet_length(bytea) int", |call| Ok(call[0].bytes().len().into())),
     ("bit_length(bytea) int", |call| Ok((8 * call[0].bytes().len()).into())),
@@ -137,4 +141,29 @@ fn convert_to<'a>(call: &Call<'a>) -> Result<Value<'a>> {
     let byte =
         |it| u8::try_from(it).map_err(|_wide| with_state("22P05", format!("LATIN1 has no {it:?}")));
     Ok(call[0].text().chars().map(byte).collect::<Result<Vec<u8>>>()?.into())
+}
+
+/// `string_agg`.
+pub(super) const AGGREGATES: [(&str, Aggregate); 1] =
+    [("bytea_agg(bytea, bytea?) bytea", |group| {
+        let mut out = Vec::new();
+        for nth in 0..group.rows.len() {
+            out.extend(
+                group.value(1, nth)?.non_null().filter(|_| 0 < nth).map_or(&[][..], Value::bytes),
+            );
+            out.extend(group.value(0, nth)?.bytes());
+            if group.bytes_max < out.len() {
+                return Err(Error::TooLarge);
+            }
+        }
+        Ok(out.into())
+    })];
+
+fn trimmed(call: &[Value<'_>], [at_start, at_end]: [bool; 2]) -> Value<'static> {
+    let (bytes, removed) =
+        (call[0].bytes(), std::collections::BTreeSet::from_iter(call[1].bytes()));
+    let mut kept =
+        Vec::from_iter(bytes.iter().copied().skip_while(|it| at_start && removed.contains(it)));
+    while kept.pop_if(|it| at_end && removed.contains(&*it)).is_some() {}
+    kept.into()
 }

@@ -3,11 +3,13 @@
 use arrow::datatypes::IntervalMonthDayNano as Interval;
 use arrow::error::ArrowError;
 use bigdecimal::ToPrimitive as _;
+use chrono::{Datelike as _, NaiveDateTime, TimeDelta, Timelike as _};
 
 use super::Scalars;
-use crate::call::Call;
-use crate::error::{Result, out_of_range};
-use crate::value::{DAY, HOUR, MINUTE, Value, span};
+use crate::call::{Call, Group};
+use crate::error::{Result, datetime_overflow, invalid_parameter, out_of_range};
+use crate::function::Aggregate;
+use crate::value::{DAY, HOUR, MINUTE, SECOND, Value, span};
 
 const MICROS_PER_DAY: f64 = 86_400e6;
 
@@ -29,6 +31,23 @@ pub(super) const FUNCTIONS: Scalars = &[
         let (nanos, day) = (span(call[0].interval()), i128::from(DAY));
         of_fields([nanos / day / 30, nanos / day % 30, nanos % day])
     }),
+    ("timezone(interval, timestamptz) timestamp", |call| shifted(call[1].utc(), offset(&call[0])?)),
+    ("timezone(interval, timestamp) timestamptz", |call| {
+        shifted(call[1].utc(), -offset(&call[0])?)
+    }),
+    // Casts to `INTERVAL DAY TO SECOND(2)`, `TIMESTAMP(2)` and the like.
+    ("interval_to_field(interval, text, int) interval", to_field),
+    ("round_seconds(timestamp, int) timestamp", round_timestamp),
+    ("round_seconds(timestamptz, int) timestamptz", round_timestamp),
+    ("round_seconds(time, int) time", |call| {
+        let nanos = i64::try_from(rounded(span(call[0].interval()), &call[1]));
+        nanos.ok().filter(|it| *it < DAY).map(Value::Time).ok_or_else(datetime_overflow)
+    }),
+    // The year of `make_date`, where -1 is the one before 1.
+    ("iso_year(int) int", |call| match call[0].integer() {
+        0 => Err(datetime_overflow()),
+        year => Ok(Value::Integer(year + i64::from(year < 0))),
+    }),
     // `*` and `/`.
     ("interval_mul(interval, float8) interval", |call| {
         of_fields(scaled(fields(call[0].interval()), &|part| part * call[1].double())?)
@@ -36,6 +55,14 @@ pub(super) const FUNCTIONS: Scalars = &[
     ("interval_div(interval, float8) interval", |call| match call[1].double() {
         0.0 => Err(ArrowError::DivideByZero.into()),
         divisor => of_fields(scaled(fields(call[0].interval()), &|part| part / divisor)?),
+    }),
+];
+
+/// `sum` and `avg`.
+pub(super) const AGGREGATES: [(&str, Aggregate); 2] = [
+    ("interval_sum(interval) interval", |group| of_fields(total(group)?)),
+    ("interval_avg(interval) interval", |group| {
+        of_fields(scaled(total(group)?, &|part| part / group.rows.len() as f64)?)
     }),
 ];
 
@@ -74,4 +101,51 @@ pub(super) fn scaled([months, days, nanos]: Fields, scale: &dyn Fn(f64) -> f64) 
     let days = days.trunc() + of_months.trunc() + (rest / MICROS_PER_DAY).trunc();
     let micros = (scale((nanos / 1_000) as f64) + rest % MICROS_PER_DAY).round_ties_even();
     Ok([whole(months)?, whole(days)?, whole(micros)? * 1_000])
+}
+
+fn total(group: &Group<'_>) -> Result<Fields> {
+    (0..group.rows.len()).try_fold([0; 3], |sum, nth| {
+        let next = fields(group.value(0, nth)?.interval());
+        Ok([0, 1, 2].map(|it| sum[it] + next[it]))
+    })
+}
+
+/// Rounds to some decimal places of a second, half away from zero.
+fn rounded(nanos: i128, places: &Value<'_>) -> i128 {
+    let step = 10_i128.pow(u32::try_from(9 - places.integer().max(0)).unwrap_or(0));
+    (nanos + nanos.signum() * step / 2) / step * step
+}
+
+fn to_field<'a>(call: &Call<'a>) -> Result<Value<'a>> {
+    let [months, days, nanos] = fields(call[0].interval());
+    of_fields(match call[1].text() {
+        "YEAR" => [months / 12 * 12, 0, 0],
+        "MONTH" => [months, 0, 0],
+        "DAY" => [months, days, 0],
+        "HOUR" => [months, days, nanos - nanos % i128::from(HOUR)],
+        "MINUTE" => [months, days, nanos - nanos % i128::from(MINUTE)],
+        _ => [months, days, rounded(nanos, &call[2])],
+    })
+}
+
+/// PostgreSQL rounds half away from the year 2000.
+fn round_timestamp<'a>(call: &Call<'a>) -> Result<Value<'a>> {
+    let time = call[0].utc();
+    let nanos =
+        i128::from(time.nanosecond()) - i128::from(if time.year() < 2000 { SECOND } else { 0 });
+    shifted(time, rounded(nanos, &call[1]) - nanos)
+}
+
+fn offset(zone: &Value<'_>) -> Result<i128> {
+    match fields(zone.interval()) {
+        [0, 0, nanos] => Ok(nanos - nanos % i128::from(SECOND)),
+        _ => Err(invalid_parameter(format!("the time zone {zone} cannot have months or days"))),
+    }
+}
+
+fn shifted(time: NaiveDateTime, nanos: i128) -> Result<Value<'static>> {
+    let moved = i64::try_from(nanos)
+        .ok()
+        .and_then(|it| time.checked_add_signed(TimeDelta::nanoseconds(it)));
+    moved.map(Value::Timestamp).ok_or_else(datetime_overflow)
 }

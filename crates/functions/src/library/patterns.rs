@@ -40,6 +40,17 @@ pub(super) const FUNCTIONS: Scalars = &[
         let found = compiled(call, "")?.captures(call[0].text());
         Ok(found.and_then(|it| it.get(usize::from(1 < it.len()))).map(|it| it.as_str()).into())
     }),
+    // `SIMILAR TO`, and `substring(text SIMILAR pattern ESCAPE escape)`.
+    ("similar_to_regex(text, text) text", |call| {
+        Ok(similar(call[0].text(), call[1].text())?.into())
+    }),
+    ("substr(text, text, text) text", |call| {
+        let (pattern, escape) = (call[1].text(), call[2].text());
+        let found = call
+            .cached([pattern, escape], || parse(&similar(pattern, escape)?))?
+            .captures(call[0].text());
+        Ok(found.and_then(|it| it.get(it.len() - 1)).map(|it| it.as_str()).into())
+    }),
 ];
 
 fn compiled(call: &Call<'_>, flags: &str) -> Result<Rc<Regex>> {
@@ -65,7 +76,7 @@ fn compiled(call: &Call<'_>, flags: &str) -> Result<Rc<Regex>> {
             true => pattern.push_str(&regex::escape(call[1].text())),
             false => pattern.push_str(call[1].text()),
         }
-        Regex::new(&pattern).map_err(|why| with_state("2201B", why.to_string()))
+        parse(&pattern)
     })
 }
 
@@ -175,4 +186,45 @@ fn all_groups<'a>(call: &Call<'a>) -> Result<Value<'a>> {
         call.reserve(bytes).map(|()| row)
     });
     rows.collect::<Result<_>>().map(Value::Array)
+}
+
+fn parse(pattern: &str) -> Result<Regex> {
+    Regex::new(pattern).map_err(|why| with_state("2201B", why.to_string()))
+}
+
+/// Translates a pattern of `SIMILAR TO`. Its only group is the part between escaped double quotes,
+/// before which as little as possible is matched.
+fn similar(pattern: &str, escape: &str) -> Result<String> {
+    if 1 < escape.chars().count() {
+        return Err(with_state(
+            "22025",
+            "invalid escape string: it must be empty or one character",
+        ));
+    }
+    let (mut parts, mut out, mut symbols, mut brackets) =
+        (Vec::new(), String::new(), pattern.chars(), 0_usize);
+    while let Some(symbol) = symbols.next() {
+        match (symbol, brackets) {
+            _ if escape.starts_with(symbol) => match symbols.next() {
+                Some('"') if brackets == 0 => parts.push(std::mem::take(&mut out)),
+                Some(class) if class.is_ascii_alphanumeric() => out.extend(['\\', class]),
+                other => out.push_str(&regex::escape(&String::from_iter(other))),
+            },
+            ('%', 0) => out.push_str(".*"),
+            ('_', 0) => out.push('.'),
+            ('(', 0) => out.push_str("(?:"),
+            ('\\' | '&' | '~', _) | ('.' | '^' | '$', 0) => out.extend(['\\', symbol]),
+            _ => {
+                brackets = (brackets + usize::from(symbol == '['))
+                    .saturating_sub(usize::from(symbol == ']'));
+                out.push(symbol);
+            }
+        }
+    }
+    match &parts[..] {
+        [] => Ok(format!("(?s)^(?:{out})$")),
+        [before] => Ok(format!("(?s)^(?U:{before})({out})$")),
+        [before, wanted] => Ok(format!("(?s)^(?U:{before})({wanted})(?:{out})$")),
+        _ => Err(with_state("2200C", "a pattern has at most two escaped double quotes")),
+    }
 }

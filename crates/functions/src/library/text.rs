@@ -20,6 +20,12 @@ pub(super) const FUNCTIONS: Scalars = &[
     ("num_nonnulls(any?...) int", |call| {
         Ok(call.iter().filter_map(Value::non_null).count().into())
     }),
+    // The cast of a row to text.
+    ("record_out(any?...) text", |call| {
+        call.reserve(call.iter().map(Value::len_bytes).sum())?;
+        let fields = call.iter().map(|it| it.non_null().map(record_field).unwrap_or_default());
+        Ok(format!("({})", Vec::from_iter(fields).join(",")).into())
+    }),
     // `LIKE .. ESCAPE`.
     ("like_escape(anytext, text) text", |call| {
         Ok(like_escape(call[0].text(), call[1].text())?.into())
@@ -110,4 +116,14 @@ fn format(pattern: &str, values: &[Option<&str>]) -> Result<String> {
 fn number(digits: &str, default: usize) -> Result<usize> {
     let invalid = |_why| invalid_text(format!("invalid position or width {digits:?} in format()"));
     if digits.is_empty() { Ok(default) } else { digits.parse().map_err(invalid) }
+}
+
+fn record_field(value: &Value<'_>) -> String {
+    let text = value.to_string();
+    match text.is_empty()
+        || text.contains(|it: char| it.is_ascii_whitespace() || "(),\"\\\x0b".contains(it))
+    {
+        true => format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\"\"")),
+        false => text,
+    }
 }

@@ -101,6 +101,19 @@ impl Exprs<'_> {
             {
                 return Ok(self.with_common_type(&*self.state.udf(&call.name)?, args));
             }
+            "abs" | "cbrt" | "exp" | "ln" | "log" | "log10" | "pow" | "power" | "sqrt" => {
+                args = args
+                    .into_iter()
+                    .map(|it| super::literals::literal_as(it, DataType::Float64))
+                    .collect();
+            }
+            "btrim" | "ltrim" | "rtrim"
+                if !self.is_naming()
+                    && args.len() == 2
+                    && args[0].get_type(self.schema)?.is_binary() =>
+            {
+                return Ok(self.state.udf(&format!("bytea_{}", call.name))?.call(args));
+            }
             // Keys and values alternate.
             "map" | "make_map" => {
                 let lists = [0, 1]
@@ -124,8 +137,22 @@ impl Exprs<'_> {
             .fold(function.call(args), Expr::alias))
     }
 
+    /// Returns the library's aggregate for a type that DataFusion's does not take.
+    fn aggregate_name<'c>(&self, call: &'c Call, args: &[Expr]) -> &'c str {
+        let first =
+            args.first().filter(|_| !self.is_naming()).and_then(|it| it.get_type(self.schema).ok());
+        match (call.name.as_str(), first) {
+            ("sum", Some(DataType::Interval(_))) => "interval_sum",
+            ("avg", Some(DataType::Interval(_))) => "interval_avg",
+            ("string_agg", Some(DataType::Binary)) if SqlMode::of(self.state).is_postgresql() => {
+                "bytea_agg"
+            }
+            (name, _) => name,
+        }
+    }
+
     pub(super) fn aggregate(&self, call: &Call, operands: Vec<Expr>) -> PlanResult<Expr> {
-        let function = self.state.udaf(&call.name)?;
+        let function = self.state.udaf(self.aggregate_name(call, &operands))?;
         if call.ignores_nulls.is_some() && !function.supports_null_handling_clause() {
             return plan_err!("{} takes neither IGNORE NULLS nor RESPECT NULLS", call.name);
         }
@@ -149,10 +176,11 @@ impl Exprs<'_> {
                 return plan_err!("{} takes neither FILTER nor DISTINCT", call.name);
             }
             Ok(function) => function.into(),
-            Err(_) => self.state.udaf(&call.name)?.into(),
+            Err(_) => self.state.udaf(self.aggregate_name(call, &operands))?.into(),
         };
-        let Operands { args, filter, partition_by, mut order_by } =
+        let Operands { args, filter, mut partition_by, mut order_by } =
             self.operands(call, operands, &fun.signature())?;
+        partition_by.extend(call.exclusion.map(crate::semantics::exclusion_marker));
         let window_frame = match call.frame.clone() {
             Some(written) => WindowFrame::try_from(written)?,
             None => WindowFrame::new(order_by.first().map(|_| false)),

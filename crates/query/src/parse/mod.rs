@@ -112,9 +112,13 @@ fn parse_tree(tokens: Vec<TokenWithSpan>) -> Result<Statement, Error> {
             word.value = word.value.to_lowercase();
         }
     }
-    let tree = parse_single(unqualify_calls(tokens))?;
-    let statement = sql_statement(&tree)?;
+    let has_similar = tokens.iter().any(|it| keyword(it) == Some(Keyword::SIMILAR));
+    let mut tree = parse_single(unqualify_calls(tokens))?;
+    let statement = sql_statement_mut(&mut tree)?;
     limits::check(statement)?;
+    if has_similar {
+        walk::WalkMut::walk_all(statement, &mut unsupported::ExplicitEscapes);
+    }
     unsupported::check(statement)?;
     if !versioned.is_empty() && verb != Some(Keyword::DROP) {
         check_versions(&versioned, &Sources::of(statement).named)?;

@@ -5,6 +5,9 @@
 
 #![expect(clippy::wildcard_enum_match_arm, reason = "each rule concerns a few tokens")]
 
+mod clauses;
+
+use alluvium_sql::markers;
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
 
 /// The keywords that a name or an operand follows.
@@ -34,7 +37,8 @@ pub(super) fn parse<T, E>(
     tokens: Vec<TokenWithSpan>,
     parse: impl Fn(Vec<TokenWithSpan>) -> Result<T, E>,
 ) -> Result<T, E> {
-    match replaced(&tokens) {
+    let moved = clauses::moved(&tokens);
+    match replaced(moved.as_ref().unwrap_or(&tokens)).or(moved) {
         Some(replaced) => parse(replaced).or_else(|error| parse(tokens).or(Err(error))),
         None => parse(tokens),
     }
@@ -73,7 +77,11 @@ fn synonym(before: &[&Token], rest: &[&Token]) -> Option<(usize, Vec<Token>)> {
         ([.., Token::LParen | Token::Comma, Token::Word(_)], [Token::Assignment, ..]) => {
             (1, vec![Token::RArrow])
         }
+        ([.., Token::RParen, Token::Period], [Token::Mul, ..]) => {
+            (1, vec![Token::make_word(markers::ALL_FIELDS, Some('"'))])
+        }
         (_, [first, ..]) if !matches!(first, Token::Word(_)) => return None,
+        _ if let Some(found) = modifier(before, rest) => found,
         ([.., Token::LParen, side], [from, ..])
             if is(from, "from") && is(side, "both leading trailing") =>
         {
@@ -103,6 +111,51 @@ fn synonym(before: &[&Token], rest: &[&Token]) -> Option<(usize, Vec<Token>)> {
             if is(table, "table") && before.last().is_none_or(|it| precedes_query(it)) =>
         {
             (1, vec![word("SELECT"), Token::Mul, word("FROM")])
+        }
+        _ => return None,
+    })
+}
+
+/// As [`synonym`], for the words that modify a literal, an argument or a key.
+fn modifier(before: &[&Token], rest: &[&Token]) -> Option<(usize, Vec<Token>)> {
+    use Token::{Comma, LParen, Number, Placeholder, RParen, SingleQuotedString, Word};
+    let word = Token::make_keyword;
+    Some(match (before, rest) {
+        (_, [name, LParen, digits @ Number(..), RParen, text @ SingleQuotedString(_), ..])
+            if is(name, "interval") =>
+        {
+            (
+                5,
+                vec![
+                    word("INTERVAL"),
+                    (*text).clone(),
+                    word("SECOND"),
+                    LParen,
+                    (*digits).clone(),
+                    RParen,
+                ],
+            )
+        }
+        (
+            [.., LParen | Comma],
+            [name, Word(_) | SingleQuotedString(_) | Placeholder(_) | LParen, ..],
+        ) if is(name, markers::VARIADIC) => {
+            (1, vec![Token::make_word(markers::VARIADIC, Some('"')), Token::RArrow])
+        }
+        (_, [using, Token::Lt, ..]) if is(using, "using") => (2, vec![word("ASC")]),
+        (_, [using, Token::Gt, ..]) if is(using, "using") => (2, vec![word("DESC")]),
+        ([.., group, by], [all, sets, ..])
+            if is(group, "group")
+                && is(by, "by")
+                && is(all, "all")
+                && is(sets, "cube grouping rollup") =>
+        {
+            (1, Vec::new())
+        }
+        ([.., group, by], [distinct, ..])
+            if is(group, "group") && is(by, "by") && is(distinct, "distinct") =>
+        {
+            (1, vec![word(markers::DISTINCT_SETS), LParen, RParen, Comma])
         }
         _ => return None,
     })

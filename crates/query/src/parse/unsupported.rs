@@ -2,7 +2,9 @@
 
 use std::ops::ControlFlow;
 
-use datafusion::sql::sqlparser::ast::{Expr, Query, Select, TableFactor, Visit, Visitor};
+use datafusion::sql::sqlparser::ast::{
+    Expr, Query, Select, TableFactor, Value, Visit, Visitor, VisitorMut,
+};
 
 use super::walk::Walk as _;
 use crate::error::Error;
@@ -48,8 +50,24 @@ impl Visitor for IgnoredClauses {
     #[expect(clippy::wildcard_enum_match_arm, reason = "the parser knows many more")]
     fn pre_visit_expr(&mut self, expr: &Expr) -> ControlFlow<&'static str> {
         match expr {
-            Expr::SimilarTo { .. } => ControlFlow::Break("SIMILAR TO; use LIKE or ~"),
+            Expr::SimilarTo { escape_char: None, .. } => {
+                ControlFlow::Break("SIMILAR TO without ESCAPE in a filter; add ESCAPE '\\'")
+            }
             _ => ControlFlow::Continue(()),
         }
+    }
+}
+
+/// Gives each `SIMILAR TO` its `ESCAPE`. Without one, it is `~` in a stored row filter.
+pub(super) struct ExplicitEscapes;
+
+impl VisitorMut for ExplicitEscapes {
+    type Break = ();
+
+    fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
+        if let Expr::SimilarTo { escape_char, .. } = expr {
+            escape_char.get_or_insert_with(|| Value::SingleQuotedString("\\".to_owned()).into());
+        }
+        ControlFlow::Continue(())
     }
 }

@@ -45,6 +45,7 @@ pub(super) fn guard(call: &mut AggregateFunction, schema: &DFSchema) -> PlanResu
     let is_wrapped = match call.func.name() {
         _ if call.func.inner().is::<Guarded>() => false,
         "array_agg" | "string_agg" => !params.order_by.is_empty(),
+        "stddev_pop" | "var_pop" => !params.distinct,
         "min" | "max" => params.args.iter().any(|arg| keys::needs_key(&type_of(arg, schema))),
         _ => false,
     };
@@ -84,6 +85,10 @@ pub(super) struct Guarded {
 impl Guarded {
     pub(super) fn around(inner: &Arc<AggregateUDF>, merges_frames: bool) -> Arc<AggregateUDF> {
         Arc::new(Self { inner: Arc::clone(inner), merges_frames }.into())
+    }
+
+    fn is_of_population(&self) -> bool {
+        matches!(self.inner.name(), "stddev_pop" | "var_pop")
     }
 
     /// Returns how a better value compares to the best so far, for `min` and `max`.
@@ -132,6 +137,7 @@ impl AggregateUDFImpl for Guarded {
     fn order_sensitivity(&self) -> AggregateOrderSensitivity {
         match self.better() {
             Some(_) => AggregateOrderSensitivity::Insensitive,
+            None if self.is_of_population() => self.inner.order_sensitivity(),
             None => AggregateOrderSensitivity::Beneficial,
         }
     }
@@ -146,6 +152,9 @@ impl AggregateUDFImpl for Guarded {
     fn accumulator(&self, args: AccumulatorArgs<'_>) -> PlanResult<Box<dyn Accumulator>> {
         match self.better().filter(|_| *args.return_type() == INTERVAL) {
             Some(better) => Ok(Box::new(BestInterval { better, best: None })),
+            None if self.is_of_population() && !args.is_distinct => {
+                Ok(Box::new(Population(self.inner.accumulator(args)?)))
+            }
             None => self.inner.accumulator(args),
         }
     }
@@ -161,6 +170,9 @@ impl AggregateUDFImpl for Guarded {
     }
 
     fn groups_accumulator_supported(&self, args: AccumulatorArgs<'_>) -> bool {
+        if self.is_of_population() {
+            return self.inner.groups_accumulator_supported(args);
+        }
         self.better().is_some()
             && matches!(args.return_type(), DataType::Float32 | DataType::Float64)
     }
@@ -170,6 +182,7 @@ impl AggregateUDFImpl for Guarded {
         args: AccumulatorArgs<'_>,
     ) -> PlanResult<Box<dyn GroupsAccumulator>> {
         Ok(match (args.return_type(), self.better() == Some(Ordering::Less)) {
+            _ if self.is_of_population() => self.inner.create_groups_accumulator(args)?,
             (DataType::Float32, true) => best_floats::<Float32Type>(Ordering::Less, f32::NAN),
             (DataType::Float32, false) => {
                 best_floats::<Float32Type>(Ordering::Greater, f32::NEG_INFINITY)
@@ -224,5 +237,34 @@ impl Accumulator for BestInterval {
 
     fn size(&self) -> usize {
         size_of_val(self)
+    }
+}
+
+/// The variance or deviation of a population. DataFusion's is zero for one value, even for NaN.
+#[derive(Debug)]
+struct Population(Box<dyn Accumulator>);
+
+impl Accumulator for Population {
+    fn update_batch(&mut self, values: &[ArrayRef]) -> PlanResult<()> {
+        self.0.update_batch(values)
+    }
+
+    fn merge_batch(&mut self, states: &[ArrayRef]) -> PlanResult<()> {
+        self.0.merge_batch(states)
+    }
+
+    fn state(&mut self) -> PlanResult<Vec<ScalarValue>> {
+        self.0.state()
+    }
+
+    fn evaluate(&mut self) -> PlanResult<ScalarValue> {
+        match self.0.state()?.last() {
+            Some(ScalarValue::Float64(Some(squares))) if squares.is_nan() => Ok(f64::NAN.into()),
+            _ => self.0.evaluate(),
+        }
+    }
+
+    fn size(&self) -> usize {
+        self.0.size()
     }
 }

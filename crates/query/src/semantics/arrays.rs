@@ -80,9 +80,12 @@ impl Function for AnyOf {
 /// Removes the field ids from the types of stored arrays that meet other arrays. DataFusion takes
 /// such types for equal in some places, and not in others.
 pub(super) fn unify_elements(operands: &mut [Operand<'_>]) -> bool {
-    let (are_equal, mut is_changed) =
-        (operands.windows(2).all(|it| it[0].data_type == it[1].data_type), false);
-    for operand in operands.iter_mut().filter(|_| !are_equal) {
+    operands.windows(2).any(|it| it[0].data_type != it[1].data_type) && remove_ids(operands)
+}
+
+pub(super) fn remove_ids(operands: &mut [Operand<'_>]) -> bool {
+    let mut is_changed = false;
+    for operand in operands {
         let plain = WithoutIds.result_type(&operand.data_type);
         if plain != operand.data_type {
             replace(operand.expr, |array| WithoutIds.call(vec![array]));

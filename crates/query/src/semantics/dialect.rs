@@ -7,7 +7,8 @@ use alluvium_types::Dialect;
 use arrow::array::{ArrayRef, AsArray as _};
 use arrow::datatypes::{DataType, Int32Type, TimeUnit};
 use datafusion::error::Result as PlanResult;
-use datafusion::logical_expr::{Expr, Operator, ScalarUDF, lit};
+use datafusion::functions::expr_fn::translate;
+use datafusion::logical_expr::{Expr, Operator, ScalarUDF, binary_expr, lit};
 
 use super::function::Function;
 use super::operand::{Kind, Scope};
@@ -84,7 +85,26 @@ impl Scope<'_> {
                 let is_printed = |it: &DataType| has_other_text(it) && !it.is_binary();
                 self.print(&mut it.left, is_printed)? | self.print(&mut it.right, is_printed)?
             }
+            Expr::BinaryExpr(it)
+                if matches!(
+                    it.op,
+                    Operator::RegexMatch
+                        | Operator::RegexIMatch
+                        | Operator::RegexNotMatch
+                        | Operator::RegexNotIMatch
+                ) =>
+            {
+                self.match_newlines(&mut it.right, &mut [])
+            }
             Expr::ScalarFunction(call) => match (call.func.name(), &mut call.args[..]) {
+                ("regexp_replace", [_, pattern, _, rest @ ..]) => {
+                    self.match_newlines(pattern, rest)
+                }
+                (name, [_, pattern, rest @ ..])
+                    if name.starts_with("regexp_") || (name == "substr" && rest.is_empty()) =>
+                {
+                    self.match_newlines(pattern, rest)
+                }
                 ("concat" | "concat_ws" | "format", args) => {
                     let is_printed = |it: &DataType| has_other_text(it) || *it == DataType::Boolean;
                     let each = args.iter_mut().map(|arg| self.print(arg, is_printed));
@@ -122,6 +142,22 @@ impl Scope<'_> {
             return true;
         }
         self.check_floats(expr)
+    }
+
+    /// Makes `.` match a newline, unless the flags among the further arguments turn that off.
+    fn match_newlines(&self, pattern: &mut Expr, rest: &mut [Expr]) -> bool {
+        let is_text = |value: &Expr| type_of(value, &self.schema).is_string();
+        let literal = |value: &Expr| Some(value.as_literal()?.try_as_str()??.to_owned());
+        if !is_text(pattern) || literal(pattern).is_some_and(|it| !it.contains('.')) {
+            return false;
+        }
+        match rest.iter_mut().rfind(|it| is_text(it)) {
+            Some(flags) => replace(flags, |it| {
+                binary_expr(lit("s"), Operator::StringConcat, translate(it, lit("m"), lit("n")))
+            }),
+            None => replace(pattern, |it| binary_expr(lit("(?s)"), Operator::StringConcat, it)),
+        }
+        true
     }
 
     /// Replaces a value by PostgreSQL's text for it, if it has one of some types.

@@ -28,7 +28,7 @@ use crate::functions::scalar::Unresolved;
 /// The functions whose result consists of values of their first argument.
 const SELECTORS: &str = "array_agg array_append array_concat array_element array_fill array_remove \
     array_replace array_slice first_value lag last_value lead mode nth_value or_empty percentile_disc \
-    trim_array";
+    trim_array array_slices flatten";
 
 #[derive(Clone, Copy)]
 pub(crate) struct Formats {
@@ -153,6 +153,8 @@ impl Formats {
                 it.op == Operator::StringConcat || is_string(&it.left) || is_string(&it.right)
             }
             Expr::InList(_) | Expr::ScalarSubquery(_) => true,
+            Expr::Cast(it) => it.field.data_type().is_integer(),
+            Expr::ScalarFunction(call) if call.name() == "pg_typeof" => true,
             _ => is_library_call(expr),
         };
         plan.map_children(|input| self.coerce_plan(input))?.transform_data(|node| {
@@ -183,6 +185,10 @@ impl Formats {
         inputs: &[&LogicalPlan],
         cast: fn(Expr, TextFormat) -> Expr,
     ) -> bool {
+        if let Some(name) = self.type_name(expr, inputs) {
+            *expr = lit(name);
+            return true;
+        }
         let is_call = is_library_call(expr)
             || (matches!(expr, Expr::BinaryExpr(_)) && self.of_expr(expr, inputs).is_some());
         let mut operands: Vec<&mut Expr> = match expr {
@@ -193,6 +199,16 @@ impl Formats {
             Expr::ScalarFunction(call) if is_call => call.args.iter_mut().collect(),
             Expr::AggregateFunction(call) if is_call => call.params.args.iter_mut().collect(),
             Expr::WindowFunction(call) if is_call => call.params.args.iter_mut().collect(),
+            // A number in a document is rounded, and one in a text is not.
+            Expr::Cast(it)
+                if it.field.data_type().is_integer()
+                    && self.of_expr(&it.expr, inputs) == Some(TextFormat::Jsonb) =>
+            {
+                replace(&mut it.expr, |text| {
+                    datafusion::logical_expr::cast(text, DataType::Decimal128(38, 0))
+                });
+                return true;
+            }
             _ => return false,
         };
         if is_call {
@@ -206,6 +222,17 @@ impl Formats {
         operands.retain(|it| is_string(it));
         operands.iter_mut().for_each(|it| replace(it, |text| cast(text, format)));
         !operands.is_empty()
+    }
+
+    /// Returns the result of `pg_typeof` for a value with a format.
+    fn type_name(self, expr: &Expr, inputs: &[&LogicalPlan]) -> Option<String> {
+        let Expr::ScalarFunction(call) = expr else { return None };
+        let value = call.args.first().filter(|_| call.name() == "pg_typeof")?;
+        let name = self.of_argument(value, inputs)?.name();
+        Some(format!(
+            "{name}{}",
+            if type_of(value, &merge_schema(inputs)).is_list() { "[]" } else { "" }
+        ))
     }
 
     fn mark(self, argument: &mut Expr, inputs: &[&LogicalPlan]) -> bool {

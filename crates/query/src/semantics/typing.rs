@@ -159,6 +159,7 @@ impl Scope<'_> {
                 let mut args = self.operands(args);
                 has(&args, Kind::Decimal) && to_doubles(&mut args)
             }
+            ("min" | "max", args) => super::arrays::remove_ids(&mut self.operands(args)),
             ("avg", [value]) => widen_for_average(&mut self.operand(value), &self.mode),
             // DataFusion casts the default to the type of the value.
             ("lag" | "lead", [value, _, default]) => {

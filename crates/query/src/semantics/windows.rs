@@ -3,31 +3,27 @@
 //! DataFusion subtracts the rows that leave a frame. That cannot undo a NaN or a rounding error,
 //! `min` and `max` get it wrong for NULL, and it is skipped when a frame is empty.
 
-use std::ops::Range;
 use std::sync::Arc;
 
-use datafusion::arrow::array::{ArrayRef, AsArray as _};
-use datafusion::arrow::compute::{cast, filter};
+use datafusion::arrow::array::ArrayRef;
 use datafusion::arrow::datatypes::{
     DECIMAL128_MAX_PRECISION, DataType, FieldRef, Schema, TimeUnit,
 };
 use datafusion::common::{DFSchema, ScalarValue, internal_err};
 use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::expr::WindowFunction;
-use datafusion::logical_expr::function::{
-    AccumulatorArgs, PartitionEvaluatorArgs, WindowUDFFieldArgs,
-};
+use datafusion::logical_expr::function::{AccumulatorArgs, PartitionEvaluatorArgs};
 use datafusion::logical_expr::{
-    Accumulator, AggregateUDF, PartitionEvaluator, Signature, Volatility, WindowFrame,
-    WindowFrameBound, WindowFrameUnits, WindowFunctionDefinition, WindowUDFImpl, lit,
+    Accumulator, AggregateUDF, WindowFrame, WindowFrameBound, WindowFrameUnits,
+    WindowFunctionDefinition,
 };
 use datafusion::physical_expr::PhysicalExpr;
 
 use alluvium_rows::cast::plain_decimal;
 
 use super::aggregates::{Guarded, guard_arguments};
-use super::keys;
 use super::rewrite::{replace, type_of};
+use super::{frames, keys};
 use crate::vector::is_vector;
 
 /// Gives a frame of peers the unit `GROUPS` where DataFusion has no `RANGE` for its sort key.
@@ -90,24 +86,24 @@ pub(super) fn refine_range_key(call: &mut WindowFunction, schema: &DFSchema) -> 
 
 pub(super) fn guard(call: &mut WindowFunction, schema: &DFSchema) -> PlanResult<bool> {
     let params = &mut call.params;
+    let exclusion = frames::take_exclusion(&mut params.partition_by);
     let sorted = params.order_by.iter_mut().map(|key| &mut key.expr);
     let is_changed = keys::keys(params.partition_by.iter_mut().chain(sorted), schema)?;
     let WindowFunctionDefinition::AggregateUDF(aggregate) = &call.fun else {
-        return Ok(is_changed);
+        // DataFusion takes only a constant position.
+        let is_computed = params.args.get(1).is_some_and(|it| it.any_column_refs());
+        if is_computed || (exclusion.is_some() && call.fun.name().ends_with("_value")) {
+            frames::evaluate_each(call, exclusion);
+        }
+        return Ok(is_changed || is_computed || exclusion.is_some());
     };
     let name = aggregate.name();
     guard_arguments(name, &mut params.args, params.distinct, schema)?;
     let mut types = params.args.iter().map(|arg| type_of(arg, schema));
     let is_float = types.any(|data_type| data_type.is_floating() || is_vector(&data_type));
     let cannot_slide = name == "string_agg" && !params.window_frame.start_bound.is_unbounded();
-    if cannot_slide || may_be_empty_between_rows(&params.window_frame) {
-        params.args.push(params.filter.take().map_or(lit(true), |filter| *filter));
-        let each = EachFrame {
-            aggregate: Guarded::around(aggregate, false),
-            is_distinct: std::mem::take(&mut params.distinct),
-            signature: Signature::variadic_any(Volatility::Immutable),
-        };
-        call.fun = WindowFunctionDefinition::WindowUDF(Arc::new(each.into()));
+    if cannot_slide || exclusion.is_some() || may_be_empty_between_rows(&params.window_frame) {
+        frames::evaluate_each(call, exclusion);
     } else if name != "count" && (name != "sum" || is_float) {
         // The states of these grow with the frame.
         let keeps_rows =
@@ -134,7 +130,7 @@ fn may_be_empty_between_rows(frame: &WindowFrame) -> bool {
 
 /// One call of an aggregate, with what it takes to make further accumulators.
 #[derive(Debug)]
-struct AggregateCall {
+pub(super) struct AggregateCall {
     aggregate: Arc<AggregateUDF>,
     result: FieldRef,
     schema: Schema,
@@ -144,7 +140,25 @@ struct AggregateCall {
 }
 
 impl AggregateCall {
-    fn accumulator(&self) -> PlanResult<Box<dyn Accumulator>> {
+    /// Takes the first `count` arguments of a window function.
+    pub(super) fn new(
+        aggregate: &Arc<AggregateUDF>,
+        args: &PartitionEvaluatorArgs<'_>,
+        count: usize,
+        is_distinct: bool,
+    ) -> PlanResult<Self> {
+        let fields = args.input_fields()[..count].to_vec();
+        Ok(Self {
+            aggregate: Guarded::around(aggregate, false),
+            result: aggregate.return_field(&fields)?,
+            schema: Schema::empty(),
+            exprs: args.input_exprs()[..count].to_vec(),
+            fields,
+            is_distinct,
+        })
+    }
+
+    pub(super) fn accumulator(&self) -> PlanResult<Box<dyn Accumulator>> {
         self.aggregate.accumulator(AccumulatorArgs {
             return_field: Arc::clone(&self.result),
             schema: &self.schema,
@@ -241,64 +255,5 @@ impl Accumulator for Sliding {
 
     fn size(&self) -> usize {
         size_of_val(self) + (self.older.len() + self.newer_rows.len()) * self.newer.size()
-    }
-}
-
-/// Aggregates each frame by itself. The last argument is the aggregate's `FILTER`.
-#[derive(Debug, PartialEq, Eq, Hash)]
-struct EachFrame {
-    aggregate: Arc<AggregateUDF>,
-    is_distinct: bool,
-    signature: Signature,
-}
-
-impl EachFrame {
-    fn result(&self, fields: &[FieldRef]) -> PlanResult<FieldRef> {
-        self.aggregate.return_field(&fields[..fields.len() - 1])
-    }
-}
-
-impl WindowUDFImpl for EachFrame {
-    fn name(&self) -> &str {
-        self.aggregate.name()
-    }
-
-    fn signature(&self) -> &Signature {
-        &self.signature
-    }
-
-    fn field(&self, args: WindowUDFFieldArgs<'_>) -> PlanResult<FieldRef> {
-        Ok(Arc::new(self.result(args.input_fields())?.as_ref().clone().with_name(args.name())))
-    }
-
-    fn partition_evaluator(
-        &self,
-        args: PartitionEvaluatorArgs<'_>,
-    ) -> PlanResult<Box<dyn PartitionEvaluator>> {
-        let count = args.input_fields().len() - 1;
-        Ok(Box::new(AggregateCall {
-            aggregate: Arc::clone(&self.aggregate),
-            result: self.result(args.input_fields())?,
-            schema: Schema::empty(),
-            exprs: args.input_exprs()[..count].to_vec(),
-            fields: args.input_fields()[..count].to_vec(),
-            is_distinct: self.is_distinct,
-        }))
-    }
-}
-
-impl PartitionEvaluator for AggregateCall {
-    fn uses_window_frame(&self) -> bool {
-        true
-    }
-
-    fn evaluate(&mut self, values: &[ArrayRef], range: &Range<usize>) -> PlanResult<ScalarValue> {
-        let in_frame = |index: usize| values[index].slice(range.start, range.len());
-        let wanted = cast(&in_frame(self.fields.len()), &DataType::Boolean)?;
-        let rows =
-            (0..self.fields.len()).map(|index| filter(&in_frame(index), wanted.as_boolean()));
-        let mut frame = self.accumulator()?;
-        frame.update_batch(&rows.collect::<Result<Vec<_>, _>>()?)?;
-        frame.evaluate()
     }
 }

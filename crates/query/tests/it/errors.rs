@@ -175,7 +175,10 @@ async fn messages_have_no_prefixes_and_no_debug_output() {
     for (sql, expected) in [
         ("TRUNCATE t", "TRUNCATE is not supported"),
         ("SELECT 1 INTO x", "SELECT INTO is not supported"),
-        ("SELECT v SIMILAR TO 'a' FROM t", "SIMILAR TO is not supported; use LIKE or ~"),
+        (
+            "SELECT format('%s', VARIADIC string_to_array('a', ','))",
+            "VARIADIC with a computed array in format is not supported",
+        ),
         ("SELECT 1 / (id - id) FROM t", "division by zero"),
         ("SELECT v IS NORMALIZED FROM t", "the expression v IS NORMALIZED is not supported"),
         (

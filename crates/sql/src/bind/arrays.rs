@@ -1,4 +1,4 @@
-//! Array literals, subscripts, `ANY` and `ALL`.
+//! Array literals, `VARIADIC`, `ANY` and `ALL`.
 //!
 //! An array that is written out is expanded, so that each element is typed as if it stood alone.
 
@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use alluvium_rows::cast::ArrayLiteral;
 use arrow::datatypes::{DataType, Field};
-use sqlparser::ast::{self, AccessExpr, BinaryOperator, Subscript};
+use sqlparser::ast::{self, BinaryOperator};
 
 use super::Binder;
 use super::expressions::plain_operator;
 use crate::error::{Error, Result, unsupported};
-use crate::expr::{Expr, Kind, Literal, SubqueryKind};
+use crate::expr::{Call, Expr, Kind, Literal, SubqueryKind};
 use crate::rel::{Op, Rel};
 
 /// The most elements that a value is compared with one by one, other than by `IN`.
@@ -183,45 +183,39 @@ impl Binder<'_> {
         ]))
     }
 
-    /// Binds a chain of subscripts and fields, whose first names are those of a column.
-    pub(super) fn access(&mut self, root: &ast::Expr, mut chain: &[AccessExpr]) -> Result<Expr> {
-        let mut value = if let ast::Expr::Identifier(first) = root {
-            let mut parts = vec![first.value.clone()];
-            while let [AccessExpr::Dot(ast::Expr::Identifier(next)), rest @ ..] = chain {
-                parts.push(next.value.clone());
-                chain = rest;
+    /// Binds a call whose last argument is an array of further arguments.
+    pub(super) fn variadic(&mut self, mut call: Call, mut args: Vec<Expr>) -> Result<Expr> {
+        let mut array = args.pop().expect("an argument was marked");
+        expand_literal(&mut array)?;
+
+        Ok(match (call.name.as_str(), &args[..], elements(&array)) {
+            ("concat", [], _) => Expr::call("array_to_string", [array, Expr::text("")]),
+            ("concat_ws", [separator], _) => {
+                Expr::call("array_to_string", [array, separator.clone()])
             }
-            self.name(&parts)?
-        } else {
-            self.expr(root)?
-        };
-        as_array(&mut value);
-        for step in chain {
-            value = match step {
-                AccessExpr::Dot(ast::Expr::Identifier(field)) => {
-                    Expr::call("get_field", [value, Expr::text(&field.value)])
-                }
-                AccessExpr::Dot(index @ ast::Expr::Value(_))
-                | AccessExpr::Subscript(Subscript::Index { index }) => {
-                    let element = Kind::Subscript.of([value, self.expr(index)?]);
-                    self.on_catalog_types(element)
-                }
-                AccessExpr::Subscript(Subscript::Slice { lower_bound, upper_bound, stride }) => {
-                    let mut args = vec![value];
-                    for (bound, default) in [(lower_bound, 1), (upper_bound, -1), (stride, 1)] {
-                        args.push(
-                            bound
-                                .as_ref()
-                                .map_or(Ok(Expr::integer(default)), |it| self.expr(it))?,
-                        );
-                    }
-                    Expr::call("array_slice", args)
-                }
-                AccessExpr::Dot(other) => {
-                    return unsupported(format!("{other} as the name of a field"));
-                }
-            };
-        }
-        Ok(value)
+            ("json_extract_path" | "jsonb_extract_path", [document], _) => {
+                document.clone().binary(BinaryOperator::HashArrow, array)
+            }
+            ("json_extract_path_text" | "jsonb_extract_path_text", [document], _) => {
+                document.clone().binary(BinaryOperator::HashLongArrow, array)
+            }
+            (
+                "json_build_array" | "json_build_object" | "jsonb_build_array"
+                | "jsonb_build_object",
+                [],
+                None,
+            ) if *without_casts(&array) == Expr::NULL => Expr::call(
+                if call.name.starts_with("jsonb") { "to_jsonb" } else { "to_json" },
+                [Expr::NULL],
+            ),
+            (_, _, Some(rest)) => {
+                args.extend(rest);
+                call.arguments.resize(args.len(), None);
+                self.scalar(call, args)?
+            }
+            (name, _, None) => {
+                return unsupported(format!("VARIADIC with a computed array in {name}"));
+            }
+        })
     }
 }

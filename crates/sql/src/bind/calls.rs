@@ -139,6 +139,12 @@ impl Binder<'_> {
                     binder.window_call(call, args, window)
                 })
             }
+            (Ok(kind), None)
+                if written.is_within_group
+                    && super::hypothetical::RANKS.contains(&name.as_str()) =>
+            {
+                self.aggregate(written, kind)
+            }
             (Ok(FunctionKind::Window), None) => {
                 invalid(format!("window function {name} requires an OVER clause"))
             }
@@ -237,12 +243,36 @@ impl Binder<'_> {
     }
 
     pub(super) fn scalar(&mut self, mut call: Call, mut args: Vec<Expr>) -> Result<Expr> {
+        if call.arguments.pop_if(|it| it.as_deref() == Some(crate::markers::VARIADIC)).is_some() {
+            return self.variadic(call, args);
+        }
         let now = |to| Expr::call("now", []).cast(to);
         Ok(match (call.name.as_str(), &mut args[..]) {
             ("localtimestamp", []) => now(DataType::Timestamp(TimeUnit::Nanosecond, None)),
             ("localtime", []) => now(DataType::Time64(TimeUnit::Nanosecond)),
             ("mod", [left, right]) => left.take().binary(BinaryOperator::Modulo, right.take()),
             ("age", [since]) => Expr::call("age", [Expr::call("current_date", []), since.take()]),
+            ("array_dims", [_]) if self.is_postgresql() => Expr::call("array_bounds", args),
+            // There is no year zero.
+            ("make_date", [year, _, _]) if self.is_postgresql() => {
+                *year = Expr::call("iso_year", [year.take()]);
+                Kind::Call(Box::new(call)).of(args)
+            }
+            ("int2" | "int4" | "int8" | "float4" | "float8" | "bool" | "text", [value]) => {
+                use ast::DataType::{Bool, Float4, Float8, Int2, Int4, Int8, Text};
+                let mut types =
+                    [Int2(None), Int4(None), Int8(None), Float4, Float8, Bool].into_iter();
+                self.convert(
+                    value.take(),
+                    &types
+                        .find(|it| it.to_string().eq_ignore_ascii_case(&call.name))
+                        .unwrap_or(Text),
+                    false,
+                )?
+            }
+            ("jsonb_contains", [whole, part]) | ("jsonb_contained", [part, whole]) => {
+                Expr::call("json_contains", [whole.take(), part.take()])
+            }
             ("date", [value]) => value.take().cast(DataType::Date32),
             ("gen_random_uuid", []) => {
                 let text = self.scalar(Call { name: "uuid".to_owned(), ..call }, args)?;
@@ -270,6 +300,7 @@ impl Binder<'_> {
             })?;
         match (kind, &order[..]) {
             (_, []) => {}
+            (FunctionKind::Window, _) => return self.hypothetical(&call, args, &order),
             // The sort key is the first argument.
             (FunctionKind::OrderedSet, [(key, _)])
                 if is_within_group || call.arguments.len() < 2 =>
@@ -286,7 +317,11 @@ impl Binder<'_> {
         }
         let mut expr = Kind::Aggregate(Box::new(call)).of(args);
         expr.add_order(&order);
-        // It belongs to the innermost query whose columns it reads.
+        self.add_aggregate(expr)
+    }
+
+    /// Adds an aggregate to the innermost query whose columns it reads.
+    pub(super) fn add_aggregate(&mut self, expr: Expr) -> Result<Expr> {
         let read = Vec::from_iter(expr.columns().into_iter().map(|id| &self.columns[id]));
         let level = read.iter().map(|it| it.level).max().unwrap_or(self.levels.len());
         let clause = self.levels[level - 1].clause;

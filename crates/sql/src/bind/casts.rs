@@ -65,13 +65,23 @@ impl Binder<'_> {
     }
 
     pub(super) fn convert(&self, mut value: Expr, name: &Name, is_try: bool) -> Result<Expr> {
+        if !is_try && let Some(rounded) = self.rounded(&mut value, name)? {
+            return Ok(rounded);
+        }
+        match name {
+            Name::Date | Name::Timestamp(..) if !is_try => {
+                value = super::precisions::relative_time(&value).unwrap_or(value)
+            }
+            Name::Text | Name::Varchar(_) => super::rows::row_to_text(&mut value),
+            _ => {}
+        }
         let (element, declared) = element_type(name);
         let mut actual = declared;
         if 0 < declared {
             as_array(&mut value);
             expand_literal(&mut value)?;
             // As in PostgreSQL, the value decides how many dimensions the type has.
-            actual = declared.max(dimensions(&value));
+            actual = declared.max(dimensions(&value)).max(self.depth_of(&value));
         }
         if let Some(to) = format_named(element).filter(|_| !is_try && actual <= 1) {
             return Ok(Kind::Format { to, is_array: actual == 1 }.of([value]));

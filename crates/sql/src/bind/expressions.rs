@@ -37,7 +37,7 @@ impl Binder<'_> {
     pub(super) fn expr(&mut self, expr: &Syntax) -> Result<Expr> {
         match expr {
             Syntax::Value(value) => literals::value(&value.value, self.options.dialect),
-            Syntax::Interval(interval) => literals::interval(interval),
+            Syntax::Interval(interval) => self.interval(interval),
             Syntax::Identifier(name) => self.name(std::slice::from_ref(&name.value)),
             Syntax::CompoundIdentifier(parts) => {
                 self.name(&Vec::from_iter(parts.iter().map(|it| it.value.clone())))
@@ -105,7 +105,11 @@ impl Binder<'_> {
     }
 
     fn binary(&mut self, left: &Syntax, op: BinaryOperator, right: &Syntax) -> Result<Expr> {
-        let mut sides = self.exprs([left, right])?;
+        let left = self.expr(left)?;
+        if let (Some(_), Syntax::Subquery(query)) = (left.as_row(), right) {
+            return self.row_subquery(left, op, query);
+        }
+        let mut sides = [left, self.expr(right)?];
         let is_array = |side: &Expr| self.catalog.type_of(side, &self.columns).is_nested();
         if sides.iter().any(|it| it.kind == Kind::Unnest)
             && (matches!(
@@ -208,6 +212,22 @@ impl Binder<'_> {
         Ok(Kind::Like { is_negated, ignores_case, escape: escape.and(Some('\\')) }.of(args))
     }
 
+    /// Only a row filter that a released version stored has no `ESCAPE`. There it means `~`.
+    fn similar(
+        &mut self,
+        sides: [&Syntax; 2],
+        escape: Option<&ast::ValueWithSpan>,
+    ) -> Result<Expr> {
+        let mut args = self.exprs(sides)?;
+        if escape.is_some() || self.is_postgresql() {
+            let escape = escape.map_or(Ok(Expr::text("\\")), |it| {
+                literals::value(&it.value, self.options.dialect)
+            })?;
+            args[1] = Expr::call("similar_to_regex", [args[1].take(), escape]);
+        }
+        Ok(Kind::Binary(BinaryOperator::PGRegexMatch).of(args))
+    }
+
     fn at_time_zone(&mut self, timestamp: &Syntax, zone: &Syntax) -> Result<Expr> {
         let zone = self.expr(zone)?;
         if self.is_postgresql() {
@@ -279,10 +299,9 @@ impl Binder<'_> {
             Syntax::AtTimeZone { timestamp, time_zone } => {
                 return self.at_time_zone(timestamp, time_zone);
             }
-            // A stored row filter may have it, though a new statement may not.
-            Syntax::SimilarTo { negated, expr, pattern, escape_char: None } => {
-                return Ok(Kind::Binary(BinaryOperator::PGRegexMatch)
-                    .of(self.exprs([&**expr, pattern])?)
+            Syntax::SimilarTo { negated, expr, pattern, escape_char } => {
+                return Ok(self
+                    .similar([expr, pattern], escape_char.as_ref())?
                     .negated_if(*negated));
             }
             other => return unsupported(format!("the expression {other}")),

@@ -92,7 +92,10 @@ impl Binder<'_> {
                     true => self.laterally(|binder| binder.query(subquery))?,
                     false => self.query(subquery)?,
                 };
-                (self.derived(output), alias)
+                let mut source = self.derived(output);
+                // The tables within it must not hide those of an outer query.
+                source.scope.tables.retain(|it| !self.is_postgresql() && !self.has_table(&it.name));
+                (source, alias)
             }
             TableFactor::NestedJoin { table_with_joins, alias } => {
                 (self.joined(table_with_joins)?, alias)
@@ -129,7 +132,7 @@ impl Binder<'_> {
 
     fn table(&mut self, name: Vec<String>) -> Result<Source> {
         let mut source = match self.cte(&name)? {
-            Some(output) => self.derived(output),
+            Some(source) => source,
             None => {
                 let table = self.catalog.table(&name)?;
                 self.scan(&table)

@@ -7,6 +7,7 @@ use super::select::Block;
 use crate::columns::{ColumnId, ColumnSet};
 use crate::error::{Result, invalid, refuse};
 use crate::expr::{Expr, Kind};
+use crate::markers;
 use crate::rel::{Aggregate, Computed, Op, pass_on};
 
 /// The most grouping sets of one query, as in PostgreSQL.
@@ -38,28 +39,17 @@ fn product(left: &Sets, right: &Sets) -> Result<Sets> {
 }
 
 fn fields_of(key: &ast::Expr) -> Vec<ast::Expr> {
-    if let ast::Expr::Tuple(fields) = key { fields.clone() } else { vec![key.clone()] }
+    match super::ordering::without_parentheses(key) {
+        ast::Expr::Tuple(fields) => fields.iter().flat_map(fields_of).collect(),
+        _ => vec![key.clone()],
+    }
 }
 
 /// The parser takes `ROLLUP` and `CUBE` within `GROUPING SETS` for calls.
 fn nested_sets(set: &[ast::Expr]) -> Option<ast::Expr> {
-    let [
-        ast::Expr::Function(ast::Function {
-            name, args: ast::FunctionArguments::List(list), ..
-        }),
-    ] = set
-    else {
-        return None;
-    };
-    let lists = list.args.iter().map(|argument| match argument {
-        ast::FunctionArg::Unnamed(ast::FunctionArgExpr::Expr(key)) => Some(fields_of(key)),
-        _ => None,
-    });
-    match name.to_string().as_str() {
-        "rollup" => lists.collect::<Option<_>>().map(ast::Expr::Rollup),
-        "cube" => lists.collect::<Option<_>>().map(ast::Expr::Cube),
-        _ => None,
-    }
+    let [call] = set else { return None };
+    let lists = |name| Some(markers::arguments(call, name)?.into_iter().map(fields_of).collect());
+    lists("rollup").map(ast::Expr::Rollup).or_else(|| lists("cube").map(ast::Expr::Cube))
 }
 
 impl Binder<'_> {
@@ -73,8 +63,21 @@ impl Binder<'_> {
             return Ok(Some(vec![items.into_iter().filter(|it| !self.has_call(it)).collect()]));
         };
         let mut sets = vec![Vec::new()];
-        for element in elements {
+        let is_distinct = elements
+            .first()
+            .is_some_and(|it| markers::arguments(it, markers::DISTINCT_SETS).is_some());
+        for element in &elements[usize::from(is_distinct)..] {
             sets = product(&sets, &self.element_sets(element, select)?)?;
+        }
+        if is_distinct {
+            let (mut keys, mut seen) = (Vec::new(), std::collections::BTreeSet::new());
+            sets.retain(|set| {
+                seen.insert(ColumnSet::from_iter(self.key_columns(
+                    set.clone(),
+                    &ColumnSet::new(),
+                    &mut keys,
+                )))
+            });
         }
         Ok((!elements.is_empty()).then_some(sets))
     }
@@ -85,10 +88,14 @@ impl Binder<'_> {
         };
         Ok(match element {
             ast::Expr::GroupingSets(lists) => {
-                let each = lists.iter().map(|list| match nested_sets(list) {
-                    Some(inner) => self.element_sets(&inner, select),
-                    None => Ok(vec![self.group_keys(list, select)?]),
-                });
+                let each =
+                    lists.iter().map(|list| match nested_sets(list) {
+                        Some(inner) => self.element_sets(&inner, select),
+                        None => Ok(vec![self.group_keys(
+                            &Vec::from_iter(list.iter().flat_map(fields_of)),
+                            select,
+                        )?]),
+                    });
                 each.collect::<Result<Vec<_>>>()?.concat()
             }
             ast::Expr::Rollup(lists) => {

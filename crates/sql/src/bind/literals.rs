@@ -85,7 +85,10 @@ pub(super) fn negative(operand: &ast::Expr, dialect: Dialect) -> Option<Expr> {
             return super::dialect::number(&format!("-{text}")).map(Expr::from);
         }
         ast::Expr::Value(literal) => value(&literal.value, dialect),
-        ast::Expr::Interval(it) if it.value.to_string().split_whitespace().count() <= 2 => {
+        ast::Expr::Interval(it)
+            if it.value.to_string().split_whitespace().count() <= 2
+                && !(dialect == Dialect::Postgresql && it.leading_field.is_some()) =>
+        {
             interval(it)
         }
         _ => return None,
@@ -109,7 +112,7 @@ pub(super) fn interval(interval: &ast::Interval) -> Result<Expr> {
         fractional_seconds_precision: None,
     } = interval
     else {
-        return unsupported("an interval with a precision or a range of fields");
+        return unsupported("this form of INTERVAL");
     };
     let Some(amount) = text_of(amount) else {
         return unsupported("INTERVAL with a computed value; multiply INTERVAL '1 day'");
@@ -125,7 +128,7 @@ pub(super) fn interval(interval: &ast::Interval) -> Result<Expr> {
     })
 }
 
-fn text_of(amount: &ast::Expr) -> Option<String> {
+pub(super) fn text_of(amount: &ast::Expr) -> Option<String> {
     match amount {
         ast::Expr::Value(ast::ValueWithSpan { value: Value::Number(text, _), .. }) => {
             Some(text.clone())

@@ -178,7 +178,7 @@ impl Binder<'_> {
         Op::Project(self.projection(output.items)).over([output.rel])
     }
 
-    fn subquery_rows(&mut self, query: &ast::Query) -> Result<Rel> {
+    pub(super) fn subquery_rows(&mut self, query: &ast::Query) -> Result<Rel> {
         let level = self.levels.len() - 1;
         if let Some((_, earlier)) =
             self.levels[level].subqueries.iter().flatten().find(|it| it.0 == *query)

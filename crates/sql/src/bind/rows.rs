@@ -1,12 +1,14 @@
 //! Whole rows as values, as in `to_json(t)`.
 
+use arrow::datatypes::DataType;
 use sqlparser::ast::{self, FunctionArg, FunctionArgExpr};
 
 use super::ordering::without_parentheses;
 use super::scope::Range;
+use super::select_list::Item;
 use super::{Binder, parts_of};
 use crate::columns::Column;
-use crate::error::Result;
+use crate::error::{Result, invalid, refuse};
 use crate::expr::{Expr, Kind, SubqueryKind};
 use crate::rel::Op;
 
@@ -43,6 +45,89 @@ impl Binder<'_> {
         }
         let row = Expr::call("named_struct", fields);
         table.presence.into_iter().fold(row, |row, presence| Expr::case([presence.into(), row]))
+    }
+
+    /// Returns a field of a row. Those of a row constructor are `f1`, `f2` and so on.
+    pub(super) fn field(&self, mut row: Expr, name: &str) -> Expr {
+        // The columns of a set-returning function keep their formats.
+        if row.function() == "named_struct"
+            && row
+                .args
+                .iter()
+                .skip(1)
+                .step_by(2)
+                .all(|it| it.kind == Kind::Unnest && it.args[0].function().starts_with("json"))
+            && let Some(nth) = row.args.chunks_exact(2).position(|it| it[0].as_text() == Some(name))
+        {
+            return row.args.remove(2 * nth + 1);
+        }
+        let own = self.field_names(&row).into_iter().find(|it| it.0 == name);
+        Expr::call("get_field", [row, Expr::text(own.as_ref().map_or(name, |it| &it.1))])
+    }
+
+    /// Returns PostgreSQL's name and the catalog's for each field.
+    fn field_names(&self, row: &Expr) -> Vec<(String, String)> {
+        let DataType::Struct(fields) = self.catalog.type_of(row, &self.columns) else {
+            return Vec::new();
+        };
+        let names = fields.iter().map(|it| it.name().clone()).enumerate();
+        let is_numbered = names.clone().all(|(nth, name)| name == format!("c{nth}"));
+        names
+            .map(|(nth, own)| {
+                (if is_numbered { format!("f{}", nth + 1) } else { own.clone() }, own)
+            })
+            .collect()
+    }
+
+    /// Returns the columns of an item that is `(row).*`.
+    pub(super) fn all_fields(&mut self, item: &ast::SelectItem) -> Result<Option<Vec<Item>>> {
+        let ast::SelectItem::UnnamedExpr(ast::Expr::CompoundFieldAccess { root, access_chain }) =
+            item
+        else {
+            return Ok(None);
+        };
+        let row = match &access_chain[..] {
+            [chain @ .., ast::AccessExpr::Dot(ast::Expr::Identifier(last))]
+                if last.value == crate::markers::ALL_FIELDS =>
+            {
+                self.access(root, chain)?
+            }
+            _ => return Ok(None),
+        };
+        let mut items = Vec::new();
+        for (name, _) in self.field_names(&row) {
+            let copy = self.copies.of_expr(&row)?;
+            items.push(Item::named(&name, self.field(copy, &name)));
+        }
+        if items.is_empty() { invalid(format!("{root} is not a row")) } else { Ok(Some(items)) }
+    }
+
+    /// Binds the comparison of a row constructor with the only row of a subquery.
+    pub(super) fn row_subquery(
+        &mut self,
+        row: Expr,
+        op: ast::BinaryOperator,
+        query: &ast::Query,
+    ) -> Result<Expr> {
+        let rel = self.subquery_rows(query)?;
+        let fields = Vec::from_iter(rel.columns().into_iter().map(Expr::from));
+        match (fields.len(), row.args.len()) {
+            (1, _) => {
+                return Ok(
+                    row.binary(op, Kind::Subquery(SubqueryKind::Scalar, Box::new(rel)).of([]))
+                );
+            }
+            (found, wanted) if found != wanted => {
+                return invalid(format!("subquery returns {found} columns instead of {wanted}"));
+            }
+            _ => refuse(&[(
+                super::set_functions::has_set(&row),
+                "a set-returning function in a row comparison",
+            )])?,
+        }
+        let test = row.binary(op, Expr::call("struct", fields));
+        let rel = Op::Project(vec![(self.column_for("?column?", &test), test)]).over([rel]);
+        Ok(Kind::Subquery(SubqueryKind::Scalar, Box::new(rel)).of([]))
     }
 
     /// Binds the operand of a NULL test, which looks at each field of a whole row.
@@ -118,4 +203,18 @@ impl Binder<'_> {
             _ => false,
         }
     }
+}
+
+/// Replaces a row that is built in place by its text.
+pub(super) fn row_to_text(value: &mut Expr) {
+    let mut fields = match value.function() {
+        "named_struct" => value.take().args.into_iter().skip(1).step_by(2).collect(),
+        "row" | "struct" => value.take().args,
+        _ if matches!(value.kind, Kind::Case { .. }) && value.args.len() == 2 => {
+            return row_to_text(&mut value.args[1]);
+        }
+        _ => return,
+    };
+    fields.iter_mut().for_each(row_to_text);
+    *value = Expr::call("record_out", fields);
 }

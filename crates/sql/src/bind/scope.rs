@@ -187,7 +187,7 @@ impl Binder<'_> {
     }
 
     /// Returns whether a table in scope has exactly this name. Otherwise a schema may precede an alias.
-    fn has_table(&self, name: &[String]) -> bool {
+    pub(super) fn has_table(&self, name: &[String]) -> bool {
         self.levels.iter().flat_map(|level| &level.scope.tables).any(|it| it.is_called(name, true))
     }
 

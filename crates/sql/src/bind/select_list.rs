@@ -45,6 +45,10 @@ impl Binder<'_> {
             if ITEMS_MAX < items.len() {
                 break;
             }
+            if let Some(fields) = self.all_fields(item)? {
+                items.extend(fields);
+                continue;
+            }
             let mut item = match item {
                 SelectItem::UnnamedExpr(expr) => self.unnamed(expr, &items)?,
                 SelectItem::ExprWithAlias { expr, alias } => {

@@ -90,7 +90,8 @@ pub(super) fn has_set(expr: &Expr) -> bool {
 
 impl Binder<'_> {
     /// Binds a call in an expression.
-    pub(super) fn set_call(&mut self, name: &str, args: Vec<Expr>) -> Result<Expr> {
+    pub(super) fn set_call(&mut self, name: &str, mut args: Vec<Expr>) -> Result<Expr> {
+        self.flatten_for(name, &mut args);
         let clause = self.level().clause;
         args.iter().try_for_each(|arg| self.copies.count_expr(arg))?;
         match (name, clause.allows_sets) {
@@ -109,6 +110,10 @@ impl Binder<'_> {
                 (to, [(_, only)]) => {
                     Ok(to.into_iter().fold(only.take(), |rows, cast| cast.of([rows])))
                 }
+                (_, [(Some(first), one), (Some(second), other)]) => Ok(Expr::call(
+                    "named_struct",
+                    [Expr::text(*first), one.take(), Expr::text(*second), other.take()],
+                )),
                 _ => unsupported(format!(
                     "{name} with several columns in an expression; call it in FROM"
                 )),
@@ -227,10 +232,11 @@ impl Binder<'_> {
     fn computed_rows(
         &mut self,
         name: &str,
-        args: Vec<Expr>,
+        mut args: Vec<Expr>,
         has_ordinality: bool,
         table: &str,
     ) -> Result<Source> {
+        self.flatten_for(name, &mut args);
         let mut items = Vec::new();
         if is_set_function(name) || name == "range" {
             let columns = columns_of(name, self.lower_bound(&args), args)?;

@@ -6,6 +6,7 @@ use super::Binder;
 use super::grouping::ORDER_SENSITIVE;
 use crate::error::{Result, invalid, refuse};
 use crate::expr::{Call, Expr, Kind, SortKey, Unary};
+use crate::{Exclusion, markers};
 
 /// Gives a window without `ORDER BY` the order of its input, if that makes no rows peers.
 pub(super) fn inherit_order(expr: &mut Expr, order: &[SortKey]) {
@@ -13,7 +14,8 @@ pub(super) fn inherit_order(expr: &mut Expr, order: &[SortKey]) {
     let name = call.name.as_str();
     let reads_order = match &call.frame {
         _ if order.is_empty() || !call.order.is_empty() => false,
-        _ if ["cume_dist", "dense_rank", "percent_rank", "rank"].contains(&name) => false,
+        _ if super::hypothetical::RANKS.contains(&name) => false,
+        _ if matches!(call.exclusion, Some(Exclusion::Group | Exclusion::Ties)) => false,
         Some(frame) => frame.units == WindowFrameUnits::Rows,
         None => {
             ["lag", "lead", "ntile", "row_number"].contains(&name)
@@ -88,6 +90,16 @@ fn is_whole_or_quoted(operand: &ast::Expr) -> bool {
     }
 }
 
+/// Returns the `EXCLUDE` clause that a sort key stands for.
+fn exclusion(key: &ast::OrderByExpr) -> Option<Exclusion> {
+    match markers::arguments(&key.expr, markers::EXCLUSION)?.first()?.to_string().as_str() {
+        "'row'" => Some(Exclusion::CurrentRow),
+        "'group'" => Some(Exclusion::Group),
+        "'ties'" => Some(Exclusion::Ties),
+        _ => None,
+    }
+}
+
 impl Binder<'_> {
     pub(super) fn define_windows(&mut self, windows: &[ast::NamedWindowDefinition]) -> Result<()> {
         for ast::NamedWindowDefinition(name, window) in windows {
@@ -116,7 +128,10 @@ impl Binder<'_> {
         let mut base = self.named_window(name)?;
         let conflicts = [
             (!partition_by.is_empty(), "PARTITION BY"),
-            (!order_by.is_empty() && !base.order_by.is_empty(), "ORDER BY"),
+            (
+                order_by.iter().any(|it| exclusion(it).is_none()) && !base.order_by.is_empty(),
+                "ORDER BY",
+            ),
             (base.window_frame.is_some(), "frame"),
         ];
         if let Some((_, clause)) = conflicts.iter().find(|it| it.0) {
@@ -136,11 +151,13 @@ impl Binder<'_> {
         mut args: Vec<Expr>,
         window: &ast::WindowType,
     ) -> Result<Expr> {
-        let WindowSpec { window_name: _, partition_by, order_by, window_frame } = match window {
+        let WindowSpec { window_name: _, partition_by, mut order_by, window_frame } = match window {
             ast::WindowType::NamedWindow(name) => self.named_window(name)?,
             ast::WindowType::WindowSpec(window) => self.with_base(window)?,
         };
         call.frame = window_frame;
+        call.exclusion = order_by.last().and_then(exclusion);
+        order_by.pop_if(|_| call.exclusion.is_some());
         for bound in call
             .frame
             .iter_mut()
@@ -182,6 +199,10 @@ impl Binder<'_> {
         let mut has_row = expr.clone();
         has_row.args[0] = Expr::TRUE;
         let is_outside = self.result_of(has_row, level).unary(Unary::IsNull);
+        let is_outside = match &expr.args[1] {
+            offset if offset.is_constant() => is_outside,
+            offset => is_outside.and(offset.clone().unary(Unary::IsNotNull)),
+        };
         Ok(Expr::case([is_outside, default, self.result_of(expr, level)]))
     }
 }

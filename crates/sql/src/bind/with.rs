@@ -3,7 +3,10 @@
 use sqlparser::ast::{self, CteAsMaterialized, SetExpr, SetOperator, SetQuantifier};
 
 use super::Binder;
+use super::from::Source;
 use super::query::Output;
+use super::search::{self, Search};
+use crate::columns::ColumnId;
 use crate::error::{Result, invalid, refuse};
 use crate::rel::{Op, Rel};
 
@@ -11,6 +14,8 @@ pub(super) struct Cte {
     name: String,
     output: Output,
     is_used: bool,
+    /// The last columns, which `SEARCH` and `CYCLE` add, as the recursive term reads them.
+    added: Vec<ColumnId>,
 }
 
 impl Binder<'_> {
@@ -25,10 +30,20 @@ impl Binder<'_> {
             if self.ctes[first..].iter().any(|other| other.name == name) {
                 return invalid(format!("WITH query name {name:?} specified more than once"));
             }
+            let clauses = search::clauses(query);
             let output = match recursive {
-                true => {
-                    self.query_around(query, &mut |binder, body| binder.recursion(alias, body))?
+                _ if !clauses.is_empty() => {
+                    let query = ast::Query { order_by: None, ..query.as_ref().clone() };
+                    let output = self.query_around(&query, &mut |binder, body| {
+                        binder.recursion(alias, body, &clauses)
+                    })?;
+                    if !*recursive || !matches!(output.rel.op, Op::Recursive { .. }) {
+                        return invalid("SEARCH and CYCLE need a recursive query");
+                    }
+                    output
                 }
+                true => self
+                    .query_around(query, &mut |binder, body| binder.recursion(alias, body, &[]))?,
                 false => self.query(query)?,
             };
             let mut output = self.named(output, alias)?;
@@ -37,20 +52,24 @@ impl Binder<'_> {
             {
                 output.rel = output.rel.shared(self.copies.new_id());
             }
-            self.ctes.push(Cte { name, output, is_used: false });
+            self.ctes.push(Cte { name, output, is_used: false, added: Vec::new() });
         }
         Ok(())
     }
 
     /// Returns a copy of the innermost `WITH` query of a name.
-    pub(super) fn cte(&mut self, name: &[String]) -> Result<Option<Output>> {
-        let Some(cte) = self.ctes.iter_mut().rfind(|cte| name == [cte.name.as_str()]) else {
+    pub(super) fn cte(&mut self, name: &[String]) -> Result<Option<Source>> {
+        let Some(nth) = self.ctes.iter().rposition(|cte| name == [cte.name.as_str()]) else {
             return Ok(None);
         };
+        let cte = &mut self.ctes[nth];
         if std::mem::replace(&mut cte.is_used, true) {
             self.copies.count_rel(&cte.output.rel)?;
         }
-        Ok(Some(cte.output.clone()))
+        let (output, count) = (cte.output.clone(), cte.output.items.len() - cte.added.len());
+        let mut source = self.derived(output);
+        self.ctes[nth].added = source.scope.columns.split_off(count);
+        Ok(Some(source))
     }
 
     /// Computes the items of a query as columns with the names of an alias.
@@ -61,22 +80,47 @@ impl Binder<'_> {
         Ok(Output { rel: source.rel, items, order: source.order, is_sorted: false })
     }
 
-    fn recursion(&mut self, alias: &ast::TableAlias, body: &SetExpr) -> Result<Output> {
+    fn recursion(
+        &mut self,
+        alias: &ast::TableAlias,
+        body: &SetExpr,
+        clauses: &[Search<'_>],
+    ) -> Result<Output> {
         let (left, quantifier, right) = match body {
             SetExpr::SetOperation { left, op: SetOperator::Union, set_quantifier, right } => {
                 (left, *set_quantifier, right)
             }
             SetExpr::Query(query) => {
-                return self.query_around(query, &mut |binder, body| binder.recursion(alias, body));
+                return self.query_around(query, &mut |binder, body| {
+                    binder.recursion(alias, body, clauses)
+                });
             }
             _ => return self.body(body),
         };
         let (mut first, id) = (self.body(left)?, self.copies.new_id());
-        let columns = self.projection(first.items.clone()).into_iter().map(|it| it.0).collect();
+        let names = first.items.iter().enumerate().map(|(nth, it)| {
+            alias.columns.get(nth).map_or(&it.name, |given| &given.name.value).clone()
+        });
+        let own = Vec::from_iter(
+            names.zip(first.items.iter().map(|it| self.catalog.type_of(&it.expr, &self.columns))),
+        );
+        self.add_search(&mut first, clauses, &own, &[])?;
+        let columns =
+            Vec::from_iter(self.projection(first.items.clone()).into_iter().map(|it| it.0));
+        let added = columns[own.len()..].to_vec();
         let output = self.named(self.output_of(Op::WorkTable { id, columns }.over([])), alias)?;
-        self.ctes.push(Cte { name: alias.name.value.clone(), output, is_used: false });
-        let step = self.body(right)?;
-        self.ctes.pop();
+        self.ctes.push(Cte { name: alias.name.value.clone(), output, is_used: false, added });
+        let mut step = self.body(right)?;
+        let added = self.ctes.pop().map(|it| it.added).unwrap_or_default();
+        if !added
+            .iter()
+            .all(|id| step.items.len() == own.len() && step.rel.column_set().contains(id))
+        {
+            return invalid(
+                "SEARCH and CYCLE need a plain SELECT from the query as its recursive term",
+            );
+        }
+        self.add_search(&mut step, clauses, &own, &added)?;
         let step_rows = self.projected(step.clone());
         if !step_rows.any(&mut |it| matches!(it.op, Op::WorkTable { id: read, .. } if read == id)) {
             return self.set_operation(SetOperator::Union, quantifier, [first, step]);

@@ -31,7 +31,9 @@ pub(in crate::library) const FUNCTIONS: Scalars = &[
         follow(call)?.map_or(Ok(Value::Null), jsonb)
     }),
     ("json_extract_path_text(json, anytext...) text", text_at_path),
-    ("jsonb_extract_path_text(json, anytext...) text", text_at_path),
+    ("jsonb_extract_path_text(json, anytext...) text", |call| {
+        as_text(follow(call)?.map(jsonb).transpose()?.as_ref().map(Value::text))
+    }),
     ("json_typeof(json) text", type_of),
     ("jsonb_typeof(json) text", type_of),
     ("json_array_length(json) int", array_length),

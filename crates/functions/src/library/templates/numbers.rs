@@ -127,7 +127,9 @@ pub(super) fn to_char<'a>(call: &Call<'a>) -> Result<Value<'a>> {
     let mut cells = match fits {
         true => layout.cells(whole, fraction),
         false => {
-            layout.cells(&"#".repeat(layout.whole.into()), &"#".repeat(layout.fraction.into()))
+            let places =
+                if call[0].double().is_finite() { fraction.len() } else { layout.fraction.into() };
+            layout.cells(&"#".repeat(layout.whole.into()), &"#".repeat(places))
         }
     };
     let (before, after) = layout.signs(is_negative);

@@ -1,0 +1,33 @@
+//! Calls that stand for the clauses which the parser lacks. Stored views have these names.
+
+use sqlparser::ast::{self, FunctionArg, FunctionArgExpr};
+
+/// `EXCLUDE TIES` is `frame_exclusion('ties')` as the last sort key of its window.
+pub const EXCLUSION: &str = "frame_exclusion";
+/// `GROUP BY DISTINCT` is a call without arguments as the first key.
+pub const DISTINCT_SETS: &str = "distinct_sets";
+/// `SEARCH DEPTH FIRST BY a, b SET s` is the sort key `search_depth(a, b, s)` of its query.
+pub const SEARCH_DEPTH: &str = "search_depth";
+/// As [`SEARCH_DEPTH`].
+pub const SEARCH_BREADTH: &str = "search_breadth";
+/// `CYCLE a, b SET c TO x DEFAULT y USING p` is the sort key `search_cycle(a, b, c, x, y, p)`.
+pub const CYCLE: &str = "search_cycle";
+/// `(row).*` is the field of this name.
+pub const ALL_FIELDS: &str = "*";
+/// `VARIADIC x` is an argument of this name.
+pub const VARIADIC: &str = "variadic";
+
+/// Returns the arguments of an expression that is a call of `function`.
+pub(crate) fn arguments<'e>(expr: &'e ast::Expr, function: &str) -> Option<Vec<&'e ast::Expr>> {
+    let ast::Expr::Function(ast::Function {
+        name, args: ast::FunctionArguments::List(list), ..
+    }) = expr
+    else {
+        return None;
+    };
+    let values = list.args.iter().map(|argument| match argument {
+        FunctionArg::Unnamed(FunctionArgExpr::Expr(value)) => Some(value),
+        _ => None,
+    });
+    name.to_string().eq_ignore_ascii_case(function).then(|| values.collect())?
+}
