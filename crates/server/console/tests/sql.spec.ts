@@ -116,3 +116,12 @@ test("a linked query cannot be run until the editor has loaded", async ({ cluste
   await run.click();
   await expect(ui.panel("Result")).toContainText("4321");
 });
+
+test("the editor shows the dialect", async ({ cluster, ui }) => {
+  await cluster.start(3);
+  await ui.open(2, "sql");
+  await expect(ui.panel("Editor")).toContainText("Dialect: alluvium");
+  await ui.sql("ALTER SYSTEM SET dialect = 'postgresql'; SELECT pg_typeof(1)");
+  await expect(ui.panel("Result 2")).toContainText("integer");
+  await expect(ui.panel("Editor")).toContainText("Dialect: postgresql");
+});

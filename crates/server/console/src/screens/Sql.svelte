@@ -7,9 +7,10 @@
   import Panel from "../components/Panel.svelte";
   import Problem from "../components/Problem.svelte";
   import type { SqlResult } from "../generated/alluvium/v1/admin_pb";
-  import { admin, caller, Failure } from "../lib/api";
+  import { admin, caller, Failure, runSql } from "../lib/api";
   import { counted } from "../lib/format";
   import { live } from "../lib/live.svelte";
+  import { Resource } from "../lib/resource.svelte";
   import { route } from "../lib/route.svelte";
   import { complete } from "./sql/completion";
   import type { Editor } from "./sql/editor";
@@ -20,6 +21,7 @@
   const KEPT_CHARS_MAX = 50_000;
   /** Of a longer script, only the last results are shown. */
   const RESULTS_MAX = 20;
+  const DIALECT_REFRESH_MS = 60_000;
 
   let editor = $state.raw<Editor>();
   let running = $state.raw<AbortController>();
@@ -27,6 +29,10 @@
   let failure = $state.raw<Failure>();
   let history = $state.raw<string[]>(JSON.parse(sessionStorage.getItem(HISTORY_KEY) ?? "[]"));
   const linked = $derived(route.text("q"));
+  const dialect = new Resource(async (signal) => {
+    void running;
+    return (await runSql("SHOW dialect", { local: true }, signal)).rows[0]?.values[1]?.text;
+  }, DIALECT_REFRESH_MS);
 
   /** Whether a text may be stored in the browser. */
   function isKept(text: string): boolean {
@@ -78,6 +84,7 @@
 
 <Panel title="Editor">
   {#snippet controls()}
+    {#if dialect.value}<span class="muted">Dialect: {dialect.value}</span>{/if}
     <IndexPicker />
     <button disabled={editor === undefined || running !== undefined} onclick={() => run(true)}>Explain</button>
     {#if running}
