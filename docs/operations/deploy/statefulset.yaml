@@ -68,6 +68,7 @@ spec:
           args:
             - serve
             - --data-dir=/var/lib/alluvium/data
+            - --dialect=postgresql
             - --listen=0.0.0.0:7171
             - --auth
             - --tls-cert=/etc/alluvium/server.crt
