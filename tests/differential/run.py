@@ -30,6 +30,8 @@ def parse_options() -> argparse.Namespace:
     add("--seed", type=int, default=1, help="seed of the first case (1)")
     add("--statements", type=int, default=1000, help="how many; each runs in every layout (1000)")
     add("--layouts", nargs="+", choices=LAYOUTS, default=LAYOUTS, help="(all)")
+    add("--dialect", default="alluvium", help="the dialect of Alluvium (alluvium)")
+    add("--time-zone", default="UTC", help="the time zone of both sessions (UTC)")
     add("--keep-going", action="store_true", help="report every failure, not only the first")
     add("--shrink-tries", type=int, default=600, help="budget for each failure; 0 is off (600)")
     add("--show-skipped", action="store_true", help="also list what PostgreSQL refused")
@@ -101,6 +103,9 @@ def main() -> int:
     for number in STOP_SIGNALS:
         signal.signal(number, exit_on_signal)
     with Postgres() as postgres, Alluvium(options.binary) as alluvium:
+        alluvium.execute(f"ALTER SYSTEM SET dialect = '{options.dialect}'")
+        for server in (postgres, alluvium):
+            server.set_time_zone(options.time_zone)
         try:
             run((postgres, alluvium), options, summary)
         finally:

@@ -26,6 +26,7 @@ class Server:
     """A context manager that starts a server, and always stops it and removes its files."""
 
     stop_signal = signal.SIGTERM
+    time_zone = "UTC"
 
     def __init__(self):
         self.process: subprocess.Popen | None = None
@@ -70,6 +71,11 @@ class Server:
             url, autocommit=True, prepare_threshold=None, connect_timeout=START_TIMEOUT_SECONDS
         )
         self.execute(f"SET statement_timeout = {STATEMENT_TIMEOUT_SECONDS * 1000}")
+        self.set_time_zone(self.time_zone)
+
+    def set_time_zone(self, zone: str) -> None:
+        self.time_zone = zone
+        self.execute(f"SET TIME ZONE '{zone}'")
 
     def execute(self, text: str) -> Result:
         cursor = self.connection.execute(text)

@@ -188,6 +188,7 @@ class Erasure:
 class Model:
     def __init__(self):
         self.last_id = KEY
+        self.dialect = "alluvium"
         # Also those that were dropped or purged.
         self.tables: list[Table] = []
         self.branches = {MAIN: Branch()}

@@ -23,6 +23,12 @@ def compact(trial: Trial, s: Step):
     trial.lake.post("/query/compact", {"dataset": trial.table(s).name}, s.branch)
 
 
+@step(1)
+def switch_dialect(trial: Trial, _s: Step):
+    trial.model.dialect = "postgresql" if trial.model.dialect == "alluvium" else "alluvium"
+    trial.execute(MAIN, f"ALTER SYSTEM SET dialect = '{trial.model.dialect}'")
+
+
 @step(1.5, "history")
 def expire(trial: Trial, s: Step):
     table, index = trial.table(s), trial.point(s).index

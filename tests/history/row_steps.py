@@ -115,6 +115,12 @@ def delete(_trial: Trial, _table: Table, state: State, s: Step):
 
 
 @statement(1)
+def delete_in_with(trial: Trial, table: Table, state: State, s: Step):
+    text, after = delete(trial, table, state, s)
+    return f"WITH gone AS ({text} RETURNING *) SELECT count(*) FROM gone", after
+
+
+@statement(1)
 def merge_into(_trial: Trial, _table: Table, state: State, s: Step):
     keys, key = sorted(set(s.keys)), state.key.name
     absent = [it for it in keys if all(row[KEY] != it for row in state.rows)]

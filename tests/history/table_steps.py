@@ -8,7 +8,10 @@ from row_steps import new_rows, values
 from steps import KEY_COLUMNS, Step, need, step
 from trial import Trial
 
-KEY_CLAUSES = {None: "", "plain": ", PRIMARY KEY ({})", "enforced": ", PRIMARY KEY ({}) ENFORCED"}
+KEY_CLAUSES = {
+    "alluvium": {"plain": ", PRIMARY KEY ({})", "enforced": ", PRIMARY KEY ({}) ENFORCED"},
+    "postgresql": {"plain": ", PRIMARY KEY ({}) NOT ENFORCED", "enforced": ", PRIMARY KEY ({})"},
+}
 
 
 def build(trial: Trial, s: Step, name: str) -> Table:
@@ -18,7 +21,8 @@ def build(trial: Trial, s: Step, name: str) -> Table:
     columns = Column(KEY, key_name, "INT"), Column(new_id(), "p", "INT")
     state = State(name, (*columns, Column(new_id(), "q", "TEXT")))
     has_lance = s.branch == MAIN and s.one_in(6, "lance")
-    text = f"CREATE TABLE {name} ({key_name} INT, p INT, q TEXT{KEY_CLAUSES[key].format(key_name)})"
+    key_clause = KEY_CLAUSES[trial.model.dialect].get(key, "").format(key_name)
+    text = f"CREATE TABLE {name} ({key_name} INT, p INT, q VARCHAR(200){key_clause})"
     trial.execute(s.branch, text + " WITH (lance = 'on')" * has_lance)
     rows = new_rows(state, s, sorted({1, *s.keys}))
     trial.execute(s.branch, f"INSERT INTO {name} VALUES {values(state, rows)}")

@@ -140,7 +140,7 @@ pub use {
     },
     alluvium_query::{
         Control, Copy, CopyFormat, CopyRows, Described, IndexInfo, Literal, Modes, NewView,
-        ParameterPlaces, Setting, Spoken, Statement, bind, discarded, is_change, is_transactional,
+        ParameterPlaces, Setting, Spoken, SqlMode, Statement, bind, discarded, is_change, is_transactional,
         list_of, parameters, settings_within, statements,
     },
     alluvium_rows::cast::{ArrayLiteral, Zone, cast, parse_interval, plain_decimal, with_zone},

@@ -21,6 +21,8 @@ use crate::{numeric, types};
 
 /// Microseconds per day: the exclusive upper bound of a time of day.
 const DAY_US: i64 = 86_400_000_000;
+/// The length of `2000-01-01`.
+const DATE_BYTES: usize = 10;
 /// The precision of the widest decimal type.
 const DIGITS_MAX: usize = 76;
 
@@ -153,6 +155,12 @@ impl Decoder<'_> {
             Type::DATE => time(self.parse(trimmed).map(|it: NaiveDate| it.to_string())),
             Type::TIME => time(self.parse(trimmed).map(|it: NaiveTime| it.to_string())),
             Type::TIMESTAMP => time(self.parse(trimmed).map(|it: NaiveDateTime| it.to_string())),
+            // The driver formats would read a time without an offset in UTC.
+            Type::TIMESTAMPTZ
+                if !trimmed.get(DATE_BYTES..).is_some_and(|it| it.contains(['+', '-'])) =>
+            {
+                self.typed(trimmed.to_owned())
+            }
             Type::TIMESTAMPTZ => time(self.parse(trimmed).map(in_utc)),
             _ if *self.data_type == *VECTOR => self.typed(text.to_owned()),
             // A UUID is compared as text, so it must be normalized to the stored form.

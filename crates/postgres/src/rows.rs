@@ -3,6 +3,8 @@
 //! At most one batch is read ahead of the client. Invariant: rows have the columns that were
 //! described.
 
+use alluvium_engine::{Dialect, SqlMode};
+use pgwire::api::results::FieldFormat;
 use std::pin::Pin;
 use std::sync::Arc;
 
@@ -30,8 +32,8 @@ pub(crate) struct Rows {
     batches: Batches,
     current: Option<Encoded>,
     cancelled: Cancelled,
-    /// The zone in which instants are written, unless it is UTC.
-    zone: Option<Arc<str>>,
+    /// Decides the text of instants and floats.
+    mode: SqlMode,
     /// The number of rows sent so far.
     pub(crate) sent: u64,
 }
@@ -111,13 +113,13 @@ impl Rows {
             batches,
             current: None,
             cancelled,
-            zone: None,
+            mode: SqlMode::default(),
             sent: 0,
         }
     }
 
-    pub(crate) fn in_zone(self, zone: Option<Arc<str>>) -> Self {
-        Self { zone, ..self }
+    pub(crate) fn in_mode(self, mode: SqlMode) -> Self {
+        Self { mode, ..self }
     }
 
     /// Makes the rows use the columns that were described when the statement was prepared.
@@ -155,7 +157,7 @@ impl Rows {
             batches: stream::empty().boxed(),
             current: Some(current),
             cancelled: self.cancelled.clone(),
-            zone: None,
+            mode: SqlMode::default(),
             sent: 0,
         })
     }
@@ -196,9 +198,28 @@ impl Rows {
         }
     }
 
+    /// Returns values in a type whose text is the one that the session's mode asks for.
+    fn in_text_form(&self, values: ArrayRef, sent: &FieldInfo) -> Result<ArrayRef, String> {
+        match &self.mode {
+            _ if sent.format() == FieldFormat::Binary
+                || *sent.datatype() == pgwire::api::Type::NUMERIC =>
+            {
+                Ok(values)
+            }
+            SqlMode { dialect: Dialect::Postgresql, .. } if values.data_type().is_floating() => {
+                self.mode.assign(&values, &DataType::Utf8)
+            }
+            SqlMode { zone: Some(zone), .. } => {
+                let to = alluvium_engine::with_zone(values.data_type(), zone);
+                arrow::compute::cast(&values, &to).map_err(|error| error.to_string())
+            }
+            SqlMode { zone: None, .. } => Ok(values),
+        }
+    }
+
     /// Encodes a batch as `DataRow` messages.
     fn encoded(&self, batch: &RecordBatch) -> Result<Encoded, Failure> {
-        let prepare = |(values, described): (&ArrayRef, &FieldRef)| {
+        let prepare = |((values, described), sent): ((&ArrayRef, &FieldRef), &FieldInfo)| {
             datetime_range::check(values)?;
             let strict = CastOptions { safe: false, ..CastOptions::default() };
             let to = canonical(values.data_type());
@@ -209,13 +230,11 @@ impl Rows {
             };
             let values =
                 values.map_err(|error| Failure::new(state::OUT_OF_RANGE, error.to_string()));
-            let values = as_described(values?, described)?;
-            let Some(zone) = &self.zone else { return Ok(values) };
-            let to = alluvium_engine::with_zone(values.data_type(), zone);
-            cast_with_options(&values, &to, &strict)
-                .map_err(|error| Failure::new(state::INTERNAL, error.to_string()))
+            self.in_text_form(as_described(values?, described)?, sent)
+                .map_err(|reason| Failure::new(state::INTERNAL, reason))
         };
-        let columns = batch.columns().iter().zip(self.schema.fields()).map(prepare);
+        let columns =
+            batch.columns().iter().zip(self.schema.fields()).zip(&*self.fields).map(prepare);
         let columns = columns.collect::<Result<Vec<_>, Failure>>()?;
         let fields = Arc::clone(&self.fields);
         Ok(Box::new((0..batch.num_rows()).map(move |row| encode::row(&columns, &fields, row))))
@@ -226,7 +245,9 @@ impl Rows {
 fn can_be_told(now: &SchemaRef, told: &SchemaRef) -> bool {
     let fits = |(told, now): (&Arc<Field>, &Arc<Field>)| {
         // A column computed from a parameter is named after it, so binding changes the name.
-        let is_named = told.name() == now.name() || told.name().contains('$');
+        // That of a window function has the offsets of its frame.
+        let is_named = told.name() == now.name()
+            || ["$", " 0 PRECEDING", " 0 FOLLOWING"].iter().any(|it| told.name().contains(it));
         is_named && is_convertible(now.data_type(), told.data_type())
     };
     told.fields().len() == now.fields().len() && told.fields().iter().zip(now.fields()).all(fits)

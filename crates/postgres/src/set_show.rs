@@ -1,6 +1,7 @@
 //! `SET`, `SHOW` and `RESET`, and their equivalents in queries: `set_config`, `current_setting` and
 //! `pg_settings`.
 
+use alluvium_engine::SqlMode;
 use alluvium_engine::Statement;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -34,13 +35,22 @@ impl Session {
                 let hint = "connect with options='-c alluvium.branch=NAME'";
                 Err(Failure::new(state::BAD_VALUE, message).with_hint(hint))
             }
+            "dialect" => {
+                let message = "the dialect is a setting of the cluster";
+                Err(Failure::new(state::BAD_VALUE, message)
+                    .with_hint("use ALTER SYSTEM SET dialect"))
+            }
             _ if is_local => self.settings.set_local(name, value),
             _ => self.settings.set(name, value),
         }
     }
 
+    pub(crate) fn mode(&self) -> Result<SqlMode, Failure> {
+        Ok(SqlMode { dialect: self.node.dialect()?, zone: self.zone() })
+    }
+
     /// Returns the time zone, unless it is UTC.
-    pub(crate) fn zone(&self) -> Option<Arc<str>> {
+    fn zone(&self) -> Option<Arc<str>> {
         crate::time_zone::name(self.settings.get("timezone").expect("it is a setting"))
     }
 
@@ -129,6 +139,7 @@ impl Session {
             "transaction_read_only" if self.is_read_only() => "on",
             "server_version" if self.is_pg_dump() => PG_DUMP_VERSION,
             BRANCH => self.node.branch(),
+            "dialect" => self.node.dialect()?.name(),
             "session_authorization" => &self.caller.actor,
             name => self.settings.get(name)?,
         };

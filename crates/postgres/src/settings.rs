@@ -52,7 +52,7 @@ const REPEATABLE_READ: &str = "repeatable read";
 const SERIALIZABLE: &str = "serializable";
 
 /// The name, default and accepted values of each setting.
-const KNOWN: [(&str, &str, Accepts); 39] = [
+const KNOWN: [(&str, &str, Accepts); 40] = [
     (BRANCH, "main", Accepts::Nothing),
     ("application_name", "", Accepts::Any),
     ("bytea_output", "hex", Accepts::One(&["hex"])),
@@ -63,6 +63,7 @@ const KNOWN: [(&str, &str, Accepts); 39] = [
     ("default_tablespace", "", Accepts::Nothing),
     (DEFAULT_ISOLATION, REPEATABLE_READ, Accepts::Isolation),
     (DEFAULT_READ_ONLY, "off", Accepts::Switch),
+    ("dialect", "alluvium", Accepts::Nothing),
     ("enable_indexscan", "on", Accepts::Switch),
     ("enable_seqscan", "on", Accepts::Switch),
     ("extra_float_digits", "1", Accepts::Any),
@@ -315,7 +316,7 @@ mod tests {
         let mut settings = Settings::default();
         settings.set("DateStyle", Some("iso")).expect("it is that");
         assert_eq!(settings.get("datestyle").expect("known"), "ISO, MDY");
-        assert!(settings.set("timezone", Some("Europe/Berlin")).is_err());
+        assert!(settings.set("timezone", Some("Europe/Nowhere")).is_err());
         assert!(settings.set("nonsense", Some("1")).is_err());
         settings.set("application_name", Some("psql")).expect("any");
         assert_eq!(settings.get("application_name").expect("known"), "psql");

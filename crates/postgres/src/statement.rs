@@ -130,7 +130,7 @@ impl Session {
             answer = asked => answer.map_err(|error| Failure::of_text(&error, sql.text()))?,
             () = cancellation.wait() => return Err(cancelled().into()),
         };
-        Ok(Rows::of(answer, format, cancellation)?.in_zone(self.zone()))
+        Ok(Rows::of(answer, format, cancellation)?.in_mode(self.mode()?))
     }
 
     /// Fails if the transaction is read-only.
@@ -191,7 +191,7 @@ impl Session {
             // client that it had.
             Block::None | Block::Failed(_) => Cancelled::never(),
         };
-        let rows = Rows::returned(rows, format, cancellation)?.in_zone(self.zone());
+        let rows = Rows::returned(rows, format, cancellation)?.in_mode(self.mode()?);
         Ok(Outcome::Rows { rows, tag })
     }
 

@@ -189,7 +189,7 @@ impl FlightSqlService for Flight {
         query: CommandPreparedStatementQuery,
         request: Request<PeekableFlightDataStream>,
     ) -> Result<DoPutPreparedStatementResult, Status> {
-        let flight = self.admitted(&request)?;
+        self.admitted(&request)?;
         let handle = Handle::read(&query.prepared_statement_handle)?;
         let mut rows = rows::all(request.into_inner()).await?;
         rows.retain(|it| 0 < it.num_rows());

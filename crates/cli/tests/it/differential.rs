@@ -13,7 +13,7 @@ fn run(script: &str, args: &[&str]) {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/differential");
     let mut command = Command::new(variable("ALLUVIUM_PYTHON", "python3"));
     command.arg(directory.join(script)).args(["--binary", env!("CARGO_BIN_EXE_alluvium")]);
-    Ran::of(command.args(["--seed", "1"]).args(args).output().expect("starts")).ok();
+    Ran::of(command.args(args).output().expect("starts")).ok();
 }
 
 #[test]
@@ -21,7 +21,21 @@ fn generated_statements_give_the_results_of_postgresql_in_every_layout() {
     run("run.py", &["--statements", &variable("ALLUVIUM_SQL_STATEMENTS", "50")]);
 }
 
+#[test]
+fn the_postgresql_dialect_has_its_names_types_and_values_in_a_time_zone() {
+    run("dialect.py", &["'europe/berlin'"]);
+}
+
 mod slow {
+    #[test]
+    fn the_postgresql_dialect_agrees_in_other_zones_and_on_generated_statements() {
+        super::run("dialect.py", &["'UTC'", "INTERVAL '-03:30' HOUR TO MINUTE"]);
+        super::run(
+            "run.py",
+            &["--statements=100", "--dialect=postgresql", "--time-zone=Asia/Kolkata"],
+        );
+    }
+
     #[test]
     fn statements_keep_the_names_and_types_of_the_release() {
         let kept = std::env::var("ALLUVIUM_RELEASED_BINARIES").expect("run `cargo xtask nextest`");

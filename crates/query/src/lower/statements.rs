@@ -149,6 +149,12 @@ fn settings(mut words: Vec<String>, state: &SessionState) -> PlanResult<LogicalP
     let name = words.join(".");
     let name = match name.as_str() {
         "all" => return rows.build(),
+        "dialect" => {
+            let value = lit(crate::mode::SqlMode::of(state).dialect.name()).alias("value");
+            return LogicalPlanBuilder::empty(true)
+                .project([lit("dialect").alias("name"), value])?
+                .build();
+        }
         "timezone" | "time.zone" => "datafusion.execution.time_zone",
         name if name.starts_with("datafusion.runtime.") => name,
         name if state.config_options().entries().iter().any(|it| it.key == name) => name,

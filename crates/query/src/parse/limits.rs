@@ -4,6 +4,7 @@
 //! The parser's own limit counts only parentheses. Chains of operators, joins and CTEs become trees
 //! that are as deep as they are long.
 
+use datafusion::sql::sqlparser::keywords::Keyword;
 use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
@@ -66,15 +67,17 @@ pub(super) fn check_tokens(tokens: &[TokenWithSpan]) -> Result<(), Error> {
 
 /// Counts the tokens of the casts in a list such as `$1::int, $2::double precision`.
 fn in_parameter_casts(tokens: &[TokenWithSpan]) -> usize {
+    use Keyword::{PRECISION, TIME, VARYING, WITH, WITHOUT, ZONE};
+    const IN_TYPES: [Keyword; 6] = [PRECISION, TIME, VARYING, WITH, WITHOUT, ZONE];
     let items = tokens.split(|it| matches!(it.token, Token::Comma | Token::LParen | Token::RParen));
     let of_item = |item: &[TokenWithSpan]| {
         let mut solid =
             item.iter().map(|it| &it.token).filter(|it| !matches!(it, Token::Whitespace(_)));
         matches!((solid.next()?, solid.next()?), (Token::Placeholder(_), Token::DoubleColon))
             .then_some(())?;
-        // The longest name of a type has four words.
-        solid.try_fold(1, |count, it| {
-            (matches!(it, Token::Word(_)) && count <= 4).then_some(count + 1)
+        solid.next().filter(|it| matches!(it, Token::Word(_)))?;
+        solid.try_fold(2, |count, it| {
+            matches!(it, Token::Word(word) if IN_TYPES.contains(&word.keyword)).then_some(count + 1)
         })
     };
     items.filter_map(of_item).sum()

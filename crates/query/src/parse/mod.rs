@@ -134,12 +134,13 @@ pub(crate) fn parse_change(
     if let Statement::Statement(inner) = tree { Ok(*inner) } else { Err(refused(&tree)) }
 }
 
-/// Returns whether a statement has a table or a `WITH` query of this name in a `FROM` clause.
-pub(crate) fn is_named_in(statement: &SqlStatement, name: &str) -> bool {
+/// Returns how often a statement has this name for a table or a `WITH` query.
+pub(crate) fn uses_of(statement: &SqlStatement, name: &str) -> usize {
     Sources::of(statement)
         .named
         .iter()
-        .any(|it| matches!(&it.parts[..], [only] if normalized(only) == name))
+        .filter(|it| matches!(&it.parts[..], [only] if normalized(only) == name))
+        .count()
 }
 
 /// Refuses an index that belongs to no table: behind an alias, it would be passed over.

@@ -166,7 +166,10 @@ impl Statement {
         } else if self.text().len() <= KEPT_TEXT_BYTES_MAX {
             self.source.tree.get_or_init(|| Box::new(tree.clone()));
         }
-        super::substitution::apply(sql_statement_mut(&mut tree)?, &self.values)?;
+        // Each clause of a `MERGE` becomes a query with the conditions of the others.
+        let words = super::cursor::Cursor::new(self.words());
+        let clauses = (0..words.tokens.len()).filter(|at| words.is(*at, "MATCHED")).count();
+        super::substitution::apply(sql_statement_mut(&mut tree)?, &self.values, 1 + clauses)?;
         Ok(tree)
     }
 

@@ -126,6 +126,8 @@ impl Documents {
     /// Groups by keys. A group shows one of its documents.
     fn group(self, mut aggregate: Aggregate) -> PlanResult<LogicalPlan> {
         let before = LogicalPlan::Aggregate(aggregate.clone());
+        // `grouping` finds a key by its expression.
+        if aggregate.aggr_expr.iter().any(|it| matches!(it.clone().unalias(), Expr::AggregateFunction(call) if call.func.name() == "grouping")) { return Ok(before); }
         let mut shown = columns(&before);
         for (nth, group) in aggregate.group_expr.iter_mut().enumerate() {
             let (value, name) = (group.clone().unalias(), format!("__document_{nth}"));

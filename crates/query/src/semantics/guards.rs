@@ -98,6 +98,8 @@ fn guard_tree(expr: &mut Expr, schema: &DFSchema, mode: &SqlMode) -> PlanResult<
         Expr::Cast(_) | Expr::TryCast(_) => casts::guard(node, schema, mode),
         Expr::AggregateFunction(call) => aggregates::guard(call, schema),
         Expr::WindowFunction(call) => windows::guard(call, schema),
-        _ => Ok(keys::guard(node, schema)? || scalars::guard(node, schema)?),
+        _ => Ok(keys::guard(node, schema)?
+            || super::truncation::guard(node, schema)
+            || scalars::guard(node, schema)?),
     })
 }

@@ -59,6 +59,7 @@ mod set_operations;
 mod simplifier;
 mod subqueries;
 mod times;
+mod truncation;
 mod typing;
 mod vectors;
 mod windows;

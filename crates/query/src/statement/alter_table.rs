@@ -119,8 +119,7 @@ impl Planner {
             } => {
                 let name = Ident::with_quote('"', named(dataset, column_name)?);
                 let altered = ColumnDef { name, data_type, options: Vec::new() };
-                let (field, mut own) = self.field(altered, within).await?;
-                retyped(field, own.pop(), (dataset, properties), within.0)
+                self.retype(altered, (dataset, properties), within).await
             }
             AlterTableOperation::AlterColumn {
                 column_name,
@@ -128,9 +127,10 @@ impl Planner {
                     op @ (AlterColumnOperation::SetDefault { .. } | AlterColumnOperation::DropDefault),
             } => {
                 let column = named(dataset, column_name)?;
+                let field = dataset.arrow.field_with_name(&column).expect("it is a column");
                 let text = match op {
-                    AlterColumnOperation::SetDefault { value } => {
-                        stored(&column, &value, within.0.mode.dialect)?
+                    AlterColumnOperation::SetDefault { mut value } => {
+                        stored((&column, field.data_type()), &mut value, &within.0.mode)?
                     }
                     _ => None,
                 };
@@ -143,6 +143,39 @@ impl Planner {
             } => Err(unsupported("a foreign key")),
             other => Err(unsupported(format!("ALTER TABLE ... {other}"))),
         }
+    }
+
+    /// Gives a column another type. No row is read, so its length cannot decrease.
+    async fn retype(
+        &self,
+        altered: ColumnDef,
+        (dataset, properties): (&DatasetAt, &mut Vec<(String, Property)>),
+        within: (&Arc<QueryScope>, usize),
+    ) -> Result<Vec<SchemaChange>, Error> {
+        let (scope, new) = (within.0, alluvium_sql::declared_type(&altered.data_type));
+        let Field { name: column, data_type: to, .. } = self.field(altered, within).await?.0;
+        let old =
+            catalog::declared_types(scope.sources.view.as_ref(), &Object::Dataset(dataset.key()))?
+                .remove(&column);
+        let new = (old.is_some() || scope.mode.is_postgresql())
+            .then_some(new)
+            .transpose()
+            .map_err(|error| invalid(error.to_string()))?
+            .flatten();
+        let limit =
+            |name: &Option<String>| name.as_deref().and_then(declared_length).unwrap_or(usize::MAX);
+        if limit(&new) < limit(&old) {
+            return Err(unsupported(format!(
+                "a lower length for column {column:?}; a type can only be widened"
+            )));
+        }
+        if old.is_some() || new.is_some() {
+            properties.push((column.clone(), Property::DeclaredType(column.clone(), new)));
+            if dataset.schema.field(&column).is_some_and(|it| it.data_type == to) {
+                return Ok(Vec::new());
+            }
+        }
+        Ok(vec![SchemaChange::Widen { column, to }])
     }
 
     /// Returns what `CREATE TABLE` makes of a column, and its properties.
@@ -169,31 +202,4 @@ impl Planner {
 
 fn named(dataset: &DatasetAt, name: Ident) -> Result<String, Error> {
     column(dataset, &ObjectName::from(vec![name]))
-}
-
-/// Gives a column another type. No row is read, so its length cannot decrease.
-fn retyped(
-    Field { name: column, data_type: to, .. }: Field,
-    new: Option<Property>,
-    (dataset, properties): (&DatasetAt, &mut Vec<(String, Property)>),
-    scope: &QueryScope,
-) -> Result<Vec<SchemaChange>, Error> {
-    let old =
-        catalog::declared_types(scope.sources.view.as_ref(), &Object::Dataset(dataset.key()))?
-            .remove(&column);
-    let new = if let Some(Property::DeclaredType(_, name)) = new { name } else { None };
-    let limit =
-        |name: &Option<String>| name.as_deref().and_then(declared_length).unwrap_or(usize::MAX);
-    if limit(&new) < limit(&old) {
-        return Err(unsupported(format!(
-            "a lower length for column {column:?}; a type can only be widened"
-        )));
-    }
-    if old.is_some() || new.is_some() {
-        properties.push((column.clone(), Property::DeclaredType(column.clone(), new)));
-        if dataset.schema.field(&column).is_some_and(|it| it.data_type == to) {
-            return Ok(Vec::new());
-        }
-    }
-    Ok(vec![SchemaChange::Widen { column, to }])
 }

@@ -3,7 +3,8 @@
 
 #![expect(clippy::wildcard_enum_match_arm, reason = "few nodes name a column or a table")]
 
-use crate::parse::walk::Walk as _;
+use datafusion::sql::sqlparser::ast::AccessExpr;
+use datafusion::sql::sqlparser::tokenizer::Span;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
@@ -23,7 +24,7 @@ use crate::plan::Planner;
 use crate::scope::QueryScope;
 
 /// Begins the name of each further column.
-pub(super) const CAPTURED: &str = "_alluvium_captured_";
+pub(super) const CAPTURED: &str = "?captured ";
 
 const UNKNOWN_STAR: &str =
     "RETURNING * over USING, NATURAL or a subquery without an alias; list the columns";
@@ -125,7 +126,7 @@ impl Planner {
                 );
             }
         }
-        let mut capture = Capture { target, is_merge, values: Vec::new() };
+        let mut capture = Capture { target, is_merge, values: Vec::new(), fields: Vec::new() };
         list.iter_mut().for_each(|item| capture.item(item));
         target.captured = capture.values;
         if target.captured.is_empty() {
@@ -161,6 +162,8 @@ struct Capture<'a> {
     target: &'a Target,
     is_merge: bool,
     values: Vec<Expr>,
+    /// Where the names of fields stand, as in `(row).field`.
+    fields: Vec<Span>,
 }
 
 impl Capture<'_> {
@@ -171,34 +174,53 @@ impl Capture<'_> {
             Expr::CompoundIdentifier(parts) => parts,
             _ => return self.is_merge && is_merge_action(expr),
         };
-        let is_own = super::column(&self.target.dataset, &vec![parts[0].clone()].into()).is_ok()
-            && parts.len() == 1
-            || parts[parts.len().saturating_sub(2)]
-                .value
-                .eq_ignore_ascii_case(&self.target.called().value)
-            || self
-                .target
-                .dataset
-                .arrow
-                .field_with_name(&parts[0].value)
-                .is_ok_and(|it| it.data_type().is_nested());
-        !is_own
+        let (dataset, called) = (&self.target.dataset, self.target.called());
+        let is = |one: &Ident, other: &Ident| one.value.eq_ignore_ascii_case(&other.value);
+        let column = super::column(dataset, &vec![parts[0].clone()].into())
+            .ok()
+            .and_then(|it| dataset.arrow.field_with_name(&it).ok());
+        let schema =
+            Ident::new(dataset.name().split_once('.').map_or(crate::parse::MAIN, |it| it.0));
+        let is_own = column.is_some_and(|it| parts.len() == 1 || it.data_type().is_nested())
+            || is(&parts[0], called)
+            || parts.windows(2).any(|it| is(&it[0], &schema) && is(&it[1], called));
+        !is_own && !self.fields.contains(&parts[0].span)
     }
 
     fn item(&mut self, item: &mut SelectItem) {
-        if let SelectItem::UnnamedExpr(expr) = item
-            && expr.any_expr(|part| self.is_foreign(part))
-        {
-            let mut folded = expr.clone();
-            Names::default().fold(&mut folded);
-            *item = build::item(expr.clone(), &alluvium_sql::postgres_name(&folded));
-        }
+        let (written, before) = (item.clone(), self.values.len());
         item.walk_all(self);
+        if let (SelectItem::UnnamedExpr(mut written), SelectItem::UnnamedExpr(expr)) =
+            (written, &*item)
+            && before < self.values.len()
+        {
+            Names::default().fold(&mut written);
+            *item = build::item(expr.clone(), &alluvium_sql::postgres_name(&written));
+        }
     }
 }
 
 impl VisitorMut for Capture<'_> {
     type Break = ();
+
+    fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
+        let Expr::CompoundFieldAccess { root, access_chain } = expr else {
+            return ControlFlow::Continue(());
+        };
+        // The parser reads `t.list[1]` as the field `list` of `t`.
+        if let (Expr::Identifier(table), [AccessExpr::Dot(Expr::Identifier(column)), _, ..]) =
+            (&**root, &access_chain[..])
+        {
+            **root = Expr::CompoundIdentifier(vec![table.clone(), column.clone()]);
+            access_chain.remove(0);
+        }
+        for access in access_chain {
+            if let AccessExpr::Dot(Expr::Identifier(field)) = access {
+                self.fields.push(field.span);
+            }
+        }
+        ControlFlow::Continue(())
+    }
 
     fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
         if self.is_foreign(expr) {

@@ -1,5 +1,6 @@
 //! `CREATE TABLE`: columns, defaults, one primary key and the settings of `WITH`; or a query.
 
+use crate::mode::SqlMode;
 use crate::parse::writes::NOTHING;
 use alluvium_types::Dialect;
 use std::sync::Arc;
@@ -151,7 +152,7 @@ impl Planner {
                 rows: Some(rows),
             });
         }
-        let properties = take_properties(&mut create, scope.mode.dialect)?;
+        let properties = take_properties(&mut create, &scope.mode)?;
         check_clauses(&create)?;
         let (schema, key_columns) = columns(create, scope.mode.dialect)
             .map_err(|error| from_datafusion(error, &scope.stats, 0))?;
@@ -290,7 +291,7 @@ pub(super) fn name_calls(query: &mut Query) {
 
 /// Returns the declared types, the defaults and `ENFORCED`, and refuses other constraints.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the parser knows other databases")]
-fn take_properties(create: &mut CreateTable, dialect: Dialect) -> Result<Vec<Property>, Error> {
+fn take_properties(create: &mut CreateTable, mode: &SqlMode) -> Result<Vec<Property>, Error> {
     let mut properties = Vec::new();
     for column in &mut create.columns {
         let name = &column.name.value;
@@ -298,7 +299,7 @@ fn take_properties(create: &mut CreateTable, dialect: Dialect) -> Result<Vec<Pro
         if SERIAL.contains(&column.data_type.to_string().to_lowercase().as_str()) {
             return Err(unsupported(SEQUENCE));
         }
-        if dialect == Dialect::Postgresql {
+        if mode.is_postgresql() {
             let declared = alluvium_sql::declared_type(&column.data_type)
                 .map_err(|it| invalid(it.to_string()))?;
             properties.extend(declared.map(|it| Property::DeclaredType(name.clone(), Some(it))));
@@ -307,7 +308,9 @@ fn take_properties(create: &mut CreateTable, dialect: Dialect) -> Result<Vec<Pro
             match &mut option.option {
                 ColumnOption::Null | ColumnOption::NotNull => {}
                 ColumnOption::Default(value) => {
-                    let stored = defaults::stored(name, value, dialect)?;
+                    let to = crate::lower::data_type(&column.data_type, mode.dialect)
+                        .unwrap_or(DataType::Null);
+                    let stored = defaults::stored((name, &to), value, mode)?;
                     properties
                         .extend(stored.map(|text| Property::Default(name.clone(), Some(text))));
                 }

@@ -1,11 +1,16 @@
 //! Column defaults. They are stored as SQL, and evaluated for each row before it is proposed.
 
+use crate::mode::SqlMode;
 use crate::parse::calls::call;
 use crate::parse::parameters::Literal;
 use crate::parse::statement::Statement;
 use crate::parse::{build, printed};
+use alluvium_rows::cast::{cast, cast_in};
 use alluvium_sql::IN_DIALECT;
 use alluvium_types::Dialect;
+use arrow::array::{AsArray as _, StringArray};
+use arrow::datatypes::{DataType, Field};
+use datafusion::sql::sqlparser::ast::TypedString;
 
 use datafusion::sql::sqlparser::ast::{Expr, Value};
 
@@ -45,7 +50,7 @@ impl Defaults {
         let arrow = alluvium_rows::to_arrow(schema);
         for field in arrow.fields().iter().filter(|field| !given.contains(field.name())) {
             let Some(text) = defaults.get(field.name()) else { continue };
-            let mut value = parsed(text, catalog::dialect(view)?)?;
+            let mut value = parsed(text, field, catalog::dialect(view)?)?;
             mark_single(&mut value, field);
             found.columns.push(field.name().clone());
             items.push(build::item(value, field.name()));
@@ -72,9 +77,10 @@ impl Defaults {
 }
 
 /// Parses a stored default for a statement of a dialect. It keeps its own.
-fn parsed(stored: &str, current: Dialect) -> Result<Expr, Error> {
+fn parsed(stored: &str, column: &Field, current: Dialect) -> Result<Expr, Error> {
     let (own, text) = Dialect::of_stored(stored);
-    let expr = parse_predicate(text)?.expr;
+    let mut expr = parse_predicate(text)?.expr;
+    add_offset(&mut expr, column.data_type(), "UTC");
     Ok(if own == current || matches!(expr, Expr::Value(_)) {
         expr
     } else {
@@ -86,20 +92,21 @@ fn parsed(stored: &str, current: Dialect) -> Result<Expr, Error> {
 pub(super) fn resolve(
     value: &mut Expr,
     default: Option<&String>,
+    column: &Field,
     dialect: Dialect,
 ) -> Result<(), Error> {
     if is_default(value) {
-        *value =
-            default.map_or_else(|| Ok(Expr::value(Value::Null)), |text| parsed(text, dialect))?;
+        *value = default
+            .map_or_else(|| Ok(Expr::value(Value::Null)), |text| parsed(text, column, dialect))?;
     }
     Ok(())
 }
 
 /// Returns the text to store for the default of a column; none for NULL.
 pub(super) fn stored(
-    column: &str,
-    value: &Expr,
-    dialect: Dialect,
+    (column, to): (&str, &DataType),
+    value: &mut Expr,
+    mode: &SqlMode,
 ) -> Result<Option<String>, Error> {
     let is_outside = |part: &Expr| {
         matches!(part, Expr::Identifier(_) | Expr::CompoundIdentifier(_))
@@ -109,6 +116,39 @@ pub(super) fn stored(
         let what = "cannot refer to a column, a subquery or a parameter";
         return Err(invalid(format!("the default of column {column:?} {what}")));
     }
+    if let Some(zone) = &mode.zone {
+        add_offset(value, to, zone);
+    }
     let is_null = matches!(value, Expr::Value(literal) if literal.value == Value::Null);
-    Ok((!is_null).then(|| dialect.stored(&printed(value))))
+    Ok((!is_null).then(|| mode.dialect.stored(&printed(value))))
+}
+
+/// Gives a `timestamptz` literal the offset that it has in a zone, so that it is the same instant
+/// for every session. An invalid one is refused when it is evaluated.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the others are computed")]
+fn add_offset(value: &mut Expr, to: &DataType, zone: &str) {
+    let is_zoned =
+        |it: &DataType| matches!(it, DataType::Timestamp(_, Some(zone)) if &**zone == "UTC");
+    let names_zoned = |it: &datafusion::sql::sqlparser::ast::DataType| {
+        crate::lower::data_type(it, Dialect::default()).is_ok_and(|it| is_zoned(&it))
+    };
+    let literal = match value {
+        _ if !is_zoned(to) => return,
+        Expr::Nested(inner) => return add_offset(inner, to, zone),
+        Expr::Cast { expr, data_type, .. } if names_zoned(data_type) => {
+            return add_offset(expr, to, zone);
+        }
+        Expr::TypedString(TypedString { data_type, value, .. }) if names_zoned(data_type) => value,
+        Expr::Value(literal) => literal,
+        _ => return,
+    };
+    let Value::SingleQuotedString(text) = &mut literal.value else { return };
+    let instant = cast_in(&StringArray::from(vec![text.as_str()]), to, &zone.into());
+    // Only the years of four digits are read back as they are written.
+    if let Ok(texts) = instant.and_then(|it| cast(&it, &DataType::Utf8))
+        && let exact = texts.as_string::<i32>().value(0)
+        && exact.starts_with(|it: char| it.is_ascii_digit())
+    {
+        exact.clone_into(text);
+    }
 }

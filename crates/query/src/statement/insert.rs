@@ -11,7 +11,7 @@ use datafusion::sql::sqlparser::ast::{
 
 use super::modify::{ActionKind, Modification, SOURCE_TABLE, Source, TARGET_TABLE, Target};
 use super::values::{is_constant, refuse_default};
-use super::{Change, NewRows, column, defaults};
+use super::{Change, NewRows, column};
 use crate::error::{Error, invalid, unsupported};
 use crate::plan::Planner;
 use crate::plan::assignment;
@@ -124,7 +124,7 @@ fn rows_of(
     let mut is_literal = false;
     if let SetExpr::Values(values) = source.body.as_mut() {
         for (value, name) in values.rows.iter_mut().flat_map(|row| row.iter_mut().zip(columns)) {
-            defaults::resolve(value, target.defaults.get(name), target.dialect)?;
+            target.resolve_default(name, value)?;
         }
         is_literal = values.rows.iter().all(|row| row.iter().all(is_constant));
     }

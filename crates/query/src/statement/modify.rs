@@ -222,6 +222,11 @@ impl Target {
         self.values(named.collect::<Result<_, Error>>()?)
     }
 
+    pub(super) fn resolve_default(&self, column: &str, value: &mut Expr) -> Result<(), Error> {
+        let field = self.dataset.arrow.field_with_name(column).expect("it is a column");
+        defaults::resolve(value, self.defaults.get(column), field, self.dialect)
+    }
+
     /// Prepares values for their columns.
     pub(super) fn values(
         &self,
@@ -233,7 +238,7 @@ impl Target {
             }
         }
         for (name, value) in &mut values {
-            defaults::resolve(value, self.defaults.get(name), self.dialect)?;
+            self.resolve_default(name, value)?;
             refuse_default(value)?;
             mark_single(value, self.dataset.arrow.field_with_name(name).expect("it is a column"));
         }

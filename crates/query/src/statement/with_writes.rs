@@ -5,7 +5,7 @@ use datafusion::sql::sqlparser::ast::{Query, SetExpr, Statement as SqlStatement,
 use crate::error::{Error, invalid};
 use crate::parse::build::{self, Rows};
 use crate::parse::statement::Statement;
-use crate::parse::{is_named_in, normalized};
+use crate::parse::{normalized, uses_of};
 use crate::scope::QueryScope;
 
 /// The parts of one statement. All read the tables as they were before it.
@@ -59,7 +59,9 @@ pub(super) fn steps(statement: &SqlStatement, scope: &QueryScope) -> Result<Opti
         if has_returning(&cte.query) != Some(false) {
             done.push(cte.clone());
             *done.last_mut().expect("it was just added").query = all_of(build::name(&table));
-        } else if is_named_in(statement, &name) {
+        } else if uses_of(&SqlStatement::Query(cte.query.clone()), &name)
+            < uses_of(statement, &name)
+        {
             return Err(invalid(format!("WITH query {name:?} does not have a RETURNING clause")));
         }
     }

@@ -266,7 +266,7 @@ async fn what_cannot_be_done_is_refused_with_the_state_that_sql_has_for_it() {
         ("COPY t FROM PROGRAM 'id';", "0A000"),
         ("CREATE EXTERNAL TABLE e STORED AS CSV LOCATION '/etc/passwd';", "0A000"),
         ("LISTEN x;", "0A000"),
-        ("SET TimeZone = 'Europe/Berlin';", "22023"),
+        ("SET TimeZone = 'Europe/Nowhere';", "22023"),
         ("SET nonsense = 1;", "42704"),
         ("SAVEPOINT a;", "25P01"),
         ("BEGIN READ ONLY; INSERT INTO t VALUES (1);", "25006"),

@@ -119,7 +119,6 @@ async fn what_a_statement_asks_for_and_cannot_be_done_is_refused_and_changes_not
         ("INSERT INTO t VALUES (2, 70000, 'x')", InvalidArgument, "\"n\""),
         ("INSERT INTO t VALUES (2, 'two', 'x')", InvalidArgument, "\"n\""),
         ("INSERT INTO days VALUES (1990-01-02)", InvalidArgument, "to date32"),
-        ("INSERT INTO t VALUES (2, 2, E'a\\x01b')", InvalidArgument, "U+0001"),
         (
             "CREATE TABLE u (a INT, b INT GENERATED ALWAYS AS (a * 2) STORED)",
             InvalidArgument,

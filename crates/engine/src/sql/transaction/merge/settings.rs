@@ -59,6 +59,8 @@ struct ColumnProperty {
     texts: fn(&Properties) -> &BTreeMap<String, String>,
     set: fn(String, Option<String>) -> Property,
     reason: &'static str,
+    /// Whether it limits the values, so that a column which both sides added must have the same.
+    is_constraint: bool,
 }
 
 const COLUMN_PROPERTIES: [ColumnProperty; 3] = [
@@ -66,12 +68,19 @@ const COLUMN_PROPERTIES: [ColumnProperty; 3] = [
         texts: |it| &it.declared_types,
         set: Property::DeclaredType,
         reason: "lengths differ",
+        is_constraint: true,
     },
-    ColumnProperty { texts: |it| &it.defaults, set: Property::Default, reason: "defaults differ" },
+    ColumnProperty {
+        texts: |it| &it.defaults,
+        set: Property::Default,
+        reason: "defaults differ",
+        is_constraint: false,
+    },
     ColumnProperty {
         texts: |it| &it.comments,
         set: Property::ColumnComment,
         reason: "column comments differ",
+        is_constraint: false,
     },
 ];
 
@@ -155,6 +164,7 @@ impl Settings {
             );
             let old = match field_of(&columns.base, id) {
                 Some(_) => base.and_then(|base| value(&columns.base, &base.properties)),
+                None if property.is_constraint && ours.and(theirs).is_some() => None,
                 None => Some(None),
             };
             if let (Some(field), Some(ours)) = (field_of(&columns.merged, id), ours) {
