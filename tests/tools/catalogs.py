@@ -24,6 +24,13 @@ COMMANDS = {
     r"\dn": "analytics",
     r"\dn+": "analytics",
 }
+PSQL_COMMANDS = {
+    r"\sv analytics.paid_orders": "CREATE OR REPLACE VIEW analytics.paid_orders",
+    r"\dT+": "vector",
+    r"\l+": "UTF8",
+    r"\dd": "(0 rows)",
+    r"\dy": "(0 rows)",
+}
 
 IS_ON_SEARCH_PATH = """quote_ident(table_schema) IN (
     SELECT CASE WHEN trim(path[n]) = '"$user"' THEN user ELSE trim(path[n]) END
@@ -107,7 +114,7 @@ METABASE_FOREIGN_KEYS = """
 
 
 def check_psql(url):
-    for command, expected in COMMANDS.items():
+    for command, expected in (COMMANDS | PSQL_COMMANDS).items():
         words = ["psql", "--no-psqlrc", url, "-c", command]
         ended = subprocess.run(words, capture_output=True, text=True, check=False)
         assert expected in ended.stdout and not ended.stderr, ended

@@ -89,7 +89,10 @@ def check_pg_dump(url, directory):
         for query in scans + DEFINITIONS:
             restored = rows(postgres.url, query, password=PASSWORD)
             assert repr(restored) == repr(rows(url, query)), (query, restored, rows(url, query))
-        one = run([postgres.programs / "pg_dump", url, "--table", "analytics.revenue"]).stdout
+        for unwanted in ("OWNER TO", "GRANT ", "SCHEMA system", "SCHEMA public", "SET STORAGE"):
+            assert unwanted not in script.read_text(), unwanted
+        words = ["--table", "analytics.revenue", "--inserts"]
+        one = run([postgres.programs / "pg_dump", url, *words]).stdout
         assert one.count("CREATE TABLE") == 1 and "19.75" in one
 
 

@@ -211,6 +211,28 @@ async def arrays_can_be_read(connection):
     expect(tuple(await connection.fetchrow("SELECT * FROM wide")), WIDE)
 
 
+def the_catalog_has_the_database_and_the_declared_types():
+    with psycopg.connect(DSN, dbname="shop", application_name="pg_dump", autocommit=True) as shop:
+        shop.execute("ALTER SYSTEM SET dialect = 'postgresql'")
+        shop.execute("CREATE TABLE sized (a VARCHAR(30) DEFAULT 'x', b VARCHAR, c CHAR(3))")
+        shop.execute("CREATE VIEW filtered AS SELECT a FROM sized WHERE b = 'y'")
+        query = """SELECT table_catalog, udt_name, character_maximum_length, column_default,
+                format_type(atttypid, atttypmod)
+            FROM information_schema.columns
+            JOIN information_schema.tables USING (table_catalog, table_name)
+            JOIN pg_database ON datname = table_catalog AND datname = current_database()
+            JOIN pg_attribute ON attrelid = 'sized'::regclass AND attname = column_name
+            WHERE table_name = 'sized' ORDER BY attnum"""
+        columns = [
+            ("shop", "varchar", 30, "'x'", "character varying(30)"),
+            ("shop", "varchar", None, None, "character varying"),
+            ("shop", "bpchar", 3, None, "character(3)"),
+        ]
+        expect(shop.execute(query).fetchall(), columns)
+        query = "SELECT definition FROM pg_views WHERE viewname = 'filtered'"
+        expect(shop.execute(query).fetchall(), [("SELECT a FROM sized WHERE b = 'y'",)])
+
+
 async def with_asyncpg():
     connection = await asyncpg.connect(DSN)
     await a_cast_gives_a_parameter_its_type(connection)
@@ -228,4 +250,5 @@ with psycopg.connect(DSN, autocommit=True) as opened:
     copy_reads_the_arrays_that_it_writes(opened)
 a_newer_protocol_version_is_negotiated_down()
 asyncio.run(with_asyncpg())
+the_catalog_has_the_database_and_the_declared_types()
 print("all is well")

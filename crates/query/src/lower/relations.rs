@@ -30,6 +30,7 @@ use super::literals::literal_as;
 use super::result::{MARK, with_catalog_type};
 use super::shared::Shared;
 use super::usage::Usage;
+use crate::catalog::postgres::is_catalog_scan;
 
 /// The letters of a column's name that its name in a plan keeps.
 const NAME_LETTERS_MAX: usize = 24;
@@ -135,18 +136,20 @@ impl<'a> Relations<'a> {
             Op::Unit => return Builder::empty(true).build(),
             Op::Scan { table, columns, .. } => {
                 let scan = &self.catalog.scans[*table];
-                (
-                    Builder::scan(
-                        scan.name.clone(),
-                        provider_as_source(Arc::clone(&scan.provider)),
-                        None,
-                    )?,
-                    columns,
-                )
+                // Tools join many wide catalog tables, and each column slows planning.
+                let is_pruned = is_catalog_scan(&scan.name);
+                let (positions, kept): (Vec<usize>, Vec<ColumnId>) = columns
+                    .iter()
+                    .copied()
+                    .enumerate()
+                    .filter(|(nth, id)| !is_pruned || *nth == 0 || self.usage.read.contains(id))
+                    .unzip();
+                let source = provider_as_source(Arc::clone(&scan.provider));
+                (Builder::scan(scan.name.clone(), source, is_pruned.then_some(positions))?, kept)
             }
             Op::Values { columns, rows } => {
                 let name = TableReference::bare(format!("*values*{}", columns[0].0));
-                (self.values(rows)?.alias(name)?, columns)
+                (self.values(rows)?.alias(name)?, columns.clone())
             }
             Op::WorkTable { id, columns } => {
                 return self.renamed(self.work_tables.borrow()[id].clone(), columns);
@@ -162,7 +165,7 @@ impl<'a> Relations<'a> {
             }
             op => return self.unary(op, input(0)?),
         };
-        self.scanned.borrow_mut().extend(ids.iter().copied().zip(leaf.schema().columns()));
+        self.scanned.borrow_mut().extend(ids.into_iter().zip(leaf.schema().columns()));
         leaf.build()
     }
 

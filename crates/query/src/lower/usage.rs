@@ -8,7 +8,7 @@ use alluvium_sql::{ColumnId, ColumnSet, Computed, Expr, Internal, Kind, Op, Rel}
 
 #[derive(Default)]
 pub(super) struct Usage {
-    read: ColumnSet,
+    pub(super) read: ColumnSet,
     pub(super) copies: BTreeMap<usize, usize>,
 }
 

@@ -90,6 +90,12 @@ fn synonym(before: &[&Token], rest: &[&Token]) -> Option<(usize, Vec<Token>)> {
         ([.., trim, Token::LParen], [from, ..]) if is(from, "from") && is(trim, "trim") => {
             (1, Vec::new())
         }
+        // No table inherits from another.
+        ([.., from], [only, Token::Word(_), Token::Period, ..])
+            if is(only, "only") && is(from, "from") =>
+        {
+            (1, Vec::new())
+        }
         (_, [operator, Token::LParen, schema, Token::Period, name, Token::RParen, any, ..])
             if is(operator, "operator") && is(schema, "pg_catalog") && is(any, "all any some") =>
         {

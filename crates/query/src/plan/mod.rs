@@ -16,7 +16,8 @@ use datafusion::sql::parser::Statement as Tree;
 use crate::cache::results::ResultLookup;
 use crate::catalog::QueryCatalog;
 use crate::catalog::postgres::{
-    definitions, object_functions, oid_aliases, privileges, settings, user_functions,
+    definitions, object_functions, oid_aliases, privileges, scans_only_catalog, settings,
+    user_functions,
 };
 use crate::error::Error;
 use crate::exec::cancellation::CancelFlag;
@@ -113,6 +114,7 @@ impl Planner {
         let plan = lower::statement(&statement, &state).map_err(recovered)?;
         // One partition keeps changes in log order.
         if is_point_lookup(&plan).map_err(recovered)?
+            || scans_only_catalog(&plan).map_err(recovered)?
             || crate::changes::is_read_by(&plan).map_err(recovered)?
         {
             state.config_mut().options_mut().execution.target_partitions = 1;

@@ -86,6 +86,10 @@ pub(super) fn all() -> Vec<ScalarUDF> {
         })
         .returning(DataType::Int32)
         .into(),
+        Plain::of_texts(("pg_encoding_to_char", 1..=1), |row| {
+            Ok(row[0].map(|it| if it.parse() == Ok(UTF8) { "UTF8" } else { "" }.to_owned()))
+        })
+        .into(),
         // Owning an object grants no privilege.
         Plain::new(("acldefault", 2..=2), text_array(), |_, rows| {
             Ok(new_null_array(&text_array(), rows))

@@ -4,8 +4,13 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use datafusion::catalog::{MemTable, MemoryCatalogProvider, SchemaProvider, TableProvider};
+use datafusion::common::TableReference;
+use datafusion::common::tree_node::TreeNodeRecursion;
+use datafusion::datasource::cte_worktable::CteWorkTable;
+use datafusion::datasource::source_as_provider;
 use datafusion::error::{DataFusionError, Result as PlanResult};
 use datafusion::execution::context::SessionState;
+use datafusion::logical_expr::LogicalPlan;
 use datafusion::prelude::SessionContext;
 use datafusion_pg_catalog::pg_catalog::context::EmptyContextProvider;
 use datafusion_pg_catalog::pg_catalog::setup_pg_catalog;
@@ -65,6 +70,28 @@ impl Compatibility {
         let constant = constant.expect("it was just registered");
         Ok((context.state(), Self { constant }))
     }
+}
+
+/// Returns whether a scan of a plan, by its name, is of a catalog table.
+pub(crate) fn is_catalog_scan(name: &TableReference) -> bool {
+    name.table().split_once('.').is_some_and(|(schema, _)| schema == PG_CATALOG)
+}
+
+/// Returns whether a plan scans only catalog tables. Partitioning them costs more than it saves.
+pub(crate) fn scans_only_catalog(plan: &LogicalPlan) -> PlanResult<bool> {
+    let mut is_catalog = false;
+    plan.apply_with_subqueries(|node| {
+        if let LogicalPlan::TableScan(scan) = node
+            && !source_as_provider(&scan.source)?.is::<CteWorkTable>()
+        {
+            is_catalog = is_catalog_scan(&scan.table_name);
+            if !is_catalog {
+                return Ok(TreeNodeRecursion::Stop);
+            }
+        }
+        Ok(TreeNodeRecursion::Continue)
+    })?;
+    Ok(is_catalog)
 }
 
 /// The schema of Postgres' own tables in one query.
