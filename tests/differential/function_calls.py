@@ -24,6 +24,7 @@ string_to_array(<text>, <part>[|, <part>])
 format(<format>, <quoted>, <int>)
 [num_nulls|num_nonnulls](<text>, <int>, <jsonb>)
 to_hex([<bigint>|<int>])
+ROW(<quoted>, <int>, <bool>, <texts>)::text
 """
 
 BYTES = r"""
@@ -38,6 +39,7 @@ convert_to(<text>, <charset>)
 [set_byte|set_bit](<bytes>, <small>, <count>)
 substr(<bytes>, <small>[|, <small>])
 ~<written_bytes>::bytea
+[btrim|ltrim|rtrim](<bytes>, <bytes>)
 """
 
 PATTERNS = r"""
@@ -50,6 +52,8 @@ regexp_replace(<text>, <pattern>, <replacement>[|, <flags>|, <small>|, <nth>, <c
 ~regexp_count(<text>, <pattern>[|, <small>|, <nth>, <flags>])
 regexp_substr(<text>, <pattern>[|, <small>, <nth>|, <nth>, 1, <flags>, <count>])
 ~regexp_instr(<text>, <pattern>[|, <small>, <nth>|, <nth>, 1, <count>, <flags>, <count>])
+~<text> SIMILAR TO <like>[| ESCAPE '!']
+substring(<text> SIMILAR '_!"%!"_' ESCAPE '!')
 """
 
 NUMBERS = r"""
@@ -104,6 +108,9 @@ to_char([<interval>|<time>], <interval_template>)
 <written_date>::date
 <written_timestamp>::[date|timestamp|timestamptz]
 <written_interval>::interval
+<interval>::interval [year|month|day to hour|minute|second(1)]
+[<timestamp>::timestamp|<timestamptz>::timestamptz]([1|4])
+timezone(INTERVAL '-90 minutes', [<timestamp>|<timestamptz>])
 """
 
 # Each is used to write a timestamp, and to read it again.
@@ -165,6 +172,7 @@ jsonb_set_lax(<jsonb>, <path>, NULL, true, '[delete_key|return_target|raise_exce
 [json|jsonb]_build_object(<key>, <json>, <int>, <ints>)
 [json|jsonb]_object(<texts>[|, <texts>])
 array_to_json(<ints>[|, <bool>])
+[jsonb_contains|jsonb_contained](<jsonb>, <jsonb>)
 """
 
 # These run over all generated rows, which `n` numbers.
@@ -178,6 +186,8 @@ mode() WITHIN GROUP (ORDER BY [<small>|<part>][| DESC])
 percentile_disc([0|0.3|1]) WITHIN GROUP (ORDER BY [<decimal>|<text>|<interval> DESC])
 percentile_cont([0.5|0.95]) WITHIN GROUP (ORDER BY [<bigint>|<decimal> DESC|<interval>])
 [percentile_cont|percentile_disc](ARRAY[0.25, NULL, 0.75]) WITHIN GROUP (ORDER BY <int>)
+[sum|avg](<interval>)
+[rank|dense_rank|percent_rank|cume_dist](1, 'a') WITHIN GROUP (ORDER BY <small>[| DESC], <part>)
 """
 
 

@@ -325,7 +325,7 @@ impl<'a> Relations<'a> {
             Arc::new(CteWorkTable::new(&name, Arc::new(Schema::new(Vec::from_iter(fields)))));
         let scan = Builder::scan(name.as_str(), provider_as_source(table), None)?.build()?;
         self.work_tables.borrow_mut().insert(id, scan);
-        let step = self.lower(&rel.inputs[1])?;
+        let step = crate::semantics::with_nullable_conditions(self.lower(&rel.inputs[1])?)?;
         self.work_tables.borrow_mut().remove(&id);
         self.renamed(first.to_recursive_query(name, step, !is_all)?.build()?, &rel.columns())
     }

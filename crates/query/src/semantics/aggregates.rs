@@ -63,6 +63,10 @@ pub(super) fn guard_arguments(
     schema: &DFSchema,
 ) -> PlanResult<bool> {
     match (name, args) {
+        // DataFusion cannot compare such elements, and keeps the first value.
+        ("min" | "max", [value]) if matches!(type_of(value, schema), DataType::List(of) if of.data_type().is_nested()) => {
+            Err(super::unsupported("min or max of nested arrays; use ORDER BY with LIMIT 1"))
+        }
         ("count", args) if is_distinct => keys::keys(args, schema),
         (_, [value, ..]) if is_distinct || matches!(name, "min" | "max") => {
             keys::normalize(value, schema)

@@ -134,7 +134,7 @@ struct Frames {
 
 impl Frames {
     fn peers(&mut self, columns: &[ArrayRef]) -> PlanResult<Range<usize>> {
-        if self.row == 0 {
+        if self.row == 0 && self.count + 1 < columns.len() {
             self.groups = partition(&columns[self.count + 1..])?.ranges();
         }
         let group = self.groups.get(self.groups.partition_point(|it| it.end <= self.row));

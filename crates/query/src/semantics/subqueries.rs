@@ -13,6 +13,7 @@ use datafusion::arrow::datatypes::{DataType, Int64Type};
 use datafusion::arrow::row::{RowConverter, SortField};
 use datafusion::common::{DFSchema, exec_err};
 use datafusion::error::Result as PlanResult;
+use datafusion::logical_expr::LogicalPlan;
 use datafusion::logical_expr::{Expr, ExprSchemable as _, lit};
 
 use alluvium_sql::Internal;
@@ -166,4 +167,15 @@ impl Function for RowCount {
             _ => Ok(Arc::clone(&args[0])),
         }
     }
+}
+
+/// Declares the boolean columns of a recursive term nullable. The simplifier turns a `CASE` into a
+/// condition that seems so, which the recursion would refuse.
+pub(crate) fn with_nullable_conditions(term: LogicalPlan) -> PlanResult<LogicalPlan> {
+    let schema = Arc::clone(term.schema());
+    let list = schema.iter().map(|column| match column.1.data_type() {
+        DataType::Boolean => Nullable.call(vec![column.into()]).alias(column.1.name()),
+        _ => column.into(),
+    });
+    datafusion::logical_expr::builder::project(term, list)
 }
