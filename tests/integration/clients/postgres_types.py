@@ -151,6 +151,8 @@ def a_newer_protocol_version_is_negotiated_down():
 
 
 async def a_cast_gives_a_parameter_its_type(connection):
+    # asyncpg looks up all array types of a statement in one catalog query.
+    await connection.prepare("SELECT " + ", ".join(f"NULL::{name}[]" for name in SAMPLES))
     for name, value in SAMPLES.items():
         for suffix, argument in (("", value), ("[]", [value, None]), ("[]", []), ("[]", None)):
             statement = await connection.prepare(f"SELECT $1::{name}{suffix}")

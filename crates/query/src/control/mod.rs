@@ -222,9 +222,14 @@ fn words(tokens: &[TokenWithSpan]) -> impl Iterator<Item = &Token> {
 
 fn parsed(text: &str, tokens: &[TokenWithSpan]) -> Result<Control, Error> {
     let end = tokens.last().map_or(Location::new(1, 1), |token| token.span.end);
-    let mut parser = Parser::new(&DIALECT).with_tokens_with_locations(tokens.to_vec());
-    let parsed = parser.parse_statement().map_err(|error| syntax(error.into(), end))?;
-    of_statement(text, parsed)
+    let parse = |tokens| Parser::new(&DIALECT).with_tokens_with_locations(tokens).parse_statement();
+    let parsed = match words(tokens).next() {
+        Some(Token::Word(first)) if first.keyword == Keyword::DECLARE => {
+            crate::parse::synonyms::parse(tokens.to_vec(), parse)
+        }
+        Some(_) | None => parse(tokens.to_vec()),
+    };
+    of_statement(text, parsed.map_err(|error| syntax(error.into(), end))?)
 }
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "the parser knows more than connections need")]

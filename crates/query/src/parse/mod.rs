@@ -40,7 +40,7 @@ pub(crate) mod relation;
 mod sources;
 pub(crate) mod statement;
 pub(crate) mod substitution;
-mod synonyms;
+pub(crate) mod synonyms;
 mod syntax_error;
 pub(crate) mod table_calls;
 pub(crate) mod unsupported;

@@ -33,7 +33,7 @@ fn ends_operand(token: &Token) -> bool {
 }
 
 /// Parses tokens with their synonyms replaced, or else as they are.
-pub(super) fn parse<T, E>(
+pub(crate) fn parse<T, E>(
     tokens: Vec<TokenWithSpan>,
     parse: impl Fn(Vec<TokenWithSpan>) -> Result<T, E>,
 ) -> Result<T, E> {
