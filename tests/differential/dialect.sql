@@ -16,6 +16,10 @@ SELECT 1e308::float8 * 10
 SELECT sqrt(-1::float8)
 SELECT ln(0::float8)
 SELECT 1e20::float8::text, 'x' || 2::float8, '\x61'::bytea::text, INTERVAL '36 hours'::text, concat_ws('-', true, 1::real), TIME '01:02:03.5'::text
+CREATE TABLE prices (id INT PRIMARY KEY, f FLOAT)
+INSERT INTO prices VALUES (1, 2.5)
+DELETE FROM prices WHERE round(f + 2) = 5 OR sqrt(f * f)::int = 3
+DROP TABLE prices
 -- Documents.
 CREATE TABLE docs (id INT PRIMARY KEY, doc JSONB)
 INSERT INTO docs VALUES (1, '10'), (2, '9.50'), (3, '9.5'), (4, '-1'), (5, '-1.5'), (6, '"z"'), (7, 'null'), (8, '[]'), (9, '[3]'), (10, '[1, 2]'), (11, '{"b": 1.0}'), (12, '{"b": 1}'), (13, 'true'), (14, '"1.0"'), (15, NULL)

@@ -3,6 +3,7 @@
 //! Every part of a statement is read as of the request's log index, or of an earlier one that the
 //! statement names with `AS OF`.
 
+use crate::parse::as_of::require_offsets;
 use crate::parse::statement::Statement;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -243,6 +244,9 @@ impl QueryEngine {
         sql: &Statement,
         request: QueryRequest,
     ) -> Result<QueryStream, Error> {
+        if request.pending.zone.is_some() {
+            require_offsets(sql.words())?;
+        }
         let by_key = KeySelect::read(sql);
         let lane = if by_key.is_some() { &self.streaming } else { self.lane_of(sql) };
         let default = Duration::from_millis(self.config.default_timeout_ms);

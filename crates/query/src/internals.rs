@@ -36,6 +36,8 @@ pub use crate::view::redaction::{STARS, hashed, masked};
 pub use alluvium_functions::quoted_if_needed;
 
 /// Returns the SQL of a query that was derived from a write.
-pub fn derived_sql(query: &crate::Statement) -> Result<String, crate::Error> {
+pub fn derived_sql(
+    query: &crate::parse::statement::Statement,
+) -> Result<String, crate::error::Error> {
     Ok(crate::parse::printed(&query.query()?))
 }

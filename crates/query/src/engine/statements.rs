@@ -1,5 +1,6 @@
 //! Analyzes statements against the catalog, without running them.
 
+use crate::parse::as_of::require_offsets;
 use crate::parse::statement::Statement;
 use crate::scope::QueryScope;
 use std::sync::Arc;
@@ -84,6 +85,9 @@ impl QueryEngine {
             }),
         );
         let memory_bytes = self.config.memory_bytes;
+        if pending.zone.is_some() {
+            require_offsets(sql.words())?;
+        }
         let lane = if rights.everywhere(Role::Admin) { &self.admin } else { &self.streaming };
         self.plan(lane, move || async move {
             Box::pin(planner.change((ParsedChange::new(&sql)?, is_general), &scope, memory_bytes))

@@ -44,9 +44,9 @@ impl Version {
         let tag = |name: String| is_tag_name(&name).then_some((Self::Tag(name), 2));
         match (&tokens.first()?.token, tokens.get(1).map(|it| &it.token)) {
             (Token::Number(digits, false), _) => Some((Self::Index(parse_index(digits)?), 1)),
-            (Token::SingleQuotedString(text), _) => Some((Self::of_time(text)?, 1)),
+            (Token::SingleQuotedString(text), _) => Some((Self::of_time(text, chrono::Utc)?, 1)),
             (_, Some(Token::SingleQuotedString(text))) if is_time => {
-                Some((Self::of_time(text)?, 2))
+                Some((Self::of_time(text, chrono::Utc)?, 2))
             }
             (_, Some(Token::SingleQuotedString(name))) if words.is(0, "TAG") => tag(name.clone()),
             (_, Some(Token::Word(word))) if words.is(0, "TAG") => {
@@ -56,9 +56,9 @@ impl Version {
         }
     }
 
-    /// A time without an offset is in UTC, and may omit the seconds.
-    fn of_time(text: &str) -> Option<Self> {
-        let parse = |text: &str| string_to_datetime(&chrono::Utc, text).ok();
+    /// A time without an offset is in `zone`, and may omit the seconds.
+    fn of_time(text: &str, zone: impl chrono::TimeZone) -> Option<Self> {
+        let parse = |text: &str| string_to_datetime(&zone, text).ok();
         let time = parse(text).or_else(|| parse(&format!("{text}:00")))?;
         Some(Self::Time(time.timestamp_millis()))
     }
@@ -102,6 +102,26 @@ impl VersionedName {
             None => self.name.clone(),
         }
     }
+}
+
+/// Refuses a point in time without an offset. It is read in UTC, which a session of another zone
+/// would not expect.
+pub(crate) fn require_offsets(tokens: &[TokenWithSpan]) -> Result<(), Error> {
+    let (words, east) =
+        (Cursor::new(tokens), chrono::FixedOffset::east_opt(3_600).expect("an hour"));
+    for at in (2..tokens.len())
+        .filter(|at| words.is(0, "RESTORE") || (words.is(at - 2, "AS") && words.is(at - 1, "OF")))
+    {
+        if let Some((time @ Version::Time(_), length)) = Version::read(&tokens[at..])
+            && let Token::SingleQuotedString(text) = &tokens[at + length - 1].token
+            && Version::of_time(text, east) != Some(time)
+        {
+            return Err(crate::error::unsupported(format!(
+                "the local time '{text}' in AS OF; add its offset"
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Takes a word apart that [`VersionedName::join`] made, or a plain one.

@@ -4,6 +4,7 @@
 //! tells them from the doubles that PostgreSQL has too.
 
 use crate::mode::SqlMode;
+use datafusion::logical_expr::EmptyRelation;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::DataType;
@@ -83,7 +84,8 @@ impl<'a> Scope<'a> {
     }
 
     pub(super) fn of_columns(schema: DFSchema, typing: &'a Typing) -> Self {
-        Self { schema, mode: typing.mode.clone(), typing, inputs: Vec::new() }
+        let row = EmptyRelation { produce_one_row: false, schema: Arc::new(schema) };
+        Self::over(vec![Arc::new(LogicalPlan::EmptyRelation(row))], typing)
     }
 
     pub(super) fn operand<'e>(&self, expr: &'e mut Expr) -> Operand<'e> {

@@ -178,9 +178,7 @@ pub(crate) fn fix_instants(
         };
         let instant = cast_in(&text.to_array()?, to, &"UTC".into())?;
         if is_new && *instant != *cast_in(&text.to_array()?, to, &zone)? {
-            return Err(unsupported(&format!(
-                "the time '{text}' in a view, unless the time zone is UTC; add its offset"
-            )));
+            return Err(unsupported(&format!("the local time '{text}' in a view; add its offset")));
         }
         *expr = lit(ScalarValue::try_from_array(&instant, 0)?);
         Ok(true)

@@ -5,6 +5,7 @@
 use crate::mode::SqlMode;
 use alluvium_state_machine::{Previewed, View};
 use alluvium_types::DatasetOptions;
+use arrow::compute::concat_batches;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -22,6 +23,9 @@ use alluvium_types::{
 
 use super::{DatasetAt, SharedView};
 use crate::error::Error;
+
+/// The size up to which batches of added rows are joined.
+const JOINED_BYTES_MAX: u64 = 64 * 1024;
 
 /// The changes of a transaction, by dataset.
 #[derive(Debug, Clone, Default)]
@@ -218,10 +222,22 @@ impl Pending {
     }
 
     /// Adds rows, which have the dataset's columns.
-    pub fn add(&mut self, dataset: DatasetKey, batch: RecordBatch) {
-        if 0 < batch.num_rows() {
-            self.changed.entry(dataset).or_default().rows.push(batch);
+    pub fn add(&mut self, dataset: DatasetKey, mut batch: RecordBatch) {
+        if batch.num_rows() == 0 {
+            return;
         }
+        // Each later statement scans the batches, so small ones are joined as they double.
+        let added = &mut self.changed.entry(dataset).or_default().rows;
+        while let Some(last) = added.last()
+            && last.num_rows() <= batch.num_rows()
+            && last.schema() == batch.schema()
+            && rows::slice_bytes(last) + rows::slice_bytes(&batch) <= JOINED_BYTES_MAX
+            && let Ok(joined) = concat_batches(last.schema_ref(), [last, &batch])
+        {
+            added.pop();
+            batch = joined;
+        }
+        added.push(batch);
     }
 
     /// Hides all rows with these keys, those that were added here as well. `predicate` is what found them, if one did.

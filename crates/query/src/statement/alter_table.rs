@@ -78,13 +78,9 @@ impl Planner {
         (dataset, properties): (&DatasetAt, &mut Vec<(String, Property)>),
         within: (&Arc<QueryScope>, usize),
     ) -> Result<Vec<SchemaChange>, Error> {
+        use AlterTableOperation as Op;
         match operation {
-            AlterTableOperation::AddColumn {
-                if_not_exists,
-                column_def,
-                column_position: None,
-                ..
-            } => {
+            Op::AddColumn { if_not_exists, column_def, column_position: None, .. } => {
                 let (added, own) = self.field(column_def, within).await?;
                 let is_there = dataset.schema.fields.iter().any(|field| field.name == added.name);
                 let is_done = if_not_exists && is_there;
@@ -93,7 +89,7 @@ impl Planner {
                 );
                 Ok(if is_done { Vec::new() } else { vec![SchemaChange::Add(added)] })
             }
-            AlterTableOperation::DropColumn {
+            Op::DropColumn {
                 column_names,
                 if_exists,
                 // A view that uses the column still refuses the change, also with `CASCADE`.
@@ -109,11 +105,11 @@ impl Planner {
                 }
                 Ok(steps)
             }
-            AlterTableOperation::RenameColumn { old_column_name, new_column_name } => {
+            Op::RenameColumn { old_column_name, new_column_name } => {
                 let to = normalized(&new_column_name);
                 Ok(vec![SchemaChange::Rename { column: named(dataset, old_column_name)?, to }])
             }
-            AlterTableOperation::AlterColumn {
+            Op::AlterColumn {
                 column_name,
                 op: AlterColumnOperation::SetDataType { data_type, using: None, .. },
             } => {
@@ -121,7 +117,7 @@ impl Planner {
                 let altered = ColumnDef { name, data_type, options: Vec::new() };
                 self.retype(altered, (dataset, properties), within).await
             }
-            AlterTableOperation::AlterColumn {
+            Op::AlterColumn {
                 column_name,
                 op:
                     op @ (AlterColumnOperation::SetDefault { .. } | AlterColumnOperation::DropDefault),
@@ -137,10 +133,9 @@ impl Planner {
                 properties.push((column.clone(), Property::Default(column, text)));
                 Ok(Vec::new())
             }
-            AlterTableOperation::AddConstraint {
-                constraint: TableConstraint::ForeignKey(_),
-                ..
-            } => Err(unsupported("a foreign key")),
+            Op::AddConstraint { constraint: TableConstraint::ForeignKey(_), .. } => {
+                Err(unsupported("a foreign key"))
+            }
             other => Err(unsupported(format!("ALTER TABLE ... {other}"))),
         }
     }

@@ -3,6 +3,8 @@
 
 #![expect(clippy::wildcard_enum_match_arm, reason = "few nodes name a column or a table")]
 
+use crate::snapshot::DatasetAt;
+use alluvium_types::{Field, Schema};
 use datafusion::sql::sqlparser::ast::AccessExpr;
 use datafusion::sql::sqlparser::tokenizer::Span;
 use std::ops::ControlFlow;
@@ -140,21 +142,21 @@ impl Planner {
             rows.select(typed.enumerate().map(|(nth, it)| build::item(it, &captured_name(nth))));
         let captured =
             table_schema(&self.plan(&target.query(typed), scope, memory_bytes).await?.columns)?;
-        let mut all =
-            alluvium_types::Schema { key_columns: Vec::new(), ..target.dataset.schema.clone() };
-        let ids = (target.dataset.record.next_field..).map(FieldId);
-        all.fields.extend(
-            captured
-                .fields
-                .into_iter()
-                .zip(ids)
-                .map(|(field, id)| alluvium_types::Field { id, ..field }),
-        );
-        change.returned = Some(all);
+        change.returned = Some(appended(&target.dataset, captured));
         change.returning = Some(scope.derive(
             Rows::of(build::table(vec![build::name(RETURNED_TABLE)], Some(own))).select(list),
         ));
         Ok(())
+    }
+}
+
+/// Returns the columns of a table, followed by others.
+fn appended(table: &DatasetAt, others: Schema) -> Schema {
+    let ids = (table.record.next_field..).map(FieldId);
+    let others = others.fields.into_iter().zip(ids).map(|(field, id)| Field { id, ..field });
+    Schema {
+        fields: table.schema.fields.iter().cloned().chain(others).collect(),
+        key_columns: Vec::new(),
     }
 }
 
