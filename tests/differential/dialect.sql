@@ -15,6 +15,7 @@ SELECT x / 0 FROM (VALUES (1::float8)) v (x)
 SELECT 1e308::float8 * 10
 SELECT sqrt(-1::float8)
 SELECT ln(0::float8)
+SELECT ARRAY[1::float8, NULL], array_to_string(ARRAY[true, NULL], ','), array_to_string(ARRAY[TIMESTAMPTZ '2024-06-01'], ',')
 SELECT 1e20::float8::text, 'x' || 2::float8, '\x61'::bytea::text, INTERVAL '36 hours'::text, concat_ws('-', true, 1::real), TIME '01:02:03.5'::text
 CREATE TABLE prices (id INT PRIMARY KEY, f FLOAT)
 INSERT INTO prices VALUES (1, 2.5)

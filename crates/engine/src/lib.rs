@@ -140,8 +140,8 @@ pub use {
     },
     alluvium_query::{
         Control, Copy, CopyFormat, CopyRows, Described, IndexInfo, Literal, Modes, NewView,
-        ParameterPlaces, Setting, Spoken, SqlMode, Statement, bind, discarded, is_change, is_transactional,
-        list_of, parameters, settings_within, statements,
+        ParameterPlaces, Setting, Spoken, SqlMode, Statement, bind, discarded, is_change,
+        is_transactional, list_of, parameters, settings_within, statements,
     },
     alluvium_rows::cast::{ArrayLiteral, Zone, cast, parse_interval, plain_decimal, with_zone},
     alluvium_rows::formatted::canonical_text,

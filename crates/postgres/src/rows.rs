@@ -4,6 +4,7 @@
 //! described.
 
 use alluvium_engine::{Dialect, SqlMode};
+use pgwire::api::Type;
 use pgwire::api::results::FieldFormat;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -202,12 +203,14 @@ impl Rows {
     fn in_text_form(&self, values: ArrayRef, sent: &FieldInfo) -> Result<ArrayRef, String> {
         match &self.mode {
             _ if sent.format() == FieldFormat::Binary
-                || *sent.datatype() == pgwire::api::Type::NUMERIC =>
+                || [Type::NUMERIC, Type::NUMERIC_ARRAY].contains(sent.datatype()) =>
             {
                 Ok(values)
             }
-            SqlMode { dialect: Dialect::Postgresql, .. } if values.data_type().is_floating() => {
-                self.mode.assign(&values, &DataType::Utf8)
+            SqlMode { dialect: Dialect::Postgresql, .. }
+                if crate::types::leaf(values.data_type()).is_floating() =>
+            {
+                self.mode.printed(&values)
             }
             SqlMode { zone: Some(zone), .. } => {
                 let to = alluvium_engine::with_zone(values.data_type(), zone);

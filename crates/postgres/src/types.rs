@@ -63,7 +63,7 @@ pub(crate) fn canonical(data_type: &DataType) -> DataType {
 }
 
 /// Returns the type of the innermost elements of a canonical list, or any other type itself.
-fn leaf(data_type: &DataType) -> &DataType {
+pub(crate) fn leaf(data_type: &DataType) -> &DataType {
     match data_type {
         DataType::List(element) if !is_vector(data_type) => leaf(element.data_type()),
         other => other,

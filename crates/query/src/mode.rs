@@ -1,5 +1,7 @@
 //! What a statement's results depend on besides its text and the data (ADR 0067).
 
+use arrow::array::{AsArray as _, ListArray};
+use arrow::datatypes::Field;
 use std::sync::Arc;
 
 use alluvium_functions::Type;
@@ -52,22 +54,40 @@ impl SqlMode {
         }
     }
 
+    /// Returns PostgreSQL's text for each value, or for each element of lists.
+    ///
+    /// # Errors
+    /// If a time is out of range.
+    pub fn printed(&self, values: &ArrayRef) -> Result<ArrayRef, String> {
+        if let Some(lists) = values.as_list_opt::<i32>() {
+            let (_, offsets, elements, nulls) = lists.clone().into_parts();
+            let texts = self.printed(&elements)?;
+            let field = Field::new_list_field(texts.data_type().clone(), true);
+            return Ok(Arc::new(ListArray::new(field.into(), offsets, texts, nulls)));
+        }
+        let from = values.data_type();
+        let local = cast(
+            values,
+            &self.zone_for(from).map_or_else(|| from.clone(), |it| with_zone(from, &it)),
+        )
+        .map_err(|error| error_message(&error))?;
+        let print = alluvium_functions::resolve("array_out", &[Type::of(from, None)])
+            .ok_or("the type has no text")?;
+        print.evaluate(&[local], values.len(), &DataType::Utf8).map_err(|error| error.to_string())
+    }
+
     /// Converts values for a column, as `INSERT`, `UPDATE` and `COPY` do.
     ///
     /// # Errors
     /// Why the column cannot hold one of the values.
     pub fn assign(&self, values: &ArrayRef, to: &DataType) -> Result<ArrayRef, String> {
         let from = values.data_type();
-        let zone = self.zone_for(to).or_else(|| self.zone_for(from));
-        if self.is_postgresql() && to.is_string() && has_other_text(from) {
-            let local = cast(values, &zone.map_or_else(|| from.clone(), |it| with_zone(from, &it)));
-            let print = alluvium_functions::resolve("array_out", &[Type::of(from, None)]);
-            let print = print.expect("it takes any type");
-            let texts =
-                print.evaluate(&[local.map_err(|it| error_message(&it))?], values.len(), to);
-            return texts.map_err(|error| error.to_string());
+        if self.is_postgresql() && *to == DataType::Utf8 && has_other_text(from) {
+            return self.printed(values);
         }
-        let Some(zone) = zone else { return assign(values, to) };
+        let Some(zone) = self.zone_for(to).or_else(|| self.zone_for(from)) else {
+            return assign(values, to);
+        };
         // The types alone may be refused.
         assign(&values.slice(0, 0), to)?;
         cast_in(values, to, &zone).map_err(|error| error_message(&error))

@@ -141,11 +141,16 @@ pub struct Call {
     pub ignores_nulls: Option<bool>,
     pub order: Vec<Order>,
     pub frame: Option<WindowFrame>,
-pub exclusion: Option<Exclusion>, }
+    pub exclusion: Option<Exclusion>,
+}
 
 /// The rows that `EXCLUDE` removes from a window frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum Exclusion { CurrentRow, Group, Ties }
+pub enum Exclusion {
+    CurrentRow,
+    Group,
+    Ties,
+}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Order {

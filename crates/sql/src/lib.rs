@@ -26,6 +26,8 @@ pub use bind::{
 pub use catalog::{Catalog, FunctionKind, Table};
 pub use columns::{Column, ColumnId, ColumnSet, Columns};
 pub use error::Error;
-pub use expr::{Call, Exclusion, Expr, Internal, Kind, Literal, Order, SortKey, SubqueryKind, Unary};
+pub use expr::{
+    Call, Exclusion, Expr, Internal, Kind, Literal, Order, SortKey, SubqueryKind, Unary,
+};
 pub use rel::{Aggregate, Computed, JoinKind, Op, Rel};
 pub use types::{UNSIZED_NUMERIC, declared_type, field_of, format_named};

@@ -124,7 +124,6 @@ fn the_clients_guide_runs() {
 fn the_guides_that_need_a_server_run() {
     // The export guide uses a table of the SQL guide.
     let pages = [
-        "docs/guides/dialects.md",
         "docs/guides/sql.md",
         "docs/guides/views.md",
         "docs/guides/time-travel.md",
@@ -136,6 +135,7 @@ fn the_guides_that_need_a_server_run() {
         "docs/guides/search.md",
         "docs/guides/lance.md",
         "docs/guides/indexes.md",
+        "docs/guides/dialects.md",
     ];
     run(SERVER, &pages);
 }

@@ -7,6 +7,7 @@
 
 use crate::mode::SqlMode;
 use alluvium_types::Dialect;
+use datafusion::common::TableReference;
 use std::collections::BTreeSet;
 
 use datafusion::arrow::datatypes::DataType;
@@ -107,4 +108,9 @@ fn from_binder(error: BindError) -> DataFusionError {
         }
     };
     own.into()
+}
+
+/// Returns whether a scan of a plan, by its name, is of a catalog table.
+pub(crate) fn is_catalog_scan(name: &TableReference) -> bool {
+    name.table().split_once('.').is_some_and(|(schema, _)| schema == "pg_catalog")
 }

@@ -26,11 +26,11 @@ use alluvium_sql::{Bound, ColumnId, Columns, Computed, JoinKind, Kind, Op, Rel};
 
 use super::catalog::SessionCatalog;
 use super::expressions::{Exprs, Purpose, sort_key};
+use super::is_catalog_scan;
 use super::literals::literal_as;
 use super::result::{MARK, with_catalog_type};
 use super::shared::Shared;
 use super::usage::Usage;
-use crate::catalog::postgres::is_catalog_scan;
 
 /// The letters of a column's name that its name in a plan keeps.
 const NAME_LETTERS_MAX: usize = 24;

@@ -17,26 +17,21 @@ use futures::StreamExt as _;
 use alluvium_rows::formatted::{format_of, marked};
 use alluvium_sql::CatalogType;
 
-use crate::Described;
-
 /// Begins the suffix.
 pub(super) const MARK: char = '\u{2}';
 
 /// The metadata of a result column that has a type of `pg_catalog`.
 const TYPE_OID: &str = "alluvium.pg_type";
 
-impl Described {
-    /// Returns the OID of a result column's type, if that is `"char"` or `oid[]`.
-    #[must_use]
-    pub fn type_oid(column: &Field) -> Option<u32> {
-        column.metadata().get(TYPE_OID)?.parse().ok()
-    }
+/// Returns the OID of a result column's type, if that is `"char"` or `oid[]`.
+pub(crate) fn type_oid(column: &Field) -> Option<u32> {
+    column.metadata().get(TYPE_OID)?.parse().ok()
+}
 
-    /// Returns whether a parameter of this type is an `oid[]`.
-    #[must_use]
-    pub fn is_oid_array(parameter: &DataType) -> bool {
-        CatalogType::of_array(parameter) == Some(CatalogType::OidArray)
-    }
+/// Returns whether a parameter of this type is an `oid[]`.
+
+pub(crate) fn is_oid_array(parameter: &DataType) -> bool {
+    CatalogType::of_array(parameter) == Some(CatalogType::OidArray)
 }
 
 /// Records the catalog type of an item of the final projection.
@@ -82,10 +77,7 @@ pub(crate) fn restore_columns(
     planned: &Schema,
 ) -> SendableRecordBatchStream {
     let mut schema = with_output_names(&answer.schema());
-    if planned
-        .fields()
-        .iter()
-        .any(|field| format_of(field).is_some() || Described::type_oid(field).is_some())
+    if planned.fields().iter().any(|field| format_of(field).is_some() || type_oid(field).is_some())
     {
         let fields = schema.fields().iter().zip(planned.fields()).map(|(field, planned)| {
             format_of(planned)

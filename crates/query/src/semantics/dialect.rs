@@ -1,5 +1,7 @@
 //! The rules of the PostgreSQL dialect that depend on the types of operands (ADR 0067).
 
+use crate::mode::SqlMode;
+use arrow::error::ArrowError;
 use std::sync::Arc;
 
 use alluvium_sql::{IN_DIALECT, UNSIZED_NUMERIC};
@@ -62,6 +64,21 @@ impl Function for WithoutYearZero {
     }
 }
 
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct PrintedElements(SqlMode);
+
+impl Function for PrintedElements {
+    const NAME: &'static str = "printed_elements";
+
+    fn result_type(&self, _first: &DataType) -> DataType {
+        DataType::new_list(DataType::Utf8, true)
+    }
+
+    fn evaluate(&self, args: &[ArrayRef]) -> PlanResult<ArrayRef> {
+        Ok(self.0.printed(&args[0]).map_err(ArrowError::CastError)?)
+    }
+}
+
 impl Scope<'_> {
     /// Gives the operands of a node the types that PostgreSQL computes it in.
     pub(super) fn adapt_operands(&self, expr: &mut Expr) -> PlanResult<bool> {
@@ -110,6 +127,7 @@ impl Scope<'_> {
                     let each = args.iter_mut().map(|arg| self.print(arg, is_printed));
                     each.collect::<PlanResult<Vec<_>>>()?.contains(&true)
                 }
+                ("array_to_string", [array, ..]) => self.print_elements(array),
                 ("quote_literal" | "quote_nullable", [value]) => {
                     self.print(value, has_other_text)?
                 }
@@ -168,6 +186,16 @@ impl Scope<'_> {
         replace(value, |value| call("array_out", vec![value]));
         self.localize_operands(value);
         self.resolve_call(value)
+    }
+
+    fn print_elements(&self, array: &mut Expr) -> bool {
+        let DataType::List(element) = type_of(array, &self.schema) else { return false };
+        let is_printed =
+            has_other_text(element.data_type()) || *element.data_type() == DataType::Boolean;
+        if is_printed {
+            replace(array, |array| PrintedElements(self.mode.clone()).call(vec![array]));
+        }
+        is_printed
     }
 
     fn sum_as_numeric(&self, function: &str, args: &mut [Expr]) -> bool {

@@ -1,10 +1,10 @@
 //! `pg_catalog`, `information_schema` and the functions that PostgreSQL drivers and tools call.
 
+use crate::lower::is_catalog_scan;
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use datafusion::catalog::{MemTable, MemoryCatalogProvider, SchemaProvider, TableProvider};
-use datafusion::common::TableReference;
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::datasource::cte_worktable::CteWorkTable;
 use datafusion::datasource::source_as_provider;
@@ -70,11 +70,6 @@ impl Compatibility {
         let constant = constant.expect("it was just registered");
         Ok((context.state(), Self { constant }))
     }
-}
-
-/// Returns whether a scan of a plan, by its name, is of a catalog table.
-pub(crate) fn is_catalog_scan(name: &TableReference) -> bool {
-    name.table().split_once('.').is_some_and(|(schema, _)| schema == PG_CATALOG)
 }
 
 /// Returns whether a plan scans only catalog tables. Partitioning them costs more than it saves.

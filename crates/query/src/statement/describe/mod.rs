@@ -38,6 +38,12 @@ pub struct Described {
 impl Described {
     /// The type of a parameter that is a UUID, which is bound as text. No column has this type.
     pub const UUID: DataType = DataType::LargeUtf8;
+
+    /// Returns the OID of a result column's type, if that is `"char"` or `oid[]`.
+    #[must_use]
+    pub fn type_oid(column: &arrow::datatypes::Field) -> Option<u32> {
+        lower::result::type_oid(column)
+    }
 }
 
 impl Planner {
