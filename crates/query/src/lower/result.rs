@@ -29,7 +29,6 @@ pub(crate) fn type_oid(column: &Field) -> Option<u32> {
 }
 
 /// Returns whether a parameter of this type is an `oid[]`.
-
 pub(crate) fn is_oid_array(parameter: &DataType) -> bool {
     CatalogType::of_array(parameter) == Some(CatalogType::OidArray)
 }

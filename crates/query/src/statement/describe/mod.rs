@@ -44,6 +44,12 @@ impl Described {
     pub fn type_oid(column: &arrow::datatypes::Field) -> Option<u32> {
         lower::result::type_oid(column)
     }
+
+    /// Returns whether a parameter of this type is an `oid[]`.
+    #[must_use]
+    pub fn is_oid_array(parameter: &DataType) -> bool {
+        lower::result::is_oid_array(parameter)
+    }
 }
 
 impl Planner {
