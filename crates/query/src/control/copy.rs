@@ -50,6 +50,7 @@ pub struct CopyFormat {
 
 pub(super) fn copy(
     source: CopySource,
+    query: &str,
     is_out: bool,
     target: &CopyTarget,
     format: Option<CopyFormat>,
@@ -61,9 +62,7 @@ pub(super) fn copy(
     let list =
         |columns: &[Ident]| columns.iter().map(Ident::to_string).collect::<Vec<_>>().join(", ");
     let rows = match (source, is_out) {
-        (CopySource::Query(query), true) => {
-            CopyRows::From { question: crate::parse::printed(&query) }
-        }
+        (CopySource::Query(_), true) => CopyRows::From { question: query.to_owned() },
         (CopySource::Table { table_name, columns }, true) => {
             let columns = if columns.is_empty() { "*".to_owned() } else { list(&columns) };
             CopyRows::From { question: format!("SELECT {columns} FROM {table_name}") }

@@ -2,6 +2,8 @@
 //!
 //! The connection that holds the session executes them.
 
+use std::ops::Range;
+
 use datafusion::sql::sqlparser::ast::{
     CloseCursor, ContextModifier, Declare, Expr, FetchDirection, Ident, Reset, Set, Statement,
     TransactionAccessMode, TransactionIsolationLevel, TransactionMode, Value,
@@ -222,18 +224,41 @@ fn words(tokens: &[TokenWithSpan]) -> impl Iterator<Item = &Token> {
 
 fn parsed(text: &str, tokens: &[TokenWithSpan]) -> Result<Control, Error> {
     let end = tokens.last().map_or(Location::new(1, 1), |token| token.span.end);
-    let parse = |tokens| Parser::new(&DIALECT).with_tokens_with_locations(tokens).parse_statement();
-    let parsed = match words(tokens).next() {
-        Some(Token::Word(first)) if first.keyword == Keyword::DECLARE => {
-            crate::parse::synonyms::parse(tokens.to_vec(), parse)
-        }
-        Some(_) | None => parse(tokens.to_vec()),
-    };
-    of_statement(text, parsed.map_err(|error| syntax(error.into(), end))?)
+    let (mut tokens, mut query) = (tokens.to_vec(), "");
+    // Only the planner reads all of our syntax, so it gets the query as it was written.
+    if let Some(range) = embedded_query(&tokens) {
+        // The locations in `tokens` count from the first statement of the request.
+        let local = tokens_of(text)?;
+        let bounds =
+            offsets(text, [range.start, range.end].map(|at| local[at - 1].span.end).into_iter());
+        query = text.get(bounds[0]..bounds[1]).expect("tokens end between characters").trim();
+        tokens.splice(range, tokens_of("SELECT 1")?);
+    }
+    let parsed = Parser::new(&DIALECT).with_tokens_with_locations(tokens).parse_statement();
+    of_statement(text, parsed.map_err(|error| syntax(error.into(), end))?, query)
+}
+
+/// Returns the positions of the query's tokens in `DECLARE .. FOR query` or `COPY (query)`.
+fn embedded_query(tokens: &[TokenWithSpan]) -> Option<Range<usize>> {
+    let keyword = first_keyword(tokens)?;
+    if keyword == Keyword::DECLARE {
+        let is_for = |it: &Token| matches!(it, Token::Word(word) if word.keyword == Keyword::FOR);
+        return Some(tokens.iter().position(|it| is_for(&it.token))? + 1..tokens.len());
+    }
+    if keyword != Keyword::COPY || words(tokens).nth(1) != Some(&Token::LParen) {
+        return None;
+    }
+    let start = tokens.iter().position(|it| it.token == Token::LParen)? + 1;
+    let mut depth = 1;
+    let length = tokens[start..].iter().position(|it| {
+        depth += i32::from(it.token == Token::LParen) - i32::from(it.token == Token::RParen);
+        depth == 0
+    })?;
+    Some(start..start + length)
 }
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "the parser knows more than connections need")]
-fn of_statement(text: &str, statement: Statement) -> Result<Control, Error> {
+fn of_statement(text: &str, statement: Statement, query: &str) -> Result<Control, Error> {
     match statement {
         Statement::StartTransaction { modes: said, .. } => Ok(Control::Begin(modes(&said))),
         Statement::Commit { chain: false, .. } => Ok(Control::Commit),
@@ -243,7 +268,7 @@ fn of_statement(text: &str, statement: Statement) -> Result<Control, Error> {
         }
         Statement::Savepoint { name } => Ok(Control::Savepoint(name.value)),
         Statement::ReleaseSavepoint { name } => Ok(Control::Release(name.value)),
-        Statement::Declare { stmts } => declare(stmts),
+        Statement::Declare { stmts } => declare(stmts, query),
         Statement::Fetch { name, direction, into: None, .. } => {
             Ok(Control::Fetch { name: name.value, count: count(&direction)? })
         }
@@ -273,7 +298,7 @@ fn of_statement(text: &str, statement: Statement) -> Result<Control, Error> {
         Statement::Discard { .. } => Ok(Control::Discard),
         Statement::UNLISTEN { .. } => Ok(Control::Unlisten),
         Statement::Copy { source, to, target, options, legacy_options, .. } => {
-            copy(source, to, &target, format(&options, &legacy_options)?)
+            copy(source, query, to, &target, format(&options, &legacy_options)?)
         }
         // SHOW TABLES and the like have rows.
         other if other.to_string().starts_with("SHOW") => Ok(Control::Question),
@@ -281,21 +306,16 @@ fn of_statement(text: &str, statement: Statement) -> Result<Control, Error> {
     }
 }
 
-fn declare(mut said: Vec<Declare>) -> Result<Control, Error> {
+fn declare(mut said: Vec<Declare>, query: &str) -> Result<Control, Error> {
     let only = said.pop().filter(|_| said.is_empty());
-    let Some(Declare { mut names, for_query: Some(question), scroll, hold, binary, .. }) = only
-    else {
+    let Some(Declare { mut names, for_query: Some(_), scroll, hold, binary, .. }) = only else {
         return unsupported("DECLARE of anything other than one cursor");
     };
     if scroll == Some(true) || hold == Some(true) {
         return unsupported("a SCROLL or WITH HOLD cursor");
     }
     let name = names.pop().map(|name| name.value).unwrap_or_default();
-    Ok(Control::Declare {
-        name,
-        question: crate::parse::printed(&question),
-        is_binary: binary == Some(true),
-    })
+    Ok(Control::Declare { name, question: query.to_owned(), is_binary: binary == Some(true) })
 }
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "cursors go forward")]

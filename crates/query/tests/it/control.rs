@@ -116,3 +116,13 @@ fn a_question_changes_the_settings_that_its_text_names() {
     let of_rows = settings_within("SELECT set_config(name, 'x', false) FROM t");
     assert!(matches!(of_rows, Err(Error::NotSupported { .. })), "{of_rows:?}");
 }
+
+#[test]
+fn cursor_and_copy_keep_their_query_as_written() {
+    let query = "SELECT 'é)', - -(1)\nFROM t AS OF INDEX 3 WHERE id > 1";
+    let text = format!("BEGIN;\n DECLARE c CURSOR FOR {query}; COPY ({query}) TO STDOUT");
+    let found = statements(&text).unwrap();
+    assert!(matches!(&found[1].what, Control::Declare { question, .. } if question == query));
+    let expected = CopyRows::From { question: query.to_owned() };
+    assert!(matches!(&found[2].what, Control::Copy(copy) if copy.rows == expected));
+}
