@@ -17,7 +17,7 @@ use alluvium_types::Role;
 use super::definitions::{index_definition, view_definition};
 use super::functions::{OWNER, OWNER_NUMBER};
 use super::relations::{PG_CATALOG_OID, Relation, key_name, keyed, relations, schemas};
-use super::types::TYPMOD_OFFSET;
+use super::types::{TYPMOD_OFFSET, depth_modifier};
 use super::{built_in, dependent, planned, server, settings};
 use crate::error::Error;
 use crate::scope::QueryScope;
@@ -203,7 +203,7 @@ fn modifier(table: &Relation, column: &Field) -> i32 {
     }
     let data_type = column.data_type();
     let DataType::Decimal128(precision, scale) = data_type else {
-        return vector::dimensions(data_type).map_or(-1, i32::from);
+        return vector::dimensions(data_type).map_or(depth_modifier(data_type), i32::from);
     };
     ((i32::from(*precision) << 16) | i32::from(*scale)) + TYPMOD_OFFSET
 }

@@ -93,7 +93,8 @@ pub(super) fn column_type(field: &Field, declared: Option<&str>) -> PgType {
 /// Returns the SQL name of the type with this name in `pg_type`.
 pub(super) fn format_type(short: &str, typmod: i32) -> String {
     if let Some(element) = short.strip_prefix('_') {
-        return format_type(element, typmod) + "[]";
+        let dimensions = u8::try_from(typmod.saturating_neg()).unwrap_or(1).max(1);
+        return format_type(element, typmod) + &"[]".repeat(dimensions.into());
     }
     let name = match short {
         "char" => "\"char\"",
@@ -114,6 +115,15 @@ pub(super) fn format_type(short: &str, typmod: i32) -> String {
         }
         _ => name.to_owned(),
     }
+}
+
+/// Returns the modifier of a type that has no size: -1, or for nested lists their negated depth.
+///
+/// A dump must keep the depth, because it is part of a column's type here. Clients read every
+/// negative modifier as none.
+pub(super) fn depth_modifier(data_type: &DataType) -> i32 {
+    let depth = std::iter::successors(element(data_type), |it| element(it)).count();
+    i32::try_from(depth.max(1)).map_or(-1, |depth| -depth)
 }
 
 /// Returns what a type is called.
