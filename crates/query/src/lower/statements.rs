@@ -69,7 +69,7 @@ pub(crate) fn statement(whole: &Statement, state: &SessionState) -> PlanResult<L
             external: false,
             show_options,
         } if *show_options == NO_OPTIONS => {
-            own("SELECT * FROM information_schema.tables", state)?.build()
+            listing("SELECT * FROM information_schema.tables", state)?.build()
         }
         Sql::ShowColumns { extended, full, show_options }
             if ShowStatementOptions { show_in: None, ..show_options.clone() } == NO_OPTIONS =>
@@ -104,6 +104,16 @@ fn own(sql: &'static str, state: &SessionState) -> PlanResult<LogicalPlanBuilder
     statement(&parse_single(tokenize(sql)?)?, state).map(LogicalPlanBuilder::from)
 }
 
+/// Plans the rows of `SHOW`, whose catalog is the same whichever database the client named.
+fn listing(sql: &'static str, state: &SessionState) -> PlanResult<LogicalPlanBuilder> {
+    let rows = own(sql, state)?;
+    let columns = rows.schema().columns().into_iter().map(|column| match column.name() {
+        name @ "table_catalog" => lit(crate::parse::CATALOG).alias(name),
+        name => ident(name),
+    });
+    rows.project(columns)
+}
+
 fn explained(explain: &ExplainStatement, state: &SessionState) -> PlanResult<LogicalPlan> {
     let (analyze, verbose) = (explain.analyze, explain.verbose);
     let format = match (&explain.format, explain.statement.as_ref()) {
@@ -129,7 +139,7 @@ fn columns(table: &[String], is_full: bool, state: &SessionState) -> PlanResult<
     const SHORT: [&str; 6] =
         ["table_catalog", "table_schema", "table_name", "column_name", "data_type", "is_nullable"];
     provider(table, state)?;
-    let mut rows = own("SELECT * FROM information_schema.columns", state)?;
+    let mut rows = listing("SELECT * FROM information_schema.columns", state)?;
     let schema = table.iter().nth_back(1).map_or(crate::parse::MAIN, String::as_str);
     for (column, name) in [("table_schema", schema), ("table_name", &table[table.len() - 1])] {
         rows = rows.filter(ident(column).eq(lit(name)))?;

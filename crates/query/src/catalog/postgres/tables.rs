@@ -17,9 +17,10 @@ use alluvium_types::Role;
 use super::definitions::{index_definition, view_definition};
 use super::functions::{OWNER, OWNER_NUMBER};
 use super::relations::{PG_CATALOG_OID, Relation, key_name, keyed, relations, schemas};
-use super::types::{TYPMOD_OFFSET, depth_modifier};
+use super::types::TYPMOD_OFFSET;
 use super::{built_in, dependent, planned, server, settings};
 use crate::error::Error;
+use crate::schemas::search_path;
 use crate::scope::QueryScope;
 use crate::vector;
 
@@ -57,7 +58,8 @@ fn computed(name: &str, scope: &QueryScope) -> Result<Option<Columns>, Error> {
         "pg_indexes" => index_list(&relations(scope)?),
         "pg_class" => classes(&relations(scope)?, scope)?,
         "pg_attribute" => {
-            attributes(&relations(scope)?, &built_in::by_oid(("pg_type", "typstorage"), scope)?)
+            let storage = built_in::by_oid(("pg_type", "typstorage"), scope)?;
+            attributes(&relations(scope)?, &storage, search_path(scope)?.is_empty())
         }
         "pg_constraint" => constraints(&relations(scope)?),
         "pg_index" => indexes(&relations(scope)?),
@@ -168,7 +170,17 @@ fn initial_privileges(relations: &[Relation], scope: &QueryScope) -> Result<Colu
     planned(kept.collect())
 }
 
-fn attributes(relations: &[Relation], storage: &BTreeMap<i32, String>) -> Columns {
+/// Under an empty search path (`is_explicit`), definitions are printed to be run again. A nested
+/// list then needs its depth, which `format_type` takes from a typmod below -1.
+fn attributes(
+    relations: &[Relation],
+    storage: &BTreeMap<i32, String>,
+    is_explicit: bool,
+) -> Columns {
+    let typmod = |table: &Relation, column: &Field| match dimensions(column.data_type()) {
+        depth @ 2.. if is_explicit => -i32::from(depth),
+        _ => modifier(table, column),
+    };
     let mut all = Vec::new();
     for relation in relations {
         for (number, field) in (1_i16..).zip(relation.columns.fields()) {
@@ -182,7 +194,7 @@ fn attributes(relations: &[Relation], storage: &BTreeMap<i32, String>) -> Column
         ("atttypid", numbers(all().map(|(.., oid)| *oid))),
         ("atthasdef", flags(all().map(|(table, _, field, _)| table.default_of(field).is_some()))),
         ("attnum", small(all().map(|(_, number, ..)| *number))),
-        ("atttypmod", numbers(all().map(|(table, _, field, _)| modifier(table, field)))),
+        ("atttypmod", numbers(all().map(|(table, _, field, _)| typmod(table, field)))),
         ("attndims", small(all().map(|(_, _, field, _)| dimensions(field.data_type())))),
         ("attnotnull", flags(all().map(|(_, _, field, _)| !field.is_nullable()))),
         ("attstorage", texts(all().map(|(.., oid)| storage.get(oid).map_or("p", |it| it)))),
@@ -203,7 +215,7 @@ fn modifier(table: &Relation, column: &Field) -> i32 {
     }
     let data_type = column.data_type();
     let DataType::Decimal128(precision, scale) = data_type else {
-        return vector::dimensions(data_type).map_or(depth_modifier(data_type), i32::from);
+        return vector::dimensions(data_type).map_or(-1, i32::from);
     };
     ((i32::from(*precision) << 16) | i32::from(*scale)) + TYPMOD_OFFSET
 }

@@ -117,15 +117,6 @@ pub(super) fn format_type(short: &str, typmod: i32) -> String {
     }
 }
 
-/// Returns the modifier of a type that has no size: -1, or for nested lists their negated depth.
-///
-/// A dump must keep the depth, because it is part of a column's type here. Clients read every
-/// negative modifier as none.
-pub(super) fn depth_modifier(data_type: &DataType) -> i32 {
-    let depth = std::iter::successors(element(data_type), |it| element(it)).count();
-    i32::try_from(depth.max(1)).map_or(-1, |depth| -depth)
-}
-
 /// Returns what a type is called.
 pub fn pg_type(data_type: &DataType) -> PgType {
     let element = element(data_type);
