@@ -485,7 +485,7 @@ mod tests {
             assert_eq!(Table::from_byte(table.byte()), Some(table));
         }
         assert_eq!(Table::from_byte(0), None);
-        assert_eq!(Table::from_byte(57), None);
+        assert_eq!(Table::from_byte(59), None);
     }
 
     #[test]

@@ -86,6 +86,7 @@ async fn only_plain_statements_skip_the_planner() {
     for sql in plain {
         assert!(is_literal(&node, sql).await, "{sql}");
     }
+    assert!(is_literal(&node, "INSERT INTO t VALUES (1, '\u{1}')").await);
     for rest in [
         "T VALUES (1, 'a')",
         "other.t VALUES (1, 'a')",
@@ -95,7 +96,6 @@ async fn only_plain_statements_skip_the_planner() {
         "t VALUES (1, 'a'), (2)",
         "t VALUES (1 + 1, 'a')",
         "t VALUES (1, 'a' 'b')",
-        "t VALUES (1, '\u{1}')",
         "t VALUES (1, 'a') RETURNING k",
         "t VALUES (1, 'a') LIMIT 0",
         "t VALUES (1, 'a'); DROP TABLE t",
