@@ -210,6 +210,15 @@ fn similar(pattern: &str, escape: &str) -> Result<String> {
                 Some(class) if class.is_ascii_alphanumeric() => out.extend(['\\', class]),
                 other => out.push_str(&regex::escape(&String::from_iter(other))),
             },
+            ('[', 0) => {
+                // A bracket that comes first in a class is a member of it.
+                let rest = symbols.as_str();
+                let first = ["]", "^]"].into_iter().find(|it| rest.starts_with(it)).unwrap_or("");
+                out.push('[');
+                out.extend(symbols.by_ref().take(first.len()));
+                brackets = 1;
+            }
+            ('[', _) if !symbols.as_str().starts_with(':') => out.push_str("\\["),
             ('%', 0) => out.push_str(".*"),
             ('_', 0) => out.push('.'),
             ('(', 0) => out.push_str("(?:"),

@@ -28,8 +28,15 @@ use crate::vector;
 const BTREE_OID: i32 = 403;
 
 /// The catalogs of objects that Alluvium does not have.
-const EMPTY: [&str; 6] =
-    ["pg_auth_members", "pg_enum", "pg_inherits", "pg_policy", "pg_sequence", "pg_trigger"];
+const EMPTY: [&str; 7] = [
+    "pg_auth_members",
+    "pg_enum",
+    "pg_inherits",
+    "pg_policy",
+    "pg_sequence",
+    "pg_statistic",
+    "pg_trigger",
+];
 
 /// Returns the rows of a catalog table. The binder hides the last column, `tableoid`, from `*`.
 pub(super) fn table(name: &str, scope: &QueryScope) -> Result<RecordBatch, Error> {

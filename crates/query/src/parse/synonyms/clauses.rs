@@ -111,6 +111,7 @@ impl Group<'_> {
                 );
             } else if is(self.tokens[at], "on using")
                 && !self.has(at + 1, "conflict")
+                && (self.has(at, "on") || self.tokens.get(at + 1) == Some(&&LParen))
                 && let Some(join) = pending.pop().filter(|join| *join < latest)
             {
                 edits.extend([(join + 1, 0, vec![LParen]), (at, 0, vec![RParen])]);
