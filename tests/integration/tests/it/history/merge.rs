@@ -265,9 +265,11 @@ async fn a_merge_keeps_the_lengths_of_columns() {
     let (lake, dev) = start().await;
     let node: &Node = &lake.node;
     run(node, "ALTER SYSTEM SET dialect = 'postgresql'; ALTER TABLE t ADD code VARCHAR(2)").await;
-    run(&dev, "ALTER TABLE t ADD code TEXT, ADD kind VARCHAR(1); UPDATE t SET code = 'long'").await;
+    run(&dev, "ALTER TABLE t ADD code TEXT; UPDATE t SET code = 'long'").await;
     let refused = refusal(node, "MERGE BRANCH dev").await.to_string();
     assert!(refused.contains("conflict"), "{refused}");
-    run(node, "ALTER TABLE t ALTER code TYPE TEXT; MERGE BRANCH dev").await;
+    run(node, "ALTER TABLE t ALTER code TYPE TEXT; MERGE BRANCH dev; CREATE BRANCH dev").await;
+    run(&dev, "ALTER TABLE t ADD kind VARCHAR(1)").await;
+    run(node, "MERGE BRANCH dev").await;
     assert_eq!(refusal(node, "UPDATE t SET kind = code").await.sqlstate(), Some("22001"));
 }
