@@ -7,6 +7,8 @@ INSERT INTO a VALUES ('one', 1, '00000000-0000-0000-0000-000000000001')
 
 -- Stored views.
 CREATE VIEW joined AS SELECT * FROM t JOIN a USING (k)
+CREATE VIEW both_keys AS SELECT * FROM (t LEFT JOIN a USING (k)) j
+CREATE VIEW second_key AS SELECT j."k:1" AS k FROM (t LEFT JOIN a USING (k)) j
 CREATE VIEW rejoined AS SELECT * FROM a NATURAL JOIN (SELECT id, k FROM t) z
 CREATE VIEW series AS SELECT id, generate_series(1, id) AS numbers FROM t
 CREATE VIEW totals AS SELECT "sum(public.t.n)" AS total FROM (SELECT sum(n) FROM t) q
@@ -41,6 +43,8 @@ SELECT current_schema, current_catalog, current_user IS NULL, localtimestamp IS 
 -- SQL that PostgreSQL lacks.
 SELECT id, rank() OVER (ORDER BY k) AS r FROM t QUALIFY r = 1
 SELECT * FROM a LEFT SEMI JOIN t ON a.k = t.k
+SELECT * FROM both_keys
+SELECT * FROM second_key
 SELECT id FROM t LEFT ANTI JOIN a USING (k)
 SELECT k, sum(id) AS total FROM t GROUP BY ALL HAVING total > 1
 SELECT t.k, count(*) FROM t JOIN a ON a.k = t.k GROUP BY k

@@ -50,12 +50,21 @@ use crate::error::{Result, unsupported};
 use crate::expr::Expr;
 use crate::rel::{Copies, Op, Rel};
 
+/// How a text is read. A stored view keeps the columns that released versions gave it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Reading {
+    #[default]
+    AsWritten,
+    /// `*` over `USING` keeps its order, and `generate_series` in an expression is an array unless
+    /// it is qualified.
+    Stored,
+    /// As `Stored`, and a join with an alias has the `USING` columns of both sides.
+    StoredWithBothKeys,
+}
+
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Options {
-    /// Whether the query is the stored text of a view, whose columns must stay as released versions
-    /// had them: `*` over `USING` keeps its order, and `generate_series` in an expression is an
-    /// array unless it is qualified.
-    pub is_stored: bool,
+    pub reading: Reading,
     pub dialect: Dialect,
     /// Whether the session has another time zone than UTC.
     pub has_zone: bool,
@@ -130,6 +139,10 @@ pub fn bind_expr(
 }
 
 impl<'a> Binder<'a> {
+    fn is_stored(&self) -> bool {
+        self.options.reading != Reading::AsWritten
+    }
+
     fn new(catalog: &'a mut dyn Catalog, options: Options) -> Self {
         Self {
             catalog,

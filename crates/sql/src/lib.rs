@@ -20,8 +20,8 @@ mod rel;
 mod types;
 
 pub use bind::{
-    Bound, CatalogType, IN_DIALECT, Options, SINGLE_VALUE, StarExpansion, bind_expr, bind_query,
-    double_of, is_set_function, postgres_name,
+    Bound, CatalogType, IN_DIALECT, Options, Reading, SINGLE_VALUE, StarExpansion, bind_expr,
+    bind_query, double_of, is_set_function, postgres_name,
 };
 pub use catalog::{Catalog, FunctionKind, Table};
 pub use columns::{Column, ColumnId, ColumnSet, Columns};

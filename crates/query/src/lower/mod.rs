@@ -17,7 +17,7 @@ use datafusion::execution::context::SessionState;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::sql::sqlparser::ast;
 
-use alluvium_sql::{Error as BindError, Options, StarExpansion};
+use alluvium_sql::{Error as BindError, Options, Reading, StarExpansion};
 
 use crate::error::{Error, invalid, nearest, unsupported};
 use catalog::SessionCatalog;
@@ -45,19 +45,18 @@ pub(crate) struct Lowered {
     pub(crate) stars: Vec<StarExpansion>,
 }
 
-fn options(mode: &SqlMode, is_stored: bool) -> Options {
-    Options { is_stored, dialect: mode.dialect, has_zone: mode.zone.is_some() }
+fn options(mode: &SqlMode, reading: Reading) -> Options {
+    Options { reading, dialect: mode.dialect, has_zone: mode.zone.is_some() }
 }
 
-/// For `is_stored`, see [`Options`].
 pub(crate) fn query(
     query: &ast::Query,
-    is_stored: bool,
+    reading: Reading,
     state: &SessionState,
 ) -> PlanResult<Lowered> {
     let mut catalog = SessionCatalog::new(state);
     let bound =
-        alluvium_sql::bind_query(query, &mut catalog, options(&SqlMode::of(state), is_stored))
+        alluvium_sql::bind_query(query, &mut catalog, options(&SqlMode::of(state), reading))
             .map_err(from_binder)?;
     let plan = Relations::new(&bound, &catalog).result(&bound.rel)?;
     Ok(Lowered { plan, referenced: bound.referenced, stars: bound.stars })
@@ -74,7 +73,7 @@ pub(crate) fn expr(
         expr,
         schema.as_arrow(),
         &mut SessionCatalog::new(state),
-        options(mode, false),
+        options(mode, Reading::AsWritten),
     );
     let (expr, columns) = bound.map_err(from_binder)?;
     Exprs { state, schema, columns: &columns, purpose: Purpose::Row }.lower(&expr)

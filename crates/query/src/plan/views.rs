@@ -8,6 +8,7 @@ use std::sync::Arc;
 use datafusion::catalog::TableProvider;
 use datafusion::logical_expr::{Expr, LogicalPlanBuilder};
 
+use alluvium_sql::Reading;
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::QueryViewRecord;
 use alluvium_types::{DatasetName, LogIndex, QueryView, Rights};
@@ -26,13 +27,6 @@ use crate::view_sources::with_columns;
 
 /// The most views over queries that one statement expands, counting each use.
 const EXPANSIONS_MAX: usize = 1_024;
-
-/// How the text of a view is bound: see [`alluvium_sql::Options::is_stored`].
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Reading {
-    AsWritten,
-    Stored,
-}
 
 impl Planner {
     /// Plans the views among the tables of a statement, and binds their names in its scope.
@@ -131,9 +125,18 @@ impl Planner {
         let mut statement = parse_single(tokenize(&view.query)?)?;
         let typing = prepare(&mut statement, &scope.mode)?;
         let state = self.state(&scope, memory_bytes)?;
-        let lowered =
-            lower::query(query_of_view(&mut statement)?, reading == Reading::Stored, &state)
-                .map_err(recovered)?;
+        let query = query_of_view(&mut statement)?;
+        let mut lowered = lower::query(query, reading, &state);
+        let fits = |it: &Lowered| it.plan.schema().fields().len() == view.columns.len();
+        // Only its columns show which version stored a view.
+        if reading == Reading::Stored
+            && !lowered.as_ref().is_ok_and(fits)
+            && let Some(released) =
+                lower::query(query, Reading::StoredWithBothKeys, &state).ok().filter(fits)
+        {
+            lowered = Ok(released);
+        }
+        let lowered = lowered.map_err(recovered)?;
         let plan = super::formats::coerce(lowered.plan)
             .and_then(|plan| super::formats::compare_documents(plan, scope.mode.dialect))
             .and_then(|plan| typed_plan(plan, &typing))

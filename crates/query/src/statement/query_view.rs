@@ -1,7 +1,7 @@
 //! `CREATE VIEW` over any query: its text with exact names, its sources and its columns.
 
 use crate::parse::printed;
-use crate::plan::views::Reading;
+use alluvium_sql::Reading;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;

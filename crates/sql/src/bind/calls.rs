@@ -166,7 +166,7 @@ impl Binder<'_> {
                 }
                 let (call, args) = self.operands(written)?;
                 let mut value = self.scalar(call, args)?;
-                if self.options.is_stored && !self.is_postgresql() && function.name.0.len() == 1 {
+                if self.is_stored() && !self.is_postgresql() && function.name.0.len() == 1 {
                     as_array(&mut value);
                 }
                 Ok(value)

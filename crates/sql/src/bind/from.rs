@@ -7,7 +7,7 @@ use sqlparser::ast::{self, TableFactor};
 use super::query::Output;
 use super::records::record_function;
 use super::scope::{Clause, Scope};
-use super::{Binder, parts_of};
+use super::{Binder, Reading, parts_of};
 use crate::catalog::Table;
 use crate::error::{Result, invalid, refuse, unsupported};
 use crate::expr::SortKey;
@@ -98,7 +98,12 @@ impl Binder<'_> {
                 (source, alias)
             }
             TableFactor::NestedJoin { table_with_joins, alias } => {
-                (self.joined(table_with_joins)?, alias)
+                let mut source = self.joined(table_with_joins)?;
+                if alias.is_some() && self.options.reading == Reading::StoredWithBothKeys {
+                    source.scope.columns =
+                        source.scope.tables.iter().flat_map(|it| it.columns.clone()).collect();
+                }
+                (source, alias)
             }
             other => return unsupported(format!("{other} in FROM")),
         })

@@ -141,7 +141,7 @@ impl Binder<'_> {
             (scope.columns.clone(), Vec::from_iter(scope.stored.iter().map(|it| it.0)));
         let columns = match table {
             Some(table) => self.range(&parts_of(table)?)?.columns,
-            None if all == stored || self.options.is_stored => stored,
+            None if all == stored || self.is_stored() => stored,
             None => {
                 let names = all.iter().map(|id| self.reference_to(*id)).collect();
                 self.stars.push((options.wildcard_token.0.span.start, names));
