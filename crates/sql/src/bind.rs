@@ -15,6 +15,7 @@ mod hypothetical;
 mod joins;
 mod literals;
 mod names;
+mod oid_aliases;
 mod ordering;
 mod precisions;
 mod query;

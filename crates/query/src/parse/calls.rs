@@ -1,15 +1,9 @@
 //! Builds and takes apart calls in a syntax tree.
 
-use std::ops::ControlFlow;
-
 use datafusion::sql::sqlparser::ast::{
     Expr, Function, FunctionArg, FunctionArgExpr, FunctionArgumentList, FunctionArguments, Ident,
-    ObjectName, Value, VisitorMut,
+    ObjectName,
 };
-use datafusion::sql::sqlparser::parser::Parser;
-
-use super::DIALECT;
-use super::walk::WalkMut as _;
 
 /// Returns the arguments of a plain call.
 pub(crate) fn arguments(call: &Function) -> Option<Vec<Expr>> {
@@ -44,23 +38,4 @@ pub(crate) fn call(name: &str, arguments: Vec<Expr>) -> Expr {
         over: None,
         within_group: Vec::new(),
     })
-}
-
-/// Parses an expression of our own, and puts `value` in the place of each `$1`.
-pub(crate) fn template(text: &str, value: &Expr) -> Expr {
-    struct Fill<'a>(&'a Expr);
-    impl VisitorMut for Fill<'_> {
-        type Break = ();
-
-        fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
-            if matches!(expr, Expr::Value(it) if matches!(it.value, Value::Placeholder(_))) {
-                *expr = self.0.clone();
-            }
-            ControlFlow::Continue(())
-        }
-    }
-    let parsed = Parser::new(&DIALECT).try_with_sql(text).and_then(|mut it| it.parse_expr());
-    let mut expr = parsed.expect("a template is valid SQL");
-    expr.walk_all(&mut Fill(value));
-    expr
 }

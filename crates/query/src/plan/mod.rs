@@ -16,8 +16,7 @@ use datafusion::sql::parser::Statement as Tree;
 use crate::cache::results::ResultLookup;
 use crate::catalog::QueryCatalog;
 use crate::catalog::postgres::{
-    definitions, object_functions, oid_aliases, privileges, scans_only_catalog, settings,
-    user_functions,
+    definitions, object_functions, privileges, scans_only_catalog, settings, user_functions,
 };
 use crate::error::Error;
 use crate::exec::cancellation::CancelFlag;
@@ -185,6 +184,5 @@ impl Planner {
 fn prepare(statement: &mut Tree, mode: &SqlMode) -> Result<Typing, Error> {
     let statement = sql_statement_mut(statement)?;
     precedence::restore(statement);
-    oid_aliases::expand(statement);
     Typing::of(statement, mode.clone())
 }

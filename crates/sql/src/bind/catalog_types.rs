@@ -7,6 +7,7 @@ use arrow::datatypes::{DataType, Field};
 use sqlparser::ast::BinaryOperator;
 
 use super::Binder;
+use super::oid_aliases::alias_of;
 use super::scope::Scope;
 use crate::columns::Column;
 use crate::expr::{Expr, Kind, SubqueryKind};
@@ -31,6 +32,8 @@ pub enum CatalogType {
     /// Text whose subscripts, from zero, are its characters.
     Name,
     Oid,
+    /// `regclass` or another OID that converts to the name of its object.
+    OidAlias(&'static str),
     OidArray,
     /// The name of a function, which converts to its OID.
     Regproc,
@@ -66,7 +69,7 @@ impl CatalogType {
     }
 }
 
-fn oid_alias(field: &Field) -> Option<&str> {
+pub(super) fn oid_alias(field: &Field) -> Option<&str> {
     field.metadata().get(OID_ALIAS).map(String::as_str)
 }
 
@@ -92,8 +95,12 @@ impl Binder<'_> {
 
     pub(super) fn catalog_type(&self, value: &Expr) -> Option<CatalogType> {
         let first = || self.catalog_type(value.args.first()?);
-        let only_array =
-            |it: &CatalogType| matches!(it, CatalogType::OidArray | CatalogType::RegtypeArray);
+        let is_kept = |it: &CatalogType| {
+            matches!(
+                it,
+                CatalogType::OidAlias(_) | CatalogType::OidArray | CatalogType::RegtypeArray
+            )
+        };
         match (&value.kind, value.function()) {
             (Kind::Column(id), _) => {
                 let column = &self.columns[*id];
@@ -102,11 +109,12 @@ impl Binder<'_> {
             (Kind::Subquery(SubqueryKind::Scalar, rel), _) => {
                 self.columns[*rel.columns().first()?].catalog_type
             }
+            _ if let Some(alias) = alias_of(value) => Some(CatalogType::OidAlias(alias)),
             (Kind::Cast { to, .. }, _) => CatalogType::of_array(to.data_type()),
             (Kind::Case { has_operand }, _) => {
-                self.catalog_type(value.args.get(1 + usize::from(*has_operand))?).filter(only_array)
+                self.catalog_type(value.args.get(1 + usize::from(*has_operand))?).filter(is_kept)
             }
-            (_, "coalesce") => first().filter(only_array),
+            (_, "coalesce") => first().filter(is_kept),
             (_, "array_agg") => (first()? == CatalogType::Oid).then_some(CatalogType::OidArray),
             _ => None,
         }
@@ -118,8 +126,9 @@ impl Binder<'_> {
     }
 
     /// Adapts a cast, a subscript, a comparison or a call to the catalog types of its operands.
-    pub(super) fn on_catalog_types(&self, mut expr: Expr) -> Expr {
+    pub(super) fn on_catalog_types(&self, expr: Expr) -> Expr {
         use CatalogType::{Name, Regproc, RegtypeArray, Vector};
+        let mut expr = self.on_oid_aliases(expr);
         if let Kind::Binary(BinaryOperator::Eq | BinaryOperator::NotEq) = expr.kind {
             for (own, other) in [(0, 1), (1, 0)] {
                 let value = expr.args[own].take();
@@ -152,9 +161,6 @@ impl Binder<'_> {
             {
                 return plus(expr, -1).cast(DataType::Int32);
             }
-            (Regproc, Kind::Cast { to, .. }, [name]) if oid_alias(to) == Some("regproc") => {
-                return name.take();
-            }
             (_, Kind::Cast { to, .. }, [value]) => {
                 let name = self.name_of(value);
                 let converted = match (from, to.data_type()) {
@@ -173,7 +179,10 @@ impl Binder<'_> {
     }
 
     /// Returns a column of the statement's result. Nothing reads it, so it needs no Arrow type.
-    pub(super) fn result_column(&mut self, name: &str, value: Expr) -> Computed {
+    pub(super) fn result_column(&mut self, name: &str, mut value: Expr) -> Computed {
+        if self.is_postgresql() {
+            self.write_as_name(&mut value);
+        }
         let (id, catalog_type) = (self.columns.hidden(name), self.catalog_type(&value));
         self.columns[id].catalog_type = catalog_type;
         (id, if catalog_type == Some(CatalogType::Vector) { vector_text(value) } else { value })

@@ -28,7 +28,6 @@ mod functions;
 pub(crate) mod identifiers;
 mod information_schema;
 mod objects;
-pub(crate) mod oid_aliases;
 pub(crate) mod privileges;
 pub(crate) mod relations;
 mod server;

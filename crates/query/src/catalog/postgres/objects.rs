@@ -16,8 +16,7 @@ use super::built_in::{TABLES, by_oid, table_oid};
 use super::dependent::{Comment, PG_CLASS, comments};
 use super::functions::map_elements;
 use super::identifiers::{named, quoted};
-use super::oid_aliases::{REGCLASS, REGCLASS_NAME};
-use super::relations::{Relation, TEMPORARY_OID, relations};
+use super::relations::{Namespace, Relation, TEMPORARY_OID, relations, schemas};
 use super::{PG_CATALOG, current_database, types};
 use crate::error::Error;
 use crate::functions::Plain;
@@ -30,6 +29,7 @@ use crate::scope::QueryScope;
 struct Objects {
     scope: Arc<QueryScope>,
     relations: OnceLock<Vec<Relation>>,
+    schemas: OnceLock<Vec<Namespace>>,
     comments: OnceLock<Vec<Comment>>,
     type_names: OnceLock<BTreeMap<i32, String>>,
     function_oids: OnceLock<BTreeMap<String, i32>>,
@@ -40,10 +40,18 @@ type Lookup = fn(&Objects, &[Option<&str>]) -> Result<Option<String>, Error>;
 pub(crate) fn object_functions(scope: &Arc<QueryScope>) -> impl Iterator<Item = ScalarUDF> {
     use DataType::{Boolean, Int32, Int64, Utf8};
     let size: Lookup = |all, row| all.size(row[0]);
-    let functions: [(_, RangeInclusive<usize>, _, Lookup); 17] = [
+    let schema_oid: Lookup = |all, row| Ok(all.schema(row[0])?.map(|it| it.oid.to_string()));
+    let functions: [(_, RangeInclusive<usize>, _, Lookup); 22] = [
         ("to_regclass", 1..=1, Int32, |all, row| Ok(all.oid(row[0])?.map(|it| it.to_string()))),
-        (REGCLASS, 1..=1, Int32, |all, row| Ok(all.existing(row[0])?.map(|it| it.to_string()))),
-        (REGCLASS_NAME, 1..=1, Utf8, |all, row| all.name(row[0])),
+        ("regclass", 1..=1, Int32, |all, row| Ok(all.existing(row[0])?.map(|it| it.to_string()))),
+        ("regclassout", 1..=1, Utf8, |all, row| all.name(row[0])),
+        ("regtype", 1..=1, Int32, |all, row| Ok(all.type_oid(row[0])?.map(|it| it.to_string()))),
+        ("regtypeout", 1..=1, Utf8, |all, row| all.type_name(row[0], None)),
+        ("to_regnamespace", 1..=1, Int32, schema_oid),
+        ("regnamespace", 1..=1, Int32, schema_oid),
+        ("regnamespaceout", 1..=1, Utf8, |all, row| {
+            Ok(all.schema(row[0])?.map(|it| quoted(&it.name)).or_else(|| row[0].map(str::to_owned)))
+        }),
         ("obj_description", 1..=2, Utf8, |all, row| {
             let catalog = row.get(1).map_or(Some(PG_CLASS), |name| table_oid((*name)?));
             catalog.map_or(Ok(None), |catalog| all.comment(catalog, row[0], Some("0")))
@@ -71,6 +79,7 @@ pub(crate) fn object_functions(scope: &Arc<QueryScope>) -> impl Iterator<Item = 
     let all = Arc::new(Objects {
         scope: Arc::clone(scope),
         relations: OnceLock::new(),
+        schemas: OnceLock::new(),
         comments: OnceLock::new(),
         type_names: OnceLock::new(),
         function_oids: OnceLock::new(),
@@ -179,10 +188,33 @@ impl Objects {
         }))
     }
 
+    /// Finds a schema by its name or its OID.
+    fn schema(&self, text: Option<&str>) -> Result<Option<&Namespace>, Error> {
+        let Some(text) = text else { return Ok(None) };
+        let all = cached(&self.schemas, || schemas(&self.scope))?;
+        let exact = all.iter().find(|it| text.parse() == Ok(it.oid) || it.name == text);
+        Ok(exact.or_else(|| match &named(text).ok()?.parts[..] {
+            [name] => all.iter().find(|it| it.name == normalized(name)),
+            _ => None,
+        }))
+    }
+
+    fn type_names(&self) -> Result<&BTreeMap<i32, String>, Error> {
+        cached(&self.type_names, || by_oid(("pg_type", "typname"), &self.scope))
+    }
+
+    /// Finds a type by its name in SQL or in `pg_type`, or by its OID.
+    fn type_oid(&self, text: Option<&str>) -> Result<Option<i32>, Error> {
+        let Some(text) = text else { return Ok(None) };
+        let short = text.trim_start_matches("pg_catalog.");
+        let listed = self.type_names()?.iter().find(|it| it.1 == short).map(|it| *it.0);
+        Ok(listed.or_else(|| types::numbered(text)).or_else(|| text.parse().ok()))
+    }
+
     /// Returns the name of a type, with its schema unless the search path finds it.
     fn type_name(&self, oid: Option<&str>, typmod: Option<&str>) -> Result<Option<String>, Error> {
         let Some(oid) = oid else { return Ok(None) };
-        let names = cached(&self.type_names, || by_oid(("pg_type", "typname"), &self.scope))?;
+        let names = self.type_names()?;
         let Some((oid, short)) = oid.parse().ok().and_then(|it| names.get_key_value(&it)) else {
             return Ok(Some(if oid == "0" { "-" } else { "???" }.to_owned()));
         };

@@ -1,0 +1,60 @@
+//! `regclass`, `regtype` and `regnamespace`: OIDs that are read and written as names.
+
+use arrow::datatypes::DataType;
+use sqlparser::ast::BinaryOperator;
+
+use super::Binder;
+use super::catalog_types::{CatalogType, oid_alias};
+use crate::expr::{Expr, Kind};
+
+/// Each has a function of its name that returns the OID, and one with the suffix `out` that
+/// returns the name.
+const ALIASES: [&str; 3] = ["regclass", "regnamespace", "regtype"];
+
+/// Returns the alias that a cast or a call results in.
+pub(super) fn alias_of(value: &Expr) -> Option<&'static str> {
+    let name = match &value.kind {
+        Kind::Cast { to, .. } => oid_alias(to)?,
+        _ => value.function().trim_start_matches("to_"),
+    };
+    ALIASES.into_iter().find(|it| *it == name)
+}
+
+impl Binder<'_> {
+    /// Replaces a value of an alias by the name of its object.
+    pub(super) fn write_as_name(&self, value: &mut Expr) {
+        if let Some(CatalogType::OidAlias(alias)) = self.catalog_type(value) {
+            *value = Expr::call(&format!("{alias}out"), [value.take()]);
+        }
+    }
+
+    /// Converts between names and OIDs where a cast or a text function needs it.
+    pub(super) fn on_oid_aliases(&self, mut expr: Expr) -> Expr {
+        let is_integer = |value| self.catalog.type_of(value, &self.columns).is_integer();
+        let takes_names = match &expr.kind {
+            Kind::Cast { to, is_try: false } => match (alias_of(&expr), &expr.args[0]) {
+                (Some(alias), value) if alias == "regclass" || !is_integer(value) => {
+                    return Expr::call(alias, expr.args);
+                }
+                // The catalog shows a function by its name.
+                (None, value) if oid_alias(to) == Some("regproc") && !is_integer(value) => {
+                    return match value.as_text() {
+                        Some(oid) if oid.parse::<u32>().is_ok() => expr,
+                        Some(name) => Expr::text(name.trim_start_matches("pg_catalog.")),
+                        None => value.clone(),
+                    };
+                }
+                _ => *to.data_type() == DataType::Utf8,
+            },
+            Kind::Binary(BinaryOperator::StringConcat) => {
+                expr.args.iter().any(|it| self.catalog_type(it).is_some())
+                    && expr.args.iter().all(|it| self.depth_of(it) == 0)
+            }
+            _ => matches!(expr.function(), "concat" | "concat_ws" | "format"),
+        };
+        if takes_names {
+            expr.args.iter_mut().for_each(|it| self.write_as_name(it));
+        }
+        expr
+    }
+}
