@@ -20,7 +20,7 @@ use alluvium_types::TextFormat;
 
 use crate::error::{Error, PredicateFault};
 use crate::parse::{Names, has_subquery, precedence, unsupported};
-use crate::semantics::formats::coerce_condition;
+use crate::semantics::formats::{coerce_condition, with_marks};
 use crate::semantics::typed_expr;
 
 /// Plans a condition over columns. It is the same for a row whoever evaluates it, and whenever.
@@ -44,7 +44,8 @@ pub(crate) fn condition(
     }
     let schema = DFSchema::try_from(Arc::clone(columns))?;
     let typing = Typing::of(&parsed, mode.clone())?;
-    let mut expr = crate::lower::expr(&parsed, &schema, state, mode)?;
+    let marked = DFSchema::try_from(with_marks(columns, format_of))?;
+    let mut expr = crate::lower::expr(&parsed, &marked, state, mode)?;
     if let Some(reason) = fault_of(&expr)? {
         return refused(reason);
     }
@@ -53,7 +54,7 @@ pub(crate) fn condition(
         let data_type = alluvium_rows::schema::type_name(&data_type);
         return refused(PredicateFault::NotBoolean { data_type });
     }
-    coerce_condition(&mut expr, columns, format_of, mode.dialect)?;
+    coerce_condition(&mut expr, &marked, mode.dialect)?;
     typed_expr(expr, schema, &typing)
 }
 

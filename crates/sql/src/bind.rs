@@ -28,6 +28,7 @@ mod select_list;
 mod set_functions;
 mod set_operations;
 mod subscripts;
+mod untyped;
 mod windows;
 mod with;
 
@@ -159,8 +160,9 @@ impl<'a> Binder<'a> {
 
     /// Adds a column of the current query, with the type of a value.
     fn column_for(&mut self, name: &str, value: &Expr) -> ColumnId {
-        let data_type = self.catalog.type_of(value, &self.columns);
+        let (data_type, format) = self.full_type(value);
         let id = self.columns.add(name, data_type, self.levels.len());
+        self.columns[id].format = format;
         self.columns[id].catalog_type = self.catalog_type(value);
         id
     }
@@ -168,7 +170,11 @@ impl<'a> Binder<'a> {
     fn table_columns(&mut self, schema: &Schema) -> Vec<ColumnId> {
         let fields = schema.fields().iter();
         fields
-            .map(|it| self.columns.add(it.name(), it.data_type().clone(), self.levels.len()))
+            .map(|it| {
+                let id = self.columns.add(it.name(), it.data_type().clone(), self.levels.len());
+                self.columns[id].format = alluvium_rows::formatted::format_of(it);
+                id
+            })
             .collect()
     }
 }

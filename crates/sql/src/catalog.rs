@@ -1,5 +1,6 @@
 //! What the binder needs from a query engine.
 
+use alluvium_types::TextFormat;
 use arrow::datatypes::{DataType, FieldRef, SchemaRef};
 use sqlparser::ast;
 
@@ -12,6 +13,7 @@ use crate::expr::Expr;
 pub struct Table {
     /// The catalog's number for this use.
     pub id: usize,
+    /// Text columns are marked with their formats.
     pub schema: SchemaRef,
     /// The columns of the primary key.
     pub key: Vec<String>,
@@ -44,6 +46,9 @@ pub trait Catalog {
 
     /// Returns the type of an expression before implicit casts, or `Null` if it has none.
     fn type_of(&self, expr: &Expr, columns: &Columns) -> DataType;
+
+    /// Returns whether a text is a `uuid`, a `json` or a `jsonb`.
+    fn format_of(&self, expr: &Expr, columns: &Columns) -> Option<TextFormat>;
 
     /// Returns the name of a result column without an alias, in a query at this nesting level.
     fn name_of(&self, expr: &Expr, columns: &Columns, level: usize) -> Option<String>;

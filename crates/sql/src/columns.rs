@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::{Index, IndexMut};
 
+use alluvium_types::TextFormat;
 use arrow::datatypes::DataType;
 
 use crate::bind::CatalogType;
@@ -24,6 +25,7 @@ pub struct Column {
     pub(crate) adopts_second_name: bool,
     /// See [`crate::Catalog::type_of`].
     pub data_type: DataType,
+    pub format: Option<TextFormat>,
     pub catalog_type: Option<CatalogType>,
     /// The nesting level of the query that it belongs to.
     pub level: usize,
@@ -42,6 +44,7 @@ impl Columns {
             second_name: None,
             adopts_second_name: false,
             data_type,
+            format: None,
             catalog_type: None,
             level,
             call: None,

@@ -69,6 +69,8 @@ pub enum Kind {
     Internal(Internal),
     /// Its operand, which has this name in a result.
     Named(String),
+    /// A literal in the type of its context, and then as written, for the name of a result.
+    Coerced,
 }
 
 #[derive(Debug, Clone, PartialEq)]

@@ -28,6 +28,11 @@ fn the_postgresql_dialect_has_its_names_types_and_values_in_a_time_zone() {
 
 mod slow {
     #[test]
+    fn every_construct_agrees_with_postgresql_for_every_type_of_column() {
+        super::run("constructs.py", &[]);
+    }
+
+    #[test]
     fn the_postgresql_dialect_agrees_in_other_zones_and_on_generated_statements() {
         super::run("dialect.py", &["'UTC'", "INTERVAL '-03:30' HOUR TO MINUTE"]);
         super::run(

@@ -1,6 +1,7 @@
 //! The tables, functions and types of a session, as the binder sees them.
 
 use crate::mode::SqlMode;
+use crate::plan::formats;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{DataType, FieldRef};
@@ -17,6 +18,7 @@ use datafusion_pg_catalog::pg_catalog::oid_type_planner::PgOidTypePlanner;
 use futures::FutureExt as _;
 
 use alluvium_sql::{Catalog, Columns, Error, Expr, FunctionKind, Kind, Table};
+use alluvium_types::TextFormat;
 
 use super::expressions::{Exprs, Purpose};
 use super::series;
@@ -90,7 +92,7 @@ impl<'a> SessionCatalog<'a> {
         let stored = whole.as_ref().unwrap_or(&provider).downcast_ref::<DatasetTable>();
         let table = Table {
             id,
-            schema: provider.schema(),
+            schema: formats::of_table(&provider),
             key: stored.map(|it| it.key_columns().to_vec()).unwrap_or_default(),
             is_repeatable: stored.is_some()
                 || provider.is::<MemTable>()
@@ -184,6 +186,13 @@ impl Catalog for SessionCatalog<'_> {
         }
         let lowered = self.exprs(columns, Purpose::Type).lower(expr);
         lowered.and_then(|it| it.get_type(&self.no_columns)).unwrap_or(DataType::Null)
+    }
+
+    fn format_of(&self, expr: &Expr, columns: &Columns) -> Option<TextFormat> {
+        match expr.as_column() {
+            Some(id) => columns[id].format,
+            None => formats::of_argument(&self.exprs(columns, Purpose::Type).lower(expr).ok()?),
+        }
     }
 
     fn name_of(&self, expr: &Expr, columns: &Columns, level: usize) -> Option<String> {

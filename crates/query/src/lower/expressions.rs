@@ -19,6 +19,7 @@ use datafusion::logical_expr::expr::{
 use datafusion::logical_expr::type_coercion::other::get_coerce_type_for_case_expression;
 use datafusion::logical_expr::{Expr, ExprSchemable as _, Operator, Subquery, cast, ident, lit};
 
+use alluvium_rows::formatted::marked;
 use alluvium_sql::{
     ColumnId, Columns, Expr as Bound, Kind, Literal, Order, Rel, SubqueryKind, Unary,
 };
@@ -140,7 +141,8 @@ impl Exprs<'_> {
             Kind::Array => self.with_common_type(&make_array_udf(), args),
             Kind::Subscript => self.subscript(next(), next())?,
             Kind::Named(name) if self.is_naming() => next().alias(name),
-            Kind::Named(_) => next(),
+            Kind::Coerced if self.is_naming() => args.remove(1),
+            Kind::Named(_) | Kind::Coerced => next(),
             Kind::Quantified { op, is_all } if self.is_naming() => variable(
                 super::operators::quantified_name(&next(), (op, *is_all), &next())?,
                 DataType::Boolean,
@@ -162,7 +164,13 @@ impl Exprs<'_> {
         let column = &self.columns[id];
         let name = match (self.purpose, &column.call) {
             (Purpose::Plan(relations), _) => return Ok(relations.column(id).into()),
-            (Purpose::Type, _) => String::new(),
+            (Purpose::Type, _) => {
+                let field = column
+                    .format
+                    .into_iter()
+                    .fold(Field::new("", column.data_type.clone(), true), marked);
+                return Ok(Expr::ScalarVariable(field.into(), vec![String::new()]));
+            }
             (_, Some(call)) => return self.lower(call),
             (Purpose::Row, None) => return Ok(ident(&column.name)),
             (Purpose::Name { level }, None) if column.level < level => {
@@ -186,6 +194,7 @@ impl Exprs<'_> {
             (_, Purpose::Plan(_) | Purpose::Row) => {
                 return Err(Error::Predicate { reason: PredicateFault::Subquery }.into());
             }
+            (SubqueryKind::Scalar, Purpose::Type) => return self.column(rel.columns()[0]),
             (SubqueryKind::Scalar, _) => {
                 let column = &self.columns[rel.columns()[0]];
                 return Ok(variable(column.name.clone(), column.data_type.clone()));
@@ -211,6 +220,9 @@ impl Exprs<'_> {
                         alluvium_rows::schema::type_name(&other)
                     ),
                 };
+            }
+            Unary::Minus if matches!(value.get_type(self.schema), Ok(DataType::Duration(_))) => {
+                return Ok(-cast(value, super::literals::INTERVAL));
             }
             Unary::Minus => return Ok(Expr::Negative(value.into())),
             Unary::IsNull => return Ok(value.is_null()),

@@ -5,6 +5,7 @@ use alluvium_types::Dialect;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{Schema, SchemaRef};
+use datafusion::catalog::TableProvider;
 use datafusion::datasource::source_as_provider;
 use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::{Expr, LogicalPlan, TableScan};
@@ -15,16 +16,17 @@ use alluvium_types::TextFormat;
 use crate::changes::ChangesTable;
 use crate::lower::result::restore_type;
 use crate::search::functions::SearchTable;
-use crate::semantics::formats::Formats;
+use crate::semantics::formats::{Formats, with_marks};
 use crate::view::query::QueryViewTable;
 use crate::view::{ViewTable, stored_format};
 
 const FORMATS: Formats = Formats { of_scan, is_argument: false };
 
 /// Returns the columns of a result with the formats that its plan gives them.
-pub(crate) fn with_formats(columns: &SchemaRef, plan: &LogicalPlan) -> SchemaRef {
+pub(crate) fn with_formats(columns: &SchemaRef, plan: &LogicalPlan, dialect: Dialect) -> SchemaRef {
+    let formats = Formats { is_argument: dialect == Dialect::Postgresql, ..FORMATS };
     let fields = columns.fields().iter().enumerate().map(|(nth, field)| {
-        let format = field.data_type().is_string().then(|| FORMATS.of_output(plan, nth)).flatten();
+        let format = field.data_type().is_string().then(|| formats.of_output(plan, nth)).flatten();
         format
             .into_iter()
             .fold(restore_type(field.as_ref().clone(), plan.schema().field(nth)), marked)
@@ -35,6 +37,17 @@ pub(crate) fn with_formats(columns: &SchemaRef, plan: &LogicalPlan) -> SchemaRef
 /// Returns the format of a value as a result.
 pub(crate) fn of_expr(expr: &Expr, inputs: &[&LogicalPlan]) -> Option<TextFormat> {
     FORMATS.of_expr(expr, inputs)
+}
+
+/// Returns the format of a value that reads no input, as an argument.
+pub(crate) fn of_argument(expr: &Expr) -> Option<TextFormat> {
+    Formats { is_argument: true, ..FORMATS }.of_expr(expr, &[])
+}
+
+/// Returns the columns of a table, marked with their formats as arguments.
+pub(crate) fn of_table(table: &Arc<dyn TableProvider>) -> SchemaRef {
+    let formats = Formats { is_argument: true, ..FORMATS };
+    with_marks(&table.schema(), &|column| of_column(formats, Arc::clone(table), column)).into()
 }
 
 /// Coerces the expressions of a plan: see `semantics::formats`.
@@ -48,7 +61,15 @@ pub(crate) fn compare_documents(plan: LogicalPlan, dialect: Dialect) -> PlanResu
 }
 
 fn of_scan(formats: Formats, scan: &TableScan, column: &str) -> Option<TextFormat> {
-    let (mut table, mut column) = (source_as_provider(&scan.source).ok()?, column.to_owned());
+    of_column(formats, source_as_provider(&scan.source).ok()?, column)
+}
+
+fn of_column(
+    formats: Formats,
+    mut table: Arc<dyn TableProvider>,
+    column: &str,
+) -> Option<TextFormat> {
+    let mut column = column.to_owned();
     while let Some(view) = table.downcast_ref::<ViewTable>() {
         (column, table) = (view.source_of(&column)?.to_owned(), Arc::clone(view.base()));
     }

@@ -122,7 +122,7 @@ impl Planner {
             lookup.matches_plan(&scope.dependencies) && matches!(is_repeatable(&plan), Ok(true))
         });
         let plan = formats::coerce(plan).map_err(recovered)?;
-        let formats = formats::with_formats(plan.schema().inner(), &plan);
+        let formats = formats::with_formats(plan.schema().inner(), &plan, scope.mode.dialect);
         let plan = formats::compare_documents(plan, scope.mode.dialect).map_err(recovered)?;
         let mut plan = typed_plan(plan, &typing).map_err(recovered)?;
         if !scope.bound().is_empty() {

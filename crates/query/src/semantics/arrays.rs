@@ -7,15 +7,16 @@ use std::sync::Arc;
 
 use datafusion::arrow::array::{Array as _, ArrayRef, AsArray as _, BooleanArray};
 use datafusion::arrow::compute;
-use datafusion::arrow::datatypes::DataType;
+use datafusion::arrow::datatypes::{DataType, FieldRef};
 use datafusion::common::DFSchema;
+use datafusion::common::tree_node::{Transformed, TreeNode as _};
 use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::planner::{ExprPlanner, PlannerResult, RawBinaryExpr};
-use datafusion::logical_expr::{Expr, cast};
+use datafusion::logical_expr::{Expr, LogicalPlan, cast};
 
 use super::function::Function;
 use super::operand::Operand;
-use super::rewrite::{replace, type_of};
+use super::rewrite::{project, replace, type_of};
 use crate::vector::is_vector;
 
 /// Corrects a comparison with `ANY` elements of an array for NULLs, and for an empty array.
@@ -81,6 +82,29 @@ impl Function for AnyOf {
 /// such types for equal in some places, and not in others.
 pub(super) fn unify_elements(operands: &mut [Operand<'_>]) -> bool {
     operands.windows(2).any(|it| it[0].data_type != it[1].data_type) && remove_ids(operands)
+}
+
+/// Removes the field ids from the inputs of an operator that copies single values, which drops them.
+pub(super) fn remove_input_ids(plan: LogicalPlan) -> PlanResult<Transformed<LogicalPlan>> {
+    use LogicalPlan::{Aggregate, Join, Subquery, Window};
+    let has_ids = |it: &FieldRef| WithoutIds.result_type(it.data_type()) != *it.data_type();
+    let copies = matches!(plan, Aggregate(_) | Join(_) | Subquery(_) | Window(_));
+    if !copies || !plan.inputs().iter().flat_map(|it| it.schema().fields()).any(has_ids) {
+        return Ok(Transformed::no(plan));
+    }
+    plan.map_children(|input| {
+        // A projection between two joins would keep them from being reordered.
+        if !input.schema().fields().iter().any(has_ids) {
+            return Ok(Transformed::no(input));
+        }
+        let columns = input.schema().iter().map(|column @ (table, field)| match has_ids(field) {
+            true => {
+                WithoutIds.call(vec![column.into()]).alias_qualified(table.cloned(), field.name())
+            }
+            false => column.into(),
+        });
+        project(columns.collect(), input.into()).map(Arc::unwrap_or_clone).map(Transformed::yes)
+    })
 }
 
 pub(super) fn remove_ids(operands: &mut [Operand<'_>]) -> bool {

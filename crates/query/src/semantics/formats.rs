@@ -28,14 +28,14 @@ use crate::functions::scalar::Unresolved;
 /// The functions whose result consists of values of their first argument.
 const SELECTORS: &str = "array_agg array_append array_concat array_element array_fill array_remove \
     array_replace array_slice first_value lag last_value lead mode nth_value or_empty percentile_disc \
-    trim_array array_slices flatten";
+    trim_array array_slices flatten without_ids";
 
 #[derive(Clone, Copy)]
 pub(crate) struct Formats {
     /// Returns the format of a table's column.
     pub(crate) of_scan: fn(Self, &TableScan, &str) -> Option<TextFormat>,
     /// The format of an argument is also followed through arrays and window functions, and past
-    /// literals. That of a result is not: `lag(document)` is text in a release.
+    /// literals. That of a result is not: `lag(document)` is text in the default dialect.
     pub(crate) is_argument: bool,
 }
 
@@ -95,6 +95,7 @@ impl Formats {
         match expr {
             Expr::Alias(alias) => self.of_expr(&alias.expr, inputs),
             Expr::Column(column) => self.of_column(column, inputs),
+            Expr::ScalarVariable(field, _) => format_of(field),
             Expr::ScalarSubquery(scalar) => self.of_output(&scalar.subquery, 0),
             Expr::Case(case) => {
                 let results =
@@ -121,7 +122,9 @@ impl Formats {
     fn of_call(self, name: &str, args: &[Expr], inputs: &[&LogicalPlan]) -> Option<TextFormat> {
         let first = || self.of_argument(args.first()?, inputs);
         match (name, self.is_argument) {
-            ("coalesce" | "nullif", _) | ("make_array", true) => self.common(args.iter(), inputs),
+            ("coalesce" | "nullif", _) | ("greatest" | "least" | "make_array", true) => {
+                self.common(args.iter(), inputs)
+            }
             ("only_row", _) => first(),
             (_, true) if SELECTORS.split(' ').any(|it| it == name) => first(),
             _ => {
@@ -255,19 +258,26 @@ impl Formats {
     }
 }
 
-/// Coerces a condition over the columns of a table. A stored view may compare one with a literal
+/// Marks the text columns that have a format.
+pub(crate) fn with_marks(
+    columns: &Schema,
+    format_of: &dyn Fn(&str) -> Option<TextFormat>,
+) -> Schema {
+    let fields = columns.fields().iter().map(|it| {
+        let format = it.data_type().is_string().then(|| format_of(it.name())).flatten();
+        format.map_or_else(|| Arc::clone(it), |format| marked(it.as_ref().clone(), format).into())
+    });
+    Schema::new(Vec::from_iter(fields))
+}
+
+/// Coerces a condition over marked columns. A stored view may compare one with a literal
 /// that lacks its format, so such a comparison stays one of texts.
 pub(crate) fn coerce_condition(
     expr: &mut Expr,
-    columns: &Schema,
-    format_of: &dyn Fn(&str) -> Option<TextFormat>,
+    columns: &DFSchema,
     dialect: Dialect,
 ) -> PlanResult<bool> {
-    let fields = columns
-        .fields()
-        .iter()
-        .map(|it| format_of(it.name()).into_iter().fold(it.as_ref().clone(), marked));
-    let schema = Arc::new(Schema::new(Vec::from_iter(fields)).try_into()?);
+    let schema = Arc::new(columns.clone());
     let table = LogicalPlan::EmptyRelation(EmptyRelation { produce_one_row: false, schema });
     let formats = Formats { of_scan: |_, _, _| None, is_argument: false };
     let normalized = |text: Expr, format| {

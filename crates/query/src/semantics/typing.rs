@@ -25,7 +25,7 @@ use super::numbers::{
 use super::operand::{Kind, Operand, Scope, has};
 use super::rewrite::{compared, edit_children, edit_expressions, replace};
 use super::vectors::unify_vectors;
-use super::{relations, rows, subqueries, times, windows};
+use super::{arrays, relations, rows, subqueries, times, windows};
 use crate::functions::aggregate::Aggregate;
 
 /// What typing needs to know of a statement.
@@ -57,7 +57,9 @@ pub(crate) fn typed_expr(mut expr: Expr, schema: DFSchema, typing: &Typing) -> P
 
 fn type_plan(plan: LogicalPlan, typing: &Typing) -> PlanResult<Transformed<LogicalPlan>> {
     let planned_types = Arc::clone(plan.schema());
-    let typed = plan.map_children(|input| type_plan(input, typing))?;
+    let typed = plan
+        .map_children(|input| type_plan(input, typing))?
+        .transform_data(arrays::remove_input_ids)?;
     let typed = typed.transform_data(|plan| {
         let inputs = plan.inputs().into_iter().cloned().map(Arc::new).collect();
         let scope = Scope::over(inputs, typing);
@@ -159,7 +161,6 @@ impl Scope<'_> {
                 let mut args = self.operands(args);
                 has(&args, Kind::Decimal) && to_doubles(&mut args)
             }
-            ("min" | "max", args) => super::arrays::remove_ids(&mut self.operands(args)),
             ("avg", [value]) => widen_for_average(&mut self.operand(value), &self.mode),
             // DataFusion casts the default to the type of the value.
             ("lag" | "lead", [value, _, default]) => {
@@ -176,8 +177,10 @@ impl Scope<'_> {
         let thens = case.when_then_expr.iter_mut().map(|(_, then)| then);
         let mut results = self.operands(thens.chain(&mut case.else_expr).map(AsMut::as_mut));
         let (is_changed, is_double) = unify_numbers(&mut results);
-        let is_changed =
-            is_changed || times::unify_times(&mut results) || unify_vectors(&mut results);
+        let is_changed = is_changed
+            || times::unify_times(&mut results)
+            || unify_vectors(&mut results)
+            || arrays::remove_ids(&mut results);
         // Until it is coerced, a CASE claims the type of its first result.
         let mut types = results.iter().filter(|it| it.kind != Kind::Null).map(|it| &it.data_type);
         let is_mixed = types.next().is_some_and(|first| types.any(|other| other != first));
@@ -200,8 +203,10 @@ impl Scope<'_> {
                     true => (false, false),
                     false => unify_numbers(&mut args),
                 };
-                let is_changed =
-                    is_changed || times::unify_times(&mut args) || unify_vectors(&mut args);
+                let is_changed = is_changed
+                    || times::unify_times(&mut args)
+                    || unify_vectors(&mut args)
+                    || arrays::remove_ids(&mut args);
                 if is_double {
                     replace(expr, |exact| AsDouble.call(vec![exact]));
                 }

@@ -84,8 +84,10 @@ impl Planner {
         for source in &mut view.sources {
             source.used = source.columns.iter().filter(|it| used.contains(*it)).cloned().collect();
         }
-        view.columns =
-            described(&with_formats(&with_output_names(plan.schema().inner()), &plan), columns)?;
+        view.columns = described(
+            &with_formats(&with_output_names(plan.schema().inner()), &plan, scope.mode.dialect),
+            columns,
+        )?;
         let name =
             name.parse().map_err(|error: alluvium_types::Error| invalid(error.to_string()))?;
         let put = DdlAction::Define(Definition::PutQueryView { name, view, replaces });

@@ -336,6 +336,7 @@ impl Binder<'_> {
 
     /// Adds an aggregate or a window function to the query at a level, and returns its column.
     pub(super) fn result_of(&mut self, call: Expr, level: usize) -> Expr {
+        let (data_type, format) = self.full_type(&call);
         let query = &mut self.levels[level - 1];
         let calls = if matches!(call.kind, Kind::Window(_)) {
             &mut query.windows
@@ -346,8 +347,8 @@ impl Binder<'_> {
         {
             return (*id).into();
         }
-        let data_type = self.catalog.type_of(&call, &self.columns);
         let id = self.columns.add(&format!("{}()", call.function()), data_type, level);
+        self.columns[id].format = format;
         self.columns[id].call = Some(call.clone());
         calls.push((id, call));
         id.into()

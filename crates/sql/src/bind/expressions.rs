@@ -35,6 +35,12 @@ impl Binder<'_> {
     }
 
     pub(super) fn expr(&mut self, expr: &Syntax) -> Result<Expr> {
+        let mut bound = self.node(expr)?;
+        self.type_literals(&mut bound);
+        Ok(bound)
+    }
+
+    fn node(&mut self, expr: &Syntax) -> Result<Expr> {
         match expr {
             Syntax::Value(value) => literals::value(&value.value, self.options.dialect),
             Syntax::Interval(interval) => self.interval(interval),
@@ -46,7 +52,7 @@ impl Binder<'_> {
                 Ok(self.whole_row(&self.range(&parts_of(table)?)?))
             }
             Syntax::CompoundFieldAccess { root, access_chain } => self.access(root, access_chain),
-            Syntax::Nested(inner) => self.expr(inner),
+            Syntax::Nested(inner) => self.node(inner),
             Syntax::UnaryOp { op, expr } => self.prefixed(*op, expr),
             Syntax::BinaryOp { left, op, right } => self.binary(left, plain_operator(op), right),
             Syntax::Function(function) => self.call(function),

@@ -8,7 +8,8 @@ use super::Binder;
 use super::query::Output;
 use super::scope::Clause;
 use super::select_list::Item;
-use crate::columns::ColumnId;
+use super::untyped::Role;
+use crate::columns::{Column, ColumnId};
 use crate::error::{Result, invalid, refuse};
 use crate::expr::{Expr, Kind};
 use crate::rel::{Op, Rel};
@@ -53,7 +54,10 @@ impl Binder<'_> {
         if sides[0].items.len() != sides[1].items.len() {
             return invalid(format!("each {op} query must have the same number of columns"));
         }
-        let [left, right] = sides;
+        let [mut left, mut right] = sides;
+        for (one, other) in left.items.iter_mut().zip(&mut right.items) {
+            self.unify(vec![&mut one.expr, &mut other.expr], Role::Alternative);
+        }
         let inputs = [self.operand(left), self.projected(right)];
         for (first, second) in inputs[0].columns().into_iter().zip(inputs[1].columns()) {
             self.widen(first, &second.into());
@@ -81,16 +85,19 @@ impl Binder<'_> {
 
     /// Gives a column the type of another of its values, unless its own is at least as specific.
     fn widen(&mut self, column: ColumnId, value: &Expr) {
-        let (own, other) =
-            (&self.columns[column].data_type, self.catalog.type_of(value, &self.columns));
+        let (other, format) = self.full_type(value);
+        let Column { data_type: own, format: common, .. } = &mut self.columns[column];
+        if !other.is_null() {
+            *common = format.filter(|_| own.is_null() || *common == format);
+        }
         if own.is_null()
             || (own.is_numeric() && other.is_floating())
             || (own.is_integer()
                 && (other.is_decimal() || other == arrow::datatypes::DataType::Int64)
-                && self.is_postgresql())
+                && self.options.dialect == Dialect::Postgresql)
             || (own.is_string() && other.is_temporal())
         {
-            self.columns[column].data_type = other;
+            *own = other;
         }
     }
 
@@ -120,6 +127,7 @@ impl Binder<'_> {
                 }
             }
 
+            self.unify(rows.iter_mut().map(|row| &mut row[nth]).collect(), Role::Alternative);
             let id = self.column_for(&format!("column{}", nth + 1), &Expr::NULL);
             let mut cells = rows.iter().map(|row| &row[nth]);
             // A list may be long, and is mostly of one type.

@@ -185,6 +185,7 @@ impl Binder<'_> {
                 .filter(|it| !matches!(it.kind, Kind::Literal(_))),
         );
         let mut expr = Kind::Window(Box::new(call)).of(args);
+        self.type_literals(&mut expr);
         expr.add_order(&self.call_order(&order_by)?);
         refuse(&[(
             expr.args.iter().any(|it| it.function() == "generate_series"),

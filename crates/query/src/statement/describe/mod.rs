@@ -171,7 +171,10 @@ impl Planner {
         // A parameter without a type can make typing fail where its value will not.
         let typed = typed_plan(plan.clone(), &typing);
         let columns = with_output_names(typed.as_ref().unwrap_or(&plan).schema().inner());
-        Ok(Planned { columns: crate::plan::formats::with_formats(&columns, &plan), plan })
+        Ok(Planned {
+            columns: crate::plan::formats::with_formats(&columns, &plan, scope.mode.dialect),
+            plan,
+        })
     }
 }
 

@@ -1,0 +1,149 @@
+//! String literals take the type of the values that they are compared with, or are an alternative to.
+//!
+//! Dates and times, and numbers in a comparison, are left to the engine, which knows their exact types.
+
+use alluvium_rows::formatted::canonical_text;
+use alluvium_types::TextFormat;
+use arrow::datatypes::{DataType, IntervalUnit};
+use sqlparser::ast::{self, BinaryOperator};
+
+use super::Binder;
+use crate::expr::{Expr, Kind, Literal};
+
+/// How many typed values decide. A list may be long, and is mostly of one type.
+const SAMPLES_MAX: usize = 8;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Role {
+    Compared,
+    /// Any of the values may be the result.
+    Alternative,
+}
+
+/// Returns the type of a stored array without its field ids.
+fn plain(data_type: &DataType) -> DataType {
+    match data_type {
+        DataType::List(of) => DataType::new_list(plain(of.data_type()), true),
+        other => other.clone(),
+    }
+}
+
+impl Binder<'_> {
+    /// Types the literals among the operands of an expression.
+    pub(super) fn type_literals(&self, Expr { kind, args }: &mut Expr) {
+        use BinaryOperator::{Eq, Gt, GtEq, Lt, LtEq, NotEq};
+        match kind {
+            Kind::Binary(Eq | NotEq | Lt | LtEq | Gt | GtEq)
+            | Kind::IsDistinct { .. }
+            | Kind::Between { .. }
+            | Kind::InList { .. } => self.unify(args.iter_mut().collect(), Role::Compared),
+            Kind::Case { has_operand } => {
+                let (first, count) = (usize::from(*has_operand), args.len());
+                let (mut tests, mut results) = (Vec::new(), Vec::new());
+                for (nth, arg) in args.iter_mut().enumerate() {
+                    let is_result = nth + 1 == count || (0 < nth && nth % 2 != first);
+                    if is_result { &mut results } else { &mut tests }.push(arg);
+                }
+                self.unify(tests, Role::Compared);
+                self.unify(results, Role::Alternative);
+            }
+            Kind::Call(call) | Kind::Window(call) => {
+                let values = match (call.name.as_str(), &mut args[..call.arguments.len()]) {
+                    ("array_cat" | "coalesce" | "greatest" | "least" | "nullif", all) => {
+                        all.iter_mut().collect()
+                    }
+                    ("lag" | "lead", [value, _, default]) => vec![value, default],
+                    _ => return,
+                };
+                self.unify(values, Role::Alternative);
+            }
+            _ => {}
+        }
+    }
+
+    /// Gives the literals among some values the type of the others, if they all can have it.
+    pub(super) fn unify(&self, mut values: Vec<&mut Expr>, role: Role) {
+        if let Some(width) = values.iter().map(|it| Some(it.as_row()?.len())).min().flatten() {
+            return (0..width).for_each(|nth| {
+                self.unify(values.iter_mut().map(|it| &mut it.args[nth]).collect(), role)
+            });
+        }
+        let (literals, mut others): (Vec<_>, Vec<_>) =
+            values.into_iter().partition(|it| it.as_text().is_some());
+        others.retain(|it| !literals.is_empty() && **it != Expr::NULL);
+        let types = others.iter().take(SAMPLES_MAX).map(|it| self.full_type(it));
+        // Plain text decides for all, and a fraction for integers.
+        let widest = types.filter(|it| !it.0.is_null()).max_by_key(|(it, format)| {
+            (it.is_string() && format.is_none(), it.is_floating(), !it.is_integer())
+        });
+        let Some((to, format)) = widest else { return };
+        let typed = literals.iter().map(|it| match format {
+            Some(format) => self.formatted(it.as_text()?, format, role),
+            None => self.read_as(it.as_text()?, &to, role),
+        });
+        let Some(typed) = typed.collect::<Option<Vec<_>>>() else { return };
+        for (literal, typed) in literals.into_iter().zip(typed).filter(|it| *it.0 != it.1) {
+            *literal = Kind::Coerced.of([typed, literal.take()]);
+        }
+    }
+
+    /// Returns the type of a value, and the format of a text.
+    pub(super) fn full_type(&self, value: &Expr) -> (DataType, Option<TextFormat>) {
+        let data_type = self.catalog.type_of(value, &self.columns);
+        let format = data_type.is_string().then(|| self.catalog.format_of(value, &self.columns));
+        (data_type, format.flatten())
+    }
+
+    /// In the default dialect, the result stays text.
+    fn formatted(&self, text: &str, to: TextFormat, role: Role) -> Option<Expr> {
+        match role == Role::Alternative && self.is_postgresql() {
+            true => Some(Kind::Format { to, is_array: false }.of([Expr::text(text)])),
+            false => canonical_text(text, to).ok().map(Expr::text),
+        }
+    }
+
+    fn read_as(&self, text: &str, to: &DataType, role: Role) -> Option<Expr> {
+        let to = match to {
+            DataType::Binary | DataType::Boolean => to.clone(),
+            DataType::Duration(_) | DataType::Interval(_) => {
+                DataType::Interval(IntervalUnit::MonthDayNano)
+            }
+            DataType::List(_) if text.trim_start().starts_with('{') => plain(to),
+            _ if role == Role::Alternative && to.is_numeric() => {
+                return self.number_as(text.trim(), to);
+            }
+            _ => return None,
+        };
+        Some(Expr::text(text).cast(to))
+    }
+
+    /// A number that does not fit the type keeps all its digits.
+    fn number_as(&self, text: &str, to: &DataType) -> Option<Expr> {
+        let number = super::dialect::number(text)?;
+        let (whole, places) = match number {
+            Literal::Decimal { precision, scale, .. } => {
+                (i16::from(precision) - i16::from(scale), scale)
+            }
+            _ => (text.trim_start_matches(['-', '+', '0']).len().try_into().ok()?, 0),
+        };
+        let fits = match to {
+            DataType::Decimal128(precision, scale) => {
+                places <= *scale && whole <= i16::from(*precision) - i16::from(*scale)
+            }
+            // It may stand for a `numeric`, as an average does.
+            DataType::Float64 => {
+                return super::literals::value(
+                    &ast::Value::Number(text.to_owned(), false),
+                    self.options.dialect,
+                )
+                .ok();
+            }
+            DataType::Float32 => true,
+            _ => matches!(
+                text.parse::<i64>().ok()? >> (8 * to.primitive_width()? - 1).min(63),
+                -1 | 0
+            ),
+        };
+        Some(if fits { Expr::text(text).cast(to.clone()) } else { number.into() })
+    }
+}
