@@ -92,3 +92,10 @@ UPDATE stock s SET n = m.n + 1 FROM moved m WHERE m.id = s.id RETURNING *, s.n -
 DELETE FROM moved USING stock WHERE stock.id = moved.id RETURNING tags, stock.tags[1], moved.*, stock.n
 MERGE INTO stock s USING moved a JOIN moved b USING (id) ON s.id = a.id + 1 WHEN MATCHED THEN UPDATE SET n = b.n WHEN NOT MATCHED THEN DO NOTHING
 SELECT * FROM stock FULL JOIN moved USING (id)
+SELECT 1>-1, 1<>-1, 1>=+1, 1-+1, '[1,2]'::jsonb->-1, '[1,2]'::jsonb->>-1
+SELECT id FROM (SELECT 1 AS id, 2 AS id) s
+SELECT *, to_jsonb(s) FROM (SELECT 1 AS id, 2 AS id) s
+SELECT * FROM unnest(ARRAY[1], ARRAY[2])
+SELECT sign(-1.0) * 1234567890123456.78 + 1234567890123456, DATE '2024-03-01' - DATE '2024-02-01'
+SELECT coalesce(NULL::numeric(10, 2), '1.234'), array_cat(ARRAY[1], '{2,3}')
+SELECT coalesce('1'::jsonb, 'oops'), coalesce(NULL::jsonb, 'oops')

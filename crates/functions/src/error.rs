@@ -12,7 +12,7 @@ pub enum Error {
     /// An argument that the function does not accept. The message may quote it.
     #[error("{message}")]
     Argument {
-        /// The SQLSTATE, of class 22.
+        /// The SQLSTATE.
         sqlstate: &'static str,
         /// What is wrong.
         message: String,

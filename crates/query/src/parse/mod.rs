@@ -205,7 +205,27 @@ pub(crate) fn tokens_of(text: &str) -> Result<Vec<TokenWithSpan>, Error> {
         line: error.location.line,
         column: error.location.column,
     })?;
-    Ok(if text.contains(L1_DISTANCE) { join_l1_operators(tokens) } else { tokens })
+    let tokens = if text.contains(L1_DISTANCE) { join_l1_operators(tokens) } else { tokens };
+    Ok(if tokens.iter().any(|it| signed(it).is_some()) { split_signs(tokens) } else { tokens })
+}
+
+/// Returns the operator and the sign of `>=-` or the like, which the tokenizer takes for one.
+fn signed(token: &TokenWithSpan) -> Option<[Token; 2]> {
+    use Token::{Arrow, Gt, GtEq, LongArrow, Lt, LtEq, Minus, Neq, Plus, ShiftLeft, ShiftRight};
+    let Token::CustomBinaryOperator(text) = &token.token else { return None };
+    let operators = [Arrow, Gt, GtEq, LongArrow, Lt, LtEq, Minus, Neq, ShiftLeft, ShiftRight];
+    let mut pairs = operators.into_iter().flat_map(|it| [[it.clone(), Minus], [it, Plus]]);
+    pairs.find(|[operator, sign]| *text == format!("{operator}{sign}"))
+}
+
+fn split_signs(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
+    let split = |token: TokenWithSpan| {
+        let Some([operator, sign]) = signed(&token) else { return vec![token] };
+        let (start, end) = (token.span.start, token.span.end);
+        let middle = Location::new(end.line, end.column - 1);
+        vec![TokenWithSpan::at(operator, start, middle), TokenWithSpan::at(sign, middle, end)]
+    };
+    tokens.into_iter().flat_map(split).collect()
 }
 
 /// Makes one token of each `<+>`, which the tokenizer splits into three.

@@ -159,7 +159,22 @@ impl Scope<'_> {
             replace(expr, |year| WithoutYearZero.call(vec![year]));
             return true;
         }
-        self.check_floats(expr)
+        let is_date = |side| type_of(side, &self.schema) == DataType::Date32;
+        let to = match &*expr {
+            Expr::BinaryExpr(it)
+                if it.op == Operator::Minus && is_date(&it.left) && is_date(&it.right) =>
+            {
+                DataType::Int32
+            }
+            Expr::ScalarFunction(it)
+                if it.name() == "signum"
+                    && it.args.iter().any(|it| type_of(it, &self.schema).is_decimal()) =>
+            {
+                DataType::Decimal128(1, 0)
+            }
+            _ => return self.check_floats(expr),
+        };
+        self.operand(expr).cast_to(&to)
     }
 
     /// Makes `.` match a newline, unless the flags among the further arguments turn that off.

@@ -10,6 +10,7 @@ use datafusion::arrow::compute::kernels::length::length;
 use datafusion::arrow::compute::kernels::zip::zip;
 use datafusion::arrow::compute::{cast, is_null, min, take};
 use datafusion::arrow::datatypes::{DataType, Int64Type};
+use datafusion::arrow::error::ArrowError;
 use datafusion::arrow::row::{RowConverter, SortField};
 use datafusion::common::{DFSchema, exec_err};
 use datafusion::error::Result as PlanResult;
@@ -82,7 +83,12 @@ impl Function for OnlyRow {
         let position = |row| match if lists.is_null(row) { 0 } else { lists.value_length(row) } {
             0 => Ok(None),
             1 => Ok(Some(i64::from(lists.value_offsets()[row]))),
-            _ => exec_err!("more than one row returned by a subquery used as an expression"),
+            _ => {
+                let message =
+                    "more than one row returned by a subquery used as an expression".to_owned();
+                let error = alluvium_functions::Error::Argument { sqlstate: "21000", message };
+                Err(ArrowError::ExternalError(error.into()).into())
+            }
         };
         let positions = (0..lists.len()).map(position).collect::<PlanResult<Int64Array>>()?;
         Ok(take(lists.values(), &positions, None)?)

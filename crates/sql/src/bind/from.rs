@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use alluvium_types::Dialect;
 use sqlparser::ast::{self, TableFactor};
 
 use super::query::Output;
@@ -218,7 +219,9 @@ impl Binder<'_> {
                 column.second_name = None;
             }
             // The second `id` of a subquery is `id:1`.
-            while let Some(repeats) = taken.get_mut(&column.name) {
+            while self.options.dialect != Dialect::Postgresql
+                && let Some(repeats) = taken.get_mut(&column.name)
+            {
                 *repeats += 1;
                 column.name = format!("{}:{repeats}", column.name);
             }

@@ -242,8 +242,10 @@ impl Binder<'_> {
             let columns = columns_of(name, self.lower_bound(&args), args)?;
             let plain = if columns.len() == 1 { table } else { name };
             for (own, call) in columns {
-                let is_named_by_call =
-                    name == "unnest" && !has_ordinality && call.columns().is_empty();
+                let is_named_by_call = name == "unnest"
+                    && !self.is_postgresql()
+                    && !has_ordinality
+                    && call.columns().is_empty();
                 let written = is_named_by_call.then(|| self.name_of(&call)).flatten();
                 let fields = self.struct_fields(&call);
                 items.extend(fields.unwrap_or_else(|| {
