@@ -130,6 +130,7 @@ pub use identity::table_reference;
 pub use metrics::{CacheBytes, CacheReads, Seconds, Timings, seconds};
 pub use mode::SqlMode;
 pub use parse::parameters::{Literal, ParameterPlaces, bind, list_of, parameters};
+pub use parse::scans::Scan;
 pub use parse::statement::Statement;
 pub use parse::{check_condition, is_change};
 pub use request::{CancelToken, Cancelled, QueryRequest};

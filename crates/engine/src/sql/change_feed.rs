@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use alluvium_query::{CHANGE_INDEX_COLUMN, FeedCursor};
+use alluvium_query::{CHANGE_INDEX_COLUMN, FeedCursor, Scan};
 use alluvium_rows::slice_bytes;
 use alluvium_state_machine::catalog;
 use alluvium_types::{DatasetKey, DatasetName, LogIndex};
@@ -213,10 +213,10 @@ impl SqlExecutor {
         }
         // If an expiry makes this fail, the query names the floor.
         let end = catalog::page_end(self.cx.view(), dataset, (cursor.index, at)).unwrap_or(at);
-        let text = format!("SELECT * FROM changes('\"{table}\"', '{start}', {end})");
+        let query = Scan::of_feed(&table, start, end).all();
         let options = SqlOptions { local: true, ..SqlOptions::default() };
         let rewritten_at = catalog::rewritten_at(self.cx.view(), dataset)?;
-        let rest = Some(self.sql_at(&text.as_str().into(), at, options, &Arc::default()).await?);
+        let rest = Some(self.sql_at(&query, at, options, &Arc::default()).await?);
         if cursor.is_outdated_by(catalog::rewritten_at(self.cx.view(), dataset)?) {
             return Err(StatementFault::CursorErased { index: cursor.index }.into());
         }

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use alluvium_query::{CatalogStatement, NewClone, Pending, table_reference};
+use alluvium_query::{CatalogStatement, NewClone, Pending, Scan};
 use alluvium_rows::{slice_bytes, split};
 use alluvium_state_machine::{OnBranch, catalog};
 use alluvium_types::{
@@ -124,13 +124,10 @@ impl SqlExecutor {
         let change = CatalogChange::Clone { source: *source, at: new.at, name, branch };
         let Some(at) = new.at else { return Ok(self.propose_change(caller, change).await?.index) };
         let guard = self.guard_against_erasure((*source, source_name), at)?;
-        let (text, unsealed) = (
-            format!("SELECT * FROM \"{}\" AS OF {at}", table_reference(*source)),
-            Arc::new(Pending::without_files()),
-        );
-        let mut rows = self
-            .sql_at(&text.as_str().into(), self.cx.applied(), SqlOptions::default(), &unsealed)
-            .await?;
+        let (query, unsealed) =
+            (Scan::as_of(*source, at).all(), Arc::new(Pending::without_files()));
+        let mut rows =
+            self.sql_at(&query, self.cx.applied(), SqlOptions::default(), &unsealed).await?;
         let gone = Error::Rejected(Rejection::DatasetNotFound { dataset: *source });
         let version = catalog::table_at(self.cx.view(), *source, at)?.ok_or(gone)?.schema_version;
         let schema = catalog::schema(self.cx.view(), *source, version, at)?;

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use alluvium_query::{Part, Pending, QueryRequest};
+use alluvium_query::{Part, Pending, QueryRequest, Scan};
 use alluvium_rows::KeyEncoder;
 use alluvium_state_machine::{View, catalog};
 use alluvium_types::{LogIndex, Object};
@@ -17,17 +17,6 @@ impl Target {
     pub(crate) fn is_key_enforced(&self, view: &dyn View) -> Result<bool, Error> {
         Ok(!self.schema.key_columns.is_empty()
             && catalog::properties(view, &Object::Dataset(self.record.dataset))?.is_key_enforced)
-    }
-
-    /// Returns its name as a query must write it, whatever the search path is.
-    pub(crate) fn sql_name(&self) -> String {
-        format!("public.\"{}\"", self.record.name)
-    }
-
-    /// Returns its key columns as a select list.
-    pub(crate) fn sql_key(&self) -> String {
-        let quoted = |name: &String| format!("\"{}\"", name.replace('"', "\"\""));
-        Vec::from_iter(self.schema.key_columns.iter().map(quoted)).join(", ")
     }
 
     /// Sorts encoded keys, and refuses one that occurs twice.
@@ -57,8 +46,8 @@ impl Tables {
         let pending = Arc::new(pending.restricted(target.record.dataset, Part::keys(keys)));
         let request = QueryRequest { pending, ..QueryRequest::at(at) };
         let failed = |error| Error::from(error).overtaken_at(at);
-        let text = format!("SELECT {} FROM {}", target.sql_key(), target.sql_name());
-        let mut rows = self.query.run(&text, request).await.map_err(failed)?;
+        let query = Scan::of_table(target.record.name.as_str()).columns(&target.schema.key_columns);
+        let mut rows = self.query.run(query, request).await.map_err(failed)?;
         let (encoder, mut found) = (KeyEncoder::new(&target.schema)?, None);
         while let (None, Some(batch)) = (found, rows.next().await) {
             encoder.encode_rows(&batch.map_err(failed)?, |_, key| {

@@ -37,6 +37,7 @@ mod passwords;
 pub(crate) mod precedence;
 mod printing;
 pub(crate) mod relation;
+pub(crate) mod scans;
 mod sources;
 pub(crate) mod statement;
 pub(crate) mod substitution;

@@ -9,8 +9,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use alluvium_query::{
-    Action, ActionKind, Modification, NewRows, Part, Pending, SOURCE_TABLE, Source, TARGET_TABLE,
-    storable,
+    Action, ActionKind, Modification, NewRows, Part, Pending, SOURCE_TABLE, Scan, Source,
+    TARGET_TABLE, storable,
 };
 use alluvium_rows::{conform, slice_bytes};
 use alluvium_types::Schema;
@@ -182,16 +182,10 @@ impl Transaction {
         seen: &Pending,
         part: Part,
     ) -> Result<QueryStream, Error> {
+        let query = Scan::of_table(target.record.name.as_str()).all();
         let seen = Arc::new(seen.restricted(target.record.dataset, part));
         let options = SqlOptions { local: true, ..SqlOptions::default() };
-        self.executor
-            .sql_at(
-                &format!("SELECT * FROM {}", target.sql_name()).as_str().into(),
-                self.at,
-                options,
-                &seen,
-            )
-            .await
+        self.executor.sql_at(&query, self.at, options, &seen).await
     }
 
     /// Reads a result as rows of a schema. `filter` may return fewer rows to keep of each batch.

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use alluvium_query::{CHANGE_COLUMN, QueryRequest};
+use alluvium_query::{CHANGE_COLUMN, QueryRequest, Scan};
 use alluvium_rows::KeyEncoder;
 use alluvium_state_machine::catalog::{self, KeyCheck};
 use alluvium_types::limits::{TRANSACTION_STEPS_MAX, UNCHANGED_KEYS_MAX};
@@ -135,9 +135,9 @@ impl Transaction {
         let target = Target { record, schema };
         let _lease = tables.inventory.leases.take(upto);
         tables.inventory.await_files(upto, false).await?;
-        let (columns, name) = (target.sql_key(), alluvium_query::table_reference(dataset));
-        let text = format!("SELECT {CHANGE_COLUMN}, {columns} FROM changes('\"{name}\"', {since})");
-        let mut changes = tables.query.run(&text, QueryRequest::at(upto)).await?;
+        let columns = [&[CHANGE_COLUMN.to_owned()], &target.schema.key_columns[..]].concat();
+        let query = Scan::of_changes(dataset, since).columns(&columns);
+        let mut changes = tables.query.run(query, QueryRequest::at(upto)).await?;
         let (encoder, mut hashes) = (KeyEncoder::new(&target.schema)?, keys.hashes.clone());
         hashes.sort_unstable();
         let mut is_found = false;

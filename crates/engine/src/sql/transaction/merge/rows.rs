@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use alluvium_parquet::row_hashes;
-use alluvium_query::{CHANGE_COLUMN, CHANGE_INDEX_COLUMN, table_reference};
+use alluvium_query::{CHANGE_COLUMN, CHANGE_INDEX_COLUMN, Scan, Statement};
 use alluvium_rows::{KeyEncoder, adapt, conform, slice_bytes};
 use alluvium_state_machine::catalog::{self, TableChange};
 use alluvium_types::{DatasetKey, Field, LogIndex, Schema};
@@ -210,17 +210,17 @@ impl Comparison<'_> {
             Side::Branch => (self.branch, self.at),
             Side::Main => (self.main.expect("an unchanged table is not read"), self.at),
         };
-        let text = format!("SELECT * FROM \"{}\" AS OF {at}", table_reference(table));
+        let query = Scan::as_of(table, at).all();
         let erased = &self.writes.erased;
         if side != Side::Base || erased.is_empty() {
-            return self.read(side, &text, each).await;
+            return self.read(side, &query, each).await;
         }
         let encoder = KeyEncoder::new(&self.columns.merged)?;
         let without_erased = |rows: Rows| {
             let keys = keys_of(&encoder, &rows.batch)?;
             each(rows.select(keys.iter().map(|key| !erased.contains(key)).collect())?)
         };
-        self.read(side, &text, without_erased).await
+        self.read(side, &query, without_erased).await
     }
 
     /// Reads the rows that the branch has inserted or deleted. See [`Writes::are_in_feed`].
@@ -228,26 +228,23 @@ impl Comparison<'_> {
         &self,
         each: impl FnMut(Rows) -> Result<(), Error> + Send,
     ) -> Result<(), Error> {
-        let (table, base) = (table_reference(self.branch), self.base);
-        let text = format!(
-            "SELECT * FROM changes('\"{table}\"', {base}) \
-             WHERE {CHANGE_COLUMN} IN ('insert', 'delete')"
-        );
-        self.read(Side::Branch, &text, each).await
+        let query = Scan::of_changes(self.branch, self.base)
+            .having(CHANGE_COLUMN, &["insert", "delete"])
+            .all();
+        self.read(Side::Branch, &query, each).await
     }
 
     async fn read(
         &self,
         side: Side,
-        text: &str,
+        query: &Statement,
         mut each: impl FnMut(Rows) -> Result<(), Error> + Send,
     ) -> Result<(), Error> {
         let alone = |field: &Field| Schema { fields: vec![field.clone()], key_columns: Vec::new() };
         let dropped = Vec::from_iter(self.columns.dropped(side).into_iter().map(alone));
         let (own, options) =
             (self.columns.of(side), SqlOptions { local: true, ..SqlOptions::default() });
-        let mut output =
-            self.executor.sql_at(&text.into(), self.at, options, &Arc::default()).await?;
+        let mut output = self.executor.sql_at(query, self.at, options, &Arc::default()).await?;
         while let Some(batch) = output.next().await {
             let batch = batch?;
             let dropped = dropped.iter().map(|column| adapt(&batch, own, column));
