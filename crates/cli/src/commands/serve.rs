@@ -10,7 +10,7 @@ use std::time::Duration;
 use alluvium_engine::{Config, DeltaLake, Node, Reinstall};
 use alluvium_postgres::Server as Postgres;
 use alluvium_server::{Encryption, ServeOptions, Server, failures};
-use alluvium_types::ErrorKind;
+use alluvium_types::{Dialect, ErrorKind};
 use serde_json::json;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::{oneshot, watch};
@@ -43,6 +43,7 @@ pub(super) async fn run(arguments: &Serve, settings: &Settings) -> Result<(), Fa
         terminate: caught(SignalKind::terminate())?,
     };
     let mut is_first = true;
+    let mut dialect = arguments.dialect.as_deref().and_then(Dialect::named);
     loop {
         // The port is taken before the directory: a taken port is the cheaper failure.
         let (insecure, auth) = (arguments.insecure, arguments.auth);
@@ -64,9 +65,8 @@ pub(super) async fn run(arguments: &Serve, settings: &Settings) -> Result<(), Fa
         if let Some((place, every)) = backups.clone() {
             node.schedule_backups(place, every)?;
         }
-        let dialect = arguments.dialect.as_deref().filter(|_| is_first);
-        let mut setting = Box::pin(set_dialect(node.clone(), dialect).fuse());
-        // A node without a leader serves meanwhile.
+        let mut setting = Box::pin(set_dialect(node.clone(), &mut dialect).fuse());
+        // A node without a leader serves meanwhile, but is not ready.
         let _is_set = tokio::time::timeout(DIALECT_WAIT, &mut setting).await;
         if is_first {
             announce((scheme, listen), postgres, &node)?;
@@ -94,25 +94,14 @@ const OPENING_GRACE: Duration = Duration::from_secs(10);
 /// How long calls may go on, and how long closing may take, when the node has failed.
 const FAULT_GRACE: Duration = Duration::from_millis(500);
 
-/// How long the start waits for `--dialect` to take effect, and the pause between two attempts.
+/// How long the start waits for `--dialect` to take effect.
 const DIALECT_WAIT: Duration = Duration::from_secs(3);
-const DIALECT_RETRY: Duration = Duration::from_millis(100);
 
-/// Sets the dialect, once the cluster has a leader and every member knows that setting.
-async fn set_dialect(node: Node, dialect: Option<&str>) {
-    let (caller, mut failures) = (alluvium_engine::Caller::named("serve"), 0_u32);
-    while let Some(name) = dialect.filter(|name| node.dialect().is_ok_and(|it| it.name() != *name))
-    {
-        let Err(error) =
-            node.execute(&caller, &format!("ALTER SYSTEM SET dialect = '{name}'")).await
-        else {
-            return;
-        };
-        failures = failures.saturating_add(1);
-        if failures.is_power_of_two() {
-            tracing::warn!(%error, "could not set the dialect yet");
-        }
-        tokio::time::sleep(DIALECT_RETRY).await;
+/// Sets the dialect of `--dialect`, and then forgets it: a reopened node keeps a later change.
+async fn set_dialect(node: Node, pending: &mut Option<Dialect>) {
+    if let Some(dialect) = *pending {
+        node.require_dialect(&alluvium_engine::Caller::named("serve"), dialect).await;
+        *pending = None;
     }
 }
 

@@ -97,6 +97,8 @@ struct Parts {
     authenticator: Arc<Authenticator>,
     /// Whether the first administrator has been requested, and may not exist yet.
     awaits_admin: AtomicBool,
+    /// See [`Node::require_dialect`].
+    awaits_dialect: AtomicBool,
     /// How long a dropped table is kept.
     drop_grace_ms: AtomicU64,
     integrity: Arc<Integrity>,

@@ -4,6 +4,7 @@ use alluvium_query::Statement;
 use alluvium_state_machine::catalog;
 use alluvium_types::Dialect;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use alluvium_query::{Described, NewView};
@@ -178,6 +179,27 @@ impl Node {
     /// If the metadata cannot be read.
     pub fn dialect(&self) -> Result<Dialect, Error> {
         Ok(catalog::dialect(self.cx().view())?)
+    }
+
+    /// Sets the cluster's dialect unless it has that one, and retries until that succeeds. Meanwhile
+    /// the node is [not ready](Node::unready), except while a member's version lacks the setting,
+    /// which would stall a rolling upgrade.
+    pub async fn require_dialect(&self, caller: &Caller, dialect: Dialect) {
+        const RETRY: Duration = Duration::from_millis(100);
+        let statement = format!("ALTER SYSTEM SET dialect = '{}'", dialect.name());
+        let (awaits, mut failures) = (&self.parts.awaits_dialect, 0_u32);
+        awaits.store(true, Ordering::SeqCst);
+        while self.dialect().ok() != Some(dialect)
+            && let Err(error) = self.execute(caller, &statement).await
+        {
+            awaits.store(!matches!(error, Error::FormatTooOld { .. }), Ordering::SeqCst);
+            failures = failures.saturating_add(1);
+            if failures.is_power_of_two() {
+                tracing::warn!(%error, "could not set the dialect yet");
+            }
+            tokio::time::sleep(RETRY).await;
+        }
+        awaits.store(false, Ordering::SeqCst);
     }
 
     /// Defines a view as `CREATE VIEW` does.

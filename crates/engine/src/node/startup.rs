@@ -258,6 +258,7 @@ impl Parts {
             authenticator,
             combiner: Arc::default(),
             key_locks: Arc::default(),
+            awaits_dialect: AtomicBool::new(false),
             awaits_admin: AtomicBool::new(false),
             drop_grace_ms: crate::tables::drops::DROP_GRACE_MS.into(),
             integrity,

@@ -68,6 +68,9 @@ impl Node {
         if reasons.is_empty() && self.parts.awaits_admin.load(Ordering::SeqCst) {
             reasons.push("the first administrator is being created".to_owned());
         }
+        if reasons.is_empty() && self.parts.awaits_dialect.load(Ordering::SeqCst) {
+            reasons.push("the dialect is being set".to_owned());
+        }
         reasons
     }
 

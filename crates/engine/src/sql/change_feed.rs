@@ -213,7 +213,7 @@ impl SqlExecutor {
         }
         // If an expiry makes this fail, the query names the floor.
         let end = catalog::page_end(self.cx.view(), dataset, (cursor.index, at)).unwrap_or(at);
-        let query = Scan::of_feed(&table, start, end).all();
+        let query = Scan::of_feed(table, start, end).all();
         let options = SqlOptions { local: true, ..SqlOptions::default() };
         let rewritten_at = catalog::rewritten_at(self.cx.view(), dataset)?;
         let rest = Some(self.sql_at(&query, at, options, &Arc::default()).await?);

@@ -48,7 +48,10 @@ impl Binder<'_> {
                 self.unify(results, Role::Alternative);
             }
             Kind::Call(call) | Kind::Window(call) => {
-                let values = match (call.name.as_str(), &mut args[..call.arguments.len()]) {
+                let values = match (
+                    call.name.as_str(),
+                    args.get_mut(..call.arguments.len()).unwrap_or_default(),
+                ) {
                     ("array_cat" | "coalesce" | "greatest" | "least" | "nullif", all) => {
                         all.iter_mut().collect()
                     }

@@ -12,6 +12,7 @@ use alluvium_engine::prometheus_client::registry::Registry;
 use alluvium_engine::{Config, DeltaLake, Error, Identity, Machine, Node, RealMachine, SqlOptions};
 use alluvium_stdx::{Clock, Prng, SystemClock};
 use alluvium_storage::{Bucket, BucketKind, DurableLocal};
+use alluvium_types::Dialect;
 use alluvium_wal::Storage;
 
 use crate::cluster::machines::{Three, caller, insist, register, rows, totals, until};
@@ -151,6 +152,21 @@ async fn a_panic_in_a_request_is_a_temporary_alarm_and_leaves_the_node_ready() {
     clock.ahead_ns.store(16 * 60 * 1_000_000_000, Ordering::Relaxed);
     assert_eq!(find(&node, AlarmKind::RequestPanicked), None);
     assert!(metrics(&node).contains("request_panics_total 1\n"));
+    node.shutdown().await.expect("stops");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_is_not_ready_until_its_required_dialect_is_set() {
+    let dir = tempfile::tempdir().expect("temporary directory");
+    let (node, _) = single(config(dir.path())).await;
+    // Every attempt of this handle fails.
+    let (denied, caller) = (node.acting_for(Identity::nobody()), caller());
+    let mut waiting = Box::pin(denied.require_dialect(&caller, Dialect::Postgresql));
+    assert!(tokio::time::timeout(Duration::from_millis(300), &mut waiting).await.is_err());
+    assert_eq!(node.unready(), ["the dialect is being set"]);
+    node.require_dialect(&caller, Dialect::Postgresql).await;
+    waiting.await;
+    assert_eq!((node.dialect().expect("reads"), node.unready()), (Dialect::Postgresql, vec![]));
     node.shutdown().await.expect("stops");
 }
 
