@@ -9,6 +9,9 @@ INSERT INTO a VALUES ('one', 1, '00000000-0000-0000-0000-000000000001')
 CREATE VIEW joined AS SELECT * FROM t JOIN a USING (k)
 CREATE VIEW both_keys AS SELECT * FROM (t LEFT JOIN a USING (k)) j
 CREATE VIEW second_key AS SELECT j."k:1" AS k FROM (t LEFT JOIN a USING (k)) j
+CREATE VIEW quoted AS SELECT CASE WHEN id = 1 THEN '3' ELSE n END AS x FROM t
+CREATE VIEW uppercase AS SELECT upper(x) AS y FROM (SELECT '1' AS x UNION ALL SELECT n FROM t) z
+CREATE VIEW by_oid AS SELECT id FROM t WHERE id::regclass = 1
 CREATE VIEW rejoined AS SELECT * FROM a NATURAL JOIN (SELECT id, k FROM t) z
 CREATE VIEW series AS SELECT id, generate_series(1, id) AS numbers FROM t
 CREATE VIEW totals AS SELECT "sum(public.t.n)" AS total FROM (SELECT sum(n) FROM t) q
@@ -44,6 +47,10 @@ SELECT current_schema, current_catalog, current_user IS NULL, localtimestamp IS 
 SELECT id, rank() OVER (ORDER BY k) AS r FROM t QUALIFY r = 1
 SELECT * FROM a LEFT SEMI JOIN t ON a.k = t.k
 SELECT * FROM both_keys
+SELECT * FROM quoted
+SELECT * FROM uppercase
+SELECT * FROM by_oid
+SELECT 'int4'::regtype, 23::regtype::text, NULL::regproc, coalesce(NULL::float8, '-0')
 SELECT * FROM second_key
 SELECT id FROM t LEFT ANTI JOIN a USING (k)
 SELECT k, sum(id) AS total FROM t GROUP BY ALL HAVING total > 1

@@ -60,8 +60,9 @@ pub enum Reading {
     /// `*` over `USING` keeps its order, and `generate_series` in an expression is an array unless
     /// it is qualified.
     Stored,
-    /// As `Stored`, and a join with an alias has the `USING` columns of both sides.
-    StoredWithBothKeys,
+    /// As `Stored`. Also, a join with an alias has the `USING` columns of both sides, and a quoted
+    /// number beside a decimal is text.
+    Released,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -90,6 +91,8 @@ pub type StarExpansion = (Location, Vec<Vec<String>>);
 struct Binder<'a> {
     catalog: &'a mut dyn Catalog,
     options: Options,
+    /// Whether it binds a condition over one row, which cannot read the catalog.
+    is_condition: bool,
     columns: Columns,
     copies: Copies,
     /// The queries that are being bound, outermost first.
@@ -131,7 +134,7 @@ pub fn bind_expr(
     catalog: &mut dyn Catalog,
     options: Options,
 ) -> Result<(Expr, Columns)> {
-    let mut binder = Binder::new(catalog, options);
+    let mut binder = Binder { is_condition: true, ..Binder::new(catalog, options) };
     let expr = binder.nested(|binder| {
         let columns = binder.table_columns(row);
         binder.level().scope = Scope::of_table(Vec::new(), columns);
@@ -149,6 +152,7 @@ impl<'a> Binder<'a> {
         Self {
             catalog,
             options,
+            is_condition: false,
             columns: Columns::default(),
             copies: Copies::default(),
             levels: Vec::new(),

@@ -11,7 +11,7 @@ use datafusion::logical_expr::{Expr, LogicalPlanBuilder};
 use alluvium_sql::Reading;
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::QueryViewRecord;
-use alluvium_types::{DatasetName, LogIndex, QueryView, Rights};
+use alluvium_types::{DataType, DatasetName, LogIndex, QueryView, Rights};
 
 use super::{Planner, prepare};
 use crate::error::Error;
@@ -126,23 +126,34 @@ impl Planner {
         let typing = prepare(&mut statement, &scope.mode)?;
         let state = self.state(&scope, memory_bytes)?;
         let query = query_of_view(&mut statement)?;
-        let mut lowered = lower::query(query, reading, &state);
-        let fits = |it: &Lowered| it.plan.schema().fields().len() == view.columns.len();
+        let plan_as = |reading| {
+            let lowered = lower::query(query, reading, &state)?;
+            super::formats::coerce(lowered.plan)
+                .and_then(|plan| super::formats::compare_documents(plan, scope.mode.dialect))
+                .and_then(|plan| typed_plan(plan, &typing))
+                .and_then(|plan| fix_instants(plan, &scope.mode, reading == Reading::AsWritten))
+                .map(|plan| Lowered { plan, ..lowered })
+        };
+        let (planned, fits) = (plan_as(reading), |it: &Lowered| has_columns_of(it, view));
         // Only its columns show which version stored a view.
         if reading == Reading::Stored
-            && !lowered.as_ref().is_ok_and(fits)
-            && let Some(released) =
-                lower::query(query, Reading::StoredWithBothKeys, &state).ok().filter(fits)
+            && !planned.as_ref().is_ok_and(fits)
+            && let Some(released) = plan_as(Reading::Released).ok().filter(fits)
         {
-            lowered = Ok(released);
+            return Ok(released);
         }
-        let lowered = lowered.map_err(recovered)?;
-        let plan = super::formats::coerce(lowered.plan)
-            .and_then(|plan| super::formats::compare_documents(plan, scope.mode.dialect))
-            .and_then(|plan| typed_plan(plan, &typing))
-            .and_then(|plan| fix_instants(plan, &scope.mode, reading == Reading::AsWritten));
-        Ok(Lowered { plan: plan.map_err(recovered)?, ..lowered })
+        planned.map_err(recovered)
     }
+}
+
+/// Returns whether a plan has as many columns as a view, and no number where that has text.
+fn has_columns_of(planned: &Lowered, view: &QueryView) -> bool {
+    let fields = planned.plan.schema().fields();
+    fields.len() == view.columns.len()
+        && !fields
+            .iter()
+            .zip(&view.columns)
+            .any(|(now, stored)| now.data_type().is_numeric() && stored.data_type == DataType::Utf8)
 }
 
 /// Returns the privileges that a view reads with, unless its owner is gone.

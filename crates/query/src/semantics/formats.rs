@@ -27,7 +27,7 @@ use crate::functions::scalar::Unresolved;
 
 /// The functions whose result consists of values of their first argument.
 const SELECTORS: &str = "array_agg array_append array_concat array_element array_fill array_remove \
-    array_replace array_slice first_value lag last_value lead mode nth_value or_empty percentile_disc \
+    array_replace array_slice first_value last_value mode nth_value or_empty percentile_disc \
     trim_array array_slices flatten without_ids";
 
 #[derive(Clone, Copy)]
@@ -125,6 +125,7 @@ impl Formats {
             ("coalesce" | "nullif", _) | ("greatest" | "least" | "make_array", true) => {
                 self.common(args.iter(), inputs)
             }
+            ("lag" | "lead", true) => self.common(args.iter().step_by(2), inputs),
             ("only_row", _) => first(),
             (_, true) if SELECTORS.split(' ').any(|it| it == name) => first(),
             _ => {

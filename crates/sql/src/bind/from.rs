@@ -100,7 +100,7 @@ impl Binder<'_> {
             }
             TableFactor::NestedJoin { table_with_joins, alias } => {
                 let mut source = self.joined(table_with_joins)?;
-                if alias.is_some() && self.options.reading == Reading::StoredWithBothKeys {
+                if alias.is_some() && self.options.reading == Reading::Released {
                     source.scope.columns =
                         source.scope.tables.iter().flat_map(|it| it.columns.clone()).collect();
                 }

@@ -7,14 +7,14 @@ use super::Binder;
 use super::catalog_types::{CatalogType, oid_alias};
 use crate::expr::{Expr, Kind};
 
-/// Each has a function of its name that returns the OID, and one with the suffix `out` that
-/// returns the name.
+/// Each has a function of its name that returns the OID.
 const ALIASES: [&str; 3] = ["regclass", "regnamespace", "regtype"];
 
 /// Returns the alias that a cast or a call results in.
 pub(super) fn alias_of(value: &Expr) -> Option<&'static str> {
     let name = match &value.kind {
         Kind::Cast { to, .. } => oid_alias(to)?,
+        Kind::Named(_) => return alias_of(&value.args[0]),
         _ => value.function().trim_start_matches("to_"),
     };
     ALIASES.into_iter().find(|it| *it == name)
@@ -24,25 +24,37 @@ impl Binder<'_> {
     /// Replaces a value of an alias by the name of its object.
     pub(super) fn write_as_name(&self, value: &mut Expr) {
         if let Some(CatalogType::OidAlias(alias)) = self.catalog_type(value) {
-            *value = Expr::call(&format!("{alias}out"), [value.take()]);
+            *value = match alias {
+                "regtype" => Expr::call("format_type", [value.take(), Expr::integer(-1)]),
+                _ => Expr::call(&format!("{alias}out"), [value.take()]),
+            };
         }
     }
 
     /// Converts between names and OIDs where a cast or a text function needs it.
     pub(super) fn on_oid_aliases(&self, mut expr: Expr) -> Expr {
-        let is_integer = |value| self.catalog.type_of(value, &self.columns).is_integer();
+        let is_name = |value: &Expr| match value.as_text() {
+            Some(text) => text.parse::<u32>().is_err(),
+            None => matches!(value.kind, Kind::Parameter(_)),
+        };
+        let is_text = |value: &Expr| {
+            value.as_text().is_none() && self.catalog.type_of(value, &self.columns).is_string()
+        };
         let takes_names = match &expr.kind {
+            _ if self.is_condition => false,
             Kind::Cast { to, is_try: false } => match (alias_of(&expr), &expr.args[0]) {
-                (Some(alias), value) if alias == "regclass" || !is_integer(value) => {
-                    return Expr::call(alias, expr.args);
+                (Some("regclass"), _) => return Expr::call("regclass", expr.args),
+                (Some(alias), value) if is_name(value) || is_text(value) => {
+                    return Kind::Named("oid".to_owned()).of([Expr::call(alias, expr.args)]);
                 }
                 // The catalog shows a function by its name.
-                (None, value) if oid_alias(to) == Some("regproc") && !is_integer(value) => {
-                    return match value.as_text() {
-                        Some(oid) if oid.parse::<u32>().is_ok() => expr,
-                        Some(name) => Expr::text(name.trim_start_matches("pg_catalog.")),
-                        None => value.clone(),
-                    };
+                (None, value)
+                    if oid_alias(to) == Some("regproc")
+                        && (is_name(value)
+                            || self.catalog_type(value) == Some(CatalogType::Regproc)) =>
+                {
+                    let short = value.as_text().map(|it| it.trim_start_matches("pg_catalog."));
+                    return short.map_or_else(|| value.clone(), Expr::text);
                 }
                 _ => *to.data_type() == DataType::Utf8,
             },

@@ -7,7 +7,7 @@ use alluvium_types::TextFormat;
 use arrow::datatypes::{DataType, IntervalUnit};
 use sqlparser::ast::{self, BinaryOperator};
 
-use super::Binder;
+use super::{Binder, Reading};
 use crate::expr::{Expr, Kind, Literal};
 
 /// How many typed values decide. A list may be long, and is mostly of one type.
@@ -122,7 +122,8 @@ impl Binder<'_> {
 
     /// A number that does not fit the type keeps all its digits.
     fn number_as(&self, text: &str, to: &DataType) -> Option<Expr> {
-        let number = super::dialect::number(text)?;
+        let number =
+            super::dialect::number(text).filter(|_| self.options.reading != Reading::Released)?;
         let (whole, places) = match number {
             Literal::Decimal { precision, scale, .. } => {
                 (i16::from(precision) - i16::from(scale), scale)
@@ -133,6 +134,7 @@ impl Binder<'_> {
             DataType::Decimal128(precision, scale) => {
                 places <= *scale && whole <= i16::from(*precision) - i16::from(*scale)
             }
+            DataType::Float64 if text.parse().map(f64::to_bits) == Ok((-0.0_f64).to_bits()) => true,
             // It may stand for a `numeric`, as an average does.
             DataType::Float64 => {
                 return super::literals::value(

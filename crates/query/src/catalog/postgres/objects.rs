@@ -40,13 +40,18 @@ type Lookup = fn(&Objects, &[Option<&str>]) -> Result<Option<String>, Error>;
 pub(crate) fn object_functions(scope: &Arc<QueryScope>) -> impl Iterator<Item = ScalarUDF> {
     use DataType::{Boolean, Int32, Int64, Utf8};
     let size: Lookup = |all, row| all.size(row[0]);
-    let schema_oid: Lookup = |all, row| Ok(all.schema(row[0])?.map(|it| it.oid.to_string()));
-    let functions: [(_, RangeInclusive<usize>, _, Lookup); 22] = [
+    let schema_oid: Lookup = |all, row| {
+        Ok(all
+            .schema(row[0])?
+            .map(|it| it.oid)
+            .or_else(|| row[0]?.parse().ok())
+            .map(|it| it.to_string()))
+    };
+    let functions: [(_, RangeInclusive<usize>, _, Lookup); 21] = [
         ("to_regclass", 1..=1, Int32, |all, row| Ok(all.oid(row[0])?.map(|it| it.to_string()))),
         ("regclass", 1..=1, Int32, |all, row| Ok(all.existing(row[0])?.map(|it| it.to_string()))),
         ("regclassout", 1..=1, Utf8, |all, row| all.name(row[0])),
         ("regtype", 1..=1, Int32, |all, row| Ok(all.type_oid(row[0])?.map(|it| it.to_string()))),
-        ("regtypeout", 1..=1, Utf8, |all, row| all.type_name(row[0], None)),
         ("to_regnamespace", 1..=1, Int32, schema_oid),
         ("regnamespace", 1..=1, Int32, schema_oid),
         ("regnamespaceout", 1..=1, Utf8, |all, row| {
