@@ -99,3 +99,5 @@ SELECT * FROM unnest(ARRAY[1], ARRAY[2])
 SELECT sign(-1.0) * 1234567890123456.78 + 1234567890123456, DATE '2024-03-01' - DATE '2024-02-01'
 SELECT coalesce(NULL::numeric(10, 2), '1.234'), array_cat(ARRAY[1], '{2,3}')
 SELECT coalesce('1'::jsonb, 'oops'), coalesce(NULL::jsonb, 'oops')
+VALUES (1e300::float8, DATE '2024-01-02'), (1.5, TIMESTAMPTZ '2024-01-02 03:04+00')
+SELECT TIME '09:00' + (TIMESTAMP '2024-01-02 01:30' - TIMESTAMP '2024-01-02')

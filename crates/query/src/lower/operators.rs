@@ -136,8 +136,12 @@ impl Exprs<'_> {
         // A stored interval is a duration, which DataFusion cannot add to a date.
         if let Operator::Plus | Operator::Minus = op {
             match [&left, &right].map(|side| side.get_type(self.schema)) {
-                [Ok(DataType::Date32), Ok(DataType::Duration(_))] => right = cast(right, INTERVAL),
-                [Ok(DataType::Duration(_)), Ok(DataType::Date32)] => left = cast(left, INTERVAL),
+                [Ok(DataType::Date32 | DataType::Time64(_)), Ok(DataType::Duration(_))] => {
+                    right = cast(right, INTERVAL)
+                }
+                [Ok(DataType::Duration(_)), Ok(DataType::Date32 | DataType::Time64(_))] => {
+                    left = cast(left, INTERVAL)
+                }
                 _ => {}
             }
         }

@@ -18,8 +18,8 @@ use datafusion::datasource::provider_as_source;
 use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::binary::type_union_resolution;
 use datafusion::logical_expr::{
-    Aggregate, Expr, Filter, GroupingSet, Join, LogicalPlan, LogicalPlanBuilder as Builder,
-    Projection, Sort, Union, Window,
+    Aggregate, Expr, ExprSchemable as _, Filter, GroupingSet, Join, LogicalPlan,
+    LogicalPlanBuilder as Builder, Projection, Sort, Union, Window, cast,
 };
 
 use alluvium_sql::{Bound, ColumnId, Columns, Computed, JoinKind, Kind, Op, Rel};
@@ -31,6 +31,7 @@ use super::literals::literal_as;
 use super::result::{MARK, with_catalog_type};
 use super::shared::Shared;
 use super::usage::Usage;
+use crate::mode::SqlMode;
 
 /// The letters of a column's name that its name in a plan keeps.
 const NAME_LETTERS_MAX: usize = 24;
@@ -59,6 +60,22 @@ fn extend(input: LogicalPlan, added: Vec<Expr>) -> PlanResult<LogicalPlan> {
     }
     let kept = input.schema().columns().into_iter().map(Expr::Column);
     project(input, kept.chain(added))
+}
+
+/// DataFusion makes a decimal of a float beside one, and drops the zone of a time beside a date.
+fn prefer_type<'e>(cells: impl Iterator<Item = &'e mut Expr>, schema: &DFSchema) {
+    let cells = Vec::from_iter(cells.filter_map(|it| Some((it.get_type(schema).ok()?, it))));
+    let preferred = cells
+        .iter()
+        .map(|it| &it.0)
+        .filter(|it| it.is_floating() || matches!(it, DataType::Timestamp(_, Some(_))));
+    let Some(to) = preferred.max().cloned() else { return };
+    for (from, cell) in cells {
+        if (from.is_decimal() && to.is_floating()) || (from == DataType::Date32 && to.is_temporal())
+        {
+            *cell = cast(std::mem::take(cell), to.clone());
+        }
+    }
 }
 
 impl<'a> Relations<'a> {
@@ -177,6 +194,9 @@ impl<'a> Relations<'a> {
         for nth in 0..rows[0].len() {
             let cells = rows.iter_mut().map(|row| &mut row[nth]);
             exprs.among(cells.collect(), &|types| type_union_resolution(types).is_some());
+            if SqlMode::of(self.catalog.state).is_postgresql() {
+                prefer_type(rows.iter_mut().map(|row| &mut row[nth]), &no_columns);
+            }
         }
         Builder::values(rows)
     }
