@@ -82,7 +82,7 @@ def main():
     failures = 0
     with Postgres() as postgres, Alluvium(parser.parse_args().binary) as alluvium:
         alluvium.execute("ALTER SYSTEM SET dialect = 'postgresql'")
-        for name, sql in ((name, sql) for name in TYPES for sql in script(name)):
+        for name, sql in ((it, line) for it in TYPES for line in script(it)):
             theirs, ours = (outcome(it.connection, sql, None) for it in (postgres, alluvium))
             expected = "error" if sql.startswith(REFUSED.get(name, ())) else theirs[0]
             if theirs[0] != "error" and ours[0] != expected:

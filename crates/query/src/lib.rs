@@ -130,7 +130,6 @@ pub use identity::table_reference;
 pub use metrics::{CacheBytes, CacheReads, Seconds, Timings, seconds};
 pub use mode::SqlMode;
 pub use parse::parameters::{Literal, ParameterPlaces, bind, list_of, parameters};
-pub use parse::scans::Scan;
 pub use parse::statement::Statement;
 pub use parse::{check_condition, is_change};
 pub use request::{CancelToken, Cancelled, QueryRequest};
@@ -151,6 +150,7 @@ pub use statement::literal_insert::LiteralInsert;
 pub use statement::modify::{
     Action, ActionKind, Modification, RETURNED_TABLE, SOURCE_TABLE, Source, TARGET_TABLE,
 };
+pub use statement::scans::Scan;
 pub use statement::view_sql::NewView;
 pub use statement::with_writes::Steps;
 pub use statement::{Change, NewRows, NewTable};

@@ -1,7 +1,6 @@
 //! The tables, functions and types of a session, as the binder sees them.
 
 use crate::mode::SqlMode;
-use crate::plan::formats;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{DataType, FieldRef};
@@ -24,6 +23,7 @@ use super::expressions::{Exprs, Purpose};
 use super::series;
 use crate::error::nearest;
 use crate::scan::DatasetTable;
+use crate::semantics::formats::Formats;
 use crate::semantics::{Typing, guarded_filter, typed_expr};
 
 type Provider = Arc<dyn TableProvider>;
@@ -90,9 +90,10 @@ impl<'a> SessionCatalog<'a> {
         }
         let whole = whole_table(&provider);
         let stored = whole.as_ref().unwrap_or(&provider).downcast_ref::<DatasetTable>();
+        let marks = self.state.config().get_extension::<super::TableFormats>();
         let table = Table {
             id,
-            schema: formats::of_table(&provider),
+            schema: marks.map_or_else(|| provider.schema(), |it| it.0(&provider)),
             key: stored.map(|it| it.key_columns().to_vec()).unwrap_or_default(),
             is_repeatable: stored.is_some()
                 || provider.is::<MemTable>()
@@ -191,7 +192,8 @@ impl Catalog for SessionCatalog<'_> {
     fn format_of(&self, expr: &Expr, columns: &Columns) -> Option<TextFormat> {
         match expr.as_column() {
             Some(id) => columns[id].format,
-            None => formats::of_argument(&self.exprs(columns, Purpose::Type).lower(expr).ok()?),
+            None => Formats::WITHOUT_TABLES
+                .of_argument(&self.exprs(columns, Purpose::Type).lower(expr).ok()?, &[]),
         }
     }
 

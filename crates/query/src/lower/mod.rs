@@ -9,8 +9,10 @@ use crate::mode::SqlMode;
 use alluvium_types::Dialect;
 use datafusion::common::TableReference;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use datafusion::arrow::datatypes::DataType;
+use datafusion::arrow::datatypes::{DataType, SchemaRef};
+use datafusion::catalog::TableProvider;
 use datafusion::common::DFSchema;
 use datafusion::error::{DataFusionError, Result as PlanResult};
 use datafusion::execution::context::SessionState;
@@ -44,6 +46,9 @@ pub(crate) struct Lowered {
     pub(crate) referenced: BTreeSet<String>,
     pub(crate) stars: Vec<StarExpansion>,
 }
+
+/// The extension of a session that returns the columns of a table, marked with their formats.
+pub(crate) struct TableFormats(pub(crate) fn(&Arc<dyn TableProvider>) -> SchemaRef);
 
 fn options(mode: &SqlMode, reading: Reading) -> Options {
     Options { reading, dialect: mode.dialect, has_zone: mode.zone.is_some() }

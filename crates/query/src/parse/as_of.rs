@@ -16,7 +16,7 @@ use super::{keyword, normalized, parse_index};
 use crate::error::Error;
 
 /// Separates a name from its version. Dataset names have no control characters.
-pub(super) const MARKER: char = '\u{1}';
+pub(crate) const MARKER: char = '\u{1}';
 
 /// A point in the history of a table.
 #[derive(Debug, Clone, PartialEq, Eq)]

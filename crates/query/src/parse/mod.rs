@@ -37,7 +37,6 @@ mod passwords;
 pub(crate) mod precedence;
 mod printing;
 pub(crate) mod relation;
-pub(crate) mod scans;
 mod sources;
 pub(crate) mod statement;
 pub(crate) mod substitution;

@@ -39,11 +39,6 @@ pub(crate) fn of_expr(expr: &Expr, inputs: &[&LogicalPlan]) -> Option<TextFormat
     FORMATS.of_expr(expr, inputs)
 }
 
-/// Returns the format of a value that reads no input, as an argument.
-pub(crate) fn of_argument(expr: &Expr) -> Option<TextFormat> {
-    Formats { is_argument: true, ..FORMATS }.of_expr(expr, &[])
-}
-
 /// Returns the columns of a table, marked with their formats as arguments.
 pub(crate) fn of_table(table: &Arc<dyn TableProvider>) -> SchemaRef {
     let formats = Formats { is_argument: true, ..FORMATS };

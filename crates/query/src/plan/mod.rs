@@ -59,6 +59,7 @@ impl Planner {
         let catalog = Arc::new(QueryCatalog::new(Arc::clone(scope)));
         let mut state = self.session.open(catalog, Arc::clone(&scope.stores), memory_bytes)?;
         state.config_mut().set_extension(Arc::new(scope.mode.clone()));
+        state.config_mut().set_extension(Arc::new(lower::TableFormats(formats::of_table)));
         if let Some(zone) = &scope.mode.zone {
             state.config_mut().options_mut().execution.time_zone = Some(zone.to_string());
         }

@@ -40,7 +40,9 @@ pub(crate) struct Formats {
 }
 
 impl Formats {
-    pub(super) fn of_argument(self, expr: &Expr, inputs: &[&LogicalPlan]) -> Option<TextFormat> {
+    pub(crate) const WITHOUT_TABLES: Self = Self { of_scan: |_, _, _| None, is_argument: false };
+
+    pub(crate) fn of_argument(self, expr: &Expr, inputs: &[&LogicalPlan]) -> Option<TextFormat> {
         Self { is_argument: true, ..self }.of_expr(expr, inputs)
     }
 
@@ -280,7 +282,7 @@ pub(crate) fn coerce_condition(
 ) -> PlanResult<bool> {
     let schema = Arc::new(columns.clone());
     let table = LogicalPlan::EmptyRelation(EmptyRelation { produce_one_row: false, schema });
-    let formats = Formats { of_scan: |_, _, _| None, is_argument: false };
+    let formats = Formats::WITHOUT_TABLES;
     let normalized = |text: Expr, format| {
         let written = text.as_literal().and_then(|it| it.try_as_str()?);
         written.and_then(|it| canonical_text(it, format).ok()).map_or(text, lit)

@@ -54,6 +54,7 @@ pub(crate) mod modify;
 pub(crate) mod pin;
 mod query_view;
 mod returning;
+pub(crate) mod scans;
 mod target;
 mod tokens;
 mod values;

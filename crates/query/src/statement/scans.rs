@@ -5,10 +5,11 @@ use datafusion::sql::sqlparser::ast::{
     Expr, FunctionArg, Ident, SelectItem, TableFactor, TableFunctionArgs, Value,
 };
 
-use super::build::{self, Rows};
-use super::statement::Statement;
-use super::{MAIN, Version, VersionedName, quoted};
-use crate::{FeedCursor, table_reference};
+use crate::changes::cursor::FeedCursor;
+use crate::identity::table_reference;
+use crate::parse::build::{self, Rows};
+use crate::parse::statement::Statement;
+use crate::parse::{MAIN, Version, VersionedName, quoted};
 
 /// The source and the filter of such a query.
 #[must_use]
@@ -73,7 +74,7 @@ impl Scan {
     fn select(self, items: impl IntoIterator<Item = SelectItem>) -> Statement {
         let query = self.0.select(items);
         Statement::of_query(
-            &query.to_string().replace(super::as_of::MARKER, " AS OF ").into(),
+            &query.to_string().replace(crate::parse::as_of::MARKER, " AS OF ").into(),
             query,
         )
     }
