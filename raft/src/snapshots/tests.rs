@@ -227,7 +227,10 @@ fn moment(label: &'static str, of: &Machine) -> Moment {
         let from = of.snapshots_dir().join(&name);
         fs::copy(from, machine.snapshots_dir().join(name)).expect("copies");
     }
-    for (name, _bytes) in of.disk.files() {
+    // The node still writes. A watermark that is copied after a segment could be ahead of it.
+    let mut files = of.disk.files();
+    files.sort_by_key(|(name, _bytes)| name != "watermark");
+    for (name, _bytes) in files {
         machine.disk.put(&name, &of.disk.content(&name).expect("just listed"));
     }
     Moment { label, machine, digest: of.store.digest() }
