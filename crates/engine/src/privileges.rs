@@ -52,18 +52,18 @@ impl Identity {
 
     fn check_maintenance(&self, command: &Maintenance) -> Result<(), Error> {
         match command {
-            Maintenance::SealUpload { dataset, .. } | Maintenance::AbortUpload { dataset, .. } => {
-                self.check_writer(*dataset)
-            }
+            Maintenance::SealUpload { dataset, .. }
+            | Maintenance::AbortUpload { dataset, .. }
+            | Maintenance::Hold { dataset, .. } => self.check_writer(*dataset),
             // A retention gives up history, as an expire does.
             Maintenance::SetPolicy { .. } => self.check_role(Role::Writer),
             Maintenance::AlterIndex {
                 change: IndexChange::Measured(_) | IndexChange::Trial(_),
                 ..
             } => self.check_role(Role::Admin),
-            Maintenance::CreateIndex { .. } | Maintenance::AlterIndex { .. } => {
-                self.check_role(Role::Writer)
-            }
+            Maintenance::CreateIndex { .. }
+            | Maintenance::Reserve { .. }
+            | Maintenance::AlterIndex { .. } => self.check_role(Role::Writer),
             Maintenance::RaiseFormat { .. }
             | Maintenance::Profile(_)
             | Maintenance::CreateTag { .. }
@@ -122,12 +122,16 @@ impl Identity {
                     | Step::Catalog(_)
                     | Step::Evolve(_)
                     | Step::Fill(_)
+                    | Step::Adopt(_)
                     | Step::Define(_)
                     | Step::Drop(_) => self.check_role(Role::Writer),
                     Step::Tombstone(tombstone) => self.check_writer(tombstone.dataset),
                     Step::Append(append) => self.check_writer(append.dataset),
                     Step::Upsert(upsert) => self.check_writer(upsert.dataset),
-                    Step::Truncate(dataset) | Step::RemoveFiles(dataset, _) | Step::Lineage(dataset, _) => {
+                    Step::Truncate(dataset)
+                    | Step::CopyOnWrite(dataset)
+                    | Step::RemoveFiles(dataset, _)
+                    | Step::Lineage(dataset, _) => {
                         self.check_writer(*dataset)
                     }
                     Step::Connector(..) => self.check_role(Role::Admin),

@@ -41,11 +41,13 @@ pub async fn seal(context: &FileContext, plan: &FileRecord) -> Result<AttestOutc
             return Err(Error::Plan { file: plan.file });
         }
     };
-    let schema = catalog::schema(view, dataset, plan.schema_version, at)?;
+    // The file of a reservation gets its schema version after its plan.
+    let schema_of = |version| catalog::schema(view, dataset, version, at.max(plan.folded_to));
+    let schema = schema_of(plan.schema_version)?;
     let mut output = Output::new(context, plan, &schema)?;
     let mut written = Sums::default();
     for (visible_at, delta) in deltas {
-        let own = catalog::schema(view, dataset, delta.schema_version, at)?;
+        let own = schema_of(delta.schema_version)?;
         let batches = read_delta(context.log.as_ref(), &delta, visible_at, &own)?;
         for batch in &batches {
             let rows = adapt(batch, &own, &schema)?;

@@ -64,6 +64,7 @@ pub(crate) fn is_kept(table: Table) -> bool {
         | Table::BranchOf
         | Table::BranchBase
         | Table::FormerName
+        | Table::CopyOnWrite
         | Table::SessionResult
         | Table::SessionByActivity
         | Table::Upload

@@ -40,6 +40,7 @@ use crate::search::description::{self, IndexInfo, SearchTarget};
 use crate::snapshot::uncommitted::Pending;
 use crate::snapshot::{DatasetAt, SharedView};
 use crate::sources::Sources;
+use crate::spill::SpillDirectory;
 use crate::statement::key_statements::KeySelect;
 use crate::stats::QueryStats;
 use crate::stores::QueryStores;
@@ -114,6 +115,7 @@ pub struct QueryEngine {
     results: Arc<ResultCache>,
     cache_reads: CacheReads,
     queries: Arc<RunningQueries>,
+    spill: SpillDirectory,
 }
 
 /// Where a statement runs, and the memory that those have who run there.
@@ -185,6 +187,7 @@ impl QueryEngine {
         Ok(Self {
             view: Arc::clone(&planner.sources.view),
             names_at: None,
+            spill: SpillDirectory::new(config.spill_dir.clone()),
             config,
             planner,
             lane,
@@ -333,6 +336,12 @@ impl QueryEngine {
         self.pins.release(self.planner.sources.view.as_ref())
     }
 
+    /// Returns where writes spill to.
+    #[must_use]
+    pub fn spill_directory(&self) -> &SpillDirectory {
+        &self.spill
+    }
+
     /// Returns how many queries have not ended.
     #[must_use]
     pub fn running(&self) -> usize {
@@ -348,6 +357,7 @@ impl QueryEngine {
             begun_at_ms: clock.wall_ms(),
             begun_at_ns: clock.monotonic_ns(),
             has_begun: Arc::default(),
+            is_write: false,
             cancel: request.cancel.clone(),
             stats: Arc::clone(&scope.stats),
         })
@@ -458,6 +468,7 @@ impl QueryEngine {
             results: Arc::clone(&self.results),
             dependencies: Arc::new(self.results.dependencies(!pending.is_empty())),
             stats: Arc::new(QueryStats::default()),
+            spill: self.spill.clone(),
         })
     }
 }

@@ -324,6 +324,13 @@ pub enum Error {
         #[source]
         source: SharedError,
     },
+    /// The disk is full, or has failed, under the spill directory.
+    #[error("could not use a spill file")]
+    Spill {
+        /// Why.
+        #[source]
+        source: Arc<std::io::Error>,
+    },
     /// The engine could not be set up.
     #[error("could not initialize the query engine")]
     Setup {

@@ -28,7 +28,9 @@ pub(crate) fn key_named(
     scope: &QueryScope,
 ) -> Result<Option<DatasetKey>, Error> {
     match referenced(word) {
-        Some(key) => Ok((key.incarnation.0 <= at.0 && is_live(key, scope)?).then_some(key)),
+        Some(key) => Ok((catalog::created_at(scope.sources.view.as_ref(), key)? <= at
+            && is_live(key, scope)?)
+        .then_some(key)),
         None => scope.pending.key_of(&scope.sources.view, word, (at, scope.names_at)),
     }
 }
@@ -68,13 +70,14 @@ pub(crate) fn source_at(
     at: LogIndex,
     scope: &QueryScope,
 ) -> Result<Option<DatasetAt>, Error> {
-    let floor = LogIndex(key.incarnation.0);
-    match name {
-        Some(name) if at == scope.names_at && at < floor => {
-            Err(Error::BelowFloor { dataset: name.to_string(), asked: at, floor })
-        }
-        name => table_at(key, name, at, scope),
+    let found = table_at(key, name.clone(), at, scope)?;
+    if let (None, Some(name), true) = (&found, name, at == scope.names_at)
+        && let floor = catalog::created_at(scope.sources.view.as_ref(), key)?
+        && at < floor
+    {
+        return Err(Error::BelowFloor { dataset: name.to_string(), asked: at, floor });
     }
+    Ok(found)
 }
 
 /// Returns the first of `columns` that is another column in `table` than at index `defined_at`.

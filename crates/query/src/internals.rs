@@ -34,10 +34,3 @@ pub use crate::vector::kernels::{LANES, cosine_distance, inner_product, l1_dista
 pub use crate::vector::types::any_type;
 pub use crate::view::redaction::{STARS, hashed, masked};
 pub use alluvium_functions::quoted_if_needed;
-
-/// Returns the SQL of a query that was derived from a write.
-pub fn derived_sql(
-    query: &crate::parse::statement::Statement,
-) -> Result<String, crate::error::Error> {
-    Ok(crate::parse::printed(&query.query()?))
-}

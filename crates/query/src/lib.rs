@@ -87,6 +87,9 @@ mod request;
 // A table's metadata at an index, and uncommitted changes.
 mod snapshot;
 
+// Rows and hashes of any size, in local files.
+mod spill;
+
 // Bounds on what DataFusion allocates outside its memory pool.
 mod memory;
 
@@ -122,7 +125,7 @@ pub use control::{
     Control, Copy, CopyFormat, CopyRows, Modes, Setting, Spoken, discarded, is_transactional,
     settings_within, statements,
 };
-pub use engine::activity::QueryReport;
+pub use engine::activity::{QueryReport, WriteProgress};
 pub use engine::{QueryConfig, QueryEngine};
 pub use error::{Error, PredicateFault, SharedError};
 pub use exec::stream::QueryStream;
@@ -136,6 +139,10 @@ pub use request::{CancelToken, Cancelled, QueryRequest};
 pub use search::description::{IndexInfo, SearchTarget};
 pub use snapshot::uncommitted::{ChangedRows, Part, Pending, SessionNames};
 pub use sources::{BucketSource, JobReport, Sources, SystemSource};
+pub use spill::hash_join::{HashJoin, Pairing};
+pub use spill::hashes::Hashes;
+pub use spill::spool::Spool;
+pub use spill::{Spill, SpillDirectory};
 pub use statement::clones::{CatalogStatement, NewClone};
 pub use statement::create_table::{storable, table_schema};
 pub use statement::ddl::{Ddl, DdlAction, TableDefinition};

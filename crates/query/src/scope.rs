@@ -25,6 +25,8 @@ use crate::parse::Version;
 use crate::snapshot::DatasetAt;
 use crate::snapshot::uncommitted::Pending;
 use crate::sources::Sources;
+use crate::spill::SpillDirectory;
+use crate::spill::spool::Spool;
 use crate::stats::QueryStats;
 use crate::stores::QueryStores;
 use crate::tombstones::Resolver;
@@ -68,6 +70,7 @@ pub(crate) struct QueryScope {
     pub(crate) results: Arc<ResultCache>,
     /// What it is about.
     pub(crate) dependencies: Arc<Dependencies>,
+    pub(crate) spill: SpillDirectory,
     /// What it did.
     pub(crate) stats: Arc<QueryStats>,
     /// Who asks, if they are known.
@@ -96,7 +99,7 @@ impl QueryScope {
     /// Returns the same scope with an empty table that only this statement has.
     pub(crate) fn with_table(&self, name: &str, schema: Schema) -> Arc<Self> {
         let mut pending = Pending::clone(&self.pending);
-        pending.bind(name, schema, self.at, Vec::new());
+        pending.bind(name, schema, self.at, Spool::default());
         Arc::new(Self { pending: Arc::new(pending), ..self.clone() })
     }
 

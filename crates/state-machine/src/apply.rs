@@ -34,6 +34,7 @@ mod properties;
 mod query_views;
 mod register;
 mod rename;
+mod reservation;
 mod seal;
 mod session;
 mod stage;

@@ -9,7 +9,7 @@ use std::str::FromStr;
 
 use alluvium_types::{
     BucketName, DatasetKey, DatasetName, FileId, KeyBlock, LogIndex, Schema, SchemaVersion,
-    SessionId, UserName, limits,
+    SessionId, StageContent, UserName, limits,
 };
 
 use crate::record::{
@@ -42,7 +42,7 @@ pub use clones::{
 };
 pub(crate) use clones::{relatives, uses_object};
 pub use conflicts::{KeyCheck, check_keys};
-pub use current::{current_files, deltas, deltas_beside, first_delta, tombstone_sizes};
+pub use current::{current_files, deltas, deltas_beside, files_from, first_delta, tombstone_sizes};
 pub(crate) use definitions::{branch_namespace, namespace};
 pub use definitions::{
     declared_types, dependents, dialect, enforces_keys, has_namespace, namespaces, properties,
@@ -56,7 +56,9 @@ pub use erasure::{
 pub use erasure_scope::{ErasureScope, erasure_roots};
 pub use history::{change_times, holding_tag, index_at_time, tag, tags};
 pub(crate) use identity::bearers_at;
-pub use identity::{bearers, counterpart, key_as_of, mentions_user, table_at, view_source};
+pub use identity::{
+    bearers, counterpart, created_at, key_as_of, mentions_user, table_at, view_source,
+};
 pub use lineage::{connector, connectors, lineage, personal_columns, redacting_view};
 pub use maintenance::{format, is_paused, lance, lance_tables, load, policies, policy, uploads};
 pub use merge::{MergeState, TableState, base_of, is_written_since_base, merge_state};
@@ -218,7 +220,7 @@ pub fn sealed_in(
 ) -> Result<Option<FileRecord>, ViewError> {
     let covers = |record: &FileRecord| matches!(record.content, FileContent::Seal { first, last } if first <= delta && delta <= last);
     // A seal is planned at or after its last delta.
-    let found = current::files_from(view, key, (delta.0, usize::MAX), at)?.into_iter().find(covers);
+    let found = files_from(view, key, (delta.0, usize::MAX), at)?.into_iter().find(covers);
     Ok(found.filter(|record| record.attested().is_some()))
 }
 
@@ -382,6 +384,13 @@ pub fn retained_from(view: &dyn View, at: LogIndex) -> Result<Option<LogIndex>, 
 }
 
 impl UploadRecord {
+    /// Returns the provisional schema version of its rows, if they have one.
+    #[must_use]
+    pub fn reserved_version(&self) -> Option<SchemaVersion> {
+        let StageContent::Rows { schema_version, .. } = self.content else { return None };
+        schema_version.is_provisional().then_some(schema_version)
+    }
+
     /// Says whether it can still be continued or committed.
     #[must_use]
     pub fn is_open(&self, now_ms: u64) -> bool {

@@ -125,7 +125,9 @@ pub fn record(bytes: &[u8]) -> bool {
         Table::ChangeTime => is_record::<LogIndex>(table, value),
         Table::Trash => is_record::<crate::record::TrashRecord>(table, value),
         Table::Clone => is_record::<crate::record::CloneRecord>(table, value),
-        Table::Family | Table::EnforceKeys | Table::FormerName => value.is_empty(),
+        Table::Family | Table::EnforceKeys | Table::FormerName | Table::CopyOnWrite => {
+            value.is_empty()
+        }
         Table::Namespace => is_record::<Option<String>>(table, value),
         Table::QueryView => is_record::<crate::record::QueryViewRecord>(table, value),
         Table::Properties => is_record::<crate::record::PropertiesRecord>(table, value),

@@ -129,11 +129,13 @@ pub enum Table {
     Dialect = 57,
     /// The declared types of a table's columns by their names; absent without any. Latest only.
     DeclaredTypes = 58,
+    /// The entries that copied rows on write, by dataset and index. Latest only; empty values.
+    CopyOnWrite = 59,
 }
 
 impl Table {
     /// All tables, in the order of their bytes.
-    pub const ALL: [Self; 58] = [
+    pub const ALL: [Self; 59] = [
         Self::Clock,
         Self::Session,
         Self::SessionResult,
@@ -192,6 +194,7 @@ impl Table {
         Self::FormerName,
         Self::Dialect,
         Self::DeclaredTypes,
+        Self::CopyOnWrite,
     ];
 
     /// Returns the byte that stands for the table in stored keys.
@@ -410,7 +413,7 @@ impl Key {
         Self::dataset(key).then(&version.0.to_be_bytes())
     }
 
-    /// A key of [`Table::Delta`] and [`Table::Lineage`].
+    /// A key of [`Table::Delta`], [`Table::Lineage`] and [`Table::CopyOnWrite`].
     #[must_use]
     pub fn delta(key: DatasetKey, visible_at: LogIndex) -> Self {
         Self::dataset(key).then(&visible_at.0.to_be_bytes())
@@ -485,7 +488,7 @@ mod tests {
             assert_eq!(Table::from_byte(table.byte()), Some(table));
         }
         assert_eq!(Table::from_byte(0), None);
-        assert_eq!(Table::from_byte(59), None);
+        assert_eq!(Table::from_byte(60), None);
     }
 
     #[test]

@@ -288,6 +288,9 @@ pub(crate) fn version_of(command: &Command) -> u16 {
             | Maintenance::EnforceRetention { .. }
             | Maintenance::PauseJob { .. },
         ) => 8,
+        Command::Maintenance(Maintenance::Reserve { .. } | Maintenance::Hold { .. }) => {
+            IDENTITY_FORMAT
+        }
         Command::Stage(stage) if UPLOAD_PARTS_MAX <= stage.part => 8,
         Command::Register(register) => version_of_register(register),
         Command::RegisterWith(with) => version_of_register(&with.register).max(9),
@@ -340,9 +343,14 @@ fn version_of_step(step: &Step) -> u16 {
         Step::Create(register) => version_of_register(register),
         Step::CreateWith(with) => version_of_register(&with.register).max(9),
         Step::CreateIndex(..) => 9,
-        Step::AllUnchanged(_)
+        Step::Adopt(_)
+        | Step::CopyOnWrite(_)
+        | Step::AllUnchanged(_)
         | Step::Define(
-            Definition::SetDialect(_) | Definition::SetProperty(_, Property::DeclaredType(..)),
+            Definition::ExpectSchema(_)
+            | Definition::DropViewIfExists(_)
+            | Definition::SetDialect(_)
+            | Definition::SetProperty(_, Property::DeclaredType(..)),
         ) => IDENTITY_FORMAT,
         Step::Define(_) | Step::RemoveFiles(..) | Step::Report(_) => DEFINITION_FORMAT,
         // An older binary would not find the table of an earlier step.

@@ -57,6 +57,10 @@ pub enum Definition {
     EnforceKeysByDefault(bool),
     /// Sets the dialect of SQL. It needs entry format 14.
     SetDialect(crate::Dialect),
+    /// Holds if a schema exists. It needs entry format 14.
+    ExpectSchema(String),
+    /// Drops a view unless it is gone already. It needs entry format 14.
+    DropViewIfExists(DatasetName),
 }
 
 impl Definition {
@@ -66,6 +70,7 @@ impl Definition {
     pub fn namespace_change(&self) -> Option<(&str, NamespaceChange)> {
         match self {
             Self::CreateSchema(name) => Some((name, NamespaceChange::Create)),
+            Self::ExpectSchema(name) => Some((name, NamespaceChange::Expect)),
             Self::DropSchema(name) => Some((name, NamespaceChange::Drop)),
             Self::CommentSchema(name, text) => Some((name, NamespaceChange::Comment(text.clone()))),
             _ => None,
@@ -82,6 +87,8 @@ pub enum NamespaceChange {
     Drop,
     /// Sets or removes its comment.
     Comment(Option<String>),
+    /// Changes nothing. It must exist.
+    Expect,
 }
 
 /// A property of a table or view. `None` removes one.

@@ -36,7 +36,8 @@ number!(
     NodeId
 );
 number!(
-    /// A life of a dataset name: drop and re-create gives the next one. It is the index of the register entry.
+    /// A life of a dataset name: drop and re-create gives the next one. It is the index of the entry
+    /// that registered or reserved it.
     Incarnation
 );
 number!(
@@ -88,6 +89,23 @@ pub struct FieldId(pub u32);
 /// The number of a schema of a dataset; evolve makes the next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub struct SchemaVersion(pub u32);
+
+impl SchemaVersion {
+    const PROVISIONAL: u32 = 1 << 31;
+
+    /// Returns the version of the schema that the entry at an index reserves for an upload.
+    #[must_use]
+    pub fn provisional(index: LogIndex) -> Self {
+        let [a, b, c, d, ..] = index.0.to_le_bytes();
+        Self(u32::from_le_bytes([a, b, c, d]) | Self::PROVISIONAL)
+    }
+
+    /// Returns whether only uncommitted rows have this version.
+    #[must_use]
+    pub fn is_provisional(self) -> bool {
+        Self::PROVISIONAL <= self.0
+    }
+}
 
 /// The id of a dataset: UUIDv5 of its name in the pinned namespace.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]

@@ -74,7 +74,9 @@ pub use keep::{Blob, BlobChange, Keep, KeepChange, bucket_of, home_in};
 pub use keys::{KeyBlock, KeyBlockBuilder, KeyValue, encode_key};
 pub use kind::ErrorKind;
 pub use lineage::{Origin, OriginKind, PersonalKind};
-pub use maintenance::{Maintenance, PolicySetting, TablePolicy, is_tag_name};
+pub use maintenance::{
+    HoldKind, Maintenance, PolicySetting, Reservation, TablePolicy, is_tag_name,
+};
 pub use name::{BucketName, DatasetName, SecretName, UserName};
 pub use profile::{Profile, ProfileChange, ProfileFault};
 pub use recipe::{Codec, Recipe};

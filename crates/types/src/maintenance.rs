@@ -1,8 +1,8 @@
 //! Maintenance commands: the cluster format, large uploads, table settings, paused jobs, indexes,
 //! profiles and tags.
 //!
-//! They need entry format 8, the Lance setting, indexes and profiles 9, and tags 11. The order of
-//! variants and fields is part of the format.
+//! They need entry format 8, the Lance setting, indexes and profiles 9, tags 11, and reservations
+//! and holds 14. The order of variants and fields is part of the format.
 
 use bincode::{Decode, Encode};
 
@@ -84,6 +84,55 @@ pub enum Maintenance {
         /// The tag.
         name: String,
     },
+    /// Opens an upload of rows whose table, or whose columns, a transaction has yet to commit. They
+    /// are staged under [`crate::SchemaVersion::provisional`], and can be sealed.
+    Reserve {
+        /// The upload.
+        upload: UploadId,
+        /// The table.
+        table: Reservation,
+        /// The columns as the transaction leaves them, with their ids.
+        schema: crate::Schema,
+    },
+    /// Opens an upload without parts, or keeps any upload from expiring. The compaction job skips a
+    /// table that has an upload without parts.
+    Hold {
+        /// The dataset.
+        dataset: DatasetKey,
+        /// The upload.
+        upload: UploadId,
+        /// What it does.
+        kind: HoldKind,
+    },
+}
+
+/// What a [`Maintenance::Hold`] does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub enum HoldKind {
+    /// Keeps an open upload from expiring.
+    Renew,
+    /// Also opens it, if it is not open.
+    Open,
+    /// Also seals the unsealed rows up to an index, without the later ones.
+    Seal(LogIndex),
+    /// Also abandons the planned compactions.
+    Rewrite(LogIndex),
+}
+
+/// The table of a [`Maintenance::Reserve`].
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub enum Reservation {
+    /// One that exists.
+    Existing(DatasetKey),
+    /// One that gets its identity now and its name at the commit. It is removed with the upload.
+    New {
+        /// The name under which it will be registered.
+        name: crate::DatasetName,
+        /// The bucket of its files.
+        bucket: String,
+        /// Its options.
+        options: crate::DatasetOptions,
+    },
 }
 
 impl Maintenance {
@@ -95,9 +144,12 @@ impl Maintenance {
             | Self::PauseJob { .. }
             | Self::Profile(_)
             | Self::CreateTag { .. }
+            | Self::Reserve { table: Reservation::New { .. }, .. }
             | Self::DropTag { .. } => None,
             Self::SealUpload { dataset, .. }
             | Self::AbortUpload { dataset, .. }
+            | Self::Reserve { table: Reservation::Existing(dataset), .. }
+            | Self::Hold { dataset, .. }
             | Self::SetPolicy { dataset, .. }
             | Self::CreateIndex { dataset, .. }
             | Self::AlterIndex { dataset, .. }

@@ -6,7 +6,7 @@ use anyhow::{Context as _, Result};
 use crate::{binary, child, ui};
 
 /// The number in the catalogue of `docs/internals/testing.md`, the plant, and the test.
-const PLANTS: [(u8, &str, &str); 3] = [
+const PLANTS: [(u8, &str, &str); 4] = [
     (28, "any-certificate", "without_the_right_certificate_no_message_is_read"),
     (29, "unchecked-key", "keys_that_leave_the_bucket_or_hide_in_it_are_refused"),
     (
@@ -14,6 +14,7 @@ const PLANTS: [(u8, &str, &str); 3] = [
         "unknown-command-skipped",
         "a_command_that_this_program_does_not_know_stops_the_node_and_is_not_skipped",
     ),
+    (31, "upsert-without-dependency", "interleaved_small_writes_are_isolated"),
 ];
 
 /// How nextest ends when tests were built and run, and one failed.

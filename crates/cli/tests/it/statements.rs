@@ -57,10 +57,7 @@ fn a_change_without_a_key_keeps_other_files_the_past_and_clones() {
     assert_eq!(sql("DELETE FROM t WHERE n = 1")["count"], 2);
     let feed = lake.rows(&format!("SELECT _change, n FROM changes('t', {before}) ORDER BY 1, 2"));
     let change = |kind, n| json!({"_change": kind, "n": n});
-    assert_eq!(
-        feed,
-        json!([change("delete", 1), change("delete", 1), change("delete", 2), change("insert", 2)])
-    );
+    assert_eq!(feed, json!([change("delete", 1), change("delete", 1)]));
     sql("ALTER TABLE t RENAME TO renamed");
     assert_eq!(sql("UPDATE copy SET n = 0 WHERE n = 20")["count"], 1);
     lake.json(&["compact", "renamed"]);

@@ -96,6 +96,7 @@ fn main_only_definition(definition: &Definition) -> Option<&'static str> {
         Definition::PutView(_)
         | Definition::PutQueryView { .. }
         | Definition::DropView(_)
+        | Definition::DropViewIfExists(_)
         | Definition::Rename(Object::View(_), _)
         | Definition::SetProperty(Object::View(_), _) => Some("views"),
         Definition::EnforceKeysByDefault(_) | Definition::SetDialect(_) => Some("system settings"),
@@ -103,6 +104,7 @@ fn main_only_definition(definition: &Definition) -> Option<&'static str> {
         | Definition::ExpectView { .. }
         | Definition::CreateSchema(_)
         | Definition::DropSchema(_)
+        | Definition::ExpectSchema(_)
         | Definition::CommentSchema(..)
         | Definition::Rename(Object::Dataset(_), _)
         | Definition::SetProperty(Object::Dataset(_), _) => None,

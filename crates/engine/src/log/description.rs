@@ -91,7 +91,7 @@ pub(crate) fn table_names(command: &Command, name_of: TableNames<'_>) -> Vec<Str
         }
         Step::Tombstone(tombstone) => known(tombstone.dataset),
         Step::NotErased { dataset, .. } => known(*dataset),
-        Step::Append(append) | Step::Fill(append) => known(append.dataset),
+        Step::Append(append) | Step::Fill(append) | Step::Adopt(append) => known(append.dataset),
         Step::Evolve(evolve) => known(evolve.dataset),
         Step::Catalog(change) => {
             change.new_table().map(ToString::to_string).or_else(|| known(change.dataset()?))
@@ -100,6 +100,7 @@ pub(crate) fn table_names(command: &Command, name_of: TableNames<'_>) -> Vec<Str
         Step::Upsert(upsert) => known(upsert.dataset),
         Step::CreateIndex(dataset, _)
         | Step::Truncate(dataset)
+        | Step::CopyOnWrite(dataset)
         | Step::RemoveFiles(dataset, _)
         | Step::Lineage(dataset, _)
         | Step::Connector(dataset, _) => known(*dataset),
@@ -229,6 +230,8 @@ fn maintenance(command: &Maintenance) -> String {
         Maintenance::RaiseFormat { format } => format!("cluster format {format}"),
         Maintenance::SealUpload { upload, .. } => format!("seal upload {upload}"),
         Maintenance::AbortUpload { upload, .. } => format!("abort upload {upload}"),
+        Maintenance::Reserve { upload, .. } => format!("reserve a table for upload {upload}"),
+        Maintenance::Hold { upload, .. } => format!("hold for upload {upload}"),
         Maintenance::SetPolicy { settings, .. } => format!("set {}", listed(settings)),
         Maintenance::EnforceRetention { .. } => "enforce retention".to_owned(),
         Maintenance::PauseJob { job, is_paused: true } => format!("pause job {job}"),
@@ -313,7 +316,7 @@ fn steps(steps: &[Step], name_of: TableNames<'_>) -> String {
         Step::NotErased { dataset, since } => {
             format!("no erasure in {} since {since}", name_of(*dataset))
         }
-        Step::Append(append) | Step::Fill(append) => {
+        Step::Append(append) | Step::Fill(append) | Step::Adopt(append) => {
             format!("append to {}", name_of(append.dataset))
         }
         Step::Evolve(evolve) => format!("alter {}", name_of(evolve.dataset)),
@@ -328,6 +331,7 @@ fn steps(steps: &[Step], name_of: TableNames<'_>) -> String {
         Step::RemoveFiles(dataset, files) => {
             format!("remove {} files of {}", files.len(), name_of(*dataset))
         }
+        Step::CopyOnWrite(dataset) => format!("copy on write in {}", name_of(*dataset)),
         Step::Report(rows) => format!("report {rows} rows"),
     };
     steps.iter().map(step).collect::<Vec<_>>().join(", ")
@@ -371,6 +375,7 @@ fn catalog_change(change: &CatalogChange, name_of: TableNames<'_>) -> String {
             let verb = match change {
                 NamespaceChange::Create => "create",
                 NamespaceChange::Drop => "drop",
+                NamespaceChange::Expect => "require",
                 NamespaceChange::Comment(_) => "comment on",
             };
             format!("{verb} schema {name} on branch {branch}")
@@ -437,7 +442,10 @@ fn definition(change: &Definition, name_of: TableNames<'_>) -> String {
         Definition::PutView(PutView { name, .. }) | Definition::PutQueryView { name, .. } => {
             format!("define view {name}")
         }
-        Definition::DropView(name) => format!("drop view {name}"),
+        Definition::ExpectSchema(name) => format!("require schema {name}"),
+        Definition::DropView(name) | Definition::DropViewIfExists(name) => {
+            format!("drop view {name}")
+        }
         Definition::SetProperty(object, _) => format!("set a property of {}", named(object)),
         Definition::SetDialect(dialect) => format!("dialect = {}", dialect.name()),
         Definition::EnforceKeysByDefault(is_on) => format!("enforce_keys = {is_on}"),

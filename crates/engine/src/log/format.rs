@@ -78,6 +78,11 @@ impl Proposer {
         Ok(IDENTITY_FORMAT <= self.usable_format()?)
     }
 
+    /// Returns whether a write can reserve and hold tables, copy on write, and expect a schema.
+    pub(crate) fn can_reserve(&self) -> Result<bool, Error> {
+        Ok(IDENTITY_FORMAT <= self.usable_format()?)
+    }
+
     pub(crate) fn can_erase(&self) -> Result<bool, Error> {
         Ok(CLONE_FORMAT <= self.usable_format()?)
     }

@@ -6,6 +6,7 @@ mod branch;
 pub(crate) mod description;
 pub(crate) mod format;
 pub(crate) mod lost_entries;
+pub(crate) mod priority;
 pub(crate) mod proposer;
 pub(crate) mod reader;
 pub(crate) mod routing;

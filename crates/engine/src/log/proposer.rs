@@ -40,6 +40,8 @@ pub(crate) struct Proposer {
     pub(crate) who: Arc<Identity>,
     /// `None` on the main branch.
     pub(super) branch: Option<Arc<OnBranch<Arc<RocksStore>>>>,
+    /// Whether its writes ignore requests for priority.
+    pub(crate) has_priority: bool,
     /// Set in the handles of callers, so that an open transaction or appender keeps the node running.
     _keep_open: Option<Arc<KeepOpen>>,
     pub(super) shared: Arc<Shared>,
@@ -63,7 +65,14 @@ impl Proposer {
         let backpressure = Arc::new(Backpressure::new(&cx.config, &cx.lifecycle));
         let (formats, confirmed) = (Arc::default(), AtomicU64::new(0));
         let shared = Arc::new(Shared { backpressure, formats, confirmed, observer });
-        Self { who: Arc::default(), branch: None, _keep_open: None, shared, cx }
+        Self {
+            who: Arc::default(),
+            has_priority: false,
+            branch: None,
+            _keep_open: None,
+            shared,
+            cx,
+        }
     }
 
     /// Returns a handle that stops the node when its last clone is dropped.
@@ -121,6 +130,7 @@ impl Proposer {
     ) -> Result<Option<Response>, Error> {
         let command = self.for_branch(command)?;
         self.check_format(&command).await?;
+        self.await_priority(&command).await?;
         let (kind, begun_ns) = (command.kind(), self.cx.clock.monotonic_ns());
         let span = alluvium_trace::proposal(kind.name());
         let entry = self.entry_of(caller, command, body)?;

@@ -113,7 +113,7 @@ impl Proposer {
 
     /// Names the table of a write that lost a race with `DROP TABLE`: the client gets the error
     /// that it would have got a moment later.
-    pub(super) fn name_dropped(&self, error: Error) -> Error {
+    pub(crate) fn name_dropped(&self, error: Error) -> Error {
         let Error::Rejected(Rejection::DatasetNotFound { dataset }) = error else { return error };
         match catalog::dataset(self.cx.view(), dataset, LogIndex::MAX) {
             Ok(Some(table)) => {

@@ -61,6 +61,11 @@ impl Periodic for CompactJob {
         let mut known = std::mem::take(&mut self.tables);
         self.tables =
             names.iter().map(|(_, key)| (*key, known.remove(key).unwrap_or_default())).collect();
+        // A write that is replacing files would lose them to the compaction.
+        let uploads = catalog::open_uploads(scheduler.cx.view())?;
+        names.retain(|(_, dataset)| {
+            !uploads.iter().any(|it| it.dataset == *dataset && it.parts == 0)
+        });
         // The table that has waited longest goes first.
         names.sort_by_key(|(_, dataset)| self.tables[dataset].last.map(|(_, since_ns)| since_ns));
         let mut outcome = Ok(());

@@ -70,7 +70,7 @@ impl Scheduler {
         let is_current = |version| table.is_some_and(|table| table.schema_version == version);
         if let StageContent::Rows { schema_version, .. } = upload.content
             && dataset.incarnation != Incarnation::UNMADE
-            && is_current(schema_version)
+            && (is_current(schema_version) || schema_version.is_provisional())
         {
             let seal = Maintenance::SealUpload { dataset, upload: id };
             return Ok((load.sealed_parts < upload.parts).then_some(seal));

@@ -3,24 +3,23 @@
 use std::sync::Arc;
 
 use alluvium_query::{CatalogStatement, NewClone, Pending, Scan};
-use alluvium_rows::{slice_bytes, split};
+use alluvium_state_machine::record::DatasetRecord;
 use alluvium_state_machine::{OnBranch, catalog};
 use alluvium_types::{
-    Append, CatalogChange, Command, DatasetId, DatasetKey, DatasetName, Incarnation, LogIndex,
-    Outcome, Rejection, Role, RowSource, SchemaVersion, StageContent, Step, Transaction,
+    CatalogChange, Command, DatasetId, DatasetKey, DatasetName, Incarnation, LogIndex, Outcome,
+    Rejection, Role, Step,
 };
-use arrow::array::RecordBatch;
-use arrow::compute::concat_batches;
 use futures::StreamExt as _;
 
 use crate::api::{Caller, SqlOptions, Written};
 use crate::error::{Error, StatementFault};
+use crate::log::targets::Target;
 use crate::sql::execute::Executed;
 use crate::sql::query::SqlExecutor;
-use crate::tables::upload::Upload;
-
-/// Bytes of rows that are staged together. A scan returns a batch for each small write.
-const STAGED_BYTES: u64 = 8 * 1024 * 1024;
+use crate::tables::write::WriteSet;
+use crate::tables::write::activity::Activity;
+use crate::tables::write::read_set::ReadSet;
+use crate::tables::write::table_write::TableWrite;
 
 impl SqlExecutor {
     /// Returns an executor for the same client on a branch; `None` is the main one.
@@ -129,53 +128,27 @@ impl SqlExecutor {
         let mut rows =
             self.sql_at(&query, self.cx.applied(), SqlOptions::default(), &unsealed).await?;
         let gone = Error::Rejected(Rejection::DatasetNotFound { dataset: *source });
-        let version = catalog::table_at(self.cx.view(), *source, at)?.ok_or(gone)?.schema_version;
-        let schema = catalog::schema(self.cx.view(), *source, version, at)?;
-        let mut upload = Upload::new(&self.tables, &Caller::named(&caller.actor));
-        let (mut waiting, mut bytes) = (Vec::new(), 0);
+        let record = catalog::table_at(self.cx.view(), *source, at)?.ok_or(gone)?;
+        let schema = catalog::schema(self.cx.view(), *source, record.schema_version, at)?;
+        let mut table = TableWrite::new(
+            &self.tables,
+            caller,
+            Target { record: DatasetRecord { dataset, ..record }, schema },
+        );
+        table.is_altered = true;
         while let Some(batch) = rows.next().await {
-            let batch = alluvium_rows::conform(&batch?, &schema)?;
-            bytes += slice_bytes(&batch);
-            waiting.push(batch);
-            if STAGED_BYTES <= bytes {
-                stage_for_fill(&mut upload, dataset, &std::mem::take(&mut waiting)).await?;
-                bytes = 0;
-            }
+            table.changes.rows.push(alluvium_rows::conform(&batch?, &table.target.schema)?);
+            self.tables.spill(&mut table.changes.rows).await?;
         }
-        stage_for_fill(&mut upload, dataset, &waiting).await?;
-        let Some(fill) = fill_of(&upload, dataset, version) else {
+        if table.changes.is_empty() {
             return Ok(self.propose_change(caller, change).await?.index);
-        };
-        let steps = guard.into_iter().chain([Step::Catalog(change), fill]).collect();
-        let command = Command::Transaction(Transaction { steps });
-        let proposal = self.proposer.propose(caller, command, &[]);
-        Ok(Upload::commit([&mut upload], proposal).await?.index)
+        }
+        let first_steps = guard.into_iter().chain([Step::Catalog(change)]).collect();
+        let (write, mut activity) = (
+            WriteSet { first_steps, tables: vec![table], ..WriteSet::default() },
+            Activity::default(),
+        );
+        activity.start("(the unsealed rows of a clone)".into());
+        self.tables.commit(caller, write, &mut ReadSet::new(at), &mut activity).await
     }
-}
-
-/// Stages rows for a [`Step::Fill`] of `dataset`.
-pub(super) async fn stage_for_fill(
-    upload: &mut Upload,
-    dataset: DatasetKey,
-    batches: &[RecordBatch],
-) -> Result<(), Error> {
-    let Some(first) = batches.iter().find(|batch| 0 < batch.num_rows()) else { return Ok(()) };
-    let rows = concat_batches(&first.schema(), batches).map_err(alluvium_rows::Error::from)?;
-    let staged = DatasetKey { incarnation: Incarnation::UNMADE, ..dataset };
-    for piece in split(&rows, None)? {
-        let content = StageContent::Rows { schema_version: SchemaVersion(1), rows: piece.rows };
-        upload.stage(staged, content, &piece.body).await?;
-    }
-    Ok(())
-}
-
-/// Returns the step that adds what was staged, unless that is nothing.
-pub(super) fn fill_of(
-    upload: &Upload,
-    dataset: DatasetKey,
-    schema_version: SchemaVersion,
-) -> Option<Step> {
-    let (upload, parts, content_hash) = upload.identity();
-    let source = RowSource::Staged { upload, parts, content_hash };
-    (0 < parts).then_some(Step::Fill(Append { dataset, schema_version, source }))
 }

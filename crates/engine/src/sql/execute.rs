@@ -4,27 +4,24 @@
 //! read, and none that were added or changed since.
 
 use alluvium_query::Statement;
-use alluvium_query::{Change, Described, KeyUpdate, LiteralInsert, NewRows, NewTable, NewView};
+use alluvium_query::{Change, Described, KeyUpdate, LiteralInsert, NewTable, NewView};
 use alluvium_state_machine::catalog;
 use alluvium_types::{
     Command, LogIndex, Maintenance, Outcome, PolicySetting, PutView, PutViewOver, Rejection, Role,
     SchemaChange,
 };
-use futures::StreamExt as _;
 use futures::future::BoxFuture;
 
-use crate::api::{Caller, RegisterOptions, SqlOptions, Written};
+use crate::api::{Caller, RegisterOptions, Written};
 use crate::authentication::secrets::random_bytes;
 use crate::error::{Error, StatementFault};
 use crate::job_runner::Job;
-use crate::sql::intake::{Intake, placed};
 use crate::sql::query::SqlExecutor;
-use crate::sql::transaction::alone::Alone;
-use crate::sql::transaction::needs_general_form;
+use crate::sql::transaction::autocommit::Analyzed;
+use crate::sql::transaction::define::schemas_for;
 use crate::sql::transaction::returning::Returned;
-use crate::tables::conflicts::TableRead;
 
-/// How often an UPDATE reads its rows again, because the dataset changed meanwhile.
+/// How often a single command is built again after a concurrent change.
 pub(crate) const TRIES_MAX: u32 = 16;
 
 /// The result of a statement.
@@ -69,27 +66,21 @@ impl SqlExecutor {
             {
                 return Ok(Executed::of("UPDATE", &changed));
             }
-            let (at, change) = self.plan_change(sql).await?;
-            let mut alone = Alone::of(sql, &change);
-            if !alone.needs_transaction && !self.is_reported(caller, &change).await? {
-                match Box::pin(self.execute_change(caller, sql, at, change)).await {
-                    Err(error) if needs_general_form(&error) => alone.is_general = true,
-                    done => return done,
+            let analyzed = self.analyze(sql).await?;
+            match analyzed.needs_transaction(caller) {
+                true => Box::pin(self.autocommit(caller, (sql, analyzed), accepts)).await,
+                false => {
+                    Box::pin(self.execute_change(caller, sql, analyzed.at, analyzed.change)).await
                 }
             }
-            Box::pin(self.execute_alone(caller, &alone, accepts)).await
         })
     }
 
-    /// Returns whether this is the retry of a `DELETE` that has succeeded in the general form.
-    async fn is_reported(&self, caller: &Caller, change: &Change) -> Result<bool, Error> {
-        let is_report = |outcome: &Outcome| matches!(outcome, Outcome::Upserted { .. });
-        Ok(matches!(change, Change::Delete { .. })
-            && self
-                .proposer
-                .recorded(caller)
-                .await?
-                .is_some_and(|it| is_report(&it.response.outcome)))
+    pub(super) async fn analyze(&self, sql: &Statement) -> Result<Analyzed, Error> {
+        let mut schemas = schemas_for(sql, self.proposer.names())?;
+        let (at, change) = self.plan_change(sql).await?;
+        schemas.append(&mut schemas_for(sql, self.proposer.names())?);
+        Ok(Analyzed { at, change, schemas })
     }
 
     async fn execute_change(
@@ -112,17 +103,8 @@ impl SqlExecutor {
                 Ok(Executed::of("ALTER TABLE", &self.alter(caller, &name, steps).await?))
             }
             Change::Alter { name: None, .. } => unchanged("ALTER TABLE"),
-            Change::Insert(rows) => self.execute_insert(caller, sql, rows, at).await,
-            Change::Delete { name, predicate, .. } => {
-                let hidden = self
-                    .tables
-                    .tombstone_predicate(caller, &name, (&predicate, &self.pending()), true)
-                    .await?;
-                Ok(Executed::of("DELETE", &hidden))
-            }
-            Change::Update { name, rows, shared_keys, .. } => {
-                let changed = self.update(caller, &name, (&rows, &shared_keys)).await?;
-                Ok(Executed::of("UPDATE", &changed))
+            Change::Insert(rows) => {
+                Ok(Executed::of("INSERT", &self.insert_constants(caller, &rows, at).await?))
             }
             Change::Index(statement) => self.execute_index(caller, statement, at).await,
             Change::History(statement) => self.execute_history(caller, statement, at).await,
@@ -248,121 +230,6 @@ impl SqlExecutor {
                  to reject duplicates"
             ));
         }
-    }
-
-    async fn execute_insert(
-        &self,
-        caller: &Caller,
-        sql: &Statement,
-        new: NewRows,
-        at: LogIndex,
-    ) -> Result<Executed, Error> {
-        if let Some(added) = self.insert(caller, &new, at).await? {
-            return Ok(Executed::of("INSERT", &added));
-        }
-        let alone = Alone::of(sql, &Change::Insert(new));
-        Box::pin(self.execute_alone(caller, &alone, &|_rows| Ok(()))).await
-    }
-
-    /// Returns `None`, with nothing changed, for an upsert that reads its own table. That must run as
-    /// a transaction, or it could overwrite a concurrent update.
-    async fn insert(
-        &self,
-        caller: &Caller,
-        new: &NewRows,
-        at: LogIndex,
-    ) -> Result<Option<Written>, Error> {
-        if !new.is_literal
-            && let Some(written) = self.written_before(caller).await?
-        {
-            return Ok(Some(written));
-        }
-        let pending = self.pending();
-        let mut output = self.sql_over(&new.rows, SqlOptions::default(), &pending).await?;
-        let (found, expected) = (output.schema().fields().len(), new.columns.len());
-        if found != expected {
-            return Err(StatementFault::ColumnCount { found, expected }.into());
-        }
-        let mut appender = self.tables.appender(caller.clone(), &new.name, new.replaces);
-        let target = appender.target().await?;
-        if new.replaces && output.datasets().contains(&target.record.dataset) {
-            return Ok(None);
-        }
-        let intake = Intake::new(target, &new.columns, (self.cx.view(), &pending))?;
-        let mut count = 0;
-        while let Some(batch) = output.next().await {
-            let batch = Box::pin(self.complete_rows(&intake, &batch?)).await?;
-            count += batch.num_rows();
-            appender.push(batch).await?;
-        }
-        match count {
-            0 => {
-                let target = self.proposer.target(&new.name).await?;
-                self.proposer.check_unchanged(caller, target.record.dataset)?;
-                Ok(Some(Written { index: at, count: 0 }))
-            }
-            _ => appender.finish().await.map(Some),
-        }
-    }
-
-    async fn update(
-        &self,
-        caller: &Caller,
-        name: &str,
-        (rows, shared_keys): (&Statement, &Statement),
-    ) -> Result<Written, Error> {
-        let mut conflicts = 0;
-        while conflicts < TRIES_MAX {
-            if let Some(written) = self.written_before(caller).await? {
-                return Ok(written);
-            }
-            let target = self.proposer.target(name).await?;
-            if target.schema.key_columns.is_empty() {
-                return Err(Error::Rejected(Rejection::Keyless));
-            }
-            let changed_at = catalog::counters(self.cx.view(), target.record.dataset)?.changed_at;
-            let newest = self.proposer.linearizable().await?;
-            let pending = self.pending();
-            let read = |sql| self.sql_at(sql, newest, SqlOptions::default(), &pending);
-            let both = async { Ok((read(shared_keys).await?.collect().await?, read(rows).await?)) };
-            let (shared, mut output) = match both.await {
-                Err(Error::Overtaken { .. }) => continue,
-                both => both?,
-            };
-            if shared.iter().any(|batch| 0 < batch.num_rows()) {
-                // The new row would take the place of both.
-                return Err(StatementFault::SharedKey.into());
-            }
-            let dataset = target.record.dataset;
-            let read =
-                TableRead { dataset, at: newest, changed_at, keys: output.keys_read(dataset) };
-            let (conditional, unchanged) = self.tables.conditions(caller, read)?;
-            let mut appender =
-                self.tables.appender(conditional, name, true).unless_changed(unchanged);
-            let schema = alluvium_rows::to_arrow(&target.schema);
-            let columns: Vec<String> =
-                schema.fields().iter().map(|field| field.name().clone()).collect();
-            let mut count = 0;
-            while let Some(batch) = output.next().await {
-                let batch = placed(&batch?, &columns, &schema, &self.mode()?)?;
-                count += batch.num_rows();
-                appender.push(batch).await?;
-            }
-            if count == 0 {
-                self.proposer.check_unchanged(caller, target.record.dataset)?;
-                return Ok(Written { index: newest, count: 0 });
-            }
-            match appender.finish().await {
-                // It changed since its rows were read: they are read again. The refusal of a number is its answer.
-                Err(Error::Rejected(Rejection::ExpectedIndex { .. }))
-                    if caller.expected_index.is_none() && caller.session.is_none() =>
-                {
-                    conflicts += 1
-                }
-                written => return written,
-            }
-        }
-        Err(Error::Contended { tries: TRIES_MAX })
     }
 
     /// Returns what a number of a session did, for statements that would read other rows now.

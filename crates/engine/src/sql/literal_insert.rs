@@ -1,18 +1,47 @@
 //! The path of `INSERT .. VALUES` with only literals: straight to the appender, without a query
 //! plan or a read index.
 
-use alluvium_query::SqlMode;
 use alluvium_query::{Defaults, LiteralInsert};
+use alluvium_query::{NewRows, SqlMode};
 use alluvium_state_machine::catalog;
 use alluvium_types::{ErrorKind, LogIndex, Schema};
 use arrow::array::RecordBatch;
+use futures::StreamExt;
 
-use crate::api::{Caller, Written};
+use crate::api::{Caller, SqlOptions, Written};
 use crate::error::Error;
-use crate::sql::intake::placed;
+use crate::sql::intake::{Intake, placed};
 use crate::sql::query::SqlExecutor;
 
 impl SqlExecutor {
+    /// Appends constants that need a query plan. As for any append, the log compares the rows of a
+    /// retry with those of the first attempt.
+    pub(super) async fn insert_constants(
+        &self,
+        caller: &Caller,
+        new: &NewRows,
+        at: LogIndex,
+    ) -> Result<Written, Error> {
+        let pending = self.pending();
+        let mut output = self.sql_over(&new.rows, SqlOptions::default(), &pending).await?;
+        let mut appender = self.tables.appender(caller.clone(), &new.name, new.replaces);
+        let target = appender.target().await?;
+        let (dataset, mut count) = (target.record.dataset, 0);
+        let intake = Intake::new(target, &new.columns, (self.cx.view(), &pending))?;
+        while let Some(batch) = output.next().await {
+            let batch = Box::pin(self.complete_rows(&intake, &batch?)).await?;
+            count += batch.num_rows();
+            appender.push(batch).await?;
+        }
+        match count {
+            0 => self
+                .proposer
+                .check_unchanged(caller, dataset)
+                .map(|()| Written { index: at, count: 0 }),
+            _ => appender.finish().await,
+        }
+    }
+
     /// Returns `None`, with nothing proposed, if the statement has to be planned. The planner then
     /// also reports what is wrong with its names or values.
     pub(super) async fn insert_literals(

@@ -1,7 +1,7 @@
 //! What a SQL connection keeps between its transactions: its settings and its temporary tables.
 //!
 //! A temporary table is one that a transaction has created and that no commit ever proposes. It
-//! stays in the memory of this node, and goes with the last handle of its session.
+//! stays on this node, in memory or spilled, and goes with the last handle of its session.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -29,7 +29,6 @@ pub(crate) struct Temporary {
     pub(crate) steps: Vec<Step>,
     /// Their definitions and rows.
     pub(crate) pending: Arc<Pending>,
-    pub(crate) bytes: u64,
 }
 
 impl SqlSession {

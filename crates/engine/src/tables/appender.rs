@@ -15,10 +15,12 @@ use crate::api::{Caller, Written};
 use crate::error::Error;
 use crate::log::routing::Route;
 use crate::log::targets::Target;
-use crate::tables::conflicts::{Unchanged, keys_of, written_keys};
+use crate::tables::conflicts::{Unchanged, written_keys};
 use crate::tables::ddl::Tables;
 use crate::tables::keys;
 use crate::tables::upload::Upload;
+use crate::tables::write::key_list::KeyList;
+use crate::tables::write::table_write::joined;
 
 pub(crate) mod combiner;
 mod enforced;
@@ -26,10 +28,8 @@ pub(crate) mod loader;
 
 /// Arrow bytes at which waiting batches become a part. Below a body, because one body must hold them.
 const PART_BYTES: u64 = BODY_BYTES_MAX as u64 / 2;
-/// What frame and header add to the body of an entry with rows.
-const ENVELOPE_BYTES_MAX: u64 = 512;
 /// Arrow bytes that one upsert may have: its rows are sorted by key in memory before they are proposed.
-pub(crate) const UPSERT_BYTES_MAX: u64 = 2 * 1024 * 1024 * 1024;
+const UPSERT_BYTES_MAX: u64 = 2 * 1024 * 1024 * 1024;
 
 /// Collects batches that become visible atomically. Dropping it unfinished discards them and
 /// releases their space.
@@ -55,7 +55,7 @@ pub struct Appender {
     /// The writes with a session that these rows combine.
     shares: Vec<Share>,
     /// The keys of all rows, if the table must not have them yet.
-    new_keys: Option<Vec<Vec<u8>>>,
+    new_keys: Option<KeyList>,
 }
 
 impl Appender {
@@ -116,17 +116,13 @@ impl Appender {
     }
 
     async fn take(&mut self, batch: RecordBatch) -> Result<(), Error> {
-        self.tables
-            .proposer
-            .backpressure()
-            .await_backlog(|| self.tables.inventory.jobs.has_failures())
-            .await?;
+        self.tables.await_backlog().await?;
         let target = self.target().await?.clone();
         let batch = alluvium_rows::conform(&batch, &target.schema)
             .map_err(|error| error.moved_by(self.rows_before + self.rows_waiting()))?;
         let (batch, schema) = (target.fit(self.tables.cx.view(), batch)?, target.schema);
         if let Some(keys) = &mut self.new_keys {
-            keys.extend(keys_of(&schema, std::slice::from_ref(&batch))?);
+            self.tables.add_keys(keys, &schema, &batch).await?;
         }
         // Of the rows alone: a slice of a large batch holds all of its buffers, but sends few of them.
         self.waiting_bytes = self.waiting_bytes.saturating_add(slice_bytes(&batch));
@@ -266,7 +262,7 @@ impl Appender {
         let first_row = self.rows_before;
         match self.take_waiting()? {
             Some(batch) => {
-                Ok(self.split(&batch, None).map_err(|error| error.moved_by(first_row))?)
+                Ok(self.tables.split(&batch, None).map_err(|error| error.moved_by(first_row))?)
             }
             None => Ok(Vec::new()),
         }
@@ -282,38 +278,17 @@ impl Appender {
         let Some(batch) = self.take_waiting()? else { return Ok(Vec::new()) };
         let encoder = KeyEncoder::new(&target.schema)?;
         let sorted = keys::sort_unique(&encoder, &batch)?;
-        let pieces = self.split(&batch, Some(&encoder))?;
+        let pieces = self.tables.split(&batch, Some(&encoder))?;
         match pieces.len() {
             1 => Ok(pieces),
-            _ => Ok(self.split(&sorted, Some(&encoder))?),
+            _ => Ok(self.tables.split(&sorted, Some(&encoder))?),
         }
-    }
-
-    /// Encodes rows into bodies that also fit a log of small segments.
-    fn split(
-        &self,
-        batch: &RecordBatch,
-        keys: Option<&KeyEncoder>,
-    ) -> Result<Vec<Piece>, alluvium_rows::Error> {
-        let (pieces, rows) = (split(batch, keys)?, batch.num_rows());
-        let limit = self.tables.proposer.entry_bytes_max().saturating_sub(ENVELOPE_BYTES_MAX);
-        if rows == 1 || pieces.iter().all(|piece| piece.body.len() as u64 <= limit) {
-            return Ok(pieces);
-        }
-        let mut halves = self.split(&batch.slice(0, rows / 2), keys)?;
-        halves.extend(self.split(&batch.slice(rows / 2, rows - rows / 2), keys)?);
-        Ok(halves)
     }
 
     fn take_waiting(&mut self) -> Result<Option<RecordBatch>, Error> {
         self.waiting_bytes = 0;
         self.rows_before += self.rows_waiting();
-        let batches = std::mem::take(&mut self.waiting);
-        let Some(first) = batches.first() else { return Ok(None) };
-        let schema = first.schema();
-        let joined = arrow::compute::concat_batches(&schema, &batches)
-            .map_err(alluvium_rows::Error::from)?;
-        Ok((joined.num_rows() > 0).then_some(joined))
+        joined(&std::mem::take(&mut self.waiting))
     }
 
     async fn stage(&mut self, pieces: Vec<Piece>) -> Result<(), Error> {

@@ -3,7 +3,7 @@
 use alluvium_query::Statement;
 use std::sync::Arc;
 
-use alluvium_query::{Pending, ResolvedKeys};
+use alluvium_query::ResolvedKeys;
 use alluvium_rows::KeyEncoder;
 use alluvium_state_machine::record::ResultRecord;
 use alluvium_state_machine::{catalog, predicate_hash};
@@ -15,7 +15,7 @@ use alluvium_types::{
 use bytes::Bytes;
 
 use crate::api::{Caller, Written};
-use crate::error::{Error, StatementFault};
+use crate::error::Error;
 use crate::log::sessions::sequence_conflict;
 use crate::log::targets::Target;
 use crate::tables::conflicts::{TableRead, Unchanged};
@@ -40,13 +40,7 @@ impl Tables {
         }
         match keys {
             TombstoneKeys::Predicate(predicate) => {
-                self.tombstone_predicate(
-                    caller,
-                    name,
-                    (&(&predicate).into(), &Arc::default()),
-                    false,
-                )
-                .await
+                self.tombstone_predicate(caller, name, &(&predicate).into()).await
             }
             TombstoneKeys::Batches(batches) => {
                 let blocks = keys::of_batches(&KeyEncoder::new(&target.schema)?, &batches)?;
@@ -71,34 +65,32 @@ impl Tables {
         let at = self.proposer.linearizable().await?;
         let _lease = self.inventory.leases.take(at);
         self.inventory.await_files(at, false).await?;
-        let (resolved, _) = self.resolve(&target, at, &predicate.into(), &Arc::default()).await?;
+        let (resolved, _) = self.resolve(&target, at, &predicate.into()).await?;
         Ok(Written { index: at, count: resolved.rows })
     }
 
     /// Returns the keys of the rows that match, and the keys that it has read unless it scanned. The
     /// caller learns their number, so it is audited as a read.
-    pub(crate) async fn resolve(
+    async fn resolve(
         &self,
         target: &Target,
         at: LogIndex,
         predicate: &Statement,
-        pending: &Arc<Pending>,
     ) -> Result<(ResolvedKeys, Option<Vec<Vec<u8>>>), Error> {
         self.proposer.who.audit_names(at, target.record.name.as_str());
-        let asker = (pending, self.proposer.who.user.clone());
+        let asker = (&Arc::default(), self.proposer.who.user.clone());
         let resolved = self.query.read_matching_keys(&target.record, at, predicate, asker).await;
         resolved.map_err(|error| Error::from(error).overtaken_at(at))
     }
 
     /// Resolves a predicate at one index and proposes its keys on the condition that what it has
     /// read did not change since: the tombstone then hides exactly the rows that matched. Its
-    /// count is that of keys; with `counts_rows`, it is refused if that is not the count of rows.
-    pub(crate) async fn tombstone_predicate(
+    /// count is that of keys.
+    async fn tombstone_predicate(
         &self,
         caller: &Caller,
         name: &str,
-        (predicate, pending): (&Statement, &Arc<Pending>),
-        counts_rows: bool,
+        predicate: &Statement,
     ) -> Result<Written, Error> {
         let mut conflicts = 0;
         while conflicts < PREDICATE_TRIES_MAX {
@@ -111,13 +103,10 @@ impl Tables {
             let at = self.proposer.linearizable().await?;
             let _lease = self.inventory.leases.take(at);
             self.inventory.await_files(at, false).await?;
-            let (resolved, keys) = match self.resolve(&target, at, predicate, pending).await {
+            let (resolved, keys) = match self.resolve(&target, at, predicate).await {
                 Err(Error::Overtaken { .. }) => continue,
                 resolved => resolved?,
             };
-            if counts_rows && resolved.rows != resolved.keys.len() as u64 {
-                return Err(StatementFault::SharedKey.into());
-            }
             let blocks = keys::blocks_of(resolved.keys)?;
             let read = TableRead { dataset: target.record.dataset, at, changed_at, keys };
             let (conditional, unchanged) = self.conditions(caller, read)?;

@@ -16,3 +16,4 @@ pub(crate) mod types;
 mod unique;
 pub(crate) mod upload;
 pub(crate) mod views;
+pub(crate) mod write;

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use alluvium_query::{Part, Pending, QueryRequest, Scan};
+use alluvium_query::{HashJoin, Pairing, Pending, QueryRequest, Scan};
 use alluvium_rows::KeyEncoder;
 use alluvium_state_machine::{View, catalog};
 use alluvium_types::{LogIndex, Object};
@@ -12,6 +12,8 @@ use futures::StreamExt as _;
 use crate::error::{Error, StatementFault};
 use crate::log::targets::Target;
 use crate::tables::ddl::Tables;
+use crate::tables::write::key_list::{KeyList, key_hashes};
+use crate::tables::write::spilling::sized;
 
 impl Target {
     pub(crate) fn is_key_enforced(&self, view: &dyn View) -> Result<bool, Error> {
@@ -19,11 +21,10 @@ impl Target {
             && catalog::properties(view, &Object::Dataset(self.record.dataset))?.is_key_enforced)
     }
 
-    /// Sorts encoded keys, and refuses one that occurs twice.
-    pub(crate) fn sort_distinct(&self, keys: &mut [Vec<u8>]) -> Result<(), Error> {
-        keys.sort_unstable();
-        match keys.windows(2).find(|pair| pair[0] == pair[1]) {
-            Some(pair) => Err(self.duplicate(&pair[0])?),
+    /// Refuses a key that occurs twice.
+    pub(crate) async fn check_distinct(&self, keys: &KeyList) -> Result<(), Error> {
+        match keys.distinct().await?.1 {
+            Some((repeat, _)) => Err(self.duplicate(&keys.get(repeat).await?)?),
             None => Ok(()),
         }
     }
@@ -36,25 +37,27 @@ impl Target {
 }
 
 impl Tables {
-    /// Refuses sorted keys if the table has one of them. The caller holds a lease on `at`.
+    /// Refuses keys if the table has one of them. The caller holds a lease on `at`.
     pub(crate) async fn check_absent(
         &self,
         target: &Target,
-        keys: &[Vec<u8>],
+        keys: &KeyList,
         (at, pending): (LogIndex, &Pending),
     ) -> Result<(), Error> {
-        let pending = Arc::new(pending.restricted(target.record.dataset, Part::keys(keys)));
+        let pending = Arc::new(pending.restricted(target.record.dataset, keys.part()));
         let request = QueryRequest { pending, ..QueryRequest::at(at) };
         let failed = |error| Error::from(error).overtaken_at(at);
         let query = Scan::of_table(target.record.name.as_str()).columns(&target.schema.key_columns);
         let mut rows = self.query.run(query, request).await.map_err(failed)?;
-        let (encoder, mut found) = (KeyEncoder::new(&target.schema)?, None);
-        while let (None, Some(batch)) = (found, rows.next().await) {
-            encoder.encode_rows(&batch.map_err(failed)?, |_, key| {
-                found = found.or(keys.binary_search_by(|it| it.as_slice().cmp(key)).ok());
-                Ok(())
-            })?;
+        let mut join = HashJoin::new(keys.hashes.clone());
+        while let Some(batch) = rows.next().await {
+            join.probe(key_hashes(&target.schema, &batch.map_err(failed)?)?);
+            self.spill(&mut join).await?;
         }
-        found.map_or(Ok(()), |place| Err(target.duplicate(&keys[place])?))
+        let (found, _) = sized(join.size(), move || join.finish(Pairing::OneToAll)).await?;
+        match found.set_indices().next() {
+            Some(position) => Err(target.duplicate(&keys.get(position).await?)?),
+            None => Ok(()),
+        }
     }
 }

@@ -6,20 +6,19 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use alluvium_rows::split;
 use alluvium_stdx::Spawner as _;
 use alluvium_types::limits::{LOAD_PARTS_MAX, UPLOAD_PARTS_MAX};
 use alluvium_types::{
-    Command, DatasetKey, FileId, LogIndex, Maintenance, Outcome, Rejection, RowSource,
-    SchemaVersion, Stage, StageContent, UploadFault, UploadId,
+    Command, DatasetKey, FileId, HoldKind, LogIndex, Maintenance, Outcome, Rejection, Reservation,
+    Schema, SchemaVersion, Stage, StageContent, UploadFault, UploadId,
 };
-use arrow::record_batch::RecordBatch;
 use futures::FutureExt as _;
 use xxhash_rust::xxh3::Xxh3;
 
 use crate::api::Caller;
 use crate::error::{Error, error_chain};
 use crate::files::inventory::FileInventory;
+use crate::log::priority::priority_id;
 use crate::log::proposer::Proposer;
 use crate::runtime::tasks::Tasks;
 use crate::tables::ddl::Tables;
@@ -28,6 +27,9 @@ use crate::tables::ddl::Tables;
 const PLANNED_FILES_MAX: usize = 2;
 /// A file of an upload takes at most this part of the log's limit, as a divisor.
 const LOG_SHARE: u64 = 8;
+
+/// The idle time after which an upload that is still needed is renewed.
+const RENEW_NS: u64 = 60_000_000_000;
 
 /// An upload in progress. Dropping it aborts it, unless its commit was proposed.
 pub(crate) struct Upload {
@@ -46,6 +48,8 @@ pub(crate) struct Upload {
     /// Parts and bytes since the last seal.
     unsealed: (u32, u64),
     planned: VecDeque<FileId>,
+    /// The monotonic time of its last command.
+    active_ns: u64,
 }
 
 impl std::fmt::Debug for Upload {
@@ -76,7 +80,50 @@ impl Upload {
             begun: None,
             unsealed: (0, 0),
             planned: VecDeque::new(),
+            active_ns: 0,
         }
+    }
+
+    /// Returns the upload whose [`Self::hold`] requests priority on a table.
+    pub(crate) fn for_priority(tables: &Tables, caller: &Caller, dataset: DatasetKey) -> Self {
+        let mut upload = Self::new(tables, caller);
+        upload.id = priority_id(dataset);
+        upload
+    }
+
+    /// Opens it without parts, or renews it. See [`Maintenance::Hold`].
+    pub(crate) async fn hold(&mut self, dataset: DatasetKey, kind: HoldKind) -> Result<(), Error> {
+        self.begun.get_or_insert((dataset, LogIndex::MAX));
+        self.send(Command::Maintenance(Maintenance::Hold { dataset, upload: self.id, kind }), &[])
+            .await
+            .map(drop)
+    }
+
+    /// Keeps it from expiring while the write is busy with something else.
+    pub(crate) async fn keep_alive(&mut self) -> Result<(), Error> {
+        let is_due =
+            RENEW_NS < self.proposer.cx.clock.monotonic_ns().saturating_sub(self.active_ns);
+        match self.begun {
+            Some((dataset, _)) if is_due && self.proposer.can_reserve()? => {
+                Box::pin(self.hold(dataset, HoldKind::Renew)).await
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    /// Opens it for a definition that is not committed. Returns what its parts must name.
+    pub(crate) async fn reserve(
+        &mut self,
+        table: Reservation,
+        schema: Schema,
+    ) -> Result<(DatasetKey, SchemaVersion), Error> {
+        let command = Command::Maintenance(Maintenance::Reserve { upload: self.id, table, schema });
+        let (_, outcome) = self.send(command, &[]).await?;
+        let Outcome::Registered { dataset, schema_version, .. } = outcome else {
+            unreachable!("reserve returned {outcome:?}")
+        };
+        self.begun = Some((dataset, LogIndex::MAX));
+        Ok((dataset, schema_version))
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -173,7 +220,8 @@ impl Upload {
         outcome
     }
 
-    async fn send(&self, command: Command, body: &[u8]) -> Result<(LogIndex, Outcome), Error> {
+    async fn send(&mut self, command: Command, body: &[u8]) -> Result<(LogIndex, Outcome), Error> {
+        self.active_ns = self.proposer.cx.clock.monotonic_ns();
         match self.proposer.propose(&self.actor, command, body).await {
             Ok(response) => Ok((response.index, response.outcome)),
             Err(Error::Rejected(Rejection::Upload { reason: UploadFault::NotFound, .. })) => {
@@ -181,31 +229,6 @@ impl Upload {
             }
             Err(error) => Err(error),
         }
-    }
-}
-
-impl Tables {
-    /// Stages rows for a step of a transaction.
-    pub(crate) async fn stage_rows(
-        &self,
-        caller: &Caller,
-        dataset: DatasetKey,
-        schema_version: SchemaVersion,
-        rows: &RecordBatch,
-    ) -> Result<(RowSource, Upload), Error> {
-        let pieces = split(rows, None)?;
-        let parts = u32::try_from(pieces.len()).unwrap_or(u32::MAX);
-        if UPLOAD_PARTS_MAX < parts {
-            let (value, limit) = (u64::from(parts), u64::from(UPLOAD_PARTS_MAX));
-            return Err(Error::TooLarge { what: "transaction (in log entries)", value, limit });
-        }
-        let mut staged = Upload::new(self, caller);
-        for piece in &pieces {
-            let rows = StageContent::Rows { schema_version, rows: piece.rows };
-            staged.stage(dataset, rows, &piece.body).await?;
-        }
-        let (upload, parts, content_hash) = staged.identity();
-        Ok((RowSource::Staged { upload, parts, content_hash }, staged))
     }
 }
 

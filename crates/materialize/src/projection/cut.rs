@@ -91,7 +91,7 @@ fn was_emptied(
     last: LogIndex,
     applied: LogIndex,
 ) -> Result<bool, Error> {
-    // The entry after `last` has the first unsealed rows; all earlier rows have a file by then.
+    // The entry after `last` has the first unsealed rows.
     let first = FileId(last.next().0);
     for file in catalog::current_files(view, key, last)?.iter().map(|it| it.file).chain([first]) {
         let then = catalog::file(view, key, file, last.next())?;
@@ -99,7 +99,10 @@ fn was_emptied(
             return Ok(true);
         }
     }
-    for record in catalog::current_files(view, key, last.next())? {
+    // A hold seals rows after later ones have been written.
+    let mut later = catalog::files_from(view, key, (first.0 + 1, usize::MAX), applied)?;
+    later.retain(|it| matches!(it.content, FileContent::Seal { first, .. } if first <= last));
+    for record in catalog::current_files(view, key, last.next())?.into_iter().chain(later) {
         let is_seal = matches!(record.content, FileContent::Seal { .. });
         if record.is_truncated_plan() || (!record.is_live() && !is_seal) {
             continue;
@@ -107,6 +110,10 @@ fn was_emptied(
         let mut next = Some(record.file);
         while let Some(file) = next {
             let Some(found) = catalog::file(view, key, file, applied)? else { return Ok(true) };
+            // An entry that removes files may plan a seal, too.
+            if file != record.file && !matches!(found.content, FileContent::Compaction { .. }) {
+                return Ok(true);
+            }
             next = found.reserved_by.filter(|_| matches!(found.state, FileState::Replaced { .. }));
         }
     }

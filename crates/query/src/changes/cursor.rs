@@ -152,8 +152,10 @@ pub(crate) fn followed(
         }
     }
     // The feed of a newer table begins with its `create`, which tells the consumer to start again.
-    let older = present.filter(|present| present.incarnation.0 <= cursor.index.0);
-    let Some(present) = older else { return Ok(name.to_owned()) };
+    let present = match present {
+        Some(present) if catalog::created_at(metadata, present)? <= cursor.index => present,
+        Some(_) | None => return Ok(name.to_owned()),
+    };
     let is_other = match cursor.names_table() {
         true => cursor.is_of_other(present),
         false => catalog::key_of(metadata, &parsed, cursor.index)?.is_some_and(|it| it != present),

@@ -95,6 +95,21 @@ impl DoomedRows {
         taken
     }
 
+    /// Forgets rows that were deleted with their files.
+    pub(super) fn remove(&mut self, batch: &RecordBatch) -> Result<(), Error> {
+        let Some(encoder) = &self.keys else { return Ok(()) };
+        let hashes = row_hashes(batch).map_err(Error::rows)?;
+        let encoded = encoder.encode_rows(batch, |row, key| {
+            if let Some(rows) = self.rows.get_mut(key)
+                && let Some(nth) = rows.iter().position(|it| it.hash == hashes[row])
+            {
+                rows.swap_remove(nth);
+            }
+            Ok(())
+        });
+        encoded.map_err(Error::rows)
+    }
+
     pub(super) fn clear(&mut self) {
         self.rows.clear();
     }

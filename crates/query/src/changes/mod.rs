@@ -37,6 +37,7 @@ use reader::{Before, ChangeScan};
 pub(crate) mod cursor;
 mod deleted;
 mod reader;
+mod rewrite;
 
 /// The column of the change feed with the log index of a change.
 pub const CHANGE_INDEX_COLUMN: &str = "_index";
@@ -195,7 +196,7 @@ impl ChangesTable {
         let (view, dataset) = (&self.scope.sources.view, self.dataset.key());
         RetentionGuard { view, dataset, name: &self.name, at: after }.guard(|metadata| {
             let changes = catalog::changes(metadata, dataset, (after, self.dataset.at))?;
-            if after.0 < dataset.incarnation.0 {
+            if after < catalog::created_at(metadata, dataset)? {
                 return Ok((changes, None));
             }
             let record = catalog::dataset(metadata, dataset, after)?;

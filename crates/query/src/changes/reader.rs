@@ -20,6 +20,7 @@ use alluvium_state_machine::record::FileRecord;
 use alluvium_types::{LogIndex, Schema};
 
 use super::deleted::{DeletedAt, DoomedRows, Row, gather};
+use super::rewrite::{Rewrite, Selection};
 use crate::error::Error;
 use crate::scan::search_exec::{Batches, Plan, Search};
 use crate::scan::whole_file;
@@ -79,14 +80,6 @@ impl Search for ChangeScan {
 }
 
 impl ChangeScan {
-    /// Returns rows of another schema with the columns of the table.
-    fn adapted(&self, rows: &RecordBatch, own: &Schema) -> PlanResult<RecordBatch> {
-        let adapted = adapt(rows, own, &self.dataset.schema).map_err(Error::rows)?;
-        // Without the hidden index column.
-        let columns = Vec::from_iter(0..self.dataset.schema.fields.len());
-        Ok(with_schema(&self.dataset.arrow, &adapted.project(&columns)?)?)
-    }
-
     /// Returns a row of the table's columns, all NULL.
     fn null_row(&self) -> PlanResult<RecordBatch> {
         let mut nullable = self.dataset.schema.clone();
@@ -107,23 +100,37 @@ impl ChangeScan {
         columns.extend(rows.columns().iter().cloned());
         Ok(RecordBatch::try_new(Arc::clone(&self.schema), columns)?)
     }
+}
 
-    async fn file_rows(
-        self: &Arc<Self>,
-        file: &FileRecord,
-        index: LogIndex,
-    ) -> PlanResult<Batches> {
-        let own = self.dataset.schema_version(&self.scope.sources.view, file.schema_version)?;
-        let (rows, scan) =
-            (whole_file::open(&self.dataset, &self.scope, (file, index)).await?, Arc::clone(self));
-        let adapted = rows.map(move |rows| {
-            scan.adapted(
-                &rows.map_err(|source| whole_file::failed(&scan.dataset, index, source))?,
+/// Returns rows of another schema with the columns of a table.
+pub(super) fn adapted(
+    rows: &RecordBatch,
+    own: &Schema,
+    table: &DatasetAt,
+) -> PlanResult<RecordBatch> {
+    let adapted = adapt(rows, own, &table.schema).map_err(Error::rows)?;
+    // Without the hidden index column.
+    let columns = Vec::from_iter(0..table.schema.fields.len());
+    Ok(with_schema(&table.arrow, &adapted.project(&columns)?)?)
+}
+
+/// Returns all rows of a file with the columns of a table.
+pub(super) async fn file_rows(
+    table: &Arc<DatasetAt>,
+    scope: &QueryScope,
+    (file, index): (&FileRecord, LogIndex),
+) -> PlanResult<Batches> {
+    let own = table.schema_version(&scope.sources.view, file.schema_version)?;
+    let (rows, table) = (whole_file::open(table, scope, (file, index)).await?, Arc::clone(table));
+    Ok(rows
+        .map(move |rows| {
+            adapted(
+                &rows.map_err(|source| whole_file::failed(&table, index, source))?,
                 &own,
+                &table,
             )
-        });
-        Ok(adapted.boxed())
-    }
+        })
+        .boxed())
 }
 
 /// What is left of the change that is being read.
@@ -147,6 +154,9 @@ struct Reader {
     next: usize,
     index: LogIndex,
     rest: Rest,
+    /// The new ones among the rows that this entry adds, if it also adds copies.
+    new_rows: Option<Selection>,
+    context: Arc<TaskContext>,
 }
 
 impl Reader {
@@ -159,17 +169,27 @@ impl Reader {
         let mut doomed = DoomedRows::new(&scan.dataset.schema, deleted_at, &context)?;
         if let Some(Before { schema, rows }) = &scan.before {
             for rows in rows {
-                doomed.add(&scan.adapted(rows, schema)?, index)?;
+                doomed.add(&adapted(rows, schema, &scan.dataset)?, index)?;
             }
             for input in inputs {
                 let mut all = execute_stream(input, Arc::clone(&context))?;
                 while let Some(rows) = all.try_next().await? {
-                    doomed.add(&scan.adapted(&rows, schema)?, index)?;
+                    doomed.add(&adapted(&rows, schema, &scan.dataset)?, index)?;
                 }
             }
         }
-        let deltas = scan.deltas.execute(0, context)?;
-        Ok(Self { scan, doomed, deltas, unread: None, next: 0, index, rest: Rest::Nothing })
+        let deltas = scan.deltas.execute(0, Arc::clone(&context))?;
+        Ok(Self {
+            scan,
+            doomed,
+            deltas,
+            unread: None,
+            next: 0,
+            index,
+            rest: Rest::Nothing,
+            new_rows: None,
+            context,
+        })
     }
 
     async fn next_batch(&mut self) -> PlanResult<Option<RecordBatch>> {
@@ -179,7 +199,7 @@ impl Reader {
             && let Some(part) = self.next_part().await?
         {
             (rows, bytes) = (rows + part.num_rows(), bytes + slice_bytes(&part));
-            parts.push(part);
+            parts.extend((0 < part.num_rows()).then_some(part));
         }
         if parts.is_empty() {
             return Ok(None);
@@ -194,6 +214,7 @@ impl Reader {
                 return Ok(Some(part));
             }
             let Some((index, change)) = scan.changes.get(self.next) else { return Ok(None) };
+            self.new_rows.take_if(|_| self.index < *index);
             (self.next, self.index, self.rest) = (self.next + 1, *index, Rest::Nothing);
             let marker = |kind| scan.labelled(*index, kind, &scan.null_row()?).map(Some);
             self.rest = match change {
@@ -207,8 +228,18 @@ impl Reader {
                 TableChange::Delete(keys) => {
                     Rest::Deleted(self.doomed.take(keys).into_iter().rev().collect())
                 }
-                TableChange::File(file) => Rest::File(scan.file_rows(file, *index).await?),
-                TableChange::Remove(file) => Rest::Removed(scan.file_rows(file, *index).await?),
+                TableChange::File(file) => {
+                    Rest::File(file_rows(&scan.dataset, &scan.scope, (file, *index)).await?)
+                }
+                TableChange::Remove(file) => {
+                    Rest::Removed(file_rows(&scan.dataset, &scan.scope, (file, *index)).await?)
+                }
+                TableChange::Rewrite { files, is_all } => {
+                    let rewrite = Rewrite::new(&scan, *index, &self.context)?;
+                    let (deleted, new_rows) = Box::pin(rewrite.compare(files, *is_all)).await?;
+                    self.new_rows = Some(new_rows);
+                    Rest::Removed(deleted)
+                }
                 TableChange::Delta(delta) => Rest::Delta(delta.rows),
             };
         }
@@ -225,6 +256,7 @@ impl Reader {
             }
             Rest::Removed(batches) => {
                 let rows = batches.try_next().await?;
+                rows.iter().try_for_each(|rows| self.doomed.remove(rows))?;
                 return rows
                     .map(|rows| self.scan.labelled(self.index, "delete", &rows))
                     .transpose();
@@ -247,6 +279,10 @@ impl Reader {
             }
         };
         let Some(rows) = inserted else { return Ok(None) };
+        let rows = match &mut self.new_rows {
+            Some(selection) => selection.next(&rows)?,
+            None => rows,
+        };
         self.doomed.add(&rows, self.index)?;
         self.scan.labelled(self.index, "insert", &rows).map(Some)
     }

@@ -1,13 +1,17 @@
 //! The queries in progress, for monitors that must not run a query to list them.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use alluvium_types::UserName;
+use alluvium_types::{LogIndex, UserName};
 
 use super::QueryEngine;
-use crate::exec::registry::RunningQuery;
-use crate::metrics::Timings;
+use crate::error::Error;
+use crate::exec::registry::{Registration, RunningQuery, shown};
+use crate::metrics::{DONE, Timings};
+use crate::request::CancelToken;
+use crate::stats::QueryStats;
 
 /// A query in progress, as in `system.queries`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,7 +33,46 @@ pub struct QueryReport {
     pub sql: String,
 }
 
+/// The entry of a large write in `system.queries`, until it is dropped.
+#[derive(Debug)]
+pub struct WriteProgress {
+    stats: Arc<QueryStats>,
+    cancel: CancelToken,
+    _listed: Registration,
+}
+
+impl WriteProgress {
+    /// Counts rows that were written.
+    ///
+    /// # Errors
+    /// [`Error::Cancelled`] after `cancel_query`.
+    pub fn advance(&self, rows: usize) -> Result<(), Error> {
+        self.stats.note_rows(rows);
+        if self.cancel.is_cancelled() { Err(Error::Cancelled) } else { Ok(()) }
+    }
+}
+
 impl QueryEngine {
+    /// Lists a write among the running queries.
+    #[must_use]
+    pub fn list_write(&self, sql: &str, at: LogIndex, user: Option<UserName>) -> WriteProgress {
+        let (clock, stats, cancel) =
+            (&self.planner.sources.clock, Arc::default(), CancelToken::default());
+        let mut listed = self.queries.list(RunningQuery {
+            user,
+            sql: shown(sql),
+            at,
+            begun_at_ms: clock.wall_ms(),
+            begun_at_ns: clock.monotonic_ns(),
+            has_begun: Arc::new(true.into()),
+            is_write: true,
+            cancel: cancel.clone(),
+            stats: Arc::clone(&stats),
+        });
+        listed.end(DONE);
+        WriteProgress { stats, cancel, _listed: listed }
+    }
+
     /// Returns the queries in progress, oldest first.
     #[must_use]
     pub fn reports(&self) -> Vec<QueryReport> {

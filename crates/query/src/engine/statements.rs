@@ -53,21 +53,7 @@ impl QueryEngine {
         at: LogIndex,
         seen: (&Arc<Pending>, &Rights),
     ) -> Result<Change, Error> {
-        self.analyze(sql.into(), at, seen, false).await
-    }
-
-    /// As [`Self::change`], but an `UPDATE` or `DELETE` always becomes a [`Change::Modify`], which
-    /// works where its plain form is refused.
-    ///
-    /// # Errors
-    /// As [`Self::change`].
-    pub async fn general_change(
-        &self,
-        sql: impl Into<Statement>,
-        at: LogIndex,
-        seen: (&Arc<Pending>, &Rights),
-    ) -> Result<Change, Error> {
-        self.analyze(sql.into(), at, seen, true).await
+        self.analyze(sql.into(), at, seen).await
     }
 
     async fn analyze(
@@ -75,7 +61,6 @@ impl QueryEngine {
         sql: Statement,
         at: LogIndex,
         (pending, rights): (&Arc<Pending>, &Rights),
-        is_general: bool,
     ) -> Result<Change, Error> {
         let (planner, scope) = (
             Arc::clone(&self.planner),
@@ -90,8 +75,7 @@ impl QueryEngine {
         }
         let lane = if rights.everywhere(Role::Admin) { &self.admin } else { &self.streaming };
         self.plan(lane, move || async move {
-            Box::pin(planner.change((ParsedChange::new(&sql)?, is_general), &scope, memory_bytes))
-                .await
+            Box::pin(planner.change(ParsedChange::new(&sql)?, &scope, memory_bytes)).await
         })
         .boxed()
         .await

@@ -1,5 +1,7 @@
 //! The kind, SQLSTATE and position of an error, by which protocols report it.
 
+use std::io::ErrorKind::StorageFull;
+
 use datafusion::arrow::error::ArrowError;
 use datafusion::error::DataFusionError;
 
@@ -27,6 +29,8 @@ impl Error {
             Self::Evaluation { source } => Some(state_of(source)),
             Self::TooComplex { .. } => Some("54001"),
             Self::Cancelled => Some("57014"),
+            Self::Spill { source } if source.kind() == StorageFull => Some("53100"),
+            Self::Spill { .. } => Some("58030"),
             Self::TagNotFound { .. } => Some("42704"),
             Self::SchemaNotFound { .. } => Some("3F000"),
             Self::TableNotFound { .. }
@@ -102,6 +106,8 @@ impl Error {
             Self::KeyNotUnique { .. } | Self::ViewBroken { .. } | Self::OtherTable { .. } => {
                 ErrorKind::Precondition
             }
+            Self::Spill { source } if source.kind() == StorageFull => ErrorKind::ResourceExhausted,
+            Self::Spill { .. } => ErrorKind::Unavailable,
             // A disk that fails under the directory for spilled rows is no bug.
             Self::Setup { source } if has_io_cause(source.as_ref()) => ErrorKind::Unavailable,
             Self::Setup { .. } | Self::Internal { .. } => ErrorKind::Internal,

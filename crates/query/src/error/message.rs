@@ -52,6 +52,10 @@ pub(super) fn of_datafusion(error: &DataFusionError) -> String {
         DataFusionError::SQL(error, _) => {
             error.to_string().trim_start_matches("sql parser error: ").to_owned()
         }
+        DataFusionError::Plan(text) if text.contains("filter with non-boolean predicate") => {
+            let found = text.rsplit(" returning ").next().unwrap_or(text);
+            format!("a condition must be type boolean, not type {found}")
+        }
         DataFusionError::Plan(text) => unknown_signature(text).unwrap_or_else(|| text.clone()),
         DataFusionError::NotImplemented(text) => not_implemented(text),
         other => other.message().into_owned(),

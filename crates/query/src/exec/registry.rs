@@ -43,6 +43,8 @@ pub(crate) struct RunningQuery {
     pub(crate) begun_at_ns: u64,
     /// Whether it had its memory and its plan, and rows can come.
     pub(crate) has_begun: Arc<AtomicBool>,
+    /// Whether it stands for a large write, whose queries have their own entries.
+    pub(crate) is_write: bool,
     pub(crate) cancel: CancelToken,
     pub(crate) stats: Arc<QueryStats>,
 }
@@ -59,6 +61,7 @@ pub(crate) struct RunningQueries {
 }
 
 /// A query's place in the list, until it is dropped.
+#[derive(Debug)]
 pub(crate) struct Registration {
     queries: Arc<RunningQueries>,
     number: u64,

@@ -13,7 +13,7 @@ use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
 
 use super::parameters::{self, Literal};
 use super::{
-    kind, limits, parse_predicate, parse_tree, printed, sql_statement, sql_statement_mut, tokenize,
+    kind, limits, parse_predicate, parse_tree, sql_statement, sql_statement_mut, tokenize,
 };
 use crate::error::Error;
 use crate::mode::SqlMode;
@@ -32,7 +32,7 @@ struct Source {
     /// A derived statement has the text of the one that it is a part of.
     text: Arc<str>,
     tokens: OnceLock<Vec<TokenWithSpan>>,
-    /// A [`Tree`] or an [`Expr`]. It is behind `dyn` so that the compiler need not prove every type
+    /// A [`Tree`]. It is behind `dyn` so that the compiler need not prove every type
     /// of node `Send` for each future that holds a statement.
     tree: OnceLock<Box<dyn Any + Send + Sync>>,
     derived: Option<Derived>,
@@ -55,11 +55,6 @@ impl Statement {
 
     pub(crate) fn of_query(text: &Arc<str>, query: Query) -> Self {
         Self::derived(text, Tree::Statement(Box::new(SqlStatement::Query(Box::new(query)))))
-    }
-
-    /// Its text is for the log, and is not parsed.
-    pub(crate) fn of_condition(condition: Expr) -> Self {
-        Self::of_tree(printed(&condition).into(), Box::new(condition), Derived::StreamingQuery)
     }
 
     fn of_tree(text: Arc<str>, tree: Box<dyn Any + Send + Sync>, kind: Derived) -> Self {
@@ -180,10 +175,7 @@ impl Statement {
 
     /// Reads it as a condition.
     pub(crate) fn condition(&self) -> Result<Expr, Error> {
-        match self.source.tree.get().and_then(|it| it.downcast_ref::<Expr>()) {
-            Some(kept) => Ok(kept.clone()),
-            None => Ok(parse_predicate(self.text())?.expr),
-        }
+        Ok(parse_predicate(self.text())?.expr)
     }
 }
 

@@ -12,7 +12,6 @@ use datafusion::arrow::datatypes::{DataType, Field, FieldRef, Fields, Schema, Sc
 use datafusion::catalog::{Session, TableProvider};
 use datafusion::common::DFSchema;
 use datafusion::datasource::TableType;
-use datafusion::datasource::memory::MemorySourceConfig;
 use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::utils::conjunction;
 use datafusion::logical_expr::{Expr, TableProviderFilterPushDown};
@@ -32,11 +31,10 @@ use crate::scan::provider::delegate_scan;
 use crate::scope::QueryScope;
 use crate::snapshot::not_hidden::NotHidden;
 use crate::snapshot::uncommitted::{ChangedRows, Part};
-use crate::snapshot::{Contents, DatasetAt, with_schema};
+use crate::snapshot::{Contents, DatasetAt};
 use by_key::KeyRows;
 use index::IndexSearch;
-use log_rows::{DeltaScan, empty_scan};
-use parquet::FileScan;
+use log_rows::empty_scan;
 use views::comparing_views;
 
 mod by_key;
@@ -46,10 +44,12 @@ mod lookup;
 mod parquet;
 pub(crate) mod provider;
 pub(crate) mod search_exec;
+mod spooled;
 pub(crate) mod views;
 pub(crate) mod whole_file;
 
-pub(crate) use log_rows::written_rows;
+pub(crate) use log_rows::{DeltaScan, written_rows};
+pub(crate) use parquet::FileScan;
 
 /// A dataset at an index.
 #[derive(Debug, Clone)]
@@ -171,7 +171,9 @@ impl DatasetTable {
         if dataset.at == scope.at || part.is_some() {
             files.retain(|file| scope.pending.shows_file(dataset.key(), file.file));
         }
-        if matches!(part, Some(Part::File(_) | Part::Uncommitted)) {
+        if matches!(part, Some(Part::File(_) | Part::Uncommitted))
+            || self.changes().is_some_and(|it| it.loses_unsealed)
+        {
             deltas.clear();
         }
         // For the error of a read, which knows a file only by its key.
@@ -208,16 +210,22 @@ impl DatasetTable {
         Ok(parts)
     }
 
+    /// Returns the transaction's changes, unless the scan reads the past.
+    fn changes(&self) -> Option<&ChangedRows> {
+        self.scope.pending.of(self.dataset.key()).filter(|_| self.dataset.at == self.scope.at)
+    }
+
     /// Returns the table with the rows of the keys that the filters name, if a lookup finds them.
     async fn with_key_rows(&self, filters: &[Expr], projection: &[usize]) -> Option<Self> {
         let keys = match self.scope.pending.part_of(self.dataset.key()) {
             Some(Part::Keys(keys)) => keys.clone(),
-            Some(Part::File(_) | Part::Unsealed | Part::Uncommitted) | None => {
-                by_key::keys_of(&self.dataset, filters).filter(|_| self.search.is_none())
-            }
+            Some(Part::File(_) | Part::Unsealed | Part::Uncommitted) => None,
+            None => by_key::keys_of(&self.dataset, filters).filter(|_| self.search.is_none()),
         };
         self.scope.stats.note_scan(self.reference, keys.clone());
         let keys = keys.filter(|_| self.dataset.key().incarnation != Incarnation::UNMADE)?;
+        // A lookup reads all files of the snapshot.
+        let keys = Some(keys).filter(|_| !self.changes().is_some_and(ChangedRows::loses_files))?;
         Some(Self { key_rows: Some(KeyRows::find(self, &keys, projection).await?), ..self.clone() })
     }
 
@@ -229,9 +237,7 @@ impl DatasetTable {
         predicate: Option<&Arc<dyn PhysicalExpr>>,
     ) -> PlanResult<Vec<Arc<dyn ExecutionPlan>>> {
         let dataset = &self.dataset;
-        // The past is as it was.
-        let is_now = dataset.at == self.scope.at;
-        let changed = self.scope.pending.of(dataset.key()).filter(|_| is_now);
+        let changed = self.changes();
         let is_all = dataset.key().incarnation == Incarnation::UNMADE
             || changed.is_some_and(|changed| changed.is_all);
         let mut parts = match changed.filter(|changed| !changed.hidden.is_empty()) {
@@ -242,10 +248,7 @@ impl DatasetTable {
         let part = self.scope.pending.part_of(dataset.key());
         let changed = changed.filter(|_| !matches!(part, Some(Part::File(_) | Part::Unsealed)));
         if let Some(ChangedRows { rows, .. }) = changed.filter(|changed| !changed.rows.is_empty()) {
-            let (schema, columns) = (Arc::clone(&dataset.arrow), Some(projection.to_vec()));
-            let rows = rows.iter().map(|batch| with_schema(&schema, batch));
-            let rows = rows.collect::<Result<Vec<_>, _>>()?;
-            parts.push(MemorySourceConfig::try_new_exec(&[rows], schema, columns)?);
+            parts.push(spooled::plan(rows, &dataset.arrow, projection)?);
         }
         Ok(parts)
     }

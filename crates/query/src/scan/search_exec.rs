@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::SchemaRef;
+use datafusion::common::Statistics;
+use datafusion::common::stats::Precision;
 use datafusion::error::Result as PlanResult;
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_expr::EquivalenceProperties;
@@ -21,6 +23,11 @@ pub(crate) type Batches = BoxStream<'static, PlanResult<RecordBatch>>;
 /// The work of a [`SearchExec`]. It is displayed as the operator's details in `EXPLAIN`.
 pub(crate) trait Search: fmt::Display + Send + Sync {
     fn name(&self) -> &'static str;
+
+    /// Returns the number of its rows, if that is known. It decides the sides of a join.
+    fn rows(&self) -> Option<usize> {
+        None
+    }
 
     /// Runs it. An input may have any partitioning and order.
     fn run(self: Arc<Self>, inputs: Vec<Plan>, context: Arc<TaskContext>) -> Batches;
@@ -75,6 +82,11 @@ impl ExecutionPlan for SearchExec {
 
     fn benefits_from_input_partitioning(&self) -> Vec<bool> {
         vec![false; self.inputs.len()]
+    }
+
+    fn partition_statistics(&self, _partition: Option<usize>) -> PlanResult<Arc<Statistics>> {
+        let rows = self.search.rows().map_or(Precision::Absent, Precision::Exact);
+        Ok(Arc::new(Statistics::new_unknown(&self.schema()).with_num_rows(rows)))
     }
 
     fn with_new_children(self: Arc<Self>, inputs: Vec<Plan>) -> PlanResult<Plan> {

@@ -5,7 +5,6 @@
 use crate::mode::SqlMode;
 use alluvium_state_machine::{Previewed, View};
 use alluvium_types::DatasetOptions;
-use arrow::compute::concat_batches;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -23,9 +22,7 @@ use alluvium_types::{
 
 use super::{DatasetAt, SharedView};
 use crate::error::Error;
-
-/// The size up to which batches of added rows are joined.
-const JOINED_BYTES_MAX: u64 = 64 * 1024;
+use crate::spill::spool::Spool;
 
 /// The changes of a transaction, by dataset.
 #[derive(Debug, Clone, Default)]
@@ -34,8 +31,6 @@ pub struct Pending {
     made: BTreeMap<String, DatasetAt>,
     dropped: BTreeSet<DatasetKey>,
     changed: BTreeMap<DatasetKey, ChangedRows>,
-    /// The data files that tables without a key have lost.
-    removed: BTreeMap<DatasetKey, BTreeSet<FileId>>,
     /// What is scanned of one table, or without one of all.
     only: Option<(Option<DatasetKey>, Part)>,
     /// The changes of the catalog.
@@ -91,9 +86,29 @@ pub struct ChangedRows {
     /// The predicate that found these keys, where one found them all.
     pub predicate: Option<String>,
     /// Rows that were added, and not taken away again.
-    pub rows: Vec<RecordBatch>,
+    pub rows: Spool,
     /// Whether these are all rows that are seen, and none of the log is.
     pub is_all: bool,
+    /// The data files that the table loses.
+    pub removed: BTreeSet<FileId>,
+    /// Whether those include the seals of all rows that are unsealed in the snapshot.
+    pub loses_unsealed: bool,
+    /// Whether `rows` has the unchanged ones among those that the table loses.
+    pub is_copied: bool,
+}
+
+impl ChangedRows {
+    /// Returns whether the table loses rows other than by their keys.
+    #[must_use]
+    pub fn loses_files(&self) -> bool {
+        self.is_all || !self.removed.is_empty()
+    }
+
+    /// Returns whether nothing changes.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.hidden.is_empty() && self.rows.is_empty() && !self.loses_files()
+    }
 }
 
 impl Pending {
@@ -131,38 +146,29 @@ impl Pending {
             Some(Part::File(only)) => *only == file,
             Some(Part::Unsealed | Part::Uncommitted) => false,
         };
-        is_wanted && !self.removed.get(&dataset).is_some_and(|files| files.contains(&file))
+        is_wanted && !self.of(dataset).is_some_and(|changed| changed.removed.contains(&file))
     }
 
-    /// Removes a data file from a table without a key.
-    pub fn remove_file(&mut self, dataset: DatasetKey, file: FileId) {
-        self.changed.entry(dataset).or_default();
-        self.removed.entry(dataset).or_default().insert(file);
-    }
-
-    /// Returns the data files that were removed from a table.
-    #[must_use]
-    pub fn removed_files(&self, dataset: DatasetKey) -> Vec<FileId> {
-        self.removed.get(&dataset).into_iter().flatten().copied().collect()
+    /// Returns the changes of a table's rows, to add to them.
+    pub fn of_mut(&mut self, dataset: DatasetKey) -> &mut ChangedRows {
+        self.changed.entry(dataset).or_default()
     }
 
     /// Removes all committed rows of a table, and keeps those that were added here.
     pub fn remove_committed(&mut self, dataset: DatasetKey) {
-        self.removed.remove(&dataset);
         let rows = self.take_rows(dataset);
         let is_all = dataset.incarnation != Incarnation::UNMADE;
         self.changed.insert(dataset, ChangedRows { rows, is_all, ..ChangedRows::default() });
     }
 
     /// Removes and returns the rows that were added to a table.
-    pub fn take_rows(&mut self, dataset: DatasetKey) -> Vec<RecordBatch> {
+    pub fn take_rows(&mut self, dataset: DatasetKey) -> Spool {
         self.changed.get_mut(&dataset).map(|it| std::mem::take(&mut it.rows)).unwrap_or_default()
     }
 
     /// Forgets the changes of a table's rows.
     pub fn forget(&mut self, dataset: DatasetKey) {
         self.changed.remove(&dataset);
-        self.removed.remove(&dataset);
     }
 
     /// Adds a dataset; it has no identity of its own yet.
@@ -190,20 +196,19 @@ impl Pending {
     ///
     /// # Panics
     /// If the name is not that of a table.
-    pub fn bind(&mut self, name: &str, schema: Schema, at: LogIndex, rows: Vec<RecordBatch>) {
+    pub fn bind(&mut self, name: &str, schema: Schema, at: LogIndex, rows: Spool) {
         let (name, bucket) =
             (name.parse().expect("a table's name"), "local".parse().expect("a bucket's name"));
         let schema = Schema { key_columns: Vec::new(), ..schema };
         let dataset =
             self.make(&Register { name, schema, bucket, options: DatasetOptions::standard() }, at);
-        rows.into_iter().for_each(|rows| self.add(dataset, rows));
+        self.of_mut(dataset).rows = rows;
     }
 
     /// Replaces the changes of one table's rows by those that `other` has.
     pub fn adopt(&mut self, dataset: DatasetKey, other: &Self) {
         self.forget(dataset);
         self.changed.extend(other.changed.get(&dataset).map(|it| (dataset, it.clone())));
-        self.removed.extend(other.removed.get(&dataset).map(|it| (dataset, it.clone())));
     }
 
     /// Ends a dataset, and forgets what was changed in it.
@@ -221,29 +226,10 @@ impl Pending {
         self.made.get(name).map(|made| (&made.record, &made.schema))
     }
 
-    /// Adds rows, which have the dataset's columns.
-    pub fn add(&mut self, dataset: DatasetKey, mut batch: RecordBatch) {
-        if batch.num_rows() == 0 {
-            return;
-        }
-        // Each later statement scans the batches, so small ones are joined as they double.
-        let added = &mut self.changed.entry(dataset).or_default().rows;
-        while let Some(last) = added.last()
-            && last.num_rows() <= batch.num_rows()
-            && last.schema() == batch.schema()
-            && rows::slice_bytes(last) + rows::slice_bytes(&batch) <= JOINED_BYTES_MAX
-            && let Ok(joined) = concat_batches(last.schema_ref(), [last, &batch])
-        {
-            added.pop();
-            batch = joined;
-        }
-        added.push(batch);
-    }
-
     /// Hides all rows with these keys, those that were added here as well. `predicate` is what found them, if one did.
     ///
     /// # Errors
-    /// When the dataset has no key.
+    /// When the dataset has no key, or a spill file fails.
     pub fn hide(
         &mut self,
         dataset: DatasetKey,
@@ -253,13 +239,10 @@ impl Pending {
     ) -> Result<(), Error> {
         let encoder = KeyEncoder::new(schema).map_err(Error::rows)?;
         let changed = self.changed.entry(dataset).or_default();
-        for batch in std::mem::take(&mut changed.rows) {
-            let left = without(&encoder, &batch, &keys).map_err(Error::rows)?;
-            let left = filter_record_batch(&batch, &left);
-            let left = left.map_err(|error| Error::rows(rows::Error::from(error)))?;
-            if 0 < left.num_rows() {
-                changed.rows.push(left);
-            }
+        if !keys.is_empty() {
+            changed.rows = changed
+                .rows
+                .map(|batch| Ok(filter_record_batch(batch, &without(&encoder, batch, &keys)?)?))?;
         }
         if dataset.incarnation != Incarnation::UNMADE && !changed.is_all && !keys.is_empty() {
             let is_first = changed.hidden.is_empty();
@@ -271,7 +254,7 @@ impl Pending {
 
     /// Returns what a question sees that is asked of these rows of a dataset, and of nothing else.
     #[must_use]
-    pub fn showing(&self, dataset: DatasetKey, rows: Vec<RecordBatch>) -> Self {
+    pub fn showing(&self, dataset: DatasetKey, rows: Spool) -> Self {
         let only = ChangedRows { rows, is_all: true, ..ChangedRows::default() };
         Self { changed: BTreeMap::from([(dataset, only)]), only: None, ..self.clone() }
     }

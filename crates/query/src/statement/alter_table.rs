@@ -65,7 +65,7 @@ impl Planner {
             if is_added { &mut after } else { &mut before }.push(DdlAction::Define(set));
         }
         let fill = format!("UPDATE public.{} SET {}", quoted(&name), filled.join(", "));
-        after.extend((!filled.is_empty()).then_some(DdlAction::Execute(fill)));
+        after.extend((!filled.is_empty()).then_some(DdlAction::Backfill(dataset.key(), fill)));
         let actions =
             before.into_iter().chain([DdlAction::Evolve(name, steps)]).chain(after).collect();
         Ok(Change::Define(Ddl { statement: "ALTER TABLE", actions }))

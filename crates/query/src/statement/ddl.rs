@@ -7,7 +7,9 @@ use std::sync::Arc;
 use datafusion::sql::sqlparser::ast::{Ident, ObjectName};
 
 use alluvium_state_machine::catalog;
-use alluvium_types::{DatasetName, Definition, Object, PolicySetting, Property, SchemaChange};
+use alluvium_types::{
+    DatasetKey, DatasetName, Definition, Object, PolicySetting, Property, SchemaChange,
+};
 
 use super::{Change, NewTable, column, drop};
 use crate::error::{Error, invalid, unsupported};
@@ -48,8 +50,8 @@ pub enum DdlAction {
     Truncate(String),
     /// Changes the columns of a table.
     Evolve(String, Vec<SchemaChange>),
-    /// Runs a statement, which fills a new column.
-    Execute(String),
+    /// Runs the statement that gives the rows of a table the defaults of its new columns.
+    Backfill(DatasetKey, String),
     /// Changes a definition.
     Define(Definition),
 }

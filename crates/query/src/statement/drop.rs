@@ -70,6 +70,8 @@ pub(super) fn actions(
     }
     let action = |name: DatasetName| {
         Ok(match catalog::view_changed_at(scope.sources.view.as_ref(), &name)? {
+            // Another statement may drop it first, with another of its tables.
+            _ if !names.contains(&name) => DdlAction::Define(Definition::DropViewIfExists(name)),
             Some(_) => DdlAction::Define(Definition::DropView(name)),
             None => DdlAction::DropTable { name: name.to_string(), purges: options.purge },
         })

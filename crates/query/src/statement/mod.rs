@@ -82,26 +82,6 @@ pub enum Change {
     },
     /// `INSERT`.
     Insert(NewRows),
-    /// `DELETE`.
-    Delete {
-        /// The dataset.
-        name: String,
-        /// Which rows.
-        predicate: Statement,
-        /// The question that is asked of them before they are gone.
-        returning: Option<Statement>,
-    },
-    /// `UPDATE`: rows that take the place of those with the same keys.
-    Update {
-        /// The dataset.
-        name: String,
-        /// The question whose answer has all columns of the dataset, changed rows alone.
-        rows: Statement,
-        /// The question that has an answer when a changed row shares its key with another one.
-        shared_keys: Statement,
-        /// The question that is asked of the changed rows alone.
-        returning: Option<Statement>,
-    },
     /// `CREATE VIEW`.
     PutView {
         /// Its name.
@@ -156,8 +136,7 @@ pub enum Change {
     History(HistoryStatement),
     /// A statement about clones, branches or dropped tables.
     Catalog(CatalogStatement),
-    /// A change of rows that keys alone cannot express: `MERGE`, most forms of `ON CONFLICT`, and
-    /// the other forms of `UPDATE` and `DELETE`.
+    /// `UPDATE`, `DELETE`, `MERGE`, and the forms of `ON CONFLICT` that are not upserts.
     Modify(Box<Modification>),
     /// DDL that runs as a transaction.
     Define(Ddl),
@@ -259,21 +238,20 @@ impl ParsedChange {
 }
 
 impl Planner {
-    /// Analyzes a statement that changes something. With `is_general`, an `UPDATE` or `DELETE`
-    /// becomes a [`Change::Modify`].
+    /// Analyzes a statement that changes something.
     pub(crate) async fn change(
         &self,
-        (text, is_general): (ParsedChange, bool),
+        text: ParsedChange,
         scope: &Arc<QueryScope>,
         memory_bytes: usize,
     ) -> Result<Change, Error> {
         let within = (scope, memory_bytes);
         let change = match text {
             ParsedChange::Statement(statement) => {
-                Box::pin(self.standard((*statement, Vec::new()), is_general, within)).await?
+                Box::pin(self.standard((*statement, Vec::new()), within)).await?
             }
             ParsedChange::CreateWith(create) => {
-                Box::pin(self.standard((*create.statement, create.settings), false, within)).await?
+                Box::pin(self.standard((*create.statement, create.settings), within)).await?
             }
             ParsedChange::CreateExtension => Change::CreateExtension,
             ParsedChange::Ddl(ddl) => Change::Define(Box::pin(self.ddl(ddl, within)).await?),
@@ -296,22 +274,18 @@ impl Planner {
     async fn standard(
         &self,
         (statement, settings): (SqlStatement, Vec<PolicySetting>),
-        is_general: bool,
+
         (scope, memory_bytes): (&Arc<QueryScope>, usize),
     ) -> Result<Change, Error> {
         if let Some(steps) = with_writes::steps(&statement, scope)? {
             return Ok(Change::With(steps));
         }
         let (with, statement) = modify::split_with(statement);
-        let is_general = is_general || with.is_some();
+
         match statement {
             SqlStatement::Insert(insert) => self.insert(insert, with, (scope, memory_bytes)).await,
-            SqlStatement::Delete(delete) => {
-                self.delete(delete, (with, is_general), (scope, memory_bytes)).await
-            }
-            SqlStatement::Update(update) => {
-                self.update(update, (with, is_general), (scope, memory_bytes)).await
-            }
+            SqlStatement::Delete(delete) => self.delete(delete, with, (scope, memory_bytes)).await,
+            SqlStatement::Update(update) => self.update(update, with, (scope, memory_bytes)).await,
             SqlStatement::Merge(merge) => self.merge(merge, with, (scope, memory_bytes)).await,
             SqlStatement::CreateTable(create) => {
                 Ok(self.create(create, settings, (scope, memory_bytes)).await?.into_change())

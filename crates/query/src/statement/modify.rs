@@ -1,5 +1,5 @@
-//! The general form of a statement that changes rows: queries that return the old rows and the new
-//! values. The engine finds the old rows in the table by their values, so they need no unique key.
+//! A statement that changes rows, as queries that return the old rows and the new values. The
+//! engine finds the old rows in the table by their values, so they need no unique key.
 
 use super::capture::is_merge_action;
 use crate::name_lookup::prefer_lowercase;
@@ -52,6 +52,11 @@ pub struct Modification {
     pub refuses_repeats: bool,
     /// Whether each row decides its own change, so that the table can be processed in parts.
     pub is_row_by_row: bool,
+    /// Whether it is an `UPDATE` or `DELETE` of a table with a key that joins no other table and
+    /// sets no key column.
+    pub is_plain: bool,
+    /// The condition of a plain `DELETE`, which the log records.
+    pub predicate: Option<String>,
     /// The `RETURNING` query, over the deleted, updated and inserted rows.
     pub returning: Option<Statement>,
     /// The columns that it reads, if they are more than the table's. The query of each action ends
@@ -155,6 +160,8 @@ impl Target {
             actions: Vec::new(),
             refuses_repeats: false,
             is_row_by_row: false,
+            is_plain: false,
+            predicate: None,
             returning: returning_query(returning, &self.from)?
                 .map(|it| Statement::of_query(&self.text, it)),
             returned: None,

@@ -26,9 +26,6 @@ impl Change {
     pub fn returning(&self) -> Option<(&str, &Statement)> {
         let (name, question) = match self {
             Self::Insert(new) => (&new.name, &new.returning),
-            Self::Delete { name, returning, .. } | Self::Update { name, returning, .. } => {
-                (name, returning)
-            }
             Self::Modify(change) => (&change.name, &change.returning),
             Self::Create(_)
             | Self::Define(_)

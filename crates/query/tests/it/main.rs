@@ -41,6 +41,7 @@ mod result_cache;
 mod scans;
 mod semi_joins;
 mod slow;
+mod spill;
 mod statements;
 mod syntax;
 mod tombstones;

@@ -37,7 +37,7 @@ pub(super) fn add(
         }
         RowSource::Staged { upload, parts, content_hash: _ } => {
             let kind = UploadKind::Rows(command.schema_version);
-            rows += load::commit(draft, record.dataset, upload)?;
+            rows += load::commit(draft, record, upload)?;
             upload::take(draft, upload, parts, command.dataset, kind)?.entries
         }
     };

@@ -30,7 +30,7 @@ pub(super) fn create(
         return Err(draft.illegal("an entry can create only one table of a name"));
     }
     let (low, high) =
-        (newest.floor.max(LogIndex(source.incarnation.0)), LogIndex(draft.index.0 - 1));
+        (newest.floor.max(catalog::created_at(draft.view(), source)?), LogIndex(draft.index.0 - 1));
     if let Some(index) = at.filter(|at| *at < low || high < *at) {
         return Err(Rejection::IndexOutOfRange { index, low, high }.into());
     }

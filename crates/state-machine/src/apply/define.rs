@@ -22,7 +22,10 @@ pub(super) fn apply(draft: &mut Draft<'_>, definition: &Definition) -> Result<()
                 actual => conflict(*changed_at, actual.unwrap_or(draft.index)),
             }
         }
-        Definition::CreateSchema(_) | Definition::DropSchema(_) | Definition::CommentSchema(..) => {
+        Definition::CreateSchema(_)
+        | Definition::DropSchema(_)
+        | Definition::CommentSchema(..)
+        | Definition::ExpectSchema(_) => {
             let (name, change) = definition.namespace_change().expect("it is about a schema");
             namespaces::apply(draft, None, name, &change)
         }
@@ -34,7 +37,14 @@ pub(super) fn apply(draft: &mut Draft<'_>, definition: &Definition) -> Result<()
         Definition::PutQueryView { name, view, replaces } => {
             query_views::put(draft, name, view, *replaces)
         }
-        Definition::DropView(name) => views::end(draft, &DropView { name: name.clone() }).map(drop),
+        Definition::DropViewIfExists(name)
+            if catalog::view_changed_at(draft.view(), name)?.is_none() =>
+        {
+            Ok(())
+        }
+        Definition::DropView(name) | Definition::DropViewIfExists(name) => {
+            views::end(draft, &DropView { name: name.clone() }).map(drop)
+        }
         Definition::SetProperty(Object::Dataset(dataset), property) => {
             properties::set(draft, &Object::Dataset(draft.resolved(*dataset)), property)
         }

@@ -48,6 +48,8 @@ pub(super) struct Draft<'a> {
     /// The user who requested the entry.
     pub(super) actor: &'a str,
     command: CommandKind,
+    /// The reserved datasets that this entry registers.
+    pub(super) reserved: Vec<DatasetKey>,
 }
 
 /// What a draft came to.
@@ -60,19 +62,40 @@ impl<'a> Draft<'a> {
     pub(super) fn new(view: &'a dyn View, entry: &EntryRef<'a>, now_ms: u64) -> Self {
         let command = entry.envelope.command.kind();
         let (overlay, actor) = (Overlay::new(view), entry.envelope.actor.as_str());
-        Self { overlay, effects: Vec::new(), index: entry.index, now_ms, actor, command }
+        Self {
+            overlay,
+            effects: Vec::new(),
+            reserved: Vec::new(),
+            index: entry.index,
+            now_ms,
+            actor,
+            command,
+        }
     }
 
     /// Returns the draft of a [`super::Preview`]. Its index is zero, so that the tables it creates
     /// are [`Incarnation::UNMADE`].
     pub(super) fn preview(view: &'a dyn View) -> Self {
         let (overlay, command) = (Overlay::new(view), CommandKind::Transaction);
-        Self { overlay, effects: Vec::new(), index: LogIndex(0), now_ms: 0, actor: "", command }
+        Self {
+            overlay,
+            effects: Vec::new(),
+            reserved: Vec::new(),
+            index: LogIndex(0),
+            now_ms: 0,
+            actor: "",
+            command,
+        }
     }
 
     /// Returns a draft on top of this one, to be absorbed or thrown away.
     pub(super) fn attempt(&self) -> Draft<'_> {
-        Draft { overlay: Overlay::new(&self.overlay), effects: Vec::new(), ..*self }
+        Draft {
+            overlay: Overlay::new(&self.overlay),
+            effects: Vec::new(),
+            reserved: Vec::new(),
+            ..*self
+        }
     }
 
     pub(super) fn into_done(self) -> Done {
@@ -198,10 +221,12 @@ impl<'a> Draft<'a> {
         self.effects.push(effect);
     }
 
-    /// Returns a dataset that is not dropped.
+    /// Returns a dataset that is neither dropped nor only reserved.
     pub(super) fn live_dataset(&self, key: DatasetKey) -> Result<DatasetRecord, Stop> {
         match catalog::dataset(&self.overlay, key, LogIndex::MAX)? {
-            Some(record) if !record.dropped => Ok(record),
+            Some(record) if !record.dropped && !record.schema_version.is_provisional() => {
+                Ok(record)
+            }
             Some(_) | None => Err(Rejection::DatasetNotFound { dataset: key }.into()),
         }
     }
@@ -217,7 +242,8 @@ impl<'a> Draft<'a> {
     /// Returns the key of a dataset that an earlier step of this entry may have created.
     pub(super) fn resolved(&self, mut dataset: DatasetKey) -> DatasetKey {
         if dataset.incarnation == Incarnation::UNMADE {
-            dataset.incarnation = Incarnation(self.index.0);
+            let reserved = self.reserved.iter().find(|it| it.id == dataset.id);
+            dataset.incarnation = reserved.map_or(Incarnation(self.index.0), |it| it.incarnation);
         }
         dataset
     }

@@ -57,7 +57,14 @@ pub(super) fn release(draft: &mut Draft<'_>, record: &DatasetRecord) -> Result<(
     // A planned file's object may be there already: its attestation is what comes too late.
     let files = catalog::files(draft.view(), dataset, LogIndex::MAX)?;
     release_files(draft, record, &files)?;
-    for table in [Table::Planned, Table::Delta, Table::Tombstone, Table::Schema, Table::Lineage] {
+    for table in [
+        Table::Planned,
+        Table::Delta,
+        Table::Tombstone,
+        Table::Schema,
+        Table::Lineage,
+        Table::CopyOnWrite,
+    ] {
         for key in catalog::keys(draft.view(), table, &prefix)? {
             draft.delete(table, key);
         }

@@ -96,6 +96,10 @@ fn begin(
     for table in catalog::families(draft.view(), &record.roots)? {
         // Their staged rows have earlier indexes, but no tombstone would hide them.
         upload::remove_all(draft, table.dataset)?;
+        if table.schema_version.is_provisional() {
+            // It was only reserved, and has gone with its upload.
+            continue;
+        }
         // Also in a dropped table: every later compaction must leave the rows out.
         upsert::put_blocks(draft, &table, vec![body.to_vec()]);
         if !table.dropped {

@@ -75,6 +75,9 @@ pub(super) fn move_floor(
     let has_times = super::history::prune_times(draft, &record, floor)?;
     if !record.dropped {
         release_replaced(draft, &record, floor)?;
+        let mut copies = catalog::keys(draft.view(), Table::CopyOnWrite, &key)?;
+        copies.retain(|copy| *copy <= Key::delta(record.dataset, floor));
+        copies.into_iter().for_each(|copy| draft.delete(Table::CopyOnWrite, copy));
     }
     if floor > record.floor {
         draft.put(Table::Dataset, key, &DatasetRecord { floor, ..record })?;

@@ -23,7 +23,7 @@ pub(super) fn seal(
     dataset: DatasetKey,
     id: UploadId,
 ) -> Result<Outcome, Stop> {
-    let record = draft.live_dataset(dataset)?;
+    let record = super::reservation::target(draft, dataset, id)?;
     let open = upload::open(draft, id)?.ok_or_else(|| upload::fault(id, UploadFault::NotFound))?;
     let (StageContent::Rows { schema_version, .. }, true) = (open.content, open.dataset == dataset)
     else {
@@ -99,14 +99,19 @@ pub(super) fn attested(
 /// is discarded with the upload; its parts are in the log and become a delta.
 pub(super) fn commit(
     draft: &mut Draft<'_>,
-    dataset: DatasetKey,
+    &DatasetRecord { dataset, schema_version, .. }: &DatasetRecord,
     id: UploadId,
 ) -> Result<u64, Stop> {
     let mut rows = 0;
     for file in files_of(draft, dataset, id)? {
         let FileState::Staged(attested) = file.state else { continue };
         rows += attested.rows;
-        let live = FileRecord { state: FileState::Live(attested), folded_to: draft.index, ..file };
+        let live = FileRecord {
+            state: FileState::Live(attested),
+            schema_version,
+            folded_to: draft.index,
+            ..file
+        };
         draft.put(Table::File, Key::file(dataset, live.file), &live)?;
     }
     if 0 < rows {
@@ -154,7 +159,7 @@ pub(super) fn discard(draft: &mut Draft<'_>, id: UploadId) -> Result<(), Stop> {
     let open: Option<UploadRecord> = draft.record(Table::Upload, &key)?;
     let dataset = open.ok_or(ViewError::Dangling { table: Table::Load })?.dataset;
     for file in files_of(draft, dataset, id)? {
-        let record: DatasetRecord = draft.live_dataset(dataset)?;
+        let record: DatasetRecord = draft.stored_dataset(dataset)?;
         // The object of a planned file may exist already.
         attest::schedule_sweep(draft, &record, &file)?;
         draft.delete(Table::File, Key::file(dataset, file.file));

@@ -8,7 +8,7 @@ use crate::record::{DatasetRecord, KeepRecord, LanceRecord, PolicyRecord};
 use crate::{Key, Table, catalog};
 
 use super::draft::{Draft, Stop};
-use super::{expire, history, indexes, load, profiles};
+use super::{expire, history, indexes, load, profiles, reservation};
 
 /// Marks of one table. Only a retention that is raised again and again reaches the limit.
 const MARKS_MAX: usize = 64;
@@ -20,6 +20,12 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Maintenance) -> Result<Outc
         Maintenance::SealUpload { dataset, upload } => load::seal(draft, *dataset, *upload),
         Maintenance::AbortUpload { dataset, upload, begun_at } => {
             load::abort(draft, *dataset, *upload, *begun_at)
+        }
+        Maintenance::Reserve { upload, table, schema } => {
+            reservation::reserve(draft, *upload, table, schema)
+        }
+        Maintenance::Hold { dataset, upload, kind } => {
+            reservation::hold(draft, *dataset, *upload, *kind)
         }
         Maintenance::SetPolicy { dataset, settings } => set_policy(draft, *dataset, settings),
         Maintenance::EnforceRetention { dataset } => enforce_retention(draft, *dataset),

@@ -21,9 +21,12 @@ pub(super) fn apply(
             check_new(draft, branch, name)?;
             Some(None)
         }
-        NamespaceChange::Drop | NamespaceChange::Comment(_) if before.is_none() => {
+        NamespaceChange::Drop | NamespaceChange::Expect | NamespaceChange::Comment(_)
+            if before.is_none() =>
+        {
             return Err(refused(DefinitionFault::SchemaNotFound(name.to_owned())));
         }
+        NamespaceChange::Expect => return Ok(()),
         NamespaceChange::Drop => match first_member(draft, branch, name)? {
             Some(member) => {
                 return Err(refused(DefinitionFault::SchemaNotEmpty(name.to_owned(), member)));

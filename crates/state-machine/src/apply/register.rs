@@ -67,25 +67,16 @@ fn create(
     branch: Option<&str>,
 ) -> Result<Outcome, Stop> {
     buckets::check_there(draft, &command.bucket)?;
-    let incarnation = Incarnation(draft.index.0);
-    let dataset = DatasetKey { id: DatasetId::of(&command.name), incarnation };
-    let schema_version = SchemaVersion(1);
+    let mut record = DatasetRecord { fingerprint, ..record_of(draft, command) };
+    let DatasetRecord { dataset, schema_version, .. } = record;
+    let reserved = super::reservation::find(draft, dataset)?;
+    if reserved.is_some_and(|it| it.bucket != record.bucket || it.options != record.options) {
+        return Err(draft.illegal("a reserved table must keep its bucket and options"));
+    }
     let mut schema = command.schema.clone();
-    let mut next_field = 1;
+
     let fields = in_order(&mut schema.fields).into_iter();
-    fields.for_each(|field| number_fields(field, &mut next_field));
-    let record = DatasetRecord {
-        dataset,
-        name: command.name.clone(),
-        fingerprint,
-        schema_version,
-        next_field,
-        bucket: command.bucket.clone(),
-        options: command.options.clone(),
-        registered_at_ms: draft.now_ms,
-        floor: LogIndex(0),
-        dropped: false,
-    };
+    fields.for_each(|field| number_fields(field, &mut record.next_field));
     let counters = DatasetCounters { changed_at: draft.index, ..DatasetCounters::default() };
     super::history::record_change(draft, dataset)?;
     draft.put_dataset(branch, &record)?;
@@ -97,9 +88,28 @@ fn create(
     Ok(Outcome::Registered { dataset, schema_version, existing: false })
 }
 
+/// Returns the first record of a new dataset, before its columns are numbered.
+pub(super) fn record_of(draft: &Draft<'_>, command: &Register) -> DatasetRecord {
+    DatasetRecord {
+        dataset: draft.resolved(DatasetKey {
+            id: DatasetId::of(&command.name),
+            incarnation: Incarnation::UNMADE,
+        }),
+        name: command.name.clone(),
+        fingerprint: 0,
+        schema_version: SchemaVersion(1),
+        next_field: 1,
+        bucket: command.bucket.clone(),
+        options: command.options.clone(),
+        registered_at_ms: draft.now_ms,
+        floor: LogIndex(0),
+        dropped: false,
+    }
+}
+
 /// The proposer checked all this; apply checks it again, because an entry may come from another
 /// version.
-fn check(draft: &Draft<'_>, command: &Register) -> Result<(), Stop> {
+pub(super) fn check(draft: &Draft<'_>, command: &Register) -> Result<(), Stop> {
     let illegal = |error: Error| draft.illegal_value(&error);
     command.name.as_str().parse::<DatasetName>().map_err(illegal)?;
     command.schema.validate().map_err(illegal)?;

@@ -1,8 +1,8 @@
 //! Stage: one part of a large append, upsert or tombstone.
 
 use alluvium_types::{
-    Incarnation, KeyBlock, Outcome, Rejection, SchemaVersion, Stage, StageContent, UploadFault,
-    limits,
+    DatasetKey, Incarnation, KeyBlock, LogIndex, Outcome, Rejection, SchemaVersion, Stage,
+    StageContent, UploadFault, UploadId, limits,
 };
 
 use crate::record::{DatasetRecord, UploadPartRecord, UploadRecord};
@@ -34,7 +34,7 @@ pub(super) fn apply(
     let staged = Outcome::Staged { upload: command.upload, part: command.part };
     let record = match command.dataset.incarnation == Incarnation::UNMADE {
         true => None,
-        false => Some(draft.live_dataset(command.dataset)?),
+        false => Some(super::reservation::target(draft, command.dataset, command.upload)?),
     };
     if is_beyond_limit(draft, command)? {
         return Err(fault(command.upload, UploadFault::TooManyParts));
@@ -52,7 +52,7 @@ pub(super) fn apply(
     let mut upload = match (open, command.part) {
         (Some(open), part) if open.parts == part => open,
         (Some(_), _) => return Err(fault(command.upload, UploadFault::PartOrder)),
-        (None, 0) => begin(draft, command)?,
+        (None, 0) => begin(draft, command.upload, command.dataset, command.content)?,
         (None, _) => return Err(fault(command.upload, UploadFault::NotFound)),
     };
     let same_kind = UploadKind::of(upload.content) == UploadKind::of(command.content);
@@ -87,23 +87,29 @@ fn repeated(draft: &Draft<'_>, command: &Stage, entry: &EntryRef<'_>) -> Result<
     }
 }
 
-fn begin(draft: &mut Draft<'_>, command: &Stage) -> Result<UploadRecord, Stop> {
+/// Returns the record of a new upload, which has no parts yet.
+pub(super) fn begin(
+    draft: &mut Draft<'_>,
+    id: UploadId,
+    dataset: DatasetKey,
+    content: StageContent,
+) -> Result<UploadRecord, Stop> {
     // An expired upload of the same id may still be there: its parts must not mix with the new
     // ones.
-    upload::remove(draft, command.upload)?;
+    upload::remove(draft, id)?;
     let remaining = upload::expire(draft)?;
     if remaining >= limits::UPLOADS_MAX as usize {
         return Err(Rejection::TooManyUploads { limit: limits::UPLOADS_MAX }.into());
     }
     Ok(UploadRecord {
-        dataset: command.dataset,
-        content: command.content,
+        dataset,
+        content,
         parts: 0,
         items: 0,
         bytes: 0,
         key_bytes: 0,
         last_key: Vec::new(),
-        first_index: draft.index,
+        first_index: LogIndex::MAX,
         active_at_ms: draft.now_ms,
     })
 }

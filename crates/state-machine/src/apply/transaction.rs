@@ -17,13 +17,14 @@ use super::draft::{Draft, Stop};
 use super::upload::{self, UploadKind};
 use super::{
     append, catalog_change, connector, define, drop_dataset, evolve, indexes, lineage, register,
-    tombstone, truncate, upsert,
+    reservation, tombstone, truncate, upsert,
 };
 
 /// The rows and keys of a transaction are in uploads.
 const NO_BODY: Bytes = Bytes::new();
 
 pub(super) fn apply(draft: &mut Draft<'_>, command: &Transaction) -> Result<Outcome, Stop> {
+    note_reserved(draft, &command.steps)?;
     check(draft, &command.steps)?;
     for step in &command.steps {
         match step {
@@ -70,6 +71,8 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Transaction) -> Result<Outc
             }
             Step::Define(definition) => define::apply(draft, definition),
             Step::RemoveFiles(dataset, files) => truncate::remove_files(draft, *dataset, files),
+            Step::Adopt(command) => reservation::adopt(draft, command),
+            Step::CopyOnWrite(dataset) => truncate::mark_copy(draft, *dataset),
             Step::Report(_) => Ok(()),
         }?;
     }
@@ -78,6 +81,17 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Transaction) -> Result<Outc
     }
     let steps = u32::try_from(command.steps.len()).expect("steps are few");
     Ok(Outcome::Committed { steps })
+}
+
+fn note_reserved(draft: &mut Draft<'_>, steps: &[Step]) -> Result<(), Stop> {
+    for step in steps {
+        if let Step::Adopt(Append { dataset, .. }) = *step
+            && reservation::find(draft, dataset)?.is_some()
+        {
+            draft.reserved.push(dataset);
+        }
+    }
+    Ok(())
 }
 
 /// Returns whether a command is a transaction that ends in a [`Step::Report`].
@@ -97,6 +111,10 @@ fn check(draft: &Draft<'_>, steps: &[Step]) -> Result<(), Stop> {
     let (mut filled, mut hidden) = (BTreeSet::new(), BTreeSet::new());
     let is_first = steps.iter().all(|step| match step {
         Step::Append(append) | Step::Fill(append) => filled.insert(append.dataset),
+        Step::Adopt(Append { dataset, .. }) => {
+            let unmade = DatasetKey { incarnation: Incarnation::UNMADE, ..*dataset };
+            filled.insert(*dataset) && (!draft.reserved.contains(dataset) || filled.insert(unmade))
+        }
         // Each of these plans the seal of the rows that the dataset has so far.
         Step::Evolve(Evolve { dataset, .. })
         | Step::Catalog(CatalogChange::Trash { dataset, .. }) => !filled.contains(dataset),
@@ -108,6 +126,7 @@ fn check(draft: &Draft<'_>, steps: &[Step]) -> Result<(), Stop> {
         Step::Unchanged { .. }
         | Step::AllUnchanged(_)
         | Step::Define(_)
+        | Step::CopyOnWrite(_)
         | Step::Report(_)
         | Step::NotErased { .. }
         | Step::Lineage(..)

@@ -30,6 +30,13 @@ pub(super) fn apply(draft: &mut Draft<'_>, dataset: DatasetKey) -> Result<(), St
     draft.mark_changed(dataset)
 }
 
+/// Records that this entry adds some of the rows again that it removes.
+pub(super) fn mark_copy(draft: &mut Draft<'_>, dataset: DatasetKey) -> Result<(), Stop> {
+    draft.live_dataset(dataset)?;
+    draft.put_bytes(Table::CopyOnWrite, Key::delta(dataset, draft.index), Vec::new());
+    Ok(())
+}
+
 /// Truncates some live files only.
 pub(super) fn remove_files(
     draft: &mut Draft<'_>,
@@ -38,7 +45,9 @@ pub(super) fn remove_files(
 ) -> Result<(), Stop> {
     let record = draft.live_dataset(dataset)?;
     let schema = catalog::schema(draft.view(), dataset, record.schema_version, LogIndex::MAX)?;
-    if !schema.key_columns.is_empty() {
+    let is_copy =
+        draft.view().get(Table::CopyOnWrite, &Key::delta(dataset, draft.index))?.is_some();
+    if !schema.key_columns.is_empty() && !is_copy {
         return Err(draft.illegal("only a table without a key can have files removed"));
     }
     for &file in files {
@@ -58,5 +67,6 @@ pub(super) fn remove_files(
         let removed = FileRecord { state, reserved_by: Some(FileId(draft.index.0)), ..found };
         draft.put(Table::File, Key::file(dataset, file), &removed)?;
     }
+    attest::remove_tombstones(draft, dataset)?;
     draft.mark_changed(dataset)
 }

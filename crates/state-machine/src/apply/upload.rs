@@ -67,7 +67,7 @@ pub(super) fn take(
     if record.dataset != dataset || UploadKind::of(record.content) != kind {
         return Err(fault(id, UploadFault::Mixed));
     }
-    if record.parts != parts {
+    if record.parts != parts || parts == 0 {
         return Err(fault(id, UploadFault::PartCount));
     }
     let stored = draft.view().scan_prefix(Table::UploadPart, &Key::upload(id), LogIndex::MAX)?;
@@ -91,6 +91,7 @@ pub(super) fn take(
 /// Forgets an upload with its parts, and deletes its uncommitted files.
 pub(super) fn remove(draft: &mut Draft<'_>, id: UploadId) -> Result<(), Stop> {
     super::load::discard(draft, id)?;
+    super::reservation::release(draft, id)?;
     for table in [Table::UploadPart, Table::UploadKeys] {
         for key in catalog::keys(draft.view(), table, &Key::upload(id))? {
             draft.delete(table, key);

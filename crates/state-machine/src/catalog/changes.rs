@@ -32,6 +32,13 @@ pub enum TableChange {
     Remove(FileRecord),
     /// The earlier rows with these keys were deleted, if there were any.
     Delete(KeyBlock),
+    /// It lost the other rows of some files, except those that the entry adds again.
+    Rewrite {
+        /// The files.
+        files: Vec<FileRecord>,
+        /// Whether the unsealed rows count too.
+        is_all: bool,
+    },
     /// The rows of some keys were erased, from the earlier changes too.
     Erase,
     /// The rows of a load's file were added.
@@ -51,12 +58,22 @@ pub fn changes(
 ) -> Result<Vec<(LogIndex, TableChange)>, ViewError> {
     let mut all = schema_changes(view, key, (after, upto))?;
     let (truncations, loads) = file_changes(view, key, (after, upto))?;
+    let mut rewrites = Vec::new();
     for index in truncations {
-        all.extend(removals(view, key, index)?.into_iter().map(|change| (index, change)));
+        match removed(view, key, index)? {
+            (files, is_all) if view.get(Table::CopyOnWrite, &Key::delta(key, index))?.is_some() => {
+                rewrites.push((index, TableChange::Rewrite { files, is_all }))
+            }
+            (_, true) => all.push((index, TableChange::Truncate)),
+            (files, false) => {
+                all.extend(files.into_iter().map(|it| (index, TableChange::Remove(it))))
+            }
+        }
     }
     for (index, stored) in ever_stored(view, Table::Tombstone, key, (after, upto), usize::MAX)? {
         all.push((index, TableChange::Delete(key_block(view, &stored, index)?)));
     }
+    all.append(&mut rewrites);
     for (index, erasure) in erasures(view, after.max(LogIndex(key.incarnation.0)))? {
         if index <= upto && erasure.roots.contains(&root_of(view, key)?) {
             all.push((index, TableChange::Erase));
@@ -83,7 +100,7 @@ pub fn page_end(
     key: DatasetKey,
     (after, mut upto): (LogIndex, LogIndex),
 ) -> Result<LogIndex, ViewError> {
-    let first = after.next().max(LogIndex(key.incarnation.0));
+    let first = after.next().max(super::created_at(view, key)?);
     if let Some((index, _)) = schema_changes(view, key, (first, upto))?.first() {
         upto = LogIndex(index.0 - 1);
     }
@@ -138,7 +155,10 @@ fn schema_changes(
     key: DatasetKey,
     (after, upto): (LogIndex, LogIndex),
 ) -> Result<Vec<(LogIndex, TableChange)>, ViewError> {
-    let version_at = |at| Ok::<_, ViewError>(dataset(view, key, at)?.map(|it| it.schema_version.0));
+    let version_at = |at| {
+        let version = dataset(view, key, at)?.map(|it| it.schema_version);
+        Ok::<_, ViewError>(version.filter(|it| !it.is_provisional()).map(|it| it.0))
+    };
     let mut found = Vec::new();
     for version in version_at(after)?.unwrap_or(0) + 1..=version_at(upto)?.unwrap_or(0) {
         let written = view.versions(Table::Schema, &Key::schema(key, SchemaVersion(version)))?;
@@ -148,18 +168,21 @@ fn schema_changes(
     Ok(found)
 }
 
-/// Returns a truncation as the files that it removed, if it has left any rows.
-fn removals(view: &dyn View, key: DatasetKey, at: LogIndex) -> Result<Vec<TableChange>, ViewError> {
+/// Returns the files that a truncation removed, and whether it has left no rows.
+fn removed(
+    view: &dyn View,
+    key: DatasetKey,
+    at: LogIndex,
+) -> Result<(Vec<FileRecord>, bool), ViewError> {
     let (mut before, now) =
         (current_files(view, key, LogIndex(at.0 - 1))?, current_files(view, key, at)?);
     before.retain(FileRecord::is_live);
     let is_kept = |file: &FileRecord| now.iter().any(|it| it.file == file.file && it.is_live());
     let has_older =
         deltas_beside(view, key, &now, at)?.first().is_some_and(|(index, _)| *index < at);
-    if !has_older && !before.iter().any(is_kept) {
-        return Ok(vec![TableChange::Truncate]);
-    }
-    Ok(before.into_iter().filter(|file| !is_kept(file)).map(TableChange::Remove).collect())
+    let is_all = !has_older && !before.iter().any(is_kept);
+    before.retain(|file| !is_kept(file));
+    Ok((before, is_all))
 }
 
 /// Returns the indexes of truncations, and the files of committed loads.

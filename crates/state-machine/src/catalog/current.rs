@@ -111,7 +111,10 @@ fn first_sealed_by(record: &FileRecord) -> Option<LogIndex> {
 }
 
 /// Returns up to `limit` files in any state, beginning with the id `from`.
-pub(super) fn files_from(
+///
+/// # Errors
+/// A local fault.
+pub fn files_from(
     view: &dyn View,
     key: DatasetKey,
     (from, limit): (u64, usize),

@@ -31,7 +31,7 @@ pub fn holding_tag(
     view: &dyn View,
     table: &DatasetRecord,
 ) -> Result<Option<(String, LogIndex)>, ViewError> {
-    let oldest = table.floor.max(LogIndex(table.dataset.incarnation.0));
+    let oldest = table.floor.max(super::created_at(view, table.dataset)?);
     let indexes = tags(view)?.into_iter().map(|(name, tag)| (name, tag.index));
     Ok(indexes.filter(|(_, index)| !table.dropped && oldest <= *index).min_by_key(|it| it.1))
 }

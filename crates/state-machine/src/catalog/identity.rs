@@ -1,12 +1,25 @@
 //! From a name to the identity of a table, and reads by that identity (ADR 0063).
 
-use alluvium_types::{DatasetKey, DatasetName, Incarnation, LogIndex, UserName};
+use alluvium_types::{DatasetKey, DatasetName, Incarnation, LogIndex, SchemaVersion, UserName};
 
 use super::names::name_key;
 use super::{branch, clone_of, dataset, key_of, names, query_views, trash};
 use crate::record::{DatasetRecord, NameRecord};
 use crate::view::{View, ViewError, decode_record};
 use crate::{Key, OnBranch, Table};
+
+/// Returns the index of the entry that created a table. A table that was reserved has an earlier
+/// incarnation.
+///
+/// # Errors
+/// A local fault.
+pub fn created_at(view: &dyn View, key: DatasetKey) -> Result<LogIndex, ViewError> {
+    let first = view.versions(Table::Schema, &Key::schema(key, SchemaVersion(1)))?;
+    Ok(first
+        .iter()
+        .find(|it| it.value.is_some())
+        .map_or(LogIndex(key.incarnation.0), |it| it.index))
+}
 
 /// Returns the table that a name means in a read of index `at`: the one that has the name at `now`,
 /// if it had been created by then, and otherwise the one that had the name at `at`.
@@ -19,10 +32,10 @@ pub fn key_as_of(
     at: LogIndex,
     now: LogIndex,
 ) -> Result<Option<DatasetKey>, ViewError> {
-    let existed =
-        |key: &DatasetKey| key.incarnation != Incarnation::UNMADE && key.incarnation.0 <= at.0;
     if at < now
-        && let Some(present) = key_of(view, name, now)?.filter(existed)
+        && let Some(present) = key_of(view, name, now)?
+        && present.incarnation != Incarnation::UNMADE
+        && created_at(view, present)? <= at
     {
         return Ok(Some(present));
     }
@@ -40,10 +53,10 @@ pub fn table_at(
     at: LogIndex,
 ) -> Result<Option<DatasetRecord>, ViewError> {
     if let Some(record) = dataset(view, key, at)? {
-        return Ok(Some(record));
+        return Ok(Some(record).filter(|it| !it.schema_version.is_provisional()));
     }
     match dataset(view, key, LogIndex::MAX)? {
-        Some(DatasetRecord { name, floor, .. }) if key.incarnation.0 <= at.0 && at < floor => {
+        Some(DatasetRecord { name, floor, .. }) if at < floor && created_at(view, key)? <= at => {
             Err(ViewError::BelowFloor { dataset: name.to_string(), asked: at, floor })
         }
         Some(_) | None => Ok(None),

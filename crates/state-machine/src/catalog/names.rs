@@ -102,8 +102,8 @@ pub fn live(view: &dyn View, at: LogIndex) -> Result<Vec<DatasetRecord>, ViewErr
     records(view, all_names(view, at)?, at)
 }
 
-/// Returns the tables whose data must be kept now: the [`live`] ones, and those that an undrop can
-/// bring back.
+/// Returns the tables whose data must be kept now: the [`live`] ones, those that an undrop can
+/// bring back, and those that are reserved.
 ///
 /// # Errors
 /// A local fault.
@@ -115,8 +115,12 @@ pub fn stored(view: &dyn View) -> Result<Vec<DatasetRecord>, ViewError> {
 pub(super) fn stored_keys(view: &dyn View, at: LogIndex) -> Result<Vec<DatasetKey>, ViewError> {
     // The trash is read twice, so that neither a drop nor an undrop in between hides a table.
     let before = trash(view)?;
+    // Before the names, to which a commit moves them.
+    let reserved =
+        super::uploads(view)?.into_iter().filter(|(_, it)| it.reserved_version().is_some());
     let mut keys: Vec<DatasetKey> = all_names(view, at)?.into_iter().map(|(_, key)| key).collect();
     keys.extend(before.into_iter().chain(trash(view)?).map(|(key, _)| key));
+    keys.extend(reserved.map(|(_, upload)| upload.dataset));
     let mut seen = BTreeSet::new();
     keys.retain(|key| seen.insert(*key));
     Ok(keys)

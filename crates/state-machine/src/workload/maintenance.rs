@@ -1,7 +1,9 @@
 //! Random maintenance commands.
 
-use alluvium_types::codec::HISTORY_FORMAT;
-use alluvium_types::{Command, DatasetKey, LogIndex, Maintenance, PolicySetting, UploadId};
+use alluvium_types::codec::{HISTORY_FORMAT, IDENTITY_FORMAT};
+use alluvium_types::{
+    Command, DatasetKey, HoldKind, LogIndex, Maintenance, PolicySetting, UploadId,
+};
 
 use super::Workload;
 
@@ -14,6 +16,16 @@ impl Workload {
             return Command::Maintenance(match self.prng.one_in(3) {
                 true => Maintenance::CreateTag { name, index: None },
                 false => Maintenance::DropTag { name },
+            });
+        }
+        if IDENTITY_FORMAT <= self.format && self.prng.one_in(4) {
+            let kind = HoldKind::Rewrite(LogIndex(
+                dataset.incarnation.0.saturating_add(self.prng.below(64)),
+            ));
+            return Command::Maintenance(Maintenance::Hold {
+                dataset,
+                upload: UploadId(!upload.0),
+                kind,
             });
         }
         Command::Maintenance(match self.prng.below(12) {

@@ -51,7 +51,9 @@ impl Command {
     #[must_use]
     pub fn added_rows(&self) -> Vec<(DatasetKey, RowSource)> {
         let of_step = |step: &Step| match step {
-            Step::Append(append) | Step::Fill(append) => Some((append.dataset, append.source)),
+            Step::Append(append) | Step::Fill(append) | Step::Adopt(append) => {
+                Some((append.dataset, append.source))
+            }
             Step::Upsert(upsert) => Some((upsert.dataset, upsert.source)),
             _ => None,
         };

@@ -58,12 +58,18 @@ pub enum Step {
     },
     /// Changes a definition.
     Define(crate::Definition),
-    /// Removes the rows of data files from a dataset without a key, and keeps their history. It
-    /// holds if they are all live, and must precede the steps that add rows.
+    /// Removes the rows of data files, and keeps their history. It holds if they are all live, and
+    /// must precede the steps that add rows. A dataset with a key needs [`Step::CopyOnWrite`] first.
     RemoveFiles(DatasetKey, Vec<FileId>),
     /// Makes the outcome [`crate::Outcome::Upserted`] with the row count of a statement. A conflict
     /// then does not use up the sequence number, because the proposer runs the statement again.
     Report(u64),
     /// [`Step::Unchanged`] for several datasets, which counts as one step.
     AllUnchanged(Vec<(DatasetKey, LogIndex)>),
+    /// Adds the rows of a [`crate::Maintenance::Reserve`], whose columns the dataset must have by now.
+    /// If the dataset was reserved too, the earlier step that registers it gives it that identity.
+    Adopt(Append),
+    /// Declares that the entry adds some of the rows again that it truncates or removes with their
+    /// files. The change feed omits those.
+    CopyOnWrite(DatasetKey),
 }

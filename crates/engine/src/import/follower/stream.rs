@@ -3,10 +3,11 @@
 //! Invariant: the source is told to discard its log only up to a position that has committed here,
 //! and only right after a check that it does not take the connector for a synchronous standby.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use alluvium_import::{ChangeStream, Changes, Event, Layout, Source};
-use alluvium_types::{Append, DataType, Progress, Step, Tombstone};
+use alluvium_types::{DataType, Progress};
 use arrow::record_batch::RecordBatch;
 
 use super::{BACKOFF, Failure, Follower, Status};
@@ -14,8 +15,10 @@ use crate::api::SqlOptions;
 use crate::error::Error;
 use crate::import::connectors::check_key;
 use crate::log::targets::Target;
-use crate::tables::keys::blocks_of;
 use crate::tables::upload::Upload;
+use crate::tables::write::WriteSet;
+use crate::tables::write::activity::Activity;
+use crate::tables::write::table_write::TableWrite;
 
 /// How long changes wait for others to share their entry, and how much memory they may take.
 const WINDOW: Duration = Duration::from_millis(100);
@@ -139,28 +142,22 @@ impl Follower {
         position: &str,
     ) -> Result<bool, Failure> {
         let (tables, caller) = (self.importer.executor.tables.clone(), self.caller());
-        let (dataset, schema_version) = (self.dataset, table.record.schema_version);
+
         let present = self.rows_of(table, layout, &changes.needed_keys()).await?;
         let Some(rows) = changes.rows(layout, &present)? else { return Ok(false) };
-        let mut steps = Vec::from_iter(changes.truncates.then_some(Step::Truncate(dataset)));
-        let (mut uploads, blocks) = (Vec::new(), blocks_of(changes.keys(layout)?)?);
-        if !blocks.is_empty() {
-            let (source, upload) = tables.stage_keys(&caller, dataset, &blocks).await?;
-            steps.push(Step::Tombstone(Tombstone { dataset, source, predicate: None }));
-            uploads.push(upload);
-        }
+        let mut write = TableWrite::new(&tables, &caller, table.clone());
+        write.changes.is_all = changes.truncates;
+        write.changes.hidden = Arc::new(changes.keys(layout)?.into_iter().collect());
         if 0 < rows.num_rows() {
-            tables
-                .proposer
-                .backpressure()
-                .await_backlog(|| tables.inventory.jobs.has_failures())
-                .await?;
-            let rows = alluvium_rows::conform(&rows, &table.schema).map_err(Error::from)?;
-            let (source, upload) =
-                tables.stage_rows(&caller, dataset, schema_version, &rows).await?;
-            steps.push(Step::Append(Append { dataset, schema_version, source }));
-            uploads.push(upload);
+            write
+                .changes
+                .rows
+                .push(alluvium_rows::conform(&rows, &table.schema).map_err(Error::from)?);
         }
+        let (write, mut activity) =
+            (WriteSet { tables: vec![write], ..WriteSet::default() }, Activity::default());
+        activity.start("(the changes of a connector)".into());
+        let (steps, mut uploads) = Box::pin(write.stage(&tables, &caller, &mut activity)).await?;
         let progress = Progress::Advanced { position: position.to_owned(), rows: changes.count };
         Upload::commit(&mut uploads, self.commit(steps, progress)).await?;
         Ok(true)

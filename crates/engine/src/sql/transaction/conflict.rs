@@ -8,17 +8,18 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use alluvium_query::ChangedRows;
 use alluvium_state_machine::catalog;
-use alluvium_types::{
-    DatasetKey, DatasetName, Definition, KeySet, LogIndex, Object, RegisterWith, Rejection, Step,
-};
+use alluvium_stdx::plant::is_awake;
+use alluvium_types::{DatasetKey, DatasetName, Definition, LogIndex, Object, Rejection, Step};
 
 use super::define::{dropped_table, table_of};
-use super::validation::{KeyDependency, Overlap};
-use super::{Isolation, Transaction, is_changed, is_new};
+
+use super::{Isolation, Transaction};
 use crate::error::Error;
-use crate::tables::conflicts::keys_of;
+use crate::sql::transaction::define::registered;
+use crate::tables::write::is_new;
+use crate::tables::write::key_list::KeyList;
+use crate::tables::write::read_set::KeyDependency;
 
 /// How a transaction has used its tables. A rollback to a savepoint does not undo it.
 #[derive(Debug, Default)]
@@ -37,13 +38,14 @@ impl Transaction {
     /// Makes the transaction report a conflict as [`Error::WriteConflict`], which names the table,
     /// where it can. The default is [`Rejection::ExpectedIndex`]; both have the same kind.
     #[must_use]
-    pub fn naming_conflicts(self) -> Self {
-        Self { names_conflicts: true, ..self }
+    pub fn naming_conflicts(mut self) -> Self {
+        self.reads.names_conflicts = true;
+        self
     }
 
     /// Declares whether the transaction only makes one request atomic, and its client has not asked
-    /// for a snapshot. Its upserts into a table that it has not read then never conflict, and nor
-    /// does a `TRUNCATE` or `DROP` that is its only statement.
+    /// for a snapshot. Its upserts into a table that it has not read then never conflict, unless
+    /// they rewrite files, and nor does a `TRUNCATE` or `DROP` that is its only statement.
     #[must_use]
     pub fn implicit(mut self, is_implicit: bool) -> Self {
         self.usage.is_implicit = is_implicit;
@@ -51,85 +53,58 @@ impl Transaction {
     }
 
     /// Records a read of some keys, or of the whole table, if the isolation level checks reads.
-    pub(super) fn depend_on_read(
+    pub(super) async fn depend_on_read(
         &mut self,
         dataset: DatasetKey,
-        keys: Option<Vec<Vec<u8>>>,
+        keys: Option<KeyList>,
     ) -> Result<(), Error> {
         self.usage.read.insert(dataset);
-        if self.isolation == Isolation::Snapshot && self.serializable_table != Some(dataset) {
-            return Ok(());
+        match (&mut self.alone, self.isolation, keys) {
+            (Some(alone), _, keys) => alone.reads.push((dataset, keys)),
+            (None, Isolation::Snapshot, _) => {}
+            (None, Isolation::Serializable, Some(keys)) => {
+                self.depend_on_keys(dataset, &keys).await?
+            }
+            (None, Isolation::Serializable, None) => self.depend_on(dataset)?,
         }
-        match keys {
-            Some(keys) => self.depend_on_keys(dataset, &keys),
-            None => self.depend_on(dataset),
-        }
+        Ok(())
     }
 
-    /// Makes the commit fail if one of the keys has changed since the transaction began. Fails at
-    /// once if that is known already.
-    pub(super) fn depend_on_keys(
+    pub(super) async fn depend_on_keys(
         &mut self,
         dataset: DatasetKey,
-        keys: &[Vec<u8>],
+        keys: &KeyList,
     ) -> Result<(), Error> {
-        if keys.is_empty() || self.is_covered(dataset) {
-            return Ok(());
-        }
-        if let Overlap::Certain(actual) = self.overlap(&KeySet::of(dataset, keys), self.at)? {
-            return Err(self.conflict_in(dataset, actual));
-        }
-        self.add_keys(dataset, keys.iter());
-        Ok(())
+        self.reads.add_keys(&self.executor.tables, dataset, keys).await
     }
 
-    fn add_keys<'a>(
-        &mut self,
-        dataset: DatasetKey,
-        keys: impl ExactSizeIterator<Item = &'a Vec<u8>> + Clone,
-    ) {
-        if 0 < keys.len() && !self.is_covered(dataset) {
-            let empty = || KeyDependency::new(dataset);
-            self.unchanged_keys.entry(dataset).or_insert_with(empty).extend(keys, self.at);
-        }
-    }
-
-    /// The same for a whole table.
     pub(super) fn depend_on(&mut self, dataset: DatasetKey) -> Result<(), Error> {
-        if self.is_covered(dataset) {
-            return Ok(());
-        }
-        let actual = catalog::counters(self.executor.cx.view(), dataset)?.changed_at;
-        if self.at < actual {
-            return Err(self.conflict_in(dataset, actual));
-        }
-        self.unchanged.insert(dataset, actual);
-        self.unchanged_keys.remove(&dataset);
-        Ok(())
-    }
-
-    /// Returns whether no concurrent change of a table can go unnoticed.
-    fn is_covered(&self, dataset: DatasetKey) -> bool {
-        is_new(dataset) || self.unchanged.contains_key(&dataset)
+        self.reads.add_table(&self.executor.cx, dataset)
     }
 
     /// Adds the dependencies without which the commit would undo a concurrent write.
-    pub(super) fn depend_on_changes(&mut self) -> Result<(), Error> {
+    pub(super) async fn depend_on_changes(&mut self) -> Result<(), Error> {
         let (pending, mut removed) = (Arc::clone(&self.pending), Vec::new());
-        let is_written = |(dataset, changed): &(DatasetKey, &ChangedRows)| {
-            !is_new(*dataset)
-                && (is_changed(changed) || !pending.removed_files(*dataset).is_empty())
-        };
-        for (dataset, changed) in pending.changes().filter(is_written) {
+        for (dataset, changed) in pending.changes() {
+            if is_new(dataset) || changed.is_empty() {
+                continue;
+            }
             self.check_not_replaced(dataset)?;
             removed.extend(changed.is_all.then_some(dataset));
-            if !self.is_blind(dataset) {
-                self.add_keys(dataset, changed.hidden.iter());
+            if !self.is_blind(dataset) && !is_awake("upsert-without-dependency") {
+                self.depend_on_keys(dataset, &KeyList::of(changed.hidden.iter())).await?;
             }
-            // A new row may stand in for one that an `UPDATE` or `DELETE` did not find.
-            if self.usage.searched.contains(&dataset) && !changed.rows.is_empty() {
-                let keys = keys_of(&self.table(dataset)?.schema, &changed.rows)?;
-                self.add_keys(dataset, keys.iter());
+            // A new row may stand in for one that another `UPDATE` or `DELETE` did not find.
+            if self.usage.searched.contains(&dataset)
+                && self.alone.is_none()
+                && !self.reads.covers(dataset)
+            {
+                let keys = self
+                    .executor
+                    .tables
+                    .key_list(&self.table(dataset)?.schema, &changed.rows)
+                    .await?;
+                self.depend_on_keys(dataset, &keys).await?;
             }
         }
         for step in self.steps.iter().map(|it| &it.step) {
@@ -171,21 +146,9 @@ impl Transaction {
         match catalog::key_of(view, &name, LogIndex::MAX)? {
             Some(other) if other != dataset => {
                 let actual = catalog::counters(view, other)?.changed_at;
-                Err(self.conflict(Some(name.to_string()), self.at, actual))
+                Err(self.reads.conflict(Some(name.to_string()), self.at, actual))
             }
             Some(_) | None => Ok(()),
-        }
-    }
-
-    /// Returns the error for a change of a table at the index `actual`.
-    pub(super) fn conflict_in(&self, dataset: DatasetKey, actual: LogIndex) -> Error {
-        self.conflict(Some(self.executor.cx.name_of(dataset)), self.at, actual)
-    }
-
-    fn conflict(&self, table: Option<String>, expected: LogIndex, actual: LogIndex) -> Error {
-        match table.filter(|_| self.names_conflicts) {
-            Some(table) => Error::WriteConflict { table, actual },
-            None => Error::Rejected(Rejection::ExpectedIndex { expected, actual }),
         }
     }
 
@@ -194,7 +157,7 @@ impl Transaction {
         let Error::Rejected(Rejection::ExpectedIndex { expected, actual }) = error else {
             return error;
         };
-        self.conflict(self.changed_table(expected), expected, actual)
+        self.reads.conflict(self.changed_table(expected), expected, actual)
     }
 
     /// Returns the first table, in the order of the commit's steps, whose condition `expected` no
@@ -202,29 +165,22 @@ impl Transaction {
     fn changed_table(&self, expected: LogIndex) -> Option<String> {
         let (cx, view) = (&self.executor.cx, self.executor.proposer.names());
         if expected == LogIndex(0) {
-            let mut names = self.steps.iter().filter_map(|it| {
-                let (Step::Create(table) | Step::CreateWith(RegisterWith { register: table, .. })) =
-                    &it.step
-                else {
-                    return None;
-                };
-                Some(&table.name)
-            });
+            let mut names = self.steps.iter().filter_map(|it| Some(&registered(&it.step)?.name));
             let taken = names.find(|name| {
                 let found = catalog::key_of(view, name, LogIndex::MAX);
-                matches!(found, Ok(Some(table)) if self.at.0 < table.incarnation.0)
+                matches!(found, Ok(Some(table)) if catalog::created_at(view, table).is_ok_and(|at| self.at < at))
             });
             return taken.map(ToString::to_string);
         }
         let has_changed = |dataset: DatasetKey| {
             catalog::counters(view, dataset).is_ok_and(|now| now.changed_at != expected)
         };
-        let mut conditions = self.unchanged.iter();
+        let mut conditions = self.reads.tables.iter();
         let failed = conditions.find(|(dataset, at)| **at == expected && has_changed(**dataset));
         let is_stale = |(dataset, keys): &(&DatasetKey, &KeyDependency)| {
             catalog::counters(view, **dataset).is_ok_and(|now| keys.checked < now.changed_at)
         };
-        let by_key = || self.unchanged_keys.iter().find(is_stale).map(|(dataset, _)| dataset);
+        let by_key = || self.reads.keys.iter().find(is_stale).map(|(dataset, _)| dataset);
         failed.map(|(dataset, _)| dataset).or_else(by_key).map(|dataset| cx.name_of(*dataset))
     }
 }

@@ -1,26 +1,28 @@
 //! DDL in a transaction: each statement adds steps, which a preview of the catalog shows at once
 //! and the commit proposes in order (ADR 0061).
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use alluvium_query::{
-    CatalogStatement, Change, DdlAction, IndexStatement, NewTable, TableDefinition,
+    CatalogStatement, Change, DdlAction, IndexStatement, NewTable, Statement, TableDefinition,
 };
-use alluvium_state_machine::{Preview, catalog};
+use alluvium_state_machine::{Preview, View, catalog};
 use alluvium_types::{
     CatalogChange, DatasetId, DatasetKey, DatasetName, Definition, Drop, Evolve, Incarnation,
-    LogIndex, Object, Property, PutView, RegisterWith, Role, SchemaChange, Step, TEMPORARY_SCHEMA,
+    LogIndex, Object, Property, PutView, Register, RegisterWith, Role, SchemaChange, Step,
+    TEMPORARY_SCHEMA,
 };
 use arrow::array::{RecordBatch, RecordBatchOptions};
 use arrow::datatypes::Schema;
-use futures::StreamExt as _;
 
-use super::{Transaction, is_new};
+use super::Transaction;
 use crate::api::{RegisterOptions, SqlOptions};
 use crate::authentication::secrets::random_bytes;
 use crate::error::{Error, StatementFault};
 use crate::log::targets::Target;
 use crate::sql::intake::{Intake, is_temporary};
+use crate::tables::write::is_new;
 
 /// A step of DDL.
 #[derive(Debug, Clone)]
@@ -50,6 +52,37 @@ pub(super) fn table_of(step: &Step) -> Option<DatasetKey> {
         ) => Some(*dataset),
         Step::Catalog(change) => change.dataset(),
         _ => None,
+    }
+}
+
+/// Returns the table that a step creates.
+pub(super) fn registered(step: &Step) -> Option<&Register> {
+    let (Step::Create(table) | Step::CreateWith(RegisterWith { register: table, .. })) = step
+    else {
+        return None;
+    };
+    Some(table)
+}
+
+/// Returns the name that a step gives to a table or view.
+#[expect(clippy::wildcard_enum_match_arm, reason = "few steps give a name")]
+fn new_name(step: &Step) -> Option<&DatasetName> {
+    match step {
+        Step::Define(
+            Definition::Rename(_, name)
+            | Definition::PutView(PutView { name, .. })
+            | Definition::PutQueryView { name, .. },
+        ) => Some(name),
+        other => registered(other).map(|table| &table.name),
+    }
+}
+
+/// Returns the schemas, if a statement may put an object into one. Schemas have no history, so they
+/// are listed before the statement resolves its names.
+pub(crate) fn schemas_for(sql: &Statement, view: &dyn View) -> Result<BTreeSet<String>, Error> {
+    match sql.mentions("CREATE") || sql.mentions("ALTER") {
+        true => Ok(catalog::namespaces(view)?.into_iter().map(|(name, _)| name).collect()),
+        false => Ok(BTreeSet::new()),
     }
 }
 
@@ -139,8 +172,12 @@ impl Transaction {
             DdlAction::CreateTable(table) => return self.create_and_fill(table).await,
             DdlAction::DropTable { name, purges } => self.drop_table(&name, purges).await?,
             DdlAction::Truncate(name) => self.truncate(self.writable(&name)?.record.dataset),
-            DdlAction::Evolve(name, changes) => self.evolve(&name, changes)?,
-            DdlAction::Execute(text) => drop(self.execute_as(&text.as_str().into(), false).await?),
+            DdlAction::Evolve(name, changes) => self.evolve(&name, changes).await?,
+            DdlAction::Backfill(dataset, text) => {
+                // A concurrent row would miss the default.
+                self.depend_on(dataset)?;
+                self.execute_atomically(&text.as_str().into()).await?;
+            }
             DdlAction::Define(definition) => self.change_definition(definition).await?,
         }
         Ok(1)
@@ -148,9 +185,8 @@ impl Transaction {
 
     pub(super) fn truncate(&mut self, dataset: DatasetKey) {
         let pending = Arc::make_mut(&mut self.pending);
-        let freed: u64 = pending.take_rows(dataset).iter().map(alluvium_rows::slice_bytes).sum();
+        pending.take_rows(dataset);
         pending.remove_committed(dataset);
-        self.bytes = self.bytes.saturating_sub(freed);
     }
 
     /// Adds a step, if the catalog as the transaction sees it accepts that.
@@ -160,6 +196,15 @@ impl Transaction {
             || matches!(&step, Step::Define(it) if temporary_view_of(it).is_some());
         if !is_temporary {
             self.executor.proposer.who.check_role(Role::Writer)?;
+        }
+        if let Some((schema, _)) = new_name(&step).and_then(|name| name.as_str().split_once('.'))
+            && (self.schemas.contains(schema) || catalog::has_namespace(&self.catalog(), schema)?)
+            && let condition = Step::Define(Definition::ExpectSchema(schema.to_owned()))
+            && !is_temporary
+            && self.steps.iter().all(|it| it.step != condition)
+            && self.executor.proposer.can_reserve()?
+        {
+            self.push(condition)?;
         }
         let preview = Arc::make_mut(&mut Arc::make_mut(&mut self.pending).catalog);
         if let Some(rejection) = preview.apply(self.executor.proposer.names(), &step)? {
@@ -253,15 +298,9 @@ impl Transaction {
         let Some(target) = self.create(table)? else { return Ok(0) };
         let Some(query) = query else { return self.try_defaults(&target).await.map(|()| 1) };
         // A temporary table must not hide the one of the same name that it is a copy of.
-        let mut output = self.sql_over(&query, SqlOptions::default(), &before).await?;
+        let output = self.sql_over(&query, SqlOptions::default(), &before).await?;
         let columns = Vec::from_iter(target.schema.fields.iter().map(|it| it.name.clone()));
-        let (intake, mut count) = (self.intake_of(&target, &columns)?, 0);
-        while let Some(batch) = output.next().await {
-            let batch = self.executor.complete_rows(&intake, &batch?).await?;
-            count += batch.num_rows() as u64;
-            self.add_final(&target, alluvium_rows::conform(&batch, &target.schema)?).await?;
-        }
-        Ok(count)
+        self.add_new(&target, self.completed(output, &columns, &target)?).await
     }
 
     /// Refuses a default that does not give a value of its column.
@@ -282,7 +321,7 @@ impl Transaction {
         self.push(trash.map_or(Step::Drop(Drop { dataset }), Step::Catalog))?;
         self.truncate(dataset);
         Arc::make_mut(&mut self.pending).forget(dataset);
-        self.unchecked.remove(&dataset);
+
         self.steps.retain(|it| !matches!(it.step, Step::CreateIndex(table, _) if table == dataset));
         match is_new(dataset) {
             true => self.forget(|step| table_of(step) == Some(dataset)),
@@ -300,7 +339,7 @@ impl Transaction {
         Ok(())
     }
 
-    fn evolve(&mut self, name: &str, changes: Vec<SchemaChange>) -> Result<(), Error> {
+    async fn evolve(&mut self, name: &str, changes: Vec<SchemaChange>) -> Result<(), Error> {
         let before = self.writable(name)?;
         let dataset = before.record.dataset;
         if changes.is_empty() {
@@ -308,15 +347,16 @@ impl Transaction {
         }
         self.expect(&before.record.name)?;
         self.push(Step::Evolve(Evolve { dataset, changes }))?;
-        let (after, pending) = (self.target(name)?, Arc::make_mut(&mut self.pending));
-        for rows in pending.take_rows(dataset) {
-            pending.add(dataset, alluvium_rows::adapt(&rows, &before.schema, &after.schema)?);
-        }
-        Ok(())
+        self.adapt_rows(before, self.target(name)?.schema).await
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "the others depend on no definition")]
     async fn change_definition(&mut self, mut definition: Definition) -> Result<(), Error> {
+        if let Definition::DropViewIfExists(name) = &definition
+            && (is_temporary(name.as_str()) || !self.executor.proposer.can_reserve()?)
+        {
+            definition = Definition::DropView(name.clone());
+        }
         let mut with_default = None;
         let read = match &mut definition {
             Definition::PutView(put) => vec![put.definition.base.clone()],

@@ -4,16 +4,16 @@
 //! A merge proposes it as one transaction, which also deletes the branch.
 
 use alluvium_types::{
-    CatalogChange, CatalogFault, LogIndex, Outcome, Rejection, Role, Step, Tombstone,
+    CatalogChange, CatalogFault, LogIndex, Outcome, Rejection, Reservation, Role, Step,
 };
 
 use super::{Isolation, Transaction};
 use crate::api::{Caller, Written};
 use crate::error::Error;
-use crate::sql::clones::{fill_of, stage_for_fill};
+
 use crate::sql::query::SqlExecutor;
-use crate::tables::keys;
-use crate::tables::upload::Upload;
+use crate::tables::write::WriteSet;
+use crate::tables::write::table_write::TableWrite;
 pub use diff::{BranchDiff, MergeConflict, TableDiff};
 use plan::{Plan, TableRows};
 
@@ -96,41 +96,38 @@ impl Transaction {
         for dataset in plan.dropped.iter().chain(plan.redefined.iter().filter(|_| !can_expect)) {
             self.depend_on(*dataset)?;
         }
-        for TableRows { dataset, changes, .. } in &plan.rows {
-            match &changes.keys_read {
-                Some(keys) => self.depend_on_keys(*dataset, keys)?,
-                None => self.depend_on(*dataset)?,
-            }
-        }
-        let mut steps = Vec::from_iter(can_expect.then_some(Step::Catalog(plan.condition)));
-        steps.extend(self.catalog_steps().into_iter().chain(plan.steps));
-        let mut uploads = Vec::new();
+        self.activity.start(format!("MERGE BRANCH {branch}").as_str().into());
+        let mut write = WriteSet::default();
         for table in plan.rows {
-            self.stage(table, (&mut steps, &mut uploads)).await?;
+            write.tables.push(Box::pin(self.merge_rows(table)).await?);
         }
+        write.first_steps.extend(can_expect.then_some(Step::Catalog(plan.condition)));
+        write.first_steps.extend(self.catalog_steps().into_iter().chain(plan.steps));
         let (name, unchanged_since) = (branch.to_owned(), Some(self.at));
-        steps.push(Step::Catalog(CatalogChange::DropBranch { name, unchanged_since }));
-        steps.extend(plan.last_steps);
-        self.propose_steps((steps, uploads), Vec::new()).await
+        write.last_steps.push(Step::Catalog(CatalogChange::DropBranch { name, unchanged_since }));
+        write.last_steps.extend(plan.last_steps);
+        self.propose(write).await
     }
 
-    async fn stage(
-        &self,
-        TableRows { dataset, schema_version, changes }: TableRows,
-        (steps, uploads): (&mut Vec<Step>, &mut Vec<Upload>),
-    ) -> Result<(), Error> {
-        let (tables, caller) = (&self.executor.tables, self.staging_caller());
-        steps.extend(changes.is_truncated.then_some(Step::Truncate(dataset)));
-        if !changes.keys.is_empty() {
-            let (source, upload) =
-                tables.stage_keys(&caller, dataset, &keys::blocks_of(changes.keys)?).await?;
-            steps.push(Step::Tombstone(Tombstone { dataset, source, predicate: None }));
-            uploads.push(upload);
+    async fn merge_rows(
+        &mut self,
+        TableRows { target, changes }: TableRows,
+    ) -> Result<TableWrite, Error> {
+        let dataset = target.record.dataset;
+        match &changes.keys_read {
+            Some(keys) => self.depend_on_keys(dataset, keys).await?,
+            None => self.depend_on(dataset)?,
         }
-        let mut upload = Upload::new(tables, &caller);
-        stage_for_fill(&mut upload, dataset, &changes.rows).await?;
-        steps.extend(fill_of(&upload, dataset, schema_version));
-        uploads.push(upload);
-        Ok(())
+        if !changes.keys.is_empty() {
+            let before = self.table(dataset)?;
+            self.remove_keys(&before, &changes.keys).await?;
+            self.adapt_rows(before, target.schema.clone()).await?;
+        }
+        let mut table = TableWrite::new(&self.executor.tables, &self.caller, target);
+        (table.is_altered, table.reservation) = (true, Some(Reservation::Existing(dataset)));
+        table.changes = self.pending.of(dataset).cloned().unwrap_or_default();
+        table.changes.is_all |= changes.is_truncated;
+        table.changes.rows.append(changes.rows);
+        Ok(table)
     }
 }

@@ -1,40 +1,40 @@
 //! Transactions: statements that see each other's changes, and take effect together at one index or
 //! not at all.
 //!
-//! A transaction reads at one index, with its own changes on top. Nothing is proposed before the
+//! A transaction reads at one index, with its own changes on top. Nothing takes effect before the
 //! commit, which fails if rows that it depends on have changed.
 
-use alluvium_query::SqlMode;
 use alluvium_query::Statement;
-use std::collections::{BTreeMap, BTreeSet};
+use alluvium_query::{Spill, SqlMode};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use alluvium_query::{Change, ChangedRows, NewTable, Pending};
-use alluvium_rows::{KeyEncoder, slice_bytes};
+use alluvium_query::{Change, NewTable, Pending};
 use alluvium_state_machine::record::DatasetRecord;
 use alluvium_state_machine::{Preview, Previewed, View, catalog};
-use alluvium_types::{DatasetKey, Incarnation, LogIndex, Rejection, Role};
+use alluvium_types::{DatasetKey, LogIndex, Role};
 use arrow::datatypes::SchemaRef;
 use arrow::record_batch::RecordBatch;
-use futures::FutureExt as _;
-use futures::StreamExt as _;
 
 use crate::api::{Caller, SqlOptions};
-use crate::error::{Error, StatementFault};
+use crate::error::Error;
 use crate::files::leases::Lease;
 use crate::log::targets::Target;
 use crate::sql::execute::Executed;
 use crate::sql::intake::{Intake, new_rows};
 use crate::sql::query::SqlExecutor;
 use crate::sql::stream::QueryStream;
+use crate::sql::transaction::autocommit::Autocommit;
 use crate::sql::transaction::returning::Returned;
-use crate::tables::keys;
-use alone::Overflow;
+use crate::tables::write::activity::Activity;
+use crate::tables::write::is_new;
+use crate::tables::write::key_list::KeyList;
+use crate::tables::write::read_set::ReadSet;
 use conflict::Usage;
 use define::CatalogStep;
-use validation::KeyDependency;
+use futures::future::BoxFuture;
 
-/// Bytes of rows that a transaction may add: they are in memory until it ends.
+/// Bytes of a `RETURNING` result, or of one partition in the merge of a branch.
 const BYTES_MAX: u64 = 256 * 1024 * 1024;
 
 /// How many rows a statement changed, and what it answers with them.
@@ -62,22 +62,18 @@ pub struct Transaction {
     at: LogIndex,
     _lease: Lease,
     pending: Arc<Pending>,
-    /// When datasets had last changed that must not change before the end.
-    unchanged: BTreeMap<DatasetKey, LogIndex>,
-    /// Keys that must not change between `at` and the end.
-    unchanged_keys: BTreeMap<DatasetKey, KeyDependency>,
+    reads: ReadSet,
+    activity: Activity,
     usage: Usage,
-    /// A table whose reads are checked at every isolation level.
-    serializable_table: Option<DatasetKey>,
+    /// The schemas that existed when its current statement began, if that is DDL.
+    schemas: BTreeSet<String>,
     /// Its DDL, in order, after that of the session's temporary tables.
     steps: Vec<CatalogStep>,
     /// Tables with an enforced key to which rows were appended without a check.
     unchecked: BTreeSet<DatasetKey>,
-    bytes: u64,
-    bytes_max: u64,
+
     /// Set if it runs one statement, whose new rows can then be staged as they are computed.
-    alone: Option<Overflow>,
-    names_conflicts: bool,
+    alone: Option<Autocommit>,
 }
 
 /// A point in a transaction to roll back to.
@@ -85,7 +81,6 @@ pub struct Transaction {
 pub struct Savepoint {
     pending: Arc<Pending>,
     steps: Vec<CatalogStep>,
-    bytes: u64,
 }
 
 impl Transaction {
@@ -98,17 +93,13 @@ impl Transaction {
     /// Returns a savepoint.
     #[must_use]
     pub fn save(&self) -> Savepoint {
-        Savepoint {
-            pending: Arc::clone(&self.pending),
-            steps: self.steps.clone(),
-            bytes: self.bytes,
-        }
+        Savepoint { pending: Arc::clone(&self.pending), steps: self.steps.clone() }
     }
 
     /// Rolls back to a savepoint. Reads since then still count for conflict detection, because they
     /// may have influenced later statements.
     pub fn go_back(&mut self, to: Savepoint) {
-        Savepoint { pending: self.pending, steps: self.steps, bytes: self.bytes } = to;
+        Savepoint { pending: self.pending, steps: self.steps } = to;
     }
 
     /// Runs a query, which sees the transaction's own changes.
@@ -141,7 +132,8 @@ impl Transaction {
         let options = SqlOptions { local: true, ..options };
         let output = self.executor.sql_at(sql, self.at, options, pending).await?;
         for dataset in output.datasets() {
-            self.depend_on_read(dataset, output.keys_read(dataset))?;
+            self.depend_on_read(dataset, output.keys_read(dataset).as_ref().map(KeyList::of))
+                .await?;
         }
         Ok(output)
     }
@@ -180,39 +172,41 @@ impl Transaction {
     /// As [`Self::execute`].
     pub async fn execute_prepared(&mut self, sql: &Statement) -> Result<Executed, Error> {
         self.usage.statements += 1;
-        self.execute_as(sql, false).boxed().await
+        self.activity.start(sql.clone());
+        let done = self.execute_atomically(sql).await;
+        self.activity.start(Statement::default());
+        done
     }
 
-    async fn execute_as(&mut self, sql: &Statement, is_general: bool) -> Result<Executed, Error> {
-        let before = self.save();
-        let mut done = Box::pin(self.change(sql, is_general)).await;
-        if !is_general && done.as_ref().is_err_and(needs_general_form) {
-            self.go_back(before.clone());
-            done = Box::pin(self.change(sql, true)).await;
-        }
-        if done.is_err() {
-            self.go_back(before);
-        }
-        done.map_err(|error| error.overtaken_at(self.at))
+    fn execute_atomically<'a>(
+        &'a mut self,
+        sql: &'a Statement,
+    ) -> BoxFuture<'a, Result<Executed, Error>> {
+        Box::pin(async move {
+            let before = self.save();
+            let done = async {
+                let change = self.analyze(sql).await?;
+                Box::pin(self.change(change)).await
+            }
+            .await;
+            if done.is_err() {
+                self.go_back(before);
+            }
+            done.map_err(|error| error.overtaken_at(self.at))
+        })
     }
 
-    async fn change(&mut self, sql: &Statement, is_general: bool) -> Result<Executed, Error> {
+    async fn analyze(&mut self, sql: &Statement) -> Result<Change, Error> {
         self.pending = self.seen();
-        let (query, seen) =
-            (&self.executor.tables.query, (&self.pending, &self.executor.proposer.who.rights));
-        let change = match is_general {
-            true => query.general_change(sql, self.at, seen).await?,
-            false => query.change(sql, self.at, seen).await?,
-        };
+        self.schemas = define::schemas_for(sql, &self.catalog())?;
+        let seen = (&self.pending, &self.executor.proposer.who.rights);
+        Ok(self.executor.tables.query.change(sql, self.at, seen).await?)
+    }
+
+    async fn change(&mut self, change: Change) -> Result<Executed, Error> {
         #[expect(clippy::wildcard_enum_match_arm, reason = "the others are DDL")]
         let (statement, (count, rows)) = match change {
-            Change::Insert(rows) => ("INSERT", self.insert(&rows).await?),
-            Change::Delete { name, predicate, returning } => {
-                ("DELETE", self.delete(&name, &predicate, returning.as_ref()).await?)
-            }
-            Change::Update { name, rows, shared_keys, returning } => {
-                ("UPDATE", self.update(&name, (&rows, &shared_keys), returning.as_ref()).await?)
-            }
+            Change::Insert(rows) => ("INSERT", Box::pin(self.insert(&rows)).await?),
             Change::Modify(change) => (change.statement, Box::pin(self.modify(&change)).await?),
             Change::With(steps) => return Box::pin(self.execute_steps(&steps)).await,
             other => {
@@ -262,7 +256,7 @@ impl Transaction {
     /// Appends rows to a table.
     ///
     /// # Errors
-    /// If they do not match its schema, or the transaction becomes too large. An enforced key is
+    /// If they do not match its schema, or cannot be spilled to disk. An enforced key is
     /// checked at the commit.
     pub fn append(&mut self, name: &str, batch: &RecordBatch) -> Result<(), Error> {
         let target = self.writable(name)?;
@@ -270,7 +264,14 @@ impl Transaction {
         if target.is_key_enforced(&self.catalog())? {
             self.unchecked.insert(target.record.dataset);
         }
-        self.add(&target, vec![batch])
+        let rows = &mut Arc::make_mut(&mut self.pending).of_mut(target.record.dataset).rows;
+        let mut all = rows.clone();
+        all.push(batch);
+        if all.is_full() {
+            all.spill(self.executor.tables.query.spill_directory())?;
+        }
+        *rows = all;
+        Ok(())
     }
 
     /// Returns a table's schema, as the transaction sees it.
@@ -332,85 +333,20 @@ impl Transaction {
         }
         Ok(target)
     }
-
-    /// Finds a table in which an `UPDATE` or `DELETE` looks for keys.
-    fn keyed_target(&mut self, name: &str) -> Result<Target, Error> {
-        let target = self.writable(name)?;
-        self.usage.searched.insert(target.record.dataset);
-        match target.schema.key_columns.is_empty() {
-            true => Err(Error::Rejected(Rejection::Keyless)),
-            false => Ok(target),
-        }
-    }
-
-    /// Reads the rows that a statement adds, as the dataset takes them.
-    async fn rows(
-        &mut self,
-        query: &Statement,
-        columns: &[String],
-        target: &Target,
-    ) -> Result<Vec<RecordBatch>, Error> {
-        let mut output = self.query(query, SqlOptions::default()).await?;
-        let (found, expected) = (output.schema().fields().len(), columns.len());
-        if found != expected {
-            return Err(StatementFault::ColumnCount { found, expected }.into());
-        }
-        let intake = self.intake_of(target, columns)?;
-        let (mut batches, mut rows, mut bytes) = (Vec::new(), 0, self.bytes);
-        while let Some(batch) = output.next().await {
-            let batch = self.executor.complete_rows(&intake, &batch?).await?;
-            let batch = alluvium_rows::conform(&batch, &target.schema);
-            let batch =
-                target.fit(&self.catalog(), batch.map_err(|error| error.moved_by(rows))?)?;
-            rows += batch.num_rows();
-            bytes = check_limit(bytes.saturating_add(slice_bytes(&batch)), self.bytes_max)?;
-            batches.push(batch);
-        }
-        Ok(batches)
-    }
-
-    fn add(&mut self, target: &Target, batches: Vec<RecordBatch>) -> Result<(), Error> {
-        let added = batches.iter().map(slice_bytes).fold(0, u64::saturating_add);
-        self.bytes = check_limit(self.bytes.saturating_add(added), self.bytes_max)?;
-        let pending = Arc::make_mut(&mut self.pending);
-        batches.into_iter().for_each(|batch| pending.add(target.record.dataset, batch));
-        Ok(())
-    }
-
-    /// Adds rows in the place of those with the same keys.
-    fn replace(&mut self, target: &Target, batches: Vec<RecordBatch>) -> Result<u64, Error> {
-        if target.schema.key_columns.is_empty() {
-            return Err(Error::Rejected(Rejection::Keyless));
-        }
-        let Some(first) = batches.first() else { return Ok(0) };
-        let joined = arrow::compute::concat_batches(&first.schema(), &batches);
-        let joined = joined.map_err(alluvium_rows::Error::from)?;
-        let encoder = KeyEncoder::new(&target.schema)?;
-        // A key that occurs twice is refused, with the rows that have it.
-        let sorted = keys::sort_unique(&encoder, &joined)?;
-        let mut keys = BTreeSet::new();
-        encoder.encode_rows(&sorted, |_, key| {
-            keys.insert(key.to_vec());
-            Ok(())
-        })?;
-        let count = joined.num_rows() as u64;
-        let (dataset, pending) = (target.record.dataset, Arc::make_mut(&mut self.pending));
-        pending.hide(dataset, &target.schema, keys, None)?;
-        self.add(target, vec![joined])?;
-        Ok(count)
-    }
 }
 
-pub(crate) mod alone;
+pub(crate) mod autocommit;
+mod buffer;
 mod commit;
 mod conflict;
-mod define;
+pub(crate) mod define;
+mod insert;
 pub(crate) mod merge;
 mod modify;
-mod plain_writes;
 pub(crate) mod returning;
+mod rewrite;
 mod unique;
-mod validation;
+
 mod with_writes;
 
 impl SqlExecutor {
@@ -419,7 +355,15 @@ impl SqlExecutor {
         caller: Caller,
         isolation: Isolation,
     ) -> Result<Transaction, Error> {
-        let at = self.proposer.linearizable().await?;
+        self.begin_at(caller, isolation, self.proposer.linearizable().await?).await
+    }
+
+    async fn begin_at(
+        &self,
+        caller: Caller,
+        isolation: Isolation,
+        at: LogIndex,
+    ) -> Result<Transaction, Error> {
         let lease = self.inventory.leases.take(at);
         self.inventory.await_files(at, false).await?;
         let temporary = self.session.as_ref().map(|it| it.temporary()).unwrap_or_default();
@@ -435,16 +379,14 @@ impl SqlExecutor {
             at,
             _lease: lease,
             pending,
-            unchanged: BTreeMap::new(),
-            unchanged_keys: BTreeMap::new(),
+            reads: ReadSet::new(at),
+            activity: Activity::default(),
             usage: Usage::default(),
-            serializable_table: None,
+            schemas: BTreeSet::new(),
             steps: steps.collect(),
             unchecked: BTreeSet::new(),
-            bytes: temporary.bytes,
-            bytes_max: BYTES_MAX,
+
             alone: None,
-            names_conflicts: false,
         })
     }
 }
@@ -453,39 +395,9 @@ fn count(batches: &[RecordBatch]) -> u64 {
     batches.iter().map(|batch| batch.num_rows() as u64).sum()
 }
 
-fn check_bytes(value: u64) -> Result<u64, Error> {
-    check_limit(value, BYTES_MAX)
-}
-
-fn check_limit(value: u64, limit: u64) -> Result<u64, Error> {
-    match value <= limit {
+fn check_bytes(what: &'static str, value: u64) -> Result<u64, Error> {
+    match value <= BYTES_MAX {
         true => Ok(value),
-        false => Err(Error::TooLarge { what: "transaction (in bytes)", value, limit }),
+        false => Err(Error::TooLarge { what, value, limit: BYTES_MAX }),
     }
-}
-
-/// Says whether a transaction changed a dataset's rows.
-fn is_changed(changed: &ChangedRows) -> bool {
-    !changed.hidden.is_empty() || !changed.rows.is_empty() || changed.is_all
-}
-
-/// Returns whether a table is one that the transaction, or its session, has created.
-fn is_new(dataset: DatasetKey) -> bool {
-    dataset.incarnation == Incarnation::UNMADE
-}
-
-/// Returns whether the plain form of an `UPDATE` or `DELETE` was refused for a reason that does not
-/// hold for its general form. Nothing has changed then.
-pub(crate) fn needs_general_form(error: &Error) -> bool {
-    use alluvium_query::{Error as Query, PredicateFault};
-    matches!(
-        error,
-        Error::Statement(StatementFault::SharedKey)
-            | Error::Query(
-                Query::KeyNotUnique { .. }
-                    | Query::Predicate {
-                        reason: PredicateFault::Volatile { .. } | PredicateFault::Subquery
-                    }
-            )
-    )
 }

@@ -1,208 +1,273 @@
-//! The general form of `UPDATE` and `DELETE`, `MERGE`, and `ON CONFLICT` (ADR 0062).
+//! `UPDATE`, `DELETE`, `MERGE` and `ON CONFLICT` (ADR 0062).
 //!
 //! Queries return the old rows and their new values. Equal rows are interchangeable, so an old row
-//! is found again by the hash of its values. In a table with a key, its key is deleted and the other
-//! rows of that key are written again; in one without, the same is done with its data file.
+//! is found again by the hash of its values. Then its key is deleted and the other rows of that key
+//! are written again, or the same is done with its data file.
 
-use alluvium_query::SqlMode;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use alluvium_query::{
-    Action, ActionKind, Modification, NewRows, Part, Pending, SOURCE_TABLE, Scan, Source,
-    TARGET_TABLE, storable,
+    Action, ActionKind, HashJoin, Hashes, Modification, Pairing, Pending, SOURCE_TABLE, Source,
+    Spool, SqlMode, TARGET_TABLE, storable,
 };
-use alluvium_rows::{conform, slice_bytes};
+use alluvium_rows::conform;
 use alluvium_types::Schema;
-use arrow::array::{BooleanArray, RecordBatch};
-use arrow::compute::filter_record_batch;
-use futures::StreamExt as _;
+use arrow::buffer::BooleanBuffer;
+use arrow::record_batch::RecordBatch;
+use futures::TryStreamExt;
 
-use super::{StatementOutput, Transaction, check_bytes, count};
+use super::StatementOutput;
 use crate::api::SqlOptions;
 use crate::error::{Error, StatementFault};
 use crate::log::targets::Target;
 use crate::sql::intake::placed;
-use crate::sql::stream::QueryStream;
-use crate::tables::conflicts::keys_of;
-use matches::Matches;
+use crate::sql::transaction::Transaction;
+use crate::sql::transaction::rewrite::Matching;
+use crate::tables::write::key_list::KeyList;
+use crate::tables::write::spilling::{read_batches, select, size_of_spool, sized};
 
-mod keyless;
-mod matches;
+/// A statement in progress.
+struct Run<'a> {
+    target: &'a Target,
+    change: &'a Modification,
+    /// See [`Transaction::add`].
+    is_final: bool,
+    key_budget: usize,
+    count: usize,
+    /// The rows that `RETURNING` reads.
+    shown: Spool,
+    /// The rows whose keys may be new. They are added last.
+    with_new_keys: Spool,
+}
 
-/// What the actions of a statement come to.
+/// What the actions return for the table, or for a part of it.
 #[derive(Default)]
-struct Changes {
-    matches: Matches,
-    inserted: Vec<RecordBatch>,
-    /// The keys of the old rows.
-    keys: BTreeSet<Vec<u8>>,
+struct Matches {
+    /// The old rows. A join returns one once for each of its partners.
+    old: Hashes,
+    keys: KeyList,
+    /// For each action, the position of its first old row and the rows that it adds or returns.
+    rows: Vec<(usize, Spool)>,
+}
+
+fn sets_key(action: &Action, schema: &Schema) -> bool {
+    action.kind == ActionKind::Insert
+        || action.columns.iter().any(|it| schema.key_columns.contains(it))
 }
 
 impl Transaction {
     pub(super) async fn modify(&mut self, change: &Modification) -> Result<StatementOutput, Error> {
-        let target = self.writable(&change.name)?;
-        let (mut seen, mut changes) = (Pending::clone(&self.pending), Changes::default());
-        match &change.source {
-            None => {}
+        let (target, mut seen) = (&self.writable(&change.name)?, Pending::clone(&self.pending));
+        let (dataset, is_keyed) = (target.record.dataset, !target.schema.key_columns.is_empty());
+        let proposed = Box::pin(self.bind_source((target, change), &mut seen)).await?;
+        let has_new_keys =
+            !proposed.is_empty() || change.actions.iter().any(|it| sets_key(it, &target.schema));
+        let is_enforced = target.is_key_enforced(&self.catalog())?;
+        let is_final = !(has_new_keys && is_enforced);
+        let mut run = Run {
+            target,
+            change,
+            key_budget: self.key_budget(target)?,
+            is_final,
+            count: 0,
+            shown: Spool::default(),
+            with_new_keys: Spool::default(),
+        };
+        self.usage.searched.extend(is_keyed.then_some(dataset));
+        Box::pin(self.change_rows(&mut run, &Arc::new(seen))).await?;
+
+        run.count += proposed.len();
+        run.shown.append(proposed.clone());
+        run.with_new_keys.append(proposed);
+        let returned = self.returned_by(change, target, run.shown).await?;
+        if is_keyed && !is_enforced {
+            let keys = self.executor.tables.key_list(&target.schema, &run.with_new_keys).await?;
+            self.depend_on_keys(dataset, &keys).await?;
+        }
+        self.add_new(target, read_batches(run.with_new_keys)).await?;
+        Ok((run.count as u64, returned))
+    }
+
+    /// Computes the source. Returns those rows of `INSERT .. ON CONFLICT` whose keys are new, and
+    /// binds the others and the rows that they conflict with.
+    async fn bind_source(
+        &mut self,
+        (target, change): (&Target, &Modification),
+        seen: &mut Pending,
+    ) -> Result<Spool, Error> {
+        let new = match &change.source {
+            None => return Ok(Spool::default()),
             Some(Source::Query(query)) => {
                 let output = self.query(query, SqlOptions::default()).await?;
                 let schema = alluvium_rows::from_arrow(&storable(&output.schema()), &[])?;
-                let rows = self.collect(output, &schema, |_| Ok(None)).await?;
+                let rows = self.collect(self.as_rows(output, &schema)?).await?;
                 seen.bind(SOURCE_TABLE, schema, self.at, rows);
+                return Ok(Spool::default());
             }
-            Some(Source::Proposed(new)) => {
-                changes.inserted = self.propose_rows((&target, change), new, &mut seen).await?;
-            }
+            Some(Source::Proposed(new)) => new,
+        };
+        let output = self.query(&new.rows, SqlOptions::default()).await?;
+        let rows = self.collect(self.completed(output, &new.columns, target)?).await?;
+        let keys = self.executor.tables.key_list(&target.schema, &rows).await?;
+        let (is_first, repeat) = keys.distinct().await?;
+        if repeat.is_some() && change.refuses_repeats {
+            return Err(StatementFault::ChangedTwice { table: change.name.clone() }.into());
         }
-        let seen = Arc::new(seen);
-        if target.schema.key_columns.is_empty() {
-            return self.modify_keyless(&target, change, (seen, changes)).await;
-        }
-        self.usage.searched.insert(target.record.dataset);
-        self.evaluate((&target, change), &seen, &mut changes).await?;
-        let keys = Vec::from_iter(std::mem::take(&mut changes.keys));
-        let mut kept = Vec::new();
-        for rows in self.rows_of_keys(&target, &keys).await? {
-            kept.push(changes.matches.remove_from(&rows)?);
-        }
-        let (done, added) = finish(changes, (&target, change))?;
-        let dataset = target.record.dataset;
-        let returned = self.returned_by(change, &target, done.shown).await?;
-        self.depend_on_keys(dataset, &keys)?;
-        self.depend_on_keys(dataset, &keys_of(&target.schema, &added)?)?;
-        Arc::make_mut(&mut self.pending).hide(
-            dataset,
-            &target.schema,
-            keys.into_iter().collect(),
-            None,
-        )?;
-        self.add(&target, kept)?;
-        self.check_new_keys(&target, &added).await?;
-        self.add(&target, added)?;
-        Ok((done.count, returned))
+        let (existing, is_taken) = self.rows_of_keys(target, &keys).await?;
+        self.depend_on_read(target.record.dataset, Some(keys)).await?;
+        seen.bind(
+            SOURCE_TABLE,
+            target.schema.clone(),
+            self.at,
+            select(rows.clone(), is_taken.clone()).await?,
+        );
+        seen.bind(TARGET_TABLE, target.schema.clone(), self.at, existing);
+        select(rows, &is_first & &!&is_taken).await
     }
 
-    /// Runs the queries of the actions.
-    async fn evaluate(
-        &mut self,
-        (target, change): (&Target, &Modification),
-        seen: &Arc<Pending>,
-        changes: &mut Changes,
-    ) -> Result<(), Error> {
-        let (mut bytes, mode) = (self.bytes, self.mode()?);
-        for Action { kind, query, columns, .. } in &change.actions {
-            let mut output = self.sql_over(query, SqlOptions::default(), seen).await?;
-            let intake = self.intake_of(target, columns)?;
-            while let Some(batch) = output.next().await {
-                let (batch, captured) = Captured::split(batch?, (target, change));
-                if *kind == ActionKind::Insert {
-                    let new = self.executor.complete_rows(&intake, &batch).await?;
-                    let new = captured.after(
-                        target.fit(&self.catalog(), conform(&new, &target.schema)?)?,
-                        &mode,
-                    )?;
-                    bytes = check_bytes(bytes + slice_bytes(&new))?;
-                    changes.inserted.push(new);
-                    continue;
-                }
-                let (old, is_new) =
-                    (table_rows(&batch, &target.schema, &[], &mode)?, *kind == ActionKind::Update);
-                let kept = match is_new {
-                    true => Some(target.fit(
-                        &self.catalog(),
-                        table_rows(&batch, &target.schema, columns, &mode)?,
-                    )?),
-                    false => change.returning.as_ref().map(|_| old.clone()),
-                };
-                if !target.schema.key_columns.is_empty() {
-                    changes.keys.extend(keys_of(&target.schema, std::slice::from_ref(&old))?);
-                }
-                let added = changes.matches.add(
-                    &old,
-                    kept.map(|it| captured.after(it, &mode)).transpose()?,
-                    is_new,
-                );
-                bytes = check_bytes(bytes + added)?;
+    /// Runs the actions, and removes their old rows in the cheapest way.
+    async fn change_rows(&mut self, run: &mut Run<'_>, seen: &Arc<Pending>) -> Result<(), Error> {
+        let (target, is_keyed) = (run.target, !run.target.schema.key_columns.is_empty());
+        if is_keyed || !run.change.is_row_by_row {
+            let Matches { old, keys, rows } =
+                Box::pin(self.evaluate(run, seen, run.change.is_row_by_row)).await?;
+            if is_keyed && keys.set_bytes <= run.key_budget {
+                let found = Box::pin(self.remove_by_key(run, old, &keys)).await?;
+                return self.add_changed(run, (rows, &keys), &found).await;
+            }
+            if !run.change.is_row_by_row {
+                let mut rewrite = self.begin_rewrite(target, run.is_final).await?;
+                let parts = rewrite.parts.clone();
+                let found = self.remove_rows(&mut rewrite, &parts, (old, Matching::Rows)).await?;
+                return self.add_changed(run, (rows, &keys), &found).await;
             }
         }
-        changes.matches.sort();
+        // Part by part, statistics skip the files without a match.
+        let mut rewrite = self.begin_rewrite(target, run.is_final).await?;
+        for part in rewrite.parts.clone() {
+            let only = Arc::new(seen.restricted(target.record.dataset, part.clone()));
+            let Matches { old, keys, rows } = Box::pin(self.evaluate(run, &only, false)).await?;
+            let found =
+                self.remove_rows(&mut rewrite, &[part], (old, Matching::RowsOfPart)).await?;
+            self.add_changed(run, (rows, &keys), &found).await?;
+        }
         Ok(())
     }
 
-    /// Returns those rows of `INSERT .. ON CONFLICT` whose keys are new, and binds the others and the
-    /// rows that they conflict with.
-    async fn propose_rows(
+    /// Runs the queries of the actions. With `may_stop`, only until the keys need a rewrite.
+    async fn evaluate(
         &mut self,
-        (target, change): (&Target, &Modification),
-        new: &NewRows,
-        seen: &mut Pending,
-    ) -> Result<Vec<RecordBatch>, Error> {
-        let (mut keys, mut proposed) = (BTreeSet::new(), Vec::new());
-        for rows in self.rows(&new.rows, &new.columns, target).await? {
-            let first = having(&rows, &target.schema, |key| keys.insert(key))?;
-            if first.num_rows() < rows.num_rows() && change.refuses_repeats {
-                return Err(StatementFault::ChangedTwice { table: change.name.clone() }.into());
+        run: &Run<'_>,
+        seen: &Arc<Pending>,
+        may_stop: bool,
+    ) -> Result<Matches, Error> {
+        let (&Run { target, change, .. }, mode, mut matches) =
+            (run, self.mode()?, Matches::default());
+        let schema = &target.schema;
+        for Action { kind, query, columns, .. } in &change.actions {
+            let mut output = self.sql_over(query, SqlOptions::default(), seen).await?;
+            let intake = (*kind == ActionKind::Insert)
+                .then(|| self.intake_of(target, columns))
+                .transpose()?;
+            let (first, mut rows) = (matches.old.len(), Spool::default());
+            while let Some(batch) = output.try_next().await? {
+                let (batch, captured) = Captured::split(batch, (target, change));
+                let kept = if let Some(intake) = &intake {
+                    Some(conform(&self.executor.complete_rows(intake, &batch).await?, schema)?)
+                } else {
+                    let old = table_rows(&batch, schema, &[], &mode)?;
+                    matches.old.extend(Matching::Rows.hashes(schema, &old)?);
+                    if !schema.key_columns.is_empty() {
+                        self.executor.tables.add_keys(&mut matches.keys, schema, &old).await?;
+                    }
+                    match *kind == ActionKind::Update {
+                        true => Some(table_rows(&batch, schema, columns, &mode)?),
+                        false => change.returning.as_ref().map(|_| old),
+                    }
+                };
+                if let Some(kept) = kept {
+                    rows.push(captured.after(target.fit(&self.catalog(), kept)?, &mode)?);
+                }
+                self.executor.tables.spill(&mut rows).await?;
+                self.executor.tables.spill(&mut matches.old).await?;
+                self.advance(batch.num_rows(), rows.is_spilled()).await?;
+                if run.key_budget < matches.keys.set_bytes {
+                    self.hold(target.record.dataset, true).await?;
+                    if may_stop {
+                        return Ok(matches);
+                    }
+                }
             }
-            proposed.push(first);
+            matches.rows.push((first, rows));
         }
-        let keys = Vec::from_iter(keys);
-        let existing = self.rows_of_keys(target, &keys).await?;
-        self.depend_on_read(target.record.dataset, Some(keys))?;
-        let taken = BTreeSet::from_iter(keys_of(&target.schema, &existing)?);
-        let select = |is_taken: bool| -> Result<Vec<_>, Error> {
-            let is_wanted = |key: Vec<u8>| taken.contains(&key) == is_taken;
-            proposed.iter().map(|rows| having(rows, &target.schema, is_wanted)).collect()
+        Ok(matches)
+    }
+
+    /// Deletes the keys of the old rows, and adds their other rows again. Returns which old rows
+    /// are not repeats.
+    async fn remove_by_key(
+        &mut self,
+        run: &Run<'_>,
+        old: Hashes,
+        keys: &KeyList,
+    ) -> Result<BooleanBuffer, Error> {
+        let target = run.target;
+        let (found, others) = if target.is_key_enforced(&self.catalog())?
+            && !self.unchecked.contains(&target.record.dataset)
+        {
+            (keys.distinct().await?.0, Spool::default())
+        } else {
+            let (all, _) = self.rows_of_keys(target, keys).await?;
+            let (mut join, mut batches) = (HashJoin::new(old), read_batches(all.clone()));
+            while let Some(batch) = batches.try_next().await? {
+                join.probe(Matching::Rows.hashes(&target.schema, &batch)?);
+                self.executor.tables.spill(&mut join).await?;
+            }
+            let (found, removed) =
+                sized(join.size(), move || join.finish(Pairing::OneToOne)).await?;
+            (found, select(all, !&removed).await?)
         };
-        seen.bind(SOURCE_TABLE, target.schema.clone(), self.at, select(true)?);
-        seen.bind(TARGET_TABLE, target.schema.clone(), self.at, existing);
-        select(false)
+        self.hide(target, keys, run.change.predicate.clone()).await?;
+        self.add(target, others, run.is_final).await?;
+        Ok(found)
     }
 
-    /// Returns the rows of sorted keys.
-    async fn rows_of_keys(
-        &self,
-        target: &Target,
-        keys: &[Vec<u8>],
-    ) -> Result<Vec<RecordBatch>, Error> {
-        if keys.is_empty() {
-            return Ok(Vec::new());
+    /// Adds the new rows, given which of the old ones have been removed.
+    async fn add_changed(
+        &mut self,
+        run: &mut Run<'_>,
+        (rows, keys): (Vec<(usize, Spool)>, &KeyList),
+        found: &BooleanBuffer,
+    ) -> Result<(), Error> {
+        let Run { target, change, .. } = *run;
+        if change.refuses_repeats && found.count_set_bits() < found.len() {
+            return Err(StatementFault::ChangedTwice { table: change.name.clone() }.into());
         }
-        let output = self.scan(target, &self.pending, Part::keys(keys)).await?;
-        let wanted = |rows: &RecordBatch| {
-            having(rows, &target.schema, |key| keys.binary_search(&key).is_ok()).map(Some)
-        };
-        self.collect(output, &target.schema, wanted).await
-    }
-
-    /// Reads a part of a table. The caller records what it depends on.
-    async fn scan(
-        &self,
-        target: &Target,
-        seen: &Pending,
-        part: Part,
-    ) -> Result<QueryStream, Error> {
-        let query = Scan::of_table(target.record.name.as_str()).all();
-        let seen = Arc::new(seen.restricted(target.record.dataset, part));
-        let options = SqlOptions { local: true, ..SqlOptions::default() };
-        self.executor.sql_at(&query, self.at, options, &seen).await
-    }
-
-    /// Reads a result as rows of a schema. `filter` may return fewer rows to keep of each batch.
-    async fn collect(
-        &self,
-        mut output: QueryStream,
-        schema: &Schema,
-        filter: impl Fn(&RecordBatch) -> Result<Option<RecordBatch>, Error>,
-    ) -> Result<Vec<RecordBatch>, Error> {
-        let (mut all, mut bytes) = (Vec::new(), self.bytes);
-        while let Some(batch) = output.next().await {
-            let rows = table_rows(&batch?, schema, &[], &self.mode()?)?;
-            let rows = filter(&rows)?.unwrap_or(rows);
-            bytes = check_bytes(bytes + slice_bytes(&rows))?;
-            all.extend((0 < rows.num_rows()).then_some(rows));
+        self.depend_on_keys(target.record.dataset, keys).await?;
+        run.count += found.count_set_bits();
+        for (action, (first, mut rows)) in change.actions.iter().zip(rows) {
+            let count = rows.len();
+            match action.kind == ActionKind::Insert {
+                true => run.count += count,
+                false => rows = select(rows, found.slice(first, count)).await?,
+            }
+            if change.returning.is_some() {
+                run.shown.append(rows.clone());
+            }
+            if change.returned.is_some() {
+                let own = Vec::from_iter(0..target.schema.fields.len());
+                rows =
+                    sized(size_of_spool(&rows), move || rows.map(|batch| Ok(batch.project(&own)?)))
+                        .await?;
+            }
+            if sets_key(action, &target.schema) {
+                run.with_new_keys.append(rows);
+            } else if action.kind == ActionKind::Update {
+                self.add(target, rows, run.is_final).await?;
+            }
         }
-        Ok(all)
+        self.executor.tables.spill(&mut run.shown).await?;
+        self.executor.tables.spill(&mut run.with_new_keys).await
     }
 }
 
@@ -239,32 +304,6 @@ impl<'a> Captured<'a> {
     }
 }
 
-/// What a statement has changed.
-#[derive(Default)]
-struct Done {
-    count: u64,
-    /// The rows that `RETURNING` reads.
-    shown: Vec<RecordBatch>,
-}
-
-/// Returns the outcome and the rows to add, once the old rows have been looked for.
-fn finish(
-    changes: Changes,
-    (target, change): (&Target, &Modification),
-) -> Result<(Done, Vec<RecordBatch>), Error> {
-    let Changes { matches, mut inserted, .. } = changes;
-    if change.refuses_repeats && matches.left() > 0 {
-        return Err(StatementFault::ChangedTwice { table: target.record.name.to_string() }.into());
-    }
-    let count = matches.found() + count(&inserted);
-    let (mut shown, mut added) = matches.into_rows()?;
-    added.append(&mut inserted);
-    shown.extend(added.iter().filter(|_| change.returning.is_some()).cloned());
-    let own = Vec::from_iter(0..target.schema.fields.len());
-    let added: Result<_, _> = added.iter().map(|rows| rows.project(&own)).collect();
-    Ok((Done { count, shown }, added.map_err(alluvium_rows::Error::from)?))
-}
-
 /// Returns the first columns of a result as rows of a table. The further ones replace `columns`.
 pub(super) fn table_rows(
     result: &RecordBatch,
@@ -279,18 +318,4 @@ pub(super) fn table_rows(
     let values = result.project(&Vec::from_iter(names.iter().enumerate().map(place)));
     let values = values.map_err(alluvium_rows::Error::from)?;
     Ok(conform(&placed(&values, &names, &alluvium_rows::to_arrow(schema), mode)?, schema)?)
-}
-
-/// Returns the rows whose keys pass a test.
-fn having(
-    rows: &RecordBatch,
-    schema: &Schema,
-    test: impl FnMut(Vec<u8>) -> bool,
-) -> Result<RecordBatch, Error> {
-    selected(rows, keys_of(schema, std::slice::from_ref(rows))?.into_iter().map(test).collect())
-}
-
-fn selected(rows: &RecordBatch, is_wanted: Vec<bool>) -> Result<RecordBatch, Error> {
-    Ok(filter_record_batch(rows, &BooleanArray::from(is_wanted))
-        .map_err(alluvium_rows::Error::from)?)
 }

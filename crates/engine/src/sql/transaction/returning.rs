@@ -3,8 +3,8 @@
 //! The result is computed in full before anything is written, and returned after the commit.
 
 use crate::sql::stream::QueryStream;
-use alluvium_query::Statement;
 use alluvium_query::{Modification, RETURNED_TABLE};
+use alluvium_query::{Spool, Statement};
 use std::sync::Arc;
 
 use alluvium_query::Pending;
@@ -19,7 +19,7 @@ use crate::error::Error;
 use crate::log::targets::Target;
 
 /// Memory with which a plan has one part, and so leaves rows in their order.
-const ONE_PART_BYTES: usize = 64 * 1024 * 1024;
+pub(super) const ONE_PART_BYTES: usize = 64 * 1024 * 1024;
 
 /// The rows of a `RETURNING` clause.
 #[derive(Debug, Clone, PartialEq)]
@@ -36,10 +36,10 @@ impl Transaction {
         &self,
         query: Option<&Statement>,
         target: &Target,
-        rows: &[RecordBatch],
+        rows: Spool,
     ) -> Result<Option<Returned>, Error> {
         let Some(query) = query else { return Ok(None) };
-        let shown = self.pending.showing(target.record.dataset, rows.to_vec());
+        let shown = self.pending.showing(target.record.dataset, rows);
         Box::pin(self.run_returning(query, &Arc::new(shown))).await.map(Some)
     }
 
@@ -48,23 +48,14 @@ impl Transaction {
         &self,
         change: &Modification,
         target: &Target,
-        rows: Vec<RecordBatch>,
+        rows: Spool,
     ) -> Result<Option<Returned>, Error> {
         let (Some(query), Some(schema)) = (&change.returning, &change.returned) else {
-            return self.returned(change.returning.as_ref(), target, &rows).await;
+            return self.returned(change.returning.as_ref(), target, rows).await;
         };
         let mut seen = Pending::clone(&self.pending);
         seen.bind(RETURNED_TABLE, schema.clone(), self.at, rows);
         Box::pin(self.run_returning(query, &Arc::new(seen))).await.map(Some)
-    }
-
-    /// Answers what is asked of rows that are about to go.
-    pub(super) async fn returned_last(
-        &self,
-        query: Option<&Statement>,
-    ) -> Result<Option<Returned>, Error> {
-        let Some(query) = query else { return Ok(None) };
-        Box::pin(self.run_returning(query, &self.pending)).await.map(Some)
     }
 
     async fn run_returning(
@@ -84,7 +75,10 @@ impl Returned {
         let (schema, mut batches, mut bytes) = (output.schema(), Vec::new(), 0_u64);
         while let Some(batch) = output.next().await {
             let batch = batch?;
-            bytes = check_bytes(bytes.saturating_add(slice_bytes(&batch)))?;
+            bytes = check_bytes(
+                "result of a write (in bytes)",
+                bytes.saturating_add(slice_bytes(&batch)),
+            )?;
             batches.push(batch);
         }
         Ok(Self { schema, batches })

@@ -3,15 +3,15 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use alluvium_query::{Pending, Statement, Steps, table_schema};
+use alluvium_query::{Pending, Spool, Statement, Steps, table_schema};
 
-use super::alone::Alone;
 use super::modify::table_rows;
 use super::returning::Returned;
-use super::{Transaction, check_bytes, count};
+use super::{Transaction, count};
 use crate::api::SqlOptions;
 use crate::error::Error;
 use crate::sql::execute::Executed;
+use crate::sql::transaction::autocommit::changed_table;
 
 impl Transaction {
     pub(super) async fn execute_steps(&mut self, steps: &Steps) -> Result<Executed, Error> {
@@ -33,7 +33,7 @@ impl Transaction {
             let result = if step.is_change() {
                 let seen = (&before, &self.executor.proposer.who.rights);
                 let change = self.executor.tables.query.change(step, self.at, seen).await?;
-                let table = Alone::of(step, &change).table.unwrap_or_default();
+                let table = changed_table(&change).unwrap_or_default().to_owned();
                 let dataset = self.writable(&table)?.record.dataset;
                 if !changed.insert(dataset) {
                     let what = format!(
@@ -41,7 +41,7 @@ impl Transaction {
                     );
                     return Err(alluvium_query::Error::NotSupported { what }.into());
                 }
-                let result = self.execute_as(step, false).await?;
+                let result = self.execute_atomically(step).await?;
                 after.adopt(dataset, &self.pending);
                 result
             } else {
@@ -49,13 +49,12 @@ impl Transaction {
             };
             if let (Some(name), Some(rows)) = (name, &result.rows) {
                 let schema = table_schema(&rows.schema)?;
-                let rows = rows
+                let mut rows = rows
                     .batches
                     .iter()
                     .map(|it| table_rows(it, &schema, &[], &mode))
-                    .collect::<Result<Vec<_>, _>>()?;
-                let held = before.changes().flat_map(|(_, it)| &it.rows).chain(&rows);
-                check_bytes(held.map(alluvium_rows::slice_bytes).sum())?;
+                    .collect::<Result<Spool, _>>()?;
+                self.executor.tables.spill(&mut rows).await?;
                 Arc::make_mut(&mut before).bind(name, schema, self.at, rows);
             }
             done = Some(result);

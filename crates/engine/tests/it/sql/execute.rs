@@ -1,8 +1,7 @@
 //! A statement about a view, and a table that changes while it runs.
 
 use alluvium_engine::internals::{create_view, plan_change};
-use alluvium_engine::{Caller, Node};
-use alluvium_query::Change;
+use alluvium_engine::{Caller, Isolation, Node};
 
 use super::{open, run};
 
@@ -40,25 +39,22 @@ async fn an_update_by_key_checks_only_that_key_for_duplicates() {
     let node = open(&root).await;
     run(&node, "CREATE TABLE t (a INT, b TEXT, n INT, PRIMARY KEY (a, b))").await;
     run(&node, "INSERT INTO t VALUES (1, 'x', 1), (1, 'y', 2), (2, 'x', 3), (2, 'x', 4)").await;
-    // The condition, whether the whole table is read, and the rows updated.
+    // The condition, whether the table is scanned, and the rows updated.
     for (condition, reads_all, count) in [
         ("a = 1 AND 'x' = u.b", false, 1),
-        ("(a = 1)", false, 2),
+        ("(a = 1)", true, 2),
         ("a = 2 AND b = 'x'", false, 2),
         ("a = 2 AND b = 'x' AND n = 3", false, 1),
         ("a = 1 AND b IS DISTINCT FROM 'z' OR n = 3", true, 3),
     ] {
         let text = format!("UPDATE t AS u SET n = n WHERE {condition}");
-        let (_, change) = plan_change(&node, &text).await.expect(condition);
-        let Change::Update { shared_keys, .. } = change else { panic!("{change:?}") };
-        let sql = alluvium_query::internals::derived_sql(&shared_keys).expect("a query");
-        assert_eq!(
-            !sql.split("GROUP BY").next().expect("a text").contains("WHERE"),
-            reads_all,
-            "{condition}"
-        );
-        let done = node.execute(&Caller::named("test"), &text).await;
-        assert_eq!(done.expect(condition).count, count, "{condition}");
+        // A serializable transaction depends on what it has read.
+        let mut open =
+            node.begin(Caller::named("test"), Isolation::Serializable).await.expect("begins");
+        assert_eq!(open.execute(&text).await.expect(condition).count, count, "{condition}");
+        run(&node, "INSERT INTO t VALUES (9, 'z', 0)").await;
+        assert_eq!(open.commit().await.is_err(), reads_all, "{condition}");
+        assert_eq!(run(&node, &text).await.count, count, "{condition}");
     }
     node.shutdown().await.expect("stops");
 }

@@ -123,8 +123,7 @@ impl Planner {
                 .inspect(|it| inference.add(&it.plan))
                 .map(Some);
         }
-        let change =
-            self.change((ParsedChange::new(sql)?, has_parameters), scope, memory_bytes).await?;
+        let change = self.change(ParsedChange::new(sql)?, scope, memory_bytes).await?;
         if let Change::With(steps) = change {
             let mut scope = Arc::clone(scope);
             for (table, step) in &steps.first {

@@ -2,23 +2,36 @@
 //!
 //! A key stands for all rows that have it, and two versions of it are equal if they have the same
 //! rows, in any order. Only the keys that may have changed are held in memory. The branch's change
-//! feed names them; where there is no feed, sums over buckets of keys narrow them down.
+//! feed names them; where there is no feed, sums over buckets of keys narrow them down. If they
+//! are too many, all versions are partitioned by key into spill files.
 
 use std::collections::BTreeMap;
 
-use alluvium_rows::KeyEncoder;
+use alluvium_query::Spool;
+use alluvium_rows::{KeyEncoder, adapt};
 use arrow::array::RecordBatch;
+use futures::TryStreamExt;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::columns::Side;
 use super::diff::Report;
 use super::rows::{Budget, Comparison, Fingerprint, RowChanges, Rows, keys_of, selected};
 use crate::error::Error;
+use crate::sql::transaction::buffer::Batches;
+use crate::tables::write::key_list::{KeyList, key_hashes};
+use crate::tables::write::spilling::read_batches;
 
 /// What the entry of a key takes beside the key, and a value of a dropped column in it.
 const KEY_BYTES: u64 = 192;
 const VALUE_BYTES: u64 = 32;
 const BUCKETS: usize = 1 << 20;
+/// The partitions of one split, the rows above which one is split again, and how often.
+const PARTITIONS: usize = 16;
+const PARTITION_ROWS_MAX: usize = 500_000;
+const SPLITS_MAX: u64 = 6;
+
+/// The rows of some keys, by [`Side`].
+type Partition = [Spool; 3];
 
 /// The versions of one key.
 #[derive(Default)]
@@ -48,12 +61,86 @@ struct Candidates<'a> {
     /// The rows that may be written.
     rows: Vec<(Side, RecordBatch)>,
     budget: Budget,
+    /// Whether every key is a candidate.
+    is_all: bool,
 }
 
 pub(super) async fn compare(
     comparison: &Comparison<'_>,
     report: &mut Report,
 ) -> Result<RowChanges, Error> {
+    let mut changes = RowChanges { keys_read: Some(KeyList::default()), ..RowChanges::default() };
+    let mut open = vec![(None::<Partition>, 0)];
+    while let Some((partition, splits)) = open.pop() {
+        let may_split = splits < SPLITS_MAX;
+        if !may_split || partition.iter().flatten().all(|rows| rows.len() <= PARTITION_ROWS_MAX) {
+            match candidates(comparison, partition.as_ref()).await {
+                Err(
+                    Error::TooLarge { .. } | Error::Query(alluvium_query::Error::Memory { .. }),
+                ) if may_split => {}
+                found => {
+                    found?.decide(report, &mut changes).await?;
+                    continue;
+                }
+            }
+        }
+        let parts = split(comparison, partition.as_ref(), splits).await?;
+        open.extend(parts.into_iter().map(|it| (Some(it), splits + 1)));
+    }
+    Ok(changes)
+}
+
+/// The base comes first, because the others are checked against it.
+fn sides(comparison: &Comparison<'_>) -> &'static [Side] {
+    if comparison.main.is_some() {
+        &[Side::Base, Side::Branch, Side::Main]
+    } else {
+        &[Side::Base, Side::Branch]
+    }
+}
+
+async fn rows_of(
+    comparison: &Comparison<'_>,
+    partition: Option<&Partition>,
+    side: Side,
+) -> Result<Batches, Error> {
+    match partition {
+        Some(rows) => Ok(read_batches(rows[side as usize].clone())),
+        None => comparison.rows_of(side).await,
+    }
+}
+
+/// Splits a partition, or the whole table.
+async fn split(
+    comparison: &Comparison<'_>,
+    partition: Option<&Partition>,
+    splits: u64,
+) -> Result<Vec<Partition>, Error> {
+    let (columns, tables, mut parts) =
+        (comparison.columns, &comparison.executor.tables, vec![Partition::default(); PARTITIONS]);
+    for &side in sides(comparison) {
+        let mut batches = rows_of(comparison, partition, side).await?;
+        while let Some(batch) = batches.try_next().await? {
+            let hashes =
+                key_hashes(&columns.merged, &adapt(&batch, columns.of(side), &columns.merged)?)?;
+            for (nth, part) in (0..).zip(&mut parts) {
+                let is_own =
+                    hashes.iter().map(|hash| (hash >> (8 * splits)) % PARTITIONS as u128 == nth);
+                part[side as usize].push(selected(&batch, is_own.collect())?);
+                tables.spill(&mut part[side as usize]).await?;
+            }
+        }
+        for part in &mut parts {
+            tables.spill_now(&mut part[side as usize]).await?;
+        }
+    }
+    Ok(parts)
+}
+
+async fn candidates<'a>(
+    comparison: &'a Comparison<'a>,
+    partition: Option<&Partition>,
+) -> Result<Candidates<'a>, Error> {
     let mut found = Candidates {
         comparison,
         encoder: KeyEncoder::new(&comparison.columns.merged)?,
@@ -61,24 +148,30 @@ pub(super) async fn compare(
         differences: Vec::new(),
         rows: Vec::new(),
         budget: Budget::default(),
+        is_all: partition.is_some(),
     };
-    match (comparison.writes.has_any, comparison.writes.are_in_feed) {
-        (true, true) => comparison.scan_feed(|rows| found.add_keys(&rows)).await?,
+    match (comparison.writes.has_any && !found.is_all, comparison.writes.are_in_feed) {
+        (true, true) => {
+            comparison
+                .read(Side::Branch, comparison.feed().await?, |rows| found.add_keys(&rows))
+                .await?
+        }
         (true, false) => found.add_buckets(Side::Branch).await?,
         (false, _) => {}
     }
-    if comparison.affects_main() {
+    if comparison.affects_main() && !found.is_all {
         found.add_buckets(Side::Main).await?;
     }
-    if !found.keys.is_empty() || !found.differences.is_empty() {
-        // The base comes first, because the others are checked against it.
-        for side in [Side::Base, Side::Branch, Side::Main] {
-            if side != Side::Main || comparison.main.is_some() {
-                comparison.scan(side, |rows| found.add_rows(side, &rows)).await?;
-            }
+    if found.is_all || !found.keys.is_empty() || !found.differences.is_empty() {
+        for &side in sides(comparison) {
+            comparison
+                .read(side, rows_of(comparison, partition, side).await?, |rows| {
+                    found.add_rows(side, &rows)
+                })
+                .await?;
         }
     }
-    found.decide(report)
+    Ok(found)
 }
 
 fn bucket_of(key: &[u8]) -> usize {
@@ -119,7 +212,8 @@ impl Candidates<'_> {
     fn add_rows(&mut self, side: Side, rows: &Rows) -> Result<(), Error> {
         let mut keys = keys_of(&self.encoder, &rows.batch)?;
         let is_candidate = |key: &Vec<u8>| {
-            self.keys.contains_key(key)
+            self.is_all
+                || self.keys.contains_key(key)
                 || self.differences.iter().any(|sums| sums[bucket_of(key)] != 0)
         };
         let chosen = Vec::from_iter(keys.iter().map(is_candidate));
@@ -150,9 +244,9 @@ impl Candidates<'_> {
         Ok(())
     }
 
-    fn decide(self, report: &mut Report) -> Result<RowChanges, Error> {
+    async fn decide(self, report: &mut Report, changes: &mut RowChanges) -> Result<(), Error> {
         let Self { comparison, encoder, keys, rows, .. } = self;
-        let (mut changes, mut keys_read) = (RowChanges::default(), Vec::new());
+        let (tables, mut keys_read) = (&comparison.executor.tables, Vec::new());
         let mut choices = BTreeMap::new();
         for (key, Versions { rows: [base, branch, main], lost_column, .. }) in keys {
             let main = if comparison.main.is_some() { main } else { base };
@@ -196,12 +290,11 @@ impl Candidates<'_> {
             };
             changes.rows.push(chosen(false)?);
             changes.incomplete.push(chosen(true)?);
+            tables.spill(&mut changes.rows).await?;
+            tables.spill(&mut changes.incomplete).await?;
         }
-        changes.is_changed = !keys_read.is_empty();
-        Ok(RowChanges {
-            keys_read: Some(keys_read),
-            keys: choices.into_keys().collect(),
-            ..changes
-        })
+        changes.is_changed |= !keys_read.is_empty();
+        tables.extend_keys(changes.keys_read.get_or_insert_default(), &keys_read).await?;
+        tables.extend_keys(&mut changes.keys, &Vec::from_iter(choices.into_keys())).await
     }
 }

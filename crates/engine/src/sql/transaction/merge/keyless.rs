@@ -2,44 +2,72 @@
 //!
 //! Its rows cannot be named, so the branch either appends rows or replaces all of them.
 
-use alluvium_rows::{conform, slice_bytes};
+use alluvium_query::{HashJoin, Hashes, Pairing, Spool};
+use alluvium_rows::conform;
+use arrow::buffer::BooleanBuffer;
+use futures::TryStreamExt;
 
 use super::columns::Side;
 use super::diff::Report;
-use super::rows::{Budget, Comparison, Fingerprint, RowChanges, RowHash, Rows};
+use super::rows::{Comparison, Fingerprint, RowChanges, RowHash, Rows};
 use crate::error::Error;
+use crate::tables::write::key_list::KeyList;
+use crate::tables::write::spilling::{read_batches, select, sized};
 
-/// A multiset of row hashes.
-struct Unmatched {
-    /// Sorted.
-    hashes: Vec<u128>,
-    /// How many of each run of equal hashes have been taken, at its first position.
-    taken: Vec<usize>,
+/// The rows of one side, compared with those of the base.
+struct Difference {
+    rows: Spool,
+    is_new: BooleanBuffer,
+    /// Whether the base has a row that the side lacks.
+    is_replaced: bool,
+    base: Fingerprint,
 }
 
-impl Unmatched {
-    const ROW_BYTES: u64 = 24;
-
-    fn new(mut hashes: Vec<u128>) -> Self {
-        hashes.sort_unstable();
-        Self { taken: vec![0; hashes.len()], hashes }
+async fn difference(comparison: &Comparison<'_>, side: Side) -> Result<Difference, Error> {
+    let (tables, is_feed) =
+        (&comparison.executor.tables, side == Side::Branch && comparison.writes.are_in_feed);
+    let mut batches =
+        if is_feed { comparison.feed().await? } else { comparison.rows_of(side).await? };
+    let (mut rows, mut base) = (Spool::default(), Fingerprint::default());
+    while let Some(batch) = batches.try_next().await? {
+        rows.push(batch);
+        tables.spill(&mut rows).await?;
     }
-
-    /// Removes one occurrence of a hash. Returns whether there was one.
-    fn take(&mut self, hash: u128) -> bool {
-        let first = self.hashes.partition_point(|it| *it < hash);
-        let Some(taken) = self.taken.get_mut(first) else { return false };
-        let is_left = self.hashes.get(first + *taken) == Some(&hash) && self.hashes[first] == hash;
-        *taken += usize::from(is_left);
-        is_left
+    if is_feed {
+        return Ok(Difference {
+            is_new: BooleanBuffer::new_set(rows.len()),
+            rows,
+            is_replaced: false,
+            base,
+        });
     }
+    let (mut own, mut batches) = (Hashes::default(), read_batches(rows.clone()));
+    while let Some(part) = comparison.next(side, &mut batches).await? {
+        own.extend(part.hashes().iter().map(|it| it.as_on(side, comparison.columns)));
+        tables.spill(&mut own).await?;
+    }
+    let (mut join, mut batches) = (HashJoin::new(own), comparison.rows_of(Side::Base).await?);
+    while let Some(part) = comparison.next(Side::Base, &mut batches).await? {
+        for hash in part.hashes() {
+            base.add(hash.merged);
+            join.probe([hash.as_on(side, comparison.columns)]);
+        }
+        tables.spill(&mut join).await?;
+    }
+    let (is_old, is_kept) = sized(join.size(), move || join.finish(Pairing::OneToOne)).await?;
+    Ok(Difference {
+        rows,
+        is_new: !&is_old,
+        is_replaced: is_kept.count_set_bits() < is_kept.len(),
+        base,
+    })
 }
 
 pub(super) async fn compare(
     comparison: &Comparison<'_>,
     report: &mut Report,
 ) -> Result<RowChanges, Error> {
-    let mut changes = RowChanges { keys_read: Some(Vec::new()), ..RowChanges::default() };
+    let mut changes = RowChanges { keys_read: Some(KeyList::default()), ..RowChanges::default() };
     if comparison.writes.has_any {
         changes = compare_branch(comparison, report).await?;
     }
@@ -53,40 +81,21 @@ async fn compare_branch(
     comparison: &Comparison<'_>,
     report: &mut Report,
 ) -> Result<RowChanges, Error> {
-    let (columns, mut all, mut budget) = (comparison.columns, Vec::new(), Budget::default());
-    let keep = |rows: Rows| {
-        budget.take(slice_bytes(&rows.batch))?;
-        all.push(rows);
-        Ok(())
-    };
-    let (mut base, mut is_replaced) = (Fingerprint::default(), false);
-    let mut new = None;
-    if comparison.writes.are_in_feed {
-        comparison.scan_feed(keep).await?;
-    } else {
-        comparison.scan(Side::Branch, keep).await?;
-        let hashes = all.iter().flat_map(Rows::hashes).map(|it| it.as_on(Side::Branch, columns));
-        let new = new.insert(Unmatched::new(hashes.collect()));
-        let subtract = |rows: Rows| {
-            for hash in rows.hashes() {
-                base.add(hash.merged);
-                is_replaced |= !new.take(hash.as_on(Side::Branch, columns));
-            }
-            Ok(())
-        };
-        comparison.scan(Side::Base, subtract).await?;
-    }
-    let (mut branch, mut lost_column, mut rows) = (Fingerprint::default(), None, Vec::new());
-    for part in all {
+    let Difference { rows: all, is_new, is_replaced, base } =
+        difference(comparison, Side::Branch).await?;
+    let (columns, mut all, mut is_new) = (comparison.columns, read_batches(all), is_new.iter());
+    let (mut branch, mut lost_column, mut rows) = (Fingerprint::default(), None, Spool::default());
+    while let Some(part) = comparison.next(Side::Branch, &mut all).await? {
         let mut is_written = |hash: RowHash| {
             branch.add(hash.merged);
-            let is_new = new.as_mut().is_none_or(|new| new.take(hash.as_on(Side::Branch, columns)));
+            let is_new = is_new.next() == Some(true);
             lost_column = lost_column.or(hash.dropped.first().filter(|_| is_new).map(|it| it.0));
             is_new || is_replaced
         };
         let written = part.select(part.hashes().into_iter().map(&mut is_written).collect())?.batch;
         if 0 < written.num_rows() {
             rows.push(conform(&written, &columns.merged)?);
+            comparison.executor.tables.spill(&mut rows).await?;
         }
     }
     if let Some((reason, detail)) = lost_column.map(|column| comparison.lost_value(column)) {
@@ -97,8 +106,9 @@ async fn compare_branch(
     if is_replaced && !replaces_main(comparison, (base, branch), report).await? {
         return Ok(changes);
     }
-    report.summary.inserted = rows.iter().map(|rows| rows.num_rows() as u64).sum();
-    (changes.is_truncated, changes.keys_read) = (is_replaced, (!is_replaced).then(Vec::new));
+    report.summary.inserted = rows.len() as u64;
+    (changes.is_truncated, changes.keys_read) =
+        (is_replaced, (!is_replaced).then(KeyList::default));
     match !is_replaced && comparison.has_new_defaults && columns.unaltered == Some(Side::Branch) {
         true => changes.incomplete = rows,
         false => changes.rows = rows,
@@ -129,23 +139,15 @@ async fn replaces_main(
 
 /// Looks for new rows of the main branch that would lose a value, or lack a default.
 async fn check_main(comparison: &Comparison<'_>, report: &mut Report) -> Result<(), Error> {
-    let (columns, mut hashes, mut budget) = (comparison.columns, Vec::new(), Budget::default());
-    let collect = |rows: Rows| {
-        hashes.extend(rows.hashes().iter().map(|it| it.as_on(Side::Main, columns)));
-        budget.take(Unmatched::ROW_BYTES * rows.batch.num_rows() as u64)
-    };
-    comparison.scan(Side::Base, collect).await?;
-    let (mut base, mut has_new, mut lost_column) = (Unmatched::new(hashes), false, None);
-    let subtract = |rows: Rows| {
-        for hash in rows.hashes() {
-            if !base.take(hash.as_on(Side::Main, columns)) {
-                has_new = true;
-                lost_column = lost_column.or(hash.dropped.first().map(|it| it.0));
-            }
-        }
+    let Difference { rows, is_new, .. } = difference(comparison, Side::Main).await?;
+    let new = select(rows, is_new).await?;
+    let (has_new, mut lost_column) = (!new.is_empty(), None);
+    let search = |rows: Rows| {
+        lost_column =
+            lost_column.or(rows.hashes().iter().find_map(|hash| Some(hash.dropped.first()?.0)));
         Ok(())
     };
-    comparison.scan(Side::Main, subtract).await?;
+    comparison.read(Side::Main, read_batches(new), search).await?;
     if let Some((reason, detail)) = lost_column.map(|column| comparison.lost_value(column)) {
         report.conflict(reason, detail);
     } else if has_new && comparison.has_new_defaults {

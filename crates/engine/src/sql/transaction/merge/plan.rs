@@ -13,8 +13,9 @@ use alluvium_state_machine::record::{BaseRecord, BranchRecord};
 use alluvium_state_machine::{OnBranch, Preview, Previewed, Table, View, ViewError};
 use alluvium_types::{
     CatalogChange, CatalogFault, DatasetKey, DatasetName, Definition, Drop, Evolve, LogIndex,
-    NewIndex, Object, PolicySetting, Rejection, Schema, SchemaVersion, Step,
+    NewIndex, Object, PolicySetting, Rejection, Schema, Step,
 };
+use futures::TryStreamExt;
 
 use super::columns::{Columns, changes_for_main, field_of};
 use super::diff::{BranchDiff, Report};
@@ -25,6 +26,7 @@ use crate::error::Error;
 use crate::log::targets::Target;
 use crate::sql::intake::Intake;
 use crate::sql::query::SqlExecutor;
+use crate::tables::write::spilling::read_batches;
 
 /// What a merge does to the main branch. It is complete only if the diff has no conflict.
 pub(super) struct Plan {
@@ -42,9 +44,8 @@ pub(super) struct Plan {
 }
 
 pub(super) struct TableRows {
-    pub(super) dataset: DatasetKey,
-    /// Its schema after the merge.
-    pub(super) schema_version: SchemaVersion,
+    /// The table after the merge.
+    pub(super) target: Target,
     pub(super) changes: RowChanges,
 }
 
@@ -268,11 +269,7 @@ impl<'a> Planner<'a> {
         self.complete_rows(&merged, &columns, &mut changes).await?;
         // Any write of the main branch may need a new default, or lose a value.
         changes.keys_read.take_if(|_| is_evolved);
-        self.rows.push(TableRows {
-            dataset,
-            schema_version: merged.record.schema_version,
-            changes,
-        });
+        self.rows.push(TableRows { target: merged, changes });
         self.redefined.extend((is_renamed || steps_before < self.steps.len()).then_some(dataset));
         Ok(Some(report))
     }
@@ -338,7 +335,6 @@ impl<'a> Planner<'a> {
         columns: &Columns,
         changes: &mut RowChanges,
     ) -> Result<(), Error> {
-        changes.incomplete.retain(|rows| 0 < rows.num_rows());
         if changes.incomplete.is_empty() {
             return Ok(());
         }
@@ -348,10 +344,12 @@ impl<'a> Planner<'a> {
         (pending.catalog, pending.now_ms) =
             (Arc::new(self.preview.clone()), Some(cx.clock.wall_ms()));
         let intake = Intake::new(table, &names, (cx.view(), &pending))?;
-        for rows in std::mem::take(&mut changes.incomplete) {
+        let mut incomplete = read_batches(std::mem::take(&mut changes.incomplete));
+        while let Some(rows) = incomplete.try_next().await? {
             let given = rows.project(&positions).map_err(alluvium_rows::Error::from)?;
             let rows = Box::pin(self.executor.complete_rows(&intake, &given)).await?;
             changes.rows.push(alluvium_rows::conform(&rows, &table.schema)?);
+            self.executor.tables.spill(&mut changes.rows).await?;
         }
         Ok(())
     }

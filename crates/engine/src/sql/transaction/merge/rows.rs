@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use alluvium_parquet::row_hashes;
-use alluvium_query::{CHANGE_COLUMN, CHANGE_INDEX_COLUMN, Scan, Statement};
+use alluvium_query::{CHANGE_COLUMN, CHANGE_INDEX_COLUMN, Scan, Spool, Statement};
 use alluvium_rows::{KeyEncoder, adapt, conform, slice_bytes};
 use alluvium_state_machine::catalog::{self, TableChange};
 use alluvium_types::{DatasetKey, Field, LogIndex, Schema};
@@ -16,7 +16,9 @@ use super::columns::{Columns, Side};
 use crate::api::SqlOptions;
 use crate::error::Error;
 use crate::sql::query::SqlExecutor;
+use crate::sql::transaction::buffer::Batches;
 use crate::sql::transaction::check_bytes;
+use crate::tables::write::key_list::KeyList;
 
 /// What a merge does to the rows of a table of the main branch.
 #[derive(Default)]
@@ -24,13 +26,13 @@ pub(super) struct RowChanges {
     /// Whether the branch has other rows than the base, even if the main branch has them too.
     pub(super) is_changed: bool,
     /// The keys of the main branch that the result depends on; `None` for the whole table.
-    pub(super) keys_read: Option<Vec<Vec<u8>>>,
+    pub(super) keys_read: Option<KeyList>,
     pub(super) is_truncated: bool,
-    /// The keys whose rows are replaced, ascending.
-    pub(super) keys: Vec<Vec<u8>>,
-    pub(super) rows: Vec<RecordBatch>,
+    /// The keys whose rows are replaced.
+    pub(super) keys: KeyList,
+    pub(super) rows: Spool,
     /// More rows, which have yet to get the defaults of the columns that the other side added.
-    pub(super) incomplete: Vec<RecordBatch>,
+    pub(super) incomplete: Spool,
 }
 
 /// The number of some rows and the sum of their hashes.
@@ -111,7 +113,7 @@ pub(super) struct Budget(u64);
 
 impl Budget {
     pub(super) fn take(&mut self, bytes: u64) -> Result<(), Error> {
-        self.0 = check_bytes(self.0 + bytes)?;
+        self.0 = check_bytes("merge of a table (in bytes)", self.0 + bytes)?;
         Ok(())
     }
 
@@ -160,7 +162,7 @@ impl Writes {
                 TableChange::Delete(_) | TableChange::File(_) | TableChange::Delta(_) => {
                     writes.has_any = true;
                 }
-                TableChange::Truncate | TableChange::Remove(_) => {
+                TableChange::Truncate | TableChange::Remove(_) | TableChange::Rewrite { .. } => {
                     (writes.has_any, writes.are_in_feed) = (true, false);
                 }
             }
@@ -199,58 +201,71 @@ impl Comparison<'_> {
         (reason, Some(self.columns.dropped(Side::Base)[column].name.clone()))
     }
 
-    /// Reads all rows of a side.
-    pub(super) async fn scan(
-        &self,
-        side: Side,
-        mut each: impl FnMut(Rows) -> Result<(), Error> + Send,
-    ) -> Result<(), Error> {
+    /// Returns all rows of a side, in its own columns.
+    pub(super) async fn rows_of(&self, side: Side) -> Result<Batches, Error> {
         let (table, at) = match side {
             Side::Base => (self.branch, self.base),
             Side::Branch => (self.branch, self.at),
             Side::Main => (self.main.expect("an unchanged table is not read"), self.at),
         };
-        let query = Scan::as_of(table, at).all();
-        let erased = &self.writes.erased;
-        if side != Side::Base || erased.is_empty() {
-            return self.read(side, &query, each).await;
-        }
-        let encoder = KeyEncoder::new(&self.columns.merged)?;
-        let without_erased = |rows: Rows| {
-            let keys = keys_of(&encoder, &rows.batch)?;
-            each(rows.select(keys.iter().map(|key| !erased.contains(key)).collect())?)
-        };
-        self.read(side, &query, without_erased).await
+        self.run(&Scan::as_of(table, at).all()).await
     }
 
-    /// Reads the rows that the branch has inserted or deleted. See [`Writes::are_in_feed`].
-    pub(super) async fn scan_feed(
-        &self,
-        each: impl FnMut(Rows) -> Result<(), Error> + Send,
-    ) -> Result<(), Error> {
-        let query = Scan::of_changes(self.branch, self.base)
-            .having(CHANGE_COLUMN, &["insert", "delete"])
-            .all();
-        self.read(Side::Branch, &query, each).await
+    /// Returns the rows that the branch has inserted or deleted. See [`Writes::are_in_feed`].
+    pub(super) async fn feed(&self) -> Result<Batches, Error> {
+        self.run(
+            &Scan::of_changes(self.branch, self.base)
+                .having(CHANGE_COLUMN, &["insert", "delete"])
+                .all(),
+        )
+        .await
     }
 
-    async fn read(
+    async fn run(&self, query: &Statement) -> Result<Batches, Error> {
+        let options = SqlOptions { local: true, ..SqlOptions::default() };
+        Ok(self.executor.sql_at(query, self.at, options, &Arc::default()).await?.boxed())
+    }
+
+    /// Returns the next rows of a side in the merged columns.
+    pub(super) async fn next(
         &self,
         side: Side,
-        query: &Statement,
+        batches: &mut Batches,
+    ) -> Result<Option<Rows>, Error> {
+        let Some(batch) = batches.next().await.transpose()? else { return Ok(None) };
+        let (own, erased) = (self.columns.of(side), &self.writes.erased);
+        let alone = |field: &Field| {
+            adapt(&batch, own, &Schema { fields: vec![field.clone()], key_columns: Vec::new() })
+        };
+        let dropped =
+            self.columns.dropped(side).into_iter().map(alone).collect::<Result<_, _>>()?;
+        let rows = Rows { batch: adapt(&batch, own, &self.columns.merged)?, dropped };
+        if side != Side::Base || erased.is_empty() {
+            return Ok(Some(rows));
+        }
+        let keys = keys_of(&KeyEncoder::new(&self.columns.merged)?, &rows.batch)?;
+        rows.select(keys.iter().map(|key| !erased.contains(key)).collect()).map(Some)
+    }
+
+    /// Reads rows of a side.
+    pub(super) async fn read(
+        &self,
+        side: Side,
+        mut batches: Batches,
         mut each: impl FnMut(Rows) -> Result<(), Error> + Send,
     ) -> Result<(), Error> {
-        let alone = |field: &Field| Schema { fields: vec![field.clone()], key_columns: Vec::new() };
-        let dropped = Vec::from_iter(self.columns.dropped(side).into_iter().map(alone));
-        let (own, options) =
-            (self.columns.of(side), SqlOptions { local: true, ..SqlOptions::default() });
-        let mut output = self.executor.sql_at(query, self.at, options, &Arc::default()).await?;
-        while let Some(batch) = output.next().await {
-            let batch = batch?;
-            let dropped = dropped.iter().map(|column| adapt(&batch, own, column));
-            let dropped = dropped.collect::<Result<_, _>>()?;
-            each(Rows { batch: adapt(&batch, own, &self.columns.merged)?, dropped })?;
+        while let Some(rows) = self.next(side, &mut batches).await? {
+            each(rows)?;
         }
         Ok(())
+    }
+
+    /// Reads all rows of a side.
+    pub(super) async fn scan(
+        &self,
+        side: Side,
+        each: impl FnMut(Rows) -> Result<(), Error> + Send,
+    ) -> Result<(), Error> {
+        self.read(side, self.rows_of(side).await?, each).await
     }
 }

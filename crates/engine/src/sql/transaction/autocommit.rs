@@ -1,0 +1,237 @@
+//! A statement outside a transaction: a transaction of its own, which runs again after a conflict.
+
+use std::collections::BTreeSet;
+
+use alluvium_query::{CatalogStatement, Change, IndexStatement, Statement};
+use alluvium_state_machine::predicate_hash;
+use alluvium_types::limits::UNCHANGED_KEYS_MAX;
+use alluvium_types::{DatasetKey, LogIndex, Outcome, Rejection};
+
+use super::Isolation;
+use crate::api::{Caller, Written};
+use crate::error::Error;
+use crate::log::sessions::sequence_conflict;
+use crate::sql::execute::Executed;
+use crate::sql::intake::is_temporary;
+use crate::sql::query::SqlExecutor;
+use crate::sql::transaction::Transaction;
+use crate::sql::transaction::returning::Returned;
+use crate::tables::write::key_list::KeyList;
+use crate::tables::write::read_set::ReadSet;
+use crate::tables::write::table_write::TableWrite;
+use crate::tables::write::{WriteSet, is_new};
+
+/// How often a statement runs. A long run counts as several.
+const TRIES_MAX: u32 = 32;
+const TRIES_OF_LONG: u32 = 8;
+const LONG_NS: u64 = 10_000_000_000;
+/// The conflicts after which a statement that depends on a whole table asks for priority.
+const CONFLICTS_BEFORE_PRIORITY: u32 = 3;
+
+pub(crate) type Accepts<'a> = &'a (dyn Fn(&Returned) -> Result<(), Error> + Send + Sync);
+
+/// The state of a transaction that runs one statement.
+#[derive(Debug, Default)]
+pub(super) struct Autocommit {
+    /// The rows that are in the log already.
+    pub(super) staged: Option<TableWrite>,
+    /// The tables that it has read, with the keys unless it scanned.
+    pub(super) reads: Vec<(DatasetKey, Option<KeyList>)>,
+    /// How many earlier runs have met a concurrent write.
+    pub(super) conflicts: u32,
+}
+
+/// An analyzed statement.
+pub(crate) struct Analyzed {
+    pub(crate) at: LogIndex,
+    pub(crate) change: Change,
+    /// See [`super::define::schemas_for`].
+    pub(crate) schemas: BTreeSet<String>,
+}
+
+/// Returns the table of a DML statement.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the others are not DML of one table")]
+pub(super) fn changed_table(change: &Change) -> Option<&str> {
+    match change {
+        Change::Insert(new) => Some(&new.name),
+        Change::Modify(change) => Some(&change.name),
+        _ => None,
+    }
+}
+
+impl Analyzed {
+    /// Returns whether one command cannot express the statement.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the others are single commands")]
+    pub(crate) fn needs_transaction(&self, caller: &Caller) -> bool {
+        let is_in_schema = |name: &str| {
+            caller.expected_index.is_none()
+                && name.split_once('.').is_some_and(|it| self.schemas.contains(it.0))
+        };
+        match &self.change {
+            Change::Modify(_) | Change::Define(_) | Change::With(_) => true,
+            Change::Insert(new) => {
+                !new.is_literal || new.returning.is_some() || is_temporary(&new.name)
+            }
+            Change::Create(table) | Change::CreateWith(table, _) => {
+                is_temporary(&table.name) || is_in_schema(&table.name)
+            }
+            Change::PutView { name, .. } => is_in_schema(name),
+            Change::Drop { name: Some(name) }
+            | Change::DropView { name: Some(name) }
+            | Change::Alter { name: Some(name), .. }
+            | Change::Catalog(CatalogStatement::DropAndPurge(name))
+            | Change::Index(IndexStatement::Create { table: name, .. }) => is_temporary(name),
+            _ => false,
+        }
+    }
+}
+
+/// Returns whether the statement can have another result when it runs again. An earlier attempt
+/// with its sequence number may have committed meanwhile.
+fn is_race(caller: &Caller, rejection: &Rejection) -> bool {
+    let is_conflict =
+        matches!(rejection, Rejection::ExpectedIndex { .. } | Rejection::SchemaVersion { .. });
+    (is_conflict && caller.expected_index.is_none())
+        || matches!(rejection, Rejection::SequenceConflict { .. })
+}
+
+impl SqlExecutor {
+    pub(crate) async fn autocommit(
+        &self,
+        caller: &Caller,
+        (sql, mut analyzed): (&Statement, Analyzed),
+        accepts: Accepts<'_>,
+    ) -> Result<Executed, Error> {
+        let (mut conflicts, mut turn, mut held, mut reads) =
+            (0, None, Vec::new(), ReadSet::default());
+        loop {
+            let Analyzed { at, change, schemas } = analyzed;
+            if let Some(first) = self.replay(caller, &change).await? {
+                return Ok(first);
+            }
+            let anytime = Caller { expected_index: None, ..caller.clone() };
+            let mut transaction =
+                self.begin_at(anytime, Isolation::Snapshot, at).await?.implicit(true);
+            let can_restart = conflicts == 0 && caller.expected_index.is_none();
+            transaction.reads = ReadSet { at, can_restart, ..std::mem::take(&mut reads) };
+            (transaction.alone, transaction.schemas) =
+                (Some(Autocommit { conflicts, ..Autocommit::default() }), schemas);
+            transaction.activity.start(sql.clone());
+            for (dataset, is_large) in held {
+                transaction.hold(dataset, is_large).await?;
+            }
+            let (table, begun_ns) =
+                (changed_table(&change).map(str::to_owned), self.cx.clock.monotonic_ns());
+            let done = Box::pin(transaction.run_alone(caller, change, accepts)).await;
+            let is_long = begun_ns + LONG_NS < self.cx.clock.monotonic_ns();
+            match done.map_err(|error| error.overtaken_at(at)) {
+                Err(Error::Overtaken { .. }) => {}
+                Err(Error::Rejected(it)) if is_race(caller, &it) => {
+                    conflicts += if is_long { TRIES_OF_LONG } else { 1 }
+                }
+                done => return done,
+            }
+            if TRIES_MAX <= conflicts {
+                return Err(Error::Contended { tries: TRIES_MAX });
+            }
+            held =
+                transaction.activity.holds.iter().map(|(table, hold)| (*table, hold.1)).collect();
+            let table = table.and_then(|name| transaction.target(&name).ok());
+            let ReadSet { tables, overtaken, priority, .. } =
+                std::mem::take(&mut transaction.reads);
+            drop(transaction);
+            reads.priority = priority;
+            // The statements of this node that have conflicted run one after the other.
+            if let Some(table) = table.filter(|_| turn.is_none() && !is_long) {
+                turn = Some(self.tables.key_locks.lock(table.record.dataset, &[]).await);
+            }
+            if CONFLICTS_BEFORE_PRIORITY <= conflicts && !is_long {
+                for dataset in Vec::from_iter(tables.into_keys().chain(overtaken)) {
+                    reads.request_priority(&self.tables, caller, dataset).await?;
+                }
+            }
+            analyzed = self.analyze(sql).await?;
+        }
+    }
+
+    /// Returns the result of a sequence number that has been used. The statement would read other
+    /// rows now.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "few statements and outcomes get here")]
+    async fn replay(&self, caller: &Caller, change: &Change) -> Result<Option<Executed>, Error> {
+        let refused =
+            |what: &str| Err(alluvium_query::Error::NotSupported { what: what.to_owned() }.into());
+        if caller.session.is_some()
+            && (change.returning().is_some() || matches!(change, Change::With(_)))
+        {
+            return refused("RETURNING with a session ID and sequence number");
+        }
+        if caller.expected_index.is_some() && changed_table(change).is_none() {
+            return refused("an expected index with this statement");
+        }
+        let Some(first) = self.proposer.recorded_here(caller)? else { return Ok(None) };
+        let (statement, predicate) = match change {
+            Change::Insert(_) => ("INSERT", None),
+            Change::Modify(change) => (change.statement, change.predicate.as_ref()),
+            Change::Define(ddl) => (ddl.statement, None),
+            Change::PutView { .. } => ("CREATE VIEW", None),
+            _ => ("CREATE TABLE", None),
+        };
+        let count = match (first.response.outcome, changed_table(change), predicate) {
+            (Outcome::Rejected(rejection), ..) => {
+                return Err(self.proposer.name_dropped(Error::Rejected(rejection)));
+            }
+            (Outcome::Upserted { rows }, ..) | (Outcome::Appended { rows }, Some(_), None) => rows,
+            (Outcome::Tombstoned { keys }, Some(table), Some(predicate)) => {
+                let dataset = self.proposer.target(table).await?.record.dataset;
+                if first.payload_hash != predicate_hash(dataset, predicate) {
+                    return Err(sequence_conflict(caller));
+                }
+                keys
+            }
+            _ => return Err(sequence_conflict(caller)),
+        };
+        Ok(Some(Executed::of(statement, &Written { index: first.response.index, count })))
+    }
+}
+
+impl Transaction {
+    async fn run_alone(
+        &mut self,
+        caller: &Caller,
+        change: Change,
+        accepts: Accepts<'_>,
+    ) -> Result<Executed, Error> {
+        let table = changed_table(&change).map(|name| self.writable(name)).transpose()?;
+        let table = table.map(|it| it.record.dataset).filter(|it| !is_new(*it));
+        if let Some((dataset, expected)) = table.zip(caller.expected_index) {
+            // The log checks it again, but is not asked when there is nothing to write.
+            self.executor.proposer.check_unchanged(caller, dataset)?;
+            self.reads.tables.insert(dataset, expected);
+        }
+        let replaces = if let Change::Insert(new) = &change { Some(new.replaces) } else { None };
+        let is_plain = matches!(&change, Change::Modify(it) if it.is_plain);
+        let done = Box::pin(self.change(change)).await?;
+        done.rows.iter().try_for_each(accepts)?;
+        // A small plain statement is serializable. A large one would never commit on a busy table.
+        let is_serializable = is_plain
+            && (1..=UNCHANGED_KEYS_MAX as u64).contains(&done.count)
+            && self.activity.holds.is_empty();
+        let mut reads =
+            self.alone.as_mut().map(|it| std::mem::take(&mut it.reads)).unwrap_or_default();
+        reads.retain(|(dataset, _)| table == Some(*dataset));
+        let is_blind = replaces.is_some_and(|replaces| !replaces || reads.is_empty())
+            && self.reads.keys.is_empty();
+        for (dataset, keys) in reads.into_iter().filter(|_| is_serializable) {
+            match keys {
+                Some(keys) => self.depend_on_keys(dataset, &keys).await?,
+                None => self.depend_on(dataset)?,
+            }
+        }
+        // After a conflict, only a transaction can use its sequence number again.
+        let is_plain =
+            is_blind || is_serializable || (is_plain && !self.executor.proposer.can_reserve()?);
+        let write =
+            WriteSet { count: caller.session.map(|_| done.count), is_plain, ..WriteSet::default() };
+        Ok(Executed { index: self.finish(write).await?, ..done })
+    }
+}
