@@ -61,8 +61,10 @@ impl Question {
             Self::Totals => {
                 format!("SELECT count(*), sum(amount), min(amount), max(amount) FROM {table}")
             }
+            // An append that an upsert has overtaken duplicates an id.
             Self::Range { low, high } => format!(
-                "SELECT id, part, amount FROM {table} WHERE amount BETWEEN {low} AND {high} ORDER BY id"
+                "SELECT id, part, amount FROM {table} WHERE amount BETWEEN {low} AND {high} \
+                 ORDER BY id, part, amount"
             ),
             Self::Groups { from } => format!(
                 "SELECT part, count(*), sum(amount) FROM {table} WHERE id >= {from} GROUP BY part \
