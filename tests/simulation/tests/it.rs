@@ -73,3 +73,14 @@ fn clones_and_erasures_keep_the_other_rows_and_the_files_that_they_share() {
     }
     assert!(5 < clones && 0 < rewritten, "only {clones} clones and {rewritten} rewritten files");
 }
+
+#[test]
+fn large_writes_take_effect_whole_or_not_at_all() {
+    let mut commits = 0;
+    for seed in [30, 190, 350] {
+        let outcome = run(Plan::from_seed(seed), false);
+        assert_eq!(outcome.violation, None, "cargo xtask sim --seed {seed}");
+        commits += outcome.counts["lake: large writes"];
+    }
+    assert!(20 < commits, "only {commits} commits");
+}

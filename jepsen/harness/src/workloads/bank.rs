@@ -17,11 +17,14 @@ use crate::recorder::{Ending, Told};
 use crate::stage::{Client, harmless};
 use crate::workloads::sets::signed;
 
+mod audited;
+
 pub(crate) const PREFIX: &str = "w4";
 pub(crate) const TRAVEL: &str = "w4travel";
 const COLUMNS: [&str; 2] = ["account", "balance"];
 const ACCOUNTS: u64 = 6;
 const EACH: i64 = 100;
+const SPILLS_ONE_IN: u64 = 16;
 
 #[derive(Debug, Default)]
 pub(crate) struct Shared {
@@ -72,6 +75,13 @@ async fn transfer(client: &mut Client<'_>, name: &str) -> Ending {
     let (lake, write) = (client.lake(), client.write(name));
     let tag = Some(write.tag.clone());
     let call = Call::Transfer { from, to, amount };
+    if lake.postgres().is_some() && client.prng.one_in(3) {
+        let receipt = (client.prng.next_u64(), client.prng.one_in(SPILLS_ONE_IN));
+        return client
+            .call(name, call, None, audited::transfer(&lake, name, (from, to, amount), receipt))
+            .await
+            .0;
+    }
     match client.prng.one_in(2) {
         true => client.call(name, call, tag, moved(&lake, write, (from, to, amount))).await.0,
         // After a conflict the server runs it again, so its tag can be in the log several times.

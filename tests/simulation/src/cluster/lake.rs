@@ -33,6 +33,7 @@ mod clones;
 mod erasure;
 mod errands;
 mod keyed;
+mod large;
 mod reading;
 mod spoils;
 
@@ -57,6 +58,7 @@ pub(super) struct Lake {
     /// Whether those writes conflict by key.
     is_keyed: bool,
     has_clones: bool,
+    has_large_writes: bool,
     spoiled: Option<Spoiled>,
     /// Who reads now, as of which index, by numbers.
     reads: BTreeMap<u64, (Process, LogIndex)>,
@@ -130,6 +132,7 @@ impl Lake {
                 written: 0,
                 is_keyed: seed % 40 == 7,
                 has_clones: matches!(seed % 80, 46 | 54),
+                has_large_writes: seed % 40 == 30,
                 spoiled: None,
                 reads: BTreeMap::new(),
                 read: 0,
@@ -297,7 +300,7 @@ impl Cluster {
         let slow_one_in = if lake.prng.one_in(2) { 0 } else { 40 };
         lake.common.set_faults(rates, slow_one_in);
         lake.common.break_uploads(self.plan.is_worn);
-        let has_clones = lake.has_clones;
+        let (has_clones, has_large_writes) = (lake.has_clones, lake.has_large_writes);
         for errand in [Errand::Write, Errand::Tend, Errand::Read, Errand::Spoil] {
             self.errand_within(500_000, errand);
         }
@@ -307,6 +310,9 @@ impl Cluster {
         }
         if self.plan.is_restless {
             self.errand_within(1_000_000, Errand::Move);
+        }
+        if has_large_writes {
+            self.errand_within(200_000, Errand::Large);
         }
         if has_clones {
             self.errand_within(200_000, Errand::Catalog);
@@ -377,6 +383,9 @@ impl Cluster {
         let model = &lake.judge.model;
         let history = [("lake: clones", model.clones), ("lake: rewritten files", model.rewritten)];
         self.trace.counts.extend(history.into_iter().filter(|_| lake.has_clones));
+        self.trace
+            .counts
+            .extend(lake.has_large_writes.then_some(("lake: large writes", model.transactions)));
         let injected = [
             ("bucket: call without effect", faults.without_effect),
             ("bucket: lost reply", faults.lost_replies),

@@ -12,14 +12,15 @@ use alluvium_state_machine::{
 };
 use alluvium_types::{
     CatalogChange, Command, DatasetId, DatasetKey, DatasetName, Drop, Entry, EntryKind, Envelope,
-    ErasureChange, FileId, Incarnation, Keep, KeepChange, KeyBlock, KeySet, LogIndex, NodeId,
-    Outcome, RowSource, Stage, UploadId,
+    ErasureChange, FileId, Incarnation, Keep, KeepChange, KeyBlock, KeySet, LogIndex, Maintenance,
+    NodeId, Outcome, RowSource, Stage, UploadId,
 };
 use bytes::Bytes;
 
 use super::Life;
 
 mod erasure;
+mod transaction;
 
 /// A row with its index.
 pub(crate) type Placed = (u64, Row);
@@ -29,8 +30,10 @@ pub(crate) type Placed = (u64, Row);
 struct History {
     rows: Vec<(u64, Bytes)>,
     tombstones: Vec<(u64, Vec<u8>)>,
-    /// The indexes whose rows a clone got in files. They can be within the range of its first seal.
+    /// The indexes whose rows a clone or a load got in files. They can be within the range of a seal.
     shared: BTreeSet<u64>,
+    /// The indexes at which each row of a transaction is visible.
+    spans: BTreeMap<Bytes, std::ops::Range<u64>>,
     /// Where it was dropped.
     ended: Option<u64>,
 }
@@ -50,6 +53,8 @@ pub(crate) struct Model {
     pub(crate) keyed: u64,
     /// Tables that were created as clones.
     pub(crate) clones: u64,
+    /// Transactions that were accepted.
+    pub(crate) transactions: u64,
     /// Files that an erasure has replaced.
     pub(crate) rewritten: u64,
     /// The keys of each erasure.
@@ -160,6 +165,7 @@ impl Model {
                 let history = self.datasets.entry(tombstone.dataset).or_default();
                 history.tombstones.extend(keys.iter().map(|key| (index, key.to_vec())));
             }
+            Command::Transaction(transaction) => self.commit(index, &transaction.steps),
             Command::Erasure(change) if change.is_begin() => self.begin_erasure(index, body),
             Command::Catalog(CatalogChange::Clone { source, name, .. }) => {
                 self.copy(*source, name, index);
@@ -196,6 +202,10 @@ impl Model {
             Command::Append(append) => append.dataset,
             Command::Upsert(upsert) => upsert.dataset,
             Command::Seal(seal) => seal.dataset,
+            Command::Transaction(_) => command.added_rows()[0].0,
+            Command::Maintenance(
+                Maintenance::SealUpload { dataset, .. } | Maintenance::Hold { dataset, .. },
+            ) => *dataset,
             Command::Compact(compact) => compact.dataset,
             Command::Catalog(CatalogChange::Trash { dataset, .. })
             | Command::Erasure(ErasureChange::Rewrite { dataset, .. }) => *dataset,
@@ -216,7 +226,11 @@ impl Model {
                 rows.filter(|row| !self.is_erased_by(*erasure, row)).cloned().collect()
             }
             FileContent::Shared { .. } => unreachable!("no entry plans a shared file"),
-            FileContent::Load { .. } => unreachable!("no client of the simulator seals an upload"),
+            FileContent::Load { upload, first_part, entries } => {
+                let parts =
+                    self.staged[&(dataset, *upload)].range(first_part..).take(entries.len());
+                parts.map(|(_, row)| (index, row.clone())).collect()
+            }
             FileContent::Compaction { inputs, cutoff } => {
                 let inputs = inputs.iter().filter_map(|input| self.files.get(&(dataset, *input)));
                 let rows = inputs.flatten().filter(|row| !self.is_hidden(dataset, row, cutoff.0));
@@ -287,6 +301,9 @@ impl Model {
     pub(crate) fn visible(&self, dataset: DatasetKey, at: u64) -> BTreeSet<Placed> {
         let rows = self.datasets.get(&dataset).into_iter().flat_map(|history| history.rows.iter());
         let seen = rows.filter(|row| row.0 <= at && !self.is_hidden(dataset, row, at));
+        let seen = seen.filter(|(_, row)| {
+            self.datasets[&dataset].spans.get(row).is_none_or(|span| span.contains(&at))
+        });
         seen.filter_map(|(index, row)| Some((*index, Row::parse(row)?))).collect()
     }
 }

@@ -47,6 +47,8 @@ pub(in crate::cluster) enum Errand {
     Move,
     /// A table is cloned, dropped or brought back.
     Catalog,
+    /// A write of several entries begins.
+    Large,
 }
 
 impl Cluster {
@@ -60,10 +62,11 @@ impl Cluster {
             Errand::Spoil => self.spoil(),
             Errand::Move => self.move_somewhere(),
             Errand::Catalog => self.change_catalog(),
+            Errand::Large => self.write_large(),
         }
         let most_us = match errand {
             Errand::Write => 60_000,
-            Errand::Tend => 400_000,
+            Errand::Large | Errand::Tend => 400_000,
             Errand::Catalog => 200_000,
             Errand::Read => 600_000,
             Errand::Spoil | Errand::Move => 2_000_000,
@@ -80,7 +83,7 @@ impl Cluster {
         });
     }
 
-    fn leading_node(&self) -> Option<(Process, SimulatedReplica)> {
+    pub(super) fn leading_node(&self) -> Option<(Process, SimulatedReplica)> {
         let (process, _) = self.leader()?;
         Some((process, self.lake.as_ref()?.node(process)?.clone()))
     }
@@ -96,7 +99,7 @@ impl Cluster {
         let Some(store) = self.leading_store() else { return };
         let Some(lake) = &mut self.lake else { return };
         let Some(dataset) = dataset_of(&store, NAME) else {
-            let command = register(&mut lake.prng);
+            let command = Command::Register(table(NAME, &mut lake.prng));
             return self.have_done(command, Vec::new());
         };
         let tables = if lake.has_clones { keyed_tables(&store) } else { Vec::new() };
@@ -247,12 +250,12 @@ impl Lake {
     }
 }
 
-fn dataset_of(store: &MemoryStore, name: &str) -> Option<DatasetRecord> {
+pub(super) fn dataset_of(store: &MemoryStore, name: &str) -> Option<DatasetRecord> {
     let name = name.parse().expect("a legal name");
     catalog::find(store, &name, LogIndex::MAX).expect("a store in memory has no faults")
 }
 
-fn register(prng: &mut Prng) -> Command {
+pub(super) fn table(name: &str, prng: &mut Prng) -> Register {
     let key = Field {
         id: FieldId(0),
         name: "id".to_owned(),
@@ -260,12 +263,12 @@ fn register(prng: &mut Prng) -> Command {
         nullable: false,
     };
     let bucket = if prng.one_in(3) { super::COMMON } else { DEFAULT_BUCKET };
-    Command::Register(Register {
-        name: NAME.parse().expect("a legal name"),
+    Register {
+        name: name.parse().expect("a legal name"),
         schema: Schema { fields: vec![key], key_columns: vec!["id".to_owned()] },
         bucket: bucket.to_owned(),
         options: DatasetOptions { seal_rows: SEAL_ROWS, ..DatasetOptions::standard() },
-    })
+    }
 }
 
 fn upsert(dataset: DatasetKey, number: u64, prng: &mut Prng) -> (Command, Vec<u8>) {

@@ -1,0 +1,160 @@
+//! Large writes, in the runs that have them: reserved tables, and rewrites of files (ADR 0069).
+//!
+//! A fault can end one after any of its entries, which leaves its upload behind.
+
+use std::time::Duration;
+
+use alluvium_simulated_engine::{Caller, Error, SimulatedReplica};
+use alluvium_simulated_rows::Row;
+use alluvium_simulated_runtime::time;
+use alluvium_state_machine::catalog;
+use alluvium_types::codec::IDENTITY_FORMAT;
+use alluvium_types::{
+    Append, Command, DatasetKey, Definition, FieldId, HoldKind, LogIndex, Maintenance, Object,
+    Outcome, Property, Register, Reservation, RowSource, SchemaVersion, Stage, StageContent, Step,
+    Transaction, UploadId,
+};
+
+use super::clones::NO_FAULT;
+use super::errands::{WRITER, dataset_of, table};
+use crate::cluster::Cluster;
+
+const TABLES: u64 = 4;
+/// Parts of one row each. All but the last are sealed.
+const PARTS: u32 = 4;
+
+struct Write {
+    node: SimulatedReplica,
+    /// That of its first row.
+    number: u64,
+    /// The time that its file has before the commit.
+    pause: Duration,
+    commits: bool,
+}
+
+impl Cluster {
+    pub(super) fn write_large(&mut self) {
+        let (Some(store), Some((process, node))) = (self.leading_store(), self.leading_node())
+        else {
+            return;
+        };
+        if catalog::format(store.as_ref()).expect(NO_FAULT) < IDENTITY_FORMAT {
+            return self.raise_format(IDENTITY_FORMAT);
+        }
+        let Some(lake) = &mut self.lake else { return };
+        let (pause, commits) = (Duration::from_millis(lake.prng.below(400)), !lake.prng.one_in(4));
+        let write = Write { node, number: lake.written + 1, pause, commits };
+        lake.written += u64::from(PARTS);
+        let name = format!("built{}", lake.prng.below(TABLES));
+        let Some(dataset) = dataset_of(&store, &name).map(|it| it.dataset) else {
+            let table = table(&name, &mut lake.prng);
+            self.world.spawn(process, async move { drop(Box::pin(write.create(table)).await) });
+            return;
+        };
+        let mut files =
+            catalog::current_files(store.as_ref(), dataset, LogIndex::MAX).expect(NO_FAULT);
+        files.retain(|file| file.is_live() && lake.prng.one_in(3));
+        let steps = vec![
+            Step::CopyOnWrite(dataset),
+            Step::RemoveFiles(dataset, files.iter().map(|it| it.file).collect()),
+        ];
+        let applied = store.applied().map_or(0, |applied| applied.index.0);
+        let snapshot = LogIndex(applied.saturating_sub(lake.prng.below(64)));
+        self.world.spawn(process, async move {
+            drop(Box::pin(write.rewrite((dataset, snapshot), steps)).await)
+        });
+    }
+}
+
+impl Write {
+    fn upload(&self) -> UploadId {
+        UploadId(u128::from(WRITER) << 64 | u128::from(self.number))
+    }
+
+    async fn maintain(&self, command: Maintenance) -> Result<Outcome, Error> {
+        Ok(self
+            .node
+            .propose(&Caller::named("user"), Command::Maintenance(command), &[])
+            .await?
+            .outcome)
+    }
+
+    async fn create(self, table: Register) -> Result<(), Error> {
+        let Register { name, mut schema, bucket, options } = table.clone();
+        schema.fields[0].id = FieldId(1);
+        let reserve = Maintenance::Reserve {
+            upload: self.upload(),
+            table: Reservation::New { name, bucket, options },
+            schema,
+        };
+        let Outcome::Registered { dataset, schema_version, .. } = self.maintain(reserve).await?
+        else {
+            unreachable!("a reservation names its table")
+        };
+        let comment = Definition::SetProperty(
+            Object::Dataset(dataset),
+            Property::Comment(Some("built".to_owned())),
+        );
+        self.fill((dataset, schema_version), vec![Step::Create(table), Step::Define(comment)]).await
+    }
+
+    async fn rewrite(
+        self,
+        (dataset, snapshot): (DatasetKey, LogIndex),
+        steps: Vec<Step>,
+    ) -> Result<(), Error> {
+        let upload = UploadId(!self.upload().0);
+        self.maintain(Maintenance::Hold { dataset, upload, kind: HoldKind::Rewrite(snapshot) })
+            .await?;
+        self.fill((dataset, SchemaVersion(1)), steps).await?;
+        self.maintain(Maintenance::AbortUpload { dataset, upload, begun_at: LogIndex::MAX })
+            .await
+            .map(drop)
+    }
+
+    async fn fill(
+        &self,
+        (dataset, schema_version): (DatasetKey, SchemaVersion),
+        mut steps: Vec<Step>,
+    ) -> Result<(), Error> {
+        let (caller, upload) = (Caller::named("user"), self.upload());
+        for (part, number) in (0..PARTS).zip(self.number..) {
+            if part + 1 == PARTS {
+                self.maintain(Maintenance::SealUpload { dataset, upload }).await?;
+            }
+            let stage = Stage {
+                dataset,
+                upload,
+                part,
+                content: StageContent::Rows { schema_version, rows: 1 },
+            };
+            self.node
+                .propose(
+                    &caller,
+                    Command::Stage(stage),
+                    &Row { client: WRITER, number, key: number }.to_bytes(64),
+                )
+                .await?;
+        }
+        time::sleep(self.pause).await;
+        let source = RowSource::Staged { upload, parts: PARTS, content_hash: upload.0 };
+        let append = Append { dataset, schema_version: SchemaVersion(1), source };
+        steps.push(if schema_version.is_provisional() {
+            Step::Adopt(append)
+        } else {
+            Step::Append(append)
+        });
+        steps.push(Step::Report(PARTS.into()));
+        if !self.commits
+            || self
+                .node
+                .propose(&caller, Command::Transaction(Transaction { steps }), &[])
+                .await
+                .is_err()
+        {
+            self.maintain(Maintenance::AbortUpload { dataset, upload, begun_at: LogIndex::MAX })
+                .await?;
+        }
+        Ok(())
+    }
+}
