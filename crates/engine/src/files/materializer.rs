@@ -52,12 +52,11 @@ impl Materializer {
                 // The next start makes it.
                 Err(_) if self.cx.is_stopping() => return false,
                 Err(_)
-                    if matches!(
-                        catalog::file(self.cx.view(), dataset, file, LogIndex::MAX),
-                        Ok(None)
-                    ) =>
+                    if catalog::file(self.cx.view(), dataset, file, LogIndex::MAX)
+                        .is_ok_and(|record| record.is_none_or(|it| it.attested().is_some())) =>
                 {
-                    // Its table was dropped or its upload aborted while it was written.
+                    // Its table was dropped or its upload aborted meanwhile. Or it was attested, so
+                    // its log entries may be purged, and backfill supplies it if it is missing.
                     self.inventory.jobs.succeeded(dataset, file);
                 }
                 Err(error) => {
