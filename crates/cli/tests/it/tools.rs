@@ -34,4 +34,9 @@ mod slow {
     fn the_usual_tools_work_unmodified() {
         Ran::of(script(&tool("python"), "run.py").output().expect("starts")).ok();
     }
+
+    #[test]
+    fn large_writes_work_on_three_nodes() {
+        Ran::of(script(&tool("python"), "large.py").output().expect("starts")).ok();
+    }
 }
