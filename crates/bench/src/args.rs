@@ -32,6 +32,7 @@ These take many minutes and run only when named; with `all` they write the whole
   pgbench      SELECT, UPDATE and INSERT of one row against PostgreSQL
   ingest       loading CSV against DuckDB; importing and following PostgreSQL and MariaDB
   backup       backup and restore against a file copy
+  writes       statements on a whole table against DuckDB
   history      cloning, queries on a clone and AS OF, the lag of the change feed, erasure
 
   --quick        smoke test: small sizes, one round

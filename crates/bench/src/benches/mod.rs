@@ -20,6 +20,7 @@ mod tombstones;
 mod tpch;
 mod view;
 mod wal;
+mod writes;
 
 use anyhow::Result;
 
@@ -61,6 +62,7 @@ pub(crate) enum Benchmark {
     Ingest,
     Backup,
     History,
+    Writes,
 }
 
 impl Benchmark {
@@ -102,12 +104,20 @@ impl Benchmark {
             Self::Ingest => "ingest",
             Self::Backup => "backup",
             Self::History => "history",
+            Self::Writes => "writes",
         }
     }
 
     pub(crate) fn named(name: &str) -> Option<Self> {
-        let long =
-            [Self::TpchOne, Self::Search, Self::Pgbench, Self::Ingest, Self::Backup, Self::History];
+        let long = [
+            Self::TpchOne,
+            Self::Search,
+            Self::Pgbench,
+            Self::Ingest,
+            Self::Backup,
+            Self::History,
+            Self::Writes,
+        ];
         Self::ALL.into_iter().chain(long).find(|benchmark| benchmark.name() == name)
     }
 
@@ -132,6 +142,7 @@ impl Benchmark {
             Self::Ingest => ingest::run(harness),
             Self::Backup => backup::run(harness),
             Self::History => history::run(harness),
+            Self::Writes => writes::run(harness),
         }
     }
 }
