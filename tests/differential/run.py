@@ -15,7 +15,7 @@ from pathlib import Path
 from cases import STATEMENTS_PER_CASE, Case, generate_case, scan
 from layouts import LAYOUTS
 from report import Summary, reproduction
-from servers import Alluvium, Postgres
+from servers import SERVER_ENV, Alluvium, Postgres
 from shrink import Failure, Shrinker
 from trial import Trial, Verdict
 
@@ -35,7 +35,11 @@ def parse_options() -> argparse.Namespace:
     add("--keep-going", action="store_true", help="report every failure, not only the first")
     add("--shrink-tries", type=int, default=600, help="budget for each failure; 0 is off (600)")
     add("--show-skipped", action="store_true", help="also list what PostgreSQL refused")
-    return parser.parse_args()
+    parser.add_argument("--tiny-writes", action="store_true", help="treat every write as large")
+    options = parser.parse_args()
+    if options.tiny_writes:
+        SERVER_ENV["ALLUVIUM_TINY_WRITES"] = "1"
+    return options
 
 
 def batches(seed: int, statements: int) -> Iterator[list[Case]]:

@@ -17,6 +17,9 @@ import differences
 import psycopg
 from results import Result
 
+# Further variables of each Alluvium server.
+SERVER_ENV: dict[str, str] = {}
+
 START_TIMEOUT_SECONDS = 120
 STOP_TIMEOUT_SECONDS = 30
 STATEMENT_TIMEOUT_SECONDS = 60
@@ -152,7 +155,7 @@ class Alluvium(Server):
         with self.log.open("a") as log:
             self.process = subprocess.Popen(
                 command,
-                env={"HOME": str(self.directory), "USER": "tester"},
+                env={"HOME": str(self.directory), "USER": "tester"} | SERVER_ENV,
                 stdin=subprocess.DEVNULL,
                 stdout=subprocess.PIPE,
                 stderr=log,

@@ -16,6 +16,9 @@ import psycopg
 from model import MAIN, User
 from servers import WAIT_SECONDS, Process
 
+# Further variables of each server.
+SERVER_ENV: dict[str, str] = {}
+
 # The errors that are never a correct response to a step.
 FAILURES = {"INTERNAL", "CORRUPT", "DEADLINE", "UNAVAILABLE", "UNAUTHENTICATED", "LIMIT"}
 FAILURE_SQLSTATES = ("XX", "57", "08", "28", "53", "40003")
@@ -56,7 +59,7 @@ class Node(Process):
         super().__init__()
         self.binary, self.first, self.fill = binary, first, fill
         self.data = self.directory / "data"
-        self.options["env"] |= {"HOME": str(self.directory), "USER": "tester"}
+        self.options["env"] |= {"HOME": str(self.directory), "USER": "tester"} | SERVER_ENV
         self.peer, self.log_start = "127.0.0.1:0" if peer else None, 0
         self.http: http.client.HTTPConnection | None = None
         self.sessions: dict[tuple, psycopg.Connection] = {}

@@ -17,6 +17,7 @@ from multiprocessing import Pool
 from pathlib import Path
 
 from execution import Execution
+from lake import SERVER_ENV
 from shrinking import shrink
 from steps import KINDS, Step
 
@@ -37,7 +38,11 @@ def parse_options() -> argparse.Namespace:
     add("--replay", type=Path, metavar="FILE", help="run these steps instead of a seed's")
     add("--out", type=Path, default=Path(tempfile.gettempdir()), help="directory for failures")
     add("--verbose", action="store_true", help="print each request")
-    return parser.parse_args()
+    parser.add_argument("--tiny-writes", action="store_true", help="treat every write as large")
+    options = parser.parse_args()
+    if options.tiny_writes:
+        SERVER_ENV["ALLUVIUM_TINY_WRITES"] = "1"
+    return options
 
 
 def run_seed(options: argparse.Namespace, seed: int) -> tuple[bool, str, Counter]:

@@ -19,12 +19,14 @@ use alluvium_server::convert::{caller_to, field_to};
 use alluvium_server::{Calls, replies};
 use alluvium_types::{ErrorKind, Schema};
 use arrow::array::RecordBatch;
+use futures::future::Either;
+use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
 use crate::config::{Place, Settings, Token};
-use crate::failure::Failure;
+use crate::failure::{Failure, UNIMPLEMENTED};
 use crate::output::QueryResult;
 
 /// The deadline of a call to a server without `--statement-timeout`.
@@ -264,20 +266,41 @@ impl Backend {
         }
     }
 
-    /// As [`Backend::load`], in any mode and with lineage.
-    pub(crate) async fn load_with_lineage(
+    /// As [`Backend::load`], in any mode, with lineage, and for several tables that may be new.
+    pub(crate) async fn load_tables(
         &self,
-        target: v1::LoadTarget,
-        batches: impl Iterator<Item = Result<RecordBatch, Failure>> + Send + 'static,
+        mut tables: Vec<(v1::LoadTable, BoxStream<'static, Result<RecordBatch, Failure>>)>,
     ) -> Result<v1::LoadResponse, Failure> {
-        let batches = stream::iter(batches);
-        match self {
-            Self::Embedded(node) => Calls::new(node.clone()).load_batches(target, batches).await,
-            Self::Remote(connection) => {
-                let loaded = connection.load(target, batches.err_into().boxed());
-                loaded.await.map_err(Failure::of_call(connection))
+        let connection = match self {
+            Self::Embedded(node) => {
+                let parts = stream::iter(tables).flat_map(|(table, batches)| {
+                    stream::iter([Ok(Either::Left(table))]).chain(batches.map_ok(Either::Right))
+                });
+                return Calls::new(node.clone()).load_parts(parts).await;
             }
-        }
+            Self::Remote(connection) => connection,
+        };
+        let loaded = match tables.as_slice() {
+            // An older server has only this call.
+            [(v1::LoadTable { target: Some(target), columns, .. }, _)] if columns.is_empty() => {
+                connection.load(target.clone(), tables.remove(0).1.err_into().boxed()).await
+            }
+            _ => {
+                connection
+                    .load_tables(
+                        tables
+                            .into_iter()
+                            .map(|(table, rows)| (table, rows.err_into().boxed()))
+                            .collect(),
+                    )
+                    .await
+            }
+        };
+        let is_unknown = matches!(&loaded, Err(AttemptError::Status(it)) if it.code() == tonic::Code::Unimplemented);
+        loaded.map_err(Failure::of_call(connection)).map_err(|failure| match is_unknown {
+            true => Failure { kind: UNIMPLEMENTED, ambiguous: false, retryable: false, ..failure },
+            false => failure,
+        })
     }
 
     /// Appends or upserts rows atomically. An error among the batches aborts the write.

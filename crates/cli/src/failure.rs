@@ -26,6 +26,8 @@ pub(crate) struct Failure {
 const USAGE: &str = "USAGE";
 /// The kind of a file or terminal that cannot be read or written.
 const IO: &str = "IO";
+/// The kind of a call that a cluster with older members cannot take.
+pub(crate) const UNIMPLEMENTED: &str = "UNIMPLEMENTED";
 
 impl Failure {
     fn plain(kind: &'static str, message: String) -> Self {

@@ -19,7 +19,7 @@ use crate::answers::Answer;
 use crate::call::{Attempt, AttemptError};
 use crate::limits::KEYS_PER_MESSAGE;
 use crate::pipeline;
-use crate::rows::{BoxError, Rows, encode};
+use crate::rows::{BatchStream, BoxError, Rows, encode, encoded};
 
 /// The keys that a tombstone deletes.
 #[derive(Debug, Clone)]
@@ -221,6 +221,38 @@ pub(crate) fn load(
         tokio::select! {
             answer = to.answer(lake.load(to.request(requests))) => answer,
             Ok(failure) = failure => Err(AttemptError::Rows(failure)),
+        }
+    }
+    .boxed()
+}
+
+/// Sends the tables of a load, each followed by its rows.
+pub(crate) fn load_tables(
+    to: Attempt,
+    tables: Vec<(v1::LoadTable, BatchStream)>,
+) -> BoxFuture<'static, Result<v1::LoadResponse, AttemptError>> {
+    use v1::load_tables_request::Part;
+    let (mut parts, mut failures) = (stream::empty().boxed(), Vec::new());
+    for (table, batches) in tables {
+        let (failed, failure) = oneshot::channel();
+        let rows = encoded(batches, failed).map(Part::ArrowStream);
+        parts = parts.chain(stream::iter([Part::Table(table)])).chain(rows).boxed();
+        failures.push(failure);
+    }
+    let requests = Requests(parts.map(|part| v1::LoadTablesRequest { part: Some(part) }).boxed());
+    async move {
+        let mut lake = to.lake.clone();
+        let failure = async {
+            for failure in failures {
+                if let Ok(failure) = failure.await {
+                    return Some(failure);
+                }
+            }
+            None
+        };
+        tokio::select! {
+            answer = to.answer(lake.load_tables(to.request(requests))) => answer,
+            Some(failure) = failure => Err(AttemptError::Rows(failure)),
         }
     }
     .boxed()

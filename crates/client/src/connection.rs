@@ -158,6 +158,17 @@ impl Connection {
         command::load(self.attempt(), target, encoded(batches, failed), failure).await
     }
 
+    /// As [`Connection::load`], for several tables that may be new.
+    ///
+    /// # Errors
+    /// As [`Connection::append`].
+    pub async fn load_tables(
+        &self,
+        tables: Vec<(v1::LoadTable, BatchStream)>,
+    ) -> Result<v1::LoadResponse, AttemptError> {
+        command::load_tables(self.attempt(), tables).await
+    }
+
     /// Deletes rows by key, or counts them in a dry run. `keys` overrides `target.predicate`.
     ///
     /// # Errors

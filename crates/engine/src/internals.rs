@@ -3,6 +3,8 @@
 //! A private method of a public type is wrapped in a function here, so that the type's API does not
 //! grow.
 
+use std::collections::BTreeSet;
+
 use alluvium_query::Change;
 use alluvium_types::{LogIndex, Schema, Secret, UserName};
 use alluvium_wal::Reader;
@@ -36,6 +38,7 @@ use crate::runtime::ollama::Ollama;
 use crate::runtime::startup_progress::Opening;
 pub use crate::sql::intake::{new_rows, placed};
 pub use crate::sql::literal_insert::table_rows;
+use crate::sql::transaction::autocommit::{Analyzed, Request};
 pub use crate::store::data_dir::{
     Claim, DataDir, IDENTITY_FILE, NewIdentity, NodeIdentity, encode_identity,
 };
@@ -93,7 +96,11 @@ pub async fn create_view(
     text: &str,
     change: Change,
 ) -> Result<Written, Error> {
-    node.executor().create_view(caller, &text.into(), change).await
+    let (executor, sql) = (node.executor(), text.into());
+    let mut request = Request::new(&executor, caller, &sql, &|_rows| Ok(()));
+    request.analyzed =
+        Some(Box::new(Analyzed { at: executor.cx.applied(), change, schemas: BTreeSet::new() }));
+    request.execute().await.map(|done| Written { index: done.index, count: done.count })
 }
 
 pub async fn target_schema(node: &Node, table: &str) -> Result<Schema, Error> {

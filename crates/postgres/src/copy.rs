@@ -167,13 +167,17 @@ impl Session {
         let reader = Reader::new(format, &intake)?;
         let (is_binary, columns, formats) = told(format, intake.columns().len());
         let begin = CopyInResponse::new(is_binary, columns, formats);
-        self.socket.send(PgWireBackendMessage::CopyInResponse(begin)).await?;
         let mut appender = match &self.block {
             Block::Open(_) => None,
             Block::None | Block::Failed(_) => {
                 Some(self.node.appender(self.caller.clone(), intake.name(), false))
             }
         };
+        if let Some(appender) = &mut appender {
+            // A later change of the columns is then a conflict, and not an error in the rows.
+            Box::pin(appender.schema()).await?;
+        }
+        self.socket.send(PgWireBackendMessage::CopyInResponse(begin)).await?;
         let mut over = std::pin::pin!(idle(self.settings.timeout()));
         let (mut is_sending, mut cancellation) = (true, self.cancel_key.statement());
         let taking = Box::pin(self.take_rows(&intake, reader, (&mut appender, &mut is_sending)));

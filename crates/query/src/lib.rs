@@ -142,7 +142,7 @@ pub use sources::{BucketSource, JobReport, Sources, SystemSource};
 pub use spill::hash_join::{HashJoin, Pairing};
 pub use spill::hashes::Hashes;
 pub use spill::spool::Spool;
-pub use spill::{Spill, SpillDirectory};
+pub use spill::{Spill, SpillDirectory, threshold};
 pub use statement::clones::{CatalogStatement, NewClone};
 pub use statement::create_table::{storable, table_schema};
 pub use statement::ddl::{Ddl, DdlAction, TableDefinition};

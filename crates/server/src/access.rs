@@ -104,6 +104,7 @@ pub const TABLE: &[Line] = &[
     line("/alluvium.v1.Lake/Embed", WRITER),
     line("/alluvium.v1.Lake/AppendEmbedded", WRITER),
     line("/alluvium.v1.Lake/Load", WRITER),
+    line("/alluvium.v1.Lake/LoadTables", WRITER),
     line("/alluvium.v1.Lake/Import", ADMIN),
     line("/alluvium.v1.Lake/ResumeConnector", ADMIN),
     line("/alluvium.v1.Lake/DropConnector", ADMIN),

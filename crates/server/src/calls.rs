@@ -99,13 +99,7 @@ impl Calls {
         let settings = Vec::from_iter(request.lance.then_some(PolicySetting::Lance(true)));
         let missing = || invalid("the table definition (field \"table\") is required");
         let request = request.table.ok_or_else(missing)?;
-        let fields = convert::fields_from(request.columns).map_err(|error| bad_message(&error))?;
-        let fields = fields.into_iter().map(|mut field| {
-            field.id = alluvium_types::FieldId(0);
-            field
-        });
-        let schema = Schema { fields: fields.collect(), key_columns: request.key_columns };
-        schema.validate().map_err(|error| rows_status(&error.into()))?;
+        let schema = new_schema(request.columns, request.key_columns)?;
         let mut options = RegisterOptions {
             key_columns: schema.key_columns.clone(),
             bucket: request.bucket.unwrap_or_else(|| DEFAULT_BUCKET.to_owned()),
@@ -424,4 +418,13 @@ fn bad_message(error: &convert::Error) -> Status {
 
 pub(crate) fn invalid(message: &str) -> Status {
     status(ErrorKind::InvalidArgument, message, None)
+}
+
+/// Returns the schema of a new table.
+fn new_schema(columns: Vec<v1::Column>, key_columns: Vec<String>) -> Result<Schema, Status> {
+    let mut fields = convert::fields_from(columns).map_err(|error| bad_message(&error))?;
+    fields.iter_mut().for_each(|field| field.id = alluvium_types::FieldId(0));
+    let schema = Schema { fields, key_columns };
+    schema.validate().map_err(|error| rows_status(&error.into()))?;
+    Ok(schema)
 }

@@ -151,6 +151,7 @@ lake! {
     get_erasure(v1::ErasureRequest) -> v1::Erasure;
     verify_erasure(v1::ErasureRequest) -> v1::Erasure;
     load(Streaming<v1::LoadRequest>) -> v1::LoadResponse;
+    load_tables(Streaming<v1::LoadTablesRequest>) -> v1::LoadResponse;
     append(Streaming<v1::AppendRequest>) -> v1::WriteResponse;
     tombstone(Streaming<v1::TombstoneRequest>) -> v1::WriteResponse;
     status(v1::StatusRequest) -> v1::StatusResponse = |calls| calls.status();

@@ -352,6 +352,7 @@ fn version_of_step(step: &Step) -> u16 {
             | Definition::SetDialect(_)
             | Definition::SetProperty(_, Property::DeclaredType(..)),
         ) => IDENTITY_FORMAT,
+        Step::Lineage(dataset, _) if dataset.incarnation == Incarnation::UNMADE => IDENTITY_FORMAT,
         Step::Define(_) | Step::RemoveFiles(..) | Step::Report(_) => DEFINITION_FORMAT,
         // An older binary would not find the table of an earlier step.
         Step::Evolve(Evolve { dataset, .. }) | Step::Drop(Drop { dataset })

@@ -1,28 +1,29 @@
 //! `alluvium load`: creates a table from files if it is missing, and loads them atomically.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use alluvium_ingest::{DataFile, Input, Options, Source};
 use alluvium_proto::v1;
-use alluvium_proto::v1::lake_client::LakeClient;
-use alluvium_server::Calls;
-use alluvium_types::{Field, Rejection, Schema};
+use alluvium_server::convert::field_to;
+use alluvium_types::{ErrorKind, Field, Rejection, Schema};
 use serde_json::json;
 use tempfile::NamedTempFile;
 
 use super::rows::{self, Write, schema_of};
-use super::{caller, close, dataset};
+use super::{close, dataset};
 use crate::args::{Condition, LoadFiles, LoadMode};
-use crate::backend::{Backend, Missing, dataset_request};
+use crate::backend::{Backend, Missing, ReadPoint};
 use crate::config::{Place, Settings};
-use crate::failure::Failure;
+use crate::failure::{Failure, UNIMPLEMENTED};
 use crate::output::print_record;
 use crate::terminal::{counted, note};
 use crate::type_text;
 use files::Files;
-use rejects::Rejects;
 
 mod drift;
 pub(super) mod files;
 mod rejects;
+mod stepwise;
 
 /// A load and where it runs.
 struct Load<'a> {
@@ -32,6 +33,8 @@ struct Load<'a> {
     options: Options,
     backend: &'a Backend,
     settings: &'a Settings,
+    /// Whether its commit creates a table, which a concurrent load may do first.
+    is_creating: AtomicBool,
 }
 
 pub(super) async fn run(arguments: &LoadFiles, settings: &Settings) -> Result<(), Failure> {
@@ -57,7 +60,15 @@ pub(super) async fn run(arguments: &LoadFiles, settings: &Settings) -> Result<()
     }
     let settings = &rows::with_time_to_load(files.iter().map(files::size_of).sum(), settings);
     let backend = Backend::open(settings, Missing::Create).await?;
-    let load = Load { arguments, files, declared, options, backend: &backend, settings };
+    let load = Load {
+        arguments,
+        files,
+        declared,
+        options,
+        backend: &backend,
+        settings,
+        is_creating: false.into(),
+    };
     let done = Box::pin(load.run()).await.map_err(|mut failure| {
         for (copy, name) in &copies {
             failure.message = failure.message.replace(&copy.path().display().to_string(), name);
@@ -65,6 +76,13 @@ pub(super) async fn run(arguments: &LoadFiles, settings: &Settings) -> Result<()
         failure
     });
     close(backend, done).await
+}
+
+/// Describes a table that the load is to create.
+fn new_table(name: &str, schema: &Schema) -> v1::Dataset {
+    let (columns, key_columns) =
+        (schema.fields.iter().map(field_to).collect(), schema.key_columns.clone());
+    v1::Dataset { name: name.to_owned(), columns, key_columns, ..v1::Dataset::default() }
 }
 
 /// Returns the paths of a load as its lineage names them.
@@ -106,26 +124,34 @@ fn copy_if_piped(source: &mut Source) -> Result<Option<(NamedTempFile, String)>,
 
 impl Load<'_> {
     async fn run(&self) -> Result<(), Failure> {
+        match Box::pin(self.attempt()).await {
+            Err(failure)
+                if failure.kind == ErrorKind::Precondition.name()
+                    && self.is_creating.load(Ordering::Relaxed) =>
+            {
+                Box::pin(self.attempt()).await
+            }
+            done => done,
+        }
+    }
+
+    async fn attempt(&self) -> Result<(), Failure> {
         let LoadFiles { name, condition, .. } = self.arguments;
         let (table, is_created) = match self.find(name).await? {
             Some(table) => (self.check_flags(&table).map(|()| table)?, false),
-            None => (self.create().await?, true),
+            None => (self.infer()?, true),
         };
-        let condition = if is_created { Condition::default() } else { *condition };
-        let loaded = self.load(&table, condition).await;
-        if is_created && loaded.as_ref().is_err_and(|failure| !failure.ambiguous) {
-            self.drop_if_unchanged(&table).await;
-        }
-        let (written, mut rejects, rejects_table) = loaded?;
-        if let Some(table) = &rejects_table {
-            self.record(&mut rejects, table, written.index).await?;
+        let expected_index = condition.expected_index.or(is_created.then_some(0));
+        let (written, rejected) = self.load(&table, Condition { expected_index }).await?;
+        if let Some(table) = self.arguments.rejects.as_ref().filter(|_| 0 < rejected) {
+            note(&format!("recorded {} in table {table}", counted(rejected, "rejected row")));
         }
         note_personal_data(&written);
         let record = vec![
             ("index", json!(written.index)),
             ("rows", json!(written.rows)),
             ("files", json!(self.files.len())),
-            ("rejected", json!(rejects.count)),
+            ("rejected", json!(rejected)),
             ("created", json!(is_created)),
         ];
         print_record(self.settings.output, &record)
@@ -162,62 +188,74 @@ impl Load<'_> {
         Ok(())
     }
 
-    async fn create(&self) -> Result<v1::Dataset, Failure> {
-        let LoadFiles { name, key, mode, condition, .. } = self.arguments;
+    fn infer(&self) -> Result<v1::Dataset, Failure> {
+        let LoadFiles { name, key, mode, .. } = self.arguments;
         if *mode == LoadMode::Upsert && key.is_empty() {
             return Err(Failure::usage("--mode upsert needs a key").with_hint("add --key COLUMNS"));
         }
         let schema = dataset::schema_of_files(&self.files, &self.declared, key, &self.options)?;
-        // The table must be this command's own, because a failed load drops it.
-        let expected_index = condition.expected_index.or(Some(0));
-        let table = self.register(name, &schema, Condition { expected_index }).await?;
-        note(&format!("created table {name}:"));
+        note(&format!("creating table {name}:"));
         let width = schema.fields.iter().map(|it| it.name.chars().count()).max().unwrap_or(0);
         for Field { name, data_type, .. } in &schema.fields {
             let key = if schema.key_columns.contains(name) { " (key)" } else { "" };
             note(&format!("  {name:width$}  {data_type}{key}"));
         }
-        Ok(table)
+        Ok(new_table(name, &schema))
     }
 
-    async fn register(
-        &self,
-        name: &str,
-        schema: &Schema,
-        condition: Condition,
-    ) -> Result<v1::Dataset, Failure> {
-        let created =
-            self.backend.register(&caller(self.settings, condition), name, schema, "local").await?;
-        self.backend.dataset(name, Some(created.index)).await
-    }
-
-    /// Returns the write, the rejected rows and their table.
+    /// Also returns the number of rejected rows.
     async fn load(
         &self,
         table: &v1::Dataset,
         condition: Condition,
-    ) -> Result<(v1::LoadResponse, Rejects, Option<v1::Dataset>), Failure> {
+    ) -> Result<(v1::LoadResponse, u64), Failure> {
         let (schema, upsert) = (schema_of(table)?, self.arguments.mode == LoadMode::Upsert);
         if upsert && schema.key_columns.is_empty() {
             return Err(alluvium_engine::Error::Rejected(Rejection::Keyless).into());
         }
-        let rejects_table = match &self.arguments.rejects {
-            Some(name) => Some(self.rejects_table(name).await?),
-            None => None,
-        };
         let (files, options) = (self.files.clone(), self.options.clone());
         let files = Files { table: table.name.clone(), schema, files, options };
         let (mode, source) = (self.arguments.mode, &source_of(&self.arguments.paths));
-        let how = (Write::Load { mode, source }, condition);
-        let written = rows::write(&files, how, table, self.backend, self.settings);
-        let (written, summary) = written.await?;
-        Ok((written, summary.rejects, rejects_table))
+        let rejects = match &self.arguments.rejects {
+            Some(name) => Some(self.rejects_table(name).await?),
+            None => None,
+        };
+        let rejects = rejects.as_ref();
+        let created =
+            Vec::from_iter(rejects.into_iter().chain([table]).filter(|it| it.changed_at == 0));
+        let how = (Write::Load { mode, source, table, rejects }, condition);
+        let (written, summary) =
+            match Box::pin(rows::write(&files, how, table, self.backend, self.settings)).await {
+                Err(failure) if failure.kind == UNIMPLEMENTED => {
+                    Box::pin(self.load_stepwise(&files, (table, rejects), condition)).await?
+                }
+                written => {
+                    self.is_creating.store(!created.is_empty(), Ordering::Relaxed);
+                    written?
+                }
+            };
+        for table in created {
+            self.warn_of_dot(&table.name).await;
+        }
+        Ok((written, summary.get().map_or(0, |it| it.rejects.count)))
+    }
+
+    /// Warns if the dot in the name of a new table does not follow a schema.
+    async fn warn_of_dot(&self, name: &str) {
+        let Some((schema, table)) = name.split_once('.') else { return };
+        let query = format!("SELECT 1 FROM {schema:?}.{table:?} LIMIT 0");
+        let found = self.backend.sql(&query, ReadPoint { as_of: None, is_local: false }).await;
+        if ["public", "main"].contains(&schema) || found.is_err_and(|it| it.kind == "NOT_FOUND") {
+            note(&format!(
+                "warning: the dot is part of the new table's name; in SQL it is public.{name:?}"
+            ));
+        }
     }
 
     async fn rejects_table(&self, name: &str) -> Result<v1::Dataset, Failure> {
         let wanted = rejects::schema();
         let Some(table) = self.find(name).await? else {
-            return self.register(name, &wanted, Condition::default()).await;
+            return Ok(new_table(name, &wanted));
         };
         let own = schema_of(&table)?;
         let is_there =
@@ -231,40 +269,5 @@ impl Load<'_> {
             }
             None => Ok(table),
         }
-    }
-
-    /// Appends the rejected rows of the load that committed at `index`.
-    async fn record(
-        &self,
-        rejects: &mut Rejects,
-        table: &v1::Dataset,
-        index: u64,
-    ) -> Result<(), Failure> {
-        let Some(source) = rejects.source() else { return Ok(()) };
-        let (path, name) = (source.name(), &table.name);
-        note(&format!("recording {} in table {name}", counted(rejects.count, "rejected row")));
-        let (schema, files) = (schema_of(table)?, vec![source.into()]);
-        let files = Files { table: name.clone(), schema, files, options: Options::default() };
-        let how = (Write::Plain { upsert: false }, Condition::default());
-        let written = rows::write(&files, how, table, self.backend, self.settings);
-        written.await.map(drop).map_err(|failure| {
-            rejects.keep();
-            let message = format!("the load committed at index {index}, but recording its rejected rows failed: {failure}");
-            let hint = Some(format!("do not repeat the load; the rejected rows are in {path}"));
-            Failure { message, hint, retryable: false, ..failure }
-        })
-    }
-
-    async fn drop_if_unchanged(&self, table: &v1::Dataset) {
-        let condition = Condition { expected_index: Some(table.changed_at) };
-        let request = dataset_request(&caller(self.settings, condition), &table.name);
-        note(&match self
-            .backend
-            .write(request, Calls::drop_and_purge, LakeClient::drop_and_purge)
-            .await
-        {
-            Ok(_) => format!("dropped table {} again, because the load failed", table.name),
-            Err(failure) => format!("table {} remains: {failure}", table.name),
-        });
     }
 }

@@ -1,6 +1,7 @@
 //! `alluvium append`, `upsert` and `tombstone`. Each opens a session so that it can retry safely.
 
 use std::path::Path;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use alluvium_engine::{Caller, TombstoneKeys};
@@ -12,6 +13,7 @@ use alluvium_server::convert::{caller_to, fields_from};
 use alluvium_server::limits::DEADLINE_MAX;
 use alluvium_types::{Rejection, Schema, Sequence, SessionId, limits};
 use arrow::array::RecordBatch;
+use futures::{StreamExt as _, stream};
 use serde_json::json;
 
 use super::load::files::{Files, Summary};
@@ -77,8 +79,13 @@ pub(super) async fn load(
 pub(super) enum Write<'a> {
     /// In a format that every release reads.
     Plain { upsert: bool },
-    /// With `source` in the table's lineage.
-    Load { mode: LoadMode, source: &'a str },
+    /// With `source` in the table's lineage. A table that has never changed is created.
+    Load {
+        mode: LoadMode,
+        source: &'a str,
+        table: &'a v1::Dataset,
+        rejects: Option<&'a v1::Dataset>,
+    },
 }
 
 impl Write<'_> {
@@ -86,6 +93,7 @@ impl Write<'_> {
         self,
         (caller, name): (Option<v1::Caller>, String),
         batches: impl Iterator<Item = Result<RecordBatch, Failure>> + Send + 'static,
+        summary: Arc<OnceLock<Summary>>,
         backend: &Backend,
     ) -> Result<v1::LoadResponse, Failure> {
         match self {
@@ -98,30 +106,52 @@ impl Write<'_> {
                     ..Default::default()
                 })
             }
-            Self::Load { mode, source } => {
-                let target =
-                    v1::LoadTarget { caller, name, mode: mode.number(), source: source.to_owned() };
-                backend.load_with_lineage(target, batches).await
+            Self::Load { mode, source, table, rejects } => {
+                let load = |table: &v1::Dataset, caller, mode: LoadMode| {
+                    let (name, source) = (table.name.clone(), source.to_owned());
+                    let new =
+                        Some(table).filter(|it| it.changed_at == 0).cloned().unwrap_or_default();
+                    v1::LoadTable {
+                        target: Some(v1::LoadTarget { caller, name, mode: mode.number(), source }),
+                        columns: new.columns,
+                        key_columns: new.key_columns,
+                    }
+                };
+                let mut tables = vec![(load(table, caller, mode), stream::iter(batches).boxed())];
+                if let Some(rejects) = rejects {
+                    let schema = schema_of(rejects)?;
+                    let rows = stream::iter([summary]).flat_map(move |summary| {
+                        summary.get().expect("the other rows have ended").rejects.read(&schema)
+                    });
+                    tables.push((load(rejects, None, LoadMode::Append), rows.boxed()));
+                }
+                backend.load_tables(tables).await
             }
         }
     }
+
+    /// Returns whether it can change something without a row for its table.
+    fn needs_no_rows(self) -> bool {
+        let Self::Load { mode, table, rejects, .. } = self else { return false };
+        mode == LoadMode::Replace || table.changed_at == 0 || rejects.is_some()
+    }
 }
 
-/// Writes the rows of files atomically, and reports what was detected. Without rows, only a
-/// replacement writes; otherwise the index is that of the table's last change.
+/// Writes the rows of files atomically, and reports what was detected. If there is nothing to
+/// write, the index is that of the table's last change.
 pub(super) async fn write(
     files: &Files,
     (how, condition): (Write<'_>, Condition),
     dataset: &v1::Dataset,
     backend: &Backend,
     settings: &Settings,
-) -> Result<(v1::LoadResponse, Summary), Failure> {
+) -> Result<(v1::LoadResponse, Arc<OnceLock<Summary>>), Failure> {
     let loading = Loading::start();
     let written = async {
         let (mut batches, mut summary) = files.read(&loading)?;
         // A file that is refused at its start asks nothing of the log, not even for a session.
         let first = batches.next().transpose()?;
-        if first.is_none() && !matches!(how, Write::Load { mode: LoadMode::Replace, .. }) {
+        if first.is_none() && !how.needs_no_rows() {
             preview::check_condition(condition, dataset)?;
             return Ok((
                 v1::LoadResponse { index: dataset.changed_at, ..Default::default() },
@@ -142,10 +172,10 @@ pub(super) async fn write(
                     (None, all)
                 }),
             };
-            let target = target.clone();
+            let (target, summary) = (target.clone(), Arc::clone(&summary));
             async move {
                 let (first, rest) = batches?;
-                Box::pin(how.send(target, first.into_iter().chain(rest), backend)).await
+                Box::pin(how.send(target, first.into_iter().chain(rest), summary, backend)).await
             }
         });
         Ok::<_, Failure>((written.await?, summary))
@@ -153,8 +183,7 @@ pub(super) async fn write(
     let written = written.await;
     let seconds = loading.finish();
     let (written, summary) = written?;
-    let summary = summary.try_recv().unwrap_or_default();
-    if !summary.notes.is_empty() {
+    if let Some(summary) = summary.get().filter(|it| !it.notes.is_empty()) {
         note(&format!("read with: {}", summary.notes.join(", ")));
     }
     let speed = rate(written.rows, seconds);

@@ -24,4 +24,9 @@ mod slow {
         super::check("--seed 10 --seeds 14 --jobs 4");
         super::check("--seed 30 --seeds 2 --jobs 2 --nodes 3");
     }
+
+    #[test]
+    fn a_lake_equals_its_model_when_every_write_is_large() {
+        super::check("--seed 40 --seeds 6 --jobs 3 --tiny-writes");
+    }
 }

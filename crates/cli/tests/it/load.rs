@@ -1,5 +1,7 @@
 //! `alluvium load`.
 
+use std::process::Stdio;
+
 use serde_json::json;
 
 use crate::support::{CITIES, Lake, Ran, USER, cities, index_of, program};
@@ -28,6 +30,7 @@ fn a_load_creates_its_table_and_takes_all_files_or_none() {
         assert_eq!(areas, json!([{"area": 7.5}, {"area": 1.0}]));
         let bad = lake.rows("SELECT line, column_name, record FROM bad WHERE file LIKE '%-2.csv'");
         assert_eq!(bad, json!([{"line": 3, "column_name": "id", "record": "x,2"}]));
+        assert_eq!(lake.json(&["dataset", "show", "bad"])["changed_at"], loaded["index"]);
     }
 }
 
@@ -37,6 +40,12 @@ fn a_failed_first_load_leaves_no_table_and_drift_names_the_command() {
     let file = lake.file("a.csv", "id\n1\n300\n");
     lake.error(1, &["load", "t", &file, "--column", "id:int8"]);
     assert_eq!(lake.error(1, &["dataset", "show", "t"])["kind"], "NOT_FOUND");
+
+    let twice = lake.file("twice.csv", "id\n1\n300\n1\n");
+    let flags = ["--column", "id:int8", "--key", "id", "--mode", "upsert", "--rejects", "bad"];
+    let error = lake.error(1, &[&["load", "t", &twice], &flags[..]].concat());
+    assert_eq!(error["kind"], "INVALID_ARGUMENT");
+    assert_eq!(lake.rows("SELECT name FROM system.datasets"), json!([]));
 
     let empty = lake.json(&["load", "t", &lake.file("b.csv", "id\n"), "--column", "id:int8"]);
     assert_eq!((&empty["rows"], &empty["created"]), (&json!(0), &json!(true)));
@@ -97,4 +106,16 @@ fn a_sheet_of_a_workbook_loads_with_its_types() {
     assert_eq!(lake.json(&["load", "notes", &file, "--sheet", "notes"])["rows"], 1);
     let message = lake.error(1, &["load", "t", &file, "--sheet", "other"])["message"].to_string();
     assert!(message.contains("has no sheet"), "{message}");
+}
+
+#[test]
+fn concurrent_first_loads_both_succeed_and_a_dot_without_a_schema_gets_a_warning() {
+    let lake = Lake::served();
+    let load = ["load", "no.t", &lake.file("a.csv", "id\n1\n"), "--rejects", "bad"];
+    let running = [(); 2].map(|()| {
+        lake.command(&load).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("starts")
+    });
+    let ran = running.map(|it| Ran::of(it.wait_with_output().expect("ends")));
+    assert_eq!(ran.iter().filter(|it| it.err.contains(r#"public."no.t""#)).count(), 1);
+    assert_eq!(lake.rows(r#"SELECT count(*) AS n FROM "no.t""#), json!([{"n": 2}]));
 }

@@ -323,6 +323,13 @@ impl Lake for Scripted {
         not_scripted()
     }
 
+    async fn load_tables(
+        &self,
+        _: Request<Streaming<v1::LoadTablesRequest>>,
+    ) -> Answers<v1::LoadResponse> {
+        not_scripted()
+    }
+
     async fn import(&self, _: Request<v1::ImportRequest>) -> Answers<v1::ImportResponse> {
         not_scripted()
     }

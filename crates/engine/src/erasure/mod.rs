@@ -79,8 +79,10 @@ impl Eraser {
         };
         let encoder = KeyEncoder::new(&table.schema)?;
         let blocks = match keys {
-            TombstoneKeys::Batches(batches) => keys::of_batches(&encoder, &batches)?,
-            TombstoneKeys::Texts(texts) => keys::of_texts(&encoder, &texts)?,
+            TombstoneKeys::Batches(batches) => {
+                keys::blocks_of(keys::of_batches(&encoder, &batches)?)?
+            }
+            TombstoneKeys::Texts(texts) => keys::blocks_of(keys::of_texts(&encoder, &texts)?)?,
             TombstoneKeys::Predicate(_) => {
                 return Err(refused("an erasure takes keys, not a predicate"));
             }

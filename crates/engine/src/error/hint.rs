@@ -21,6 +21,9 @@ impl Error {
             Self::Rejected(Rejection::ExpectedIndex { .. }) | Self::WriteConflict { .. } => {
                 "the table was changed concurrently; read it again before you retry"
             }
+            Self::Rejected(Rejection::SchemaVersion { .. }) => {
+                "the columns of the table were changed concurrently; retry the write"
+            }
             Self::Rejected(Rejection::LanceColumn { .. }) => {
                 "rename or replace the column, or use the table with lance = 'off'"
             }

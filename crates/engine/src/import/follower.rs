@@ -9,7 +9,7 @@ use alluvium_import::{Layout, Source};
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::ConnectorRecord;
 use alluvium_types::{
-    ConnectorChange, DatasetKey, ErrorKind, LogIndex, Progress, Rejection, SchemaChange, Step,
+    ConnectorChange, DatasetKey, ErrorKind, Progress, Rejection, SchemaChange, Step,
 };
 use tokio::sync::watch;
 
@@ -21,6 +21,9 @@ use crate::error::{Error, error_chain};
 use crate::job_runner::Job;
 use crate::log::targets::Target;
 use crate::tables::appender::loader::LoadMode;
+use crate::tables::write::WriteSet;
+use crate::tables::write::activity::Activity;
+use crate::tables::write::read_set::ReadSet;
 
 mod stream;
 
@@ -148,7 +151,7 @@ impl Follower {
             let table = self.importer.executor.cx.name_of(self.dataset);
             if is_final
                 && self
-                    .commit(Vec::new(), Progress::Paused { reason: message.clone() })
+                    .commit(WriteSet::default(), Progress::Paused { reason: message.clone() })
                     .await
                     .is_ok()
             {
@@ -173,14 +176,16 @@ impl Follower {
                 (error.to_string(), error.is_of_table() || is_refused)
             }
             Failure::Node(error) => {
-                let is_of_rows =
-                    matches!(error, Error::Rows(_) | Error::Invalid(_) | Error::TooLarge { .. })
-                        || matches!(
-                            error,
-                            Error::Rejected(
-                                Rejection::Illegal { .. } | Rejection::LanceColumn { .. }
-                            )
-                        );
+                let is_of_rows = matches!(
+                    error,
+                    Error::Rows(_)
+                        | Error::Invalid(_)
+                        | Error::Statement(_)
+                        | Error::TooLarge { .. }
+                ) || matches!(
+                    error,
+                    Error::Rejected(Rejection::Illegal { .. } | Rejection::LanceColumn { .. })
+                );
                 (error_chain(error), is_of_rows)
             }
         }
@@ -236,20 +241,23 @@ impl Follower {
         let (name, origin) = (record.name.as_str(), self.record.connector.source());
         let loader = tables.loader(self.caller(), name, LoadMode::Replace, &origin);
         let loader = fill::<Failure>(loader, snapshot, &layout).await?;
-        self.record.changed_at = loader.commit(&self.caller(), Some(step)).await?.index;
+        self.record.changed_at = Box::pin(loader.commit(Some(step))).await?.index;
         (self.record.position, self.record.shape) = (Some(position), Some(shape));
         Ok(())
     }
 
-    /// Proposes steps together with the connector's progress.
-    async fn commit(
-        &mut self,
-        mut steps: Vec<Step>,
-        progress: Progress,
-    ) -> Result<LogIndex, Error> {
-        steps.push(self.step(progress));
-        self.record.changed_at = self.importer.propose(&self.caller(), steps).await?;
-        Ok(self.record.changed_at)
+    /// Commits a write together with the connector's progress.
+    async fn commit(&mut self, mut write: WriteSet, progress: Progress) -> Result<(), Error> {
+        write.last_steps.push(self.step(progress));
+        let (caller, mut activity) =
+            (self.caller(), Activity::named("(the changes of a connector)"));
+        self.record.changed_at = self
+            .importer
+            .executor
+            .tables
+            .commit(&caller, &mut write, &mut ReadSet::default(), &mut activity)
+            .await?;
+        Ok(())
     }
 
     fn step(&self, progress: Progress) -> Step {

@@ -1,8 +1,10 @@
 //! An import: matches a source to its table, and loads one snapshot of it atomically.
 
+use std::sync::Arc;
+
 use alluvium_import::{Column, Description, Layout, Selection, Snapshot, Source};
 use alluvium_state_machine::catalog;
-use alluvium_types::{Field, FieldId, LogIndex, Outcome, Rejection, Role, Schema};
+use alluvium_types::{Field, FieldId, LogIndex, Rejection, Role, Schema};
 
 use super::{Import, Imported, Importer, invalid};
 use crate::api::{Caller, RegisterOptions};
@@ -35,33 +37,40 @@ impl Importer {
             return Ok(result);
         }
         result.position.clone_from(&snapshot.position);
-        let (tables, anonymous) = (&self.executor.tables, Caller::named(&caller.actor));
-        let (mut caller, mut created_at) = (caller.clone(), None);
-        if result.created {
-            let expected_index = caller.expected_index.take().or(Some(LogIndex(0)));
-            let (arrow, options) = definition(&result.schema);
-            let creator = Caller { expected_index, ..anonymous.clone() };
-            created_at = Some(
-                tables.register(&creator, &import.table, arrow, options, Vec::new()).await?.index,
-            );
-        }
         let source = match &import.selection {
             Selection::Table(table) => format!("{} table {table}", import.address),
             Selection::Query(query) => format!("{} query {query}", import.address),
         };
-        // Without the session: the rows of a retry differ, so it must not continue this upload.
-        let loader = tables.loader(anonymous.clone(), &import.table, import.mode, &source);
-        let loaded = async {
-            let layout = Layout::new(&snapshot.description, &result.schema)?;
-            fill::<Error>(loader, snapshot, &layout).await?.commit(&caller, None).await
-        };
-        let loaded = Box::pin(loaded).await;
-        if created_at.is_some() && loaded.as_ref().is_err_and(Error::had_no_effect) {
-            let creator = Caller { expected_index: created_at, ..anonymous };
-            if let Err(error) = tables.drop_dataset(&creator, &import.table, true).await {
-                let error = error_chain(&error);
-                tracing::warn!(table = import.table, error, "the table of a failed import remains");
+        let expected_index = caller.expected_index.or(result.created.then_some(LogIndex(0)));
+        let (tables, (arrow, options)) = (&self.executor.tables, definition(&result.schema));
+        let (mut caller, mut creator) = (Caller { expected_index, ..caller.clone() }, None);
+        Box::pin(proposer.refresh_format()).await?;
+        if result.created && !proposer.can_reserve()? {
+            // Until every member is upgraded, the table is created first, and dropped after a failure.
+            let first = Caller {
+                expected_index: caller.expected_index.take(),
+                ..Caller::named(&caller.actor)
+            };
+            let created = tables
+                .register(&first, &import.table, Arc::clone(&arrow), options.clone(), Vec::new())
+                .await?;
+            creator = Some(Caller { expected_index: Some(created.index), ..first });
+        }
+        let mut loader =
+            tables.loader(caller, &import.table, import.mode, &source).of_varying_rows();
+        let loaded = Box::pin(async {
+            if result.created {
+                loader.create_if_missing(arrow, options).await?;
             }
+            let layout = Layout::new(&snapshot.description, &result.schema)?;
+            fill::<Error>(loader, snapshot, &layout).await?.commit(None).await
+        })
+        .await;
+        if let Some(creator) = creator.filter(|_| loaded.as_ref().is_err_and(Error::had_no_effect))
+            && let Err(error) = tables.drop_dataset(&creator, &import.table, true).await
+        {
+            let error = error_chain(&error);
+            tracing::warn!(table = import.table, error, "the table of a failed import remains");
         }
         Ok(Imported { loaded: loaded?, ..result })
     }
@@ -73,23 +82,19 @@ impl Importer {
         import: &Import,
     ) -> Result<Option<Imported>, Error> {
         let (tables, proposer) = (&self.executor.tables, &self.executor.proposer);
-        let is_commit = |outcome: &Outcome| matches!(outcome, Outcome::Committed { .. });
-        let Some(first) = proposer.first_response(caller, is_commit).await? else {
+        let Some((index, lineage)) = tables.first_load(caller, &import.table).await? else {
             return Ok(None);
         };
         let target = proposer.target(&import.table).await?;
         let (view, dataset) = (self.executor.cx.view(), target.record.dataset);
-        let (rows, position) =
-            match catalog::lineage(view, dataset)?.into_iter().find(|it| it.index == first.index) {
-                Some(record) => (record.rows, record.position),
-                None if catalog::connector(view, dataset)?
-                    .is_some_and(|it| it.since == first.index) =>
-                {
-                    (0, None)
-                }
-                None => return Err(sequence_conflict(caller)),
-            };
-        let loaded = tables.loaded(&target, first.index, rows)?;
+        let (rows, position) = match lineage {
+            Some(record) => (record.rows, record.position),
+            None if catalog::connector(view, dataset)?.is_some_and(|it| it.since == index) => {
+                (0, None)
+            }
+            None => return Err(sequence_conflict(caller)),
+        };
+        let loaded = tables.loaded(&target, index, rows)?;
         let (source_types, losses) = (Vec::new(), Vec::new());
         Ok(Some(Imported {
             loaded,

@@ -6,10 +6,11 @@
 use std::time::Duration;
 
 use alluvium_state_machine::record::UploadRecord;
-use alluvium_state_machine::{Key, Table, record_at};
-use alluvium_types::{Command, CommandKind, DatasetKey, LogIndex, UploadId};
+use alluvium_state_machine::{Key, Table, catalog, record_at};
+use alluvium_types::{Command, CommandKind, DatasetKey, LogIndex, Rejection, UploadId};
 
 use super::proposer::Proposer;
+use crate::api::Caller;
 use crate::error::Error;
 
 /// How long a request counts. No write waits longer.
@@ -23,12 +24,34 @@ pub(crate) fn priority_id(dataset: DatasetKey) -> UploadId {
 
 impl Proposer {
     /// Waits while another commit has priority on a table whose rows a command changes.
-    pub(super) async fn await_priority(&self, command: &Command) -> Result<(), Error> {
+    pub(super) async fn await_priority(
+        &self,
+        caller: &Caller,
+        command: &Command,
+    ) -> Result<(), Error> {
         let deleted = command.dataset().filter(|_| command.kind() == CommandKind::Tombstone);
         let mut polls = 0..PAUSE_MS_MAX / POLL_MS;
         for dataset in command.added_rows().into_iter().map(|it| it.0).chain(deleted) {
-            while !self.has_priority && self.is_paused(dataset)? && polls.next().is_some() {
+            if self.has_priority || !self.is_paused(dataset)? {
+                continue;
+            }
+            let version = || {
+                Ok::<_, Error>(
+                    catalog::dataset(self.cx.view(), dataset, LogIndex::MAX)?
+                        .map(|it| it.schema_version),
+                )
+            };
+            let before = version()?;
+            while self.is_paused(dataset)? && polls.next().is_some() {
                 Box::pin(tokio::time::sleep(Duration::from_millis(POLL_MS))).await;
+            }
+            // The log would reject the rows, and for good under their sequence number.
+            if let Some((found, current)) = before.zip(version()?)
+                && found != current
+                && deleted.is_none()
+                && self.recorded_here(caller)?.is_none()
+            {
+                return Err(Error::Rejected(Rejection::SchemaVersion { found, current }));
             }
         }
         Ok(())

@@ -1,12 +1,13 @@
 //! Executes the statements for clones, branches and dropped tables.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use alluvium_query::{CatalogStatement, NewClone, Pending, Scan};
 use alluvium_state_machine::record::DatasetRecord;
 use alluvium_state_machine::{OnBranch, catalog};
 use alluvium_types::{
-    CatalogChange, Command, DatasetId, DatasetKey, DatasetName, Incarnation, LogIndex, Outcome,
+    CatalogChange, DatasetId, DatasetKey, DatasetName, Definition, Incarnation, LogIndex, Outcome,
     Rejection, Role, Step,
 };
 use futures::StreamExt as _;
@@ -33,16 +34,22 @@ impl SqlExecutor {
 
     pub(super) async fn execute_catalog(
         &self,
-        caller: &Caller,
+        (caller, reads): (&Caller, &mut ReadSet),
         statement: CatalogStatement,
-        at: LogIndex,
+        (at, schemas): (LogIndex, &BTreeSet<String>),
     ) -> Result<Executed, Error> {
         self.proposer.who.check_role(Role::Writer)?;
         let (tables, nothing) = (&self.tables, Written { index: at, count: 0 });
+        let can_expect = caller.expected_index.is_none() && self.proposer.can_reserve()?;
+        let schema_of = |name: &str| {
+            let schema = schemas.get(name.split_once('.').filter(|_| can_expect)?.0)?;
+            Some(Step::Define(Definition::ExpectSchema(schema.clone())))
+        };
         let (tag, written) = match statement {
-            CatalogStatement::Clone(new) => {
-                ("CREATE TABLE", Box::pin(self.clone_table(caller, &new)).await?)
-            }
+            CatalogStatement::Clone(new) => (
+                "CREATE TABLE",
+                Box::pin(self.clone_table(caller, &new, schema_of(&new.name))).await?,
+            ),
             CatalogStatement::Materialize(name) => {
                 let dataset = self.proposer.target(&name).await?.record.dataset;
                 (
@@ -53,7 +60,9 @@ impl SqlExecutor {
             CatalogStatement::DropAndPurge(name) => {
                 ("DROP TABLE", tables.drop_dataset(caller, &name, true).await?)
             }
-            CatalogStatement::Undrop(name) => ("UNDROP TABLE", tables.undrop(caller, &name).await?),
+            CatalogStatement::Undrop(name) => {
+                ("UNDROP TABLE", tables.undrop(caller, &name, schema_of(&name)).await?)
+            }
             CatalogStatement::Purge(name) => ("PURGE TABLE", tables.purge(caller, &name).await?),
             CatalogStatement::CreateBranch(name) => {
                 if self.proposer.names().branch().is_some() {
@@ -66,9 +75,10 @@ impl SqlExecutor {
                 };
                 ("CREATE BRANCH", self.propose_change(caller, change).await?)
             }
-            CatalogStatement::MergeBranch(name) => {
-                ("MERGE BRANCH", Box::pin(self.on_branch(None).merge_branch(caller, &name)).await?)
-            }
+            CatalogStatement::MergeBranch(name) => (
+                "MERGE BRANCH",
+                Box::pin(self.on_branch(None).merge_branch((caller, reads), &name)).await?,
+            ),
             CatalogStatement::DropBranch(Some(name)) => {
                 let tables = self.tables_of_branch(&name)?;
                 let change = CatalogChange::DropBranch { name, unchanged_since: None };
@@ -91,18 +101,23 @@ impl SqlExecutor {
         caller: &Caller,
         change: CatalogChange,
     ) -> Result<Written, Error> {
-        let index = self.proposer.propose(caller, Command::Catalog(change), &[]).await?.index;
+        let index = self.tables.change_catalog(caller, None, change).await?;
         Ok(Written { index, count: 1 })
     }
 
-    async fn clone_table(&self, caller: &Caller, new: &NewClone) -> Result<Written, Error> {
+    async fn clone_table(
+        &self,
+        caller: &Caller,
+        new: &NewClone,
+        condition: Option<Step>,
+    ) -> Result<Written, Error> {
         let is_clone = |outcome: &Outcome| {
             matches!(outcome, Outcome::Registered { .. } | Outcome::Committed { .. })
         };
         if let Some(first) = self.proposer.first_response(caller, is_clone).await? {
             return Ok(Written { index: first.index, count: 1 });
         }
-        match self.propose_clone(caller, new).await {
+        match self.propose_clone(caller, new, condition).await {
             Ok(index) => Ok(Written { index, count: 1 }),
             Err(Error::Rejected(Rejection::NameTaken { is_view: false, .. })) => {
                 match new.if_absent {
@@ -116,12 +131,19 @@ impl SqlExecutor {
 
     /// A clone of an earlier index gets a copy of the rows that were unsealed there: the file that
     /// has them by now has later rows, too.
-    async fn propose_clone(&self, caller: &Caller, new: &NewClone) -> Result<LogIndex, Error> {
+    async fn propose_clone(
+        &self,
+        caller: &Caller,
+        new: &NewClone,
+        condition: Option<Step>,
+    ) -> Result<LogIndex, Error> {
         let (name, (source, source_name)): (DatasetName, _) = (new.name.parse()?, &new.source);
         let dataset = DatasetKey { id: DatasetId::of(&name), incarnation: Incarnation::UNMADE };
         let branch = self.proposer.names().branch().map(str::to_owned);
         let change = CatalogChange::Clone { source: *source, at: new.at, name, branch };
-        let Some(at) = new.at else { return Ok(self.propose_change(caller, change).await?.index) };
+        let Some(at) = new.at else {
+            return self.tables.change_catalog(caller, condition, change).await;
+        };
         let guard = self.guard_against_erasure((*source, source_name), at)?;
         let (query, unsealed) =
             (Scan::as_of(*source, at).all(), Arc::new(Pending::without_files()));
@@ -141,14 +163,12 @@ impl SqlExecutor {
             self.tables.spill(&mut table.changes.rows).await?;
         }
         if table.changes.is_empty() {
-            return Ok(self.propose_change(caller, change).await?.index);
+            return self.tables.change_catalog(caller, condition, change).await;
         }
-        let first_steps = guard.into_iter().chain([Step::Catalog(change)]).collect();
-        let (write, mut activity) = (
-            WriteSet { first_steps, tables: vec![table], ..WriteSet::default() },
-            Activity::default(),
-        );
-        activity.start("(the unsealed rows of a clone)".into());
-        self.tables.commit(caller, write, &mut ReadSet::new(at), &mut activity).await
+        let first_steps =
+            guard.into_iter().chain(condition).chain([Step::Catalog(change)]).collect();
+        let mut write = WriteSet { first_steps, ..table.into() };
+        let mut activity = Activity::named("(the unsealed rows of a clone)");
+        self.tables.commit(caller, &mut write, &mut ReadSet::new(at), &mut activity).await
     }
 }

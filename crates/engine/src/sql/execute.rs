@@ -4,7 +4,7 @@
 //! read, and none that were added or changed since.
 
 use alluvium_query::Statement;
-use alluvium_query::{Change, Described, KeyUpdate, LiteralInsert, NewTable, NewView};
+use alluvium_query::{Change, Described, NewTable, NewView};
 use alluvium_state_machine::catalog;
 use alluvium_types::{
     Command, LogIndex, Maintenance, Outcome, PolicySetting, PutView, PutViewOver, Rejection, Role,
@@ -17,12 +17,10 @@ use crate::authentication::secrets::random_bytes;
 use crate::error::{Error, StatementFault};
 use crate::job_runner::Job;
 use crate::sql::query::SqlExecutor;
-use crate::sql::transaction::autocommit::Analyzed;
+use crate::sql::transaction::autocommit::{Analyzed, Request};
 use crate::sql::transaction::define::schemas_for;
 use crate::sql::transaction::returning::Returned;
-
-/// How often a single command is built again after a concurrent change.
-pub(crate) const TRIES_MAX: u32 = 16;
+use crate::tables::write::read_set::ReadSet;
 
 /// The result of a statement.
 #[derive(Debug, Clone, PartialEq)]
@@ -54,26 +52,7 @@ impl SqlExecutor {
         sql: &'a Statement,
         accepts: &'a (dyn Fn(&Returned) -> Result<(), Error> + Send + Sync),
     ) -> BoxFuture<'a, Result<Executed, Error>> {
-        Box::pin(async move {
-            let is_plain = self.session.as_ref().is_none_or(|session| session.is_plain());
-            if let Some(insert) = is_plain.then(|| LiteralInsert::read(sql)).flatten()
-                && let Some(added) = Box::pin(self.insert_literals(caller, &insert)).await?
-            {
-                return Ok(Executed::of("INSERT", &added));
-            }
-            if let Some(update) = is_plain.then(|| KeyUpdate::read(sql)).flatten()
-                && let Some(changed) = Box::pin(self.update_by_key(caller, &update)).await?
-            {
-                return Ok(Executed::of("UPDATE", &changed));
-            }
-            let analyzed = self.analyze(sql).await?;
-            match analyzed.needs_transaction(caller) {
-                true => Box::pin(self.autocommit(caller, (sql, analyzed), accepts)).await,
-                false => {
-                    Box::pin(self.execute_change(caller, sql, analyzed.at, analyzed.change)).await
-                }
-            }
-        })
+        Request::new(self, caller, sql, accepts).execute()
     }
 
     pub(super) async fn analyze(&self, sql: &Statement) -> Result<Analyzed, Error> {
@@ -83,12 +62,10 @@ impl SqlExecutor {
         Ok(Analyzed { at, change, schemas })
     }
 
-    async fn execute_change(
+    pub(super) async fn execute_change(
         &self,
-        caller: &Caller,
-        sql: &Statement,
-        at: LogIndex,
-        change: Change,
+        (caller, reads): (&Caller, &mut ReadSet),
+        Analyzed { at, change, schemas }: Analyzed,
     ) -> Result<Executed, Error> {
         let unchanged = |statement| Ok(Executed { statement, index: at, count: 0, rows: None });
         match change {
@@ -109,12 +86,15 @@ impl SqlExecutor {
             Change::Index(statement) => self.execute_index(caller, statement, at).await,
             Change::History(statement) => self.execute_history(caller, statement, at).await,
             Change::Catalog(statement) => {
-                Box::pin(self.execute_catalog(caller, statement, at)).await
+                Box::pin(self.execute_catalog((caller, reads), statement, (at, &schemas))).await
             }
             Change::Access(statement) => self.execute_access(caller, statement, at).await,
-            change @ Change::PutView { .. } => {
-                let put = Box::pin(self.create_view(caller, sql, change)).await?;
-                Ok(Executed::of("CREATE VIEW", &put))
+            Change::PutView { name, definition, footing, replaces } => {
+                let put =
+                    PutView { name: name.parse()?, definition, hash_key: random_bytes(), replaces };
+                let command = Command::PutViewOver(PutViewOver { footing, put });
+                let index = self.proposer.propose(caller, command, &[]).await?.index;
+                Ok(Executed::of("CREATE VIEW", &Written { index, count: 1 }))
             }
             Change::RotateKey { name } => {
                 let rotated = self.tables.rotate_view_key(caller, &name).await?;
@@ -255,31 +235,6 @@ impl SqlExecutor {
             let index = self.execute(caller, &view.statement()?).await?.index;
             Ok(Written { index, count: 1 })
         })
-    }
-
-    /// Defines the view of a statement that was taken apart. The log refuses it when what the view is over has changed since: a name
-    /// may be another column's by then. The statement is then taken apart again.
-    pub(crate) async fn create_view(
-        &self,
-        caller: &Caller,
-        sql: &Statement,
-        mut change: Change,
-    ) -> Result<Written, Error> {
-        for _ in 0..TRIES_MAX {
-            let Change::PutView { name, definition, footing, replaces } = change else {
-                unreachable!("CREATE VIEW was taken apart")
-            };
-            let put =
-                PutView { name: name.parse()?, definition, hash_key: random_bytes(), replaces };
-            let command = Command::PutViewOver(PutViewOver { footing, put });
-            match self.proposer.propose(caller, command, &[]).await {
-                Err(Error::Rejected(Rejection::BaseChanged { .. }))
-                    if caller.expected_index.is_none() => {}
-                output => return Ok(Written { index: output?.index, count: 1 }),
-            }
-            (_, change) = self.plan_change(sql).await?;
-        }
-        Err(Error::Contended { tries: TRIES_MAX })
     }
 
     pub(crate) async fn pause_job(

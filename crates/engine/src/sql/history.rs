@@ -3,7 +3,7 @@
 use alluvium_query::{HistoryStatement, Restore};
 use alluvium_state_machine::catalog;
 use alluvium_types::{
-    CatalogFault, Command, DatasetKey, LogIndex, Maintenance, Outcome, Rejection, Role, Step,
+    CatalogFault, Command, DatasetKey, LogIndex, Maintenance, Rejection, Role, Step,
 };
 use futures::StreamExt as _;
 
@@ -13,6 +13,7 @@ use crate::sql::execute::Executed;
 use crate::sql::intake::placed;
 use crate::sql::query::SqlExecutor;
 use crate::tables::appender::loader::LoadMode;
+use crate::tables::write::retry::STALE;
 
 impl SqlExecutor {
     pub(super) async fn execute_history(
@@ -44,28 +45,24 @@ impl SqlExecutor {
     /// Loads the earlier rows in place of the present ones, as one entry.
     async fn restore_table(&self, caller: &Caller, restore: &Restore) -> Result<Written, Error> {
         let Restore { name, schema, at, columns, rows } = restore;
-        let is_commit = |outcome: &Outcome| {
-            matches!(outcome, Outcome::Committed { .. } | Outcome::Upserted { .. })
-        };
-        if let Some(first) = self.proposer.first_response(caller, is_commit).await? {
-            let loads = catalog::lineage(self.cx.view(), schema.0)?;
-            let count = loads.iter().find(|it| it.index == first.index).map_or(0, |it| it.rows);
-            return Ok(Written { index: first.index, count });
+        if let Some((index, lineage)) = self.tables.first_load(caller, name).await? {
+            return Ok(Written { index, count: lineage.map_or(0, |it| it.rows) });
         }
         let guard = self.guard_against_erasure((schema.0, name), *at)?;
         let source = format!("{name} AS OF {at}");
-        let mut loader = self.tables.loader(caller.clone(), name, LoadMode::Replace, &source);
+        let mut loader =
+            self.tables.loader(caller.clone(), name, LoadMode::Replace, &source).of_varying_rows();
         let target = loader.target().await?;
         if (target.record.dataset, target.record.schema_version) != *schema {
             // The names in `columns` may be those of other columns now.
-            return Err(Error::Contended { tries: 1 });
+            return Err(STALE);
         }
         let arrow = alluvium_rows::to_arrow(&target.schema);
         let mut output = self.sql(rows, SqlOptions::default()).await?;
         while let Some(batch) = output.next().await {
             Box::pin(loader.push(placed(&batch?, columns, &arrow, &self.mode()?)?)).await?;
         }
-        let loaded = Box::pin(loader.commit(caller, guard)).await?;
+        let loaded = Box::pin(loader.commit(guard)).await?;
         Ok(Written { index: loaded.index, count: loaded.rows })
     }
 

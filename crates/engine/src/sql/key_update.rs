@@ -2,22 +2,25 @@
 
 use alluvium_query::{KeyUpdate, QueryRequest};
 use alluvium_state_machine::catalog;
-use alluvium_types::{ErrorKind, LogIndex, Rejection};
+use alluvium_types::{ErrorKind, LogIndex};
 
 use crate::api::{Caller, Written};
 use crate::error::Error;
 use crate::log::targets::Target;
-use crate::sql::execute::TRIES_MAX;
+
 use crate::sql::intake::placed;
 use crate::sql::query::SqlExecutor;
-use crate::tables::conflicts::TableRead;
+use crate::tables::write::activity::Activity;
+use crate::tables::write::key_list::KeyList;
+use crate::tables::write::read_set::ReadSet;
+use crate::tables::write::table_write::TableWrite;
 
 impl SqlExecutor {
     /// Returns `None`, with nothing changed, if the statement has to be planned. The planner then
     /// also reports what is wrong with it.
     pub(super) async fn update_by_key(
         &self,
-        caller: &Caller,
+        (caller, reads): (&Caller, &mut ReadSet),
         update: &KeyUpdate,
     ) -> Result<Option<Written>, Error> {
         if caller.session.is_some() || caller.expected_index.is_some() {
@@ -27,14 +30,13 @@ impl SqlExecutor {
             return Ok(None);
         };
         let _turn = self.tables.key_locks.lock(target.record.dataset, &key).await;
-        for _ in 0..TRIES_MAX {
-            match self.try_update_by_key(caller, update).await {
-                Err(Error::Rejected(Rejection::ExpectedIndex { .. })) => {}
-                Err(error) if error.kind() == ErrorKind::InvalidArgument => return Ok(None),
-                done => return done,
+        match self.try_update_by_key((caller, reads), update).await {
+            Err(error) if error.kind() == ErrorKind::InvalidArgument => {
+                reads.keys.clear();
+                Ok(None)
             }
+            done => done,
         }
-        Err(Error::Contended { tries: TRIES_MAX })
     }
 
     fn key_to_update(&self, update: &KeyUpdate, at: LogIndex) -> Option<(Target, Vec<u8>)> {
@@ -49,7 +51,7 @@ impl SqlExecutor {
 
     async fn try_update_by_key(
         &self,
-        caller: &Caller,
+        (caller, reads): (&Caller, &mut ReadSet),
         update: &KeyUpdate,
     ) -> Result<Option<Written>, Error> {
         let at = self.proposer.linearizable().await?;
@@ -67,16 +69,19 @@ impl SqlExecutor {
             return Ok(None);
         };
         self.proposer.who.audit_names(at, update.table());
-        // If the table has changed since `at`, a condition on all of it has to fail.
-        let changed_at = catalog::counters(self.cx.view(), dataset)?.changed_at.min(at);
-        let read = TableRead { dataset, at, changed_at, keys: Some(vec![key]) };
-        let (conditional, unchanged) = self.tables.conditions(caller, read)?;
         let schema = alluvium_rows::to_arrow(&target.schema);
         let columns: Vec<String> = schema.fields().iter().map(|it| it.name().clone()).collect();
         let Ok(rows) = placed(&rows, &columns, &schema, &self.mode()?) else { return Ok(None) };
-        let mut appender =
-            self.tables.appender(conditional, update.table(), true).unless_changed(unchanged);
-        appender.push(rows).await?;
-        appender.finish().await.map(Some)
+        let rows = target.fit(self.cx.view(), alluvium_rows::conform(&rows, &target.schema)?)?;
+        let (count, mut table) =
+            (rows.num_rows() as u64, TableWrite::new(&self.tables, caller, target));
+        if count == 0 {
+            return Ok(None);
+        }
+        (table.is_upsert, table.changes.rows, reads.at) = (true, rows.into(), at);
+        reads.add_keys(&self.tables, dataset, &KeyList::of([&key])).await?;
+        let index =
+            self.tables.commit(caller, &mut table.into(), reads, &mut Activity::default()).await?;
+        Ok(Some(Written { index, count }))
     }
 }

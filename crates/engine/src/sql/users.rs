@@ -9,7 +9,7 @@ use alluvium_types::{AccessChange, Command, LogIndex, Object, Outcome, Rejection
 use crate::api::Caller;
 use crate::authentication::users::{AccessRequest, NewSecret};
 use crate::error::{Error, StatementFault};
-use crate::sql::execute::{Executed, TRIES_MAX};
+use crate::sql::execute::Executed;
 use crate::sql::query::SqlExecutor;
 
 /// What the secret is called that a statement sets. Others that the user has stay good.
@@ -83,34 +83,25 @@ impl SqlExecutor {
         if let Some(first) = self.proposer.first_response(caller, is_change).await? {
             return Ok(Executed { statement, index: first.index, count: 1, rows: None });
         }
-        for _ in 0..TRIES_MAX {
-            let at = self.proposer.linearizable().await?;
-            let CurrentGrant { name, object, role: held, changed_at } = self.held(user, on)?;
-            let mut conditional = caller.clone();
-            let expected = *conditional.expected_index.get_or_insert(changed_at);
-            if expected != changed_at {
-                let actual = changed_at;
-                return Err(Error::Rejected(Rejection::ExpectedIndex { expected, actual }));
-            }
-            let role = after(held)?;
-            if role == held {
-                return Ok(Executed { statement, index: at, count: 0, rows: None });
-            }
-            let change = match object {
-                Some(object) => AccessChange::Grant { user: name, object, role },
-                None => AccessChange::SetRole { user: name, role },
-            };
-            match self.proposer.propose(&conditional, Command::Access(change), &[]).await {
-                // Somebody else changed the user: what is held now is looked up. The refusal of a number is its answer.
-                Err(Error::Rejected(Rejection::ExpectedIndex { .. }))
-                    if caller.expected_index.is_none() && caller.session.is_none() => {}
-                changed => {
-                    let index = changed?.index;
-                    return Ok(Executed { statement, index, count: 1, rows: None });
-                }
-            }
+
+        let at = self.proposer.linearizable().await?;
+        let CurrentGrant { name, object, role: held, changed_at } = self.held(user, on)?;
+        let mut conditional = caller.clone();
+        let expected = *conditional.expected_index.get_or_insert(changed_at);
+        if expected != changed_at {
+            let actual = changed_at;
+            return Err(Error::Rejected(Rejection::ExpectedIndex { expected, actual }));
         }
-        Err(Error::Contended { tries: TRIES_MAX })
+        let role = after(held)?;
+        if role == held {
+            return Ok(Executed { statement, index: at, count: 0, rows: None });
+        }
+        let change = match object {
+            Some(object) => AccessChange::Grant { user: name, object, role },
+            None => AccessChange::SetRole { user: name, role },
+        };
+        let index = self.proposer.propose(&conditional, Command::Access(change), &[]).await?.index;
+        Ok(Executed { statement, index, count: 1, rows: None })
     }
 
     /// Returns the role that a user holds on one thing, or on everything. Only who rules learns it.

@@ -1,56 +1,17 @@
 //! The keys that a write depends on and those that it changes, by which the log detects conflicts.
 
 use alluvium_rows::KeyEncoder;
-use alluvium_types::limits::{UNCHANGED_KEYS_MAX, WRITTEN_KEYS_MAX};
-use alluvium_types::{Command, DatasetKey, KeySet, KeyedWrite, LogIndex, RowWrite, Schema};
+use alluvium_types::limits::WRITTEN_KEYS_MAX;
+use alluvium_types::{Command, DatasetKey, KeySet, KeyedWrite, LogIndex, Schema};
 use arrow::record_batch::RecordBatch;
 
-use crate::api::Caller;
 use crate::error::Error;
 use crate::tables::ddl::Tables;
 
 /// Keys that must not have changed after an index.
 pub(crate) type Unchanged = Vec<(KeySet, LogIndex)>;
 
-/// What a statement has read of the table that it changes.
-pub(crate) struct TableRead {
-    pub(crate) dataset: DatasetKey,
-    pub(crate) at: LogIndex,
-    /// The table's last change before that.
-    pub(crate) changed_at: LogIndex,
-    /// `None` if it has read more than the rows of some keys.
-    pub(crate) keys: Option<Vec<Vec<u8>>>,
-}
-
 impl Tables {
-    /// Returns the conditions under which a statement's write still fits what it has read: on the
-    /// keys if possible, and otherwise on the whole table.
-    pub(crate) fn conditions(
-        &self,
-        caller: &Caller,
-        read: TableRead,
-    ) -> Result<(Caller, Unchanged), Error> {
-        let mut caller = caller.clone();
-        let keys = read.keys.filter(|keys| keys.len() <= UNCHANGED_KEYS_MAX);
-        if let (Some(keys), None) = (keys, caller.expected_index)
-            && self.proposer.can_write_by_key()?
-        {
-            return Ok((caller, vec![(KeySet::of(read.dataset, keys), read.at)]));
-        }
-        caller.expected_index.get_or_insert(read.changed_at);
-        Ok((caller, Vec::new()))
-    }
-
-    /// Returns the command for a write, with its keys where it has any and the cluster reads them.
-    pub(crate) fn command_of(
-        &self,
-        write: RowWrite,
-        unchanged: Unchanged,
-        written: Vec<KeySet>,
-    ) -> Result<Command, Error> {
-        self.command_or_plain(KeyedWrite { write, unchanged, written, shares: Vec::new() })
-    }
-
     /// Returns a keyed write, or only the write in it if the rest says nothing that is needed.
     pub(crate) fn command_or_plain(&self, mut keyed: KeyedWrite) -> Result<Command, Error> {
         let mut keys = 0;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use alluvium_query::QueryEngine;
 use alluvium_types::{
-    Command, DatasetKey, DatasetName, Evolve, Expire, Keep, KeepChange, LogIndex, Maintenance,
-    Outcome, PolicySetting, Register, RegisterWith, SchemaChange,
+    CatalogChange, Command, DatasetKey, DatasetName, Evolve, Expire, Keep, KeepChange, LogIndex,
+    Maintenance, Outcome, PolicySetting, Register, RegisterWith, SchemaChange, Step,
 };
 use arrow::datatypes::SchemaRef;
 
@@ -78,6 +78,22 @@ impl Tables {
         let RegisterOptions { bucket, mut options, .. } = options;
         options.recipe = self.proposer.with_writer(options.recipe)?;
         Ok(Register { name, schema, bucket, options })
+    }
+
+    /// Proposes a change of the catalog, with a condition in the same entry if there is one.
+    pub(crate) async fn change_catalog(
+        &self,
+        caller: &Caller,
+        condition: Option<Step>,
+        change: CatalogChange,
+    ) -> Result<LogIndex, Error> {
+        let command = match condition {
+            Some(condition) => Command::Transaction(alluvium_types::Transaction {
+                steps: vec![condition, Step::Catalog(change)],
+            }),
+            None => Command::Catalog(change),
+        };
+        Ok(self.proposer.propose(caller, command, &[]).await?.index)
     }
 
     pub(crate) async fn evolve(

@@ -3,6 +3,7 @@
 use alluvium_state_machine::catalog;
 use alluvium_types::{
     CatalogChange, CatalogFault, Command, DatasetKey, Drop, LogIndex, Outcome, Rejection, Role,
+    Step,
 };
 
 use crate::api::{Caller, Written};
@@ -66,14 +67,22 @@ impl Tables {
     }
 
     /// Brings back the table of this name that was dropped last.
-    pub(crate) async fn undrop(&self, caller: &Caller, name: &str) -> Result<Written, Error> {
-        let is_undrop = |outcome: &Outcome| matches!(outcome, Outcome::Registered { .. });
+    pub(crate) async fn undrop(
+        &self,
+        caller: &Caller,
+        name: &str,
+        condition: Option<Step>,
+    ) -> Result<Written, Error> {
+        let is_undrop = |outcome: &Outcome| {
+            matches!(outcome, Outcome::Registered { .. } | Outcome::Committed { .. })
+        };
         if let Some(first) = self.proposer.first_response(caller, is_undrop).await? {
             return Ok(Written { index: first.index, count: 1 });
         }
         let (_, dataset) = *self.dropped(name).await?.last().expect("there is at least one");
-        let command = Command::Catalog(CatalogChange::Undrop { dataset });
-        Ok(Written { index: self.proposer.propose(caller, command, &[]).await?.index, count: 1 })
+        let index =
+            self.change_catalog(caller, condition, CatalogChange::Undrop { dataset }).await?;
+        Ok(Written { index, count: 1 })
     }
 
     /// Deletes the data of all dropped tables of this name.

@@ -32,30 +32,27 @@ pub(crate) fn sort_unique(encoder: &KeyEncoder, batch: &RecordBatch) -> Result<R
     Ok(take_record_batch(batch, &order).map_err(alluvium_rows::Error::from)?)
 }
 
-/// Returns the distinct keys of batches that have exactly the key columns.
+/// Returns the keys of batches that have exactly the key columns.
 pub(crate) fn of_batches(
     encoder: &KeyEncoder,
     batches: &[RecordBatch],
-) -> Result<Vec<KeyBlock>, Error> {
+) -> Result<Vec<Vec<u8>>, Error> {
     let mut keys = Vec::new();
     for batch in batches {
         // Checks the columns; the block itself may be too small for a part's share.
         let block = encoder.from_key_batch(batch)?;
         keys.extend(block.iter().map(<[u8]>::to_vec));
     }
-    blocks_of(keys)
+    Ok(keys)
 }
 
-/// Returns the distinct keys of texts, one for each key column.
-pub(crate) fn of_texts(
-    encoder: &KeyEncoder,
-    texts: &[Vec<String>],
-) -> Result<Vec<KeyBlock>, Error> {
+/// Returns the keys of texts, one for each key column.
+pub(crate) fn of_texts(encoder: &KeyEncoder, texts: &[Vec<String>]) -> Result<Vec<Vec<u8>>, Error> {
     let parse = |texts: &Vec<String>| {
         let texts: Vec<&str> = texts.iter().map(String::as_str).collect();
         encoder.parse_texts(&texts)
     };
-    blocks_of(texts.iter().map(parse).collect::<Result<_, _>>()?)
+    Ok(texts.iter().map(parse).collect::<Result<_, _>>()?)
 }
 
 /// Cuts keys into blocks whose keys ascend from block to block.

@@ -6,12 +6,13 @@ use std::sync::Arc;
 use alluvium_query::{HashJoin, Pairing, Pending, QueryRequest, Scan};
 use alluvium_rows::KeyEncoder;
 use alluvium_state_machine::{View, catalog};
-use alluvium_types::{LogIndex, Object};
+use alluvium_types::{Definition, LogIndex, Object, Property, Step};
 use futures::StreamExt as _;
 
 use crate::error::{Error, StatementFault};
 use crate::log::targets::Target;
 use crate::tables::ddl::Tables;
+use crate::tables::write::is_new;
 use crate::tables::write::key_list::{KeyList, key_hashes};
 use crate::tables::write::spilling::sized;
 
@@ -19,6 +20,17 @@ impl Target {
     pub(crate) fn is_key_enforced(&self, view: &dyn View) -> Result<bool, Error> {
         Ok(!self.schema.key_columns.is_empty()
             && catalog::properties(view, &Object::Dataset(self.record.dataset))?.is_key_enforced)
+    }
+
+    /// Returns the step that keeps the key of a new table unenforced, if its rows are not checked.
+    /// The default for new tables may change before the commit.
+    pub(crate) fn keep_unenforced(&self, view: &dyn View) -> Result<Option<Step>, Error> {
+        let (dataset, property) = (self.record.dataset, Property::EnforcedKey(false));
+        let is_needed = is_new(dataset)
+            && !self.schema.key_columns.is_empty()
+            && !self.is_key_enforced(view)?;
+        Ok(is_needed
+            .then_some(Step::Define(Definition::SetProperty(Object::Dataset(dataset), property))))
     }
 
     /// Refuses a key that occurs twice.

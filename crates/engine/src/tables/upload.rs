@@ -39,8 +39,11 @@ pub(crate) struct Upload {
     /// The caller without session and condition: parts take no effect of their own.
     actor: Caller,
     id: UploadId,
-    /// Whether a retry uses the same id.
-    is_shared: bool,
+    /// The caller. If it has a session, a retry uses the same id and must send the same parts.
+    pub(crate) owner: Caller,
+    /// Whether the owner's sequence number has its result. That has consumed the parts, so they are
+    /// only counted.
+    pub(crate) is_replay: bool,
     parts: u32,
     content: Box<Xxh3>,
     /// What an abort must name, while one is allowed.
@@ -74,7 +77,8 @@ impl Upload {
             tasks: tables.tasks.clone(),
             actor: Caller::named(caller.actor.clone()),
             id: UploadId(id),
-            is_shared: caller.session.is_some(),
+            owner: caller.clone(),
+            is_replay: false,
             parts: 0,
             content: Box::default(),
             begun: None,
@@ -126,19 +130,9 @@ impl Upload {
         Ok((dataset, schema_version))
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
-        self.parts == 0
-    }
-
     /// Returns the id, the number of parts and the hash by which the commit names the upload.
     pub(crate) fn identity(&self) -> (UploadId, u32, u128) {
         (self.id, self.parts, self.content.digest128())
-    }
-
-    /// Counts a part without sending it, for the retry of a write that has committed.
-    pub(crate) fn skip(&mut self, body: &[u8]) {
-        self.parts += 1;
-        self.content.update(body);
     }
 
     /// Sends the next part.
@@ -155,14 +149,19 @@ impl Upload {
                 return Err(Error::TooLarge { what: "write (in log entries)", value, limit });
             }
         }
-        self.skip(body);
+        self.parts += 1;
+        self.content.update(body);
+        if self.is_replay {
+            return Ok(());
+        }
         self.unsealed = (self.unsealed.0 + 1, self.unsealed.1 + body.len() as u64);
-        if !self.is_shared {
+        if self.owner.session.is_none() {
             self.begun = Some((dataset, LogIndex::MAX));
         }
         let stage = Command::Stage(Stage { dataset, upload: self.id, part, content });
-        let index = self.send(stage, body).await?.0;
-        self.begun.get_or_insert((dataset, index));
+        if let Some((index, _)) = self.send_unless_consumed(stage, body).await? {
+            self.begun.get_or_insert((dataset, index));
+        }
         Ok(())
     }
 
@@ -175,9 +174,11 @@ impl Upload {
     ) -> Result<(), Error> {
         let (parts, bytes) = self.unsealed;
         let is_due = file_bytes.min(self.proposer.backpressure().log_limit() / LOG_SHARE) <= bytes;
-        if (is_due || UPLOAD_PARTS_MAX <= parts) && self.proposer.can_seal_uploads()? {
+        if (is_due || UPLOAD_PARTS_MAX <= parts) && 0 < parts && self.proposer.can_seal_uploads()? {
             let seal = Command::Maintenance(Maintenance::SealUpload { dataset, upload: self.id });
-            if let (_, Outcome::Sealed { file, .. }) = self.send(seal, &[]).await? {
+            if let Some((_, Outcome::Sealed { file, .. })) =
+                self.send_unless_consumed(seal, &[]).await?
+            {
                 self.planned.extend(file);
             }
             self.unsealed = (0, 0);
@@ -220,9 +221,26 @@ impl Upload {
         outcome
     }
 
+    /// Returns `None` if an earlier attempt has committed meanwhile, and taken the parts.
+    async fn send_unless_consumed(
+        &mut self,
+        command: Command,
+        body: &[u8],
+    ) -> Result<Option<(LogIndex, Outcome)>, Error> {
+        match self.send(command, body).await {
+            Err(Error::Rejected(Rejection::Upload { .. }) | Error::UploadAborted)
+                if Box::pin(self.proposer.recorded(&self.owner)).await?.is_some() =>
+            {
+                (self.is_replay, self.unsealed, self.begun) = (true, (0, 0), None);
+                Ok(None)
+            }
+            sent => sent.map(Some),
+        }
+    }
+
     async fn send(&mut self, command: Command, body: &[u8]) -> Result<(LogIndex, Outcome), Error> {
         self.active_ns = self.proposer.cx.clock.monotonic_ns();
-        match self.proposer.propose(&self.actor, command, body).await {
+        match self.proposer.propose(&self.actor, command, body).boxed().await {
             Ok(response) => Ok((response.index, response.outcome)),
             Err(Error::Rejected(Rejection::Upload { reason: UploadFault::NotFound, .. })) => {
                 Err(Error::UploadAborted)

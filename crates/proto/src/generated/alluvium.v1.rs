@@ -267,6 +267,34 @@ pub struct LoadTarget {
     #[prost(string, tag = "4")]
     pub source: ::prost::alloc::string::String,
 }
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct LoadTablesRequest {
+    #[prost(oneof = "load_tables_request::Part", tags = "1, 2")]
+    pub part: ::core::option::Option<load_tables_request::Part>,
+}
+/// Nested message and enum types in `LoadTablesRequest`.
+pub mod load_tables_request {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Part {
+        /// The table of the following rows. Required in the first message.
+        #[prost(message, tag = "1")]
+        Table(super::LoadTable),
+        /// As in AppendRequest.
+        #[prost(bytes, tag = "2")]
+        ArrowStream(::prost::bytes::Bytes),
+    }
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct LoadTable {
+    /// Required. Only the first table has a caller.
+    #[prost(message, optional, tag = "1")]
+    pub target: ::core::option::Option<LoadTarget>,
+    /// If there are any, the table is created with them unless it exists.
+    #[prost(message, repeated, tag = "2")]
+    pub columns: ::prost::alloc::vec::Vec<Column>,
+    #[prost(string, repeated, tag = "3")]
+    pub key_columns: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LoadResponse {
     #[prost(uint64, tag = "1")]
@@ -3001,6 +3029,29 @@ pub mod lake_client {
             req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "Load"));
             self.inner.client_streaming(req, path, codec).await
         }
+        /// As Load, for one or more tables that may be new. All are created and changed at one index. The
+        /// response is that of the first table.
+        pub async fn load_tables(
+            &mut self,
+            request: impl tonic::IntoStreamingRequest<Message = super::LoadTablesRequest>,
+        ) -> std::result::Result<tonic::Response<super::LoadResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/LoadTables",
+            );
+            let mut req = request.into_streaming_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "LoadTables"));
+            self.inner.client_streaming(req, path, codec).await
+        }
         /// Imports one snapshot of a PostgreSQL or MySQL database atomically, or creates a connector that
         /// follows one of its tables. The node connects to the database.
         pub async fn import(
@@ -3549,6 +3600,12 @@ pub mod lake_server {
         async fn load(
             &self,
             request: tonic::Request<tonic::Streaming<super::LoadRequest>>,
+        ) -> std::result::Result<tonic::Response<super::LoadResponse>, tonic::Status>;
+        /// As Load, for one or more tables that may be new. All are created and changed at one index. The
+        /// response is that of the first table.
+        async fn load_tables(
+            &self,
+            request: tonic::Request<tonic::Streaming<super::LoadTablesRequest>>,
         ) -> std::result::Result<tonic::Response<super::LoadResponse>, tonic::Status>;
         /// Imports one snapshot of a PostgreSQL or MySQL database atomically, or creates a connector that
         /// follows one of its tables. The node connects to the database.
@@ -5695,6 +5752,52 @@ pub mod lake_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = LoadSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.client_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/alluvium.v1.Lake/LoadTables" => {
+                    struct LoadTablesSvc<T: Lake>(pub Arc<T>);
+                    impl<
+                        T: Lake,
+                    > tonic::server::ClientStreamingService<super::LoadTablesRequest>
+                    for LoadTablesSvc<T> {
+                        type Response = super::LoadResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<
+                                tonic::Streaming<super::LoadTablesRequest>,
+                            >,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Lake>::load_tables(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = LoadTablesSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -2,19 +2,23 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use datafusion::arrow::array::{ArrayRef, RecordBatch};
 use datafusion::arrow::datatypes::{DataType, Schema as ArrowSchema, SchemaRef};
 use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::ColumnarValue;
 use datafusion::physical_plan::PhysicalExpr;
+use xxhash_rust::xxh3::xxh3_128;
 
 use alluvium_rows::KeyEncoder;
 
 use super::DatasetAt;
 use super::uncommitted::without;
 use crate::error::Error;
+use crate::spill::hash_join::HashJoin;
+use crate::spill::hashes::Hashes;
 
 /// True for rows whose key a transaction did not hide.
 pub(crate) struct NotHidden {
@@ -23,6 +27,9 @@ pub(crate) struct NotHidden {
     /// The key columns, as expressions: whoever moves columns changes them.
     columns: Vec<Arc<dyn PhysicalExpr>>,
     schema: SchemaRef,
+    /// Rules out most other keys faster than `hidden` can. It is built once that has paid off.
+    filter: OnceLock<HashJoin>,
+    rows_seen: AtomicUsize,
 }
 
 impl NotHidden {
@@ -39,7 +46,14 @@ impl NotHidden {
             found.expect("a key column is a column").clone()
         };
         let schema = ArrowSchema::new(encoder.columns().iter().map(field).collect::<Vec<_>>());
-        Ok(Self { encoder, hidden: Arc::clone(hidden), columns, schema: Arc::new(schema) })
+        Ok(Self {
+            encoder,
+            hidden: Arc::clone(hidden),
+            columns,
+            schema: Arc::new(schema),
+            filter: OnceLock::new(),
+            rows_seen: 0.into(),
+        })
     }
 }
 
@@ -84,7 +98,18 @@ impl PhysicalExpr for NotHidden {
         });
         let values = values.collect::<PlanResult<Vec<ArrayRef>>>()?;
         let keys = RecordBatch::try_new(Arc::clone(&self.schema), values)?;
-        let left = without(&self.encoder, &keys, &self.hidden);
+        let is_long =
+            self.hidden.len() < self.rows_seen.fetch_add(keys.num_rows(), Ordering::Relaxed);
+        let filter = is_long.then(|| {
+            self.filter.get_or_init(|| {
+                let mut hashes = Hashes::default();
+                hashes.extend(self.hidden.iter().map(|key| xxh3_128(key)));
+                HashJoin::new(hashes)
+            })
+        });
+        let left = without(&self.encoder, &keys, |key| {
+            filter.is_none_or(|it| it.may_want(xxh3_128(key))) && self.hidden.contains(key)
+        });
         let left = left.map_err(Error::rows)?;
         Ok(ColumnarValue::Array(Arc::new(left)))
     }
@@ -98,7 +123,14 @@ impl PhysicalExpr for NotHidden {
         columns: Vec<Arc<dyn PhysicalExpr>>,
     ) -> PlanResult<Arc<dyn PhysicalExpr>> {
         let (encoder, hidden) = (self.encoder.clone(), Arc::clone(&self.hidden));
-        Ok(Arc::new(Self { encoder, hidden, columns, schema: Arc::clone(&self.schema) }))
+        Ok(Arc::new(Self {
+            encoder,
+            hidden,
+            columns,
+            schema: Arc::clone(&self.schema),
+            filter: OnceLock::new(),
+            rows_seen: 0.into(),
+        }))
     }
 
     fn fmt_sql(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

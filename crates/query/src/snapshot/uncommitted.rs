@@ -240,9 +240,12 @@ impl Pending {
         let encoder = KeyEncoder::new(schema).map_err(Error::rows)?;
         let changed = self.changed.entry(dataset).or_default();
         if !keys.is_empty() {
-            changed.rows = changed
-                .rows
-                .map(|batch| Ok(filter_record_batch(batch, &without(&encoder, batch, &keys)?)?))?;
+            changed.rows = changed.rows.map(|batch| {
+                Ok(filter_record_batch(
+                    batch,
+                    &without(&encoder, batch, |key| keys.contains(key))?,
+                )?)
+            })?;
         }
         if dataset.incarnation != Incarnation::UNMADE && !changed.is_all && !keys.is_empty() {
             let is_first = changed.hidden.is_empty();
@@ -348,15 +351,15 @@ impl Pending {
     }
 }
 
-/// Says of each row whether its key is none of `keys`.
+/// Returns for each row whether its key is not hidden.
 pub(super) fn without(
     encoder: &KeyEncoder,
     batch: &RecordBatch,
-    keys: &BTreeSet<Vec<u8>>,
+    is_hidden: impl Fn(&[u8]) -> bool,
 ) -> Result<BooleanArray, rows::Error> {
     let mut left = Vec::with_capacity(batch.num_rows());
     encoder.encode_rows(batch, |_, key| {
-        left.push(!keys.contains(key));
+        left.push(!is_hidden(key));
         Ok(())
     })?;
     Ok(BooleanArray::from(left))

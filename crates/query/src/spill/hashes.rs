@@ -8,7 +8,7 @@ use std::sync::Arc;
 use arrow::array::BooleanBufferBuilder;
 use arrow::buffer::BooleanBuffer;
 
-use super::{Spill, SpillDirectory, SpillFile};
+use super::{Spill, SpillDirectory, SpillFile, threshold};
 use crate::error::Error;
 
 /// Entries of a sorted run, and of one of its blocks.
@@ -163,7 +163,7 @@ impl Extend<u128> for Hashes {
 
 impl Spill for Hashes {
     fn is_full(&self) -> bool {
-        RUN_ENTRIES <= self.unsorted.len()
+        threshold(RUN_ENTRIES) <= self.unsorted.len()
     }
 
     fn spill(&mut self, directory: &SpillDirectory) -> Result<(), Error> {

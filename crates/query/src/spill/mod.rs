@@ -10,8 +10,8 @@ pub(crate) mod spool;
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, LazyLock};
 
 use alluvium_stdx::durable;
 use xxhash_rust::xxh3::xxh3_64;
@@ -20,6 +20,14 @@ use crate::error::Error;
 
 /// The free space that spill files leave to the log and the metadata.
 const RESERVE_BYTES: u64 = 256 * 1024 * 1024;
+
+/// Returns the size from which a write counts as large. A debug build lowers it if
+/// `ALLUVIUM_TINY_WRITES` is set, so that generated tests reach that code with a few rows.
+pub fn threshold<T: From<u8>>(usual: T) -> T {
+    static IS_TINY: LazyLock<bool> =
+        LazyLock::new(|| std::env::var_os("ALLUVIUM_TINY_WRITES").is_some());
+    if cfg!(debug_assertions) && *IS_TINY { 2.into() } else { usual }
+}
 
 /// A collection that can spill. It grows in memory until its owner calls [`Spill::spill`], which
 /// blocks. Clones share their files.

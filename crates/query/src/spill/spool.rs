@@ -9,7 +9,7 @@ use arrow::ipc::writer::StreamWriter;
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::compute::{concat_batches, filter_record_batch};
 
-use super::{Spill, SpillDirectory, SpillFile};
+use super::{Spill, SpillDirectory, SpillFile, threshold};
 use crate::error::Error;
 
 /// More than a log entry holds, so that a write of one entry never spills.
@@ -164,7 +164,7 @@ impl Spool {
 
 impl Spill for Spool {
     fn is_full(&self) -> bool {
-        MEMORY_BYTES_MAX <= self.memory_bytes
+        threshold(MEMORY_BYTES_MAX) <= self.memory_bytes
     }
 
     fn spill(&mut self, directory: &SpillDirectory) -> Result<(), Error> {

@@ -19,7 +19,7 @@ use super::ddl::{Ddl, DdlAction, TableDefinition};
 use super::defaults::stored;
 use super::{Change, column};
 use crate::error::{Error, invalid, unsupported};
-use crate::parse::{normalized, quoted};
+use crate::parse::normalized;
 use crate::plan::Planner;
 use crate::scope::QueryScope;
 use crate::snapshot::DatasetAt;
@@ -58,14 +58,12 @@ impl Planner {
         for (column, property) in properties {
             let is_added = is_added(&column);
             filled.extend(
-                (is_added && matches!(property, Property::Default(..)))
-                    .then(|| format!("{} = DEFAULT", quoted(&column))),
+                (is_added && matches!(property, Property::Default(..))).then(|| column.clone()),
             );
             let set = Definition::SetProperty(Object::Dataset(dataset.key()), property);
             if is_added { &mut after } else { &mut before }.push(DdlAction::Define(set));
         }
-        let fill = format!("UPDATE public.{} SET {}", quoted(&name), filled.join(", "));
-        after.extend((!filled.is_empty()).then_some(DdlAction::Backfill(dataset.key(), fill)));
+        after.extend((!filled.is_empty()).then_some(DdlAction::Backfill(dataset.key(), filled)));
         let actions =
             before.into_iter().chain([DdlAction::Evolve(name, steps)]).chain(after).collect();
         Ok(Change::Define(Ddl { statement: "ALTER TABLE", actions }))

@@ -50,8 +50,8 @@ pub enum DdlAction {
     Truncate(String),
     /// Changes the columns of a table.
     Evolve(String, Vec<SchemaChange>),
-    /// Runs the statement that gives the rows of a table the defaults of its new columns.
-    Backfill(DatasetKey, String),
+    /// Gives the rows of a table the defaults of some new columns.
+    Backfill(DatasetKey, Vec<String>),
     /// Changes a definition.
     Define(Definition),
 }

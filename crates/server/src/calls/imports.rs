@@ -1,14 +1,15 @@
 //! Calls that load files and import databases with their lineage, and those on connectors.
 
 use alluvium_engine::import::{Address, Import, Imported, Selection};
-use alluvium_engine::{Error, LoadMode, Loaded};
+use alluvium_engine::{Caller, Error, LoadMode, Loaded, Loader, RegisterOptions};
 use alluvium_proto::v1;
 use alluvium_types::PasswordRef;
 use arrow::array::RecordBatch;
+use futures::future::Either;
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use tonic::Status;
 
-use super::{Calls, bad_message, invalid};
+use super::{Calls, bad_message, invalid, new_schema};
 use crate::{convert, ingest};
 
 impl Calls {
@@ -37,16 +38,93 @@ impl Calls {
     pub async fn load_batches<E: From<Status>>(
         &self,
         target: v1::LoadTarget,
-        mut batches: impl Stream<Item = Result<RecordBatch, E>> + Unpin,
+        batches: impl Stream<Item = Result<RecordBatch, E>> + Unpin,
     ) -> Result<v1::LoadResponse, E> {
-        let (caller, mode) = (convert::caller_from(target.caller), mode_from(target.mode)?);
-        let mut loader = self.node.loader(caller.clone(), &target.name, mode, &target.source);
-        while let Some(batch) = batches.next().await {
-            let pushed = Box::pin(loader.push(batch?)).await;
-            self.done(&caller, pushed).await?;
+        let table = v1::LoadTable { target: Some(target), ..v1::LoadTable::default() };
+        self.load_parts(
+            stream::iter([Ok(Either::Left(table))]).chain(batches.map_ok(Either::Right)),
+        )
+        .await
+    }
+
+    /// Loads a stream of tables and their encoded rows atomically.
+    pub(crate) async fn load_tables(
+        &self,
+        requests: impl Stream<Item = Result<v1::LoadTablesRequest, Status>> + Unpin,
+    ) -> Result<v1::LoadResponse, Status> {
+        use v1::load_tables_request::Part;
+        let decoded = requests.map(|request| {
+            let parts: Vec<Result<_, Status>> = match request?.part {
+                Some(Part::Table(table)) => vec![Ok(Either::Left(table))],
+                Some(Part::ArrowStream(bytes)) => {
+                    ingest::decode(&bytes)?.into_iter().map(Either::Right).map(Ok).collect()
+                }
+                None => return Err(invalid("a message of a load must have a table or rows")),
+            };
+            Ok(stream::iter(parts))
+        });
+        self.load_parts(decoded.try_flatten()).await
+    }
+
+    /// Loads tables atomically, each followed by its rows. An error from `parts` aborts the write.
+    pub async fn load_parts<E: From<Status>>(
+        &self,
+        mut parts: impl Stream<Item = Result<Either<v1::LoadTable, RecordBatch>, E>> + Unpin,
+    ) -> Result<v1::LoadResponse, E> {
+        let (mut load, no_table) =
+            (None, || invalid("the first message of a load must be a table"));
+        while let Some(part) = parts.next().await.transpose()? {
+            match part {
+                Either::Left(table) => load = Some(Box::pin(self.begin_table(load, table)).await?),
+                Either::Right(batch) => {
+                    let (caller, loader) = load.as_mut().ok_or_else(no_table)?;
+                    let pushed = Box::pin(loader.push(batch)).await;
+                    self.done(caller, pushed).await?;
+                }
+            }
         }
+        let (caller, loader) = load.ok_or_else(no_table)?;
         let loaded = Box::pin(loader.finish()).await;
         Ok(loaded_to(self.done(&caller, loaded).await?))
+    }
+
+    async fn begin_table(
+        &self,
+        load: Option<(Caller, Box<Loader>)>,
+        table: v1::LoadTable,
+    ) -> Result<(Caller, Box<Loader>), Status> {
+        let v1::LoadTarget { caller, name, mode, source } =
+            table.target.ok_or_else(|| invalid("a table of a load must have a target"))?;
+        let (caller, mut loader) = match (load, caller) {
+            (Some(_), Some(_)) => {
+                return Err(invalid("only the first table of a load can have a caller"));
+            }
+            (Some((caller, mut loader)), None) => {
+                self.done(&caller, loader.next_table(&name, mode_from(mode)?, &source).await)
+                    .await?;
+                (caller, loader)
+            }
+            (None, caller) => {
+                let caller = convert::caller_from(caller);
+                (
+                    caller.clone(),
+                    Box::new(self.node.loader(caller, &name, mode_from(mode)?, &source)),
+                )
+            }
+        };
+        if !table.columns.is_empty() {
+            let schema = new_schema(table.columns, table.key_columns)?;
+            let options = RegisterOptions::keyed(&Vec::from_iter(
+                schema.key_columns.iter().map(String::as_str),
+            ));
+            let created = loader.create_if_missing(alluvium_rows::to_arrow(&schema), options).await;
+            if let Err(error @ Error::FormatTooOld { .. }) = &created {
+                // As the older members respond, so that a client has one case to handle.
+                return Err(Status::unimplemented(error.to_string()));
+            }
+            self.done(&caller, created).await?;
+        }
+        Ok((caller, loader))
     }
 
     /// Imports a snapshot of a database, or creates a connector.

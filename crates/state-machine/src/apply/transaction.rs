@@ -51,7 +51,9 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Transaction) -> Result<Outc
             }
             Step::Truncate(dataset) => truncate::apply(draft, *dataset),
             Step::Upsert(command) => upsert::apply(draft, command, &NO_BODY).map(drop),
-            Step::Lineage(dataset, origin) => lineage::apply(draft, *dataset, origin),
+            Step::Lineage(dataset, origin) => {
+                lineage::apply(draft, draft.resolved(*dataset), origin)
+            }
             Step::Connector(dataset, change) => {
                 connector::apply(draft, draft.resolved(*dataset), change)
             }

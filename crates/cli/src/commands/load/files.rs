@@ -1,6 +1,7 @@
 //! Reads the files of a load one after another, on a thread of its own.
 
 use std::sync::mpsc::{self, Receiver, SyncSender};
+use std::sync::{Arc, OnceLock};
 
 use alluvium_ingest::{DataFile, Error, Input, Options, Progress};
 use alluvium_types::Schema;
@@ -28,7 +29,7 @@ pub(crate) struct Files {
 pub(crate) struct Summary {
     /// What the reader detected.
     pub(crate) notes: Vec<String>,
-    pub(super) rejects: Rejects,
+    pub(crate) rejects: Rejects,
 }
 
 /// `None` ends the batches. A reader that stops without it has panicked.
@@ -56,14 +57,17 @@ pub(super) fn size_of(file: &DataFile) -> u64 {
 
 impl Files {
     /// Starts to read. The summary arrives before the batches end.
-    pub(crate) fn read(&self, loading: &Loading) -> Result<(Batches, Receiver<Summary>), Failure> {
+    pub(crate) fn read(
+        &self,
+        loading: &Loading,
+    ) -> Result<(Batches, Arc<OnceLock<Summary>>), Failure> {
         let (sender, batches) = mpsc::sync_channel(BATCHES_AHEAD);
-        let (summary_sender, summary) = mpsc::sync_channel(1);
-        let (files, loading) = (self.clone(), loading.clone());
+        let summary = Arc::new(OnceLock::new());
+        let (files, loading, result) = (self.clone(), loading.clone(), Arc::clone(&summary));
         let read = move || {
             let read = files.send_all(&sender, &loading);
             // A failure to send means that the load has ended.
-            let failure = read.map(|summary| drop(summary_sender.send(summary))).err();
+            let failure = read.map(|summary| drop(result.set(summary))).err();
             drop(sender.send(failure.map(Err)));
         };
         let started = alluvium_stdx::spawn::thread("file-reader", read);

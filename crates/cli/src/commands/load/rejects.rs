@@ -1,9 +1,12 @@
-//! The rejected rows of a load, which wait in a temporary file until it has committed.
+//! The rejected rows of a load, which wait in a temporary file until its other rows are sent.
 
 use std::io::Write as _;
 
 use alluvium_ingest::{Format, Rejected, Source};
 use alluvium_types::{DataType, Field, FieldId, Schema};
+use arrow::array::RecordBatch;
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt as _, TryStreamExt as _};
 use serde_json::json;
 use tempfile::NamedTempFile;
 
@@ -14,9 +17,9 @@ const RECORD_BYTES_MAX: usize = 64 * 1024;
 
 /// Rejected rows as JSON Lines.
 #[derive(Debug, Default)]
-pub(super) struct Rejects {
+pub(crate) struct Rejects {
     file: Option<NamedTempFile>,
-    pub(super) count: u64,
+    pub(crate) count: u64,
 }
 
 /// Returns the columns of a table of rejected rows.
@@ -58,8 +61,12 @@ impl Rejects {
         Some(Source { format: Some(Format::Ndjson), ..Source::at(self.file.as_ref()?.path()) })
     }
 
-    /// Keeps the file after the process ends.
-    pub(super) fn keep(&mut self) {
-        self.file.iter_mut().for_each(|file| file.disable_cleanup(true));
+    /// Reads them as rows of their table.
+    pub(crate) fn read(&self, table: &Schema) -> BoxStream<'static, Result<RecordBatch, Failure>> {
+        let Some(source) = self.source() else { return stream::empty().boxed() };
+        stream::iter([alluvium_ingest::open(&source, Some(table)).map(stream::iter)])
+            .try_flatten()
+            .err_into()
+            .boxed()
     }
 }

@@ -1,5 +1,7 @@
 //! A rolling upgrade from each release, under load. Both versions lead a mixed cluster.
 
+use std::fs::File;
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -110,6 +112,7 @@ fn use_features_of_format_13(cluster: &Cluster, round: usize) {
     for (step, args) in steps.into_iter().enumerate() {
         cluster.run((round + step) % SERVERS, args).ok();
     }
+    load_with_rejects(cluster, round);
     let duplicate = format!("INSERT INTO {orders} (id) VALUES (2)");
     let query = format!("SELECT * FROM {view} ORDER BY id");
     let rows = json!([{"id": 1, "note": "none", "n": null}, {"id": 2, "note": "merged", "n": "2"}]);
@@ -117,6 +120,18 @@ fn use_features_of_format_13(cluster: &Cluster, round: usize) {
         assert_eq!(cluster.run(member, &["sql", &duplicate]).error(1)["kind"], "CONFLICT");
         assert_eq!(cluster.run(member, &["sql", &query]).json()["rows"], rows, "member {member}");
     }
+}
+
+/// The member is first an older one, then a newer one in an older cluster.
+fn load_with_rejects(cluster: &Cluster, round: usize) {
+    let (file, table) = (cluster.root.path().join("rows.csv"), format!("loaded_{round}"));
+    File::create(&file).and_then(|mut it| it.write_all(b"id\n1\n300\n")).expect("writes");
+    let load =
+        ["load", &table, file.to_str().expect("UTF-8"), "--column", "id:int8", "--rejects", "bad"];
+    let loaded = cluster.run(1, &load).json();
+    assert_eq!([&loaded["rows"], &loaded["rejected"]], [1, 1]);
+    let rejected = cluster.run(1, &["sql", "SELECT count(*) AS n FROM bad"]).json();
+    assert_eq!(rejected["rows"], json!([{"n": round}]));
 }
 
 async fn check_upgrade(from: &Release) {

@@ -15,9 +15,6 @@ use crate::api::SqlOptions;
 use crate::error::Error;
 use crate::import::connectors::check_key;
 use crate::log::targets::Target;
-use crate::tables::upload::Upload;
-use crate::tables::write::WriteSet;
-use crate::tables::write::activity::Activity;
 use crate::tables::write::table_write::TableWrite;
 
 /// How long changes wait for others to share their entry, and how much memory they may take.
@@ -149,17 +146,11 @@ impl Follower {
         write.changes.is_all = changes.truncates;
         write.changes.hidden = Arc::new(changes.keys(layout)?.into_iter().collect());
         if 0 < rows.num_rows() {
-            write
-                .changes
-                .rows
-                .push(alluvium_rows::conform(&rows, &table.schema).map_err(Error::from)?);
+            let rows = alluvium_rows::conform(&rows, &table.schema).map_err(Error::from)?;
+            write.changes.rows.push(table.fit(tables.cx.view(), rows)?);
         }
-        let (write, mut activity) =
-            (WriteSet { tables: vec![write], ..WriteSet::default() }, Activity::default());
-        activity.start("(the changes of a connector)".into());
-        let (steps, mut uploads) = Box::pin(write.stage(&tables, &caller, &mut activity)).await?;
         let progress = Progress::Advanced { position: position.to_owned(), rows: changes.count };
-        Upload::commit(&mut uploads, self.commit(steps, progress)).await?;
+        self.commit(write.into(), progress).await?;
         Ok(true)
     }
 

@@ -2,10 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use alluvium_query::{CatalogStatement, Change, IndexStatement, Statement};
+use alluvium_query::{
+    CatalogStatement, Change, IndexStatement, KeyUpdate, LiteralInsert, Statement,
+};
 use alluvium_state_machine::predicate_hash;
 use alluvium_types::limits::UNCHANGED_KEYS_MAX;
-use alluvium_types::{DatasetKey, LogIndex, Outcome, Rejection};
+use alluvium_types::{DatasetKey, DefinitionFault, LogIndex, Outcome, Rejection};
+use futures::future::BoxFuture;
 
 use super::Isolation;
 use crate::api::{Caller, Written};
@@ -18,15 +21,12 @@ use crate::sql::transaction::Transaction;
 use crate::sql::transaction::returning::Returned;
 use crate::tables::write::key_list::KeyList;
 use crate::tables::write::read_set::ReadSet;
+use crate::tables::write::retry::STALE;
 use crate::tables::write::table_write::TableWrite;
 use crate::tables::write::{WriteSet, is_new};
 
-/// How often a statement runs. A long run counts as several.
-const TRIES_MAX: u32 = 32;
-const TRIES_OF_LONG: u32 = 8;
-const LONG_NS: u64 = 10_000_000_000;
-/// The conflicts after which a statement that depends on a whole table asks for priority.
-const CONFLICTS_BEFORE_PRIORITY: u32 = 3;
+/// How often `DROP SCHEMA .. CASCADE` lists the objects of its schema again.
+const CASCADE_RETRIES_MAX: u32 = 3;
 
 pub(crate) type Accepts<'a> = &'a (dyn Fn(&Returned) -> Result<(), Error> + Send + Sync);
 
@@ -37,8 +37,6 @@ pub(super) struct Autocommit {
     pub(super) staged: Option<TableWrite>,
     /// The tables that it has read, with the keys unless it scanned.
     pub(super) reads: Vec<(DatasetKey, Option<KeyList>)>,
-    /// How many earlier runs have met a concurrent write.
-    pub(super) conflicts: u32,
 }
 
 /// An analyzed statement.
@@ -86,74 +84,128 @@ impl Analyzed {
     }
 }
 
-/// Returns whether the statement can have another result when it runs again. An earlier attempt
-/// with its sequence number may have committed meanwhile.
-fn is_race(caller: &Caller, rejection: &Rejection) -> bool {
-    let is_conflict =
-        matches!(rejection, Rejection::ExpectedIndex { .. } | Rejection::SchemaVersion { .. });
-    (is_conflict && caller.expected_index.is_none())
-        || matches!(rejection, Rejection::SequenceConflict { .. })
+/// A statement outside a transaction, with what one attempt leaves to the next.
+pub(crate) struct Request<'a> {
+    executor: &'a SqlExecutor,
+    caller: &'a Caller,
+    sql: &'a Statement,
+    accepts: Accepts<'a>,
+    /// For a first attempt that was analyzed earlier.
+    pub(crate) analyzed: Option<Box<Analyzed>>,
+    /// The table that the last attempt has tried to change.
+    table: Option<DatasetKey>,
+    /// See [`Transaction::hold`].
+    held: Vec<(DatasetKey, bool)>,
+    turn: Option<tokio::sync::MutexGuard<'a, ()>>,
 }
 
-impl SqlExecutor {
-    pub(crate) async fn autocommit(
-        &self,
-        caller: &Caller,
-        (sql, mut analyzed): (&Statement, Analyzed),
-        accepts: Accepts<'_>,
-    ) -> Result<Executed, Error> {
-        let (mut conflicts, mut turn, mut held, mut reads) =
-            (0, None, Vec::new(), ReadSet::default());
-        loop {
-            let Analyzed { at, change, schemas } = analyzed;
-            if let Some(first) = self.replay(caller, &change).await? {
-                return Ok(first);
-            }
-            let anytime = Caller { expected_index: None, ..caller.clone() };
-            let mut transaction =
-                self.begin_at(anytime, Isolation::Snapshot, at).await?.implicit(true);
-            let can_restart = conflicts == 0 && caller.expected_index.is_none();
-            transaction.reads = ReadSet { at, can_restart, ..std::mem::take(&mut reads) };
-            (transaction.alone, transaction.schemas) =
-                (Some(Autocommit { conflicts, ..Autocommit::default() }), schemas);
-            transaction.activity.start(sql.clone());
-            for (dataset, is_large) in held {
-                transaction.hold(dataset, is_large).await?;
-            }
-            let (table, begun_ns) =
-                (changed_table(&change).map(str::to_owned), self.cx.clock.monotonic_ns());
-            let done = Box::pin(transaction.run_alone(caller, change, accepts)).await;
-            let is_long = begun_ns + LONG_NS < self.cx.clock.monotonic_ns();
-            match done.map_err(|error| error.overtaken_at(at)) {
-                Err(Error::Overtaken { .. }) => {}
-                Err(Error::Rejected(it)) if is_race(caller, &it) => {
-                    conflicts += if is_long { TRIES_OF_LONG } else { 1 }
-                }
-                done => return done,
-            }
-            if TRIES_MAX <= conflicts {
-                return Err(Error::Contended { tries: TRIES_MAX });
-            }
-            held =
-                transaction.activity.holds.iter().map(|(table, hold)| (*table, hold.1)).collect();
-            let table = table.and_then(|name| transaction.target(&name).ok());
-            let ReadSet { tables, overtaken, priority, .. } =
-                std::mem::take(&mut transaction.reads);
-            drop(transaction);
-            reads.priority = priority;
-            // The statements of this node that have conflicted run one after the other.
-            if let Some(table) = table.filter(|_| turn.is_none() && !is_long) {
-                turn = Some(self.tables.key_locks.lock(table.record.dataset, &[]).await);
-            }
-            if CONFLICTS_BEFORE_PRIORITY <= conflicts && !is_long {
-                for dataset in Vec::from_iter(tables.into_keys().chain(overtaken)) {
-                    reads.request_priority(&self.tables, caller, dataset).await?;
-                }
-            }
-            analyzed = self.analyze(sql).await?;
+impl<'a> Request<'a> {
+    pub(crate) fn new(
+        executor: &'a SqlExecutor,
+        caller: &'a Caller,
+        sql: &'a Statement,
+        accepts: Accepts<'a>,
+    ) -> Self {
+        Self {
+            executor,
+            caller,
+            sql,
+            accepts,
+            analyzed: None,
+            table: None,
+            held: Vec::new(),
+            turn: None,
         }
     }
 
+    pub(crate) fn execute(self) -> BoxFuture<'a, Result<Executed, Error>> {
+        self.executor
+            .tables
+            .retry(self.caller, self, |request, reads| Box::pin(request.attempt(reads)))
+    }
+
+    async fn attempt(&mut self, reads: &mut ReadSet) -> Result<Executed, Error> {
+        match self.run(reads).await {
+            // Its names may mean other columns now.
+            Err(Error::Rejected(
+                Rejection::SchemaVersion { .. } | Rejection::BaseChanged { .. },
+            )) if self.caller.expected_index.is_none()
+                && self.executor.proposer.recorded_here(self.caller)?.is_none() =>
+            {
+                Err(STALE)
+            }
+            // An object was created after the statement had listed them. One on a branch stays.
+            Err(Error::Rejected(Rejection::Definition(DefinitionFault::SchemaNotEmpty(..))))
+                if self.sql.mentions("CASCADE") && reads.conflicts < CASCADE_RETRIES_MAX =>
+            {
+                Err(STALE)
+            }
+            done => done,
+        }
+    }
+
+    async fn run(&mut self, reads: &mut ReadSet) -> Result<Executed, Error> {
+        let Self { executor, caller, sql, .. } = *self;
+        // The statements of this node that have conflicted run one after the other.
+        if let Some(table) = self.table.filter(|_| self.turn.is_none() && !reads.was_long) {
+            self.turn = Some(executor.tables.key_locks.lock(table, &[]).await);
+        }
+        if self.turn.is_none() && executor.session.as_ref().is_none_or(|session| session.is_plain())
+        {
+            if let Some(insert) = LiteralInsert::read(sql)
+                && let Some(added) = Box::pin(executor.insert_literals(caller, &insert)).await?
+            {
+                return Ok(Executed::of("INSERT", &added));
+            }
+            if let Some(update) = KeyUpdate::read(sql)
+                && let Some(changed) =
+                    Box::pin(executor.update_by_key((caller, reads), &update)).await?
+            {
+                return Ok(Executed::of("UPDATE", &changed));
+            }
+        }
+        let analyzed = match self.analyzed.take() {
+            Some(analyzed) => *analyzed,
+            None => executor.analyze(sql).await?,
+        };
+        match analyzed.needs_transaction(caller) {
+            true => Box::pin(self.run_as_transaction(analyzed, reads)).await,
+            false => Box::pin(executor.execute_change((caller, reads), analyzed)).await,
+        }
+    }
+
+    async fn run_as_transaction(
+        &mut self,
+        Analyzed { at, change, schemas }: Analyzed,
+        reads: &mut ReadSet,
+    ) -> Result<Executed, Error> {
+        let Self { executor, caller, sql, accepts, .. } = *self;
+        if let Some(first) = executor.replay(caller, &change).await? {
+            return Ok(first);
+        }
+        let anytime = Caller { expected_index: None, ..caller.clone() };
+        let mut transaction =
+            executor.begin_at(anytime, Isolation::Snapshot, at).await?.implicit(true);
+        (transaction.alone, transaction.schemas) = (Some(Autocommit::default()), schemas);
+        transaction.activity.start(sql.clone());
+        for (dataset, is_large) in std::mem::take(&mut self.held) {
+            transaction.hold(dataset, is_large).await?;
+        }
+        transaction.reads = ReadSet { at, ..std::mem::take(reads) };
+        let table = changed_table(&change).map(str::to_owned);
+        let done = Box::pin(transaction.run_alone(caller, change, accepts)).await;
+        if done.is_err() {
+            self.held =
+                transaction.activity.holds.iter().map(|(table, hold)| (*table, hold.1)).collect();
+            self.table =
+                table.and_then(|name| Some(transaction.target(&name).ok()?.record.dataset));
+            *reads = transaction.reads;
+        }
+        done.map_err(|error| error.overtaken_at(at))
+    }
+}
+
+impl SqlExecutor {
     /// Returns the result of a sequence number that has been used. The statement would read other
     /// rows now.
     #[expect(clippy::wildcard_enum_match_arm, reason = "few statements and outcomes get here")]

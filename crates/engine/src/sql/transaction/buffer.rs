@@ -92,6 +92,10 @@ impl Transaction {
         keys: &KeyList,
         predicate: Option<String>,
     ) -> Result<(), Error> {
+        if self.backfills.contains_key(&target.record.dataset) {
+            // The commit has no tombstone to take these keys from.
+            self.depend_on_keys(target.record.dataset, keys).await?;
+        }
         let (dataset, schema, keys) =
             (target.record.dataset, target.schema.clone(), keys.to_set().await?);
         let mut pending = Pending::clone(&self.pending);

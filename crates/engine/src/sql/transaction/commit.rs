@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use alluvium_query::Pending;
-use alluvium_state_machine::Preview;
+use alluvium_state_machine::{Preview, catalog};
+use alluvium_types::codec::DEFINITION_FORMAT;
 use alluvium_types::{LogIndex, Register, Reservation, Step};
 use futures::future::BoxFuture;
 
@@ -13,8 +14,8 @@ use crate::log::targets::Target;
 use crate::sql::session::Temporary;
 use crate::sql::transaction::Transaction;
 use crate::sql::transaction::define::{dropped_table, registered};
-use crate::tables::write::WriteSet;
 use crate::tables::write::table_write::TableWrite;
+use crate::tables::write::{WriteSet, is_new};
 
 impl Transaction {
     /// Commits the transaction and returns its commit index, or its read index if it wrote nothing.
@@ -45,18 +46,26 @@ impl Transaction {
                     None => self.table_write(self.table(dataset)?),
                 };
                 table.changes = changed.clone();
+                // An older format has no such default.
+                if is_new(dataset) && DEFINITION_FORMAT <= catalog::format(self.executor.cx.view())?
+                {
+                    write.first_steps.extend(table.target.keep_unenforced(&self.catalog())?);
+                }
                 write.tables.push(table);
             }
             let index = match write.first_steps.is_empty() && write.tables.is_empty() {
                 true => self.at,
-                false => self.propose(write).await.map_err(|error| self.name_conflict(error))?,
+                false => self
+                    .propose_with_backfills(&mut write)
+                    .await
+                    .map_err(|error| self.name_conflict(error))?,
             };
             self.keep_temporary().map_err(Error::after_an_entry)?;
             Ok(index)
         })
     }
 
-    pub(super) async fn propose(&mut self, write: WriteSet) -> Result<LogIndex, Error> {
+    pub(super) async fn propose(&mut self, write: &mut WriteSet) -> Result<LogIndex, Error> {
         let dropped = Vec::from_iter(
             write.first_steps.iter().chain(&write.last_steps).filter_map(dropped_table),
         );

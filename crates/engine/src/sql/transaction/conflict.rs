@@ -90,7 +90,9 @@ impl Transaction {
                 continue;
             }
             self.check_not_replaced(dataset)?;
-            removed.extend(changed.is_all.then_some(dataset));
+            removed.extend(
+                (changed.is_all && !self.backfills.contains_key(&dataset)).then_some(dataset),
+            );
             if !self.is_blind(dataset) && !is_awake("upsert-without-dependency") {
                 self.depend_on_keys(dataset, &KeyList::of(changed.hidden.iter())).await?;
             }

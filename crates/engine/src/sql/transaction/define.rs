@@ -80,7 +80,7 @@ fn new_name(step: &Step) -> Option<&DatasetName> {
 /// Returns the schemas, if a statement may put an object into one. Schemas have no history, so they
 /// are listed before the statement resolves its names.
 pub(crate) fn schemas_for(sql: &Statement, view: &dyn View) -> Result<BTreeSet<String>, Error> {
-    match sql.mentions("CREATE") || sql.mentions("ALTER") {
+    match ["CREATE", "ALTER", "UNDROP"].iter().any(|word| sql.mentions(word)) {
         true => Ok(catalog::namespaces(view)?.into_iter().map(|(name, _)| name).collect()),
         false => Ok(BTreeSet::new()),
     }
@@ -173,10 +173,8 @@ impl Transaction {
             DdlAction::DropTable { name, purges } => self.drop_table(&name, purges).await?,
             DdlAction::Truncate(name) => self.truncate(self.writable(&name)?.record.dataset),
             DdlAction::Evolve(name, changes) => self.evolve(&name, changes).await?,
-            DdlAction::Backfill(dataset, text) => {
-                // A concurrent row would miss the default.
-                self.depend_on(dataset)?;
-                self.execute_atomically(&text.as_str().into()).await?;
+            DdlAction::Backfill(dataset, columns) => {
+                Box::pin(self.backfill(dataset, &columns)).await?
             }
             DdlAction::Define(definition) => self.change_definition(definition).await?,
         }
@@ -184,6 +182,7 @@ impl Transaction {
     }
 
     pub(super) fn truncate(&mut self, dataset: DatasetKey) {
+        self.backfills.remove(&dataset);
         let pending = Arc::make_mut(&mut self.pending);
         pending.take_rows(dataset);
         pending.remove_committed(dataset);

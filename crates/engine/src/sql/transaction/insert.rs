@@ -88,10 +88,7 @@ impl Transaction {
     /// Adds rows in place of those with the same keys.
     async fn upsert(&mut self, target: &Target, rows: Spool) -> Result<u64, Error> {
         let keys = self.executor.tables.key_list(&target.schema, &rows).await?;
-        if let (_, Some((second, first))) = keys.distinct().await? {
-            let (first, second) = (first as u64, second as u64);
-            return Err(Error::Invalid(alluvium_types::Error::DuplicateKey { first, second }));
-        }
+        keys.check_upsert().await?;
         self.remove_keys(target, &keys).await?;
         self.add(target, rows, true).await?;
         Ok(keys.len() as u64)

@@ -13,6 +13,8 @@ use crate::error::Error;
 
 use crate::sql::query::SqlExecutor;
 use crate::tables::write::WriteSet;
+use crate::tables::write::read_set::ReadSet;
+use crate::tables::write::retry::STALE;
 use crate::tables::write::table_write::TableWrite;
 pub use diff::{BranchDiff, MergeConflict, TableDiff};
 use plan::{Plan, TableRows};
@@ -26,48 +28,50 @@ mod plan;
 mod rows;
 mod settings;
 
-/// How often the branches are compared, if what was read keeps changing.
-const TRIES_MAX: u32 = 4;
-
 impl SqlExecutor {
     /// Must be called on the main branch.
     pub(crate) async fn diff_branch(&self, branch: &str) -> Result<BranchDiff, Error> {
         self.proposer.who.check_role(Role::Reader)?;
-        for _ in 0..TRIES_MAX {
-            let transaction = self.begin(Caller::default(), Isolation::Snapshot).await?;
-            match Box::pin(Plan::of(self, branch, transaction.at)).await {
-                Err(error) if is_race(&error) => {}
-                plan => return Ok(plan?.diff),
-            }
-        }
-        Err(Error::Contended { tries: TRIES_MAX })
+        self.tables
+            .retry(&Caller::default(), (self, branch), |(executor, branch), _| {
+                Box::pin(async move {
+                    let transaction =
+                        executor.begin(Caller::default(), Isolation::Snapshot).await?;
+                    match Box::pin(Plan::of(executor, branch, transaction.at)).await {
+                        Err(error) if is_race(&error) => Err(STALE),
+                        plan => Ok(plan?.diff),
+                    }
+                })
+            })
+            .await
     }
 
-    /// Must be called on the main branch.
+    /// Makes one attempt. Must be called on the main branch.
     pub(crate) async fn merge_branch(
         &self,
-        caller: &Caller,
+        (caller, reads): (&Caller, &mut ReadSet),
         branch: &str,
     ) -> Result<Written, Error> {
         let is_commit = |outcome: &Outcome| matches!(outcome, Outcome::Committed { .. });
         if let Some(first) = self.proposer.first_response(caller, is_commit).await? {
             return Ok(Written { index: first.index, count: 1 });
         }
-        for _ in 0..TRIES_MAX {
-            let tables = self.tables_of_branch(branch)?;
-            let transaction = self.begin(caller.clone(), Isolation::Snapshot).await?;
-            match Box::pin(transaction.merge(branch)).await {
-                // The rejection of a sequence number is its final result.
-                Err(error) if is_race(&error) && self.proposer.recorded_here(caller)?.is_none() => {
-                }
-                merged => {
-                    let index = merged?;
-                    self.tables.prune_purged(caller, &tables).await?;
-                    return Ok(Written { index, count: 1 });
-                }
+        let tables = self.tables_of_branch(branch)?;
+        let mut transaction = self.begin(caller.clone(), Isolation::Snapshot).await?;
+        transaction.reads =
+            ReadSet { at: transaction.at, can_restart: false, ..std::mem::take(reads) };
+        let merged = Box::pin(transaction.merge(branch)).await;
+        *reads = std::mem::take(&mut transaction.reads);
+        drop(transaction);
+        let index = match merged {
+            // The rejection of a sequence number is its final result.
+            Err(error) if is_race(&error) && self.proposer.recorded_here(caller)?.is_none() => {
+                return Err(STALE);
             }
-        }
-        Err(Error::Contended { tries: TRIES_MAX })
+            merged => merged?,
+        };
+        self.tables.prune_purged(caller, &tables).await?;
+        Ok(Written { index, count: 1 })
     }
 }
 
@@ -89,7 +93,7 @@ fn is_race(error: &Error) -> bool {
 }
 
 impl Transaction {
-    async fn merge(mut self, branch: &str) -> Result<LogIndex, Error> {
+    async fn merge(&mut self, branch: &str) -> Result<LogIndex, Error> {
         let plan = Box::pin(Plan::of(&self.executor, branch, self.at)).await?;
         plan.diff.check(branch)?;
         let can_expect = self.executor.proposer.can_record_base().await?;
@@ -106,7 +110,7 @@ impl Transaction {
         let (name, unchanged_since) = (branch.to_owned(), Some(self.at));
         write.last_steps.push(Step::Catalog(CatalogChange::DropBranch { name, unchanged_since }));
         write.last_steps.extend(plan.last_steps);
-        self.propose(write).await
+        self.propose(&mut write).await
     }
 
     async fn merge_rows(
@@ -127,6 +131,7 @@ impl Transaction {
         (table.is_altered, table.reservation) = (true, Some(Reservation::Existing(dataset)));
         table.changes = self.pending.of(dataset).cloned().unwrap_or_default();
         table.changes.is_all |= changes.is_truncated;
+        table.changes.is_copied |= changes.is_truncated;
         table.changes.rows.append(changes.rows);
         Ok(table)
     }

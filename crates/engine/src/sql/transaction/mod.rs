@@ -69,6 +69,8 @@ pub struct Transaction {
     schemas: BTreeSet<String>,
     /// Its DDL, in order, after that of the session's temporary tables.
     steps: Vec<CatalogStep>,
+    /// The tables that are copied only to give their rows defaults.
+    backfills: backfill::Backfills,
     /// Tables with an enforced key to which rows were appended without a check.
     unchecked: BTreeSet<DatasetKey>,
 
@@ -79,6 +81,7 @@ pub struct Transaction {
 /// A point in a transaction to roll back to.
 #[derive(Debug, Clone)]
 pub struct Savepoint {
+    backfills: backfill::Backfills,
     pending: Arc<Pending>,
     steps: Vec<CatalogStep>,
 }
@@ -93,13 +96,17 @@ impl Transaction {
     /// Returns a savepoint.
     #[must_use]
     pub fn save(&self) -> Savepoint {
-        Savepoint { pending: Arc::clone(&self.pending), steps: self.steps.clone() }
+        Savepoint {
+            pending: Arc::clone(&self.pending),
+            steps: self.steps.clone(),
+            backfills: self.backfills.clone(),
+        }
     }
 
     /// Rolls back to a savepoint. Reads since then still count for conflict detection, because they
     /// may have influenced later statements.
     pub fn go_back(&mut self, to: Savepoint) {
-        Savepoint { pending: self.pending, steps: self.steps } = to;
+        Savepoint { pending: self.pending, steps: self.steps, backfills: self.backfills } = to;
     }
 
     /// Runs a query, which sees the transaction's own changes.
@@ -336,6 +343,7 @@ impl Transaction {
 }
 
 pub(crate) mod autocommit;
+mod backfill;
 mod buffer;
 mod commit;
 mod conflict;
@@ -387,6 +395,7 @@ impl SqlExecutor {
             unchecked: BTreeSet::new(),
 
             alone: None,
+            backfills: backfill::Backfills::new(),
         })
     }
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use alluvium_parquet::row_hashes;
-use alluvium_query::{HashJoin, Hashes, Pairing, Part, Pending, Spool};
+use alluvium_query::{HashJoin, Hashes, Pairing, Part, Pending, Spool, threshold};
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::FileContent;
 use alluvium_types::{DatasetKey, FileId, HoldKind, LogIndex, Schema};
@@ -100,11 +100,11 @@ impl Transaction {
             .and_then(|keys| Some(keys.len() * (ENTRY_BYTES + keys.last()?.len())))
             .unwrap_or(0);
         let is_busy = match &self.alone {
-            Some(alone) => 0 < alone.conflicts,
+            Some(_) => 0 < self.reads.conflicts,
             None => self.at < catalog::counters(self.executor.cx.view(), dataset)?.changed_at,
         };
         let most = (BUSY_FACTOR * usual).saturating_sub(used);
-        Ok(if is_busy { most } else { usual.saturating_sub(used).max(low).min(most) })
+        Ok(threshold(if is_busy { most } else { usual.saturating_sub(used).max(low).min(most) }))
     }
 
     /// Seals the rows that are unsealed in the snapshot, and keeps new compactions off the table. A
@@ -318,10 +318,9 @@ impl Transaction {
 
     async fn remove_unsealed(&mut self, rewrite: &mut Rewrite<'_>) -> Result<(), Error> {
         let dataset = rewrite.target.record.dataset;
-        let is_small =
-            rewrite.unsealed_rows + rewrite.files.values().sum::<u64>() <= COPIED_ROWS_MAX;
-        let is_contended = self.alone.as_ref().is_some_and(|it| 0 < it.conflicts)
-            || self.activity.holds.contains_key(&dataset);
+        let is_small = rewrite.unsealed_rows + rewrite.files.values().sum::<u64>()
+            <= threshold(COPIED_ROWS_MAX);
+        let is_contended = 0 < self.reads.conflicts || self.activity.holds.contains_key(&dataset);
         if (is_small && !is_contended) || !self.executor.proposer.can_reserve()? {
             return self.copy_all(rewrite);
         }
@@ -363,7 +362,7 @@ impl Transaction {
         Ok(())
     }
 
-    fn conflict_now(&self, dataset: DatasetKey) -> Error {
+    pub(super) fn conflict_now(&self, dataset: DatasetKey) -> Error {
         self.reads.conflict_in(&self.executor.cx, dataset, self.executor.cx.applied())
     }
 }

@@ -7,19 +7,18 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use alluvium_rows::Piece;
 use alluvium_state_machine::payload_hash;
 use alluvium_stdx::Spawner as _;
 use alluvium_types::limits::WRITTEN_KEYS_MAX;
-use alluvium_types::{DatasetKey, LogIndex, RowSource, SchemaVersion, SessionRef, Share};
+use alluvium_types::{DatasetKey, LogIndex, SchemaVersion, SessionRef, Share};
 use futures::FutureExt as _;
 use tokio::sync::oneshot;
 
 use super::Appender;
 use crate::api::Written;
 use crate::error::Error;
-use crate::log::targets::Target;
 use crate::tables::ddl::Tables;
+use crate::tables::write::table_write::TableWrite;
 
 /// Entries of one group that may be in flight: one can be prepared while the other is synced.
 const IN_FLIGHT_MAX: usize = 2;
@@ -93,24 +92,23 @@ impl Appender {
             return written;
         }
         match replied.await.map_err(|_unknown| alluvium_raft::Error::Ambiguous)? {
-            Some(index) => Ok(Written { index, count: self.rows_waiting() as u64 }),
+            Some(index) => Ok(Written { index, count: self.rows() as u64 }),
             // The cause may have been another caller's rows.
             None => Box::pin(self.finish()).await,
         }
     }
 
     fn group(&self) -> Result<Option<Group>, Error> {
-        let Some(Target { record, .. }) = &self.target else { return Ok(None) };
+        let Some(table) = &self.table else { return Ok(None) };
         let is_plain = self.caller.expected_index.is_none()
-            && self.unchanged.is_empty()
-            && self.new_keys.is_none()
-            && self.rows_before == 0
-            && !self.is_answered
+            && table.new_keys.is_none()
+            && table.staged_rows == 0
+            && !table.upload.is_replay
             && (self.caller.session.is_none() || self.tables.proposer.can_write_by_key()?);
-        let is_small = (1..WRITTEN_KEYS_MAX).contains(&self.rows_waiting())
-            && self.waiting_bytes < SHARE_BYTES_MAX;
+        let is_small =
+            (1..WRITTEN_KEYS_MAX).contains(&self.rows()) && self.waiting_bytes < SHARE_BYTES_MAX;
         let actor = self.tables.proposer.actor(&self.caller);
-        let group = (record.dataset, record.schema_version, self.upsert, actor);
+        let group = (table.dataset(), table.target.record.schema_version, self.upsert, actor);
         Ok((is_plain && is_small).then_some(group))
     }
 
@@ -118,21 +116,22 @@ impl Appender {
     /// alone, so the share has the hash of that entry.
     fn take_share(&mut self) -> Result<Option<Share>, Error> {
         let Some((id, sequence)) = self.caller.session.take() else { return Ok(None) };
-        let mut alone = self.duplicate();
-        let pieces =
-            if self.upsert { alone.split_waiting_by_key()? } else { alone.split_waiting()? };
-        let [Piece { rows, rows_bytes, body, .. }] = pieces.as_slice() else {
+        let alone = self.duplicate().take_table()?.as_inline(&self.tables)?;
+        let (Some((write, body)), Ok(rows)) = (alone, u32::try_from(self.rows())) else {
             return Err(alluvium_raft::Error::Unavailable.into());
         };
-        let write = self.write_of(RowSource::Inline { rows: *rows, rows_bytes: *rows_bytes });
-        let payload_hash = payload_hash(&write.command(), body);
-        Ok(Some(Share { session: SessionRef { id, sequence }, payload_hash, rows: *rows }))
+        let payload_hash = payload_hash(&write.command(), &body);
+        Ok(Some(Share { session: SessionRef { id, sequence }, payload_hash, rows }))
     }
 
     fn duplicate(&self) -> Self {
+        let table = self.table.as_ref().map(|table| {
+            let mut copy = TableWrite::new(&self.tables, &self.caller, table.target.clone());
+            (copy.is_upsert, copy.leadership) = (table.is_upsert, table.leadership);
+            copy
+        });
         Self {
-            target: self.target.clone(),
-            leadership: self.leadership,
+            table,
             waiting: self.waiting.clone(),
             waiting_bytes: self.waiting_bytes,
             ..self.tables.appender(self.caller.clone(), &self.name, self.upsert)
@@ -145,7 +144,7 @@ impl Queue {
     fn take(&mut self) -> Vec<Waiting> {
         let (mut rows, mut bytes) = (0, 0);
         let fit = self.waiting.iter().take_while(|Waiting { appender, .. }| {
-            (rows, bytes) = (rows + appender.rows_waiting(), bytes + appender.waiting_bytes);
+            (rows, bytes) = (rows + appender.rows(), bytes + appender.waiting_bytes);
             rows <= WRITTEN_KEYS_MAX && bytes <= BYTES_MAX
         });
         let count = fit.count();
@@ -206,7 +205,7 @@ fn reply_all(replies: impl IntoIterator<Item = Reply>, index: Option<LogIndex>) 
 
 async fn commit(waiting: Vec<Waiting>) {
     let present = waiting.into_iter().filter(|waiting| !waiting.reply.is_closed());
-    let (mut combined, mut replies) = (None::<Appender>, Vec::new());
+    let (mut combined, mut shares, mut replies) = (None::<Appender>, Vec::new(), Vec::new());
     for Waiting { mut appender, reply } in present {
         let Ok(share) = appender.take_share() else {
             reply_all([reply], None);
@@ -215,13 +214,13 @@ async fn commit(waiting: Vec<Waiting>) {
         let rows = std::mem::take(&mut appender.waiting);
         let all = combined.get_or_insert(appender);
         all.waiting.extend(rows);
-        all.shares.extend(share);
+        shares.extend(share);
         replies.push(reply);
     }
-    let Some(mut combined) = combined else { return };
+    let Some(combined) = combined else { return };
     // Apply is cheapest for ascending sequence numbers.
-    combined.shares.sort_by_key(|share| (share.session.id, share.session.sequence));
-    match combined.finish().await {
+    shares.sort_by_key(|share| (share.session.id, share.session.sequence));
+    match combined.commit(shares).await {
         Ok(written) => reply_all(replies, Some(written.index)),
         Err(error) if error.had_no_effect() => reply_all(replies, None),
         Err(_) => drop(replies),

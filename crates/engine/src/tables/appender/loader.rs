@@ -1,19 +1,26 @@
 //! Loads: appends, upserts and replacements that record their lineage in the entry of their rows.
 
-use alluvium_state_machine::catalog;
+use alluvium_state_machine::record::LineageRecord;
+use alluvium_state_machine::{Preview, Previewed, catalog};
+use alluvium_types::codec::IDENTITY_FORMAT;
 use alluvium_types::{
-    Append, Command, LogIndex, Origin, OriginKind, PersonalKind, RowSource, Step, Transaction,
-    Upsert,
+    Definition, LogIndex, Origin, OriginKind, Outcome, PersonalKind, Register, Rejection,
+    Reservation, Role, Step,
 };
+use arrow::datatypes::SchemaRef;
 use arrow::record_batch::RecordBatch;
 
 use super::Appender;
-use crate::api::Caller;
+use crate::api::{Caller, RegisterOptions};
 use crate::error::Error;
 use crate::log::targets::Target;
 use crate::tables::ddl::Tables;
 use crate::tables::personal;
-use crate::tables::upload::Upload;
+use crate::tables::write::activity::Activity;
+use crate::tables::write::key_list::KeyList;
+use crate::tables::write::read_set::ReadSet;
+use crate::tables::write::table_write::TableWrite;
+use crate::tables::write::{WriteSet, is_new};
 
 /// Characters of a source that lineage keeps.
 const SOURCE_CHARS_MAX: usize = 2_048;
@@ -48,9 +55,14 @@ pub struct Loaded {
 /// unfinished discards them.
 #[derive(Debug)]
 pub struct Loader {
+    caller: Caller,
     appender: Appender,
     mode: LoadMode,
     origin: Origin,
+    /// The new tables, and the rows and lineage of the tables before the current one.
+    write: WriteSet,
+    /// Whether a retry may become another entry, so that the log cannot recognize it.
+    may_differ: bool,
 }
 
 impl Tables {
@@ -69,7 +81,31 @@ impl Tables {
             rows: 0,
             personal: Vec::new(),
         };
-        Loader { appender: self.appender(caller, name, mode == LoadMode::Upsert), mode, origin }
+        Loader {
+            caller: caller.clone(),
+            appender: self.appender(caller, name, mode == LoadMode::Upsert),
+            mode,
+            origin,
+            write: WriteSet::default(),
+            may_differ: false,
+        }
+    }
+
+    /// Returns the lineage of the load of a table that has used a sequence number, if one has.
+    pub(crate) async fn first_load(
+        &self,
+        caller: &Caller,
+        name: &str,
+    ) -> Result<Option<(LogIndex, Option<LineageRecord>)>, Error> {
+        let is_commit = |outcome: &Outcome| {
+            matches!(outcome, Outcome::Committed { .. } | Outcome::Upserted { .. })
+        };
+        let Some(first) = self.proposer.first_response(caller, is_commit).await? else {
+            return Ok(None);
+        };
+        let table = self.proposer.current_target(name, Some(first.index), self.cx.applied())?;
+        let loads = catalog::lineage(self.cx.view(), table.record.dataset)?;
+        Ok(Some((first.index, loads.into_iter().find(|it| it.index == first.index))))
     }
 
     /// Returns the result of the load that committed at `index`.
@@ -88,6 +124,12 @@ impl Tables {
 }
 
 impl Loader {
+    /// Declares that a retry may have other rows, and so must not continue the same upload.
+    pub(crate) fn of_varying_rows(mut self) -> Self {
+        (self.appender.caller.session, self.may_differ) = (None, true);
+        self
+    }
+
     /// Makes it the import of a database's snapshot.
     pub(crate) fn of_snapshot(self, position: Option<String>) -> Self {
         Self { origin: Origin { kind: OriginKind::Import, position, ..self.origin }, ..self }
@@ -98,12 +140,118 @@ impl Loader {
         self.appender.target().await
     }
 
+    /// Makes the load create its table, in the entry of its rows, unless the table exists. An
+    /// expected index of zero requires that it does not. Call it before the table's first rows.
+    ///
+    /// # Errors
+    /// As [`Node::register`](crate::Node::register); [`Error::FormatTooOld`] during an upgrade.
+    pub async fn create_if_missing(
+        &mut self,
+        schema: SchemaRef,
+        options: RegisterOptions,
+    ) -> Result<(), Error> {
+        self.may_differ = true;
+        match self.appender.target().await {
+            Err(Error::DatasetNotFound { .. }) => {}
+            found => return found.map(drop),
+        }
+        let Appender { tables, caller, name, upsert, table, .. } = &mut self.appender;
+        tables.proposer.who.check_role(Role::Writer)?;
+        if let Some(expected) = self
+            .caller
+            .expected_index
+            .take_if(|_| self.write.tables.is_empty())
+            .filter(|it| 0 < it.0)
+        {
+            return Err(Error::Rejected(Rejection::ExpectedIndex {
+                expected,
+                actual: LogIndex(0),
+            }));
+        }
+        if !tables.proposer.can_reserve()? {
+            Box::pin(tables.proposer.require_format(IDENTITY_FORMAT)).await?;
+        }
+        if *upsert && options.key_columns.is_empty() {
+            return Err(Error::Rejected(Rejection::Keyless));
+        }
+        let register = tables.register_of(name, &schema, options)?;
+        let (names, at) = (tables.proposer.names(), tables.cx.applied());
+        let (create, mut preview) = (Step::Create(register.clone()), Preview::new(at));
+        if let Some(rejection) = preview.apply(names, &create)? {
+            return Err(Error::Rejected(rejection));
+        }
+        let view = Previewed::new(names, &preview);
+        let record = catalog::find(&view, &register.name, at)?.expect("the preview has created it");
+        let schema = catalog::schema(&view, record.dataset, record.schema_version, at)?;
+        let table = table.insert(TableWrite::new(tables, caller, Target { record, schema }));
+        // An upsert into a new table is an append of distinct keys.
+        table.new_keys =
+            (std::mem::take(upsert) || table.target.is_key_enforced(&view)?).then(KeyList::default);
+        if let Some((schema, _)) = name.split_once('.')
+            && catalog::has_namespace(names, schema)?
+        {
+            self.write.first_steps.push(Step::Define(Definition::ExpectSchema(schema.to_owned())));
+        }
+        let Register { name, bucket, options, .. } = register;
+        table.reservation = Some(Reservation::New { name, bucket, options });
+        self.write.first_steps.push(create);
+        self.write.first_steps.extend(table.target.keep_unenforced(&view)?);
+        Ok(())
+    }
+
+    /// Sends the following rows to another table. All tables change at one index. The caller's
+    /// condition and the result are those of the first table.
+    ///
+    /// # Errors
+    /// If the load has that table already, or the current one does not exist.
+    pub async fn next_table(
+        &mut self,
+        name: &str,
+        mode: LoadMode,
+        source: &str,
+    ) -> Result<(), Error> {
+        self.end_table().await?;
+        if self.write.tables.iter().any(|it| it.target.record.name.as_str() == name) {
+            let what = format!("loading table {name:?} twice in one load");
+            return Err(alluvium_query::Error::NotSupported { what }.into());
+        }
+        let Appender { tables, caller, .. } = &self.appender;
+        // Only one upload can be that of the sequence number.
+        let next = tables.loader(Caller::named(&caller.actor), name, mode, source);
+        (self.appender, self.mode, self.origin, self.may_differ) =
+            (next.appender, mode, next.origin, true);
+        Ok(())
+    }
+
+    async fn end_table(&mut self) -> Result<(), Error> {
+        let is_keyless = self.appender.target().await?.schema.key_columns.is_empty();
+        self.appender.confirm_schema().await?;
+        if is_keyless && self.mode == LoadMode::Upsert {
+            return Err(Error::Rejected(Rejection::Keyless));
+        }
+        let mut table = self.appender.take_table()?;
+        table.changes.is_all = self.mode == LoadMode::Replace && !is_new(table.dataset());
+        if let Some(keys) = table.new_keys.take_if(|_| self.mode == LoadMode::Upsert) {
+            keys.check_upsert().await?;
+        }
+        if self.write.tables.is_empty() || table.changes.is_all || 0 < self.origin.rows {
+            self.write.last_steps.push(Step::Lineage(table.dataset(), self.origin.clone()));
+        }
+        self.write.tables.push(table);
+        Ok(())
+    }
+
     /// Adds rows.
     ///
     /// # Errors
     /// As [`Appender::push`].
     pub async fn push(&mut self, batch: RecordBatch) -> Result<(), Error> {
         self.appender.push(batch.clone()).await?;
+        if self.appender.waiting.is_empty() {
+            for earlier in &mut self.write.tables {
+                Box::pin(earlier.stand_by()).await?;
+            }
+        }
         if self.origin.rows == 0 {
             self.origin.personal = personal::detect(&self.appender.target().await?.schema, &batch);
         }
@@ -117,11 +265,14 @@ impl Loader {
     /// As [`Appender::finish`]; [`Error::FormatTooOld`] for a replacement during an upgrade.
     pub async fn finish(mut self) -> Result<Loaded, Error> {
         let tables = self.appender.tables.clone();
-        if self.mode == LoadMode::Replace || tables.proposer.can_record_lineage().await? {
-            let caller = self.appender.caller.clone();
-            return Box::pin(self.commit(&caller, None)).await;
+        if self.mode == LoadMode::Replace
+            || !self.write.tables.is_empty()
+            || tables.proposer.can_record_lineage().await?
+        {
+            return Box::pin(self.commit(None)).await;
         }
         // Until every member is upgraded, a load has no lineage.
+        self.appender.caller = self.caller;
         let target = self.appender.target().await?.clone();
         let index = match self.origin.rows {
             0 => tables.cx.applied(),
@@ -130,40 +281,33 @@ impl Loader {
         tables.loaded(&target, index, self.origin.rows)
     }
 
-    /// Commits for `caller`, with one more step in the same entry.
-    pub(crate) async fn commit(self, caller: &Caller, last: Option<Step>) -> Result<Loaded, Error> {
-        let Self { mut appender, mode, origin } = self;
-        let parts = match appender.cut().await {
-            Ok(parts) => parts,
-            Err(error) => return Err(appender.confirmed_error(error).await),
+    /// Commits with one more step in the same entry.
+    pub(crate) async fn commit(mut self, last: Option<Step>) -> Result<Loaded, Error> {
+        self.end_table().await?;
+        let Self { caller, appender: Appender { tables, .. }, mut write, may_differ, .. } = self;
+        let Step::Lineage(dataset, origin) = write.last_steps[0].clone() else {
+            unreachable!("the first table has its lineage")
         };
-        Box::pin(appender.stage(parts)).await?;
-        let target = appender.target().await?.clone();
-        let (dataset, schema_version) = (target.record.dataset, target.record.schema_version);
-        appender.upload.await_files(dataset, 0).await?;
-        let (upload, parts, content_hash) = appender.upload.identity();
-        let (source, rows) = (RowSource::Staged { upload, parts, content_hash }, origin.rows);
-        let write = match mode {
-            LoadMode::Upsert => Step::Upsert(Upsert { dataset, schema_version, source }),
-            LoadMode::Append | LoadMode::Replace => {
-                Step::Append(Append { dataset, schema_version, source })
+        let (mut target, mut reads) = (write.tables[0].target.clone(), ReadSet::default());
+        write.last_steps.extend(last);
+        reads.add_expected(&caller, dataset);
+        let committed =
+            tables.commit(&caller, &mut write, &mut reads, &mut Activity::named("(a load)")).await;
+        let name = target.record.name.to_string();
+        let (index, rows) = match committed {
+            Err(error @ Error::Rejected(Rejection::SequenceConflict { .. })) if may_differ => {
+                match tables.first_load(&caller, &name).await? {
+                    Some((index, Some(first))) if first.source == origin.source => {
+                        (index, first.rows)
+                    }
+                    Some(_) | None => return Err(error),
+                }
             }
+            committed => (committed?, origin.rows),
         };
-        let steps = [
-            caller.expected_index.map(|changed_at| Step::Unchanged { dataset, changed_at }),
-            (mode == LoadMode::Replace).then_some(Step::Truncate(dataset)),
-            (0 < parts).then_some(write),
-            Some(Step::Lineage(dataset, origin)),
-            last,
-        ];
-        let steps = steps.into_iter().flatten().collect();
-        if appender.new_keys.is_some() {
-            let index = Box::pin(appender.commit_unique(caller, steps)).await?;
-            return appender.tables.loaded(&target, index, rows);
+        if is_new(dataset) {
+            target = tables.proposer.current_target(&name, Some(index), index).unwrap_or(target);
         }
-        let command = Command::Transaction(Transaction { steps });
-        let proposal = appender.tables.proposer.propose(caller, command, &[]);
-        let index = Upload::commit([&mut appender.upload], proposal).await?.index;
-        appender.tables.loaded(&target, index, rows)
+        tables.loaded(&target, index, rows)
     }
 }

@@ -16,6 +16,8 @@ const LISTED_ROWS_MIN: usize = 50_000;
 #[derive(Debug, Default)]
 pub(crate) struct Activity {
     statement: Statement,
+    /// Is listed instead of the statement.
+    name: Option<&'static str>,
     /// The rows so far, until it is listed.
     rows: usize,
     listed: Option<WriteProgress>,
@@ -24,6 +26,11 @@ pub(crate) struct Activity {
 }
 
 impl Activity {
+    /// For a write that is not a statement.
+    pub(crate) fn named(name: &'static str) -> Self {
+        Self { name: Some(name), ..Self::default() }
+    }
+
     /// Ends the entry of the previous statement.
     pub(crate) fn start(&mut self, statement: Statement) {
         (self.statement, self.rows, self.listed) = (statement, 0, None);
@@ -39,8 +46,11 @@ impl Activity {
         self.rows += rows;
         if self.listed.is_none() && (has_spilled || LISTED_ROWS_MIN <= self.rows) {
             let user = tables.proposer.who.user.clone();
-            self.listed =
-                Some(tables.query.list_write(self.statement.text(), tables.cx.applied(), user));
+            self.listed = Some(tables.query.list_write(
+                self.name.unwrap_or(self.statement.text()),
+                tables.cx.applied(),
+                user,
+            ));
         }
         if let Some(listed) = &self.listed {
             listed.advance(std::mem::take(&mut self.rows))?;

@@ -111,6 +111,13 @@ impl KeyList {
         }
     }
 
+    /// Refuses a key that occurs twice in an upsert.
+    pub(crate) async fn check_upsert(&self) -> Result<(), Error> {
+        let Some((second, first)) = self.distinct().await?.1 else { return Ok(()) };
+        let (first, second) = (first as u64, second as u64);
+        Err(Error::Invalid(alluvium_types::Error::DuplicateKey { first, second }))
+    }
+
     /// See [`Hashes::distinct`].
     pub(crate) async fn distinct(
         &self,

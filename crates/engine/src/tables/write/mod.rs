@@ -6,21 +6,28 @@
 
 pub(crate) mod activity;
 pub(crate) mod key_list;
+mod lookup;
 pub(crate) mod read_set;
+pub(crate) mod retry;
 pub(crate) mod spilling;
 pub(crate) mod table_write;
-mod validation;
+pub(crate) mod validation;
 
 use std::collections::BTreeSet;
 
-use alluvium_query::ChangedRows;
-use alluvium_types::{DatasetKey, Incarnation, LogIndex, RowWrite, Step, Tombstone};
+use alluvium_query::{ChangedRows, Pending};
+use alluvium_state_machine::catalog;
+use alluvium_types::{
+    DatasetKey, Incarnation, KeySet, LogIndex, Outcome, Rejection, RowWrite, Share, Step, Tombstone,
+};
 use arrow::record_batch::RecordBatch;
+use bytes::Bytes;
 use futures::TryStreamExt;
 use futures::future::BoxFuture;
 
 use crate::api::Caller;
 use crate::error::Error;
+use crate::log::targets::Target;
 use crate::tables::ddl::Tables;
 use crate::tables::upload::Upload;
 use crate::tables::write::activity::Activity;
@@ -39,6 +46,22 @@ pub(crate) struct WriteSet {
     pub(crate) count: Option<u64>,
     /// Whether an append, upsert or tombstone of that count can stand for the statement.
     pub(crate) is_plain: bool,
+    /// The appends with a session that its rows combine.
+    pub(crate) shares: Vec<Share>,
+}
+
+impl From<TableWrite> for WriteSet {
+    fn from(table: TableWrite) -> Self {
+        Self { tables: vec![table], ..Self::default() }
+    }
+}
+
+/// The entry of a write, without its conditions.
+struct Entry {
+    command: RowWrite,
+    body: Bytes,
+    /// The keys that it changes, where they are few.
+    written: Vec<KeySet>,
 }
 
 /// Returns whether a table is one that is not committed.
@@ -47,35 +70,80 @@ pub(crate) fn is_new(dataset: DatasetKey) -> bool {
 }
 
 impl WriteSet {
-    /// Stages all rows and keys. Returns the steps, and the uploads that they name.
+    /// Stages the rows and keys that are not staged yet.
     pub(crate) async fn stage(
-        mut self,
+        &mut self,
         tables: &Tables,
-        caller: &Caller,
         activity: &mut Activity,
-    ) -> Result<(Vec<Step>, Vec<Upload>), Error> {
+    ) -> Result<(), Error> {
         // What cannot be sealed holds the log until the commit, so it comes last.
         self.tables.sort_by_key(|table| !table.changes.rows.is_spilled());
         for nth in 0..self.tables.len() {
+            self.tables[nth].confirm(tables).await?;
             let rows = std::mem::take(&mut self.tables[nth].changes.rows);
             let (is_large, mut groups) = (rows.is_spilled(), read_groups(rows));
             while let Some(group) = groups.try_next().await? {
+                for earlier in &mut self.tables[..if is_large { nth } else { 0 }] {
+                    earlier.stand_by().await?;
+                }
                 self.tables[nth].stage(tables, &group, is_large).await?;
                 let rows = group.iter().map(RecordBatch::num_rows).sum();
                 activity.advance(tables, rows, is_large).await?;
-                for table in &mut self.tables {
-                    table.upload.keep_alive().await?;
-                }
             }
-            self.tables[nth].await_files().await?;
         }
-        let (mut steps, mut uploads) = (self.first_steps, Vec::new());
-        for table in self.tables {
-            table.into_steps((tables, caller), &mut steps, &mut uploads).await?;
+        for table in &mut self.tables {
+            table.await_files().await?;
+            table.stage_keys(tables).await?;
         }
-        activity.advance(tables, 0, false).await?;
-        steps.extend(self.last_steps);
-        Ok((steps, uploads))
+        activity.advance(tables, 0, false).await
+    }
+
+    /// Returns the smallest entry that can express it, and stages what that does not hold.
+    async fn entry(
+        &mut self,
+        tables: &Tables,
+        reads: &mut ReadSet,
+        activity: &mut Activity,
+    ) -> Result<Entry, Error> {
+        let has_only_rows = self.first_steps.is_empty()
+            && self.last_steps.iter().all(|it| matches!(it, Step::Lineage(..)));
+        let written =
+            self.tables.iter().filter(|_| has_only_rows).filter_map(TableWrite::written).collect();
+        let only = self.only_table(&tables.guarded_tables(reads)?);
+        if let Some(table) = only
+            && let Some((command, body)) = table.as_inline(tables)?
+        {
+            if !table.changes.rows.is_empty() {
+                tables.await_backlog().await?;
+            }
+            return Ok(Entry { command, body, written });
+        }
+        let predicate = only.map(|table| table.changes.predicate.clone());
+        // Before anything is staged in vain.
+        tables.validate(reads).await?;
+        Box::pin(self.stage(tables, activity)).await?;
+        let mut steps = self.first_steps.clone();
+        self.tables.iter().try_for_each(|table| table.add_steps(tables, &mut steps))?;
+        steps.extend_from_slice(&self.last_steps);
+        let command = match (steps.as_slice(), predicate) {
+            ([Step::Append(append)], Some(_)) => RowWrite::Append(append.clone()),
+            ([Step::Upsert(upsert)], Some(_)) => RowWrite::Upsert(upsert.clone()),
+            ([Step::Tombstone(keys)], Some(predicate)) => {
+                RowWrite::Tombstone(Tombstone { predicate, ..keys.clone() })
+            }
+            _ => {
+                steps.extend(self.count.map(Step::Report));
+                RowWrite::Transaction(alluvium_types::Transaction { steps })
+            }
+        };
+        Ok(Entry { command, body: Bytes::new(), written })
+    }
+
+    fn uploads(&mut self) -> Vec<&mut Upload> {
+        self.tables
+            .iter_mut()
+            .flat_map(|it| it.key_upload.iter_mut().chain([&mut it.upload]))
+            .collect()
     }
 
     /// Returns its only table, if the write may be a command of that table and not a transaction.
@@ -95,49 +163,87 @@ impl WriteSet {
 }
 
 impl Tables {
-    /// Commits a write as the smallest command that can express it.
+    /// Commits a write. After a conflict it keeps what it has staged, and can get more rows.
     pub(crate) fn commit<'a>(
         &'a self,
         caller: &'a Caller,
-        write: WriteSet,
+        write: &'a mut WriteSet,
         reads: &'a mut ReadSet,
         activity: &'a mut Activity,
     ) -> BoxFuture<'a, Result<LogIndex, Error>> {
         Box::pin(async move {
-            // Before anything is staged in vain.
-            self.validate(reads).await?;
-            let has_only_rows = write.first_steps.is_empty() && write.last_steps.is_empty();
-            let written = write
-                .tables
-                .iter()
-                .filter(|_| has_only_rows)
-                .filter_map(TableWrite::written)
-                .collect();
-            let only = write.only_table(&self.guarded_tables(reads)?);
-            if let Some(table) = only
-                && let Some((command, body)) = table.as_inline(self)?
-            {
-                if !table.changes.rows.is_empty() {
-                    self.await_backlog().await?;
-                }
-                return self
-                    .propose_validated((caller, reads), (command, &body), &mut [], written)
-                    .await;
+            if write.tables.iter().any(|table| table.new_keys.is_some()) {
+                return Box::pin(self.commit_new_keys(caller, write, reads, activity)).await;
             }
-            let (count, predicate) =
-                (write.count, only.map(|table| table.changes.predicate.clone()));
-            let (mut steps, mut uploads) = Box::pin(write.stage(self, caller, activity)).await?;
-            let command = match (steps.as_slice(), predicate) {
-                ([Step::Append(append)], Some(_)) => RowWrite::Append(append.clone()),
-                ([Step::Tombstone(keys)], Some(predicate)) => {
-                    RowWrite::Tombstone(Tombstone { predicate, ..keys.clone() })
-                }
-                _ => {
-                    steps.extend(count.map(Step::Report));
-                    RowWrite::Transaction(alluvium_types::Transaction { steps })
-                }
-            };
-            self.propose_validated((caller, reads), (command, &[]), &mut uploads, written).await
+            let entry = write.entry(self, reads, activity).await?;
+            self.propose_validated((caller, reads), write, &entry).await
         })
+    }
+
+    /// Looks the enforced keys of an append up, again if one may have been written meanwhile. The
+    /// write has no snapshot, so `expected` holds only the caller's condition.
+    async fn commit_new_keys(
+        &self,
+        caller: &Caller,
+        write: &mut WriteSet,
+        expected: &mut ReadSet,
+        activity: &mut Activity,
+    ) -> Result<LogIndex, Error> {
+        for table in &mut write.tables {
+            table.confirm(self).await?;
+            let Some(keys) = &table.new_keys else { continue };
+            table.target.check_distinct(keys).await?;
+            // Only an entry with a count can use its sequence number again after a conflict.
+            write.count = write.count.or(caller.session.map(|_| keys.len() as u64));
+        }
+        let entry = write.entry(self, expected, activity).await?;
+        let state = (self, caller, write, entry, expected);
+        self.retry(caller, state, |(tables, caller, write, entry, expected), reads| {
+            Box::pin(async move {
+                reads.tables.clone_from(&expected.tables);
+                match tables.propose_if_absent((caller, reads), write, entry).await {
+                    // Another write has created a table first, which no further attempt changes.
+                    taken @ Err(Error::Rejected(Rejection::ExpectedIndex {
+                        expected: LogIndex(0),
+                        ..
+                    })) => Ok(taken),
+                    proposed => proposed.map(Ok),
+                }
+            })
+        })
+        .await?
+    }
+
+    async fn propose_if_absent(
+        &self,
+        (caller, reads): (&Caller, &mut ReadSet),
+        write: &mut WriteSet,
+        entry: &Entry,
+    ) -> Result<LogIndex, Error> {
+        reads.at = self.proposer.linearizable().await?;
+        let _lease = self.inventory.leases.take(reads.at);
+        let is_write = |outcome: &Outcome| matches!(outcome, Outcome::Upserted { .. });
+        if let Some(first) = self.proposer.first_response(caller, is_write).await? {
+            return Ok(first.index);
+        }
+        self.inventory.await_files(reads.at, false).await?;
+        for table in &write.tables {
+            let (dataset, schema) = (table.dataset(), table.target.schema.clone());
+            let Some(keys) =
+                table.new_keys.as_ref().filter(|_| !table.changes.is_all && !is_new(dataset))
+            else {
+                continue;
+            };
+            // The scan finds the table by name, and another one may have its old name by now.
+            let record = catalog::table_at(self.proposer.names(), dataset, reads.at)
+                .map_err(|error| Error::from(error).overtaken_at(reads.at))?;
+            let record = record.ok_or_else(|| {
+                self.proposer.name_dropped(Error::Rejected(Rejection::DatasetNotFound { dataset }))
+            })?;
+            self.check_absent(&Target { record, schema }, keys, (reads.at, &Pending::default()))
+                .await?;
+            reads.add_keys(self, dataset, keys).await?;
+        }
+        self.propose_validated((caller, reads), write, entry).await
     }
 }

@@ -30,6 +30,9 @@ pub(crate) struct ReadSet {
     /// Whether the write runs again after a conflict. For a few keys that costs less than a search
     /// of a large concurrent write.
     pub(crate) can_restart: bool,
+    /// How many earlier attempts have met a concurrent write, and whether the last one took long.
+    pub(crate) conflicts: u32,
+    pub(crate) was_long: bool,
     /// The table that had already changed when the write came to depend on all of it.
     pub(crate) overtaken: Option<DatasetKey>,
     /// Its requests for priority.
@@ -49,6 +52,11 @@ pub(crate) struct KeyDependency {
 impl ReadSet {
     pub(crate) fn new(at: LogIndex) -> Self {
         Self { at, ..Self::default() }
+    }
+
+    /// Adds the caller's condition on a table, if it has one.
+    pub(crate) fn add_expected(&mut self, caller: &Caller, dataset: DatasetKey) {
+        self.tables.extend(caller.expected_index.map(|expected| (dataset, expected)));
     }
 
     /// Returns whether no concurrent change of a table can go unnoticed.

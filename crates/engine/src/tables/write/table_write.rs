@@ -1,10 +1,12 @@
 //! The changes of one table in a write, and their staging in the log.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use alluvium_query::ChangedRows;
-use alluvium_rows::{KeyEncoder, Piece, split};
-use alluvium_types::limits::WRITTEN_KEYS_MAX;
+use alluvium_query::{ChangedRows, threshold};
+use alluvium_raft::Leadership;
+use alluvium_rows::{KeyEncoder, Piece, slice_bytes, split};
+use alluvium_types::limits::{BODY_BYTES_MAX, KEYS_PER_BLOCK_MAX, WRITTEN_KEYS_MAX};
 use alluvium_types::{
     Append, DatasetKey, Incarnation, KeySet, Reservation, RowSource, RowWrite, SchemaVersion,
     StageContent, Step, Tombstone, TombstoneSource, Upsert,
@@ -18,12 +20,15 @@ use crate::error::Error;
 use crate::log::targets::Target;
 use crate::tables::conflicts::{keys_of, written_keys};
 use crate::tables::ddl::Tables;
-use crate::tables::keys::blocks_of;
+use crate::tables::keys::{blocks_of, sort_unique};
 use crate::tables::upload::Upload;
 use crate::tables::write::is_new;
+use crate::tables::write::key_list::KeyList;
 
 /// What frame and header add to the body of an entry with rows.
 const ENVELOPE_BYTES_MAX: u64 = 512;
+/// Arrow bytes above which rows are not even tried in one entry.
+const INLINE_BYTES_MAX: u64 = 2 * BODY_BYTES_MAX as u64;
 
 /// What a write does to the rows of one table.
 #[derive(Debug)]
@@ -36,7 +41,16 @@ pub(crate) struct TableWrite {
     pub(crate) is_altered: bool,
     /// Lets the rows of a new or altered table be sealed before the commit.
     pub(crate) reservation: Option<Reservation>,
+    /// Whether its rows replace those with the same keys. They are then all in memory.
+    pub(crate) is_upsert: bool,
+    /// Enforced keys that no snapshot was checked for. The commit looks them up.
+    pub(crate) new_keys: Option<KeyList>,
+    /// Set while the target is only what a leader has applied, without a read index.
+    pub(crate) leadership: Option<Leadership>,
     pub(crate) upload: Upload,
+    /// The deleted keys, once they are staged.
+    pub(super) key_upload: Option<Upload>,
+    pub(crate) staged_rows: usize,
     /// The table and the schema that the parts name, once there are any.
     staged_as: Option<(DatasetKey, SchemaVersion)>,
 }
@@ -44,13 +58,23 @@ pub(crate) struct TableWrite {
 impl TableWrite {
     pub(crate) fn new(tables: &Tables, caller: &Caller, target: Target) -> Self {
         // Another attempt may have other rows, so the upload is not that of the sequence number.
-        let upload = Upload::new(tables, &Caller::named(&caller.actor));
+        Self::repeatable(tables, &Caller::named(&caller.actor), target)
+    }
+
+    /// For only rows or only keys, which a retry of the sequence number sends again. The log then
+    /// stores them once, and compares them.
+    pub(crate) fn repeatable(tables: &Tables, caller: &Caller, target: Target) -> Self {
         Self {
             target,
             changes: ChangedRows::default(),
             is_altered: false,
             reservation: None,
-            upload,
+            is_upsert: false,
+            new_keys: None,
+            leadership: None,
+            upload: Upload::new(tables, caller),
+            key_upload: None,
+            staged_rows: 0,
             staged_as: None,
         }
     }
@@ -67,6 +91,7 @@ impl TableWrite {
         is_large: bool,
     ) -> Result<(), Error> {
         let Some(rows) = joined(rows)? else { return Ok(()) };
+        self.confirm(tables).await?;
         tables.await_backlog().await?;
         let (dataset, schema_version) = match (self.staged_as, self.reservation.take()) {
             (Some(known), _) => known,
@@ -80,19 +105,38 @@ impl TableWrite {
             (None, _) => (self.dataset(), self.target.record.schema_version),
         };
         self.staged_as = Some((dataset, schema_version));
-        for piece in tables.split(&rows, None)? {
-            self.upload
-                .stage(
-                    dataset,
-                    StageContent::Rows { schema_version, rows: piece.rows },
-                    &piece.body,
-                )
-                .await?;
-            if !is_new(dataset) {
-                self.upload.seal_if_due(dataset, self.target.record.options.seal_bytes).await?;
-            }
+        let pieces = match self.key_encoder()? {
+            // The keys ascend from part to part, so the state machine can tell that none repeats.
+            Some(encoder) => tables.split(&sort_unique(&encoder, &rows)?, Some(&encoder))?,
+            None => tables.split(&rows, None).map_err(|error| error.moved_by(self.staged_rows))?,
+        };
+        self.staged_rows += rows.num_rows();
+        for Piece { rows, rows_bytes, body, .. } in pieces {
+            let content = match self.is_upsert {
+                true => StageContent::KeyedRows { schema_version, rows, rows_bytes },
+                false => StageContent::Rows { schema_version, rows },
+            };
+            self.upload.stage(dataset, content, &body).await?;
+            self.seal(threshold(self.target.record.options.seal_bytes)).await?;
         }
         Ok(())
+    }
+
+    fn key_encoder(&self) -> Result<Option<KeyEncoder>, Error> {
+        Ok(self.is_upsert.then(|| KeyEncoder::new(&self.target.schema)).transpose()?)
+    }
+
+    async fn seal(&mut self, file_bytes: u64) -> Result<(), Error> {
+        match self.staged_as.filter(|(dataset, _)| !is_new(*dataset) && !self.is_upsert) {
+            Some((dataset, _)) => self.upload.seal_if_due(dataset, file_bytes).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Keeps the staged rows from expiring, and from holding the log, while another table gets many.
+    pub(crate) async fn stand_by(&mut self) -> Result<(), Error> {
+        self.seal(0).await?;
+        self.upload.keep_alive().await
     }
 
     /// Waits for the files of the staged rows. One that is still planned at the commit would be
@@ -102,52 +146,59 @@ impl TableWrite {
         self.upload.await_files(dataset, 0).await
     }
 
-    /// Stages the deleted keys, and adds the steps. All rows must be staged.
-    pub(super) async fn into_steps(
-        self,
-        (tables, caller): (&Tables, &Caller),
-        steps: &mut Vec<Step>,
-        uploads: &mut Vec<Upload>,
-    ) -> Result<(), Error> {
+    /// Stages the deleted keys, if there are any left.
+    pub(super) async fn stage_keys(&mut self, tables: &Tables) -> Result<(), Error> {
+        let keys = Arc::unwrap_or_clone(std::mem::take(&mut self.changes.hidden));
+        let (dataset, blocks) = (self.dataset(), blocks_of(Vec::from_iter(keys))?);
+        if blocks.is_empty() {
+            return Ok(());
+        }
+        let upload = self.key_upload.insert(Upload::new(tables, &self.upload.owner));
+        upload.is_replay = tables.proposer.recorded(&upload.owner).await?.is_some();
+        for block in blocks {
+            upload.stage(dataset, StageContent::Keys, block.as_bytes()).await?;
+        }
+        Ok(())
+    }
+
+    /// Adds its steps. All rows and keys must be staged.
+    pub(super) fn add_steps(&self, tables: &Tables, steps: &mut Vec<Step>) -> Result<(), Error> {
         let (dataset, schema_version) = (self.dataset(), self.target.record.schema_version);
-        let ChangedRows { hidden, is_all, removed, is_copied, .. } = self.changes;
+        let ChangedRows { is_all, removed, is_copied, .. } = &self.changes;
         steps.extend(
-            (is_copied && tables.proposer.can_reserve()?).then_some(Step::CopyOnWrite(dataset)),
+            (*is_copied && tables.proposer.can_reserve()?).then_some(Step::CopyOnWrite(dataset)),
         );
         steps.extend(is_all.then_some(Step::Truncate(dataset)));
         steps.extend(
-            (!removed.is_empty()).then(|| Step::RemoveFiles(dataset, Vec::from_iter(removed))),
+            (!removed.is_empty())
+                .then(|| Step::RemoveFiles(dataset, removed.iter().copied().collect())),
         );
-        if !hidden.is_empty() {
-            let blocks = blocks_of(hidden.iter().cloned().collect())?;
-            let (source, upload) =
-                tables.stage_keys(&Caller::named(&caller.actor), dataset, &blocks).await?;
+        if let Some((upload, parts, content_hash)) = self.key_upload.as_ref().map(Upload::identity)
+        {
+            let source = TombstoneSource::Staged { upload, parts, content_hash };
             steps.push(Step::Tombstone(Tombstone { dataset, source, predicate: None }));
-            uploads.push(upload);
         }
         let (upload, parts, content_hash) = self.upload.identity();
-        let append = Append {
-            dataset,
-            schema_version,
-            source: RowSource::Staged { upload, parts, content_hash },
-        };
+        let source = RowSource::Staged { upload, parts, content_hash };
+        let append = Append { dataset, schema_version, source };
         steps.extend(self.staged_as.map(|(dataset, version)| {
             match (version.is_provisional(), self.is_altered) {
                 (true, _) => Step::Adopt(Append { dataset, ..append }),
                 (false, true) => Step::Fill(append),
+                (false, false) if self.is_upsert => {
+                    Step::Upsert(Upsert { dataset, schema_version, source })
+                }
                 (false, false) => Step::Append(append),
             }
         }));
-        uploads.push(self.upload);
         Ok(())
     }
 
     /// Returns the added rows, if they are all in memory and the table loses rows only by key.
     fn small_rows(&self) -> Option<&[RecordBatch]> {
-        self.changes
-            .rows
-            .in_memory()
-            .filter(|_| self.staged_as.is_none() && !self.changes.loses_files())
+        self.changes.rows.in_memory().filter(|_| {
+            self.staged_as.is_none() && self.key_upload.is_none() && !self.changes.loses_files()
+        })
     }
 
     /// Returns all keys that it changes, if they are few.
@@ -159,10 +210,14 @@ impl TableWrite {
     }
 
     /// Returns the command that does all of it in one entry, if there is one, with its body.
-    pub(super) fn as_inline(&self, tables: &Tables) -> Result<Option<(RowWrite, Bytes)>, Error> {
+    pub(crate) fn as_inline(&self, tables: &Tables) -> Result<Option<(RowWrite, Bytes)>, Error> {
         let (dataset, schema_version, hidden) =
             (self.dataset(), self.target.record.schema_version, &self.changes.hidden);
-        let Some(rows) = self.small_rows() else { return Ok(None) };
+        let may_fit = |rows: &&[RecordBatch]| {
+            hidden.len() <= KEYS_PER_BLOCK_MAX as usize
+                && rows.iter().map(slice_bytes).sum::<u64>() <= INLINE_BYTES_MAX
+        };
+        let Some(rows) = self.small_rows().filter(may_fit) else { return Ok(None) };
         let Some(rows) = joined(rows)? else {
             let blocks = blocks_of(hidden.iter().cloned().collect())?;
             let [block] = blocks.as_slice() else { return Ok(None) };
@@ -173,13 +228,17 @@ impl TableWrite {
             )));
         };
         // An upsert hides the keys of its rows, and no others.
-        let is_upsert = hidden.len() == rows.num_rows()
-            && BTreeSet::from_iter(keys_of(&self.target.schema, std::slice::from_ref(&rows))?)
-                == **hidden;
+        let is_upsert = self.is_upsert
+            || hidden.len() == rows.num_rows()
+                && BTreeSet::from_iter(keys_of(&self.target.schema, std::slice::from_ref(&rows))?)
+                    == **hidden;
         if !is_upsert && !hidden.is_empty() {
             return Ok(None);
         }
         let encoder = is_upsert.then(|| KeyEncoder::new(&self.target.schema)).transpose()?;
+        if let Some(encoder) = encoder.as_ref().filter(|_| self.is_upsert && 1 < rows.num_rows()) {
+            sort_unique(encoder, &rows)?;
+        }
         let Ok([piece]) = <[Piece; 1]>::try_from(tables.split(&rows, encoder.as_ref())?) else {
             return Ok(None);
         };

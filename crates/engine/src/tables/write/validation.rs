@@ -9,13 +9,16 @@ use std::collections::BTreeSet;
 use alluvium_query::{CHANGE_COLUMN, Hashes, QueryRequest, Scan};
 use alluvium_state_machine::catalog::{self};
 use alluvium_types::limits::{TRANSACTION_STEPS_MAX, UNCHANGED_KEYS_MAX, WRITTEN_KEYS_MAX};
-use alluvium_types::{DatasetKey, KeySet, LogIndex, Rejection, RowWrite, Step};
+use alluvium_types::{DatasetKey, KeyedWrite, LogIndex, Rejection, RowWrite, Schema, Step};
 use arrow::array::AsArray as _;
-use futures::StreamExt as _;
+use arrow::record_batch::RecordBatch;
+use futures::stream::BoxStream;
+use futures::{StreamExt as _, TryStreamExt as _};
 
+use super::{Entry, WriteSet};
 use crate::api::Caller;
 use crate::error::Error;
-use crate::log::targets::Target;
+use crate::log::routing::Route;
 use crate::tables::conflicts::Unchanged;
 use crate::tables::ddl::Tables;
 use crate::tables::upload::Upload;
@@ -82,35 +85,47 @@ impl Tables {
         (dataset, keys): (DatasetKey, &Hashes),
         (since, upto): (LogIndex, LogIndex),
     ) -> Result<bool, Error> {
-        let view = self.cx.view();
-        let (Some(before), Some(record)) =
-            (catalog::dataset(view, dataset, since)?, catalog::dataset(view, dataset, upto)?)
+        let _lease = self.inventory.leases.take(upto);
+        let key = |schema: &Schema| schema.key_columns.clone();
+        let Some((schema, mut changes)) = self.changes_between(dataset, (since, upto), key).await?
         else {
             return Ok(true);
         };
-        if record.dropped || record.name != before.name {
-            return Ok(true);
-        }
-        let schema = catalog::schema(view, dataset, record.schema_version, upto)?;
-        let target = Target { record, schema };
-        let _lease = self.inventory.leases.take(upto);
-        self.inventory.await_files(upto, false).await?;
-        let columns = [&[CHANGE_COLUMN.to_owned()], &target.schema.key_columns[..]].concat();
-        let query = Scan::of_changes(dataset, since).columns(&columns);
-        let mut changes = self.query.run(query, QueryRequest::at(upto)).await?;
         let mut written = Hashes::default();
-        while let Some(batch) = changes.next().await {
-            let batch = batch?;
-            let is_of_row = |kind| matches!(kind, Some("insert" | "delete"));
-            let kinds = batch.column(0).as_string_opt::<i32>();
-            if !kinds.is_some_and(|kinds| kinds.iter().all(is_of_row)) {
+        while let Some(batch) = changes.try_next().await? {
+            if !has_only(&batch, &["insert", "delete"]) {
                 return Ok(true);
             }
-            written.extend(key_hashes(&target.schema, &batch)?);
+            written.extend(key_hashes(&schema, &batch)?);
             self.spill(&mut written).await?;
         }
         let keys = keys.clone();
         sized(keys.len() + written.len(), move || keys.intersects(written)).await
+    }
+
+    /// Returns a table's schema and its change feed, unless it was dropped or renamed. The kind of
+    /// change comes before `columns`. The caller holds a lease.
+    pub(crate) async fn changes_between(
+        &self,
+        dataset: DatasetKey,
+        (since, upto): (LogIndex, LogIndex),
+        columns: fn(&Schema) -> Vec<String>,
+    ) -> Result<Option<(Schema, BoxStream<'static, Result<RecordBatch, Error>>)>, Error> {
+        let view = self.cx.view();
+        let (Some(before), Some(record)) =
+            (catalog::dataset(view, dataset, since)?, catalog::dataset(view, dataset, upto)?)
+        else {
+            return Ok(None);
+        };
+        if record.dropped || record.name != before.name {
+            return Ok(None);
+        }
+        let schema = catalog::schema(view, dataset, record.schema_version, upto)?;
+        self.inventory.await_files(upto, false).await?;
+        let columns = [vec![CHANGE_COLUMN.to_owned()], columns(&schema)].concat();
+        let query = Scan::of_changes(dataset, since).columns(&columns);
+        let changes = self.query.run(query, QueryRequest::at(upto)).await?;
+        Ok(Some((schema, changes.err_into().boxed())))
     }
 
     /// Returns the tables for which the commit has a condition on the last change: those that the
@@ -136,7 +151,7 @@ impl Tables {
             if guarded.contains(&dataset) {
                 // If the table has changed since the check, the condition has to fail.
                 let changed_at = catalog::counters(self.cx.view(), dataset)?.changed_at;
-                tables.insert(dataset, changed_at.min(dependency.checked));
+                tables.entry(dataset).or_insert(changed_at.min(dependency.checked));
             } else {
                 keys.extend(dependency.named.clone().map(|named| (named, dependency.checked)));
             }
@@ -146,26 +161,44 @@ impl Tables {
 
     /// Proposes a write on the condition that nothing that it depends on has changed. Unless it is
     /// a list of steps, at most its own table is among [`Self::guarded_tables`].
-    pub(crate) async fn propose_validated(
+    pub(super) async fn propose_validated(
         &self,
         (caller, reads): (&Caller, &mut ReadSet),
-        (write, body): (RowWrite, &[u8]),
-        uploads: &mut [Upload],
-        written: Vec<KeySet>,
+        write: &mut WriteSet,
+        entry: &Entry,
     ) -> Result<LogIndex, Error> {
         let (mut tries, mut proposer) = (1, self.proposer.clone());
         loop {
             let Conditions { tables, keys } = self.validated_conditions(reads).await?;
-            let (mut conditional, mut write) = (caller.clone(), write.clone());
-            if let RowWrite::Transaction(transaction) = &mut write {
+            let (mut conditional, mut command) = (caller.clone(), entry.command.clone());
+            if let RowWrite::Transaction(transaction) = &mut command {
                 guard(&mut transaction.steps, tables)?;
             } else {
                 conditional.expected_index = tables.first().map(|(_, changed_at)| *changed_at);
             }
-            let command = self.command_of(write, keys, written.clone())?;
+            let (written, shares) = (entry.written.clone(), write.shares.clone());
+            let command = self.command_or_plain(KeyedWrite {
+                write: command,
+                unchanged: keys,
+                written,
+                shares,
+            })?;
             proposer.has_priority = !reads.priority.is_empty();
-            let response =
-                Upload::commit(&mut *uploads, proposer.propose(&conditional, command, body)).await;
+            let route = write
+                .tables
+                .first()
+                .and_then(|it| it.leadership)
+                .map_or(Route::Leader, Route::Under);
+            let proposal = proposer.propose_by(route, &conditional, command, &entry.body);
+            let response = Upload::commit(write.uploads(), proposal)
+                .await
+                .map_err(|error| proposer.name_dropped(error));
+            let Some(response) = response.transpose() else {
+                Box::pin(write.tables[0].confirm(self)).await?;
+                continue;
+            };
+            // No later check may replace the result of a proposal.
+            write.tables.iter_mut().for_each(|table| table.leadership = None);
             let Err(Error::Rejected(Rejection::ExpectedIndex { actual, .. })) = response else {
                 return Ok(response?.index);
             };
@@ -204,4 +237,10 @@ fn guard(steps: &mut Vec<Step>, tables: Vec<(DatasetKey, LogIndex)>) -> Result<(
         true => Ok(()),
         false => Err(Error::TooLarge { what: "transaction (in steps)", value, limit }),
     }
+}
+
+/// Returns whether a batch of [`Tables::changes_between`] has only some kinds of change.
+pub(crate) fn has_only(changes: &RecordBatch, kinds: &[&str]) -> bool {
+    let found = changes.column(0).as_string_opt::<i32>();
+    found.is_some_and(|found| found.iter().all(|kind| kind.is_some_and(|it| kinds.contains(&it))))
 }
