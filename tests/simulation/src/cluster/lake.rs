@@ -30,6 +30,7 @@ use crate::objects::Objects;
 use crate::plan::Mischief;
 
 mod clones;
+mod combined;
 mod erasure;
 mod errands;
 mod keyed;
@@ -386,6 +387,7 @@ impl Cluster {
         self.trace
             .counts
             .extend(lake.has_large_writes.then_some(("lake: large writes", model.transactions)));
+        self.trace.counts.extend(lake.has_large_writes.then_some(("lake: combined", model.shares)));
         let injected = [
             ("bucket: call without effect", faults.without_effect),
             ("bucket: lost reply", faults.lost_replies),

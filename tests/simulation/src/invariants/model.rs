@@ -51,6 +51,9 @@ pub(crate) struct Model {
     pub(crate) taken: [u64; 3],
     /// Keyed writes that were accepted.
     pub(crate) keyed: u64,
+    /// The sequence numbers that have taken effect, and how many of them in a combined append.
+    pub(super) sequences: BTreeSet<(u64, u64)>,
+    pub(crate) shares: u64,
     /// Tables that were created as clones.
     pub(crate) clones: u64,
     /// Transactions that were accepted.
@@ -108,9 +111,11 @@ impl Model {
             taken.as_ref().and_then(|((envelope, _), _)| self.rewrite_of(&envelope.command));
         self.store.commit(result.commit).expect("a store in memory has no faults");
         if let Some(((envelope, body), _)) = taken {
+            self.sequences.extend(super::conflicts::sequences_of(&envelope));
             let mut command = envelope.command;
             if let Command::Keyed(keyed) = &command {
                 self.keyed += 1;
+                self.shares += keyed.shares.len() as u64;
                 command = keyed.write.command();
             }
             self.take(index, &command, &body);

@@ -45,6 +45,16 @@ impl Cluster {
         let (pause, commits) = (Duration::from_millis(lake.prng.below(400)), !lake.prng.one_in(4));
         let write = Write { node, number: lake.written + 1, pause, commits };
         lake.written += u64::from(PARTS);
+        if lake.prng.one_in(4) {
+            let table = Register {
+                bucket: alluvium_simulated_engine::DEFAULT_BUCKET.to_owned(),
+                ..table("combined", &mut lake.prng)
+            };
+            let append =
+                super::combined::append(write.node, table, write.number, (pause, !commits));
+            self.world.spawn(process, async move { drop(Box::pin(append).await) });
+            return;
+        }
         let name = format!("built{}", lake.prng.below(TABLES));
         let Some(dataset) = dataset_of(&store, &name).map(|it| it.dataset) else {
             let table = table(&name, &mut lake.prng);
