@@ -70,7 +70,13 @@ def create_as(trial: Trial, s: Step):
 def clone(trial: Trial, s: Step):
     source, found = source_of(trial, s)
     if trial.execute(s.branch, f"CREATE TABLE {s.other} CLONE {source}", allowed(found)):
-        state = replace(found.state, name=s.other, is_dropped=False)
+        now = found.table.now
+        state = replace(found.state, name=s.other, is_dropped=False, comment=now.comment)
+        # Defaults and comments have no history.
+        for column in state.columns:
+            bare = replace(column, default=None, comment=None)
+            own = next((it for it in now.columns if it.id == column.id), bare)
+            state = state.with_column(replace(column, default=own.default, comment=own.comment))
         trial.model.clone(found.table, s.branch, state)
 
 
