@@ -20,12 +20,13 @@ const FIRST_SHARED_COLUMN: usize = 4;
 /// The soak test ignores `--rounds`.
 const SOAK: &str = "bench-cluster soak";
 /// The long benchmarks, which have a part each. The others share the part of their suite.
-const OWN_PARTS: [&str; 7] = [
+const OWN_PARTS: [&str; 8] = [
     "bench search",
     "bench pgbench",
     "bench ingest",
     "bench backup",
     "bench history",
+    "bench writes",
     "bench-cluster history",
     SOAK,
 ];

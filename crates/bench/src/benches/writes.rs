@@ -21,7 +21,7 @@ pub(super) fn run(harness: &Harness) -> Result<Section> {
                 Params::new(work).path("binary", &binary).with("rows", rows),
             )
         };
-        let contenders = vec![of("Alluvium", "alluvium"), of("DuckDB", "duckdb").goal(1.0 / 1.2)];
+        let contenders = vec![of("Alluvium", "alluvium"), of("DuckDB", "duckdb").goal(0.84)];
         let case = Case { name: format!("{rows} rows"), better: Better::Lower, contenders };
         match binary.exists() {
             true => harness.contest(case),
