@@ -1,8 +1,6 @@
 //! Log output on standard error. A server writes audit lines at any level, unless the filter names
 //! them.
 
-use std::io;
-
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
@@ -11,6 +9,9 @@ use crate::config::Settings;
 use crate::escape::LogWriter;
 use crate::failure::Failure;
 use crate::traces;
+use output::{Flush, Output};
+
+mod output;
 
 /// The lines that say who read what.
 const AUDIT: &str = "alluvium::audit";
@@ -65,7 +66,7 @@ fn with_audit(level: &str) -> String {
 }
 
 /// Starts logging for the whole program.
-pub(crate) fn start(settings: &Settings, command: &Command) -> Result<(), Failure> {
+pub(crate) fn start(settings: &Settings, command: &Command) -> Result<Option<Flush>, Failure> {
     let level = settings.log_level.as_deref().unwrap_or_else(|| default_level(command));
     let is_server = matches!(command, Command::Serve(_));
     let wanted = if is_server { with_audit(level) } else { level.to_owned() };
@@ -74,17 +75,19 @@ pub(crate) fn start(settings: &Settings, command: &Command) -> Result<(), Failur
             "use error, warn, info, debug, trace or a filter such as alluvium_engine=debug",
         )
     })?;
-    let writer = || LogWriter(io::stderr());
+    let queued = is_server.then(Output::queued).transpose();
+    let (output, flush) = queued.map_err(|error| Failure::io("start a thread", &error))?.unzip();
+    let writer = move || LogWriter(output.clone().unwrap_or_default());
     if is_server && settings.otlp_endpoint.is_some() {
         traces::subscriber(filter, settings.log_format, writer).init();
-        return Ok(());
+        return Ok(flush);
     }
     let builder = tracing_subscriber::fmt().with_env_filter(filter).with_writer(writer);
     match settings.log_format {
         LogFormat::Json => builder.json().init(),
         LogFormat::Text => builder.with_ansi(false).init(),
     }
-    Ok(())
+    Ok(flush)
 }
 
 #[cfg(test)]

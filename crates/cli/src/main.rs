@@ -84,7 +84,7 @@ const STACK_BYTES: usize = 16 * 1024 * 1024;
 const FAILED_MAX: Duration = Duration::from_millis(500);
 
 fn run(arguments: Arguments, settings: Settings) -> Result<(), Failure> {
-    logging::start(&settings, &arguments.command)?;
+    let _flush = logging::start(&settings, &arguments.command)?;
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
     let runtime = runtime.enable_all().thread_stack_size(STACK_BYTES).build();
     let runtime = runtime.map_err(|error| Failure::io("start the runtime", &error))?;

@@ -3,7 +3,7 @@
 //! It must not wait for consensus: a node that has lost the others still says so. Invariant: a node in quarantine is alive
 //! and not ready.
 
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use alluvium_engine::prometheus_client::encoding::text::encode;
@@ -28,6 +28,14 @@ const READINESS_SERVICES: [&str; 2] = ["", SERVICE_NAME];
 const LIVENESS_SERVICE: &str = "liveness";
 /// How often the gRPC health status is updated.
 const READINESS_POLL: Duration = Duration::from_millis(250);
+
+/// A process has one log output, whatever its number of nodes.
+static DROPPED_LOG_LINES: AtomicU64 = AtomicU64::new(0);
+
+/// Counts a log line that could not be written, for `/metrics`.
+pub fn count_dropped_log_line() {
+    DROPPED_LOG_LINES.fetch_add(1, Ordering::Relaxed);
+}
 
 /// Sets the gRPC health status, and returns a future that keeps it current until `shutdown` ends.
 pub(crate) async fn report_to_grpc<F: Future<Output = ()>>(
@@ -74,6 +82,8 @@ pub(crate) async fn metrics(node: &Node) -> Result<String, Error> {
     state(own, &status, (node.unready().is_empty(), node.has_leader()));
     members(own, &status.members);
     node.measured(own);
+    let dropped = ConstCounter::new(DROPPED_LOG_LINES.load(Ordering::Relaxed));
+    own.register("dropped_log_lines", "Lines that could not be written to standard error", dropped);
     process(registry.sub_registry_with_prefix("process"));
     let mut text = String::new();
     encode(&mut text, &registry).expect("a string takes what is written");

@@ -41,4 +41,5 @@ mod transport;
 pub use alluvium_listen::Encryption;
 pub use calls::Calls;
 pub use error::Error;
+pub use health::count_dropped_log_line;
 pub use serving::{ServeOptions, Server};

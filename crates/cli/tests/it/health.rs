@@ -1,12 +1,14 @@
 //! The verdict of `status`, the exit code of `status --check`, and the readiness probe.
 
+use std::fs::File;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::time::Duration;
 
 use serde_json::json;
 
 use crate::repair::get;
-use crate::support::{Lake, parse};
+use crate::support::{Lake, cities, parse};
 
 fn data_file(dir: &Path) -> Option<PathBuf> {
     std::fs::read_dir(dir).ok()?.find_map(|entry| {
@@ -102,4 +104,28 @@ fn files_are_written_at_the_priority_of_queries_and_the_scrub_runs_below_it() {
         stat.split(' ').nth(18).and_then(|field| field.parse().ok()).expect("a nice value")
     };
     assert_eq!((nice("jobs"), nice("scrub")), (nice("query"), 19));
+}
+
+#[test]
+fn a_log_output_that_fails_is_counted_and_stops_nothing() {
+    let mut lake = Lake::embedded();
+    std::os::unix::fs::symlink("/dev/full", lake.root().join("server.log")).expect("links");
+    lake.start_server();
+    let (lake, _) = lake.with_cities();
+    assert_eq!(lake.cities(), cities());
+    let metrics = get(address(&lake), "/metrics");
+    let dropped =
+        metrics.lines().find_map(|it| it.strip_prefix("alluvium_dropped_log_lines_total "));
+    assert_ne!(dropped.expect("the metric exists"), "0");
+}
+
+#[test]
+fn a_log_reader_that_stalls_blocks_no_request() {
+    let mut lake = Lake::embedded();
+    let log = lake.root().join("server.log");
+    assert!(Command::new("mkfifo").arg(&log).status().expect("starts").success());
+    let _unread = File::options().read(true).write(true).open(&log).expect("opens");
+    // Far more than a pipe holds.
+    lake.start_server_with(&["--log-level", "trace"]);
+    assert_eq!(lake.with_cities().0.cities(), cities());
 }

@@ -296,7 +296,8 @@ impl Server {
         let announced = match line.is_empty() {
             true => {
                 end(&mut child);
-                panic!("no server: {}", std::fs::read_to_string(&log).unwrap_or_default());
+                let text = log.is_file().then(|| std::fs::read_to_string(&log).unwrap_or_default());
+                panic!("no server: {}", text.unwrap_or_default());
             }
             false => parse(&line),
         };
