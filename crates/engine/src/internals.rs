@@ -4,8 +4,9 @@
 //! grow.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use alluvium_query::Change;
+use alluvium_query::{Change, SystemSource as _};
 use alluvium_types::{LogIndex, Schema, Secret, UserName};
 use alluvium_wal::Reader;
 
@@ -30,6 +31,7 @@ pub use crate::files::missing::MissingFiles;
 pub use crate::files::pending_moves::{Copied, PendingMoves, RESUMED_MS_MAX};
 pub use crate::files::quorum_wait::Holders;
 pub use crate::integrity::scrub::pauses;
+use crate::log::reader::NodeLog;
 pub use crate::maintenance::tiers::{Candidate, TIERS, Usage, bytes_of, groups};
 use crate::node::Node;
 pub use crate::replica::peer_host::parts_of;
@@ -38,6 +40,7 @@ use crate::runtime::ollama::Ollama;
 use crate::runtime::startup_progress::Opening;
 pub use crate::sql::intake::{new_rows, placed};
 pub use crate::sql::literal_insert::table_rows;
+use crate::sql::sources::NodeFacts;
 use crate::sql::transaction::autocommit::{Analyzed, Request};
 pub use crate::store::data_dir::{
     Claim, DataDir, IDENTITY_FILE, NewIdentity, NodeIdentity, encode_identity,
@@ -105,4 +108,14 @@ pub async fn create_view(
 
 pub async fn target_schema(node: &Node, table: &str) -> Result<Schema, Error> {
     Ok(node.executor().proposer.target(table).await?.schema)
+}
+
+/// Reads an entry as `system.log` and `alluvium log` do after they have read the log's bounds.
+/// Returns whether each finds it.
+pub fn finds_entry(node: &Node, index: LogIndex) -> (bool, bool) {
+    let (cx, board) = (&node.replica().cx, Arc::default());
+    let lance = Arc::clone(&node.integrity().lance.directory);
+    let facts = NodeFacts { raft: cx.raft.clone(), store: Arc::clone(&cx.store), board, lance };
+    let entries = NodeLog::new(cx.raft.clone()).entries(index.0..=index.0);
+    (facts.term(index).expect("no error").is_some(), !entries.expect("no error").is_empty())
 }

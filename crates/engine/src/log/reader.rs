@@ -30,11 +30,21 @@ impl NodeLog {
         Self { raft }
     }
 
-    /// Returns the entries of a range: at least one, and more until the byte limit is passed.
-    fn entries(&self, indexes: RangeInclusive<u64>) -> Result<Vec<(LogIndex, Entry)>, Error> {
+    /// Returns the entries of a range that the log still has, until the byte limit is passed.
+    pub(crate) fn entries(
+        &self,
+        indexes: RangeInclusive<u64>,
+    ) -> Result<Vec<(LogIndex, Entry)>, Error> {
         let (mut entries, mut bytes) = (Vec::new(), 0_u64);
         for index in indexes.map(LogIndex) {
-            let entry = self.raft.log_entry(index)?;
+            let entry = match self.raft.log_entry(index) {
+                // Purged since the bounds were read. The result must have no gap.
+                Err(alluvium_raft::Error::NotInLog { .. }) => {
+                    entries.clear();
+                    continue;
+                }
+                entry => entry?,
+            };
             bytes = bytes.saturating_add(entry.as_bytes().len() as u64);
             entries.push((index, entry));
             if bytes > LOG_BYTES_MAX {

@@ -102,10 +102,10 @@ impl SystemSource for NodeFacts {
     }
 
     fn term(&self, index: LogIndex) -> Result<Option<Term>, SharedError> {
-        self.raft
-            .log_term(index)
-            .map(Some)
-            .map_err(|error| Arc::new(unread(index, error)) as SharedError)
+        match self.raft.log_term(index) {
+            Err(alluvium_raft::Error::NotInLog { .. }) => Ok(None),
+            term => term.map(Some).map_err(|error| Arc::new(unread(index, error)) as SharedError),
+        }
     }
 }
 

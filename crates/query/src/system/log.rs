@@ -11,7 +11,7 @@ use datafusion::logical_expr::{BinaryExpr, Expr, Operator};
 use alluvium_materialize::LogError;
 use alluvium_state_machine::record::ResultRecord;
 use alluvium_state_machine::{Key, Table, catalog, record_at};
-use alluvium_types::{Command, Entry, EntryKind, Envelope, LogIndex, Outcome, RegisterWith};
+use alluvium_types::{Command, Entry, EntryKind, Envelope, LogIndex, Outcome, RegisterWith, Term};
 
 use super::tables;
 use crate::error::{Error, SharedError};
@@ -135,8 +135,10 @@ fn read_chunk(
     }
     let mut rows = Vec::with_capacity(usize::try_from(end - begin + 1).expect("a chunk is small"));
     for index in (begin..=end).map(LogIndex) {
+        // The term first: if a purge takes it, it takes the entry too.
+        let term = scope.sources.system.term(index).map_err(|source| unreadable(index, source))?;
         match scope.sources.log.entry(index) {
-            Ok(entry) => rows.push(Row::of(scope, index, &entry)?),
+            Ok(entry) => rows.push(Row::of(scope, index, term, &entry)?),
             // Purged between the question for the bounds and this one.
             Err(LogError::Purged { .. }) => {}
             Err(source) => return Err(unreadable(index, Arc::new(source))),
@@ -161,8 +163,12 @@ struct Row {
 }
 
 impl Row {
-    fn of(scope: &QueryScope, index: LogIndex, entry: &Entry) -> Result<Self, Error> {
-        let term = scope.sources.system.term(index).map_err(|source| unreadable(index, source))?;
+    fn of(
+        scope: &QueryScope,
+        index: LogIndex,
+        term: Option<Term>,
+        entry: &Entry,
+    ) -> Result<Self, Error> {
         let envelope = match entry.kind() {
             EntryKind::Command => {
                 Some(entry.envelope().map_err(|source| unreadable(index, Arc::new(source)))?)
