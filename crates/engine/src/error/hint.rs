@@ -60,6 +60,12 @@ impl Error {
             Self::FormatTooOld { .. } => {
                 "upgrade every member to this release, or remove members that are permanently down"
             }
+            Self::LogMissing { .. } => {
+                "if the log is lost, replace the member (`alluvium cluster remove`), or use `alluvium backup restore`"
+            }
+            Self::Unmeasured { .. } => {
+                "see `alluvium status`; on a single node, save your tables with `alluvium export` before you restart it"
+            }
             Self::Import { hint, .. } => (*hint)?,
             Self::Backup(fault) => fault.hint?,
             Self::PartLost { .. } => "the write had no effect; retry it with a new sequence number",

@@ -254,7 +254,7 @@ pub enum Error {
         needed: u64,
     },
     /// The free disk space cannot be determined, so writes are refused.
-    #[error("could not determine the free disk space at {path}")]
+    #[error("the log in {path} is missing, or its disk cannot be read")]
     Unmeasured {
         /// The data directory.
         path: PathBuf,

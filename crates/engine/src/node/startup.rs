@@ -208,7 +208,12 @@ impl Parts {
         quarantine: Option<String>,
     ) -> Result<Self, Error> {
         let (root, segment_bytes) = (cx.config.data_dir.clone(), cx.config.segment_bytes);
-        let disk = Arc::new(DirectoryProbe { root, wal: cx.dir.wal(), segment_bytes });
+        let disk = Arc::new(DirectoryProbe {
+            root,
+            wal: cx.dir.wal(),
+            segment_bytes,
+            had_segments: false.into(),
+        });
         let metrics = Arc::new(CommandMetrics::new());
         let observer = Some(Arc::clone(&metrics) as _);
         let replica =

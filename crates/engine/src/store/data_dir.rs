@@ -21,6 +21,8 @@ const IDENTITY_BYTES: usize = 44;
 /// The name of the file that holds the node's identity.
 pub const IDENTITY_FILE: &str = "node.alluvium";
 pub(crate) const LOCK_FILE: &str = "lock";
+/// Exists once the log has files, so that a deleted log is not taken for a new one.
+const LOG_MARKER_FILE: &str = "log.created";
 const SUSPECT_FILE: &str = "meta.suspect";
 /// Says why the node is in quarantine.
 const QUARANTINE_FILE: &str = "quarantine";
@@ -289,6 +291,25 @@ impl DataDir {
         match state.or(snapshots).or(data) {
             Some(remains) => Err(Error::LogMissing { path: self.wal(), remains }),
             None => Ok(()),
+        }
+    }
+
+    /// Refuses a log without files, unless the directory has never had one.
+    pub(crate) fn refuse_deleted_log(&self, files: &[String]) -> Result<(), Error> {
+        let remains = self.root.join(LOG_MARKER_FILE);
+        match files.is_empty() && remains.exists() {
+            true => Err(Error::LogMissing { path: self.wal(), remains }),
+            false => Ok(()),
+        }
+    }
+
+    /// A node on a full disk must still start, so a failure is only logged.
+    pub(crate) fn mark_log_created(&self) {
+        let path = self.root.join(LOG_MARKER_FILE);
+        if !path.exists()
+            && let Err(error) = durable::write(&path, &[])
+        {
+            tracing::warn!(path = %path.display(), %error, "could not create the file");
         }
     }
 

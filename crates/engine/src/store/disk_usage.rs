@@ -4,8 +4,12 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::io;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use alluvium_stdx::durable;
+
+use crate::config::Config;
+use crate::store::data_dir::DataDir;
 
 /// One measurement.
 #[derive(Debug, Clone, Copy)]
@@ -29,6 +33,19 @@ pub(crate) struct DirectoryProbe {
     pub(crate) root: PathBuf,
     pub(crate) wal: PathBuf,
     pub(crate) segment_bytes: u64,
+    /// Whether a measurement has found segments.
+    pub(crate) had_segments: AtomicBool,
+}
+
+impl DirectoryProbe {
+    pub(crate) fn new(config: &Config, dir: &DataDir) -> Self {
+        Self {
+            root: config.data_dir.clone(),
+            wal: dir.wal(),
+            segment_bytes: config.segment_bytes,
+            had_segments: false.into(),
+        }
+    }
 }
 
 impl DiskProbe for DirectoryProbe {
@@ -49,6 +66,10 @@ impl DiskProbe for DirectoryProbe {
             if name.starts_with(alluvium_wal::SEGMENT_PREFIX) {
                 segments.insert(name, bytes);
             }
+        }
+        if self.had_segments.fetch_or(!segments.is_empty(), Ordering::Relaxed) && log_bytes == 0 {
+            let message = format!("the log in {} was deleted or moved", self.wal.display());
+            return Err(io::Error::new(io::ErrorKind::NotFound, message));
         }
         let newest = segments.pop_last().map_or(0, |(_, bytes)| bytes);
         let closed_bytes = log_bytes - newest.saturating_sub(self.segment_bytes);

@@ -18,8 +18,10 @@ impl OpenLog {
     pub(crate) fn open(config: &Config, dir: &DataDir) -> Result<Self, Error> {
         let storage = config.machine.log_storage(&dir.wal());
         let storage = storage.map_err(|source| unusable(&dir.wal(), source))?;
+        dir.refuse_deleted_log(&storage.list().map_err(|source| unusable(&dir.wal(), source))?)?;
         let options = log_options(dir.identity(), config.segment_bytes);
         let (wal, recovery) = Wal::open(storage, options)?;
+        dir.mark_log_created();
         for notice in recovery.notices {
             tracing::warn!(%notice, "found while opening the log");
         }
