@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use alluvium_raft::{Error as RaftError, Role};
-use alluvium_types::LogIndex;
+use alluvium_types::{CommandKind, LogIndex};
 
 use crate::api::Member;
 use crate::cluster::membership::{Membership, SILENT_MAX, TRANSFER_MAX};
@@ -22,6 +22,14 @@ const POLL_EVERY: Duration = Duration::from_millis(10);
 const EVERY: Duration = Duration::from_millis(500);
 /// Looks in a row at which the disk was behind, before it counts as slow.
 const SLOW_POLLS: u32 = 3;
+
+/// Which voters may take over.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Target {
+    Any,
+    /// Otherwise members with full disks would pass the leadership around forever.
+    Writable,
+}
 
 /// How far this node's disk is behind what a majority has synced.
 #[derive(Debug, Default)]
@@ -42,6 +50,10 @@ impl Lag {
 impl Membership {
     /// Hands the leadership to the voter that lacks least, so that nobody waits for an election.
     pub(crate) async fn step_down(&self) {
+        self.step_down_for(Target::Any).await;
+    }
+
+    async fn step_down_for(&self, target: Target) {
         if self.cx.is_single_node() || self.cx.raft.settle_role().await.is_err() || !self.cx.leads()
         {
             // A node that stopped on a fault must end at once, and can hand over nothing.
@@ -52,7 +64,7 @@ impl Membership {
             // It was removed: the others have elected another leader, or do so now.
             return;
         }
-        let Some(next) = self.transfer_target().await else { return };
+        let Some(next) = self.transfer_target(target).await else { return };
         let within = self.cx.heartbeats(TRANSFER_MAX);
         match self.cx.raft.transfer_leader(next.node, within).await {
             Ok(()) => tracing::info!(to = next.node, "transferred leadership"),
@@ -82,7 +94,7 @@ impl Membership {
 
     /// Returns the voter that answers, is believed and lacks least. One that leads since just now has heard of nobody yet, and waits
     /// for the first answer, within the time that a dead voter would be silent.
-    async fn transfer_target(&self) -> Option<Member> {
+    async fn transfer_target(&self, target: Target) -> Option<Member> {
         let own = self.cx.node_id();
         let silent_max = self.cx.heartbeats(SILENT_MAX);
         let patience = u64::try_from(self.cx.heartbeats(FIRST_ANSWER_MAX).as_nanos());
@@ -95,6 +107,11 @@ impl Membership {
             let mut answering: Vec<Member> = others.filter(answers).collect();
             answering.sort_by_key(|other| other.behind);
             for other in answering {
+                let (peers, within) =
+                    (self.cx.peers.as_ref()?, self.cx.heartbeats(FIRST_ANSWER_MAX));
+                if target == Target::Writable && peers.refuses_writes(&other.peer(), within).await {
+                    continue;
+                }
                 if !self.is_in_quarantine(&other, FIRST_ANSWER_MAX).await {
                     return Some(other);
                 }
@@ -106,7 +123,7 @@ impl Membership {
         }
     }
 
-    /// Hands the leadership over while the disk has no room for what must be applied, or is slower than those of a majority.
+    /// Transfers leadership while the disk is full, or slower than those of a majority.
     pub(crate) async fn watch_disk(&self) {
         let mut lag = Lag::default();
         while !self.cx.is_stopping() {
@@ -114,8 +131,12 @@ impl Membership {
             if status.role == Role::Leader {
                 let is_slow = lag.poll(status.committed, |index| self.cx.raft.has_synced(index));
                 self.proposer.backpressure().note_slow(is_slow);
-                if is_slow || self.cx.raft.waits_for_room().is_some() {
+                if self.cx.raft.waits_for_room().is_some() {
                     self.step_down().await;
+                } else if is_slow
+                    || self.proposer.backpressure().check(CommandKind::Append).is_err()
+                {
+                    self.step_down_for(Target::Writable).await;
                 }
             } else {
                 // A follower may lack entries because they have not come yet, and nobody waits for its disk.

@@ -99,11 +99,16 @@ impl HealthChecker {
     }
 
     pub(super) fn write_alarm(&self) -> Option<Alarm> {
-        let (message, command) = match self.proposer.check_writable(CommandKind::Append) {
+        let writable = self.proposer.check_writable(CommandKind::Append);
+        let is_forwarding = writable.is_ok();
+        let (message, command) = match writable
+            .and(self.proposer.backpressure().check(CommandKind::Append))
+        {
             // Reported as `task_failed`.
             Err(_) if self.cx.lifecycle.failed_task().is_some() => return None,
             Err(error) => {
                 let summary = match error.kind() == ErrorKind::StorageFull {
+                    true if is_forwarding => "it cannot lead because the disk is full",
                     true => "writes are refused because the disk is full",
                     false => "writes are refused",
                 };
@@ -121,7 +126,9 @@ impl HealthChecker {
             }
             Ok(()) => return None,
         };
-        Some(Alarm::new(AlarmKind::WritesRefused, self.node_object(), message, command).blocking())
+        let alarm = Alarm::new(AlarmKind::WritesRefused, self.node_object(), message, command);
+        // It stays in service for reads as long as it applies the log.
+        Some(if self.cx.raft.waits_for_room().is_some() { alarm.blocking() } else { alarm })
     }
 
     /// Warns when the log could not grow to its limit, or little space is left above the reserve.

@@ -1,7 +1,7 @@
 //! The alarms about the cluster: quorum, quarantine, lag and format versions.
 //!
 //! A background task polls the other members, so that a health check never waits for the network.
-//! Of the alarms about another member, only a leader that refuses writes makes this node unready.
+//! No alarm about another member makes this node unready.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
@@ -37,8 +37,6 @@ struct Poll {
     progress: Vec<Progress>,
     /// The voters that reported being in quarantine.
     quarantined: BTreeSet<u64>,
-    /// The leader, if it reported that it refuses writes.
-    refusing: Option<u64>,
     /// The report of each member that responded, learners included.
     reports: BTreeMap<u64, MemberReport>,
 }
@@ -80,20 +78,16 @@ impl HealthChecker {
             let others = self.cx.other_members();
             let leader = others.iter().find(|member| member.leads).map(Member::peer);
             let progress = async { peers.progress(leader.as_ref()?).await.ok() };
-            let refusing = async {
-                let leader = leader.as_ref()?;
-                peers.refuses_writes(leader, POLL_EVERY).await.then_some(leader.node)
-            };
             let reports = others.iter().map(|member| async move {
                 Some((member.node, peers.poll(&member.peer(), POLL_EVERY).await?))
             });
-            let (progress, refusing, reports) = tokio::join!(progress, refusing, join_all(reports));
+            let (progress, reports) = tokio::join!(progress, join_all(reports));
             let reports: BTreeMap<u64, MemberReport> = reports.into_iter().flatten().collect();
             let voters = others.iter().filter(|member| member.votes).map(|member| member.node);
             let is_quarantined = |node: &u64| reports.get(node).is_some_and(|it| it.is_quarantined);
             let quarantined = voters.filter(is_quarantined).collect();
             let progress = progress.unwrap_or_default();
-            let poll = Poll { progress, quarantined, refusing, reports };
+            let poll = Poll { progress, quarantined, reports };
             *self.peer_status.0.lock().unwrap_or_else(PoisonError::into_inner) = poll;
             tokio::time::sleep(POLL_EVERY).await;
         }
@@ -138,12 +132,6 @@ impl HealthChecker {
         if !self.membership.has_leader() {
             let message = "no leader with a majority is known";
             raise(AlarmKind::NoQuorum, "cluster".to_owned(), message, CLUSTER_STATUS);
-        }
-        let refusing = self.peer_status.last().refusing;
-        if let Some(leader) = refusing.filter(|node| Some(*node) == self.cx.raft.status().leader) {
-            let command = self.command_at(leader, "alluvium status");
-            let message = "the leader refuses writes";
-            raise(AlarmKind::WritesRefused, format!("node {leader}"), message, &command);
         }
         if !self.cx.lifecycle.has_caught_up() {
             let message = "it has not applied everything that was acknowledged yet";

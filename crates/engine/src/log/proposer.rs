@@ -170,7 +170,10 @@ impl Proposer {
             // It would commit, but its response would wait for free space.
             return Err(self.backpressure().full());
         }
-        self.backpressure().check(command)
+        // A follower receives the entry whichever node proposes it, so the leader's disk decides.
+        self.backpressure()
+            .check(command)
+            .or_else(|error| self.cx.other_leader().map(drop).ok_or(error))
     }
 
     /// Returns the largest entry that fits a segment of the log.

@@ -171,6 +171,11 @@ impl PeerCalls {
         matches!(self.call((member, "quarantine"), handle).await, Some(Ok(true)))
     }
 
+    pub async fn refuses_writes(&self, member: &LeaderHint, _within: Duration) -> bool {
+        let handle = |host: Arc<dyn Host>, _| async move { Ok(host.refuses_writes()) };
+        matches!(self.call((member, "writable"), handle).await, Some(Ok(true)))
+    }
+
     /// No member reports a format, so a simulated cluster stays at the one of the first release.
     pub async fn format(&self, _member: &LeaderHint, _within: Duration) -> Option<u16> {
         None
