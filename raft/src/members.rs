@@ -110,26 +110,19 @@ impl RaftNode {
         Ok(newest.nodes().map(|(id, _)| *id).fold(kept.ids_used, u64::max))
     }
 
-    /// Changes a member's address.
+    /// Changes a member's address. It may be the former address of another member that has moved:
+    /// a node rejects requests that are meant for another.
     ///
     /// # Errors
-    /// [`Error::Membership`] if the node is unknown or another node has the address; as
-    /// [`RaftNode::propose`].
+    /// [`Error::Membership`] if the node is unknown; as [`RaftNode::propose`].
     pub async fn set_address(&self, node: u64, address: &str) -> Result<(), Error> {
         if limits::ADDRESS_BYTES_MAX < address.len() {
             return Err(Error::Config { reason: "the peer address is too long" });
         }
-        let membership = self.membership();
-        match membership.nodes().find(|(_, known)| known.peer == address) {
-            Some((&owner, _)) if owner == node => return Ok(()),
-            Some((&owner, _)) => {
-                let address = address.to_owned();
-                return Err(refused(MembershipFault::Taken { node: owner, address }));
-            }
-            None => {}
-        }
-        if membership.get_node(&node).is_none() {
-            return Err(refused(MembershipFault::Unknown { node }));
+        match self.membership().get_node(&node) {
+            None => return Err(refused(MembershipFault::Unknown { node })),
+            Some(known) if known.peer == address => return Ok(()),
+            Some(_) => {}
         }
         let address = Address { peer: address.to_owned() };
         self.change(ChangeMembers::SetNodes([(node, address)].into())).await

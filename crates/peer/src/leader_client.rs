@@ -166,7 +166,7 @@ impl PeerCalls {
     /// [`Error::Unavailable`] if it does not respond.
     pub async fn progress(&self, leader: &LeaderHint) -> Result<Vec<Progress>, Error> {
         let mut wire = self.wire(leader)?;
-        let asked = wire.progress(wire::ProgressRequest {});
+        let asked = wire.progress(wire::ProgressRequest::default());
         let answered = tokio::time::timeout(limits::CONNECT_MAX, asked).await;
         let reply = answered.map_err(|_elapsed| Error::Unavailable)?;
         Ok(progress_of(reply.map_err(|_status| Error::Unavailable)?.into_inner()))
@@ -177,7 +177,7 @@ impl PeerCalls {
         let Ok(mut wire) = self.peers.connect(member.node, &member.address) else {
             return Greeting::Silent;
         };
-        let asked = wire.progress(wire::ProgressRequest {});
+        let asked = wire.progress(wire::ProgressRequest::default());
         match tokio::time::timeout(limits::CONNECT_MAX, asked).await {
             Ok(Ok(reply)) => Greeting::Known(progress_of(reply.into_inner())),
             Ok(Err(status)) if status.code() == Code::AlreadyExists => {
@@ -190,7 +190,8 @@ impl PeerCalls {
     /// Returns a member's report about itself, if it responds in time.
     pub async fn poll(&self, member: &LeaderHint, within: Duration) -> Option<MemberReport> {
         let mut wire = self.peers.connect(member.node, &member.address).ok()?;
-        let reply = tokio::time::timeout(within, wire.progress(wire::ProgressRequest {})).await;
+        let reply =
+            tokio::time::timeout(within, wire.progress(wire::ProgressRequest::default())).await;
         Some(MemberReport::of(reply.ok()?.ok()?.get_ref()))
     }
 
@@ -202,7 +203,8 @@ impl PeerCalls {
     /// Returns whether a member reports in time that it rejects writes.
     pub async fn refuses_writes(&self, member: &LeaderHint, within: Duration) -> bool {
         let Ok(mut wire) = self.peers.connect(member.node, &member.address) else { return false };
-        let reply = tokio::time::timeout(within, wire.progress(wire::ProgressRequest {})).await;
+        let reply =
+            tokio::time::timeout(within, wire.progress(wire::ProgressRequest::default())).await;
         matches!(reply, Ok(Ok(reply)) if reply.get_ref().refuses_writes)
     }
 
@@ -336,6 +338,10 @@ impl PeerCalls {
     }
 
     fn wire(&self, leader: &LeaderHint) -> Result<Wire, Error> {
+        let leader = &LeaderHint {
+            node: leader.node,
+            address: self.peers.addresses.resolve(leader.node, &leader.address),
+        };
         let mut known = self.leader.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((hint, wire)) = known.as_ref()
             && hint == leader

@@ -87,7 +87,9 @@ impl LeaderWatch {
 
     async fn replace_if_gone(&self, node: &RaftNode, peers: &Peers, leader: u64) {
         let membership = node.membership();
-        let address = membership.get_node(&leader).map(|member| member.peer.clone());
+        let address = membership
+            .get_node(&leader)
+            .map(|member| peers.addresses.resolve(leader, &member.peer));
         let (Some(address), own) = (address, node.status().node) else { return };
         if node.status().leader != Some(leader) || !refuses(&address).await {
             return;

@@ -29,6 +29,7 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Status};
 
+use crate::addresses::AddressBook;
 use crate::convert::{self, Malformed};
 use crate::identity::{Identity, Stamp};
 use crate::pipeline::Pipeline;
@@ -46,13 +47,14 @@ pub struct Peers {
     security: Security,
     /// When a snapshot chunk was last sent to a member.
     sending: Arc<Mutex<Option<Instant>>>,
+    pub(crate) addresses: AddressBook,
 }
 
 impl Peers {
     /// Creates the network of a node. `run` distinguishes its process from others.
     #[must_use]
     pub fn new(own: Identity, run: u64, security: Security) -> Self {
-        Self { own, run, security, sending: Arc::default() }
+        Self { own, run, security, sending: Arc::default(), addresses: AddressBook::default() }
     }
 
     /// Returns whether a snapshot was being sent within `time`. A newer one would restart the
@@ -66,7 +68,12 @@ impl Peers {
         *self.sending.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
     }
 
-    pub(crate) fn connect(&self, target: u64, address: &str) -> Result<Wire, String> {
+    /// Connects to a member, for which the membership has the address `recorded`.
+    pub(crate) fn connect(&self, target: u64, recorded: &str) -> Result<Wire, String> {
+        self.connect_at(target, &self.addresses.resolve(target, recorded))
+    }
+
+    pub(crate) fn connect_at(&self, target: u64, address: &str) -> Result<Wire, String> {
         let scheme = if self.security.is_mutual() { "https" } else { "http" };
         let endpoint = Endpoint::from_shared(format!("{scheme}://{address}"));
         let mut endpoint = endpoint
@@ -94,11 +101,17 @@ impl RaftNetworkFactory<TypeConfig> for Peers {
     type Network = PeerLink;
 
     async fn new_client(&mut self, target: u64, node: &Address) -> PeerLink {
-        let wire = self.connect(target, &node.peer);
+        let wire = self.connect_at(target, &node.peer);
         if let Err(reason) = &wire {
             tracing::warn!(node = target, reason, "could not connect to peer");
         }
-        PeerLink { peers: self.clone(), target, wire }
+        PeerLink {
+            peers: self.clone(),
+            target,
+            recorded: node.peer.clone(),
+            address: node.peer.clone(),
+            wire,
+        }
     }
 }
 
@@ -107,6 +120,10 @@ impl RaftNetworkFactory<TypeConfig> for Peers {
 pub struct PeerLink {
     peers: Peers,
     target: u64,
+    /// Its address in the membership.
+    recorded: String,
+    /// The address of `wire`.
+    address: String,
     /// The gRPC client, or why it could not be created.
     wire: Result<Wire, String>,
 }
@@ -135,7 +152,11 @@ pub(crate) fn failed(status: &Status) -> RPCError<TypeConfig> {
 }
 
 impl PeerLink {
-    fn wire(&self) -> Result<Wire, RPCError<TypeConfig>> {
+    fn wire(&mut self) -> Result<Wire, RPCError<TypeConfig>> {
+        let address = self.peers.addresses.resolve(self.target, &self.recorded);
+        if address != self.address {
+            (self.wire, self.address) = (self.peers.connect_at(self.target, &address), address);
+        }
         self.wire.clone().map_err(|reason| unreachable(&AnyError::error(reason)))
     }
 
@@ -158,7 +179,7 @@ impl PeerLink {
     }
 
     async fn send_snapshot(
-        &self,
+        &mut self,
         vote: Vote,
         snapshot: SnapshotOf<TypeConfig, SnapshotFile>,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {

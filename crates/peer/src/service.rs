@@ -22,6 +22,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tonic::{Request, Response, Status, Streaming};
 use tracing::Instrument as _;
 
+use crate::addresses::AddressBook;
 use crate::convert;
 use crate::error::with_causes;
 use crate::identity::Sender;
@@ -38,6 +39,7 @@ pub(crate) struct Service {
     /// Limits the bytes of forwarded commands in flight.
     room: Semaphore,
     lifeline: LeaderWatch,
+    addresses: AddressBook,
     shutdown: Shutdown,
 }
 
@@ -55,11 +57,12 @@ impl Service {
         node: RaftNode,
         host: Arc<dyn Host>,
         lifeline: LeaderWatch,
+        addresses: AddressBook,
         shutdown: Shutdown,
     ) -> Self {
         let room = Semaphore::new(limits::FORWARDED_BYTES_MAX as usize);
         let receiver = Receiver::new(node.clone());
-        Self { receiver, node, host, room, lifeline, shutdown }
+        Self { receiver, node, host, room, lifeline, addresses, shutdown }
     }
 
     /// Waits for capacity for a forwarded command.
@@ -374,8 +377,15 @@ impl Peer for Service {
 
     async fn progress(
         &self,
-        _request: Request<wire::ProgressRequest>,
+        request: Request<wire::ProgressRequest>,
     ) -> Result<Response<wire::ProgressReply>, Status> {
+        let (from, mut addresses) = (sender(&request), Vec::new());
+        if let Some(address) = request.into_inner().moved_to
+            && self.node.membership().get_node(&from).is_some()
+        {
+            self.addresses.record(from, address);
+            addresses = self.addresses.members(&self.node);
+        }
         let member = |member: alluvium_raft::Progress| wire::MemberProgress {
             node: member.node,
             behind: member.behind,
@@ -390,8 +400,14 @@ impl Peer for Service {
         let format = alluvium_types::codec::FORMAT_VERSION.into();
         let refuses_writes = self.host.refuses_writes();
         let checkpoint = self.node.checkpoint().borrow().map(checkpoint_to_wire);
-        let reply =
-            wire::ProgressReply { members, is_quarantined, format, refuses_writes, checkpoint };
+        let reply = wire::ProgressReply {
+            members,
+            is_quarantined,
+            format,
+            refuses_writes,
+            checkpoint,
+            addresses,
+        };
         Ok(Response::new(reply))
     }
 

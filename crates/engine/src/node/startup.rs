@@ -133,6 +133,13 @@ impl Node {
         let (cx, host) = (self.cx(), Arc::new(self.replica().peer_host()));
         let (own, lifecycle) = (cx.dir.identity(), cx.lifecycle.clone());
         let stopped = async move { lifecycle.stopped().await };
+        let (peers, raft) = (transport.clone(), cx.raft.clone());
+        let seeds = cx.config.peer.as_ref().map(|it| it.join.clone()).unwrap_or_default();
+        self.spawn(
+            self.replica().until_stopped("announce", async move {
+                peers.announce_moves(&raft, &seeds).await
+            }),
+        );
         let serving =
             port.server.run(peer_identity(own), cx.raft.clone(), host, transport, stopped);
         let served = async move {

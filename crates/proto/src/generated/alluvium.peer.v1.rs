@@ -94,8 +94,12 @@ pub mod change_reply {
         Refusal(super::Refusal),
     }
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ProgressRequest {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ProgressRequest {
+    /// The caller's peer address, while the membership has another one for it.
+    #[prost(string, optional, tag = "1")]
+    pub moved_to: ::core::option::Option<::prost::alloc::string::String>,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ProgressReply {
     /// Empty if the responding node is not the leader.
@@ -113,6 +117,9 @@ pub struct ProgressReply {
     /// The responding node's state digest at its newest checkpoint, if it has applied one.
     #[prost(message, optional, tag = "5")]
     pub checkpoint: ::core::option::Option<Checkpoint>,
+    /// If the request has `moved_to`: where the responding node reaches each member.
+    #[prost(message, repeated, tag = "6")]
+    pub addresses: ::prost::alloc::vec::Vec<Newcomer>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MemberProgress {
