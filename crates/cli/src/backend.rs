@@ -59,7 +59,8 @@ pub(crate) enum Missing {
 /// Returns the configuration of a node in `directory`.
 pub(crate) fn node_config(directory: &Path, settings: &Settings) -> Result<Config, Failure> {
     let mut config = Config::single(directory);
-    config.query_memory_bytes = settings.query_memory.unwrap_or(config.query_memory_bytes);
+    config.query_memory_bytes = crate::memory::per_query(settings, config.concurrent_queries)
+        .unwrap_or(config.query_memory_bytes);
     config.pinned_memory_bytes = settings.pinned_memory.unwrap_or(config.pinned_memory_bytes);
     config.answer_cache_bytes = settings.answer_cache.unwrap_or(config.answer_cache_bytes);
     config.statement_timeout = settings.statement_timeout.unwrap_or(config.statement_timeout);

@@ -18,12 +18,13 @@ use crate::args::{Global, LogFormat};
 use crate::failure::Failure;
 use crate::output::Format;
 
-const KEYS: [&str; 20] = [
+const KEYS: [&str; 21] = [
     "data_dir",
     "listen",
     "connect",
     "output",
     "escape_formulas",
+    "memory",
     "query_memory",
     "pinned_memory",
     "answer_cache",
@@ -63,6 +64,7 @@ struct Written {
     output: Option<Format>,
     #[serde(default, deserialize_with = "figment::util::bool_from_str_or_int")]
     escape_formulas: bool,
+    memory: Option<toml_value::Text>,
     query_memory: Option<toml_value::Text>,
     pinned_memory: Option<toml_value::Text>,
     answer_cache: Option<toml_value::Text>,
@@ -134,6 +136,8 @@ pub(crate) struct Settings {
     pub(crate) output: Format,
     /// How a CSV export writes formulas. For standard output, `output` includes this.
     pub(crate) formulas: Formulas,
+    /// The memory budget; zero for none.
+    pub(crate) memory: Option<usize>,
     pub(crate) query_memory: Option<usize>,
     /// For files of pinned datasets.
     pub(crate) pinned_memory: Option<usize>,
@@ -233,6 +237,13 @@ fn settle(flags: &Global, written: Written) -> Result<Settings, Failure> {
         listen: written.listen,
         output: if escapes && output == Format::Csv { Format::SpreadsheetCsv } else { output },
         formulas: if escapes { Formulas::Escape } else { Formulas::Keep },
+        memory: flags
+            .memory
+            .clone()
+            .or(written.memory.map(text))
+            .as_deref()
+            .map(parse_limit)
+            .transpose()?,
         query_memory: memory.as_deref().map(parse_bytes).transpose()?,
         pinned_memory: pinned.as_deref().map(parse_limit).transpose()?,
         answer_cache: answers.as_deref().map(parse_limit).transpose()?,

@@ -13,6 +13,7 @@ mod embedding_tests;
 mod escape;
 mod failure;
 mod logging;
+mod memory;
 mod output;
 mod retry;
 mod statements;
@@ -84,6 +85,7 @@ const STACK_BYTES: usize = 16 * 1024 * 1024;
 const FAILED_MAX: Duration = Duration::from_millis(500);
 
 fn run(arguments: Arguments, settings: Settings) -> Result<(), Failure> {
+    memory::set_budget(&settings)?;
     let _flush = logging::start(&settings, &arguments.command)?;
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
     let runtime = runtime.enable_all().thread_stack_size(STACK_BYTES).build();

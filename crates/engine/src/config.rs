@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use alluvium_peer::Security;
+use alluvium_stdx::memory::scaled;
 use object_store::ObjectStore;
 
 use crate::runtime::machine::{Machine, RealMachine};
@@ -81,7 +82,7 @@ impl Config {
             concurrent_queries: 2,
             query_queue_len: 4_096,
             row_limit: None,
-            pinned_memory_bytes: 1024 * 1024 * 1024,
+            pinned_memory_bytes: scaled(1024 * 1024 * 1024),
             answer_cache_bytes: 0,
             statement_timeout: Duration::from_secs(300),
             log_bytes_max: 1024 * 1024 * 1024,

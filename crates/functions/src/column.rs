@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use alluvium_rows::cast::{Zone, cast, nanos_per, parse_bytes, plain_decimal};
 use alluvium_rows::formatted::canonical_text;
+use alluvium_stdx::memory::scaled;
 use alluvium_types::TextFormat;
 use arrow::array::{
     Array, ArrayRef, AsArray as _, BinaryArray, BooleanArray, Date32Array, Float64Array,
@@ -154,7 +155,7 @@ impl Column {
             Reader::Array(elements) => {
                 let offsets = self.values.as_list::<i32>().offsets();
                 let [start, end] = [row, row + 1].map(|it| offsets[it].unsigned_abs() as usize);
-                if RESULT_BYTES_MAX / size_of::<Value<'_>>() < end - start {
+                if scaled(RESULT_BYTES_MAX) / size_of::<Value<'_>>() < end - start {
                     return Err(Error::TooLarge);
                 }
                 Value::Array((start..end).map(|it| elements.value(it)).collect::<Result<_>>()?)

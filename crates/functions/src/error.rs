@@ -1,5 +1,6 @@
 //! The errors of a call.
 
+use alluvium_stdx::memory::scaled;
 use arrow::error::ArrowError;
 
 use crate::limits::GROWTH_BYTES_MAX;
@@ -18,7 +19,7 @@ pub enum Error {
         message: String,
     },
     /// A value would take too much memory.
-    #[error("exceeds the limit of {GROWTH_BYTES_MAX} bytes")]
+    #[error("exceeds the limit of {} bytes", scaled(GROWTH_BYTES_MAX))]
     TooLarge,
     /// A failed conversion of an argument or the result, or an arithmetic error.
     #[error(transparent)]

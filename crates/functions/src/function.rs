@@ -4,6 +4,7 @@ use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use alluvium_rows::cast::cast;
+use alluvium_stdx::memory::scaled;
 use arrow::array::{Array as _, ArrayRef, StringArray};
 use arrow::compute::concat;
 use arrow::datatypes::DataType;
@@ -116,7 +117,7 @@ impl Function {
             });
         }
         let longest = arguments.iter().map(|it| it.get_buffer_memory_size()).max().unwrap_or(0);
-        let bytes_max = RESULT_BYTES_MAX.min(longest + GROWTH_BYTES_MAX);
+        let bytes_max = scaled(RESULT_BYTES_MAX).min(longest + scaled(GROWTH_BYTES_MAX));
         let is_complete = |row: usize| !strict.iter().any(|nth| columns[*nth].is_null(row));
         match self.overload.kernel {
             Kernel::Scalar(kernel) => {

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use alluvium_materialize::lance::backend::{LanceBackend, LanceError, LanceTable};
 use alluvium_materialize::lance::index::Tokenizer;
+use alluvium_stdx::memory::scaled;
 use alluvium_storage::Bucket;
 use alluvium_storage::layout::lance::LanceTableName;
 use lance::session::Session;
@@ -23,7 +24,7 @@ pub struct CacheSizes {
 
 impl Default for CacheSizes {
     fn default() -> Self {
-        Self { index_bytes: 1 << 30, metadata_bytes: 128 << 20 }
+        Self { index_bytes: scaled(1 << 30), metadata_bytes: scaled(128 << 20) }
     }
 }
 

@@ -19,6 +19,7 @@ use alluvium_state_machine::{
     is_lost_on_install, resolve,
 };
 use alluvium_stdx::durable;
+use alluvium_stdx::memory::scaled;
 use alluvium_types::LogIndex;
 
 use crate::changes::{Changed, Changes, changed_by};
@@ -44,7 +45,10 @@ impl OpenOptions {
     /// What production uses: 64 MiB of cache, 16 MiB a write buffer.
     #[must_use]
     pub fn standard() -> Self {
-        Self { block_cache_bytes: 64 * 1024 * 1024, write_buffer_bytes: 16 * 1024 * 1024 }
+        Self {
+            block_cache_bytes: scaled(64 << 20).max(16 << 20),
+            write_buffer_bytes: scaled(16 << 20).max(8 << 20),
+        }
     }
 }
 

@@ -16,6 +16,7 @@ use tokio::sync::oneshot;
 use alluvium_state_machine::Previewed;
 use alluvium_state_machine::record::DatasetRecord;
 use alluvium_stdx::Spawner;
+use alluvium_stdx::memory::scaled;
 use alluvium_types::{LogIndex, Rights, UserName};
 
 use crate::cache::footers::Footers;
@@ -165,7 +166,7 @@ impl QueryEngine {
         let session = SharedSession::new(config.spill_dir.clone(), config.target_partitions)?;
         let view = Arc::clone(&sources.view);
         let resolver = Arc::new(Resolver::new(view, config.tombstone_cache_bytes));
-        let footers = Arc::new(Footers::new(FOOTER_CACHE_BYTES));
+        let footers = Arc::new(Footers::new(scaled(FOOTER_CACHE_BYTES)));
         let delta_rows = Arc::new(DeltaRows::new(config.delta_cache_bytes));
         let cache_reads = CacheReads::default();
         let pins = Arc::new(Pins::new(config.pinned_bytes, &cache_reads, &spawner));

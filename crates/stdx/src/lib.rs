@@ -15,6 +15,7 @@ pub mod hash;
 pub mod invariant;
 pub mod loopback;
 pub mod mangle;
+pub mod memory;
 pub mod plant;
 pub mod prng;
 pub mod spawn;

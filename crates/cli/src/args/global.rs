@@ -28,6 +28,10 @@ pub(crate) struct Global {
     /// Configuration file [default: alluvium/config.toml in `$XDG_CONFIG_HOME` or `~/.config`]
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) config: Option<PathBuf>,
+    /// Memory budget of the process, from which the other memory settings get their defaults;
+    /// 0 for none [default: the limit of its cgroup]
+    #[arg(long, global = true, value_name = "BYTES", verbatim_doc_comment)]
+    pub(crate) memory: Option<String>,
     /// Memory that one query may use before it spills to disk [default: 1GiB]
     #[arg(long, global = true, value_name = "BYTES")]
     pub(crate) query_memory: Option<String>,

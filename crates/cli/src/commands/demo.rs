@@ -252,6 +252,7 @@ mod tests {
             listen: None,
             output: Format::Table,
             formulas: alluvium_rows::text::Formulas::Keep,
+            memory: None,
             query_memory: None,
             pinned_memory: None,
             answer_cache: None,

@@ -10,6 +10,7 @@ use std::time::Duration;
 use alluvium_engine::{Config, DeltaLake, Node, Reinstall};
 use alluvium_postgres::Server as Postgres;
 use alluvium_server::{Encryption, ServeOptions, Server, failures};
+use alluvium_stdx::memory::scaled;
 use alluvium_types::{Dialect, ErrorKind};
 use serde_json::json;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -129,7 +130,7 @@ fn encryption_of(arguments: &Serve) -> Result<Option<Encryption>, Failure> {
 fn config_of(arguments: &Serve, directory: &Path, settings: &Settings) -> Result<Config, Failure> {
     let mut config = node_config(directory, settings)?;
     // Who asks a server asks again; a command that opens a node asks once.
-    config.answer_cache_bytes = settings.answer_cache.unwrap_or(ANSWER_CACHE_BYTES);
+    config.answer_cache_bytes = settings.answer_cache.unwrap_or(scaled(ANSWER_CACHE_BYTES));
     config.peer = peer_config(&arguments.peer)?;
     config.node_id = arguments.peer.node_id;
     size_log(&mut config, &arguments.log)?;
@@ -138,6 +139,8 @@ fn config_of(arguments: &Serve, directory: &Path, settings: &Settings) -> Result
     config.scrub_every = parse_duration(&arguments.scrub_every)?;
     config.row_limit = arguments.row_limit;
     config.concurrent_queries = arguments.concurrent_queries.get();
+    config.query_memory_bytes = crate::memory::per_query(settings, config.concurrent_queries)
+        .unwrap_or(config.query_memory_bytes);
     config.query_queue_len = arguments.query_queue.get();
     config.reinstall = match arguments.reinstall {
         args::Reinstall::Automatic => Reinstall::Automatic,

@@ -2,6 +2,7 @@
 
 use alluvium_materialize::file_key;
 use alluvium_state_machine::{View, catalog};
+use alluvium_stdx::memory::scaled;
 use alluvium_types::{DatasetKey, FileDigest, LogIndex};
 use futures::StreamExt as _;
 use futures::future::{self, BoxFuture};
@@ -13,7 +14,7 @@ use crate::error::Error;
 
 const COPIES_MAX: usize = 8;
 /// The bytes of files in memory at once, unless one file is larger.
-const BYTES_MAX: u64 = 256 * 1024 * 1024;
+const BYTES_MAX: usize = 256 * 1024 * 1024;
 
 /// An attested file, live or kept for reads of the past.
 #[derive(Debug, Clone)]
@@ -64,7 +65,9 @@ pub(super) async fn run_transfers(transfers: Vec<Transfer<'_>>) -> Result<u64, E
     let (mut in_memory, mut total) = (0, 0);
     loop {
         let next = waiting.as_slice().first().map(|(bytes, _)| *bytes);
-        let fits = next.is_some_and(|bytes| running.is_empty() || in_memory + bytes <= BYTES_MAX);
+        let fits = next.is_some_and(|bytes| {
+            running.is_empty() || in_memory + bytes <= scaled(BYTES_MAX) as u64
+        });
         if fits && running.len() < COPIES_MAX {
             let (bytes, transfer) = waiting.next().expect("it was just seen");
             in_memory += bytes;

@@ -125,6 +125,7 @@ impl Node {
         let buckets: Vec<&str> = config.shared_buckets.keys().map(String::as_str).collect();
         let mut settings = vec![
             ("data_dir", config.data_dir.display().to_string()),
+            ("memory_bytes", alluvium_stdx::memory::budget().unwrap_or(0).to_string()),
             ("query_memory_bytes", config.query_memory_bytes.to_string()),
             ("concurrent_queries", config.concurrent_queries.to_string()),
             ("query_queue", config.query_queue_len.to_string()),

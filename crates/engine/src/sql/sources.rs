@@ -1,6 +1,7 @@
 //! The query engine's view of the node: its metadata, log, buckets and jobs.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use alluvium_materialize::lance::index::{IndexedVersion, Tokenizer};
 use alluvium_metastore::RocksStore;
@@ -9,6 +10,7 @@ use alluvium_query::{
 };
 use alluvium_raft::RaftNode;
 use alluvium_state_machine::record::DatasetRecord;
+use alluvium_stdx::memory::scaled;
 use alluvium_storage::{Bucket, Copies, Journal, Rescue};
 use alluvium_types::{DatasetKey, LogIndex, Term};
 
@@ -27,6 +29,8 @@ const TOMBSTONE_CACHE_BYTES: usize = 256 * 1024 * 1024;
 /// Bytes of unsealed rows that queries share decoded.
 const DELTA_CACHE_BYTES: usize = 64 * 1024 * 1024;
 
+const IDLE_AFTER: Duration = Duration::from_millis(250);
+
 pub(crate) fn open_query(
     replica: &Replica,
     tasks: &Tasks,
@@ -40,11 +44,12 @@ pub(crate) fn open_query(
         memory_bytes: config.query_memory_bytes,
         concurrent_queries: config.concurrent_queries,
         queue_len: config.query_queue_len,
+        idle_after: IDLE_AFTER,
         spill_dir: dir.spill(),
         target_partitions: threads,
         default_timeout_ms: u64::try_from(config.statement_timeout.as_millis()).unwrap_or(u64::MAX),
-        tombstone_cache_bytes: TOMBSTONE_CACHE_BYTES,
-        delta_cache_bytes: DELTA_CACHE_BYTES,
+        tombstone_cache_bytes: scaled(TOMBSTONE_CACHE_BYTES),
+        delta_cache_bytes: scaled(DELTA_CACHE_BYTES),
         pinned_bytes: config.pinned_memory_bytes,
         answers_bytes: config.answer_cache_bytes,
     };

@@ -2,6 +2,7 @@
 
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::{FileContent, FileRecord, FileState};
+use alluvium_stdx::memory::scaled;
 use alluvium_types::limits::{COMPACT_INPUTS_MAX, COMPACT_ROWS_MAX};
 use alluvium_types::{
     Command, Compact, DatasetKey, ErrorKind, FileFault, FileId, LogIndex, Outcome, Rejection,
@@ -16,7 +17,7 @@ use crate::tables::ddl::Tables;
 /// How often a manual compaction chooses its inputs.
 const COMPACT_TRIES_MAX: u32 = 8;
 /// Bytes of the inputs of one compaction, so that its output stays below the limit of a file.
-const COMPACT_BYTES_MAX: u64 = 1024 * 1024 * 1024;
+const COMPACT_BYTES_MAX: usize = 1024 * 1024 * 1024;
 
 impl Tables {
     pub(crate) async fn seal(&self, caller: &Caller, name: &str) -> Result<SealReport, Error> {
@@ -212,7 +213,7 @@ impl Tables {
                 _ => {
                     room = (
                         COMPACT_ROWS_MAX.saturating_sub(rows),
-                        COMPACT_BYTES_MAX.saturating_sub(bytes),
+                        (scaled(COMPACT_BYTES_MAX) as u64).saturating_sub(bytes),
                     );
                     groups.push(vec![file]);
                 }

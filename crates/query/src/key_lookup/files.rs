@@ -16,6 +16,7 @@ use datafusion::parquet::file::metadata::PageIndexPolicy;
 use futures::TryStreamExt as _;
 
 use alluvium_rows::{INDEX_COLUMN, KeyEncoder, adapt};
+use alluvium_stdx::memory::scaled;
 use alluvium_types::{LogIndex, Schema};
 
 use super::key_index::KeyIndex;
@@ -58,7 +59,7 @@ impl Lookup<'_> {
                 rows.len() * (layout.groups[*group].key_row_bytes + INDEX_ROW_BYTES);
         }
         // Indexes that evict each other would be built again by every lookup.
-        if INDEX_CACHE_BYTES / 2 < found.index_bytes {
+        if scaled(INDEX_CACHE_BYTES) / 2 < found.index_bytes {
             return Err(Miss::NeedsScan);
         }
         let open = OpenFile { lookup: self, file, key: id, layout };

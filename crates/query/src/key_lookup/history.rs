@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex};
 use alluvium_rows::{KeyEncoder, adapt};
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::DeltaRecord;
+use alluvium_stdx::memory::scaled;
 use alluvium_types::LogIndex;
 
 use super::parts::Parts;
@@ -159,7 +160,7 @@ impl Lookup<'_> {
                 Ok(catalog::tombstones_after(view, dataset, tombstones.floor, at)?)
             })?;
             let keys: usize = blocks.iter().map(|(_, block)| block.len() as usize).sum();
-            if BYTES_MAX < keys * FACT_BYTES {
+            if scaled(BYTES_MAX) < keys * FACT_BYTES {
                 return Ok(History::too_large(parts.tombstones_after));
             }
             if INLINE_GAP_MAX < keys as u64 {
@@ -211,7 +212,7 @@ fn merge(history: &mut History, new: History, after: LogIndex) {
         history.rows.extend(new.rows, history.upto);
         history.upto = new.upto;
     }
-    if BYTES_MAX < history.bytes() {
+    if scaled(BYTES_MAX) < history.bytes() {
         *history = History::too_large(history.tombstones.needed);
     }
 }

@@ -18,6 +18,7 @@ use crate::snapshot::DatasetAt;
 use crate::sources::Sources;
 use crate::stats::QueryStats;
 use crate::stores::QueryStores;
+use alluvium_stdx::memory::scaled;
 use history::History;
 use key_index::KeyIndex;
 use layout::Layout;
@@ -84,12 +85,12 @@ pub(crate) struct KeyCaches {
 impl KeyCaches {
     pub(crate) fn new() -> Self {
         Self {
-            parts: Mutex::new(Cache::new(PARTS_CACHE_BYTES)),
-            histories: Mutex::new(Cache::new(HISTORY_CACHE_BYTES)),
-            deltas: Mutex::new(Cache::new(DELTA_CACHE_BYTES)),
-            layouts: Mutex::new(Cache::new(LAYOUT_CACHE_BYTES)),
-            indexes: Mutex::new(Cache::new(INDEX_CACHE_BYTES)),
-            columns: Mutex::new(Cache::new(COLUMN_CACHE_BYTES)),
+            parts: Mutex::new(Cache::new(scaled(PARTS_CACHE_BYTES))),
+            histories: Mutex::new(Cache::new(scaled(HISTORY_CACHE_BYTES))),
+            deltas: Mutex::new(Cache::new(scaled(DELTA_CACHE_BYTES))),
+            layouts: Mutex::new(Cache::new(scaled(LAYOUT_CACHE_BYTES))),
+            indexes: Mutex::new(Cache::new(scaled(INDEX_CACHE_BYTES))),
+            columns: Mutex::new(Cache::new(scaled(COLUMN_CACHE_BYTES))),
         }
     }
 

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use datafusion::execution::memory_pool::{FairSpillPool, MemoryPool, TrackConsumersPool};
+use datafusion::execution::memory_pool::{MemoryPool, TrackConsumersPool};
 
 pub(crate) mod batch_split;
+mod budget;
 pub(crate) mod long_values;
 pub(crate) mod output_size;
 
@@ -14,5 +15,5 @@ const CONSUMERS_NAMED: usize = 3;
 /// Returns what counts the memory of a query's operators.
 pub(crate) fn memory_pool(memory_bytes: usize) -> Arc<dyn MemoryPool> {
     let named = std::num::NonZeroUsize::new(CONSUMERS_NAMED).expect("it is not zero");
-    Arc::new(TrackConsumersPool::new(FairSpillPool::new(memory_bytes), named))
+    Arc::new(TrackConsumersPool::new(budget::BudgetedPool::new(memory_bytes), named))
 }

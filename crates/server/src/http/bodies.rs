@@ -7,6 +7,7 @@
 use std::io::{self, Cursor, Read};
 use std::sync::Arc;
 
+use alluvium_stdx::memory::scaled;
 use alluvium_types::ErrorKind;
 use axum::body::{Body, BodyDataStream, HttpBody as _};
 use axum::http::header::CONTENT_ENCODING;
@@ -72,7 +73,9 @@ fn late(_elapsed: tokio::time::error::Elapsed) -> Status {
 
 impl BodyBudget {
     pub(crate) fn new() -> Self {
-        Self { bytes: Arc::new(Semaphore::new(BODIES_BYTES_MAX)) }
+        Self {
+            bytes: Arc::new(Semaphore::new(scaled(BODIES_BYTES_MAX).max(4 * REQUEST_BYTES_MAX))),
+        }
     }
 
     /// Receives a body and unpacks it.

@@ -11,7 +11,7 @@ use datafusion::error::Result as PlanResult;
 use datafusion::functions::regex::compile_regex;
 use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs};
 
-use super::RESULT_BYTES_MAX;
+use super::growth_limit;
 use super::ranges::steps;
 
 /// Bytes of the longest character.
@@ -118,7 +118,7 @@ impl Call {
             })
         };
         let most = each(|text, part| text.len() / part.len().max(1) + 1);
-        match most <= RESULT_BYTES_MAX {
+        match most <= growth_limit() {
             true => most,
             false => each(|text, part| text.matches(part).count()),
         }
@@ -137,7 +137,7 @@ impl Call {
             let is_everywhere = self.text(3, row).contains('g');
             cost(row, (if is_everywhere { bytes + 1 } else { 1 }, bytes))
         });
-        if most <= RESULT_BYTES_MAX {
+        if most <= growth_limit() {
             return most;
         }
         let found = self.found(3, false);
@@ -150,7 +150,7 @@ impl Call {
             let groups = self.text(1, row).matches('(').count() as u128;
             groups.saturating_sub(1).saturating_mul(length(row))
         });
-        if most <= RESULT_BYTES_MAX {
+        if most <= growth_limit() {
             return most;
         }
         let found = self.found(2, true);

@@ -2,7 +2,7 @@
 //!
 //! `repeat('x', 1000000000000)` allocates its result at once, outside the memory pool, and a failed
 //! allocation aborts the process. Here the result for one batch may exceed its longest input column
-//! by at most [`RESULT_BYTES_MAX`].
+//! by at most [`growth_limit`].
 
 use std::sync::Arc;
 
@@ -21,6 +21,7 @@ mod ranges;
 mod row_copies;
 mod string_agg;
 
+use alluvium_stdx::memory::scaled;
 pub(crate) use concat_operator::BoundConcat;
 use estimates::Call;
 pub(crate) use estimates::{extent, values_in};
@@ -29,11 +30,9 @@ pub(crate) use row_copies::{rows_beside_constants, to_unnest};
 pub(crate) use string_agg::bounded_string_agg;
 
 /// Bytes of a result beyond the longest column that it is made of.
-const RESULT_BYTES_MAX: u128 = 256 * 1024 * 1024;
-/// Bytes of a result that is longer than its columns by a step: many steps lead anywhere.
-const WHOLE_BYTES_MAX: u128 = 4 * RESULT_BYTES_MAX;
-/// Bytes that are no step.
-const STEP_BYTES: u128 = RESULT_BYTES_MAX / 16;
+fn growth_limit() -> u128 {
+    scaled(256 * 1024 * 1024) as u128
+}
 
 /// The functions, and what makes a result long. Of the others, a result is as long as a number or a part of an argument, or at most a
 /// few times as long, however often they are called (`upper`).
@@ -169,7 +168,7 @@ impl ScalarUDFImpl for Bounded {
 fn check(name: &str, length: Growth, args: &ScalarFunctionArgs) -> PlanResult<()> {
     match length.is_too_long(&Call::of(args)?)? {
         // Without the number, which a view may hide.
-        true => Err(too_long(&format!("the result of {name}"), RESULT_BYTES_MAX)),
+        true => Err(too_long(&format!("the result of {name}"), growth_limit())),
         false => Ok(()),
     }
 }
@@ -182,9 +181,10 @@ impl Growth {
     /// Returns whether the result would exceed a limit.
     pub fn is_too_long(self, call: &Call) -> PlanResult<bool> {
         let bytes = self.bytes(call)?;
-        let is_step = STEP_BYTES < bytes;
-        Ok(RESULT_BYTES_MAX < bytes
-            || (is_step && WHOLE_BYTES_MAX < bytes.saturating_add(call.longest())))
+        // Nested calls that each grow by a large step could reach any size.
+        let is_step = growth_limit() / 16 < bytes;
+        Ok(growth_limit() < bytes
+            || (is_step && 4 * growth_limit() < bytes.saturating_add(call.longest())))
     }
 
     /// Returns about how many bytes a result takes beyond the longest column that it is made of.

@@ -10,7 +10,7 @@ use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::{Expr, LogicalPlan};
 
 use super::estimates::{VALUE_BYTES, extent, values_in};
-use super::{RESULT_BYTES_MAX, too_long};
+use super::{growth_limit, too_long};
 
 /// Returns how many rows a batch may have, so that the copies of all constants of an optimized plan take at most `bytes_max`; one row
 /// can always be had.
@@ -75,8 +75,8 @@ pub(crate) fn to_unnest(
     let (mut parts, mut start, mut bytes) = (Vec::new(), 0, 0_u128);
     for at in 0..rows.num_rows() {
         let more = copied_beside(&rows.slice(at, 1), lists);
-        if RESULT_BYTES_MAX < more {
-            return Err(too_long("the output of unnest for one row", RESULT_BYTES_MAX));
+        if growth_limit() < more {
+            return Err(too_long("the output of unnest for one row", growth_limit()));
         }
         bytes += more;
         if start < at && (bytes_max as u128) < bytes {
