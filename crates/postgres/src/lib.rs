@@ -14,6 +14,7 @@ mod cancel;
 mod codec;
 mod copy;
 mod datetime_range;
+mod disconnect;
 mod encode;
 mod extended;
 mod failure;

@@ -21,12 +21,13 @@ use pgwire::messages::startup::{
 };
 use pgwire::messages::{PgWireBackendMessage, PgWireFrontendMessage, SslNegotiationMetaMessage};
 use tokio::sync::watch;
-use tokio_util::codec::Framed;
+use tokio_util::codec::{Framed, FramedParts};
 use tracing::{Instrument as _, Span};
 
 use crate::auth::user_of;
 use crate::cancel::{CancelKey, Sessions};
 use crate::codec::Codec;
+use crate::disconnect::Watched;
 use crate::extended::{Portal, Prepared};
 use crate::failure::{Failure, Stop, state};
 use crate::settings::{BRANCH, REPORTED, Settings, settings_in};
@@ -51,7 +52,7 @@ pub(crate) struct Session {
     reported_zone: String,
     /// The credentials that the client authenticated with, if authentication is on.
     pub(crate) proved: Option<Proved>,
-    pub(crate) socket: Socket,
+    pub(crate) socket: Framed<Watched, Codec>,
     pub(crate) cancel_key: CancelKey,
     pub(crate) caller: Caller,
     pub(crate) settings: Settings,
@@ -107,8 +108,8 @@ pub(crate) async fn serve(
     let socket = Framed::new(Secured::new(connection, None), Codec::default());
     let served = async {
         let opened = open(socket, encryption.as_ref(), &sessions).await?;
-        let Some((startup, mut socket)) = opened else { return Ok(()) };
-        socket.set_backpressure_boundary(SEND_BYTES);
+        let Some((startup, socket)) = opened else { return Ok(()) };
+
         // The session has no privileges until the client has authenticated.
         let node = if auth { node.acting_for(Identity::nobody()) } else { node };
         let mut session = Session::new(node, socket, &sessions, &startup);
@@ -215,7 +216,12 @@ pub(crate) async fn idle(most: Option<Duration>) {
 
 impl Session {
     fn new(node: Node, socket: Socket, sessions: &Sessions, startup: &Startup) -> Self {
-        let user = user_of(startup);
+        let (user, opened) = (user_of(startup), socket.into_parts());
+        let mut parts =
+            FramedParts::new::<PgWireBackendMessage>(Watched::new(opened.io), opened.codec);
+        parts.read_buf = opened.read_buf;
+        let mut socket = Framed::from_parts(parts);
+        socket.set_backpressure_boundary(SEND_BYTES);
         Self {
             node: node.with_sql_session(),
             database: startup.parameters.get("database").cloned(),
@@ -251,7 +257,7 @@ impl Session {
             self.authenticate(startup).await?;
         }
         self.socket.codec_mut().expect_statements();
-        self.socket.get_ref().open();
+        self.socket.get_ref().lock().connection.open();
         self.feed(PgWireBackendMessage::Authentication(Authentication::Ok)).await?;
         // JDBC sends the zone of its machine. Released versions ignore that, and so does their dialect.
         let takes_zone = self.node.dialect().map_err(Failure::from)? == Dialect::Postgresql;
@@ -289,7 +295,7 @@ impl Session {
     }
 
     async fn converse(&mut self, mut ending: watch::Receiver<bool>) -> Result<(), PgWireError> {
-        let mut request = None;
+        let (mut request, client) = (None, self.socket.get_ref().clone());
         loop {
             let idle_max = self.idle_max();
             let message = tokio::select! {
@@ -310,13 +316,18 @@ impl Session {
             }
             // Protects the connection from eviction while this message is processed, including any
             // wait inside a transaction. The guard is not held between messages.
-            let _call = self.socket.get_ref().call();
+            let _call = client.lock().connection.call();
             if let Err(failure) = self.refresh_privileges() {
                 return self.end(failure).await;
             }
             self.sync_names();
             let span = span_of(&message, &mut request);
-            match self.hear(message).instrument(span).await {
+            let heard = tokio::select! {
+                biased;
+                heard = self.hear(message).instrument(span) => heard,
+                () = client.closed() => return Ok(()),
+            };
+            match heard {
                 Ok(()) => {}
                 Err(Stop::Failed(failure)) => self.fail(failure).await?,
                 Err(Stop::Broken(error)) => return Err(error),

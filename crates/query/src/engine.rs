@@ -29,6 +29,7 @@ use crate::exec::cancellation::CancelFlag;
 use crate::exec::planning_thread::on_planning_thread;
 use crate::exec::query_class::is_streaming;
 use crate::exec::registry::{Registration, RunningQueries, RunningQuery};
+use crate::exec::slot::Slot;
 use crate::exec::stream::{Limits, QueryStream, Running};
 use crate::exec::{registry, runner};
 use crate::key_lookup::KeyCaches;
@@ -269,9 +270,9 @@ impl QueryEngine {
                 is_complete = true;
                 return Ok(rows);
             }
-            let (stop, memory) = (CancelFlag::default(), (Arc::clone(&lane.memory), memory_bytes));
+            let (stop, memory) = (scope.stop.clone(), (Arc::clone(&lane.memory), memory_bytes));
             let (tell, planned) = oneshot::channel();
-            let started = self.start(sql.clone(), Arc::clone(&scope), memory, (stop.clone(), tell));
+            let started = self.start(sql.clone(), Arc::clone(&scope), memory, tell);
             runner::start(lane.spawner.as_ref(), stop, planned, started).await
         };
         let started = limits.hold(started).await;
@@ -359,6 +360,7 @@ impl QueryEngine {
             begun_at_ns: clock.monotonic_ns(),
             has_begun: Arc::default(),
             is_write: false,
+            holders: scope.stop.holders(),
             cancel: request.cancel.clone(),
             stats: Arc::clone(&scope.stats),
         })
@@ -419,18 +421,21 @@ impl QueryEngine {
         sql: Statement,
         scope: Arc<QueryScope>,
         (memory, memory_bytes): (Arc<AdmissionQueue>, usize),
-        (stop, planned): (CancelFlag, oneshot::Sender<SchemaRef>),
-    ) -> impl Future<Output = Result<(SendableRecordBatchStream, MemoryPermit), Error>> + use<>
-    {
+        planned: oneshot::Sender<SchemaRef>,
+    ) -> impl Future<Output = Result<(SchemaRef, Slot), Error>> + use<> {
         let planner = Arc::clone(&self.planner);
         async move {
-            let memory = memory.take(memory_bytes).await?;
+            let permit = memory.take(memory_bytes).await?;
             // The share goes with the work: planning that nobody waits for any more still counts.
             on_planning_thread(move || async move {
-                let batches = planner.start(&sql, &scope, memory_bytes, &stop).await?;
+                let pool = PoolCell::default();
+                let batches = planner.start(&sql, &scope, memory_bytes, &pool).await?;
                 // An error means that the reader has gone, which the task hears, too.
                 drop(planned.send(batches.schema()));
-                Ok((batches, memory))
+                Ok((
+                    batches.schema(),
+                    Slot::new((batches, permit), (memory, memory_bytes), pool, scope.spill.clone()),
+                ))
             })
             .await
         }
@@ -448,6 +453,7 @@ impl QueryEngine {
         };
         Ok(QueryScope {
             at,
+            stop: CancelFlag::default(),
             mode: pending.mode(self.view.as_ref())?,
             text: Arc::default(),
             names_at: self.names_at.unwrap_or(at).max(at),

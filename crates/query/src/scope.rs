@@ -18,6 +18,7 @@ use crate::cache::footers::Footers;
 use crate::cache::log_rows::DeltaRows;
 use crate::cache::pinned_files::Pins;
 use crate::cache::results::{Dependencies, ResultCache};
+use crate::cancellation::CancelFlag;
 use crate::error::{Error, unsupported};
 use crate::exec::registry::RunningQueries;
 use crate::key_lookup::{KeyCaches, Lookup};
@@ -34,6 +35,8 @@ use crate::tombstones::Resolver;
 /// What one query shares between its tables.
 #[derive(Clone)]
 pub(crate) struct QueryScope {
+    /// Set when the statement has no client any more.
+    pub(crate) stop: CancelFlag,
     /// The index it runs at.
     pub(crate) at: LogIndex,
     /// The index at which its names are resolved: `at`, or the present if all of it reads the past.

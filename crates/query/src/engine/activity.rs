@@ -66,6 +66,7 @@ impl QueryEngine {
             begun_at_ns: clock.monotonic_ns(),
             has_begun: Arc::new(true.into()),
             is_write: true,
+            holders: Weak::new(),
             cancel: cancel.clone(),
             stats: Arc::clone(&stats),
         });

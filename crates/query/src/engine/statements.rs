@@ -9,6 +9,7 @@ use alluvium_types::{LogIndex, Rights, Role};
 use futures::FutureExt as _;
 
 use super::QueryEngine;
+use crate::cancellation::CancelOnDrop;
 use crate::error::Error;
 use crate::snapshot::uncommitted::Pending;
 use crate::statement::describe::Described;
@@ -35,6 +36,7 @@ impl QueryEngine {
         );
         let lane = self.lane_of(&sql);
         let memory_bytes = self.config.memory_bytes;
+        let _stop = CancelOnDrop(scope.stop.clone());
         self.plan(lane, move || async move {
             Box::pin(planner.describe(&sql, &scope, memory_bytes)).await
         })
@@ -74,6 +76,7 @@ impl QueryEngine {
             require_offsets(sql.words())?;
         }
         let lane = if rights.everywhere(Role::Admin) { &self.admin } else { &self.streaming };
+        let _stop = CancelOnDrop(scope.stop.clone());
         self.plan(lane, move || async move {
             Box::pin(planner.change(ParsedChange::new(&sql)?, &scope, memory_bytes)).await
         })

@@ -16,6 +16,8 @@ pub(crate) struct AdmissionQueue {
     query_units: u32,
     /// Places for those who wait, and how many there are.
     queue: (Semaphore, usize),
+    /// The memory of queries whose reader is idle.
+    idle: Arc<Semaphore>,
 }
 
 /// What one query may hold, until it is dropped.
@@ -27,7 +29,24 @@ impl AdmissionQueue {
         let query_units = units(query_bytes);
         let all = queries.saturating_mul(query_units as usize).min(Semaphore::MAX_PERMITS);
         let queue = (Semaphore::new(waiting.min(Semaphore::MAX_PERMITS)), waiting);
-        Self { units: Arc::new(Semaphore::new(all)), query_units, queue }
+        let idle = Arc::new(Semaphore::new(query_units as usize / 2));
+        Self { units: Arc::new(Semaphore::new(all)), query_units, queue, idle }
+    }
+
+    pub(crate) fn has_waiters(&self) -> bool {
+        self.queue.0.available_permits() < self.queue.1.min(Semaphore::MAX_PERMITS)
+    }
+
+    /// As [`Self::take`], for a parked query, which a full queue must not fail.
+    pub(crate) async fn resume(&self, bytes: usize) -> MemoryPermit {
+        let _place = self.queue.0.try_acquire();
+        let share = Arc::clone(&self.units).acquire_many_owned(units(bytes).min(self.query_units));
+        share.await.expect("the semaphore is never closed")
+    }
+
+    /// Returns a permit to hold memory without running, if that much is left.
+    pub(crate) fn park(&self, bytes: usize) -> Option<MemoryPermit> {
+        Arc::clone(&self.idle).try_acquire_many_owned(units(bytes)).ok()
     }
 
     /// Waits for a share; first come, first served, so that a large query is not starved by small ones.

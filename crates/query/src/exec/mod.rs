@@ -2,12 +2,14 @@
 //! stream.
 
 pub(crate) mod admission;
-pub(crate) mod cancellation;
 pub(crate) mod context;
 pub(crate) mod error_mapping;
+pub(crate) mod pacing;
 pub(crate) mod planning_thread;
 pub(crate) mod query_class;
 pub(crate) mod registry;
 pub(crate) mod retry;
 pub(crate) mod runner;
+pub(crate) mod slot;
+pub(crate) mod statistics;
 pub(crate) mod stream;

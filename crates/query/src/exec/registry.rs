@@ -1,6 +1,7 @@
 //! The registry of this node's running queries, and `cancel_query`.
 //!
-//! A query is registered from before it waits for admission until its stream ends or is dropped.
+//! A query is registered from before it waits for admission until its stream ends or is dropped,
+//! and beyond that if its work does not stop.
 
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
@@ -28,6 +29,9 @@ pub(crate) const NAMES: [&str; 3] = ["system.queries", "cancel_query", "pg_cance
 /// Characters of a statement that are shown.
 const TEXT_CHARS_MAX: usize = 4_096;
 
+/// The time that an abandoned query has to stop before it is listed again.
+const STOPPING_NS: u64 = 1_000_000_000;
+
 /// A query that has not ended.
 #[derive(Debug, Clone)]
 pub(crate) struct RunningQuery {
@@ -46,6 +50,8 @@ pub(crate) struct RunningQuery {
     /// Whether it stands for a large write, whose queries have their own entries.
     pub(crate) is_write: bool,
     pub(crate) cancel: CancelToken,
+    /// Alive while its planner or any of its operators is.
+    pub(crate) holders: Weak<AtomicBool>,
     pub(crate) stats: Arc<QueryStats>,
 }
 
@@ -58,6 +64,8 @@ pub(crate) struct RunningQueries {
     /// How long those took that have ended.
     seconds: Seconds,
     timings: Mutex<Timings>,
+    /// Queries whose work outlasted their stream, each with the time at which that ended.
+    abandoned: Mutex<Vec<(u64, RunningQuery, u64)>>,
 }
 
 /// A query's place in the list, until it is dropped.
@@ -74,7 +82,13 @@ impl RunningQueries {
         let seconds = seconds();
         // So that there is one before the first query.
         drop(seconds.get_or_create(&[("outcome", DONE)]));
-        Self { all: Mutex::default(), clock, seconds, timings: Mutex::default() }
+        Self {
+            all: Mutex::default(),
+            clock,
+            seconds,
+            timings: Mutex::default(),
+            abandoned: Mutex::default(),
+        }
     }
 
     /// Returns how long queries took, by how they ended.
@@ -97,7 +111,19 @@ impl RunningQueries {
 
     pub(crate) fn all(&self) -> Vec<(u64, RunningQuery)> {
         let all = self.all.lock().unwrap_or_else(PoisonError::into_inner);
-        all.1.iter().map(|(number, query)| (*number, query.clone())).collect()
+        let (abandoned, now_ns) = (self.abandoned(), self.clock.monotonic_ns());
+        let overdue = abandoned.iter().filter(|(.., ended_ns)| ended_ns + STOPPING_NS < now_ns);
+        overdue
+            .map(|(number, query, _)| (number, query))
+            .chain(&all.1)
+            .map(|(number, query)| (*number, query.clone()))
+            .collect()
+    }
+
+    fn abandoned(&self) -> MutexGuard<'_, Vec<(u64, RunningQuery, u64)>> {
+        let mut abandoned = self.abandoned.lock().unwrap_or_else(PoisonError::into_inner);
+        abandoned.retain(|(_, query, _)| 0 < query.holders.strong_count());
+        abandoned
     }
 
     /// Ends a query; says whether there was one.
@@ -136,6 +162,12 @@ impl Drop for Registration {
         let took = Duration::from_nanos(took_ns);
         self.queries.seconds.get_or_create(&[("outcome", self.ended)]).observe(took.as_secs_f64());
         self.queries.timings.lock().unwrap_or_else(PoisonError::into_inner).add(took);
+        if self.ended != DONE {
+            // Not the request's token, which may be in use for further queries.
+            let ended = RunningQuery { cancel: CancelToken::default(), ..ended };
+            ended.cancel.cancel();
+            self.queries.abandoned().push((self.number, ended, self.queries.clock.monotonic_ns()));
+        }
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! A retry happens only before the first batch is returned; see `memory::long_values`.
 
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError};
 
 use datafusion::error::{DataFusionError, Result as PlanResult};
 use datafusion::execution::SendableRecordBatchStream;
@@ -13,9 +13,10 @@ use datafusion::physical_plan::execute_stream;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
-use super::cancellation::CancelFlag;
 use super::context::{runtime_of, task_context};
 use super::planning_thread::on_planning_thread;
+use crate::cancellation::CancelFlag;
+use crate::exec::slot::PoolCell;
 use crate::memory::batch_split::{BATCH_ROWS, copies_bytes_max, split_batches};
 use crate::memory::long_values::LongValues;
 use crate::memory::memory_pool;
@@ -28,6 +29,7 @@ pub(crate) struct Execution {
     pub(crate) plan: LogicalPlan,
     pub(crate) memory_bytes: usize,
     pub(crate) stop: CancelFlag,
+    pub(crate) pool: PoolCell,
 }
 
 impl Execution {
@@ -70,6 +72,8 @@ impl Execution {
         let mut runtime = runtime_of(state);
         // Tasks of the attempt before give back what they hold a moment later.
         runtime.memory_pool = memory_pool(self.memory_bytes);
+        *self.pool.lock().unwrap_or_else(PoisonError::into_inner) =
+            Some(Arc::clone(&runtime.memory_pool));
         if has_nested_loops {
             // DataFusion 54 executes the left side of a nested-loop join again when it has to spill, and operators below it
             // that have run once panic. Without a place to spill to, it says that memory ran out.

@@ -17,9 +17,9 @@ use tokio::sync::{mpsc, oneshot};
 
 use alluvium_stdx::Spawner;
 
-use super::admission::MemoryPermit;
-use super::cancellation::{CancelFlag, CancelOnDrop};
+use crate::cancellation::{CancelFlag, CancelOnDrop};
 use crate::error::Error;
+use crate::exec::slot::Slot;
 use crate::request::unless_abandoned;
 
 /// Batches that wait for their reader; the query waits when there are as many.
@@ -45,7 +45,7 @@ pub(crate) async fn start<F>(
     started: F,
 ) -> Result<SendableRecordBatchStream, Error>
 where
-    F: Future<Output = Result<(SendableRecordBatchStream, MemoryPermit), Error>> + Send + 'static,
+    F: Future<Output = Result<(SchemaRef, Slot), Error>> + Send + 'static,
 {
     let guard = CancelOnDrop(stop);
     let (mut tell, mut told) = oneshot::channel();
@@ -56,13 +56,12 @@ where
             // It may have waited for memory still, which others get instead.
             None => {}
             Some(Err(error)) => drop(tell.send(Err(error))),
-            Some(Ok((batches, memory))) => {
+            Some(Ok((schema, mut batches))) => {
                 // An error means that the reader has gone.
-                if tell.send(Ok(batches.schema())).is_ok() && asked.await.is_ok() {
+                let has_reader = tell.send(Ok(schema)).is_ok();
+                if has_reader && batches.await_reader(asked).await.is_ok() {
                     forward(batches, &sender).await;
                 }
-                // What others may take is free only now.
-                drop(memory);
             }
         }
     };
@@ -105,12 +104,12 @@ where
     told.await.map_err(|_gone| lost_query())?
 }
 
-async fn forward(mut batches: SendableRecordBatchStream, sender: &mpsc::Sender<Message>) {
+async fn forward(mut batches: Slot, sender: &mpsc::Sender<Message>) {
     loop {
         let next = {
             let gone = std::pin::pin!(sender.closed());
             // A bug of an operator must not look like a server that went away.
-            let next = AssertUnwindSafe(batches.next()).catch_unwind();
+            let next = std::pin::pin!(AssertUnwindSafe(batches.next()).catch_unwind());
             match select(next, gone).await {
                 Either::Left((next, _)) => next.unwrap_or_else(|_panic| Some(Err(lost()))),
                 Either::Right(((), _)) => return,
@@ -118,7 +117,7 @@ async fn forward(mut batches: SendableRecordBatchStream, sender: &mpsc::Sender<M
         };
         let is_last = next.as_ref().is_none_or(Result::is_err);
         let handed = next.map_or(Message::End, Message::Batch);
-        if sender.send(handed).await.is_err() {
+        if batches.await_reader(sender.send(handed)).await.is_err() {
             return;
         }
         if is_last {

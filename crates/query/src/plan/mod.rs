@@ -19,10 +19,10 @@ use crate::catalog::postgres::{
     definitions, object_functions, privileges, scans_only_catalog, settings, user_functions,
 };
 use crate::error::Error;
-use crate::exec::cancellation::CancelFlag;
 use crate::exec::error_mapping::from_datafusion;
 use crate::exec::registry::{Requester, cancel_function};
 use crate::exec::retry::Execution;
+use crate::exec::slot::PoolCell;
 use crate::lower::{self, result::restore_columns};
 use crate::name_lookup::names_in;
 use crate::parse::{Names, Parsed, is_explained, precedence, sql_statement_mut};
@@ -60,6 +60,11 @@ impl Planner {
         let mut state = self.session.open(catalog, Arc::clone(&scope.stores), memory_bytes)?;
         state.config_mut().set_extension(Arc::new(scope.mode.clone()));
         state.config_mut().set_extension(Arc::new(lower::TableFormats(formats::of_table)));
+        state.config_mut().options_mut().extensions.insert(scope.stop.clone());
+        // Functions get this copy of the options when they run.
+        if let Some(options) = &mut state.execution_props_mut().config_options {
+            Arc::make_mut(options).extensions.insert(scope.stop.clone());
+        }
         if let Some(zone) = &scope.mode.zone {
             state.config_mut().options_mut().execution.time_zone = Some(zone.to_string());
         }
@@ -93,7 +98,7 @@ impl Planner {
         sql: &Statement,
         scope: &Arc<QueryScope>,
         memory_bytes: usize,
-        stop: &CancelFlag,
+        pool: &PoolCell,
     ) -> Result<SendableRecordBatchStream, Error> {
         let (statement, typing, names) = self.resolve(sql, scope)?;
         if is_explained(&statement) {
@@ -140,7 +145,13 @@ impl Planner {
         }
         let plan = text_keys::read_as_views(plan.data).map_err(recovered)?;
         let plan = text_filters::read_as_views(plan).map_err(recovered)?;
-        let attempts = Execution { state, plan, memory_bytes, stop: stop.clone() };
+        let attempts = Execution {
+            state,
+            plan,
+            memory_bytes,
+            stop: scope.stop.clone(),
+            pool: Arc::clone(pool),
+        };
         let batches = restore_columns(attempts.start().await.map_err(recovered)?, &formats);
         Ok(match lookup {
             Some(lookup) => scope.results.keep(lookup, batches, &scope.stats),

@@ -14,10 +14,13 @@ use datafusion::execution::{FunctionRegistry as _, SessionStateBuilder};
 use datafusion::prelude::SessionConfig;
 
 use alluvium_stdx::durable;
+use datafusion::logical_expr::ScalarUDF;
 
 use crate::catalog::QueryCatalog;
 use crate::catalog::postgres::Compatibility;
 use crate::error::{Error, is_full};
+use crate::exec::pacing::paced;
+use crate::exec::pacing::patterns::PacePatterns;
 use crate::lower::shared::SharingPlanner;
 use crate::memory::batch_split::BATCH_ROWS;
 use crate::memory::memory_pool;
@@ -79,7 +82,9 @@ impl SharedSession {
             .with_config(config)
             .with_default_features()
             .with_query_planner(Arc::new(SharingPlanner));
-        let mut template = semantics::with_rules(crate::functions::with_operators(builder)).build();
+        let mut template = semantics::with_rules(crate::functions::with_operators(builder))
+            .with_analyzer_rule(Arc::new(PacePatterns))
+            .build();
         drop(template.register_udf(Arc::new(semantics::marker())).map_err(Error::setup)?);
         drop(template.register_udf(Arc::new(semantics::dialect_marker())).map_err(Error::setup)?);
         template.register_function_rewrite(Arc::new(CheckIntegers)).map_err(Error::setup)?;
@@ -87,9 +92,14 @@ impl SharedSession {
         template.register_function_rewrite(Arc::new(ByteaLiterals)).map_err(Error::setup)?;
         drop(template.register_udaf(Arc::new(checked_sum())).map_err(Error::setup)?);
         drop(template.register_udaf(Arc::new(bounded_string_agg())).map_err(Error::setup)?);
-        let functions = bounded(&template).map_err(Error::setup)?;
-        for function in &functions {
-            drop(template.register_udf(Arc::clone(function)).map_err(Error::setup)?);
+        let mut functions: Vec<Arc<ScalarUDF>> = Vec::new();
+        // The size limit is outermost, because it applies to a whole batch.
+        for wrapped in [paced, bounded] {
+            for function in wrapped(&template).map_err(Error::setup)? {
+                drop(template.register_udf(Arc::clone(&function)).map_err(Error::setup)?);
+                functions.retain(|it| it.name() != function.name());
+                functions.push(function);
+            }
         }
         let functions = BoundFunctions::new(&template, functions).map_err(Error::setup)?;
         template.register_function_rewrite(Arc::new(functions)).map_err(Error::setup)?;

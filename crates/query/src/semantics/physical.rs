@@ -21,6 +21,7 @@ use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties as _};
 
 use super::semi_joins::build_on_groups;
+use crate::cancellation::check_cancelled;
 
 type Plan = Arc<dyn ExecutionPlan>;
 type Rule = Arc<dyn PhysicalOptimizerRule + Send + Sync>;
@@ -152,6 +153,7 @@ impl PhysicalOptimizerRule for Guard {
     }
 
     fn optimize(&self, plan: Plan, config: &ConfigOptions) -> PlanResult<Plan> {
+        check_cancelled(config)?;
         (self.optimize)(plan, config)
     }
 }

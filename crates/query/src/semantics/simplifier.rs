@@ -23,6 +23,7 @@ use super::casts::hide_from_far_date;
 use super::function::Function;
 use super::rewrite::{edit_expressions, edit_up, is_comparison, replace, type_of};
 use super::times::{Instant, nanos_per_step};
+use crate::cancellation::check_cancelled;
 
 /// The years that a timestamp in nanoseconds holds whole.
 const NANOSECOND_YEARS: std::ops::RangeInclusive<i64> = 1678..=2261;
@@ -44,6 +45,7 @@ impl OptimizerRule for ShieldedSimplifier {
         plan: LogicalPlan,
         config: &dyn OptimizerConfig,
     ) -> PlanResult<Transformed<LogicalPlan>> {
+        check_cancelled(&config.options())?;
         let schema = merge_schema(&plan.inputs());
         edit_expressions(plan, &mut |expr| edit_up(expr, &mut |node| Ok(shield(node))))?
             .transform_data(|plan| self.0.rewrite(plan, config))?

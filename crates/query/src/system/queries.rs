@@ -47,6 +47,7 @@ pub(super) fn rows(scope: &QueryScope) -> Result<RecordBatch, Error> {
     let repeated: BooleanArray =
         all.iter().map(|(_, query)| Some(query.stats.is_repeated())).collect();
     let state = |query: &RunningQuery| match query.has_begun.load(Ordering::Relaxed) {
+        _ if query.cancel.is_cancelled() => "stops".to_owned(),
         true if query.is_write => "writes".to_owned(),
         true => "runs".to_owned(),
         false => "waits for memory, or is planned".to_owned(),

@@ -1,16 +1,18 @@
-//! Cancellation of joins whose reader has gone.
+//! Cancellation of work that does not yield: planning, joins and costly functions.
 //!
-//! A nested-loop join whose condition matches nothing can work for minutes within one poll. Here
-//! joins yield after each batch, and their conditions check a flag.
+//! The flag of a statement travels in its session's options. It is checked between optimizer
+//! passes, in join conditions, and by the functions of `exec::pacing`.
 
+use std::any::Any;
 use std::fmt;
 use std::hash::{Hash, Hasher};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
 
 use datafusion::arrow::array::RecordBatch;
 use datafusion::arrow::datatypes::{DataType, FieldRef, Schema};
 use datafusion::common::tree_node::{Transformed, TreeNode};
+use datafusion::config::{ConfigEntry, ConfigExtension, ConfigOptions, ExtensionOptions};
 use datafusion::error::{DataFusionError, Result as PlanResult};
 use datafusion::logical_expr::ColumnarValue;
 use datafusion::physical_plan::coop::CooperativeExec;
@@ -34,7 +36,43 @@ impl Drop for CancelOnDrop {
     }
 }
 
+impl ConfigExtension for CancelFlag {
+    const PREFIX: &'static str = "cancellation";
+}
+
+impl ExtensionOptions for CancelFlag {
+    fn as_any(&self) -> &dyn Any {
+        self
+    }
+
+    fn as_any_mut(&mut self) -> &mut dyn Any {
+        self
+    }
+
+    fn cloned(&self) -> Box<dyn ExtensionOptions> {
+        Box::new(self.clone())
+    }
+
+    fn set(&mut self, key: &str, _value: &str) -> PlanResult<()> {
+        Err(DataFusionError::Configuration(format!("unknown setting {key}")))
+    }
+
+    fn entries(&self) -> Vec<ConfigEntry> {
+        Vec::new()
+    }
+}
+
+/// Fails if the statement of a session was cancelled.
+pub(crate) fn check_cancelled(options: &ConfigOptions) -> PlanResult<()> {
+    options.extensions.get::<CancelFlag>().map_or(Ok(()), CancelFlag::check)
+}
+
 impl CancelFlag {
+    /// Returns a reference that is alive while any planner or operator of the statement is.
+    pub(crate) fn holders(&self) -> Weak<AtomicBool> {
+        Arc::downgrade(&self.0)
+    }
+
     fn check(&self) -> PlanResult<()> {
         match self.0.load(Ordering::Relaxed) {
             // Nobody is left to read it.
