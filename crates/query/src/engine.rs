@@ -10,7 +10,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use datafusion::arrow::datatypes::SchemaRef;
-use datafusion::execution::SendableRecordBatchStream;
 use tokio::sync::oneshot;
 
 use alluvium_state_machine::Previewed;
@@ -23,13 +22,13 @@ use crate::cache::footers::Footers;
 use crate::cache::log_rows::DeltaRows;
 use crate::cache::pinned_files::Pins;
 use crate::cache::results::ResultCache;
+use crate::cancellation::CancelFlag;
 use crate::error::Error;
-use crate::exec::admission::{AdmissionQueue, MemoryPermit};
-use crate::exec::cancellation::CancelFlag;
+use crate::exec::admission::AdmissionQueue;
 use crate::exec::planning_thread::on_planning_thread;
 use crate::exec::query_class::is_streaming;
 use crate::exec::registry::{Registration, RunningQueries, RunningQuery};
-use crate::exec::slot::Slot;
+use crate::exec::slot::{PoolCell, Slot};
 use crate::exec::stream::{Limits, QueryStream, Running};
 use crate::exec::{registry, runner};
 use crate::key_lookup::KeyCaches;
@@ -77,6 +76,8 @@ pub struct QueryConfig {
     pub concurrent_queries: usize,
     /// How many statements of one kind may wait; one more ends with [`Error::QueueFull`].
     pub queue_len: usize,
+    /// How long a reader may be idle before its query yields its slot to a waiting one.
+    pub idle_after: Duration,
     /// Where it spills to.
     pub spill_dir: PathBuf,
     /// How many parts of a plan run at once.
@@ -335,6 +336,7 @@ impl QueryEngine {
         self.key_caches.clear();
         self.resolver.clear();
         self.results.clear();
+        self.queries.statistics.clear();
         self.pins.release(self.planner.sources.view.as_ref())
     }
 
@@ -423,7 +425,7 @@ impl QueryEngine {
         (memory, memory_bytes): (Arc<AdmissionQueue>, usize),
         planned: oneshot::Sender<SchemaRef>,
     ) -> impl Future<Output = Result<(SchemaRef, Slot), Error>> + use<> {
-        let planner = Arc::clone(&self.planner);
+        let (planner, idle_after) = (Arc::clone(&self.planner), self.config.idle_after);
         async move {
             let permit = memory.take(memory_bytes).await?;
             // The share goes with the work: planning that nobody waits for any more still counts.
@@ -434,7 +436,13 @@ impl QueryEngine {
                 drop(planned.send(batches.schema()));
                 Ok((
                     batches.schema(),
-                    Slot::new((batches, permit), (memory, memory_bytes), pool, scope.spill.clone()),
+                    Slot::new(
+                        (batches, permit),
+                        (memory, memory_bytes),
+                        pool,
+                        scope.spill.clone(),
+                        idle_after,
+                    ),
                 ))
             })
             .await

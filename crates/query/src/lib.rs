@@ -108,6 +108,7 @@ mod parse;
 mod mode;
 
 // What a query has read and returned.
+mod statistics;
 mod stats;
 
 // The traits through which a query reads the node.
@@ -161,5 +162,6 @@ pub use statement::scans::Scan;
 pub use statement::view_sql::NewView;
 pub use statement::with_writes::Steps;
 pub use statement::{Change, NewRows, NewTable};
+pub use statistics::StatementTimer;
 pub use stats::QueryStats;
 pub use system::{failure_rows, failures_in};

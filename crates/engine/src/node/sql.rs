@@ -101,7 +101,7 @@ impl Node {
     /// # Errors
     /// If the query is invalid, exceeds a limit, or meets corruption.
     pub async fn sql(&self, text: &str, options: SqlOptions) -> Result<QueryStream, Error> {
-        self.executor().sql(text, options).await
+        self.query(&text.into(), options).await
     }
 
     /// Resolves the target table and columns of a `COPY` from the equivalent `INSERT`.
@@ -118,7 +118,7 @@ impl Node {
     /// # Errors
     /// If the statement is invalid, and any error of the corresponding command.
     pub async fn execute(&self, caller: &Caller, text: &str) -> Result<Executed, Error> {
-        self.executor().execute(caller, text).await
+        self.execute_if(caller, text, |_rows| Ok(())).await
     }
 
     /// Like [`Node::execute`], but passes the `RETURNING` rows to `accepts` before anything is
@@ -148,8 +148,8 @@ impl Node {
     /// # Errors
     /// As [`Node::sql`].
     pub async fn query(&self, sql: &Statement, options: SqlOptions) -> Result<QueryStream, Error> {
-        let executor = self.executor();
-        executor.sql_over(sql, options, &executor.pending()).await
+        let (executor, timer) = (self.executor(), self.parts.query.time(sql));
+        Ok(executor.sql_over(sql, options, &executor.pending()).await?.timed(timer))
     }
 
     /// As [`Node::execute_if`], for a statement that may have parameter values.
@@ -162,7 +162,8 @@ impl Node {
         sql: &Statement,
         accepts: impl Fn(&Returned) -> Result<(), Error> + Send + Sync,
     ) -> Result<Executed, Error> {
-        self.executor().execute_if(caller, sql, &accepts).await
+        let timer = self.parts.query.time(sql);
+        Ok(self.executor().execute_if(caller, sql, &accepts).await?.timed(timer))
     }
 
     /// As [`Node::describe_statement`], for a statement that may have parameter values.

@@ -3,8 +3,8 @@
 //! A statement takes effect whole at one index, or not at all. An `UPDATE` changes the rows that it
 //! read, and none that were added or changed since.
 
-use alluvium_query::Statement;
 use alluvium_query::{Change, Described, NewTable, NewView};
+use alluvium_query::{Statement, StatementTimer};
 use alluvium_state_machine::catalog;
 use alluvium_types::{
     Command, LogIndex, Maintenance, Outcome, PolicySetting, PutView, PutViewOver, Rejection, Role,
@@ -38,6 +38,11 @@ pub struct Executed {
 impl Executed {
     pub(crate) fn of(statement: &'static str, written: &Written) -> Self {
         Self { statement, index: written.index, count: written.count, rows: None }
+    }
+
+    pub(crate) fn timed(self, mut timer: StatementTimer) -> Self {
+        (timer.rows, timer.has_failed) = (self.count, false);
+        self
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use alluvium_query::{CancelToken, Cancelled, QueryStats};
+use alluvium_query::{CancelToken, Cancelled, QueryStats, StatementTimer};
 use alluvium_types::{DatasetKey, LogIndex};
 use arrow::datatypes::SchemaRef;
 use arrow::record_batch::RecordBatch;
@@ -30,6 +30,8 @@ pub struct QueryStream {
     explain: ErrorMapper,
     /// Closed when the stream is dropped: then the guard has nothing left to do.
     _read: oneshot::Sender<()>,
+    /// Only a client's own statement has one, until it ends.
+    timer: Option<StatementTimer>,
     lifecycle: Lifecycle,
 }
 
@@ -66,9 +68,26 @@ impl QueryStream {
             lifecycle: lifecycle.clone(),
             cancelled,
         };
-        let stream =
-            Self { schema, index, stats, limit, cancel, running, explain, _read: read, lifecycle };
+        let stream = Self {
+            schema,
+            index,
+            stats,
+            limit,
+            cancel,
+            running,
+            explain,
+            _read: read,
+            timer: None,
+            lifecycle,
+        };
         (stream, guard)
+    }
+
+    pub(crate) fn timed(mut self, mut timer: StatementTimer) -> Self {
+        // A client that stops reading has had no error.
+        timer.has_failed = false;
+        self.timer = Some(timer);
+        self
     }
 
     /// Returns the schema of the result.
@@ -109,7 +128,22 @@ impl QueryStream {
 impl Stream for QueryStream {
     type Item = Result<RecordBatch, Error>;
 
-    fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        let item = std::task::ready!(self.poll_batch(cx));
+        match (&item, &mut self.timer) {
+            (Some(Ok(batch)), Some(timer)) => timer.rows += batch.num_rows() as u64,
+            (_, Some(timer)) => {
+                timer.has_failed = item.is_some();
+                self.timer = None;
+            }
+            (_, None) => {}
+        }
+        Poll::Ready(item)
+    }
+}
+
+impl QueryStream {
+    fn poll_batch(&self, cx: &mut Context<'_>) -> Poll<Option<Result<RecordBatch, Error>>> {
         let mut running = self.running.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(query) = running.as_mut() else {
             if self.lifecycle.is_stopping() {

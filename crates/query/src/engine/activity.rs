@@ -1,7 +1,7 @@
 //! The queries in progress, for monitors that must not run a query to list them.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use alluvium_types::{LogIndex, UserName};
@@ -9,7 +9,9 @@ use alluvium_types::{LogIndex, UserName};
 use super::QueryEngine;
 use crate::error::Error;
 use crate::exec::registry::{Registration, RunningQuery, shown};
+use crate::exec::statistics::StatementTimer;
 use crate::metrics::{DONE, Timings};
+use crate::parse::statement::Statement;
 use crate::request::CancelToken;
 use crate::stats::QueryStats;
 
@@ -95,5 +97,11 @@ impl QueryEngine {
     #[must_use]
     pub fn timings(&self) -> Timings {
         self.queries.timings()
+    }
+
+    /// Starts timing a client's statement for `system.statements`.
+    #[must_use]
+    pub fn time(&self, sql: &Statement) -> StatementTimer {
+        self.queries.statistics.start(sql, &self.planner.sources.clock)
     }
 }

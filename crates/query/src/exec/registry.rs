@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use datafusion::arrow::array::{ArrayRef, AsArray as _, BooleanArray};
@@ -20,6 +20,7 @@ use alluvium_stdx::Clock;
 use alluvium_types::{LogIndex, Rights, Role, UserName};
 
 use crate::error::Error;
+use crate::exec::statistics::Statistics;
 use crate::metrics::{DONE, LEFT, Seconds, Timings, seconds};
 use crate::request::CancelToken;
 use crate::stats::QueryStats;
@@ -64,6 +65,7 @@ pub(crate) struct RunningQueries {
     /// How long those took that have ended.
     seconds: Seconds,
     timings: Mutex<Timings>,
+    pub(crate) statistics: Arc<Statistics>,
     /// Queries whose work outlasted their stream, each with the time at which that ended.
     abandoned: Mutex<Vec<(u64, RunningQuery, u64)>>,
 }
@@ -87,6 +89,7 @@ impl RunningQueries {
             clock,
             seconds,
             timings: Mutex::default(),
+            statistics: Arc::default(),
             abandoned: Mutex::default(),
         }
     }

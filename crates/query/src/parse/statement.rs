@@ -36,6 +36,7 @@ struct Source {
     /// of node `Send` for each future that holds a statement.
     tree: OnceLock<Box<dyn Any + Send + Sync>>,
     derived: Option<Derived>,
+    normalized: OnceLock<String>,
 }
 
 /// What tokens would tell of a statement that was built as a tree.
@@ -58,8 +59,13 @@ impl Statement {
     }
 
     fn of_tree(text: Arc<str>, tree: Box<dyn Any + Send + Sync>, kind: Derived) -> Self {
-        let source =
-            Source { text, tokens: Vec::new().into(), tree: tree.into(), derived: Some(kind) };
+        let source = Source {
+            text,
+            tokens: Vec::new().into(),
+            tree: tree.into(),
+            derived: Some(kind),
+            normalized: OnceLock::new(),
+        };
         Self { source: Arc::new(source), values: Arc::default() }
     }
 
@@ -73,6 +79,10 @@ impl Statement {
     #[must_use]
     pub fn text(&self) -> &str {
         &self.source.text
+    }
+
+    pub(crate) fn normalized(&self) -> &str {
+        self.source.normalized.get_or_init(|| super::normalized::normalize(self))
     }
 
     pub(crate) fn shared_text(&self) -> Arc<str> {
@@ -186,6 +196,7 @@ impl<T: AsRef<str> + ?Sized> From<&T> for Statement {
             tokens: OnceLock::new(),
             tree: OnceLock::new(),
             derived: None,
+            normalized: OnceLock::new(),
         };
         Self { source: Arc::new(source), values: Arc::default() }
     }

@@ -19,6 +19,7 @@ use futures::{StreamExt, stream};
 use alluvium_types::LogIndex;
 
 use crate::error::Error;
+use crate::exec::statistics;
 use crate::scan::provider::delegate_scan;
 use crate::scope::QueryScope;
 
@@ -53,7 +54,7 @@ enum Rows {
 }
 
 /// A table's position gives its OID, so a new one goes last.
-const TABLES: [Definition; 23] = [
+const TABLES: [Definition; 24] = [
     ("log", log::schema, Rows::Log),
     ("datasets", tables::datasets_schema, Rows::At(tables::datasets)),
     ("files", tables::files_schema, Rows::At(tables::files)),
@@ -77,6 +78,11 @@ const TABLES: [Definition; 23] = [
     ("branches", clones::branches_schema, Rows::Now(clones::branches)),
     ("dropped_tables", clones::dropped_schema, Rows::Now(clones::dropped)),
     ("erasures", erasures::schema, Rows::Now(erasures::rows)),
+    (
+        "statements",
+        statistics::schema,
+        Rows::Now(|scope| statistics::rows(&scope.queries.statistics)),
+    ),
 ];
 
 pub(crate) fn names() -> impl Iterator<Item = &'static str> {

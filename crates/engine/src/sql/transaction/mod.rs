@@ -126,7 +126,8 @@ impl Transaction {
         sql: &Statement,
         options: SqlOptions,
     ) -> Result<QueryStream, Error> {
-        self.sql_over(sql, options, &self.seen()).await
+        let timer = self.executor.tables.query.time(sql);
+        Ok(self.sql_over(sql, options, &self.seen()).await?.timed(timer))
     }
 
     async fn sql_over(
@@ -180,7 +181,8 @@ impl Transaction {
     pub async fn execute_prepared(&mut self, sql: &Statement) -> Result<Executed, Error> {
         self.usage.statements += 1;
         self.activity.start(sql.clone());
-        let done = self.execute_atomically(sql).await;
+        let timer = self.executor.tables.query.time(sql);
+        let done = self.execute_atomically(sql).await.map(|it| it.timed(timer));
         self.activity.start(Statement::default());
         done
     }
