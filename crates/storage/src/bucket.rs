@@ -1,6 +1,6 @@
 //! A named bucket: puts that never replace other bytes, and reads that never mistake an error for absence.
 //!
-//! Must not: list, retry or fall back to another bucket; its callers decide that. Invariant INV-S4: once a
+//! Must not: retry or fall back to another bucket; its callers decide that. Invariant INV-S4: once a
 //! key holds bytes, no call of this file makes it hold other bytes. One whose bytes are damaged loses them first. What other
 //! programs read is apart, in `outside`.
 
@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures::TryStreamExt as _;
 use object_store::memory::InMemory;
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
@@ -295,6 +296,18 @@ impl Bucket {
         let part = self.store.get_ranges(key, std::slice::from_ref(&range)).await;
         let mut parts = part.map_err(|source| self.failed(Operation::Get, key, source))?;
         Ok(parts.pop().expect("one range was requested"))
+    }
+
+    /// Lists the objects below a prefix.
+    ///
+    /// # Errors
+    /// `Store` when the store failed.
+    pub async fn list_below(&self, prefix: &Path) -> Result<Vec<ObjectMeta>> {
+        self.store
+            .list(Some(prefix))
+            .try_collect()
+            .await
+            .map_err(|source| self.failed(Operation::List, prefix, source))
     }
 
     /// Asks whether an object is there; `None` only when the store says it is not.

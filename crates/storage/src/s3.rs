@@ -68,13 +68,30 @@ pub fn open_with_keys(
     if let Some(path) = key_file {
         builder = builder.with_credentials(Arc::new(KeyFile::new(path)));
     }
-    let client = builder.build().map_err(|error| refused(settings.explain(&error)))?;
+    let client = builder.clone().build().map_err(|error| refused(settings.explain(&error)))?;
     let single_delete = SingleDelete::new(&settings, &client).map(Arc::new);
-    let at = |prefix| Arc::new(S3Store::new(client.clone(), prefix, single_delete.clone()));
+    let at = |prefix| {
+        Arc::new(S3Store::new((client.clone(), builder.clone()), prefix, single_delete.clone()))
+    };
     if literal == encoded {
         return Ok(at(literal));
     }
     Ok(Arc::new(PrefixResolver::new(at(literal), at(encoded))))
+}
+
+/// Returns whether to repeat a request that failed. Without a response, that is so only if the store
+/// `has_responded` before, because otherwise its address is probably wrong.
+#[must_use]
+#[expect(clippy::wildcard_enum_match_arm, reason = "the other errors are not the store's")]
+pub fn should_retry(error: &Error, has_responded: bool) -> bool {
+    match error {
+        Error::Store { source, .. } => match status::status_of(source) {
+            Some(code) => code == 409 || status::is_retryable(code),
+            None => has_responded && error.is_transient(),
+        },
+        Error::Silent { .. } | Error::Length { .. } => has_responded,
+        _ => false,
+    }
 }
 
 /// The parts of `s3://BUCKET[/PREFIX]`.

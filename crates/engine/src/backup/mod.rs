@@ -23,6 +23,7 @@ mod repository;
 mod restore;
 mod staging;
 mod state;
+mod transfer;
 mod verify;
 
 /// A complete backup.

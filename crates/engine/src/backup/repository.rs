@@ -12,6 +12,7 @@ use alluvium_storage::{Bucket, BucketKind, DurableLocal};
 use alluvium_types::{BucketPlace, ErrorKind};
 use bytes::Bytes;
 use futures::TryStreamExt as _;
+use object_store::ObjectMeta;
 use object_store::path::Path as Key;
 use serde::Deserialize;
 
@@ -29,6 +30,7 @@ const BUCKET_NAME: &str = "backup";
 #[derive(Debug)]
 pub(super) struct Repository {
     bucket: Bucket,
+    link: Link,
     pub(super) url: String,
 }
 
@@ -48,7 +50,7 @@ impl Repository {
             }
             None => machine.shared_bucket(BUCKET_NAME, place)?,
         };
-        Ok(Self { bucket, url })
+        Ok(Self { bucket, link: Link::to(&place.url), url })
     }
 
     /// Creates the directory of a location, if it has one.
@@ -62,27 +64,31 @@ impl Repository {
     /// Opens an initialized location to write to it. An unmounted directory is unavailable.
     pub(super) fn open_to_write(config: &Config, place: &BucketPlace) -> Result<Self, Error> {
         let bucket = config.machine.shared_bucket(BUCKET_NAME, place)?;
-        Ok(Self { bucket, url: place.url.clone() })
+        Ok(Self { bucket, link: Link::to(&place.url), url: place.url.clone() })
+    }
+
+    pub(super) async fn list(&self, directory: &str) -> Result<Vec<ObjectMeta>, Error> {
+        let prefix = Key::from(directory);
+        let cause = match self.link.send(|| self.bucket.list_below(&prefix)).await {
+            Ok(listed) => return Ok(listed),
+            Err(error) => error_chain(&error),
+        };
+        // Unlike the listing's error, that of a read is classified.
+        self.bucket
+            .get(&Key::from(format!("{directory}/none")))
+            .await
+            .map_err(|it| unusable(&self.url, it))?;
+        let message = format!("could not list backup location {}: {cause}", self.url);
+        Err(fault_with_hint(
+            ErrorKind::Unavailable,
+            message,
+            "check that the bucket exists and may be listed",
+        ))
     }
 
     /// Returns the names of all manifests, oldest first.
     pub(super) async fn names(&self) -> Result<Vec<ManifestName>, Error> {
-        let store = self.bucket.store();
-        let listed = store.list(Some(&Key::from(MANIFESTS))).try_collect::<Vec<_>>().await;
-        let listed = match listed {
-            Ok(listed) => listed,
-            Err(error) => {
-                // Unlike the listing's error, that of a read is classified and has no credentials.
-                self.read(&Key::from(format!("{MANIFESTS}/none"))).await?;
-                let cause = if matches!(error, object_store::Error::Generic { .. }) {
-                    "check that the bucket exists and may be listed"
-                } else {
-                    "check the permissions"
-                };
-                let message = format!("could not list backup location {}", self.url);
-                return Err(fault_with_hint(ErrorKind::Unavailable, message, cause));
-            }
-        };
+        let listed = self.list(MANIFESTS).await?;
         let mut names: Vec<_> =
             listed.iter().filter_map(|it| ManifestName::parse(&it.location)).collect();
         names.sort();
@@ -104,7 +110,7 @@ impl Repository {
             format: u32,
         }
         let key = name.key();
-        let bytes = self.read_checked(&key, &name.blake3, "a manifest").await?;
+        let bytes = self.read_checked(&key, (&name.blake3, 0), "a manifest").await?;
         let invalid = |_| self.corrupt(&key, "a manifest", "is not valid");
         let Version { format } = serde_json::from_slice(&bytes).map_err(invalid)?;
         if FORMAT_VERSION < format {
@@ -138,45 +144,57 @@ impl Repository {
         let key =
             ManifestName { index: manifest.summary().index, time_ms: manifest.time_ms, blake3 }
                 .key();
-        self.bucket.put_new(&key, bytes.into()).await.map_err(|it| unusable(&self.url, it))?;
+        self.link
+            .send(|| self.bucket.put_new(&key, bytes.clone().into()))
+            .await
+            .map_err(|it| unusable(&self.url, it))?;
         Ok(length)
     }
 
     /// Returns whether an object exists with the right length.
     pub(super) async fn has(&self, object: &Object) -> Result<bool, Error> {
-        let found = self.bucket.head(&object.key()).await.map_err(|it| unusable(&self.url, it))?;
+        let key = object.key();
+        let found = self
+            .link
+            .send(|| self.bucket.head(&key))
+            .await
+            .map_err(|it| unusable(&self.url, it))?;
         Ok(found.is_some_and(|found| found.size == object.bytes))
     }
 
     /// Writes an object. One with other bytes, such as a truncated one, is replaced.
     pub(super) async fn put(&self, object: &Object, bytes: Bytes) -> Result<(), Error> {
         let key = object.key();
-        let put = async {
+        let put = || async {
             match self.bucket.put_new(&key, bytes.clone()).await {
                 Err(alluvium_storage::Error::Conflict { .. }) => self.bucket.delete(&key).await?,
                 put => return put,
             }
-            self.bucket.put_new(&key, bytes).await
+            self.bucket.put_new(&key, bytes.clone()).await
         };
-        Box::pin(put).await.map(drop).map_err(|it| unusable(&self.url, it))
+        self.link.send(put).await.map(drop).map_err(|it| unusable(&self.url, it))
     }
 
     /// Reads an object; `what` describes it for errors.
     pub(super) async fn get(&self, object: &Object, what: &str) -> Result<Bytes, Error> {
-        self.read_checked(&object.key(), &object.blake3, what).await
+        self.read_checked(&object.key(), (&object.blake3, object.bytes), what).await
     }
 
-    async fn read_checked(&self, key: &Key, blake3: &str, what: &str) -> Result<Bytes, Error> {
-        let bytes = self.read(key).await?.ok_or_else(|| self.corrupt(key, what, "is missing"))?;
+    async fn read_checked(
+        &self,
+        key: &Key,
+        (blake3, length): (&str, u64),
+        what: &str,
+    ) -> Result<Bytes, Error> {
+        let read = self.link.read(&self.bucket, key, length).await;
+        let bytes = read
+            .map_err(|it| unusable(&self.url, it))?
+            .ok_or_else(|| self.corrupt(key, what, "is missing"))?;
         let hashed = bytes.clone();
         match blocking(move || Object::of(&hashed)).await.blake3 == blake3 {
             true => Ok(bytes),
             false => Err(self.corrupt(key, what, "is corrupt")),
         }
-    }
-
-    async fn read(&self, key: &Key) -> Result<Option<Bytes>, Error> {
-        self.bucket.get(key).await.map_err(|it| unusable(&self.url, it))
     }
 
     pub(super) fn corrupt(&self, key: &Key, what: &str, problem: &str) -> Error {

@@ -17,7 +17,7 @@ use object_store::{
     PutMultipartOptions, PutOptions, PutResult, Result, UploadPart,
 };
 
-use super::status::is_outage;
+use super::status::{is_outage, lacks_checksum};
 use crate::layout::trial_key;
 use crate::limits::{PART_BYTES, PARTS_IN_FLIGHT_MAX};
 
@@ -89,7 +89,9 @@ pub(super) async fn is_supported(store: &dyn ObjectStore) -> Result<bool> {
         Ok(()) | Err(Error::NotFound { .. }) => {}
         Err(error) => return Err(error),
     }
-    probed.or_else(|error| if is_outage(&error) { Err(error) } else { Ok(false) })
+    probed.or_else(
+        |error| if is_outage(&error) || lacks_checksum(&error) { Err(error) } else { Ok(false) },
+    )
 }
 
 async fn probe(store: &dyn ObjectStore, key: &Path) -> Result<bool> {

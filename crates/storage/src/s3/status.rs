@@ -28,6 +28,12 @@ pub(super) fn is_outage(error: &object_store::Error) -> bool {
         })
 }
 
+/// Returns whether an upload was refused for lack of a checksum, as in a bucket with Object Lock.
+pub(super) fn lacks_checksum(error: &object_store::Error) -> bool {
+    status_of(error) == Some(400)
+        && causes(error).any(|it| it.to_string().to_ascii_lowercase().contains("content-md5"))
+}
+
 /// Returns whether a request that got this status may succeed when it is repeated.
 pub(super) fn is_retryable(status: u16) -> bool {
     matches!(status, 408 | 429 | 500 | 502..=599)

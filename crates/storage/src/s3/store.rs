@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use futures::stream::{self, BoxStream, StreamExt as _};
-use object_store::aws::AmazonS3;
+use object_store::aws::{AmazonS3, AmazonS3Builder, Checksum};
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
 use object_store::{
@@ -18,30 +18,55 @@ use tokio::sync::OnceCell;
 
 use super::delete::SingleDelete;
 use super::multipart;
-use super::status::is_outage;
+use super::status::{is_outage, lacks_checksum};
 use crate::limits::{DELETE_BATCH_KEYS_MAX, SINGLE_PUT_BYTES_MAX};
 
 /// See the module. Clones share what they have found out about the store.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub(super) struct S3Store {
     /// The client of `object_store`, which prepends `prefix` to each key.
     inner: Arc<dyn ObjectStore>,
     prefix: Path,
+    builder: Arc<AmazonS3Builder>,
+    /// The client for uploads once the store has demanded checksums, which other stores reject.
+    with_checksums: Arc<OnceCell<Arc<dyn ObjectStore>>>,
     single_delete: Option<Arc<SingleDelete>>,
     supports_multipart: Arc<OnceCell<bool>>,
 }
 
 impl S3Store {
     pub(super) fn new(
-        client: AmazonS3,
+        (client, builder): (AmazonS3, AmazonS3Builder),
         prefix: Path,
         single_delete: Option<Arc<SingleDelete>>,
     ) -> Self {
-        let inner: Arc<dyn ObjectStore> = match prefix.is_root() {
-            true => Arc::new(client),
-            false => Arc::new(PrefixStore::new(client, prefix.clone())),
-        };
-        Self { inner, prefix, single_delete, supports_multipart: Arc::default() }
+        Self {
+            inner: under(client, &prefix),
+            builder: Arc::new(builder),
+            with_checksums: Arc::default(),
+            prefix,
+            single_delete,
+            supports_multipart: Arc::default(),
+        }
+    }
+
+    fn uploader(&self) -> &dyn ObjectStore {
+        self.with_checksums.get().unwrap_or(&self.inner).as_ref()
+    }
+
+    async fn upload(
+        &self,
+        location: &Path,
+        payload: PutPayload,
+        options: PutOptions,
+    ) -> Result<PutResult> {
+        let in_parts = SINGLE_PUT_BYTES_MAX < payload.content_length()
+            && !matches!(options.mode, PutMode::Update(_))
+            && self.supports_multipart().await?;
+        match in_parts {
+            true => multipart::upload(self, location, payload.into(), options).await,
+            false => self.uploader().put_opts(location, payload, options).await,
+        }
     }
 
     async fn supports_multipart(&self) -> Result<bool> {
@@ -75,6 +100,20 @@ impl S3Store {
     }
 }
 
+fn under(client: AmazonS3, prefix: &Path) -> Arc<dyn ObjectStore> {
+    match prefix.is_root() {
+        true => Arc::new(client),
+        false => Arc::new(PrefixStore::new(client, prefix.clone())),
+    }
+}
+
+/// The builder holds the keys.
+impl fmt::Debug for S3Store {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
 impl fmt::Display for S3Store {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(&self.inner, f)
@@ -89,13 +128,15 @@ impl ObjectStore for S3Store {
         payload: PutPayload,
         options: PutOptions,
     ) -> Result<PutResult> {
-        let in_parts = SINGLE_PUT_BYTES_MAX < payload.content_length()
-            && !matches!(options.mode, PutMode::Update(_))
-            && self.supports_multipart().await?;
-        match in_parts {
-            true => multipart::upload(self, location, payload.into(), options).await,
-            false => self.inner.put_opts(location, payload, options).await,
+        match self.upload(location, payload.clone(), options.clone()).await {
+            Err(error) if lacks_checksum(&error) => {}
+            result => return result,
         }
+        let builder = self.builder.as_ref().clone().with_checksum_algorithm(Checksum::SHA256);
+        self.with_checksums
+            .get_or_try_init(|| async { builder.build().map(|it| under(it, &self.prefix)) })
+            .await?;
+        self.upload(location, payload, options).await
     }
 
     async fn put_multipart_opts(
@@ -103,7 +144,7 @@ impl ObjectStore for S3Store {
         location: &Path,
         options: PutMultipartOptions,
     ) -> Result<Box<dyn MultipartUpload>> {
-        self.inner.put_multipart_opts(location, options).await
+        self.uploader().put_multipart_opts(location, options).await
     }
 
     async fn get_opts(&self, location: &Path, options: GetOptions) -> Result<GetResult> {
