@@ -405,7 +405,7 @@ fn parse_limit(text: &str) -> Result<usize, Failure> {
 pub(crate) fn parse_duration(text: &str) -> Result<Duration, Failure> {
     let bad = || {
         Failure::usage(format!("invalid duration {text:?}"))
-            .with_hint("use a positive integer with ms, s, m or h")
+            .with_hint("use a positive integer with ms, s, m, h or d")
     };
     let (digits, unit) = split_unit(text);
     let milliseconds: u64 = match unit {
@@ -413,6 +413,7 @@ pub(crate) fn parse_duration(text: &str) -> Result<Duration, Failure> {
         "" | "s" => 1_000,
         "m" => 60_000,
         "h" => 3_600_000,
+        "d" => 86_400_000,
         _ => return Err(bad()),
     };
     let number: u64 = digits.parse().map_err(|_not_one| bad())?;

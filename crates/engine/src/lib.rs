@@ -146,6 +146,7 @@ pub use {
     alluvium_rows::cast::{ArrayLiteral, Zone, cast, parse_interval, plain_decimal, with_zone},
     alluvium_rows::formatted::canonical_text,
     alluvium_rows::{cast::decode_hex, formatted::format_of as text_format},
+    alluvium_state_machine::record::Properties,
     alluvium_storage::patience::with_deadline,
     alluvium_storage::s3::open as open_s3,
     alluvium_storage::{Copies, Failure as BucketFailure, Health as BucketHealth},

@@ -2,7 +2,7 @@
 //!
 //! It must not guess. Invariant: what is converted and converted back is the same.
 
-use alluvium_engine::{AccessRequest, Caller, NewSecret, SearchFault};
+use alluvium_engine::{AccessRequest, Caller, NewSecret, Properties, SearchFault};
 pub use alluvium_messages::{
     Error, change_to, changes_from, field_to, fields_from, options_from, type_to,
 };
@@ -114,6 +114,38 @@ pub fn access_to(change: AccessRequest) -> v1::change_access_request::Change {
         AccessRequest::Grant { user, on, role: held } => {
             Change::SetGrant(v1::SetGrant { user, on, role: role(held) })
         }
+    }
+}
+
+/// Reads the properties of a table.
+#[must_use]
+pub fn properties_from(message: v1::TableProperties) -> Properties {
+    let [comments, defaults, declared_types] =
+        [message.column_comments, message.defaults, message.declared_types]
+            .map(|texts| texts.into_iter().map(|it| (it.column, it.text)).collect());
+    Properties {
+        comment: message.comment,
+        comments,
+        defaults,
+        is_key_enforced: message.key_enforced,
+        declared_types,
+    }
+}
+
+/// Makes the message for the properties of a table.
+#[must_use]
+pub fn properties_to(properties: Properties) -> v1::TableProperties {
+    let Properties { comment, comments, defaults, is_key_enforced, declared_types } = properties;
+    let [column_comments, defaults, declared_types] =
+        [comments, defaults, declared_types].map(|texts| {
+            texts.into_iter().map(|(column, text)| v1::ColumnText { column, text }).collect()
+        });
+    v1::TableProperties {
+        comment,
+        key_enforced: is_key_enforced,
+        column_comments,
+        defaults,
+        declared_types,
     }
 }
 

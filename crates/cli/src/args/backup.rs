@@ -37,6 +37,7 @@ pub(crate) enum Backup {
     #[command(verbatim_doc_comment, after_help = examples!(
         "alluvium backup restore /mnt/backups --data-dir restored",
         "alluvium backup restore /mnt/backups --data-dir restored --to 2026-03-01T14:04:00Z",
+        "alluvium backup restore /mnt/backups --table orders --as orders_old",
     ))]
     Restore {
         #[command(flatten)]
@@ -44,6 +45,27 @@ pub(crate) enum Backup {
         /// A log index, or a timestamp, in UTC unless it has an offset [default: the newest backup]
         #[arg(long, value_name = "INDEX|TIME")]
         to: Option<String>,
+        /// Restore only this table, into the existing cluster of --connect or --data-dir.
+        /// Prints table, rows, backup_index and index
+        #[arg(long, value_name = "NAME", verbatim_doc_comment)]
+        table: Option<String>,
+        /// Name of the restored table, which must not exist [default: its name in the backup]
+        #[arg(long = "as", value_name = "NAME", requires = "table")]
+        new_name: Option<String>,
+    },
+    /// Delete old backups, and the data that only they need; needs no server
+    ///
+    /// Prints kept, deleted and freed_bytes.
+    #[command(verbatim_doc_comment, after_help = examples!("alluvium backup prune /mnt/backups --keep 14d"))]
+    Prune {
+        #[command(flatten)]
+        location: Location,
+        /// How many backups to keep, or how far back from the newest a restore must reach
+        #[arg(long, value_name = "COUNT|TIME")]
+        keep: String,
+        /// Only print what would be deleted
+        #[arg(long)]
+        dry_run: bool,
     },
 }
 

@@ -65,6 +65,9 @@ pub(crate) struct Serve {
     /// Interval between scheduled backups [default: 1h]
     #[arg(long, value_name = "TIME", requires = "backup_to", help_heading = STORAGE)]
     pub(crate) backup_every: Option<String>,
+    /// Prune after each scheduled backup, as `backup prune --keep` does [default: keep all]
+    #[arg(long, value_name = "COUNT|TIME", requires = "backup_to", help_heading = STORAGE)]
+    pub(crate) backup_keep: Option<String>,
     /// How long a table that is dropped through this node can be undropped; 0 deletes its data
     /// at once [default: 24h]
     #[arg(long, value_name = "TIME", help_heading = STORAGE, verbatim_doc_comment)]

@@ -1,9 +1,9 @@
-//! `alluvium backup`. Only `create` needs a node.
+//! `alluvium backup`.
 
 use std::path::Path;
 use std::time::Duration;
 
-use alluvium_engine::backup::{self, RestorePoint};
+use alluvium_engine::backup::{self, RestorePoint, Retention};
 use alluvium_proto::v1;
 use alluvium_proto::v1::lake_client::LakeClient;
 use alluvium_server::Calls;
@@ -29,8 +29,16 @@ pub(super) async fn run(command: Backup, settings: &Settings) -> Result<(), Fail
         Backup::Create(location) => Box::pin(create(place_of(location)?, settings)).await,
         Backup::List(location) => Box::pin(list(&place_of(location)?, settings)).await,
         Backup::Verify(location) => verify(&place_of(location)?, settings).await,
-        Backup::Restore { location, to } => {
+        Backup::Prune { location, keep, dry_run } => {
+            prune(&place_of(location)?, retention(&keep)?, dry_run, settings).await
+        }
+        Backup::Restore { location, to, table, new_name } => {
             let to = to.as_deref().map_or(Ok(RestorePoint::Newest), restore_point)?;
+            if let Some(table) = &table {
+                let (place, names) =
+                    (place_of(location)?, (table.as_str(), new_name.as_deref().unwrap_or(table)));
+                return Box::pin(super::restore_table::run(&place, to, names, settings)).await;
+            }
             restore(&place_of(location)?, to, settings).await
         }
     };
@@ -38,12 +46,39 @@ pub(super) async fn run(command: Backup, settings: &Settings) -> Result<(), Fail
     done.map_err(Failure::of_read)
 }
 
-/// Returns the location and the interval of a server's backups.
-pub(super) fn schedule_of(serve: &Serve) -> Result<Option<(BucketPlace, Duration)>, Failure> {
+/// Returns the location, the interval and the retention of a server's backups.
+pub(super) fn schedule_of(
+    serve: &Serve,
+) -> Result<Option<(BucketPlace, Duration, Option<Retention>)>, Failure> {
     let Some(url) = serve.backup_to.clone() else { return Ok(None) };
     let every = parse_duration(serve.backup_every.as_deref().unwrap_or("1h"))?;
     let place = place_of(Location { url, ..Location::default() })?;
-    Ok(Some((place, every)))
+    Ok(Some((place, every, serve.backup_keep.as_deref().map(retention).transpose()?)))
+}
+
+fn retention(text: &str) -> Result<Retention, Failure> {
+    let count = text.trim().parse().map(Retention::Count);
+    count.or_else(|_| parse_duration(text).map(Retention::Period)).map_err(|_invalid| {
+        Failure::usage(format!("invalid retention {text:?}"))
+            .with_hint("use a number of backups, at least 1, or a time such as 14d")
+    })
+}
+
+async fn prune(
+    place: &BucketPlace,
+    keep: Retention,
+    is_dry_run: bool,
+    settings: &Settings,
+) -> Result<(), Failure> {
+    let pruned = backup::prune(place, keep, is_dry_run).await?;
+    print_record(
+        settings.output,
+        &vec![
+            ("kept", json!(pruned.kept)),
+            ("deleted", json!(pruned.deleted)),
+            ("freed_bytes", json!(pruned.freed_bytes)),
+        ],
+    )
 }
 
 fn place_of(location: Location) -> Result<BucketPlace, Failure> {

@@ -19,6 +19,7 @@ mod maintain;
 mod observe;
 mod preview;
 mod profile;
+mod restore_table;
 mod rows;
 mod search;
 mod serve;

@@ -115,6 +115,7 @@ impl Write<'_> {
                         target: Some(v1::LoadTarget { caller, name, mode: mode.number(), source }),
                         columns: new.columns,
                         key_columns: new.key_columns,
+                        restored: None,
                     }
                 };
                 let mut tables = vec![(load(table, caller, mode), stream::iter(batches).boxed())];
@@ -383,6 +384,7 @@ mod tests {
             listen: None,
             output: Format::Json,
             formulas: alluvium_rows::text::Formulas::Keep,
+            memory: None,
             query_memory: None,
             pinned_memory: None,
             answer_cache: None,

@@ -63,8 +63,8 @@ pub(super) async fn run(arguments: &Serve, settings: &Settings) -> Result<(), Fa
             node.serves_clients_at(url);
         }
         drop_grace.into_iter().for_each(|grace| node.set_drop_grace(grace));
-        if let Some((place, every)) = backups.clone() {
-            node.schedule_backups(place, every)?;
+        if let Some((place, every, keep)) = backups.clone() {
+            node.schedule_backups_keeping(place, every, keep)?;
         }
         let mut setting = Box::pin(set_dialect(node.clone(), &mut dialect).fuse());
         // A node without a leader serves meanwhile, but is not ready.

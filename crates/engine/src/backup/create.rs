@@ -3,6 +3,7 @@
 //! The manifest is written last, so an interrupted backup does not exist. The next one skips the
 //! objects that it left.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::Read as _;
 use std::ops::RangeInclusive;
@@ -24,6 +25,7 @@ use super::repository::Repository;
 use super::state::{Scratch, scratch_error};
 use super::{Created, fault, fault_with_hint};
 use crate::api::Caller;
+use crate::backup::manifest::CONTENT;
 use crate::context::Context;
 use crate::error::{Error, error_chain};
 use crate::files::copies::{PeerFile, read_file};
@@ -54,7 +56,7 @@ impl BackupWriter {
     pub(crate) async fn create(&self, place: &BucketPlace) -> Result<Created, Error> {
         self.proposer.who.check_role(Role::Admin)?;
         Repository::initialize(&self.cx.config, place).await?;
-        let repository = Repository::open_to_write(&self.cx.config, place)?;
+        let repository = Repository::open_to_write(self.cx.config.machine.as_ref(), place)?;
         self.cx.unless_stopping(Box::pin(self.write(&repository, place))).await
     }
 
@@ -153,7 +155,7 @@ impl BackupWriter {
             snapshot,
             log,
         };
-        copied_bytes += repository.put_manifest(&manifest).await?;
+        copied_bytes += complete(repository, &manifest, &files).await?;
         tracing::info!(location = repository.url, index, copied_bytes, "backup complete");
         Ok(Created { backup: manifest.summary(), copied_bytes, notices })
     }
@@ -255,6 +257,24 @@ impl Upload<'_> {
             chunks.push(self.chunk(bytes.into()).await?);
         }
     }
+}
+
+/// Writes the manifest and returns its size. A prune that did not see it may have deleted an object
+/// that this backup had found in place; the backup is withdrawn then.
+async fn complete(
+    repository: &Repository,
+    manifest: &Manifest,
+    files: &[DataFile],
+) -> Result<u64, Error> {
+    let (key, bytes) = repository.put_manifest(manifest).await?;
+    let stored: BTreeSet<_> =
+        repository.list(CONTENT).await?.into_iter().map(|it| it.location).collect();
+    if manifest.objects(files).iter().all(|it| stored.contains(&it.key())) {
+        return Ok(bytes);
+    }
+    repository.delete(&key).await?;
+    let message = format!("objects at {} were deleted during the backup", repository.url);
+    Err(fault_with_hint(ErrorKind::Conflict, message, "run the backup again"))
 }
 
 fn foreign(repository: &Repository, owner: &str) -> Error {

@@ -9,12 +9,13 @@ use alluvium_state_machine::{BatchEntry, EntryContent, MetaStore as _, apply_bat
 use alluvium_types::codec::CLONE_FORMAT;
 use alluvium_types::{
     BlobChange, BucketChange, Command, ConnectorChange, DatasetKey, Envelope, Keep, KeepChange,
-    LogIndex, Outcome, Progress, Step, Swept, Transaction,
+    LogIndex, Maintenance, Outcome, Progress, Step, Swept, Transaction,
 };
 use bytes::Bytes;
 
 use crate::api::DEFAULT_BUCKET;
 use crate::error::Error;
+use crate::job_runner::Job;
 use crate::store::bucket_registry::is_added;
 
 /// Returns a notice for each change. The local bucket must have every data file.
@@ -24,6 +25,22 @@ pub(super) fn detach(store: &RocksStore) -> Result<Vec<String>, Error> {
     remove_buckets(store, &mut notices)?;
     pause_connectors(store, &mut notices)?;
     Ok(notices)
+}
+
+/// Pauses the jobs that would read or write the files of tables that were not restored.
+pub(super) fn pause_jobs(store: &RocksStore) -> Result<(), Error> {
+    for job in
+        [Job::Seal, Job::Compact, Job::Expire, Job::Scrub, Job::Lance, Job::Index, Job::Autotune]
+    {
+        let command = Command::Maintenance(Maintenance::PauseJob {
+            job: job.name().to_owned(),
+            is_paused: true,
+        });
+        if command.format() <= catalog::format(store)? {
+            apply(store, command)?;
+        }
+    }
+    Ok(())
 }
 
 fn move_tables(store: &RocksStore, notices: &mut Vec<String>) -> Result<(), Error> {

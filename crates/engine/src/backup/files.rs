@@ -1,6 +1,7 @@
 //! The data files of a state, and copying them within a memory bound.
 
 use alluvium_materialize::file_key;
+use alluvium_state_machine::record::DatasetRecord;
 use alluvium_state_machine::{View, catalog};
 use alluvium_stdx::memory::scaled;
 use alluvium_types::{DatasetKey, FileDigest, LogIndex};
@@ -41,8 +42,15 @@ impl DataFile {
 }
 
 pub(super) fn data_files(view: &dyn View) -> Result<Vec<DataFile>, Error> {
+    files_of(view, catalog::stored(view)?)
+}
+
+pub(super) fn files_of(
+    view: &dyn View,
+    tables: Vec<DatasetRecord>,
+) -> Result<Vec<DataFile>, Error> {
     let mut files = Vec::new();
-    for table in catalog::stored(view)? {
+    for table in tables {
         for record in catalog::files(view, table.dataset, LogIndex::MAX)? {
             files.extend(record.attested().map(|attested| DataFile {
                 dataset: table.dataset,

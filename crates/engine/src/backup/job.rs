@@ -8,6 +8,8 @@ use alluvium_types::BucketPlace;
 
 use super::create::BackupWriter;
 use super::repository::Repository;
+use super::{Retention, Schedule};
+use crate::backup::prune::Pruner;
 use crate::config::Config;
 use crate::error::Error;
 use crate::job_runner::{Job, JobRunner, Periodic};
@@ -20,6 +22,10 @@ pub(crate) struct BackupJob {
     runner: JobRunner,
     place: BucketPlace,
     every: Duration,
+    keep: Option<Retention>,
+    pruner: Pruner,
+    /// Whether the backups were pruned since the last one was created.
+    is_pruned: bool,
     /// A directory is created only once: if it is missing later, its disk may be unmounted.
     is_initialized: bool,
     /// The time until the next backup, if the last run found it out.
@@ -27,8 +33,25 @@ pub(crate) struct BackupJob {
 }
 
 impl BackupJob {
-    pub(crate) fn new(runner: JobRunner, place: BucketPlace, every: Duration) -> Self {
-        Self { runner, place, every, is_initialized: false, due_in: None }
+    pub(crate) fn new(runner: JobRunner, Schedule { place, every, keep }: Schedule) -> Self {
+        Self {
+            runner,
+            keep,
+            pruner: Pruner::default(),
+            is_pruned: false,
+            place,
+            every,
+            is_initialized: false,
+            due_in: None,
+        }
+    }
+
+    async fn prune(&mut self, writer: &BackupWriter, repository: &Repository) -> Result<(), Error> {
+        if let Some(keep) = self.keep.filter(|_| !self.is_pruned) {
+            self.pruner.run(repository, keep, &writer.cx.dir.spill(), false).await?;
+        }
+        self.is_pruned = true;
+        Ok(())
     }
 
     async fn run_once(&mut self, writer: &BackupWriter) -> Result<(), Error> {
@@ -37,11 +60,12 @@ impl BackupJob {
             Repository::initialize(&writer.cx.config, &self.place).await?;
             self.is_initialized = true;
         }
-        let repository = Repository::open_to_write(&writer.cx.config, &self.place)?;
+        let repository = Repository::open_to_write(writer.cx.config.machine.as_ref(), &self.place)?;
         let newest_ms = writer.newest(&repository).await?.map(|it| it.time_ms);
         let begun_ms = clock.wall_ms();
         let age = newest_ms.map(|it| Duration::from_millis(begun_ms.saturating_sub(it)));
         if let Some(age) = age.filter(|age| *age < self.every) {
+            self.prune(writer, &repository).await?;
             self.due_in = Some(self.every.saturating_sub(age));
             return Ok(());
         }
@@ -49,6 +73,8 @@ impl BackupJob {
         let progress = format!("index {} is backed up to {url}", created.backup.index);
         let progress = [progress].into_iter().chain(created.notices).collect::<Vec<_>>();
         self.runner.note_progress(Job::Backup, progress.join("; "));
+        self.is_pruned = false;
+        self.prune(writer, &repository).await?;
         let took = Duration::from_millis(clock.wall_ms().saturating_sub(begun_ms));
         self.due_in = Some(self.every.saturating_sub(took));
         Ok(())

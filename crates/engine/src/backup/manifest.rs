@@ -9,10 +9,11 @@ use object_store::path::Path;
 use serde::{Deserialize, Serialize};
 
 use super::Backup;
+use crate::backup::files::DataFile;
 
 pub(super) const FORMAT_VERSION: u32 = 1;
 pub(super) const MANIFESTS: &str = "manifests";
-const CONTENT: &str = "content";
+pub(super) const CONTENT: &str = "content";
 
 /// The object that completes a backup. The data files are listed by the snapshot itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -70,6 +71,12 @@ impl Manifest {
             files: self.files,
             bytes: self.bytes,
         }
+    }
+
+    /// Returns the objects that it needs, given the data files of its snapshot.
+    pub(super) fn objects(&self, files: &[DataFile]) -> Vec<Object> {
+        let chunks = self.snapshot.iter().chain(self.log.iter().flat_map(|it| &it.chunks));
+        chunks.cloned().chain(files.iter().map(DataFile::object)).collect()
     }
 }
 

@@ -12,6 +12,7 @@ use futures::future::BoxFuture;
 use crate::config::Config;
 use crate::error::{BackupFault, Error};
 use crate::runtime::machine::RealMachine;
+use alluvium_state_machine::record::Properties;
 use repository::Repository;
 
 pub(crate) mod create;
@@ -19,12 +20,27 @@ mod detach;
 mod files;
 pub(crate) mod job;
 pub(crate) mod manifest;
+mod prune;
 mod repository;
 mod restore;
 mod staging;
 mod state;
 mod transfer;
 mod verify;
+
+pub use prune::{Pruned, Retention};
+
+/// When and where the leader creates backups.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Schedule {
+    /// The location.
+    pub place: BucketPlace,
+    /// The interval.
+    pub every: Duration,
+    /// `None` keeps all backups.
+    pub keep: Option<Retention>,
+}
 
 /// A complete backup.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -148,7 +164,40 @@ pub fn restore<'a>(
     place: &'a BucketPlace,
     to: RestorePoint,
 ) -> BoxFuture<'a, Result<Restored, Error>> {
-    restore::run(config, place, to).boxed()
+    async move { Ok(restore::run(config, place, to, None).await?.0) }.boxed()
+}
+
+/// As [`restore`], for reading one table only: others may lack their files. Also returns the
+/// table's properties.
+///
+/// # Errors
+/// As [`restore`], or if the table did not exist at that point.
+#[must_use]
+pub fn extract_table<'a>(
+    config: &'a Config,
+    place: &'a BucketPlace,
+    to: RestorePoint,
+    table: &'a str,
+) -> BoxFuture<'a, Result<(Restored, Properties), Error>> {
+    restore::run(config, place, to, Some(table)).boxed()
+}
+
+/// Deletes old backups, and the objects that only they need.
+///
+/// # Errors
+/// If the location is unusable, or a backup to keep is corrupt. Nothing is deleted in that case.
+#[must_use]
+pub fn prune(
+    place: &BucketPlace,
+    keep: Retention,
+    is_dry_run: bool,
+) -> BoxFuture<'_, Result<Pruned, Error>> {
+    Box::pin(async move {
+        let machine = RealMachine::default();
+        Repository::open(&machine, place)?.some_names().await?;
+        let repository = Repository::open_to_write(&machine, place)?;
+        prune::Pruner::default().run(&repository, keep, &std::env::temp_dir(), is_dry_run).await
+    })
 }
 
 /// Checks the form of a location, without contacting it.

@@ -11,13 +11,14 @@ use alluvium_storage::place::directory;
 use alluvium_storage::{Bucket, BucketKind, DurableLocal};
 use alluvium_types::{BucketPlace, ErrorKind};
 use bytes::Bytes;
-use futures::TryStreamExt as _;
+
 use object_store::ObjectMeta;
 use object_store::path::Path as Key;
 use serde::Deserialize;
 
 use super::manifest::{FORMAT_VERSION, MANIFESTS, Manifest, ManifestName, Object};
 use super::{check_place, fault, fault_with_hint};
+use crate::backup::transfer::Link;
 use crate::config::Config;
 use crate::error::{Error, PlaceFault, error_chain};
 use crate::runtime::blocking::blocking;
@@ -62,8 +63,8 @@ impl Repository {
     }
 
     /// Opens an initialized location to write to it. An unmounted directory is unavailable.
-    pub(super) fn open_to_write(config: &Config, place: &BucketPlace) -> Result<Self, Error> {
-        let bucket = config.machine.shared_bucket(BUCKET_NAME, place)?;
+    pub(super) fn open_to_write(machine: &dyn Machine, place: &BucketPlace) -> Result<Self, Error> {
+        let bucket = machine.shared_bucket(BUCKET_NAME, place)?;
         Ok(Self { bucket, link: Link::to(&place.url), url: place.url.clone() })
     }
 
@@ -137,8 +138,8 @@ impl Repository {
         }
     }
 
-    /// Completes a backup. Returns the bytes written.
-    pub(super) async fn put_manifest(&self, manifest: &Manifest) -> Result<u64, Error> {
+    /// Completes a backup. Returns the key and the size of its manifest.
+    pub(super) async fn put_manifest(&self, manifest: &Manifest) -> Result<(Key, u64), Error> {
         let bytes = serde_json::to_vec_pretty(manifest).expect("a manifest is plain data");
         let Object { blake3, bytes: length } = Object::of(&bytes);
         let key =
@@ -148,7 +149,7 @@ impl Repository {
             .send(|| self.bucket.put_new(&key, bytes.clone().into()))
             .await
             .map_err(|it| unusable(&self.url, it))?;
-        Ok(length)
+        Ok((key, length))
     }
 
     /// Returns whether an object exists with the right length.
@@ -173,6 +174,10 @@ impl Repository {
             self.bucket.put_new(&key, bytes.clone()).await
         };
         self.link.send(put).await.map(drop).map_err(|it| unusable(&self.url, it))
+    }
+
+    pub(super) async fn delete(&self, key: &Key) -> Result<(), Error> {
+        self.link.send(|| self.bucket.delete(key)).await.map_err(|it| unusable(&self.url, it))
     }
 
     /// Reads an object; `what` describes it for errors.

@@ -4,20 +4,21 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use alluvium_materialize::{FileContext, file_key};
-use alluvium_state_machine::record::FileState;
-use alluvium_state_machine::{MetaStore as _, catalog};
+use alluvium_state_machine::record::{FileState, Properties};
+use alluvium_state_machine::{MetaStore as _, View, catalog};
 use alluvium_storage::Bucket;
 use alluvium_types::{Attest, AttestOutcome, BucketPlace, ErrorKind, LogIndex};
 use futures::FutureExt as _;
 use object_store::path::Path;
 
 use super::detach::detach;
-use super::files::{DataFile, data_files, run_transfers};
+use super::files::{DataFile, data_files, files_of, run_transfers};
 use super::manifest::Manifest;
 use super::repository::Repository;
 use super::staging::Staging;
 use super::state::State;
 use super::{RestorePoint, Restored, fault, fault_with_hint};
+use crate::backup::detach::pause_jobs;
 use crate::config::Config;
 use crate::error::Error;
 use crate::files::backfill::make;
@@ -46,12 +47,13 @@ pub(super) async fn run(
     config: &Config,
     place: &BucketPlace,
     to: RestorePoint,
-) -> Result<Restored, Error> {
+    only: Option<&str>,
+) -> Result<(Restored, Properties), Error> {
     check_segment_bytes(config)?;
     let repository = Repository::open(config.machine.as_ref(), place)?;
     let plan = plan(&repository, to).await?;
     let staging = Staging::begin(&config.data_dir)?;
-    let restored = Box::pin(build(config, &repository, &plan, &staging)).await?;
+    let restored = Box::pin(build(config, &repository, &plan, &staging, only)).await?;
     blocking(move || staging.publish()).await?;
     Ok(restored)
 }
@@ -96,29 +98,48 @@ async fn build(
     repository: &Repository,
     plan: &Plan,
     staging: &Staging,
-) -> Result<Restored, Error> {
+    only: Option<&str>,
+) -> Result<(Restored, Properties), Error> {
     let identity =
         NewIdentity { node_id: config.node_id.unwrap_or(1), cluster_id: None, joined: false };
     let node = Claim::take(&staging.node())?.open(None, identity, config.machine.as_ref())?;
     let mut state = State::load(repository, &plan.base, &staging.scratch()).await?;
     let bucket = claim_bucket(&node).await?;
     let mut files = Files { repository, bucket, written: BTreeSet::new() };
-    let of_base = data_files(state.store.as_ref())?;
-    files.download_all(&of_base).await?;
     if let Some(next) = &plan.next {
+        files.download_all(&data_files(state.store.as_ref())?).await?;
         Box::pin(roll_forward(&mut state, &mut files, next, plan.to)).await?;
     }
-    let needed = data_files(state.store.as_ref())?;
+    let (needed, properties) = selected(state.store.as_ref(), only)?;
+    if plan.next.is_none() {
+        files.download_all(&needed).await?;
+    }
     files.retain(&needed).await?;
-
     let store = Arc::clone(&state.store);
     let index = store.raft().applied.map_or(LogIndex(0), |applied| applied.index);
     let digest = store.digest().to_string();
     let tables = catalog::list(store.as_ref(), LogIndex::MAX)?.len() as u64;
     let notices = blocking(move || detach(&store)).await?;
+    if only.is_some() {
+        pause_jobs(&state.store)?;
+    }
     bootstrap(config, &node, Arc::clone(&state.store), state.log.clone()).await?;
     let cluster_id = format!("{:032x}", node.identity().cluster_id);
-    Ok(Restored { cluster_id, index, digest, tables, files: needed.len() as u64, notices })
+    Ok((
+        Restored { cluster_id, index, digest, tables, files: needed.len() as u64, notices },
+        properties,
+    ))
+}
+
+/// Returns the files of all tables, or the files and the properties of one.
+fn selected(view: &dyn View, only: Option<&str>) -> Result<(Vec<DataFile>, Properties), Error> {
+    let Some(name) = only else { return Ok((data_files(view)?, Properties::default())) };
+    let table = catalog::find(view, &name.parse()?, LogIndex::MAX)?.ok_or_else(|| {
+        let message = format!("the backup has no table {name:?} at the restore point");
+        fault_with_hint(ErrorKind::NotFound, message, "name a table, not a view, as `alluvium dataset list` does; for a dropped one, use an earlier --to")
+    })?;
+    let properties = catalog::properties(view, &alluvium_types::Object::Dataset(table.dataset))?;
+    Ok((files_of(view, vec![table])?, properties))
 }
 
 /// Applies the log of `next` up to the restore point, and provides the files that it attests.

@@ -7,9 +7,9 @@ use alluvium_types::{BucketPlace, Role};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 
-use crate::backup::Created;
 use crate::backup::create::BackupWriter;
 use crate::backup::job::BackupJob;
+use crate::backup::{Created, Retention, Schedule};
 use crate::error::Error;
 use crate::node::Node;
 
@@ -36,12 +36,26 @@ impl Node {
     /// # Errors
     /// Without the admin role, or if the location is invalid.
     pub fn schedule_backups(&self, place: BucketPlace, every: Duration) -> Result<(), Error> {
+        self.schedule_backups_keeping(place, every, None)
+    }
+
+    /// As [`Node::schedule_backups`], and prunes the location after each backup.
+    ///
+    /// # Errors
+    /// As [`Node::schedule_backups`].
+    pub fn schedule_backups_keeping(
+        &self,
+        place: BucketPlace,
+        every: Duration,
+        keep: Option<Retention>,
+    ) -> Result<(), Error> {
         self.who().check_role(Role::Admin)?;
         crate::backup::check_place(&place)?;
         let replica = self.replica();
         // The task must not keep the node open.
         let writer = BackupWriter { proposer: replica.proposer.clone(), ..self.backup_writer() };
-        let job = BackupJob::new(replica.runner.clone(), place, every);
+        let schedule = Schedule { place, every, keep };
+        let job = BackupJob::new(replica.runner.clone(), schedule);
         self.spawn(replica.periodic(Arc::new(writer), job).on_thread());
         Ok(())
     }

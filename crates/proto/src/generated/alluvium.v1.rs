@@ -294,6 +294,9 @@ pub struct LoadTable {
     pub columns: ::prost::alloc::vec::Vec<Column>,
     #[prost(string, repeated, tag = "3")]
     pub key_columns: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// For a table from a backup, which must not exist yet. Requires the admin role.
+    #[prost(message, optional, tag = "4")]
+    pub restored: ::core::option::Option<TableProperties>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LoadResponse {
@@ -1687,6 +1690,27 @@ pub struct ReplacedFile {
     /// The erased rows in it.
     #[prost(uint64, tag = "3")]
     pub rows: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TableProperties {
+    #[prost(string, optional, tag = "1")]
+    pub comment: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(bool, tag = "2")]
+    pub key_enforced: bool,
+    #[prost(message, repeated, tag = "3")]
+    pub column_comments: ::prost::alloc::vec::Vec<ColumnText>,
+    /// Default expressions and declared types, as a backup stores them.
+    #[prost(message, repeated, tag = "4")]
+    pub defaults: ::prost::alloc::vec::Vec<ColumnText>,
+    #[prost(message, repeated, tag = "5")]
+    pub declared_types: ::prost::alloc::vec::Vec<ColumnText>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ColumnText {
+    #[prost(string, tag = "1")]
+    pub column: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub text: ::prost::alloc::string::String,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]

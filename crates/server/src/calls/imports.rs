@@ -3,13 +3,14 @@
 use alluvium_engine::import::{Address, Import, Imported, Selection};
 use alluvium_engine::{Caller, Error, LoadMode, Loaded, Loader, RegisterOptions};
 use alluvium_proto::v1;
-use alluvium_types::PasswordRef;
+use alluvium_types::{PasswordRef, codec};
 use arrow::array::RecordBatch;
 use futures::future::Either;
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use tonic::Status;
 
 use super::{Calls, bad_message, invalid, new_schema};
+use crate::failures::rows_status;
 use crate::{convert, ingest};
 
 impl Calls {
@@ -113,11 +114,21 @@ impl Calls {
             }
         };
         if !table.columns.is_empty() {
-            let schema = new_schema(table.columns, table.key_columns)?;
+            let mut schema = new_schema(table.columns, table.key_columns)?;
+            if let Some(restored) = &table.restored {
+                schema.fields =
+                    codec::decode(&restored.fields).map_err(|error| rows_status(&error.into()))?;
+                schema.fields.iter_mut().for_each(|field| field.id = alluvium_types::FieldId(0));
+                schema.validate().map_err(|error| rows_status(&error.into()))?;
+            }
             let options = RegisterOptions::keyed(&Vec::from_iter(
                 schema.key_columns.iter().map(String::as_str),
             ));
-            let created = loader.create_if_missing(alluvium_rows::to_arrow(&schema), options).await;
+            let schema = alluvium_rows::to_arrow(&schema);
+            let created = match table.restored.map(convert::properties_from) {
+                Some(properties) => loader.create_restored(schema, options, properties).await,
+                None => loader.create_if_missing(schema, options).await,
+            };
             if let Err(error @ Error::FormatTooOld { .. }) = &created {
                 // As the older members respond, so that a client has one case to handle.
                 return Err(Status::unimplemented(error.to_string()));

@@ -1,18 +1,18 @@
 //! Loads: appends, upserts and replacements that record their lineage in the entry of their rows.
 
-use alluvium_state_machine::record::LineageRecord;
+use alluvium_state_machine::record::{LineageRecord, Properties};
 use alluvium_state_machine::{Preview, Previewed, catalog};
 use alluvium_types::codec::IDENTITY_FORMAT;
 use alluvium_types::{
-    Definition, LogIndex, Origin, OriginKind, Outcome, PersonalKind, Register, Rejection,
-    Reservation, Role, Step,
+    Definition, LogIndex, Object, Origin, OriginKind, Outcome, PersonalKind, Property, Register,
+    Rejection, Reservation, Role, Step,
 };
 use arrow::datatypes::SchemaRef;
 use arrow::record_batch::RecordBatch;
 
 use super::Appender;
 use crate::api::{Caller, RegisterOptions};
-use crate::error::Error;
+use crate::error::{Error, StatementFault};
 use crate::log::targets::Target;
 use crate::tables::ddl::Tables;
 use crate::tables::personal;
@@ -155,6 +155,53 @@ impl Loader {
             Err(Error::DatasetNotFound { .. }) => {}
             found => return found.map(drop),
         }
+        self.create(schema, options, Vec::new()).await
+    }
+
+    /// Creates the table with the properties that it had in a backup.
+    ///
+    /// # Errors
+    /// If the table exists, or without the admin role: the texts of defaults are not analyzed again.
+    pub async fn create_restored(
+        &mut self,
+        schema: SchemaRef,
+        options: RegisterOptions,
+        properties: Properties,
+    ) -> Result<(), Error> {
+        self.appender.tables.proposer.who.check_role(Role::Admin)?;
+        self.may_differ = true;
+        match self.appender.target().await {
+            Err(Error::DatasetNotFound { .. }) => {}
+            Err(error) => return Err(error),
+            Ok(_) => {
+                return Err(StatementFault::TableExists { name: self.appender.name.clone() }.into());
+            }
+        }
+        if let Some((schema, _)) = self.appender.name.split_once('.')
+            && !catalog::has_namespace(self.appender.tables.proposer.names(), schema)?
+        {
+            return Err(alluvium_query::Error::SchemaNotFound { name: schema.to_owned() }.into());
+        }
+        let Properties { comment, comments, defaults, is_key_enforced, declared_types } =
+            properties;
+        let mut all = vec![Property::Comment(comment)];
+        all.extend(options.key_columns.first().map(|_| Property::EnforcedKey(is_key_enforced)));
+        all.extend(
+            comments.into_iter().map(|(column, it)| Property::ColumnComment(column, Some(it))),
+        );
+        all.extend(defaults.into_iter().map(|(column, it)| Property::Default(column, Some(it))));
+        all.extend(
+            declared_types.into_iter().map(|(column, it)| Property::DeclaredType(column, Some(it))),
+        );
+        self.create(schema, options, all).await
+    }
+
+    async fn create(
+        &mut self,
+        schema: SchemaRef,
+        options: RegisterOptions,
+        properties: Vec<Property>,
+    ) -> Result<(), Error> {
         let Appender { tables, caller, name, upsert, table, .. } = &mut self.appender;
         tables.proposer.who.check_role(Role::Writer)?;
         if let Some(expected) = self
@@ -183,6 +230,14 @@ impl Loader {
         let view = Previewed::new(names, &preview);
         let record = catalog::find(&view, &register.name, at)?.expect("the preview has created it");
         let schema = catalog::schema(&view, record.dataset, record.schema_version, at)?;
+        let set = |it| Step::Define(Definition::SetProperty(Object::Dataset(record.dataset), it));
+        let properties: Vec<Step> = properties.into_iter().map(set).collect();
+        for step in &properties {
+            if let Some(rejection) = preview.apply(names, step)? {
+                return Err(Error::Rejected(rejection));
+            }
+        }
+        let view = Previewed::new(names, &preview);
         let table = table.insert(TableWrite::new(tables, caller, Target { record, schema }));
         // An upsert into a new table is an append of distinct keys.
         table.new_keys =
@@ -195,6 +250,7 @@ impl Loader {
         let Register { name, bucket, options, .. } = register;
         table.reservation = Some(Reservation::New { name, bucket, options });
         self.write.first_steps.push(create);
+        self.write.first_steps.extend(properties);
         self.write.first_steps.extend(table.target.keep_unenforced(&view)?);
         Ok(())
     }

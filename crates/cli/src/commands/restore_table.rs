@@ -1,0 +1,97 @@
+//! `alluvium backup restore --table`: opens a backup as a temporary node, and loads one of its
+//! tables into a cluster as a new table.
+
+use alluvium_engine::backup::{self, RestorePoint};
+use alluvium_engine::{Config, Node};
+use alluvium_proto::v1;
+use alluvium_server::convert::{caller_to, properties_to};
+use alluvium_server::limits::DEADLINE_MAX;
+use alluvium_server::replies;
+use alluvium_types::{BucketPlace, ErrorKind};
+use serde_json::json;
+
+use super::{caller, close};
+use crate::args::Condition;
+use crate::backend::{Backend, Missing, ReadPoint};
+use crate::config::Settings;
+use crate::failure::Failure;
+use crate::output::print_record;
+
+pub(super) async fn run(
+    place: &BucketPlace,
+    to: RestorePoint,
+    names: (&str, &str),
+    settings: &Settings,
+) -> Result<(), Failure> {
+    let [table, new_name] = [names.0, names.1].map(|it| it.strip_prefix("public.").unwrap_or(it));
+    let statement_timeout = settings.statement_timeout.or(Some(DEADLINE_MAX));
+    let settings = &Settings { statement_timeout, ..settings.clone() };
+    let target = Backend::open(settings, Missing::Refuse).await?;
+    let done = Box::pin(restore(&target, (place, to), (table, new_name), settings)).await;
+    close(target, done).await
+}
+
+async fn restore(
+    target: &Backend,
+    (place, to): (&BucketPlace, RestorePoint),
+    (table, new_name): (&str, &str),
+    settings: &Settings,
+) -> Result<(), Failure> {
+    // Before the download, which may take long.
+    target.status().await?;
+    if target.dataset(new_name, None).await.is_ok() {
+        let exists = Failure::of_kind(
+            ErrorKind::Conflict,
+            format!("table {new_name:?} already exists"),
+            None,
+        );
+        return Err(exists.with_hint("choose another name with --as"));
+    }
+    let private = std::os::unix::fs::PermissionsExt::from_mode(0o700);
+    let scratch =
+        tempfile::Builder::new().prefix("alluvium-restore-").permissions(private).tempdir();
+    let scratch = scratch.map_err(|error| Failure::io("create a temporary directory", &error))?;
+    let config = Config {
+        statement_timeout: DEADLINE_MAX,
+        segment_bytes: 16 << 20,
+        ..Config::single(scratch.path())
+    };
+    let (restored, properties) = backup::extract_table(&config, place, to, table)
+        .await
+        .map_err(|error| Failure::from(error).of_read())?;
+    let node = Node::open(config).await?;
+    let load = async {
+        let source = Backend::Embedded(node.clone());
+        let v1::Dataset { columns, key_columns, .. } = source.dataset(table, None).await?;
+        let rows = source.sql(&format!("SELECT * FROM \"{table}\""), ReadPoint::default()).await?;
+        let into = v1::LoadTarget {
+            caller: Some(caller_to(&caller(settings, Condition::default()))),
+            name: new_name.to_owned(),
+            mode: v1::LoadMode::Append.into(),
+            source: format!("backup {}, table {table} at index {}", place.url, restored.index),
+        };
+        let new = v1::LoadTable {
+            target: Some(into),
+            columns,
+            key_columns,
+            restored: Some(properties_to(
+                properties,
+                &replies::fields_of(&node.dataset(table, None).await?)?,
+            )),
+        };
+        target.load_tables(vec![(new, rows.batches)]).await
+    };
+    let loaded = Box::pin(load).await;
+    // Its directory is deleted anyway.
+    drop(node.shutdown().await);
+    let v1::LoadResponse { rows, index, .. } = loaded?;
+    print_record(
+        settings.output,
+        &vec![
+            ("table", json!(new_name)),
+            ("rows", json!(rows)),
+            ("backup_index", json!(restored.index.0)),
+            ("index", json!(index)),
+        ],
+    )
+}
