@@ -310,7 +310,7 @@ impl RaftNode {
         let nodes = metrics.replication.as_ref()?.keys().copied();
         let progress = |node| Progress {
             node,
-            behind: behind(&metrics, node),
+            behind: behind(&metrics, node).min(metrics.last_log_index.unwrap_or(0)),
             committed: kept_by(&metrics, node),
             silent_for: heard(node).map(|at| at.elapsed()),
         };

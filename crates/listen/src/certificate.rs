@@ -5,7 +5,7 @@
 use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject as _;
@@ -26,6 +26,8 @@ struct Last {
     /// What the files had at the last look, usable or not; nothing when they could not be read.
     contents: Option<[Vec<u8>; 2]>,
     shown: Arc<CertifiedKey>,
+    /// The chain of `shown`, in PEM.
+    chain: Vec<u8>,
 }
 
 impl CertificateFiles {
@@ -33,28 +35,40 @@ impl CertificateFiles {
         let paths = paths.map(Path::to_owned);
         let contents = contents_of(&paths)?;
         let shown = pair_of(&contents, &provider)?;
-        Ok(Self { paths, provider, last: Mutex::new(Last { contents: Some(contents), shown }) })
+        Ok(Self {
+            paths,
+            provider,
+            last: Mutex::new(Last { chain: contents[0].clone(), contents: Some(contents), shown }),
+        })
     }
-}
 
-impl ResolvesServerCert for CertificateFiles {
-    fn resolve(&self, _hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+    pub(crate) fn chain(&self) -> Vec<u8> {
+        self.reload().chain.clone()
+    }
+
+    fn reload(&self) -> MutexGuard<'_, Last> {
         // Two small files from the kernel's cache cost less than the signature that follows.
         let read = contents_of(&self.paths);
         let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
         if read.as_ref().ok() != last.contents.as_ref() {
             last.contents = read.as_ref().ok().cloned();
-            match read.and_then(|contents| pair_of(&contents, &self.provider)) {
-                Ok(pair) => {
+            match read.and_then(|contents| Ok((pair_of(&contents, &self.provider)?, contents))) {
+                Ok((pair, [chain, _])) => {
                     tracing::info!("reloaded the TLS certificate");
-                    last.shown = pair;
+                    (last.shown, last.chain) = (pair, chain);
                 }
                 Err(error) => {
                     tracing::warn!(%error, "cannot reload the TLS certificate; using the old one");
                 }
             }
         }
-        Some(Arc::clone(&last.shown))
+        last
+    }
+}
+
+impl ResolvesServerCert for CertificateFiles {
+    fn resolve(&self, _hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        Some(Arc::clone(&self.reload().shown))
     }
 }
 

@@ -27,7 +27,7 @@ const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
 
 /// What a server shows to be believed, and what it speaks.
 #[derive(Clone)]
-pub struct Encryption(Arc<ServerConfig>);
+pub struct Encryption(Arc<ServerConfig>, Arc<CertificateFiles>);
 
 impl fmt::Debug for Encryption {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -44,13 +44,19 @@ impl Encryption {
     /// Why a file cannot be read; [`io::ErrorKind::InvalidInput`] with what is wrong with what they hold.
     pub fn of_files(certificate: &Path, key: &Path) -> io::Result<Self> {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let files = CertificateFiles::read([certificate, key], Arc::clone(&provider))?;
+        let files = Arc::new(CertificateFiles::read([certificate, key], Arc::clone(&provider))?);
         let config = ServerConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .map_err(io::Error::other)?
             .with_no_client_auth()
-            .with_cert_resolver(Arc::new(files));
-        Ok(Self(Arc::new(config)))
+            .with_cert_resolver(Arc::clone(&files) as _);
+        Ok(Self(Arc::new(config), files))
+    }
+
+    /// Returns the certificate chain that the next client gets, in PEM.
+    #[must_use]
+    pub fn chain(&self) -> Vec<u8> {
+        self.1.chain()
     }
 
     /// Returns the same for a port that speaks these protocols, by their names in ALPN (RFC 7301).
@@ -58,7 +64,7 @@ impl Encryption {
     pub fn speaking(&self, protocols: &[&str]) -> Self {
         let mut config = self.0.as_ref().clone();
         config.alpn_protocols = protocols.iter().map(|name| name.as_bytes().to_vec()).collect();
-        Self(Arc::new(config))
+        Self(Arc::new(config), Arc::clone(&self.1))
     }
 }
 
@@ -95,7 +101,7 @@ impl Secured {
         let origin = connection.connect_info();
         let channel = match encryption {
             None => Channel::Plain(connection),
-            Some(Encryption(config)) => {
+            Some(Encryption(config, _)) => {
                 connection.seal();
                 let accept = TlsAcceptor::from(Arc::clone(config)).accept(connection);
                 Channel::Beginning(Box::pin(async move {

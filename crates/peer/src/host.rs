@@ -46,6 +46,11 @@ pub trait Host: Send + Sync + 'static {
         false
     }
 
+    /// Returns this node's health report, which the transport does not interpret.
+    fn health(&self) -> Bytes {
+        Bytes::new()
+    }
+
     /// Records that a node has deleted the objects that the state released at or below an index.
     fn reported(&self, node: u64, swept: LogIndex);
 

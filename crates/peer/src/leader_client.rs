@@ -202,10 +202,7 @@ impl PeerCalls {
 
     /// Returns whether a member reports in time that it rejects writes.
     pub async fn refuses_writes(&self, member: &LeaderHint, within: Duration) -> bool {
-        let Ok(mut wire) = self.peers.connect(member.node, &member.address) else { return false };
-        let reply =
-            tokio::time::timeout(within, wire.progress(wire::ProgressRequest::default())).await;
-        matches!(reply, Ok(Ok(reply)) if reply.get_ref().refuses_writes)
+        self.poll(member, within).await.is_some_and(|report| report.refuses_writes)
     }
 
     /// Returns the newest entry format that a member supports, if it responds in time.

@@ -4,11 +4,12 @@ use alluvium_proto::peer::v1 as wire;
 use alluvium_raft::AppliedState;
 use alluvium_state_machine::StateDigest;
 use alluvium_types::LogIndex;
+use bytes::Bytes;
 
 use crate::leader_client::format_of;
 
 /// A member's report of its own state.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct MemberReport {
     /// Whether it is in quarantine.
@@ -17,6 +18,10 @@ pub struct MemberReport {
     pub format: u16,
     /// Its state digest at its newest checkpoint. An older binary reports none.
     pub checkpoint: Option<AppliedState>,
+    /// Whether it refuses writes.
+    pub refuses_writes: bool,
+    /// Its [`Host::health`](crate::Host::health). An older binary reports none.
+    pub health: Bytes,
 }
 
 impl MemberReport {
@@ -26,7 +31,13 @@ impl MemberReport {
                 let digest = StateDigest::from_bytes(digest.as_ref().try_into().ok()?);
                 Some(AppliedState { index: LogIndex(*index), digest })
             });
-        Self { is_quarantined: reply.is_quarantined, format: format_of(reply.format), checkpoint }
+        Self {
+            is_quarantined: reply.is_quarantined,
+            format: format_of(reply.format),
+            checkpoint,
+            refuses_writes: reply.refuses_writes,
+            health: reply.health.clone(),
+        }
     }
 }
 

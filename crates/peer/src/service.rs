@@ -407,6 +407,7 @@ impl Peer for Service {
             refuses_writes,
             checkpoint,
             addresses,
+            health: self.host.health(),
         };
         Ok(Response::new(reply))
     }

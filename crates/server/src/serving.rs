@@ -178,6 +178,9 @@ impl Server {
     }
 
     async fn serve(self, node: Node, shutdown: BoxFuture<'static, ()>) -> Result<(), Error> {
+        if let Some(encryption) = self.options.encryption.clone() {
+            node.watch_certificate(move || encryption.chain());
+        }
         let shutdown = shutdown.shared();
         let (reporter, health_service) = health_reporter();
         let stopping = health::report_to_grpc(reporter, node.clone(), shutdown.clone()).await;

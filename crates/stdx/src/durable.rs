@@ -128,6 +128,15 @@ pub fn bytes_free(path: &Path) -> io::Result<u64> {
     Ok(stats.f_bavail.saturating_mul(stats.f_frsize))
 }
 
+/// Returns the size of the file system that has `path`.
+///
+/// # Errors
+/// The failure of statvfs.
+pub fn disk_bytes(path: &Path) -> io::Result<u64> {
+    let disk = rustix::fs::statvfs(path)?;
+    Ok(disk.f_blocks.saturating_mul(disk.f_frsize))
+}
+
 /// Says whether a disk or quota without space is among the causes of an error.
 #[must_use]
 pub fn lacks_space(error: &(dyn std::error::Error + 'static)) -> bool {

@@ -4,6 +4,7 @@
 //! backup. [`Node::back_up`](crate::Node::back_up) creates one. The functions here need no node.
 
 use std::path::Path;
+use std::time::Duration;
 
 use alluvium_types::{BucketPlace, ErrorKind, LogIndex};
 use futures::FutureExt as _;
@@ -11,7 +12,7 @@ use futures::future::BoxFuture;
 
 use crate::config::Config;
 use crate::error::{BackupFault, Error};
-use crate::runtime::machine::RealMachine;
+use crate::runtime::machine::{Machine, RealMachine};
 use alluvium_state_machine::record::Properties;
 use repository::Repository;
 
@@ -144,6 +145,13 @@ pub async fn list(place: &BucketPlace) -> Result<Vec<Backup>, Error> {
     Ok(backups)
 }
 
+pub(crate) async fn newest_time_ms(
+    machine: &dyn Machine,
+    place: &BucketPlace,
+) -> Result<Option<u64>, Error> {
+    Ok(Repository::open(machine, place)?.names().await?.last().map(|it| it.time_ms))
+}
+
 /// Reads every backup at a location, and checks its hashes and its digest. It needs space for two
 /// snapshots and the log of one backup in the system's temporary directory.
 ///
@@ -185,7 +193,7 @@ pub fn extract_table<'a>(
 /// Deletes old backups, and the objects that only they need.
 ///
 /// # Errors
-/// If the location is unusable, or a backup to keep is corrupt. Nothing is deleted in that case.
+/// If the location is unusable, a snapshot to keep is corrupt, or the newest backup lacks an object.
 #[must_use]
 pub fn prune(
     place: &BucketPlace,

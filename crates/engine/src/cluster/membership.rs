@@ -10,6 +10,8 @@ use std::time::Duration;
 
 use alluvium_peer::Change;
 use alluvium_raft::{Error as RaftError, MembershipFault};
+use bytes::Bytes;
+use tokio::sync::watch;
 
 use crate::api::Member;
 use crate::context::Context;
@@ -48,6 +50,8 @@ impl ClientUrls {
 #[derive(Debug)]
 pub(crate) struct Membership {
     pub(crate) client_urls: Arc<ClientUrls>,
+    /// What this node reports to the members that poll it.
+    pub(crate) health: watch::Sender<Bytes>,
     /// Whether the leader that this node follows lacks a majority.
     pub(crate) leader_lacks_quorum: AtomicBool,
     pub(crate) proposer: Proposer,
@@ -57,12 +61,24 @@ pub(crate) struct Membership {
 
 impl Membership {
     pub(crate) fn members(&self) -> Vec<Member> {
-        self.with_urls(self.cx.members())
+        self.shown(self.cx.members())
     }
 
-    fn with_urls(&self, mut members: Vec<Member>) -> Vec<Member> {
-        members.iter_mut().for_each(|member| member.client_url = self.client_url(member.node));
+    /// Returns members as clients see them: with their URLs, and without what is not known now.
+    pub(crate) fn shown(&self, mut members: Vec<Member>) -> Vec<Member> {
+        let leader = self.live_leader();
+        for member in &mut members {
+            member.client_url = self.client_url(member.node);
+            // A leader knows nothing of the log of a member that has not responded to it.
+            member.behind = member.behind.filter(|_| member.leads || member.silent_for.is_some());
+            member.leads = leader == Some(member.node);
+        }
         members
+    }
+
+    /// Raft keeps naming a dead leader until another one is elected.
+    pub(crate) fn live_leader(&self) -> Option<u64> {
+        self.cx.raft.status().leader.filter(|_| self.cx.raft.hears_leader())
     }
 
     pub(crate) fn serves_clients_at(&self, url: String) {
@@ -76,11 +92,15 @@ impl Membership {
     }
 
     pub(crate) async fn members_as_led(&self) -> Vec<Member> {
+        self.shown(self.members_at_leader().await)
+    }
+
+    async fn members_at_leader(&self) -> Vec<Member> {
         let progress =
             async { self.cx.peers.as_ref()?.progress(&self.cx.other_leader()?).await.ok() };
         match progress.await {
-            Some(progress) => self.with_urls(self.cx.members_with(&progress)),
-            None => self.members(),
+            Some(progress) => self.cx.members_with(&progress),
+            None => self.cx.members(),
         }
     }
 
@@ -110,7 +130,7 @@ impl Membership {
 
     /// Says whether the leader tells of a long silence of each of these nodes; of one that it never heard, it tells no time.
     async fn are_silent(&self, nodes: &[u64], is_long: impl Fn(Option<Duration>) -> bool) -> bool {
-        let mut silent = self.members_as_led().await;
+        let mut silent = self.members_at_leader().await;
         silent.retain(|it| !it.leads && it.behind.is_some() && is_long(it.silent_for));
         nodes.iter().all(|node| silent.iter().any(|member| member.node == *node))
     }

@@ -1,6 +1,6 @@
 //! Hints: what the user can do about an error.
 
-use alluvium_types::Rejection;
+use alluvium_types::{ErrorKind, Rejection};
 
 use super::{Error, PlaceFault};
 
@@ -70,9 +70,39 @@ impl Error {
             Self::Backup(fault) => fault.hint?,
             Self::PartLost { .. } => "the write had no effect; retry it with a new sequence number",
             Self::Backlog { .. } => "no rows are lost; check the job errors in `alluvium status`",
-            _ => return None,
+            _ => self.incident_hint()?,
         };
         Some(fixed.to_owned())
+    }
+
+    #[expect(clippy::wildcard_enum_match_arm, reason = "most errors are no incident")]
+    fn incident_hint(&self) -> Option<&'static str> {
+        Some(match self {
+            Self::Raft(alluvium_raft::Error::Unavailable) => {
+                "`alluvium cluster status` shows which members respond; `alluvium sql --local` reads without a quorum"
+            }
+            Self::Rejected(Rejection::LastAdmin { .. }) => {
+                "one administrator must keep a secret that does not expire"
+            }
+            Self::Query(alluvium_query::Error::Memory { .. }) => {
+                "--memory and --query-memory set the limits of a node"
+            }
+            Self::Raft(alluvium_raft::Error::Quarantined) => {
+                "use another member, and run `alluvium cluster reinstall` on this one"
+            }
+            Self::DiskFull { .. } | Self::Raft(alluvium_raft::Error::LeaderFull { .. }) => {
+                "`alluvium status` names the full disks; add space, or free some with `alluvium expire`"
+            }
+            _ if self.kind() == ErrorKind::Corrupt => {
+                "`alluvium verify` lists the corruption, and repairs what has an intact copy"
+            }
+            _ if alluvium_storage::Error::find_in(self)
+                .is_some_and(alluvium_storage::Error::is_transient) =>
+            {
+                "`alluvium bucket list` shows the state of each bucket"
+            }
+            _ => return None,
+        })
     }
 }
 

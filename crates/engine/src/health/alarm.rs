@@ -1,6 +1,5 @@
 //! The types of a health report: alarms, notices and the verdict.
 
-use std::collections::BTreeSet;
 use std::fmt;
 
 use alluvium_types::LogIndex;
@@ -29,6 +28,12 @@ pub enum AlarmKind {
     FormatMismatch,
     /// A request panicked recently. Other requests are not affected.
     RequestPanicked,
+    /// A shared bucket cannot be reached.
+    BucketUnreachable,
+    /// The newest scheduled backup is too old.
+    BackupOverdue,
+    /// A TLS certificate expires soon, or has expired.
+    CertificateExpiring,
 }
 
 impl AlarmKind {
@@ -39,9 +44,12 @@ impl AlarmKind {
         Self::NoQuorum,
         Self::WritesRefused,
         Self::Corruption,
+        Self::BucketUnreachable,
         Self::JobFailing,
         Self::LaggingMember,
         Self::LowDisk,
+        Self::BackupOverdue,
+        Self::CertificateExpiring,
         Self::FormatMismatch,
         Self::RequestPanicked,
     ];
@@ -60,6 +68,9 @@ impl AlarmKind {
             Self::LowDisk => "low_disk",
             Self::FormatMismatch => "format_mismatch",
             Self::RequestPanicked => "request_panicked",
+            Self::BucketUnreachable => "bucket_unreachable",
+            Self::BackupOverdue => "backup_overdue",
+            Self::CertificateExpiring => "certificate_expiring",
         }
     }
 }
@@ -145,8 +156,8 @@ pub(super) fn verdict(alarms: &[Alarm], voters: Voters, agreed_at: Option<LogInd
         let digests = agreed_at.map(|index| format!(", digests equal at {}", grouped(index.0)));
         return format!("healthy: {voters}{}", digests.unwrap_or_default());
     }
-    let kinds: BTreeSet<AlarmKind> = alarms.iter().map(|alarm| alarm.kind).collect();
-    let kinds: Vec<&str> = kinds.into_iter().map(AlarmKind::name).collect();
+    let mut kinds: Vec<&str> = alarms.iter().map(|alarm| alarm.kind.name()).collect();
+    kinds.dedup();
     let noun = if alarms.len() == 1 { "alarm" } else { "alarms" };
     format!("unhealthy: {} {noun} ({}), {voters}", alarms.len(), kinds.join(", "))
 }

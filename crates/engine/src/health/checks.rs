@@ -8,7 +8,7 @@ use std::time::Duration;
 use alluvium_state_machine::catalog;
 use alluvium_types::{CommandKind, DatasetKey, ErrorKind, LogIndex, Role};
 
-use crate::error::error_chain;
+use crate::error::{Error, error_chain};
 use crate::files::jobs::Failure;
 use crate::health::HealthChecker;
 use crate::health::alarm::{Alarm, AlarmKind, Notice, mebibytes};
@@ -24,8 +24,8 @@ const DISK_HEADROOM_BYTES: u64 = 1024 * 1024 * 1024;
 /// How long the alarm for a panic in a request lasts.
 const PANIC_ALARM_FOR: Duration = Duration::from_secs(15 * 60);
 
-const LIST_JOBS: &str = "alluvium sql \"SELECT * FROM system.jobs\"";
-const LIST_BUCKETS: &str = "alluvium bucket list";
+pub(super) const LIST_JOBS: &str = "alluvium sql \"SELECT * FROM system.jobs\"";
+pub(super) const LIST_BUCKETS: &str = "alluvium bucket list";
 const VERIFY: &str = "alluvium verify";
 
 impl HealthChecker {
@@ -101,9 +101,11 @@ impl HealthChecker {
     pub(super) fn write_alarm(&self) -> Option<Alarm> {
         let writable = self.proposer.check_writable(CommandKind::Append);
         let is_forwarding = writable.is_ok();
-        let (message, command) = match writable
-            .and(self.proposer.backpressure().check(CommandKind::Append))
-        {
+        let writable = writable.and(self.proposer.backpressure().check(CommandKind::Append));
+        // It stays in service for reads as long as it has its directory and applies the log.
+        let blocks_readiness = matches!(writable, Err(Error::Unmeasured { .. }))
+            || self.cx.raft.waits_for_room().is_some();
+        let (message, command) = match writable {
             // Reported as `task_failed`.
             Err(_) if self.cx.lifecycle.failed_task().is_some() => return None,
             Err(error) => {
@@ -127,8 +129,7 @@ impl HealthChecker {
             Ok(()) => return None,
         };
         let alarm = Alarm::new(AlarmKind::WritesRefused, self.node_object(), message, command);
-        // It stays in service for reads as long as it applies the log.
-        Some(if self.cx.raft.waits_for_room().is_some() { alarm.blocking() } else { alarm })
+        Some(Alarm { blocks_readiness, ..alarm })
     }
 
     /// Warns when the log could not grow to its limit, or little space is left above the reserve.

@@ -13,9 +13,11 @@ use alluvium_types::LogIndex;
 use alluvium_types::codec::FORMAT_VERSION;
 use futures::future::join_all;
 
+use super::report::Report;
 use crate::api::Member;
 use crate::health::HealthChecker;
 use crate::health::alarm::{Alarm, AlarmKind, Voters, grouped};
+use crate::health::resources::Resources;
 
 /// The pause between two polls of the other members, and the timeout of one.
 const POLL_EVERY: Duration = Duration::from_secs(1);
@@ -61,9 +63,15 @@ pub struct MemberState {
     pub format: u16,
     /// The index of its newest checkpoint, and its state digest there.
     pub checkpoint: Option<(LogIndex, String)>,
+    /// `None` if its version reports none.
+    pub resources: Option<Resources>,
 }
 
 impl PeerStatus {
+    pub(super) fn reports(&self) -> BTreeMap<u64, MemberReport> {
+        self.last().reports
+    }
+
     fn last(&self) -> Poll {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -75,6 +83,7 @@ impl HealthChecker {
         let Some(peers) = &self.cx.peers else { return };
         loop {
             self.proposer.backpressure().note_refuses_writes(self.write_alarm().is_some());
+            self.publish_report();
             let others = self.cx.other_members();
             let leader = others.iter().find(|member| member.leads).map(Member::peer);
             let progress = async { peers.progress(leader.as_ref()?).await.ok() };
@@ -96,11 +105,13 @@ impl HealthChecker {
     /// Returns the members as of the last poll.
     pub(crate) fn member_statuses(&self) -> Vec<MemberStatus> {
         let Poll { progress, reports, .. } = self.peer_status.last();
-        let state = |is_quarantined, format, checkpoint: Option<AppliedState>| MemberState {
-            is_quarantined,
-            format,
-            checkpoint: checkpoint.map(|at| (at.index, at.digest.to_string())),
-        };
+        let state =
+            |is_quarantined, format, checkpoint: Option<AppliedState>, resources| MemberState {
+                resources,
+                is_quarantined,
+                format,
+                checkpoint: checkpoint.map(|at| (at.index, at.digest.to_string())),
+            };
         let raft = &self.cx.raft;
         // A single node has nothing to compare, and so no checkpoints.
         let own = match self.cx.is_single_node() {
@@ -109,14 +120,18 @@ impl HealthChecker {
         };
         let status = |member: Member| MemberStatus {
             state: match member.node == self.cx.node_id() {
-                true => Some(state(raft.is_quarantined(), FORMAT_VERSION, own)),
-                false => reports
-                    .get(&member.node)
-                    .map(|it| state(it.is_quarantined, it.format, it.checkpoint)),
+                true => Some(state(raft.is_quarantined(), FORMAT_VERSION, own, self.resources())),
+                false => reports.get(&member.node).map(|it| {
+                    state(it.is_quarantined, it.format, it.checkpoint, Report::of(it).resources)
+                }),
             },
-            member: Member { client_url: self.membership.client_url(member.node), ..member },
+            member,
         };
-        self.cx.members_with(&raft.progress().unwrap_or(progress)).into_iter().map(status).collect()
+        self.membership
+            .shown(self.cx.members_with(&raft.progress().unwrap_or(progress)))
+            .into_iter()
+            .map(status)
+            .collect()
     }
 
     /// Returns the alarms about this node's own place in the cluster. Each makes it unready.

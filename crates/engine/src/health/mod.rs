@@ -23,13 +23,18 @@ use crate::runtime::tasks::RequestPanics;
 mod alarm;
 mod checks;
 pub(crate) mod members;
+pub(crate) mod probes;
+mod report;
+mod resources;
 
 pub use alarm::{Alarm, AlarmKind, Health, Notice};
 pub use members::{MemberState, MemberStatus};
+pub use resources::Resources;
 
 /// Derives alarms from the components, with the details that one client may see.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct HealthChecker {
+    pub(crate) probes: Arc<probes::Probes>,
     pub(crate) peer_status: Arc<members::PeerStatus>,
     pub(crate) request_panics: Arc<RequestPanics>,
     pub(crate) membership: Arc<Membership>,
@@ -42,16 +47,25 @@ pub(crate) struct HealthChecker {
 }
 
 impl HealthChecker {
+    /// Returns the alarms of the whole cluster, the most severe first.
     pub(crate) fn alarms(&self) -> Vec<Alarm> {
-        let mut alarms = self.task_alarms();
-        alarms.extend(self.membership_alarms());
-        alarms.extend(self.write_alarm());
-        alarms.extend(self.corruption_alarms());
-        alarms.extend(self.job_alarms());
-        alarms.extend(self.connector_alarms());
-        alarms.extend(self.peer_alarms());
-        alarms.extend(self.disk_alarm());
-        alarms.sort_by_key(|alarm| alarm.kind);
+        let mut alarms = self.raised_here();
+        alarms.extend(self.relayed_alarms());
+        alarms.sort_by_key(|alarm| AlarmKind::ALL.iter().position(|kind| *kind == alarm.kind));
+        alarms
+    }
+
+    pub(crate) fn raised_here(&self) -> Vec<Alarm> {
+        [self.membership_alarms(), self.local_alarms(), self.connector_alarms(), self.peer_alarms()]
+            .concat()
+    }
+
+    /// Returns the alarms that no other member can derive by itself.
+    fn local_alarms(&self) -> Vec<Alarm> {
+        let mut alarms =
+            [self.task_alarms(), self.corruption_alarms(), self.job_alarms(), self.probe_alarms()]
+                .concat();
+        alarms.extend(self.write_alarm().into_iter().chain(self.disk_alarm()));
         alarms
     }
 
@@ -113,7 +127,7 @@ impl HealthChecker {
             version: env!("CARGO_PKG_VERSION").to_owned(),
             cluster_id: format!("{:032x}", self.cx.cluster_id()),
             node_id: self.cx.node_id(),
-            leader: raft.leader,
+            leader: self.membership.live_leader(),
             members: self.membership.members(),
             term: raft.term.0,
             log: (bounds.first.unwrap_or(none), bounds.last.unwrap_or(none)),

@@ -55,6 +55,7 @@ impl Node {
         // The task must not keep the node open.
         let writer = BackupWriter { proposer: replica.proposer.clone(), ..self.backup_writer() };
         let schedule = Schedule { place, every, keep };
+        self.parts.probes.schedule.get_or_init(|| schedule.clone());
         let job = BackupJob::new(replica.runner.clone(), schedule);
         self.spawn(replica.periodic(Arc::new(writer), job).on_thread());
         Ok(())

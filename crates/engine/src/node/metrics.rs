@@ -128,10 +128,20 @@ impl Node {
         for kind in AlarmKind::ALL {
             alarms.get_or_create(&[("kind", kind.name())]).set(0);
         }
-        for alarm in self.health_checker().alarms() {
+        for alarm in self.health_checker().raised_here() {
             alarms.get_or_create(&[("kind", alarm.kind.name())]).inc();
         }
         registry.register("alarms", "Active alarms, by kind", alarms);
+        let expiries: Family<[(&'static str, &'static str); 1], Gauge> = Family::default();
+        for (name, seconds) in self.health_checker().certificate_expiries() {
+            expiries.get_or_create(&[("certificate", name)]).set(seconds);
+        }
+        registry.register_with_unit(
+            "certificate_expiry_timestamp",
+            "Unix time at which a TLS certificate expires",
+            Unit::Seconds,
+            expiries,
+        );
         let panics = ConstCounter::new(self.parts.tasks.request_panics().total());
         registry.register("request_panics", "Requests that ended in a panic", panics);
         if let Ok(format) = self.proposer.cluster_format() {

@@ -13,6 +13,7 @@ use crate::context::Context;
 use crate::export::lance::indexer::Indexer;
 use crate::files::inventory::FileInventory;
 use crate::health::members::PeerStatus;
+use crate::health::probes::Probes;
 use crate::integrity::findings::Integrity;
 use crate::log::proposer::Proposer;
 use crate::privileges::Identity;
@@ -94,6 +95,7 @@ struct Parts {
     metrics: Arc<metrics::CommandMetrics>,
     request_log: Arc<RequestLog>,
     peer_status: Arc<PeerStatus>,
+    probes: Arc<Probes>,
     authenticator: Arc<Authenticator>,
     /// Whether the first administrator has been requested, and may not exist yet.
     awaits_admin: AtomicBool,

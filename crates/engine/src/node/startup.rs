@@ -166,6 +166,7 @@ impl Node {
             (Arc::clone(&self.parts.request_log), Arc::clone(&integrity.exporter));
         let [watcher, checker, lance_checker] = [(); 3].map(|()| Arc::clone(integrity));
         let lance = Arc::clone(&integrity.lance);
+        let prober = health.clone();
         let mut tasks = replica.storage_tasks(effects);
         tasks.extend(replica.control_tasks());
         tasks.extend([
@@ -173,6 +174,7 @@ impl Node {
             replica.periodic(Arc::new(own.importer()), ImportJob::new(replica.runner.clone())),
             replica.periodic(Arc::new(own.eraser()), EraseJob::default()).on_thread(),
             replica.until_stopped("peer-health", async move { health.poll_members().await }),
+            replica.until_stopped("probes", async move { prober.probe().await }),
             Task::new("corruption-watch", async move { watcher.watch_corruption().await }),
             Task::new("bucket-errors", async move { request_log.run(&lifecycle).await }),
             replica.until_stopped("lance", async move { lance.run(lance_job).await }).on_thread(),
@@ -269,6 +271,7 @@ impl Parts {
             peer_status,
             authenticator,
             combiner: Arc::default(),
+            probes: Arc::default(),
             key_locks: Arc::default(),
             awaits_dialect: AtomicBool::new(false),
             awaits_admin: AtomicBool::new(false),

@@ -14,6 +14,7 @@ impl Node {
     pub(super) fn health_checker(&self) -> HealthChecker {
         let ((proposer, inventory, cx), replica) = (self.handles(), self.replica());
         HealthChecker {
+            probes: Arc::clone(&self.parts.probes),
             peer_status: Arc::clone(&self.parts.peer_status),
             request_panics: Arc::clone(self.parts.tasks.request_panics()),
             membership: Arc::clone(&replica.membership),
@@ -47,7 +48,7 @@ impl Node {
         self.parts.integrity.verify().await
     }
 
-    /// Returns the active alarms, the most severe first.
+    /// Returns the active alarms of all members, the most severe first.
     ///
     /// Table names, paths and error texts are included only for a user who may read every table.
     #[must_use]
@@ -87,5 +88,11 @@ impl Node {
     /// `origin` names the protocol, such as `http`.
     pub fn report_panic(&self, origin: &'static str) {
         self.parts.tasks.request_panics().record(origin);
+    }
+
+    /// Raises an alarm before the certificate of the client port expires. `chain` returns the one
+    /// in use, in PEM. Only the first call has an effect.
+    pub fn watch_certificate(&self, chain: impl Fn() -> Vec<u8> + Send + Sync + 'static) {
+        self.parts.probes.certificate.get_or_init(|| Box::new(chain));
     }
 }

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 use alluvium_state_machine::Effect;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 
 use crate::buckets::migration::Migrator;
 use crate::buckets::mirror::Mirror;
@@ -104,6 +104,7 @@ impl Replica {
         });
         let membership = Arc::new(Membership {
             client_urls: Arc::default(),
+            health: watch::Sender::default(),
             leader_lacks_quorum: AtomicBool::new(false),
             proposer: proposer.clone(),
             inventory: Arc::clone(&inventory),
@@ -141,6 +142,7 @@ impl Replica {
     pub(crate) fn peer_host(&self) -> PeerHost {
         PeerHost {
             backpressure: Arc::clone(self.proposer.backpressure()),
+            health: self.membership.health.subscribe(),
             buckets: self.inventory.buckets.clone(),
             reports: Arc::clone(&self.collector.reports),
             digests: Arc::clone(&self.digest_checker.digests),

@@ -14,9 +14,11 @@ use alluvium_stdx::Clock;
 use alluvium_storage::Bucket;
 use alluvium_types::codec::FORMAT_VERSION;
 use alluvium_types::{Entry, ErrorKind, LogIndex};
+use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{FutureExt as _, StreamExt as _, stream};
 use object_store::path::Path as ObjectPath;
+use tokio::sync::watch;
 
 use crate::cluster::digest_check::Digests;
 use crate::cluster::membership::ClientUrls;
@@ -30,6 +32,7 @@ use crate::store::bucket_registry::BucketRegistry;
 #[derive(Debug)]
 pub(crate) struct PeerHost {
     pub(crate) backpressure: Arc<Backpressure>,
+    pub(crate) health: watch::Receiver<Bytes>,
     pub(crate) buckets: BucketRegistry,
     pub(crate) reports: Arc<SweepReports>,
     pub(crate) digests: Arc<Digests>,
@@ -65,6 +68,10 @@ impl Host for PeerHost {
 
     fn refuses_writes(&self) -> bool {
         self.backpressure.refuses_writes()
+    }
+
+    fn health(&self) -> Bytes {
+        self.health.borrow().clone()
     }
 
     fn reported(&self, node: u64, swept: LogIndex) {

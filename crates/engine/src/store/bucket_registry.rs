@@ -214,6 +214,17 @@ impl BucketRegistry {
         }
     }
 
+    /// Checks that a shared bucket responds, and still has its marker if it is in use.
+    pub(crate) async fn probe(&self, name: &str) -> Result<(), Error> {
+        match self.get(name) {
+            Ok(bucket) if bucket.kind() == BucketKind::Shared => {
+                self.check_marker(&bucket, opening_of(self.store.as_ref(), name)?).await
+            }
+            Ok(_) | Err(Error::BucketNotFound { .. }) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
     /// Returns a bucket whose marker was seen.
     async fn marked(&self, name: &str, opening: Opening) -> Result<Bucket, Error> {
         let whole = bucket_of(name);

@@ -120,6 +120,9 @@ pub struct ProgressReply {
     /// If the request has `moved_to`: where the responding node reaches each member.
     #[prost(message, repeated, tag = "6")]
     pub addresses: ::prost::alloc::vec::Vec<Newcomer>,
+    /// The responding node's alarms and resources, as JSON. An older version reports none.
+    #[prost(bytes = "bytes", tag = "7")]
+    pub health: ::prost::bytes::Bytes,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MemberProgress {

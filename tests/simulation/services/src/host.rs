@@ -21,6 +21,7 @@ pub trait Host: std::fmt::Debug + Send + Sync + 'static {
     fn admit(&self, entry: Entry) -> Result<Entry, NotAdmitted>;
     fn required_format(&self) -> u16;
     fn refuses_writes(&self) -> bool;
+    fn health(&self) -> Bytes;
     fn reported(&self, node: u64, swept: LogIndex);
     fn compared(&self, node: u64, checkpoint: AppliedState);
     fn client_doors(&self, node: u64, url: Option<String>) -> BTreeMap<u64, String>;

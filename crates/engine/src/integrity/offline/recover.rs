@@ -63,6 +63,7 @@ pub async fn recover_directory(config: &Config, to: Option<&Path>) -> Result<Rec
     };
     look.read_rows(&view, &log, &mut recovered)?;
     let old = look.old_files(&view, &mut recovered).await?;
+    recovered.files = old.as_ref().map_or(0, |(_, whole)| whole.len() as u64);
     let (Some(to), Some((old, whole)), true) = (to, old, recovered.damage.is_empty()) else {
         return Ok(recovered);
     };
@@ -76,7 +77,7 @@ pub async fn recover_directory(config: &Config, to: Option<&Path>) -> Result<Rec
         });
     }
     let new = claim.open(Some(node_id), identity, config.machine.as_ref())?;
-    recovered.files = copy_files(&old, &new, &whole).await?;
+    copy_files(&old, &new, &whole).await?;
     bootstrap(config, &new, view, log).await?;
     recovered.cluster_id = format!("{:032x}", new.identity().cluster_id);
     blocking(move || look.end()).await;
@@ -206,7 +207,7 @@ fn bucket_at(root: &Path) -> Result<Bucket, Error> {
 }
 
 /// Copies files into the new node's bucket. One that changed since it was read ends it.
-async fn copy_files(old: &Bucket, new: &DataDir, whole: &[IntactFile]) -> Result<u64, Error> {
+async fn copy_files(old: &Bucket, new: &DataDir, whole: &[IntactFile]) -> Result<(), Error> {
     let failed = |source| unusable(&new.local_bucket(), source);
     let bucket = claim_bucket(new).await?;
     for IntactFile { key, digest } in whole {
@@ -214,5 +215,5 @@ async fn copy_files(old: &Bucket, new: &DataDir, whole: &[IntactFile]) -> Result
         let changed = || std::io::Error::other(format!("{key} changed during recovery"));
         bucket.put_new(key, bytes.ok_or_else(|| failed(changed()))?).await?;
     }
-    Ok(whole.len() as u64)
+    Ok(())
 }

@@ -1,0 +1,170 @@
+//! The alarms about what a node depends on: shared buckets, backups and certificates.
+//!
+//! These fail while no request uses them, so a background task probes them.
+
+use std::fmt;
+use std::sync::{Mutex, OnceLock};
+use std::time::Duration;
+
+use alluvium_peer::Security;
+use alluvium_storage::patience::with_deadline;
+use futures::future::join_all;
+use tokio::sync::watch;
+use x509_parser::pem::Pem;
+
+use super::{Alarm, AlarmKind, HealthChecker};
+use crate::backup::{self, Schedule};
+use crate::error::error_chain;
+use crate::health::checks::{LIST_BUCKETS, LIST_JOBS};
+use crate::health::resources::Measurement;
+
+const PROBE_EVERY: Duration = Duration::from_secs(10);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(8);
+/// A bucket is unreachable if a second probe fails too, after this pause.
+const CONFIRM_AFTER: Duration = Duration::from_secs(2);
+/// A backup is overdue after two intervals and this much.
+const BACKUP_GRACE: Duration = Duration::from_secs(15);
+const DAY_SECONDS: i64 = 24 * 60 * 60;
+const CERTIFICATE_WARNING_SECONDS: i64 = 14 * DAY_SECONDS;
+
+/// Returns the certificate chain in use, in PEM.
+pub(crate) type CertificateSource = Box<dyn Fn() -> Vec<u8> + Send + Sync>;
+
+#[derive(Default)]
+pub(crate) struct Probes {
+    pub(crate) schedule: OnceLock<Schedule>,
+    pub(crate) certificate: OnceLock<CertificateSource>,
+    pub(super) resources: Mutex<Option<Measurement>>,
+    found: watch::Sender<Found>,
+}
+
+#[derive(Default)]
+struct Found {
+    /// Each unreachable bucket, with the error.
+    buckets: Vec<(String, String)>,
+    /// The time without a backup, if that is too long.
+    overdue: Option<Duration>,
+}
+
+impl fmt::Debug for Probes {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Probes")
+    }
+}
+
+impl HealthChecker {
+    /// Probes for as long as it is awaited.
+    pub(crate) async fn probe(&self) {
+        let (mut newest_ms, mut leads_since_ms) = (None, self.cx.clock.wall_ms());
+        loop {
+            tokio::time::sleep(PROBE_EVERY).await;
+            let names = self.inventory.buckets.names().unwrap_or_default();
+            let buckets = join_all(names.into_iter().map(|it| self.probe_bucket(it))).await;
+            if !self.cx.leads() {
+                (newest_ms, leads_since_ms) = (None, self.cx.clock.wall_ms());
+            }
+            let overdue = self.probe_backups(&mut newest_ms, leads_since_ms).await;
+            self.probes
+                .found
+                .send_replace(Found { buckets: buckets.into_iter().flatten().collect(), overdue });
+        }
+    }
+
+    async fn probe_bucket(&self, name: String) -> Option<(String, String)> {
+        let probe = || with_deadline(PROBE_TIMEOUT, self.inventory.buckets.probe(&name));
+        probe().await.err()?;
+        tokio::time::sleep(CONFIRM_AFTER).await;
+        let error = probe().await.err()?;
+        Some((name, error_chain(&error)))
+    }
+
+    /// Reads the location itself, so that a job that is paused or hangs raises the alarm too.
+    async fn probe_backups(
+        &self,
+        newest_ms: &mut Option<u64>,
+        leads_since_ms: u64,
+    ) -> Option<Duration> {
+        let Schedule { place, every, .. } =
+            self.probes.schedule.get().filter(|_| self.cx.leads())?;
+        let overdue = |since_ms: u64| {
+            Some(Duration::from_millis(self.cx.clock.wall_ms().saturating_sub(since_ms)))
+                .filter(|age| every.saturating_mul(2).saturating_add(BACKUP_GRACE) < *age)
+        };
+        if newest_ms.is_none_or(|it| overdue(it).is_some()) {
+            let newest = backup::newest_time_ms(self.cx.config.machine.as_ref(), place);
+            if let Ok(Ok(found)) = tokio::time::timeout(PROBE_TIMEOUT, newest).await {
+                *newest_ms = found;
+            }
+        }
+        overdue(newest_ms.unwrap_or(leads_since_ms))
+    }
+
+    /// Returns the Unix time at which each certificate expires.
+    pub(crate) fn certificate_expiries(&self) -> Vec<(&'static str, i64)> {
+        let mut all = vec![(
+            "server",
+            self.probes.certificate.get().and_then(|chain| expiries(&chain()).min()),
+        )];
+        if let Some(Security::Mutual { authority, certificate, .. }) =
+            self.cx.config.peer.as_ref().map(|it| &it.security)
+        {
+            // During a rotation, the old authority is trusted beside the new one.
+            all.extend([
+                ("peer", expiries(certificate).min()),
+                ("peer-ca", expiries(authority).max()),
+            ]);
+        }
+        all.into_iter().filter_map(|(name, expiry)| Some((name, expiry?))).collect()
+    }
+
+    pub(super) fn probe_alarms(&self) -> Vec<Alarm> {
+        let mut alarms = Vec::new();
+        for (name, expiry) in self.certificate_expiries() {
+            let message = match expiry.saturating_sub_unsigned(self.cx.clock.wall_ms() / 1_000) {
+                ..=0 => "it has expired".to_owned(),
+                left @ 1..CERTIFICATE_WARNING_SECONDS => {
+                    format!("it expires in {}", roughly(left.unsigned_abs()))
+                }
+                _ => continue,
+            };
+            alarms.push(Alarm::new(
+                AlarmKind::CertificateExpiring,
+                format!("{name} certificate"),
+                message,
+                "alluvium certs --help",
+            ));
+        }
+        let found = self.probes.found.borrow();
+        for (name, error) in &found.buckets {
+            let object = if self.may_see_details() {
+                format!("bucket {name}")
+            } else {
+                "a bucket".to_owned()
+            };
+            alarms.push(Alarm::new(
+                AlarmKind::BucketUnreachable,
+                object,
+                self.detailed("it cannot be reached", error),
+                LIST_BUCKETS,
+            ));
+        }
+        if let Some(age) = found.overdue {
+            let message = format!("no backup has been made for {}", roughly(age.as_secs()));
+            alarms.push(Alarm::new(AlarmKind::BackupOverdue, "backups", message, LIST_JOBS));
+        }
+        alarms
+    }
+}
+
+fn expiries(pem: &[u8]) -> impl Iterator<Item = i64> {
+    Pem::iter_from_buffer(pem)
+        .map_while(Result::ok)
+        .filter_map(|it| Some(it.parse_x509().ok()?.validity().not_after.timestamp()))
+}
+
+fn roughly(seconds: u64) -> String {
+    let units = [(DAY_SECONDS.unsigned_abs(), "days"), (3_600, "hours"), (60, "minutes")];
+    let (length, unit) =
+        units.into_iter().find(|(length, _)| 2 * length <= seconds).unwrap_or((1, "seconds"));
+    format!("{} {unit}", seconds / length)
+}
