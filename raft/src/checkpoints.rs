@@ -5,6 +5,7 @@
 //! only for the state with exactly the entries up to its point, however they were batched.
 
 use std::collections::VecDeque;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use alluvium_state_machine::StateDigest;
@@ -36,6 +37,15 @@ pub(crate) struct Checkpoints {
     agreed: watch::Sender<Option<LogIndex>>,
     divergence: watch::Sender<Option<Divergence>>,
     quarantine: Quarantine,
+    entries: Arc<AtomicU64>,
+}
+
+impl crate::RaftNode {
+    /// Returns the number of checkpoint entries applied since this node started.
+    #[must_use]
+    pub fn checkpoint_entries(&self) -> u64 {
+        self.checkpoints.entries.load(Ordering::Relaxed)
+    }
 }
 
 impl Checkpoints {
@@ -43,6 +53,7 @@ impl Checkpoints {
         Self {
             quarantine,
             points: Arc::default(),
+            entries: Arc::default(),
             newest: watch::Sender::new(None),
             agreed: watch::Sender::new(None),
             divergence: watch::Sender::new(None),
@@ -51,6 +62,7 @@ impl Checkpoints {
 
     /// Records a checkpoint entry that was just applied.
     pub(crate) fn applied(&self, checkpoint: Checkpoint, index: LogIndex, digest: StateDigest) {
+        self.entries.fetch_add(1, Ordering::Relaxed);
         let (point, agreed) = match checkpoint {
             Checkpoint::Point => return self.note(AppliedState { index, digest }),
             Checkpoint::Agreed { point, digest } => (point, Some(digest)),

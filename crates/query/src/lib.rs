@@ -108,7 +108,7 @@ mod parse;
 mod mode;
 
 // What a query has read and returned.
-mod statistics;
+mod cancellation;
 mod stats;
 
 // The traits through which a query reads the node.
@@ -120,6 +120,7 @@ mod metrics;
 // Errors, their messages and their SQLSTATEs.
 mod error;
 
+pub use catalog::postgres::types::sql_type_name;
 pub use changes::cursor::FeedCursor;
 pub use changes::{CHANGE_COLUMN, CHANGE_INDEX_COLUMN};
 pub use control::{
@@ -129,6 +130,7 @@ pub use control::{
 pub use engine::activity::{QueryReport, WriteProgress};
 pub use engine::{QueryConfig, QueryEngine};
 pub use error::{Error, PredicateFault, SharedError};
+pub use exec::statistics::StatementTimer;
 pub use exec::stream::QueryStream;
 pub use identity::table_reference;
 pub use metrics::{CacheBytes, CacheReads, Seconds, Timings, seconds};
@@ -162,6 +164,5 @@ pub use statement::scans::Scan;
 pub use statement::view_sql::NewView;
 pub use statement::with_writes::Steps;
 pub use statement::{Change, NewRows, NewTable};
-pub use statistics::StatementTimer;
 pub use stats::QueryStats;
 pub use system::{failure_rows, failures_in};

@@ -127,6 +127,7 @@ pub const TABLE: &[Line] = &[
     line("/alluvium.v1.Admin/ListLog", GLOBAL_READER),
     line("/alluvium.v1.Admin/RunSql", Needs::User),
     line("/alluvium.v1.Admin/GetDiagnostics", ADMIN),
+    line("/alluvium.v1.Admin/ListBackups", ADMIN),
     line("/arrow.flight.protocol.FlightService/Handshake", Needs::User),
     line("/arrow.flight.protocol.FlightService/ListFlights", Needs::User),
     line("/arrow.flight.protocol.FlightService/GetFlightInfo", READER),

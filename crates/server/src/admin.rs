@@ -77,6 +77,14 @@ impl Admin for AdminService {
         calls.run_script(request.into_inner(), limit).map(Response::new)
     }
 
+    async fn list_backups(
+        &self,
+        request: Request<v1::ListBackupsRequest>,
+    ) -> Result<Response<v1::ListBackupsResponse>, Status> {
+        let (calls, limit) = admitted(&request)?;
+        within(limit, calls.list_backups(request.into_inner())).await
+    }
+
     async fn get_diagnostics(
         &self,
         request: Request<v1::GetDiagnosticsRequest>,

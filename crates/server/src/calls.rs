@@ -21,6 +21,7 @@ use crate::limits::LOG_RECORDS_MAX;
 use crate::session_errors::WriteError;
 use crate::{convert, ingest, replies, returned};
 
+mod backups;
 mod erasure;
 mod history;
 mod imports;

@@ -114,6 +114,10 @@ pub fn read_bounded(path: &Path, bytes_max: u64) -> io::Result<Vec<u8>> {
 /// # Errors
 /// The failure of statvfs.
 pub fn bytes_free(path: &Path) -> io::Result<u64> {
+    statvfs(path).map(|it| it.f_bavail.saturating_mul(it.f_frsize))
+}
+
+fn statvfs(path: &Path) -> io::Result<libc::statvfs> {
     use std::os::unix::ffi::OsStrExt;
     let path = std::ffi::CString::new(path.as_os_str().as_bytes())?;
     let mut stats = std::mem::MaybeUninit::<libc::statvfs>::zeroed();
@@ -125,7 +129,7 @@ pub fn bytes_free(path: &Path) -> io::Result<u64> {
         }
         stats.assume_init()
     };
-    Ok(stats.f_bavail.saturating_mul(stats.f_frsize))
+    Ok(stats)
 }
 
 /// Returns the size of the file system that has `path`.
@@ -133,7 +137,7 @@ pub fn bytes_free(path: &Path) -> io::Result<u64> {
 /// # Errors
 /// The failure of statvfs.
 pub fn disk_bytes(path: &Path) -> io::Result<u64> {
-    let disk = rustix::fs::statvfs(path)?;
+    let disk = statvfs(path)?;
     Ok(disk.f_blocks.saturating_mul(disk.f_frsize))
 }
 

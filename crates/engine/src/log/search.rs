@@ -4,7 +4,8 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use alluvium_types::{DatasetKey, Entry, EntryKind, LogIndex, Role};
+use alluvium_state_machine::catalog;
+use alluvium_types::{CommandKind, DatasetKey, Entry, EntryKind, LogIndex, Role};
 
 use crate::api::LogRecord;
 use crate::error::Error;
@@ -25,6 +26,8 @@ pub struct LogFilter {
     pub actor: Option<String>,
     /// Its kind, as in [`LogRecord::kind`].
     pub kind: Option<String>,
+    /// Whether to leave out checkpoints.
+    pub hide_checkpoints: bool,
 }
 
 /// One page of a search of the log.
@@ -53,6 +56,21 @@ impl Proposer {
         blocking(move || proposer.scan(range, &filter, limit)).await
     }
 
+    /// Returns the name of a table, after that of its branch unless the client is on that branch.
+    fn qualified_name(&self, table: DatasetKey) -> String {
+        let (name, branch) =
+            (self.cx.name_of(table), catalog::branch_of(self.cx.view(), table).ok().flatten());
+        // The branch of a table is forgotten when either is dropped.
+        let on_main = name.parse().ok().and_then(|it| catalog::bearers(self.cx.view(), &it).ok());
+        if branch.is_none() && on_main.is_some_and(|it| !it.is_empty() && !it.contains(&table)) {
+            return format!("{name} (not on main)");
+        }
+        match branch.as_deref() == self.names().branch() {
+            true => name,
+            false => format!("{}/{name}", branch.as_deref().unwrap_or("main")),
+        }
+    }
+
     fn scan(
         &self,
         range: Range<LogIndex>,
@@ -65,7 +83,7 @@ impl Proposer {
         let (low, high) = (range.start.max(first).0, range.end.0.min(committed.0 + 1));
         let names = RefCell::new(BTreeMap::new());
         let name_of = |table: DatasetKey| {
-            names.borrow_mut().entry(table).or_insert_with(|| self.cx.name_of(table)).clone()
+            names.borrow_mut().entry(table).or_insert_with(|| self.qualified_name(table)).clone()
         };
         let mut page = LogPage { records: Vec::new(), next_before: None, first, committed };
         let mut bytes = 0;
@@ -99,6 +117,7 @@ impl LogFilter {
         name_of: &dyn Fn(DatasetKey) -> String,
     ) -> Result<bool, Error> {
         if self.kind.as_ref().is_some_and(|kind| *kind != record.kind)
+            || (self.hide_checkpoints && record.kind == CommandKind::Checkpoint.name())
             || (self.actor.is_some() && self.actor != record.actor)
         {
             return Ok(false);

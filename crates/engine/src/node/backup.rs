@@ -60,4 +60,13 @@ impl Node {
         self.spawn(replica.periodic(Arc::new(writer), job).on_thread());
         Ok(())
     }
+
+    /// Returns this node's backup schedule, if it has one.
+    ///
+    /// # Errors
+    /// Without the admin role.
+    pub fn backup_schedule(&self) -> Result<Option<Schedule>, Error> {
+        self.who().check_role(Role::Admin)?;
+        Ok(self.parts.probes.schedule.get().cloned())
+    }
 }

@@ -24,6 +24,8 @@ pub struct Counters {
     pub monotonic_ns: u64,
     /// The applied index.
     pub applied: LogIndex,
+    /// The checkpoints among the applied entries.
+    pub checkpoints: u64,
     /// Bytes of log segments.
     pub log_bytes: u64,
     /// The commands that this node has proposed.
@@ -109,6 +111,7 @@ impl Node {
             wall_ms: self.cx().clock.wall_ms(),
             monotonic_ns: self.cx().clock.monotonic_ns(),
             applied: self.applied(),
+            checkpoints: self.cx().raft.checkpoint_entries(),
             log_bytes: self.proposer.backpressure().log_bytes(),
             commands: self.parts.metrics.timings(),
             queries: self.parts.query.timings(),

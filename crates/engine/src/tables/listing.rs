@@ -18,6 +18,8 @@ use crate::tables::views::ViewInfo;
 pub struct TableFilter {
     /// Only names that contain this text, ignoring case.
     pub name_part: String,
+    /// Only this schema.
+    pub schema: Option<String>,
     /// Whether to leave out the tables.
     pub views_only: bool,
     /// List the tables as of this index. Views have no history.
@@ -43,6 +45,8 @@ pub struct TablePage {
     pub index: LogIndex,
     /// The number of matching names on all pages.
     pub total: usize,
+    /// The number of matching names in each schema, whichever was requested.
+    pub schemas: BTreeMap<String, u64>,
     /// The tables and views of this page, in name order.
     pub relations: Vec<Relation>,
 }
@@ -101,13 +105,25 @@ impl Tables {
             names.extend(readable.map(|(name, _)| (name, None)));
         }
         names.retain(|name, _| name.to_lowercase().contains(&part));
+        let known = catalog::namespaces(self.proposer.names())?.into_iter();
+        let mut schemas: BTreeMap<String, u64> = known.map(|(name, _)| (name, 0)).collect();
+        names.retain(|name, _| {
+            let schema = name
+                .split_once('.')
+                .map(|it| it.0)
+                .filter(|it| schemas.contains_key(*it))
+                .unwrap_or("public");
+            *schemas.entry(schema.to_owned()).or_default() += 1;
+            filter.schema.as_ref().is_none_or(|it| it == schema)
+        });
+        schemas.retain(|_, count| 0 < *count || self.proposer.who.rights.everywhere(Role::Reader));
         let total = names.len();
         let relation = |(name, view): (String, Option<ViewInfo>)| match view {
             Some(view) => Ok(Relation::View(view)),
             None => self.table_at(name, index),
         };
         let relations = names.into_iter().skip(offset).take(limit).map(relation);
-        Ok(TablePage { index, total, relations: relations.collect::<Result<_, _>>()? })
+        Ok(TablePage { index, total, schemas, relations: relations.collect::<Result<_, _>>()? })
     }
 
     fn table_at(&self, name: String, at: LogIndex) -> Result<Relation, Error> {

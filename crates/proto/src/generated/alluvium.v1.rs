@@ -6348,6 +6348,9 @@ pub struct MemberReport {
     pub digest_index: ::core::option::Option<u64>,
     #[prost(string, optional, tag = "5")]
     pub digest: ::core::option::Option<::prost::alloc::string::String>,
+    /// Absent if its version reports none.
+    #[prost(message, optional, tag = "6")]
+    pub resources: ::core::option::Option<Resources>,
 }
 /// A periodic job, as in `system.jobs`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -6411,6 +6414,9 @@ pub struct Sample {
     pub query_ms: ::core::option::Option<f64>,
     #[prost(uint64, tag = "6")]
     pub log_bytes: u64,
+    /// The part of `entries_per_second` that only compares the replicas.
+    #[prost(double, tag = "7")]
+    pub checkpoints_per_second: f64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListTablesRequest {
@@ -6428,6 +6434,9 @@ pub struct ListTablesRequest {
     pub as_of: ::core::option::Option<u64>,
     #[prost(bool, tag = "5")]
     pub views_only: bool,
+    /// Only this schema; "public" has the names without one.
+    #[prost(string, optional, tag = "6")]
+    pub schema: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListTablesResponse {
@@ -6439,6 +6448,10 @@ pub struct ListTablesResponse {
     /// The log index of the listing.
     #[prost(uint64, tag = "3")]
     pub index: u64,
+    /// The schemas with matching names, whichever was requested, sorted by name. A reader of all
+    /// tables also gets the others.
+    #[prost(message, repeated, tag = "4")]
+    pub schemas: ::prost::alloc::vec::Vec<SchemaSummary>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TableSummary {
@@ -6540,6 +6553,9 @@ pub struct ListLogRequest {
     pub actor: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "6")]
     pub kind: ::core::option::Option<::prost::alloc::string::String>,
+    /// Leave out the entries that only compare the replicas.
+    #[prost(bool, tag = "7")]
+    pub hide_checkpoints: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListLogResponse {
@@ -6604,6 +6620,9 @@ pub struct ResultColumn {
     pub r#type: ::prost::alloc::string::String,
     #[prost(bool, tag = "3")]
     pub numeric: bool,
+    /// The type as SQL names it.
+    #[prost(string, tag = "4")]
+    pub sql_type: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ResultRow {
@@ -6635,6 +6654,63 @@ pub struct NodeSetting {
     pub name: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub value: ::prost::alloc::string::String,
+}
+/// What a member's process uses, and what it has.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Resources {
+    /// The disk of the data directory.
+    #[prost(uint64, tag = "1")]
+    pub disk_free_bytes: u64,
+    #[prost(uint64, tag = "2")]
+    pub disk_bytes: u64,
+    /// Resident memory, and the memory budget or else the machine's memory.
+    #[prost(uint64, tag = "3")]
+    pub memory_bytes: u64,
+    #[prost(uint64, tag = "4")]
+    pub memory_limit_bytes: u64,
+    /// Recent CPU use, where 100 is one core, and the number of cores.
+    #[prost(uint64, tag = "5")]
+    pub cpu_percent: u64,
+    #[prost(uint64, tag = "6")]
+    pub cpus: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SchemaSummary {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The number of matching tables and views.
+    #[prost(uint64, tag = "2")]
+    pub tables: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListBackupsRequest {
+    /// Default: the location of the schedule, if there is one.
+    #[prost(message, optional, tag = "1")]
+    pub place: ::core::option::Option<BucketPlace>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListBackupsResponse {
+    /// Absent without `--backup-to`.
+    #[prost(message, optional, tag = "1")]
+    pub schedule: ::core::option::Option<BackupSchedule>,
+    /// Newest first, without `copied_bytes` and `notices`.
+    #[prost(message, repeated, tag = "2")]
+    pub backups: ::prost::alloc::vec::Vec<CreateBackupResponse>,
+    /// Why the location could not be read.
+    #[prost(string, optional, tag = "3")]
+    pub problem: ::core::option::Option<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BackupSchedule {
+    #[prost(message, optional, tag = "1")]
+    pub place: ::core::option::Option<BucketPlace>,
+    #[prost(uint64, tag = "2")]
+    pub every_ms: u64,
+    /// Both are absent if all backups are kept.
+    #[prost(uint64, optional, tag = "3")]
+    pub keep_count: ::core::option::Option<u64>,
+    #[prost(uint64, optional, tag = "4")]
+    pub keep_ms: ::core::option::Option<u64>,
 }
 /// Generated client implementations.
 pub mod admin_client {
@@ -6868,6 +6944,31 @@ pub mod admin_client {
                 .insert(GrpcMethod::new("alluvium.v1.Admin", "GetDiagnostics"));
             self.inner.unary(req, path, codec).await
         }
+        /// Reports this node's backup schedule, and lists the backups at a location.
+        pub async fn list_backups(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ListBackupsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListBackupsResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Admin/ListBackups",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Admin", "ListBackups"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -6929,6 +7030,14 @@ pub mod admin_server {
             &self,
             request: tonic::Request<super::GetDiagnosticsRequest>,
         ) -> std::result::Result<tonic::Response<super::Diagnostics>, tonic::Status>;
+        /// Reports this node's backup schedule, and lists the backups at a location.
+        async fn list_backups(
+            &self,
+            request: tonic::Request<super::ListBackupsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ListBackupsResponse>,
+            tonic::Status,
+        >;
     }
     /// What the admin console, `alluvium top` and `alluvium debug bundle` read. Except for RunSql, every
     /// method reads the responding node's own state, so it works without a quorum and may be stale.
@@ -7256,6 +7365,48 @@ pub mod admin_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = GetDiagnosticsSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/alluvium.v1.Admin/ListBackups" => {
+                    struct ListBackupsSvc<T: Admin>(pub Arc<T>);
+                    impl<T: Admin> tonic::server::UnaryService<super::ListBackupsRequest>
+                    for ListBackupsSvc<T> {
+                        type Response = super::ListBackupsResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ListBackupsRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Admin>::list_backups(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListBackupsSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

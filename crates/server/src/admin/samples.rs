@@ -53,6 +53,7 @@ fn between(before: &Counters, now: &Counters) -> v1::Sample {
     v1::Sample {
         at_ms: now.wall_ms,
         entries_per_second: rate(before.applied.0, now.applied.0),
+        checkpoints_per_second: rate(before.checkpoints, now.checkpoints),
         queries_per_second: rate(before.queries.count, now.queries.count),
         command_ms: mean_ms(before.commands, now.commands),
         query_ms: mean_ms(before.queries, now.queries),

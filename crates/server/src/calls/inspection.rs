@@ -43,14 +43,25 @@ impl Calls {
         &self,
         request: v1::ListTablesRequest,
     ) -> Result<v1::ListTablesResponse, Status> {
-        let v1::ListTablesRequest { filter, offset, limit, as_of, views_only } = request;
-        let filter = TableFilter { name_part: filter, views_only, as_of: as_of.map(LogIndex) };
+        let v1::ListTablesRequest { filter, offset, limit, as_of, views_only, schema } = request;
+        let filter =
+            TableFilter { name_part: filter, schema, views_only, as_of: as_of.map(LogIndex) };
         let page =
             self.node.table_page(filter, saturated(offset), page_len(limit, TABLES_PAGE_MAX));
         let page = page.await.map_err(|error| self.failed(&error))?;
         let tables = page.relations.into_iter().map(|relation| self.summary(relation));
         let tables = tables.collect::<Result<_, _>>()?;
-        Ok(v1::ListTablesResponse { tables, total: page.total as u64, index: page.index.0 })
+        let schemas = page
+            .schemas
+            .into_iter()
+            .map(|(name, tables)| v1::SchemaSummary { name, tables })
+            .collect();
+        Ok(v1::ListTablesResponse {
+            tables,
+            schemas,
+            total: page.total as u64,
+            index: page.index.0,
+        })
     }
 
     fn summary(&self, relation: Relation) -> Result<v1::TableSummary, Status> {
@@ -95,9 +106,10 @@ impl Calls {
         &self,
         request: v1::ListLogRequest,
     ) -> Result<v1::ListLogResponse, Status> {
-        let v1::ListLogRequest { before, after, limit, table, actor, kind } = request;
+        let v1::ListLogRequest { before, after, limit, table, actor, kind, hide_checkpoints } =
+            request;
         let range = LogIndex(after.saturating_add(1))..before.map_or(LogIndex::MAX, LogIndex);
-        let filter = LogFilter { table, actor, kind };
+        let filter = LogFilter { table, actor, kind, hide_checkpoints };
         let page = self.node.search_log(range, filter, page_len(limit, LOG_PAGE_MAX)).await;
         let page = page.map_err(|error| self.failed(&error))?;
         let named = |(record, table)| v1::LogRecord { table, ..replies::log_record(record) };
@@ -134,6 +146,14 @@ fn member_report(status: MemberStatus) -> Option<v1::MemberReport> {
     Some(v1::MemberReport {
         node: status.member.node,
         quarantined: state.is_quarantined,
+        resources: state.resources.map(|it| v1::Resources {
+            disk_free_bytes: it.disk_free_bytes,
+            disk_bytes: it.disk_bytes,
+            memory_bytes: it.memory_bytes,
+            memory_limit_bytes: it.memory_limit_bytes,
+            cpu_percent: it.cpu_percent,
+            cpus: it.cpus,
+        }),
         format: state.format.into(),
         digest_index,
         digest,

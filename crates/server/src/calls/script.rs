@@ -131,6 +131,7 @@ impl TextResult {
         let columns = schema.fields().iter().map(|field| v1::ResultColumn {
             name: field.name().clone(),
             r#type: type_name(field.data_type()),
+            sql_type: alluvium_engine::sql_type_name(field),
             numeric: field.data_type().is_numeric(),
         });
         self.message.columns = columns.collect();

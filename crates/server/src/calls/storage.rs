@@ -1,12 +1,11 @@
 //! Calls on storage: the rescue bucket, moving a table, backups, and user objects (blobs).
 
-use alluvium_engine::backup::Created;
 use alluvium_engine::{BlobRead, BlobWriter, Written};
 use alluvium_proto::v1;
 use bytes::Bytes;
 use tonic::Status;
 
-use super::{Calls, invalid};
+use super::Calls;
 use crate::convert;
 
 impl Calls {
@@ -30,28 +29,6 @@ impl Calls {
         let caller = convert::caller_from(caller);
         let moved = Box::pin(self.node.move_dataset(&caller, &name, &bucket)).await;
         self.written(&caller, moved).await
-    }
-
-    /// Backs up the cluster from this node.
-    pub async fn create_backup(
-        &self,
-        request: v1::CreateBackupRequest,
-    ) -> Result<v1::CreateBackupResponse, Status> {
-        let place = request.place.ok_or_else(|| invalid("a backup needs a location"))?;
-        let created = self.node.back_up(&convert::place_from(place)).await;
-        let Created { backup, copied_bytes, notices, .. } =
-            created.map_err(|error| self.failed(&error))?;
-        Ok(v1::CreateBackupResponse {
-            index: backup.index.0,
-            time_ms: backup.time_ms,
-            restorable_from: backup.restorable_from.0,
-            digest: backup.digest,
-            tables: backup.tables,
-            files: backup.files,
-            bytes: backup.bytes,
-            copied_bytes,
-            notices,
-        })
     }
 
     pub(crate) async fn begin_blob(&self, place: (&str, &str)) -> Result<BlobWriter, Status> {

@@ -19,7 +19,7 @@ use crate::tables::write::spilling::read_batches;
 impl Transaction {
     pub(super) async fn insert(&mut self, new: &NewRows) -> Result<StatementOutput, Error> {
         let target = self.writable(&new.name)?;
-        let output = self.query(&new.rows, SqlOptions::default()).await?;
+        let output = self.subquery(&new.rows, SqlOptions::default()).await?;
         let mut batches = self.completed(output, &new.columns, &target)?;
         let mut returned = None;
         if new.replaces || new.returning.is_some() {

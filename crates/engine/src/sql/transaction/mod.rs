@@ -127,7 +127,16 @@ impl Transaction {
         options: SqlOptions,
     ) -> Result<QueryStream, Error> {
         let timer = self.executor.tables.query.time(sql);
-        Ok(self.sql_over(sql, options, &self.seen()).await?.timed(timer))
+        Ok(self.subquery(sql, options).await?.timed(timer))
+    }
+
+    /// Runs a query that is part of another statement.
+    async fn subquery(
+        &mut self,
+        sql: &Statement,
+        options: SqlOptions,
+    ) -> Result<QueryStream, Error> {
+        self.sql_over(sql, options, &self.seen()).await
     }
 
     async fn sql_over(

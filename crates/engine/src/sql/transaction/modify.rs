@@ -98,7 +98,7 @@ impl Transaction {
         let new = match &change.source {
             None => return Ok(Spool::default()),
             Some(Source::Query(query)) => {
-                let output = self.query(query, SqlOptions::default()).await?;
+                let output = self.subquery(query, SqlOptions::default()).await?;
                 let schema = alluvium_rows::from_arrow(&storable(&output.schema()), &[])?;
                 let rows = self.collect(self.as_rows(output, &schema)?).await?;
                 seen.bind(SOURCE_TABLE, schema, self.at, rows);
@@ -106,7 +106,7 @@ impl Transaction {
             }
             Some(Source::Proposed(new)) => new,
         };
-        let output = self.query(&new.rows, SqlOptions::default()).await?;
+        let output = self.subquery(&new.rows, SqlOptions::default()).await?;
         let rows = self.collect(self.completed(output, &new.columns, target)?).await?;
         let keys = self.executor.tables.key_list(&target.schema, &rows).await?;
         let (is_first, repeat) = keys.distinct().await?;

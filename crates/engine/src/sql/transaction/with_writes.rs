@@ -66,7 +66,7 @@ impl Transaction {
     async fn select(&mut self, query: &Statement, is_result: bool) -> Result<Executed, Error> {
         let row_limit = self.executor.cx.row_limit(None).filter(|_| is_result);
         let rows = Returned::of(
-            self.query(query, SqlOptions { row_limit, ..SqlOptions::default() }).await?,
+            self.subquery(query, SqlOptions { row_limit, ..SqlOptions::default() }).await?,
         )
         .await?;
         Ok(Executed {

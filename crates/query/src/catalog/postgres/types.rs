@@ -162,3 +162,9 @@ fn element(data_type: &DataType) -> Option<&DataType> {
         _ => None,
     }
 }
+
+/// Returns the name that SQL has for the type of a result column.
+#[must_use]
+pub fn sql_type_name(field: &Field) -> String {
+    column_type(field, None).name
+}
