@@ -28,6 +28,7 @@ pub(crate) fn is_kept(table: Table) -> bool {
         | Table::Counters
         | Table::View
         | Table::User
+        | Table::UserExtension
         | Table::SessionOwner
         | Table::Bucket
         | Table::Keep

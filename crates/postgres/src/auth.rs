@@ -71,13 +71,19 @@ impl Session {
     /// If the user was dropped or the session's credentials were revoked. The session then ends.
     pub(crate) fn refresh_privileges(&mut self) -> Result<(), Failure> {
         let Some(proved) = &self.proved else { return Ok(()) };
-        let gone =
-            || Failure::new(state::BAD_SECRET, "the credentials of this session were revoked");
+        let gone = || {
+            Failure::new(
+                state::BAD_SECRET,
+                "the credentials of this session were revoked or have expired",
+            )
+        };
         let who = self.node.identity_of(proved)?.ok_or_else(gone)?;
         if who != *self.node.who() {
+            if !who.rights.includes(&self.node.who().rights) {
+                // Running portals were planned with the previous privileges.
+                self.portals.retain(|_, portal| !portal.is_running());
+            }
             self.node = self.node.acting_for(who);
-            // Running portals were planned with the previous privileges.
-            self.portals.retain(|_, portal| !portal.is_running());
             if let Block::Open(open) | Block::Failed(open) = &mut self.block {
                 open.transaction.act_as(&self.node);
             }

@@ -7,7 +7,10 @@ pub use alluvium_messages::{
     Error, change_to, changes_from, field_to, fields_from, options_from, type_to,
 };
 use alluvium_proto::v1;
-use alluvium_types::{BucketPlace, Credentials, LogIndex, Role, Schema, Sequence, SessionId};
+use alluvium_proto::v1::expiring_secret::Change as Expiring;
+use alluvium_types::{
+    BucketPlace, Credentials, Field, LogIndex, Role, Schema, Sequence, SessionId, codec,
+};
 
 /// Reads who calls; an absent message is a caller without a name.
 #[must_use]
@@ -75,6 +78,13 @@ pub fn access_from(
             let (role, secret) = (role_from(new.role)?, secret(new.secret)?);
             AccessRequest::CreateUser { name: new.name, role, secret }
         }
+        Change::Expiring(v1::ExpiringSecret { expires_at_ms, change }) => {
+            access_from(change.map(|it| match it {
+                Expiring::CreateUser(new) => Change::CreateUser(new),
+                Expiring::PutSecret(put) => Change::PutSecret(put),
+            }))?
+            .until(Some(expires_at_ms))
+        }
         Change::DropUser(name) => AccessRequest::DropUser { name },
         Change::SetRole(v1::SetRole { user, role }) => {
             AccessRequest::SetRole { user, role: role_from(role)? }
@@ -101,6 +111,7 @@ pub fn access_to(change: AccessRequest) -> v1::change_access_request::Change {
         AccessRequest::CreateUser { name, role: held, secret: new } => {
             Change::CreateUser(v1::CreateUser { name, role: role(held), secret: secret(new) })
         }
+        AccessRequest::Expiring(request, at_ms) => expiring(access_to(*request), at_ms),
         AccessRequest::DropUser { name } => Change::DropUser(name),
         AccessRequest::SetRole { user, role: held } => {
             Change::SetRole(v1::SetRole { user, role: role(held) })
@@ -115,6 +126,21 @@ pub fn access_to(change: AccessRequest) -> v1::change_access_request::Change {
             Change::SetGrant(v1::SetGrant { user, on, role: role(held) })
         }
     }
+}
+
+/// Lets the new secret of a change expire. Any other change becomes invalid.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the others have no new secret")]
+pub(crate) fn expiring(
+    change: v1::change_access_request::Change,
+    expires_at_ms: u64,
+) -> v1::change_access_request::Change {
+    use v1::change_access_request::Change;
+    let change = match change {
+        Change::CreateUser(new) => Some(Expiring::CreateUser(new)),
+        Change::PutSecret(put) => Some(Expiring::PutSecret(put)),
+        _ => None,
+    };
+    Change::Expiring(v1::ExpiringSecret { expires_at_ms, change })
 }
 
 /// Reads the properties of a table.
@@ -134,7 +160,7 @@ pub fn properties_from(message: v1::TableProperties) -> Properties {
 
 /// Makes the message for the properties of a table.
 #[must_use]
-pub fn properties_to(properties: Properties) -> v1::TableProperties {
+pub fn properties_to(properties: Properties, fields: &[Field]) -> v1::TableProperties {
     let Properties { comment, comments, defaults, is_key_enforced, declared_types } = properties;
     let [column_comments, defaults, declared_types] =
         [comments, defaults, declared_types].map(|texts| {
@@ -143,6 +169,7 @@ pub fn properties_to(properties: Properties) -> v1::TableProperties {
     v1::TableProperties {
         comment,
         key_enforced: is_key_enforced,
+        fields: codec::encode(&fields).expect("the columns were in a log entry").into(),
         column_comments,
         defaults,
         declared_types,

@@ -179,7 +179,7 @@ pub fn executed(answer: &Executed) -> v1::ExecuteResponse {
 /// Makes the message: a user.
 #[must_use]
 pub fn user(answer: &UserInfo) -> v1::User {
-    let UserInfo { name, role, secrets, grants, changed_at } = answer;
+    let UserInfo { name, role, secrets, expiries, grants, changed_at } = answer;
     let grant = |(on, role): &(String, Role)| {
         let on = on.clone();
         v1::Grant { on, role: role_to(Some(*role)).into() }
@@ -188,6 +188,10 @@ pub fn user(answer: &UserInfo) -> v1::User {
         name: name.to_string(),
         role: role_to(*role).into(),
         secrets: secrets.iter().map(ToString::to_string).collect(),
+        expiries: expiries
+            .iter()
+            .map(|(name, at)| v1::SecretExpiry { name: name.to_string(), expires_at_ms: *at })
+            .collect(),
         grants: grants.iter().map(grant).collect(),
         changed_at: changed_at.0,
     }

@@ -32,6 +32,7 @@ mod lineage;
 mod maintenance;
 mod merge;
 mod names;
+mod privileges;
 mod search;
 mod storage;
 
@@ -64,6 +65,7 @@ pub use maintenance::{format, is_paused, lance, lance_tables, load, policies, po
 pub use merge::{MergeState, TableState, base_of, is_written_since_base, merge_state};
 pub(crate) use names::name_key;
 pub use names::{all_names, find, key_of, list, live, names, stored};
+pub use privileges::{PUBLIC_SCHEMA, UserExtension, rights, user_extension};
 pub use search::{active_profile, all_indexes, index_named, indexes, profiles, trials};
 pub use storage::{blob, blobs, files_hash, homes, is_pinned, kept, leaving, rescue};
 

@@ -106,6 +106,7 @@ pub fn record(bytes: &[u8]) -> bool {
         }
         Table::Sweep => is_record::<SweepRecord>(table, value),
         Table::View => is_record::<ViewRecord>(table, value),
+        Table::UserExtension => is_record::<crate::catalog::UserExtension>(table, value),
         Table::User => is_record::<UserRecord>(table, value),
         Table::SessionOwner => is_record::<UserName>(table, value),
         Table::Bucket => is_record::<BucketRecord>(table, value),

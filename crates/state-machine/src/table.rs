@@ -131,11 +131,13 @@ pub enum Table {
     DeclaredTypes = 58,
     /// The entries that copied rows on write, by dataset and index. Latest only; empty values.
     CopyOnWrite = 59,
+    /// The expiry of a user's secrets, and the roles on schemas.
+    UserExtension = 60,
 }
 
 impl Table {
     /// All tables, in the order of their bytes.
-    pub const ALL: [Self; 59] = [
+    pub const ALL: [Self; 60] = [
         Self::Clock,
         Self::Session,
         Self::SessionResult,
@@ -195,6 +197,7 @@ impl Table {
         Self::Dialect,
         Self::DeclaredTypes,
         Self::CopyOnWrite,
+        Self::UserExtension,
     ];
 
     /// Returns the byte that stands for the table in stored keys.
@@ -488,7 +491,7 @@ mod tests {
             assert_eq!(Table::from_byte(table.byte()), Some(table));
         }
         assert_eq!(Table::from_byte(0), None);
-        assert_eq!(Table::from_byte(60), None);
+        assert_eq!(Table::from_byte(61), None);
     }
 
     #[test]

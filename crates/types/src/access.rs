@@ -108,6 +108,28 @@ pub enum AccessChange {
         /// The role; nothing takes it away.
         role: Option<Role>,
     },
+    /// As `CreateUser`, with a secret that expires. Needs entry format 14, as those below do.
+    #[expect(missing_docs, reason = "the fields of `CreateUser`, and a Unix time")]
+    CreateExpiring {
+        name: UserName,
+        role: Option<Role>,
+        salt: [u8; 16],
+        iterations: u32,
+        secret: Secret,
+        expires_at_ms: u64,
+    },
+    /// As `PutSecret`, with a secret that expires.
+    #[expect(missing_docs, reason = "the fields of `PutSecret`, and a Unix time")]
+    PutExpiring { user: UserName, secret: Secret, expires_at_ms: u64 },
+    /// Sets a user's role on whatever is in a schema, now or later.
+    GrantSchema {
+        /// The user.
+        user: UserName,
+        /// The schema, which may be `public`.
+        schema: String,
+        /// `None` revokes the role.
+        role: Option<Role>,
+    },
 }
 
 impl AccessChange {
@@ -115,10 +137,14 @@ impl AccessChange {
     #[must_use]
     pub fn user(&self) -> &UserName {
         match self {
-            Self::CreateUser { name, .. } | Self::DropUser { name } => name,
+            Self::CreateUser { name, .. }
+            | Self::CreateExpiring { name, .. }
+            | Self::DropUser { name } => name,
             Self::SetRole { user, .. }
             | Self::PutSecret { user, .. }
             | Self::DropSecret { user, .. }
+            | Self::PutExpiring { user, .. }
+            | Self::GrantSchema { user, .. }
             | Self::Grant { user, .. } => user,
         }
     }
@@ -182,6 +208,13 @@ impl Rights {
     #[must_use]
     pub fn somewhere(&self, role: Role) -> bool {
         self.everywhere(role) || self.has(role, |_| true)
+    }
+
+    /// Returns whether every role of `other` is held here too.
+    #[must_use]
+    pub fn includes(&self, other: &Self) -> bool {
+        other.everywhere <= self.everywhere
+            && other.grants.iter().all(|it| self.has(it.role, |object| *object == it.object))
     }
 
     fn has(&self, role: Role, is_it: impl Fn(&Object) -> bool) -> bool {

@@ -25,8 +25,9 @@ use bytes::{BufMut, Bytes, BytesMut};
 use crate::definition::{Definition, Property};
 use crate::limits::{BODY_BYTES_MAX, ENTRY_BYTES_MAX, HEADER_BYTES_MAX, KIB, UPLOAD_PARTS_MAX};
 use crate::{
-    BucketChange, CatalogChange, Command, DataType, Drop, Envelope, Error, Evolve, Incarnation,
-    Keep, KeepChange, Maintenance, PolicySetting, Recipe, Register, SchemaChange, Step,
+    AccessChange, BucketChange, CatalogChange, Command, DataType, Drop, Envelope, Error, Evolve,
+    Incarnation, Keep, KeepChange, Maintenance, PolicySetting, Recipe, Register, SchemaChange,
+    Step,
 };
 
 /// The newest format this program reads. An entry has the oldest format that knows what is in it, so that a program which
@@ -317,6 +318,11 @@ pub(crate) fn version_of(command: &Command) -> u16 {
         | Command::Swept(_)
         | Command::Drop(_) => 1,
         Command::PutView(_) | Command::DropView(_) => 4,
+        Command::Access(
+            AccessChange::CreateExpiring { .. }
+            | AccessChange::PutExpiring { .. }
+            | AccessChange::GrantSchema { .. },
+        ) => IDENTITY_FORMAT,
         Command::Access(_) | Command::OpenSessionOf(_) => 5,
         Command::Keep(Keep {
             change: KeepChange::Move { .. } | KeepChange::Left | KeepChange::Pin { .. },

@@ -6,7 +6,7 @@ use clap::{Subcommand, ValueEnum};
 pub(crate) enum User {
     /// List users; without the admin role, only yourself
     ///
-    /// Prints name, role, grants, secrets (the names of the user's tokens) and changed_at.
+    /// Prints name, role, grants, secrets (the names of the tokens), changed_at and expiries.
     #[command(verbatim_doc_comment, after_help = examples!("alluvium user list"))]
     List,
     /// Create a user and print their token, which is shown only once
@@ -17,6 +17,9 @@ pub(crate) enum User {
         /// Global role; without it, the user has no privileges
         #[arg(long, value_enum)]
         role: Option<Role>,
+        /// Let the token expire after this time, such as 12h or 90d
+        #[arg(long, value_name = "TIME")]
+        expires_in: Option<String>,
     },
     /// Remove a user with all their tokens and privileges
     #[command(after_help = examples!("alluvium user remove ada"))]
@@ -33,7 +36,7 @@ pub(crate) enum User {
         #[arg(value_enum)]
         role: RoleOrNone,
     },
-    /// Grant a user a role on one table or view
+    /// Grant a user a role on a table, view or schema
     #[command(after_help = examples!("alluvium user grant bob reader flights"))]
     Grant {
         /// User name
@@ -41,15 +44,15 @@ pub(crate) enum User {
         /// Role to grant
         #[arg(value_enum)]
         role: GrantRole,
-        /// Table or view name
+        /// Table or view name, or `SCHEMA.*` for all that a schema has now or later
         on: String,
     },
-    /// Revoke a user's role on one table or view
+    /// Revoke a user's role on a table, view or schema
     #[command(after_help = examples!("alluvium user revoke bob flights"))]
     Revoke {
         /// User name
         name: String,
-        /// Table or view name
+        /// Table or view name, or `SCHEMA.*` for all that a schema has now or later
         on: String,
     },
     /// Create a token for a user and print it
@@ -60,6 +63,9 @@ pub(crate) enum User {
         /// Name of the token; an existing token with this name is revoked
         #[arg(default_value = "first")]
         secret: String,
+        /// Let the token expire after this time, such as 12h or 90d
+        #[arg(long, value_name = "TIME")]
+        expires_in: Option<String>,
     },
     /// Revoke one of a user's tokens
     #[command(after_help = examples!("alluvium user end-token ada laptop"))]

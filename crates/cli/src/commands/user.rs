@@ -5,17 +5,19 @@ use alluvium_proto::v1;
 use alluvium_proto::v1::lake_client::LakeClient;
 use alluvium_server::Calls;
 use alluvium_server::convert::{access_to, caller_to, role_from};
+use alluvium_stdx::clock::{Clock as _, SystemClock};
 use alluvium_types::Role;
 use serde_json::json;
 
 use super::caller;
 use crate::args::{self, Condition, GrantRole, RoleOrNone, User};
 use crate::backend::Backend;
-use crate::config::Settings;
+use crate::commands::observe::utc;
+use crate::config::{Settings, parse_duration};
 use crate::failure::Failure;
 use crate::output::{Format, Record, print_record, print_records};
 
-const FIELDS: [&str; 5] = ["name", "role", "grants", "secrets", "changed_at"];
+const FIELDS: [&str; 6] = ["name", "role", "grants", "secrets", "changed_at", "expiries"];
 /// What a user's secret is called when nobody says.
 const FIRST: &str = "first";
 
@@ -30,14 +32,17 @@ pub(super) async fn run(
             let listed = backend.read(v1::ListUsersRequest {}, embedded, LakeClient::list_users);
             return print_users(settings.output, &listed.await?.users);
         }
-        User::Add { name, role } => {
+        User::Add { name, role, expires_in } => {
             let (secret, token) = generate_secret(&name, FIRST);
             let role = role.map(|role| match role {
                 args::Role::Reader => Role::Reader,
                 args::Role::Writer => Role::Writer,
                 args::Role::Admin => Role::Admin,
             });
-            (AccessRequest::CreateUser { name, role, secret }, Some(token))
+            (
+                AccessRequest::CreateUser { name, role, secret }.until(expiry(expires_in)?),
+                Some(token),
+            )
         }
         User::Remove { name } => (AccessRequest::DropUser { name }, None),
         User::Role { name, role } => {
@@ -57,9 +62,12 @@ pub(super) async fn run(
             (AccessRequest::Grant { user: name, on, role: Some(role) }, None)
         }
         User::Revoke { name, on } => (AccessRequest::Grant { user: name, on, role: None }, None),
-        User::NewToken { name, secret } => {
+        User::NewToken { name, secret, expires_in } => {
             let (secret, token) = generate_secret(&name, &secret);
-            (AccessRequest::PutSecret { user: name, secret }, Some(token))
+            (
+                AccessRequest::PutSecret { user: name, secret }.until(expiry(expires_in)?),
+                Some(token),
+            )
         }
         User::EndToken { name, secret } => {
             (AccessRequest::DropSecret { user: name, name: secret }, None)
@@ -71,6 +79,12 @@ pub(super) async fn run(
     let mut record = vec![("index", json!(changed.index))];
     record.extend(token.map(|token| ("token", json!(token))));
     print_record(settings.output, &record)
+}
+
+fn expiry(lifetime: Option<String>) -> Result<Option<u64>, Failure> {
+    let Some(lifetime) = lifetime else { return Ok(None) };
+    let ms = u64::try_from(parse_duration(&lifetime)?.as_millis()).unwrap_or(u64::MAX);
+    Ok(Some(SystemClock::new().wall_ms().saturating_add(ms)))
 }
 
 /// Generates a secret for a user, and the token that contains it.
@@ -90,6 +104,13 @@ fn print_users(format: Format, users: &[v1::User]) -> Result<(), Failure> {
             ("grants", json!(user.grants.iter().map(grant).collect::<Vec<_>>())),
             ("secrets", json!(user.secrets)),
             ("changed_at", json!(user.changed_at)),
+            (
+                "expiries",
+                user.expiries
+                    .iter()
+                    .map(|it| json!({ "secret": it.name, "at": utc(it.expires_at_ms) }))
+                    .collect(),
+            ),
         ]
     };
     print_records(format, &FIELDS, &users.iter().map(record).collect::<Vec<_>>())

@@ -31,11 +31,30 @@ pub(crate) struct Authenticator {
 impl Authenticator {
     pub(crate) fn identity_of(&self, proved: &Proved) -> Result<Option<Identity>, Error> {
         let Proved { user, stored_key } = proved;
-        let found = catalog::user(self.cx.view(), user)?;
-        let has_it = |found: &UserRecord| {
-            found.secrets.iter().any(|secret| secret.stored_key == *stored_key)
-        };
-        Ok(found.filter(has_it).map(|found| identity(user, &found)))
+        let found = self
+            .user(user)?
+            .filter(|it| it.secrets.iter().any(|secret| secret.stored_key == *stored_key));
+        found.map(|found| self.identity(user, &found)).transpose()
+    }
+
+    /// Returns a user with the secrets that have not expired by this node's clock.
+    fn user(&self, name: &UserName) -> Result<Option<UserRecord>, Error> {
+        let before = catalog::user_extension(self.cx.view(), name)?.expiries;
+        let Some(mut user) = catalog::user(self.cx.view(), name)? else { return Ok(None) };
+        // Read on both sides, so that a secret that is being added or dropped has its expiry.
+        for (secret, at_ms) in
+            before.into_iter().chain(catalog::user_extension(self.cx.view(), name)?.expiries)
+        {
+            user.secrets.retain(|it| it.name != secret || self.cx.clock.wall_ms() < at_ms);
+        }
+        Ok(Some(user))
+    }
+
+    fn identity(&self, name: &UserName, user: &UserRecord) -> Result<Identity, Error> {
+        Ok(Identity {
+            user: Some(name.clone()),
+            rights: catalog::rights(self.cx.view(), name, user)?,
+        })
     }
 
     pub(crate) async fn sign_in(
@@ -44,12 +63,12 @@ impl Authenticator {
         secret: &str,
     ) -> Result<Option<Identity>, Error> {
         let Ok(name) = user.parse::<UserName>() else { return Ok(None) };
-        let before = catalog::user(self.cx.view(), &name)?;
+        let before = self.user(&name)?;
         if let Some(who) = self.authenticate(&name, before.as_ref(), secret).await? {
             return Ok(Some(who));
         }
         self.refresh_users().await;
-        let after = catalog::user(self.cx.view(), &name)?;
+        let after = self.user(&name)?;
         match after == before {
             true => Ok(None),
             false => self.authenticate(&name, after.as_ref(), secret).await,
@@ -67,7 +86,7 @@ impl Authenticator {
         let salt = user.map_or_else(unknown, |user| (user.salt, user.iterations));
         let kept = user.map_or(&[][..], |user| user.secrets.as_slice());
         let proved = self.sign_ins.proved(secret, salt, kept).await?;
-        Ok(user.filter(|_| proved.is_some()).map(|user| identity(name, user)))
+        user.filter(|_| proved.is_some()).map(|user| self.identity(name, user)).transpose()
     }
 
     /// Waits until this node has what was acknowledged before, if that can be told in time: a member that is cut off goes by what
@@ -85,13 +104,9 @@ impl Authenticator {
         self.refresh_users().await;
         let Ok(name) = user.parse::<UserName>() else { return Ok(Scram::of_nobody()) };
         let salt = secrets::salt_of(self.cx.cluster_id(), &name);
-        Ok(match catalog::user(self.cx.view(), &name)? {
+        Ok(match self.user(&name)? {
             Some(user) => Scram::new(name, (user.salt, user.iterations), user.secrets),
             None => Scram::new(name, salt, Vec::new()),
         })
     }
-}
-
-fn identity(name: &UserName, user: &UserRecord) -> Identity {
-    Identity { user: Some(name.clone()), rights: user.rights() }
 }

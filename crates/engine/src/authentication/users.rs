@@ -1,5 +1,6 @@
 //! User administration: users, their secrets and grants, and the first administrator.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::{fmt, iter};
@@ -86,11 +87,24 @@ pub enum AccessRequest {
     Grant {
         /// The user.
         user: String,
-        /// The table or view.
+        /// The table or view, or `SCHEMA.*`.
         on: String,
         /// The role.
         role: Option<Role>,
     },
+    /// `CreateUser` or `PutSecret`, whose secret expires at a time in milliseconds since 1970.
+    Expiring(Box<AccessRequest>, u64),
+}
+
+impl AccessRequest {
+    /// Lets the new secret expire, if there is a time.
+    #[must_use]
+    pub fn until(self, expires_at_ms: Option<u64>) -> Self {
+        match expires_at_ms.filter(|at| *at < u64::MAX) {
+            Some(at) => Self::Expiring(Box::new(self), at),
+            None => self,
+        }
+    }
 }
 
 /// A user, without secret values.
@@ -102,10 +116,29 @@ pub struct UserInfo {
     pub role: Option<Role>,
     /// The names of the secrets.
     pub secrets: Vec<SecretName>,
-    /// Roles on tables and views, by name.
+    /// When secrets expire, in milliseconds since 1970.
+    pub expiries: BTreeMap<SecretName, u64>,
+    /// Roles on tables, views and schemas (`SCHEMA.*`), by name.
     pub grants: Vec<(String, Role)>,
     /// The index of the last change.
     pub changed_at: LogIndex,
+}
+
+/// What a role can be on.
+pub(crate) enum Grantable {
+    Everything,
+    Schema(String),
+    Object(Object),
+}
+
+impl Grantable {
+    pub(crate) fn change(self, user: UserName, role: Option<Role>) -> AccessChange {
+        match self {
+            Self::Everything => AccessChange::SetRole { user, role },
+            Self::Schema(schema) => AccessChange::GrantSchema { user, schema, role },
+            Self::Object(object) => AccessChange::Grant { user, object, role },
+        }
+    }
 }
 
 /// Changes users on behalf of one client.
@@ -129,7 +162,13 @@ impl UserAdmin {
         }
         self.proposer.who.check_role(Role::Admin)?;
         self.proposer.linearizable().await?;
-        let change = match request {
+        let change = self.resolve(request).await?;
+        let index = self.proposer.propose(caller, Command::Access(change), &[]).await?.index;
+        Ok(Written { index, count: 1 })
+    }
+
+    async fn resolve(&self, request: AccessRequest) -> Result<AccessChange, Error> {
+        Ok(match request {
             AccessRequest::CreateUser { name, role, secret } => {
                 let name: UserName = name.parse()?;
                 if catalog::mentions_user(self.cx.view(), &name)? {
@@ -156,11 +195,12 @@ impl UserAdmin {
                 AccessChange::DropSecret { user: user.parse()?, name: name.parse()? }
             }
             AccessRequest::Grant { user, on, role } => {
-                AccessChange::Grant { user: user.parse()?, object: self.object(&on)?, role }
+                self.grantable(&on)?.change(user.parse()?, role)
             }
-        };
-        let index = self.proposer.propose(caller, Command::Access(change), &[]).await?.index;
-        Ok(Written { index, count: 1 })
+            AccessRequest::Expiring(request, expires_at_ms) => {
+                expiring(Box::pin(self.resolve(*request)).await?, expires_at_ms)?
+            }
+        })
     }
 
     /// Returns what is kept of a secret.
@@ -172,7 +212,15 @@ impl UserAdmin {
     }
 
     /// Finds what a name stands for now.
-    pub(crate) fn object(&self, name: &str) -> Result<Object, Error> {
+    pub(crate) fn grantable(&self, name: &str) -> Result<Grantable, Error> {
+        Ok(match name.strip_suffix(".*") {
+            Some("main") => Grantable::Schema(catalog::PUBLIC_SCHEMA.to_owned()),
+            Some(schema) => Grantable::Schema(schema.to_owned()),
+            None => Grantable::Object(self.object(name)?),
+        })
+    }
+
+    fn object(&self, name: &str) -> Result<Object, Error> {
         let parsed: DatasetName = name.parse()?;
         if catalog::view_changed_at(self.cx.view(), &parsed)?.is_some() {
             return Ok(Object::View(parsed));
@@ -194,7 +242,10 @@ impl UserAdmin {
 
     fn user_info(&self, name: UserName, record: UserRecord) -> Result<UserInfo, Error> {
         let UserRecord { role, secrets, grants, changed_at, .. } = record;
-        let mut named = Vec::new();
+        let catalog::UserExtension { expiries, schemas } =
+            catalog::user_extension(self.cx.view(), &name)?;
+        let mut named =
+            Vec::from_iter(schemas.into_iter().map(|(schema, role)| (format!("{schema}.*"), role)));
         for grant in grants {
             let object = match grant.object {
                 Object::View(name) => name.to_string(),
@@ -206,7 +257,7 @@ impl UserAdmin {
             named.push((object, grant.role));
         }
         let secrets = secrets.into_iter().map(|secret| secret.name).collect();
-        Ok(UserInfo { name, role, secrets, grants: named, changed_at })
+        Ok(UserInfo { name, role, secrets, expiries, grants: named, changed_at })
     }
 
     pub(crate) async fn found_access(&self) -> Result<Option<PathBuf>, Error> {
@@ -264,4 +315,20 @@ fn free_name(users: &[(UserName, UserRecord)]) -> String {
     let names = (2..).map(|number| format!("{FIRST}-{number}"));
     let name = iter::once(FIRST.to_owned()).chain(names).find(is_free);
     name.expect("there are fewer users than numbers")
+}
+
+#[expect(clippy::wildcard_enum_match_arm, reason = "the others have no new secret")]
+fn expiring(change: AccessChange, expires_at_ms: u64) -> Result<AccessChange, Error> {
+    match change {
+        AccessChange::CreateUser { name, role, salt, iterations, secret } => {
+            Ok(AccessChange::CreateExpiring { name, role, salt, iterations, secret, expires_at_ms })
+        }
+        AccessChange::PutSecret { user, secret } => {
+            Ok(AccessChange::PutExpiring { user, secret, expires_at_ms })
+        }
+        _ => Err(alluvium_query::Error::NotSupported {
+            what: "an expiry without a new secret".to_owned(),
+        }
+        .into()),
+    }
 }

@@ -283,13 +283,18 @@ fn access(change: &AccessChange, name_of: TableNames<'_>) -> String {
     let role_text =
         |role: &Option<Role>| role.map_or("no role".to_owned(), |role| format!("role {role}"));
     match change {
-        AccessChange::CreateUser { name, role, .. } => {
+        AccessChange::CreateUser { name, role, .. }
+        | AccessChange::CreateExpiring { name, role, .. } => {
             format!("create user {name} with {}", role_text(role))
         }
         AccessChange::DropUser { name } => format!("drop user {name}"),
         AccessChange::SetRole { user, role } => format!("user {user} has {}", role_text(role)),
-        AccessChange::PutSecret { user, secret } => {
+        AccessChange::PutSecret { user, secret }
+        | AccessChange::PutExpiring { user, secret, .. } => {
             format!("user {user}: set secret {}", secret.name)
+        }
+        AccessChange::GrantSchema { user, schema, role } => {
+            format!("user {user}: {} on schema {schema}", role.map_or("no role", Role::name))
         }
         AccessChange::DropSecret { user, name } => format!("user {user}: drop secret {name}"),
         AccessChange::Grant { user, object, role } => {

@@ -4,10 +4,10 @@
 
 use alluvium_query::AccessStatement;
 use alluvium_state_machine::catalog;
-use alluvium_types::{AccessChange, Command, LogIndex, Object, Outcome, Rejection, Role, UserName};
+use alluvium_types::{Command, LogIndex, Outcome, Rejection, Role, UserName};
 
 use crate::api::Caller;
-use crate::authentication::users::{AccessRequest, NewSecret};
+use crate::authentication::users::{AccessRequest, Grantable, NewSecret};
 use crate::error::{Error, StatementFault};
 use crate::sql::execute::Executed;
 use crate::sql::query::SqlExecutor;
@@ -18,8 +18,7 @@ const PASSWORD: &str = "password";
 /// What a user holds.
 struct CurrentGrant {
     name: UserName,
-    /// On what; nothing for everything.
-    object: Option<Object>,
+    object: Grantable,
     role: Option<Role>,
     /// When something about the user last changed.
     changed_at: LogIndex,
@@ -34,12 +33,20 @@ impl SqlExecutor {
     ) -> Result<Executed, Error> {
         let secret = |text| NewSecret { name: PASSWORD.to_owned(), text };
         let (words, request) = match statement {
-            AccessStatement::Create { user, password, role } => {
+            AccessStatement::Create { user, password, expires_at_ms, role } => {
                 let secret = secret(password.0);
-                ("CREATE USER", AccessRequest::CreateUser { name: user, role, secret })
+                (
+                    "CREATE USER",
+                    AccessRequest::CreateUser { name: user, role, secret }.until(expires_at_ms),
+                )
             }
-            AccessStatement::SetPassword { user, password } => {
-                ("ALTER USER", AccessRequest::PutSecret { user, secret: secret(password.0) })
+            AccessStatement::SetPassword { user, password, expires_at_ms } => {
+                let former = catalog::user_extension(self.cx.view(), &user.parse()?)?.expiries;
+                let expiry = expires_at_ms.or(former.get(&PASSWORD.parse()?).copied());
+                (
+                    "ALTER USER",
+                    AccessRequest::PutSecret { user, secret: secret(password.0) }.until(expiry),
+                )
             }
             AccessStatement::Drop { user, if_exists } => {
                 let dropped =
@@ -52,6 +59,13 @@ impl SqlExecutor {
                 };
             }
             AccessStatement::Grant { user, on, role } => {
+                if let Some(session) = &self.session
+                    && on.as_ref().is_some_and(|it| it.ends_with(".*"))
+                {
+                    session.notify(
+                        "the grant also covers what is added to the schema later".to_owned(),
+                    );
+                }
                 // One who may do more already is left alone.
                 let after = |held: Option<Role>| Ok(held.max(Some(role)));
                 return self.change_role(caller, "GRANT", (&user, on.as_deref()), after).await;
@@ -96,10 +110,7 @@ impl SqlExecutor {
         if role == held {
             return Ok(Executed { statement, index: at, count: 0, rows: None });
         }
-        let change = match object {
-            Some(object) => AccessChange::Grant { user: name, object, role },
-            None => AccessChange::SetRole { user: name, role },
-        };
+        let change = object.change(name, role);
         let index = self.proposer.propose(&conditional, Command::Access(change), &[]).await?.index;
         Ok(Executed { statement, index, count: 1, rows: None })
     }
@@ -111,10 +122,13 @@ impl SqlExecutor {
         let found = catalog::user(self.cx.view(), &name)?;
         let found =
             found.ok_or_else(|| Error::Rejected(Rejection::UserNotFound { name: name.clone() }))?;
-        let object = on.map(|on| self.users.object(on)).transpose()?;
+        let object = on.map_or(Ok(Grantable::Everything), |on| self.users.grantable(on))?;
         let role = match &object {
-            None => found.role,
-            Some(object) => {
+            Grantable::Everything => found.role,
+            Grantable::Schema(schema) => {
+                catalog::user_extension(self.cx.view(), &name)?.schemas.remove(schema)
+            }
+            Grantable::Object(object) => {
                 let grant = found.grants.iter().find(|grant| grant.object == *object);
                 grant.map(|grant| grant.role)
             }

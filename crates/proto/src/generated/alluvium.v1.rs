@@ -717,6 +717,9 @@ pub struct User {
     /// The log index of the last change to the user.
     #[prost(uint64, tag = "5")]
     pub changed_at: u64,
+    /// The secrets that expire or have expired.
+    #[prost(message, repeated, tag = "6")]
+    pub expiries: ::prost::alloc::vec::Vec<SecretExpiry>,
 }
 /// A role on one table or view.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -730,7 +733,7 @@ pub struct Grant {
 pub struct ChangeAccessRequest {
     #[prost(message, optional, tag = "1")]
     pub caller: ::core::option::Option<Caller>,
-    #[prost(oneof = "change_access_request::Change", tags = "2, 3, 4, 5, 6, 7")]
+    #[prost(oneof = "change_access_request::Change", tags = "2, 3, 4, 5, 6, 7, 8")]
     pub change: ::core::option::Option<change_access_request::Change>,
 }
 /// Nested message and enum types in `ChangeAccessRequest`.
@@ -750,6 +753,8 @@ pub mod change_access_request {
         DropSecret(super::DropSecret),
         #[prost(message, tag = "7")]
         SetGrant(super::SetGrant),
+        #[prost(message, tag = "8")]
+        Expiring(super::ExpiringSecret),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1711,6 +1716,32 @@ pub struct ColumnText {
     pub column: ::prost::alloc::string::String,
     #[prost(string, tag = "2")]
     pub text: ::prost::alloc::string::String,
+}
+/// A new secret that expires. It is a change of its own, so that an older server refuses it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ExpiringSecret {
+    /// Unix time in milliseconds.
+    #[prost(uint64, tag = "1")]
+    pub expires_at_ms: u64,
+    #[prost(oneof = "expiring_secret::Change", tags = "2, 3")]
+    pub change: ::core::option::Option<expiring_secret::Change>,
+}
+/// Nested message and enum types in `ExpiringSecret`.
+pub mod expiring_secret {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Change {
+        #[prost(message, tag = "2")]
+        CreateUser(super::CreateUser),
+        #[prost(message, tag = "3")]
+        PutSecret(super::PutSecret),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SecretExpiry {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub expires_at_ms: u64,
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]

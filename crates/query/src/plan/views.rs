@@ -160,7 +160,10 @@ fn has_columns_of(planned: &Lowered, view: &QueryView) -> bool {
 fn owner_rights(record: &QueryViewRecord, scope: &QueryScope) -> Result<Option<Rights>, Error> {
     let Some(owner) = &record.view.owner else { return Ok(Some(Rights::default())) };
     let user = catalog::user(scope.sources.view.as_ref(), owner)?;
-    Ok(user.filter(|user| Some(user.salt) == record.owner_salt).map(|user| user.rights()))
+    Ok(user
+        .filter(|user| Some(user.salt) == record.owner_salt)
+        .map(|user| catalog::rights(scope.sources.view.as_ref(), owner, &user))
+        .transpose()?)
 }
 
 /// Returns the scope of a view's own query, in which names mean its sources.

@@ -10,7 +10,9 @@ use std::sync::Arc;
 use datafusion::sql::sqlparser::ast::Ident;
 use datafusion::sql::sqlparser::tokenizer::Token;
 
-use alluvium_types::Role;
+use alluvium_state_machine::catalog;
+use alluvium_types::{LogIndex, Object, Role};
+use arrow::compute::kernels::cast_utils::string_to_datetime;
 
 use super::Change;
 use crate::error::{Error, invalid, unsupported};
@@ -18,6 +20,7 @@ use crate::name_lookup::object;
 use crate::parse::cursor::{Cursor, words};
 use crate::parse::{Relation, normalized, without_found};
 use crate::plan::Planner;
+use crate::schemas::schema_named;
 use crate::scope::QueryScope;
 
 /// Rights on a table that change rows.
@@ -44,6 +47,8 @@ pub enum AccessStatement {
         user: String,
         /// The password.
         password: Password,
+        /// `VALID UNTIL`, in milliseconds since 1970; `u64::MAX` is infinity.
+        expires_at_ms: Option<u64>,
         /// A role on everything.
         role: Option<Role>,
     },
@@ -53,6 +58,8 @@ pub enum AccessStatement {
         user: String,
         /// The new password.
         password: Password,
+        /// `VALID UNTIL`, in milliseconds since 1970; `u64::MAX` is infinity.
+        expires_at_ms: Option<u64>,
     },
     /// `DROP USER`.
     Drop {
@@ -65,7 +72,7 @@ pub enum AccessStatement {
     Grant {
         /// The user.
         user: String,
-        /// On what, as the catalog spells it; nothing for everything.
+        /// On what, as the catalog spells it, or `SCHEMA.*`; nothing for everything.
         on: Option<String>,
         /// What they may do from now on, unless they may do more already.
         role: Role,
@@ -74,7 +81,7 @@ pub enum AccessStatement {
     Revoke {
         /// The user.
         user: String,
-        /// On what, as the catalog spells it; nothing for everything.
+        /// On what, as the catalog spells it, or `SCHEMA.*`; nothing for everything.
         on: Option<String>,
         /// The role that is taken; nothing for whichever they have.
         role: Option<Role>,
@@ -96,6 +103,10 @@ pub enum ParsedAccess {
         rights: BTreeSet<String>,
         /// The parts of the object's name.
         on: Vec<Ident>,
+        /// Whether that names a schema.
+        is_schema: bool,
+        /// Whether it says `ALL TABLES IN SCHEMA`.
+        is_all_tables: bool,
         /// The grantee.
         user: String,
     },
@@ -123,8 +134,15 @@ impl ParsedAccess {
         } else if words.take("ALTER") && words.user_or_role() {
             let user = words.user()?;
             words.take("WITH");
+            if words.take("VALID") {
+                return Err(unsupported("VALID UNTIL without PASSWORD"));
+            }
             let password = words.password()?;
-            Self::Whole(AccessStatement::SetPassword { user, password })
+            Self::Whole(AccessStatement::SetPassword {
+                user,
+                password,
+                expires_at_ms: words.valid_until()?,
+            })
         } else if words.take("DROP") && words.user_or_role() {
             let if_exists = words.take("IF");
             if if_exists {
@@ -161,6 +179,7 @@ impl Cursor<'_> {
         self.take("WITH");
         self.take("LOGIN");
         let password = self.password()?;
+        let expires_at_ms = self.valid_until()?;
         let role = match self.take("IN") {
             true => {
                 self.expect("ROLE")?;
@@ -168,7 +187,30 @@ impl Cursor<'_> {
             }
             false => None,
         };
-        Ok(AccessStatement::Create { user, password, role })
+        Ok(AccessStatement::Create {
+            user,
+            password,
+            expires_at_ms: self.valid_until()?.or(expires_at_ms),
+            role,
+        })
+    }
+
+    fn valid_until(&mut self) -> Result<Option<u64>, Error> {
+        if !self.take("VALID") {
+            return Ok(None);
+        }
+        self.expect("UNTIL")?;
+        let malformed =
+            || invalid("VALID UNTIL needs a timestamp after 1970 in single quotes, or 'infinity'");
+        let Some(Token::SingleQuotedString(text)) = self.next().cloned() else {
+            return Err(malformed());
+        };
+        self.at += 1;
+        if text.eq_ignore_ascii_case("infinity") {
+            return Ok(Some(u64::MAX));
+        }
+        let time = string_to_datetime(&chrono::Utc, &text).ok();
+        time.and_then(|it| it.timestamp_millis().try_into().ok()).map(Some).ok_or_else(malformed)
     }
 
     fn role(&mut self) -> Result<Role, Error> {
@@ -215,19 +257,31 @@ impl Cursor<'_> {
         }
         self.take("PRIVILEGES");
         self.expect("ON")?;
-        if self.take("ALL") {
-            let instead = if gives { "GRANT reader TO" } else { "REVOKE reader FROM" };
-            return Err(unsupported(format!(
-                "ON ALL TABLES; use {instead} name, which applies to all tables"
-            )));
+        let is_all = self.take("ALL");
+        if is_all {
+            self.expect("TABLES")?;
+            self.expect("IN")?;
+            self.expect("SCHEMA")?;
+        }
+        let is_schema = is_all || (!self.is(self.at + 1, to) && self.take("SCHEMA"));
+        // In PostgreSQL, that gives no access to rows.
+        if gives && is_schema && !is_all && rights.contains("ALL") {
+            return Err(unsupported("GRANT ALL ON SCHEMA; use GRANT ALL ON ALL TABLES IN SCHEMA"));
         }
         self.take("TABLE");
-        let on = self.name()?;
+        let on = if is_schema { vec![self.ident()?] } else { self.name()? };
         if self.next() == Some(&Token::Comma) {
             return Err(unsupported("more than one table in GRANT or REVOKE"));
         }
         self.expect(to)?;
-        Ok(ParsedAccess::Rights { gives, rights, on, user: self.user()? })
+        Ok(ParsedAccess::Rights {
+            gives,
+            rights,
+            on,
+            is_schema,
+            is_all_tables: is_all,
+            user: self.user()?,
+        })
     }
 }
 
@@ -238,11 +292,19 @@ impl Planner {
         text: ParsedAccess,
         scope: &Arc<QueryScope>,
     ) -> Result<Change, Error> {
-        let (gives, rights, on, user) = match text {
+        let (gives, rights, on, is_schema, user) = match text {
             ParsedAccess::Whole(statement) => return Ok(Change::Access(statement)),
-            ParsedAccess::Rights { gives, rights, on, user } => (gives, rights, on, user),
+            ParsedAccess::Rights { gives, rights, on, is_schema, is_all_tables, user } => {
+                if is_all_tables && !gives {
+                    refuse_single_grants(&user, &schema_named(&on[0], scope)?, scope)?;
+                }
+                (gives, rights, on, is_schema, user)
+            }
         };
-        let on = Some(object(&Relation { parts: on }, scope)?.0);
+        let on = Some(match is_schema {
+            true => format!("{}.*", schema_named(&on[0], scope)?),
+            false => object(&Relation { parts: on }, scope)?.0,
+        });
         let rights: Vec<&str> = rights.iter().map(String::as_str).collect();
         let is_all = rights == ["ALL"] || rights == ["DELETE", "INSERT", "SELECT", "UPDATE"];
         Ok(Change::Access(match (gives, rights.as_slice()) {
@@ -265,4 +327,26 @@ impl Planner {
             }
         }))
     }
+}
+
+/// PostgreSQL would revoke the grants on single tables of the schema too, so none may silently stay.
+fn refuse_single_grants(user: &str, schema: &str, scope: &QueryScope) -> Result<(), Error> {
+    let view = scope.sources.view.as_ref();
+    let Some(name) = user.parse().ok().filter(|_| scope.rights.everywhere(Role::Admin)) else {
+        return Ok(());
+    };
+    for grant in catalog::user(view, &name)?.into_iter().flat_map(|it| it.grants) {
+        let object = match grant.object {
+            Object::View(name) => Some(name),
+            Object::Dataset(key) => catalog::dataset(view, key, LogIndex::MAX)?.map(|it| it.name),
+        };
+        if let Some(object) = object
+            && crate::schemas::split(object.as_str(), scope)?.0 == schema
+        {
+            return Err(invalid(format!(
+                "user {user} has a grant on {object} itself; revoke that first, or keep it with REVOKE .. ON SCHEMA"
+            )));
+        }
+    }
+    Ok(())
 }

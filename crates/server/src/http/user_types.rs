@@ -2,6 +2,8 @@
 //!
 //! No response includes a secret.
 
+use std::collections::BTreeMap;
+
 use alluvium_proto::v1;
 use alluvium_types::Role as Known;
 use serde::{Deserialize, Serialize};
@@ -34,6 +36,9 @@ pub(crate) struct User {
     role: Option<Role>,
     /// The names of the user's secrets.
     secrets: Vec<String>,
+    /// When secrets expire, by name, as Unix time in milliseconds.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    expiries: BTreeMap<String, u64>,
     grants: Vec<Grant>,
     changed_at: u64,
 }
@@ -52,6 +57,8 @@ pub(crate) struct Secret {
     /// A label, unique among the user's secrets.
     name: String,
     text: String,
+    /// When it expires, as Unix time in milliseconds.
+    expires_at_ms: Option<u64>,
 }
 
 /// A change to a user, secret, role or grant.
@@ -83,7 +90,7 @@ pub(crate) enum Change {
     },
     SetGrant {
         user: String,
-        /// The name of a table or view.
+        /// The name of a table or view, or `SCHEMA.*`.
         on: String,
         /// The role; null revokes it.
         role: Option<Role>,
@@ -123,6 +130,7 @@ impl From<v1::ListUsersResponse> for Users {
             name: user.name,
             role: Role::of(user.role),
             secrets: user.secrets,
+            expiries: user.expiries.into_iter().map(|it| (it.name, it.expires_at_ms)).collect(),
             grants: user.grants.into_iter().map(grant).collect(),
             changed_at: user.changed_at,
         };
@@ -134,7 +142,11 @@ impl Change {
     /// Returns the message for it.
     pub(crate) fn into_message(self, caller: Option<v1::Caller>) -> v1::ChangeAccessRequest {
         use v1::change_access_request::Change as Asked;
-        let secret = |Secret { name, text }| Some(v1::Secret { name, text });
+        let mut expiry = None;
+        let mut secret = |Secret { name, text, expires_at_ms }| {
+            expiry = expires_at_ms;
+            Some(v1::Secret { name, text })
+        };
         let change = match self {
             Self::CreateUser { name, role, secret: new } => {
                 Asked::CreateUser(v1::CreateUser { name, role: number(role), secret: secret(new) })
@@ -151,6 +163,9 @@ impl Change {
                 Asked::SetGrant(v1::SetGrant { user, on, role: number(role) })
             }
         };
-        v1::ChangeAccessRequest { caller, change: Some(change) }
+        v1::ChangeAccessRequest {
+            caller,
+            change: Some(expiry.into_iter().fold(change, crate::convert::expiring)),
+        }
     }
 }

@@ -4,18 +4,24 @@
 
 use alluvium_types::codec::IDENTITY_FORMAT;
 use alluvium_types::limits::{GRANTS_MAX, SECRETS_MAX, USERS_MAX};
-use alluvium_types::{AccessChange, Grant, Object, Outcome, Rejection, Role, UserName};
+use alluvium_types::{
+    AccessChange, DefinitionFault, Grant, Object, Outcome, Rejection, Role, Secret, UserName,
+};
 
 use crate::record::UserRecord;
 use crate::{Key, Table, catalog};
 
 use super::draft::{Draft, Stop};
+use super::properties::put_unless_default;
 use super::session;
+use crate::catalog::UserExtension;
 
 pub(super) fn apply(draft: &mut Draft<'_>, change: &AccessChange) -> Result<Outcome, Stop> {
     let name = change.user();
     let before = catalog::user(draft.view(), name)?;
-    if let AccessChange::CreateUser { role, salt, iterations, secret, .. } = change {
+    if let AccessChange::CreateUser { role, salt, iterations, secret, .. }
+    | AccessChange::CreateExpiring { role, salt, iterations, secret, .. } = change
+    {
         if before.is_some() {
             return Err(Rejection::UserExists { name: name.clone() }.into());
         }
@@ -29,13 +35,20 @@ pub(super) fn apply(draft: &mut Draft<'_>, change: &AccessChange) -> Result<Outc
             forget_predecessor(draft, name)?;
         }
         draft.put(Table::User, Key::user(name), &record)?;
+        extend(draft, change)?;
         return Ok(Outcome::AccessChanged);
     }
     let before = before.ok_or_else(|| Rejection::UserNotFound { name: name.clone() })?;
     let after = changed(draft, &before, change)?;
-    if before.is_admin() && !after.as_ref().is_some_and(UserRecord::is_admin) {
-        let users = catalog::users(draft.view())?;
-        if !users.iter().any(|(other, record)| other != name && record.is_admin()) {
+    let was_admin = is_lasting_admin(&before, &catalog::user_extension(draft.view(), name)?);
+    let extension = extend(draft, change)?;
+    if was_admin && !after.as_ref().is_some_and(|it| is_lasting_admin(it, &extension)) {
+        let mut has_other = false;
+        for (other, record) in catalog::users(draft.view())? {
+            has_other |= other != *name
+                && is_lasting_admin(&record, &catalog::user_extension(draft.view(), &other)?);
+        }
+        if !has_other {
             return Err(Rejection::LastAdmin { name: name.clone() }.into());
         }
     }
@@ -44,6 +57,57 @@ pub(super) fn apply(draft: &mut Draft<'_>, change: &AccessChange) -> Result<Outc
         None => draft.delete(Table::User, Key::user(name)),
     }
     Ok(Outcome::AccessChanged)
+}
+
+fn is_lasting_admin(user: &UserRecord, extension: &UserExtension) -> bool {
+    user.is_admin() && extension.expiries.len() < user.secrets.len()
+}
+
+/// Applies a change to the extension of its user's record, and returns the result.
+fn extend(draft: &mut Draft<'_>, change: &AccessChange) -> Result<UserExtension, Stop> {
+    let mut user = catalog::user_extension(draft.view(), change.user())?;
+    match change {
+        AccessChange::CreateUser { .. }
+        | AccessChange::SetRole { .. }
+        | AccessChange::Grant { .. } => return Ok(user),
+        AccessChange::DropUser { .. } => user = UserExtension::default(),
+        AccessChange::PutSecret { secret: Secret { name, .. }, .. }
+        | AccessChange::DropSecret { name, .. } => {
+            user.expiries.remove(name);
+        }
+        AccessChange::CreateExpiring { secret, expires_at_ms, .. }
+        | AccessChange::PutExpiring { secret, expires_at_ms, .. } => {
+            user.expiries.insert(secret.name.clone(), *expires_at_ms);
+        }
+        AccessChange::GrantSchema { role: Some(Role::Admin), .. } => {
+            return Err(draft.illegal("the admin role can only be global"));
+        }
+        AccessChange::GrantSchema { schema, role, .. } => {
+            if schema != catalog::PUBLIC_SCHEMA && !catalog::has_namespace(draft.view(), schema)? {
+                return Err(
+                    Rejection::Definition(DefinitionFault::SchemaNotFound(schema.clone())).into()
+                );
+            }
+            user.schemas.remove(schema);
+            user.schemas.extend(role.map(|role| (schema.clone(), role)));
+            if GRANTS_MAX < user.schemas.len() {
+                return Err(draft.illegal("a user has a role on at most 512 schemas"));
+            }
+        }
+    }
+    put_unless_default(draft, Table::UserExtension, Key::user(change.user()), &user)?;
+    Ok(user)
+}
+
+/// Revokes the roles on a dropped schema.
+pub(super) fn forget_schema(draft: &mut Draft<'_>, schema: &str) -> Result<(), Stop> {
+    for (name, _) in catalog::users(draft.view())? {
+        let mut user = catalog::user_extension(draft.view(), &name)?;
+        if user.schemas.remove(schema).is_some() {
+            put_unless_default(draft, Table::UserExtension, Key::user(&name), &user)?;
+        }
+    }
+    Ok(())
 }
 
 /// Removes what still refers to a dropped user of this name, so that a new one inherits nothing. The
@@ -71,10 +135,13 @@ fn changed(
 ) -> Result<Option<UserRecord>, Stop> {
     let mut user = UserRecord { changed_at: draft.index, ..before.clone() };
     match change {
-        AccessChange::CreateUser { .. } => unreachable!("nobody was there before"),
+        AccessChange::GrantSchema { .. } => {}
+        AccessChange::CreateUser { .. } | AccessChange::CreateExpiring { .. } => {
+            unreachable!("nobody was there before")
+        }
         AccessChange::DropUser { .. } => return Ok(None),
         AccessChange::SetRole { role, .. } => user.role = *role,
-        AccessChange::PutSecret { secret, .. } => {
+        AccessChange::PutSecret { secret, .. } | AccessChange::PutExpiring { secret, .. } => {
             user.secrets.retain(|other| other.name != secret.name);
             user.secrets.push(secret.clone());
             user.secrets.sort_by(|one, other| one.name.cmp(&other.name));

@@ -38,7 +38,10 @@ pub(super) fn apply(
     let Some(branch) = branch else {
         match current {
             Some(comment) => draft.put(Table::Namespace, Key::namespace(name), &comment)?,
-            None => draft.delete(Table::Namespace, Key::namespace(name)),
+            None => {
+                draft.delete(Table::Namespace, Key::namespace(name));
+                super::access::forget_schema(draft, name)?;
+            }
         }
         return Ok(());
     };

@@ -86,7 +86,7 @@ pub(super) fn put(draft: &mut Draft<'_>, object: &Object, record: &Properties) -
     put_unless_default(draft, Table::DeclaredTypes, Key::object(object), &declared_types)
 }
 
-fn put_unless_default<T: Default + PartialEq + bincode::Encode>(
+pub(super) fn put_unless_default<T: Default + PartialEq + bincode::Encode>(
     draft: &mut Draft<'_>,
     table: Table,
     key: Key,

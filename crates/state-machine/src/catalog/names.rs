@@ -126,7 +126,7 @@ pub(super) fn stored_keys(view: &dyn View, at: LogIndex) -> Result<Vec<DatasetKe
     Ok(keys)
 }
 
-fn names_in(
+pub(super) fn names_in(
     view: &dyn View,
     table: Table,
     prefix: &Key,

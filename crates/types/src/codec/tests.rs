@@ -73,7 +73,7 @@ fn an_entry_has_the_oldest_format_that_knows_its_command() {
     assert_eq!(version(Entry::command(&view, b"").expect("small")), 4);
     let mut access = envelope();
     let name = "ada".parse().expect("legal");
-    access.command = crate::Command::Access(crate::AccessChange::DropUser { name });
+    access.command = crate::Command::Access(AccessChange::DropUser { name });
     assert_eq!(version(Entry::command(&access, b"").expect("small")), 5);
     let mut bucket = envelope();
     let name = "lake".parse().expect("legal");

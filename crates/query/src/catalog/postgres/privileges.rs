@@ -264,11 +264,16 @@ impl HasPrivilege {
         }
         let known = name.parse::<UserName>().ok().filter(|_| scope.rights.everywhere(Role::Admin));
         let found = match known {
-            Some(known) => catalog::user(scope.sources.view.as_ref(), &known)?,
+            Some(known) => {
+                let view = scope.sources.view.as_ref();
+                catalog::user(view, &known)?
+                    .map(|it| catalog::rights(view, &known, &it))
+                    .transpose()?
+            }
             None => None,
         };
         match (found, name) {
-            (Some(found), _) => Ok(Some(found.rights())),
+            (Some(found), _) => Ok(Some(found)),
             (None, OWNER) => Ok(Some(Rights::default())),
             (None, PUBLIC) => Ok(Some(Rights::none())),
             (None, _) => Err(Error::NotPermitted { what: format!("user {name:?}") }),

@@ -12,7 +12,7 @@ use datafusion::arrow::datatypes::{DataType, Field, Int16Type, Schema, SchemaRef
 use datafusion::common::ScalarValue;
 
 use alluvium_state_machine::catalog;
-use alluvium_types::Role;
+use alluvium_types::{Object, Role, UserName};
 
 use super::definitions::{index_definition, view_definition};
 use super::functions::{OWNER, OWNER_NUMBER};
@@ -150,12 +150,19 @@ fn access_lists(relations: &[Relation], scope: &QueryScope) -> Result<ArrayRef, 
         true => catalog::users(scope.sources.view.as_ref())?,
         false => Vec::new(),
     };
+    let mut held: BTreeMap<Object, BTreeMap<&UserName, Role>> = BTreeMap::new();
+    for (name, user) in &users {
+        for grant in catalog::rights(scope.sources.view.as_ref(), name, user)?.grants() {
+            let role =
+                held.entry(grant.object.clone()).or_default().entry(name).or_insert(grant.role);
+            *role = grant.role.max(*role);
+        }
+    }
     let mut lists = ListBuilder::new(StringBuilder::new());
     for relation in relations {
-        let grants = users.iter().flat_map(|(name, it)| it.grants.iter().map(move |it| (name, it)));
-        let own = grants.filter(|(_, it)| relation.object.as_ref() == Some(&it.object));
-        let items = Vec::from_iter(own.map(|(user, grant)| {
-            let privileges = if grant.role == Role::Reader { "r" } else { "arwd" };
+        let own = relation.object.iter().filter_map(|it| held.get(it)).flatten();
+        let items = Vec::from_iter(own.map(|(user, role)| {
+            let privileges = if *role == Role::Reader { "r" } else { "arwd" };
             Some(format!("{user}={privileges}/{OWNER}"))
         }));
         lists.append_option((!items.is_empty() && relation.kind != "i").then_some(items));
