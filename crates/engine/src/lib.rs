@@ -151,6 +151,7 @@ pub use {
     alluvium_storage::s3::open as open_s3,
     alluvium_storage::{Copies, Failure as BucketFailure, Health as BucketHealth},
     alluvium_types::{Dialect, TextFormat},
+    authentication::oidc::Oidc,
     authentication::scram::{Proved, Scram},
     authentication::secrets::{draw_number, draw_secret, token_of, token_parts},
     authentication::users::{AccessRequest, NewSecret, UserInfo},

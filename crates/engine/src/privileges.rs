@@ -29,6 +29,13 @@ impl Identity {
     pub fn nobody() -> Self {
         Self { user: None, rights: Rights::none() }
     }
+
+    /// Writes to the audit log that a request of this client was denied.
+    pub fn audit_denial(&self, reason: &str) {
+        if let Some(user) = &self.user {
+            tracing::info!(target: "alluvium::audit", %user, reason, "denied");
+        }
+    }
 }
 
 impl Identity {

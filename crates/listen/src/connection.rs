@@ -47,7 +47,7 @@ struct Unopened {
 /// What calls are told of their connection.
 #[derive(Debug, Clone)]
 pub struct Origin {
-    remote: Option<SocketAddr>,
+    pub(crate) remote: Option<SocketAddr>,
     slot: Arc<Slot>,
     lasting: watch::Receiver<()>,
 }

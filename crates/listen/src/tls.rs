@@ -124,6 +124,12 @@ impl Secured {
         }
     }
 
+    /// Returns the address of the client.
+    #[must_use]
+    pub fn remote_address(&self) -> Option<std::net::SocketAddr> {
+        self.origin.remote
+    }
+
     /// Says whether nobody on the way reads what is said.
     #[must_use]
     pub fn is_encrypted(&self) -> bool {

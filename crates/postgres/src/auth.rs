@@ -40,7 +40,10 @@ impl Session {
         let answer = scram.begin(&first).ok_or_else(no_proof)?;
         self.ask_for(Authentication::SASLContinue(answer.into())).await?;
         let last = self.proof().await?;
-        let (proof, proved) = scram.end(&last).ok_or_else(wrong)?;
+        let (outcome, client) =
+            (scram.end(&last), self.socket.get_ref().lock().connection.remote_address());
+        self.node.settle_login(client.map(|it| it.ip()), user, outcome.is_some())?;
+        let (proof, proved) = outcome.ok_or_else(wrong)?;
         let who = self.node.identity_of(&proved)?.ok_or_else(wrong)?;
         self.node = self.node.acting_for(who);
         self.proved = Some(proved);

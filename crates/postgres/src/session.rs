@@ -37,6 +37,7 @@ const SEND_BYTES: usize = 64 * 1024;
 
 /// Protocol version 3.0, as `NegotiateProtocolVersion` carries it: major and minor in one number.
 const PROTOCOL_VERSION: i32 = 3 << 16;
+const INSUFFICIENT_PRIVILEGE: &str = "42501";
 
 /// A client connection, framed into protocol messages.
 type Socket = Framed<Secured, Codec>;
@@ -377,7 +378,11 @@ impl Session {
             }
             Block::Open(open) | Block::Failed(open) => Block::Failed(open),
         };
-        let told = ErrorResponse::from(failure.into_info());
+        let info = failure.into_info();
+        if info.code == INSUFFICIENT_PRIVILEGE {
+            self.node.who().audit_denial(&info.message);
+        }
+        let told = ErrorResponse::from(info);
         self.socket.send(PgWireBackendMessage::ErrorResponse(told)).await
     }
 

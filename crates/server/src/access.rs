@@ -3,7 +3,10 @@
 //! A method or route that is not in the table is not served. Handlers get a node handle that acts
 //! as the authenticated user; the engine checks privileges on individual tables.
 
+use std::net::SocketAddr;
+
 use alluvium_engine::{Identity, Node, token_of, token_parts};
+use alluvium_listen::remote_address;
 use alluvium_types::{ErrorKind, Role};
 use axum::body::Body;
 use axum::extract::{Request, State};
@@ -280,9 +283,19 @@ impl Gate {
         &self.node
     }
 
-    /// Returns the node with the privileges of the client, on the branch that it names.
+    /// Checks the credentials of a stream again, which has passed [`Gate::admit_from`].
     pub(crate) async fn admit(&self, needs: Needs, headers: &HeaderMap) -> Result<Node, Status> {
-        let node = self.authorize(needs, headers).await?;
+        self.admit_from(None, needs, headers).await
+    }
+
+    /// Returns the node with the privileges of the client, on the branch that it names.
+    pub(crate) async fn admit_from(
+        &self,
+        client: Option<SocketAddr>,
+        needs: Needs,
+        headers: &HeaderMap,
+    ) -> Result<Node, Status> {
+        let node = self.authorize(client, needs, headers).await?;
         let mut branches = headers.get_all(BRANCH).iter().filter(|_| needs != Needs::Nothing);
         let Some(branch) = branches.next() else { return Ok(node) };
         let Some(branch) = branch.to_str().ok().filter(|_| branches.next().is_none()) else {
@@ -292,7 +305,12 @@ impl Gate {
         Box::pin(node.on_branch(branch)).await.map_err(|error| engine_status(&node, &error))
     }
 
-    async fn authorize(&self, needs: Needs, headers: &HeaderMap) -> Result<Node, Status> {
+    async fn authorize(
+        &self,
+        client: Option<SocketAddr>,
+        needs: Needs,
+        headers: &HeaderMap,
+    ) -> Result<Node, Status> {
         if needs == Needs::Nothing {
             return Ok(self.node.acting_for(Identity::nobody()));
         }
@@ -302,10 +320,11 @@ impl Gate {
                 false => Err(unauthenticated("authentication required")),
             };
         };
-        let known = self.node.sign_in(&user, &secret).await;
+        let known = self.node.log_in(client.map(|it| it.ip()), &user, &secret).await;
         let known = known.map_err(|error| engine_status(&self.node, &error))?;
-        let who = known
-            .ok_or_else(|| unauthenticated("authentication failed: wrong user name or secret"))?;
+        let who = known.ok_or_else(|| {
+            unauthenticated("authentication failed: wrong user name or secret, or it has expired")
+        })?;
         let (is_enough, missing) = match needs {
             Needs::All(role) => (who.rights.everywhere(role), format!("the global {role} role")),
             Needs::Any(role) => {
@@ -316,6 +335,7 @@ impl Gate {
         };
         if !is_enough {
             let message = format!("permission denied: this request needs {missing}");
+            who.audit_denial(&message);
             return Err(status(ErrorKind::PermissionDenied, message, None));
         }
         Ok(self.node.acting_for(who))
@@ -368,7 +388,8 @@ pub(crate) async fn enter(
     };
     let span = traced::begun(request.uri().path(), needs, request.headers());
     let answering = async {
-        match gate.admit(needs, request.headers()).await {
+        match gate.admit_from(remote_address(request.extensions()), needs, request.headers()).await
+        {
             Ok(node) => {
                 request.extensions_mut().insert(node);
                 let node = gate.node().clone();

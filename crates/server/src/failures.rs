@@ -223,6 +223,9 @@ pub fn engine_status(node: &alluvium_engine::Node, error: &alluvium_engine::Erro
     if matches!(kind, ErrorKind::Internal | ErrorKind::Corrupt) {
         tracing::error!(error = %chain(error), "request failed");
     }
+    if kind == ErrorKind::PermissionDenied {
+        node.who().audit_denial(&chain(error));
+    }
     let leads = |member: &alluvium_engine::Member| member.leads;
     let leader = (kind == ErrorKind::Unavailable)
         .then(|| node.members().into_iter().find(leads).map(|member| member.node));

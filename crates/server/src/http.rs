@@ -101,7 +101,12 @@ async fn serve(
 ) -> HandlerResult {
     let (mut parts, body) = request.into_parts();
     // Nothing is said, or read, before it is known who asks.
-    let calls = Calls::new(state.gate.admit(needs, &parts.headers).await?);
+    let calls = Calls::new(
+        state
+            .gate
+            .admit_from(alluvium_listen::remote_address(&parts.extensions), needs, &parts.headers)
+            .await?,
+    );
     if operation.parameters.is_empty() && parts.uri.query().is_some_and(|query| !query.is_empty()) {
         let detail = format!("{} takes no query parameters", operation.path);
         return Err(Problem::of_request(StatusCode::BAD_REQUEST, detail, None));

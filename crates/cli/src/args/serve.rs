@@ -29,6 +29,19 @@ pub(crate) struct Serve {
     /// admin-token in the data directory
     #[arg(long, help_heading = SECURITY, verbatim_doc_comment)]
     pub(crate) auth: bool,
+    /// Also accept the bearer tokens of this OIDC issuer
+    #[arg(long, value_name = "URL", requires_all = ["auth", "oidc_audience"])]
+    #[arg(help_heading = SECURITY)]
+    pub(crate) oidc_issuer: Option<String>,
+    /// Audience that such a token must have
+    #[arg(long, value_name = "NAME", requires = "oidc_issuer", help_heading = SECURITY)]
+    pub(crate) oidc_audience: Option<String>,
+    /// Claim that identifies the user [default: sub]
+    #[arg(long, value_name = "CLAIM", requires = "oidc_issuer", help_heading = SECURITY)]
+    pub(crate) oidc_claim: Option<String>,
+    /// Map a value of that claim to a user; may be repeated [default: the value is the name]
+    #[arg(long, value_name = "VALUE=USER", requires = "oidc_issuer", help_heading = SECURITY)]
+    pub(crate) oidc_user: Vec<String>,
     /// Require TLS for all client connections, using this certificate chain (PEM)
     #[arg(long, value_name = "FILE", requires = "tls_key", help_heading = SECURITY)]
     pub(crate) tls_cert: Option<PathBuf>,

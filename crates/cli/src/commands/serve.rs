@@ -7,7 +7,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::time::Duration;
 
-use alluvium_engine::{Config, DeltaLake, Node, Reinstall};
+use alluvium_engine::{Config, DeltaLake, Node, Oidc, Reinstall};
 use alluvium_postgres::Server as Postgres;
 use alluvium_server::{Encryption, ServeOptions, Server, failures};
 use alluvium_stdx::memory::scaled;
@@ -31,7 +31,7 @@ pub(super) async fn run(arguments: &Serve, settings: &Settings) -> Result<(), Fa
     })?;
     let config = config_of(arguments, directory, settings)?;
     let backups = super::backup::schedule_of(arguments)?;
-    let drop_grace = drop_grace_of(arguments)?;
+    let (drop_grace, oidc) = (drop_grace_of(arguments)?, oidc_of(arguments)?);
     let mut collector = Collector::of(settings)?;
     let encryption = encryption_of(arguments)?;
     let scheme = if encryption.is_some() { "https" } else { "http" };
@@ -62,6 +62,7 @@ pub(super) async fn run(arguments: &Serve, settings: &Settings) -> Result<(), Fa
         if let Some(url) = client_url(scheme, listen, node.peer_address()) {
             node.serves_clients_at(url);
         }
+        oidc.iter().for_each(|oidc| node.trust_issuer(Arc::clone(oidc)));
         drop_grace.into_iter().for_each(|grace| node.set_drop_grace(grace));
         if let Some((place, every, keep)) = backups.clone() {
             node.schedule_backups_keeping(place, every, keep)?;
@@ -104,6 +105,29 @@ async fn set_dialect(node: Node, pending: &mut Option<Dialect>) {
         node.require_dialect(&alluvium_engine::Caller::named("serve"), dialect).await;
         *pending = None;
     }
+}
+
+fn oidc_of(arguments: &Serve) -> Result<Option<Arc<Oidc>>, Failure> {
+    let (Some(issuer), Some(audience)) = (&arguments.oidc_issuer, &arguments.oidc_audience) else {
+        return Ok(None);
+    };
+    let users = arguments.oidc_user.iter().map(|pair| {
+        let mapped = pair
+            .rsplit_once('=')
+            .and_then(|(value, user)| Some((value.to_owned(), user.parse().ok()?)));
+        mapped.ok_or_else(|| {
+            Failure::usage(format!("invalid --oidc-user {pair:?}: expected VALUE=USER"))
+        })
+    });
+    let oidc = Oidc::new(
+        issuer,
+        audience,
+        arguments.oidc_claim.as_deref().unwrap_or("sub"),
+        users.collect::<Result<_, _>>()?,
+    );
+    Ok(Some(Arc::new(
+        oidc.map_err(|reason| Failure::usage(format!("invalid --oidc-issuer: {reason}")))?,
+    )))
 }
 
 fn drop_grace_of(arguments: &Serve) -> Result<Option<Duration>, Failure> {

@@ -2,13 +2,17 @@
 //!
 //! A failure never tells whether the user exists.
 
-use std::sync::Arc;
+use std::net::IpAddr;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::UserRecord;
 use alluvium_types::UserName;
+use futures::FutureExt as _;
 
+use super::oidc::Oidc;
+use super::throttle::{Attempt, Throttle};
 use crate::authentication::scram::{Proved, Scram};
 use crate::authentication::secrets;
 use crate::authentication::secrets::SignInCache;
@@ -20,15 +24,33 @@ use crate::privileges::Identity;
 /// How long a member is given to hear of a user that another one has just made.
 const CATCH_UP_MAX: Duration = Duration::from_secs(1);
 
+/// A secret of this length, such as a generated one, cannot be guessed. A right one is accepted
+/// from a throttled address too.
+const UNGUESSABLE_CHARS: usize = 40;
+/// How a JSON Web Token begins, and no user name does.
+const JWT_START: &str = "eyJ";
+
 /// Checks credentials against the users in the log.
 #[derive(Debug)]
 pub(crate) struct Authenticator {
     pub(crate) sign_ins: SignInCache,
+    pub(crate) throttle: Throttle,
+    pub(crate) oidc: OnceLock<Arc<Oidc>>,
     pub(crate) proposer: Proposer,
     pub(crate) cx: Arc<Context>,
 }
 
 impl Authenticator {
+    pub(crate) fn new(proposer: Proposer) -> Self {
+        Self {
+            sign_ins: SignInCache::new(),
+            throttle: Throttle::default(),
+            oidc: OnceLock::new(),
+            cx: Arc::clone(&proposer.cx),
+            proposer,
+        }
+    }
+
     pub(crate) fn identity_of(&self, proved: &Proved) -> Result<Option<Identity>, Error> {
         let Proved { user, stored_key } = proved;
         let found = self
@@ -57,6 +79,85 @@ impl Authenticator {
         })
     }
 
+    /// Authenticates a client of the network, with throttling and auditing.
+    pub(crate) async fn log_in(
+        &self,
+        client: Option<IpAddr>,
+        user: &str,
+        secret: &str,
+    ) -> Result<Option<Identity>, Error> {
+        if let Some(oidc) = self.oidc.get().filter(|_| user.starts_with(JWT_START)) {
+            return Box::pin(self.log_in_with(oidc, client, &secrets::token_of(user, secret)))
+                .await;
+        }
+        // Zero bytes at the end of a secret do not change its hash.
+        let is_guessable = secret.len() < UNGUESSABLE_CHARS || secrets::check(secret).is_err();
+        if is_guessable {
+            self.admit(client, user, Attempt::NoFailure)?;
+        }
+        let who = self.sign_in(user, secret).await?;
+        if who.is_none() || is_guessable {
+            self.settle(client, (user, Some(secret)), who.is_some())?;
+        }
+        Ok(who)
+    }
+
+    async fn log_in_with(
+        &self,
+        oidc: &Oidc,
+        client: Option<IpAddr>,
+        token: &str,
+    ) -> Result<Option<Identity>, Error> {
+        let reason = match oidc.user_of(token).await {
+            Ok(name) => {
+                if self.user(&name)?.is_none() {
+                    self.refresh_users().boxed().await;
+                }
+                if let Some(user) = self.user(&name)? {
+                    return self.identity(&name, &user).map(Some);
+                }
+                format!("user {name} does not exist")
+            }
+            Err(reason) => reason,
+        };
+        // Only the audit log is throttled: the client must learn that it needs a new token.
+        if self.admit(client, JWT_START, Attempt::Failure(None)).is_ok() {
+            audit_failure(client, "", &format!("OIDC: {reason}"));
+        }
+        Ok(None)
+    }
+
+    /// Records the outcome of a login. Fails if the client is throttled, and must not learn it.
+    pub(crate) fn settle(
+        &self,
+        client: Option<IpAddr>,
+        (user, secret): (&str, Option<&str>),
+        is_right: bool,
+    ) -> Result<(), Error> {
+        self.admit(
+            client,
+            user,
+            if is_right { Attempt::NoFailure } else { Attempt::Failure(secret) },
+        )?;
+        if !is_right {
+            // Any other name may be a secret in the wrong place.
+            let exists = user.parse().is_ok_and(|name| matches!(self.user(&name), Ok(Some(_))));
+            match exists {
+                true => audit_failure(client, user, "wrong or expired secret"),
+                false => audit_failure(client, "", "unknown user"),
+            }
+        }
+        Ok(())
+    }
+
+    fn admit(&self, client: Option<IpAddr>, user: &str, attempt: Attempt<'_>) -> Result<(), Error> {
+        let now_ms = self.cx.clock.monotonic_ns() / 1_000_000;
+        match client.is_none_or(|it| self.throttle.admit(it, user, attempt, now_ms)) {
+            true => Ok(()),
+            false => Err(Error::SignInsFull),
+        }
+    }
+
     pub(crate) async fn sign_in(
         &self,
         user: &str,
@@ -67,7 +168,7 @@ impl Authenticator {
         if let Some(who) = self.authenticate(&name, before.as_ref(), secret).await? {
             return Ok(Some(who));
         }
-        self.refresh_users().await;
+        self.refresh_users().boxed().await;
         let after = self.user(&name)?;
         match after == before {
             true => Ok(None),
@@ -101,7 +202,7 @@ impl Authenticator {
     }
 
     pub(crate) async fn scram(&self, user: &str) -> Result<Scram, Error> {
-        self.refresh_users().await;
+        self.refresh_users().boxed().await;
         let Ok(name) = user.parse::<UserName>() else { return Ok(Scram::of_nobody()) };
         let salt = secrets::salt_of(self.cx.cluster_id(), &name);
         Ok(match self.user(&name)? {
@@ -109,4 +210,9 @@ impl Authenticator {
             None => Scram::new(name, salt, Vec::new()),
         })
     }
+}
+
+fn audit_failure(client: Option<IpAddr>, user: &str, reason: &str) {
+    let client = client.map(tracing::field::display);
+    tracing::info!(target: "alluvium::audit", %user, client, reason, "login failed");
 }

@@ -1,6 +1,8 @@
 //! Authentication and user administration. Privileges are checked in [`crate::privileges`].
 
 pub(crate) mod authenticator;
+pub(crate) mod oidc;
 pub(crate) mod scram;
 pub(crate) mod secrets;
+pub(crate) mod throttle;
 pub(crate) mod users;

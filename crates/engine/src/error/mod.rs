@@ -73,8 +73,8 @@ pub enum Error {
         "a password or token secret must be 12 to 128 printable ASCII characters, without spaces"
     )]
     BadSecret,
-    /// Too many authentication attempts with uncached secrets are waiting.
-    #[error("authentication queue is full; retry later")]
+    /// Too many authentication attempts are waiting, or have failed for this client.
+    #[error("too many authentication attempts; retry later")]
     SignInsFull,
     /// Raft could not process the request.
     #[error(transparent)]

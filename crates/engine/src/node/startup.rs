@@ -18,7 +18,6 @@ use tokio::sync::{Notify, mpsc};
 
 use super::Parts;
 use crate::authentication::authenticator::Authenticator;
-use crate::authentication::secrets::SignInCache;
 use crate::buckets::request_log::RequestLog;
 use crate::cluster::peer_port::{Port, identify, peer_identity};
 use crate::config::{Config, DeltaLake};
@@ -216,13 +215,7 @@ impl Parts {
         log_reader: Reader,
         quarantine: Option<String>,
     ) -> Result<Self, Error> {
-        let (root, segment_bytes) = (cx.config.data_dir.clone(), cx.config.segment_bytes);
-        let disk = Arc::new(DirectoryProbe {
-            root,
-            wal: cx.dir.wal(),
-            segment_bytes,
-            had_segments: false.into(),
-        });
+        let disk = Arc::new(DirectoryProbe::new(&cx.config, &cx.dir));
         let metrics = Arc::new(CommandMetrics::new());
         let observer = Some(Arc::clone(&metrics) as _);
         let replica =
@@ -258,8 +251,7 @@ impl Parts {
             inventory: Arc::clone(inventory),
             cx: Arc::clone(cx),
         });
-        let (sign_ins, proposer) = (SignInCache::new(), proposer.clone());
-        let authenticator = Arc::new(Authenticator { sign_ins, proposer, cx: Arc::clone(cx) });
+        let authenticator = Arc::new(Authenticator::new(proposer.clone()));
         let tasks = Tasks::new(&cx.clock, &cx.lifecycle);
         let query = Arc::new(open_query(&replica, &tasks, directory)?);
         let (request_log, peer_status) = (Arc::new(request_log), Arc::default());

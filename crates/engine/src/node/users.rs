@@ -1,10 +1,12 @@
 //! The facade's methods for users and authentication.
 
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use crate::api::{Caller, Written};
+use crate::authentication::oidc::Oidc;
 use crate::authentication::scram::{Proved, Scram};
 use crate::authentication::users::{AccessRequest, UserAdmin, UserInfo};
 use crate::error::Error;
@@ -79,5 +81,37 @@ impl Node {
         let file = self.user_admin().found_access().await?;
         self.parts.awaits_admin.store(false, Ordering::SeqCst);
         Ok(file)
+    }
+
+    /// As [`Node::sign_in`], for a client of the network: failures are audited, and throttled by its
+    /// address. The two parts may also be those of an OIDC token.
+    ///
+    /// # Errors
+    /// As [`Node::sign_in`].
+    pub async fn log_in(
+        &self,
+        client: Option<IpAddr>,
+        user: &str,
+        secret: &str,
+    ) -> Result<Option<Identity>, Error> {
+        self.parts.authenticator.log_in(client, user, secret).await
+    }
+
+    /// Records the outcome of a SCRAM exchange, as [`Node::log_in`] does.
+    ///
+    /// # Errors
+    /// [`Error::SignInsFull`] if the client is throttled, and must not learn the outcome.
+    pub fn settle_login(
+        &self,
+        client: Option<IpAddr>,
+        user: &str,
+        is_right: bool,
+    ) -> Result<(), Error> {
+        self.parts.authenticator.settle(client, (user, None), is_right)
+    }
+
+    /// Accepts the tokens of an issuer. Only the first call has an effect.
+    pub fn trust_issuer(&self, oidc: Arc<Oidc>) {
+        self.parts.authenticator.oidc.get_or_init(|| oidc);
     }
 }
