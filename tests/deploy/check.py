@@ -73,6 +73,7 @@ class Cluster:
             "$(POD)": f"alluvium-{pod}",
             "/var/lib/alluvium": str(self.root / str(pod)),
             "/etc/alluvium": str(self.root / "certs"),
+            "0.0.0.0:5432": "127.0.0.1:0",
             "0.0.0.0:7171": self.clients[pod],
             "0.0.0.0:7172": self.peers[pod],
             **{f"alluvium-{other}.alluvium-peers:7172": self.peers[other] for other in range(3)},

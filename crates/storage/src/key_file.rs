@@ -18,8 +18,8 @@ use crate::error::Error;
 
 /// Bytes of such a file: three lines.
 const BYTES_MAX: u64 = 16 * 1024;
-/// Permissions that a file of secrets does not give.
-const OTHERS: u32 = 0o077;
+/// Permissions that a file of secrets does not give. Its group may read a mounted Secret.
+const OTHERS: u32 = 0o037;
 
 /// See the module.
 pub(crate) struct KeyFile {
@@ -117,11 +117,11 @@ mod tests {
         write(&path, "AWS_ACCESS_KEY_ID=\nAWS_SECRET_ACCESS_KEY=hush\n", 0o600);
         assert!(failure().await.contains("AWS_ACCESS_KEY_ID is missing or empty"));
         let both = "# of the lake\nexport AWS_ACCESS_KEY_ID=me\nAWS_SECRET_ACCESS_KEY=\"hush\"\n";
-        write(&path, both, 0o640);
+        write(&path, both, 0o644);
         assert!(failure().await.contains("other users have access"));
         write(&path, &format!("{both}AWS_SESSION_TOKEN=hush\0\0\n"), 0o600);
         assert!(failure().await.contains("AWS_SESSION_TOKEN must be printable"));
-        write(&path, both, 0o600);
+        write(&path, both, 0o640);
         let found = keys.get_credential().await.expect("reads");
         assert_eq!((found.key_id.as_str(), found.secret_key.as_str()), ("me", "hush"));
         write(&path, &both.replace("hush", "new").replace("=me", "=you"), 0o600);

@@ -10,6 +10,7 @@ spec:
   selector: { app: alluvium }
   ports:
     - { name: client, port: 7171, targetPort: client }
+    - { name: postgres, port: 5432, targetPort: postgres }
 ---
 # Gives each pod a stable name. Members must find each other before any of them is ready.
 apiVersion: v1
@@ -41,6 +42,8 @@ spec:
   serviceName: alluvium-peers
   # After a full outage, the first pod is not ready until a second one runs.
   podManagementPolicy: Parallel
+  # A rolling update of parallel pods stops one while another is down. An eviction does not.
+  updateStrategy: { type: OnDelete }
   minReadySeconds: 10
   selector:
     matchLabels: { app: alluvium }
@@ -70,6 +73,7 @@ spec:
             - --data-dir=/var/lib/alluvium/data
             - --dialect=postgresql
             - --listen=0.0.0.0:7171
+            - --postgres=0.0.0.0:5432
             - --auth
             - --tls-cert=/etc/alluvium/server.crt
             - --tls-key=/etc/alluvium/server.key
@@ -87,6 +91,7 @@ spec:
                 fieldRef: { fieldPath: metadata.name }
           ports:
             - { name: client, containerPort: 7171 }
+            - { name: postgres, containerPort: 5432 }
             - { name: peer, containerPort: 7172 }
           # /livez also succeeds during a long recovery, and without a quorum.
           livenessProbe:
@@ -99,6 +104,8 @@ spec:
             timeoutSeconds: 2
           resources:
             requests: { cpu: "2", memory: 6Gi }
+            # The default of --memory.
+            limits: { memory: 6Gi }
           securityContext:
             allowPrivilegeEscalation: false
             capabilities: { drop: [ALL] }

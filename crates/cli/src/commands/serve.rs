@@ -5,6 +5,7 @@ use futures::future::{pending, select};
 use std::io::{self, Write};
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use alluvium_engine::{Config, DeltaLake, Node, Oidc, Reinstall};
@@ -43,6 +44,8 @@ pub(super) async fn run(arguments: &Serve, settings: &Settings) -> Result<(), Fa
         interrupt: caught(SignalKind::interrupt())?,
         terminate: caught(SignalKind::terminate())?,
     };
+    // Its default action ends the process. Certificates are reloaded without a signal.
+    let _hangup = caught(SignalKind::hangup())?;
     let mut is_first = true;
     let mut dialect = arguments.dialect.as_deref().and_then(Dialect::named);
     loop {
@@ -380,9 +383,9 @@ fn stopped_by_itself(fault: Option<alluvium_engine::Error>) -> Failure {
         message.push_str(": ");
         message.push_str(&failures::chain(fault));
     }
-    Failure::of_kind(kind, message, None)
-        .of_read()
-        .with_hint("restart the server; it recovers from its data directory")
+    Failure::of_kind(kind, message, None).of_read().with_hint(
+        "restart the server; it recovers from its data directory, unless files were deleted there",
+    )
 }
 
 fn caught(kind: SignalKind) -> Result<Signal, Failure> {
