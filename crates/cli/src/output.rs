@@ -16,9 +16,12 @@ use serde_json::{Map, Value};
 use crate::escape;
 use crate::failure::Failure;
 
+mod layout;
 mod plan;
 mod values;
 mod vectors;
+
+pub(crate) use layout::Layout;
 
 /// How results are printed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum, serde::Deserialize)]
@@ -163,9 +166,17 @@ fn closed(error: io::Error) -> Failure {
 
 /// Prints the answer of a query; returns its rows.
 pub(crate) async fn print_result(format: Format, result: QueryResult) -> Result<u64, Failure> {
+    print_laid_out(format, Layout::Columns, result).await
+}
+
+pub(crate) async fn print_laid_out(
+    format: Format,
+    layout: Layout,
+    result: QueryResult,
+) -> Result<u64, Failure> {
     match format {
         Format::Table if plan::is_plan(&result.schema) => print_plans(result).await,
-        Format::Table => print_table(result).await,
+        Format::Table => print_table(result, layout).await,
         Format::Json => print_json(&mut io::stdout(), result).await,
         Format::Jsonl => {
             let mut rows = objects::<LineDelimited>();
@@ -175,7 +186,7 @@ pub(crate) async fn print_result(format: Format, result: QueryResult) -> Result<
     }
 }
 
-async fn print_table(mut result: QueryResult) -> Result<u64, Failure> {
+async fn print_table(mut result: QueryResult, layout: Layout) -> Result<u64, Failure> {
     let mut table = new_table();
     let fields = result.schema.fields();
     table.set_header(fields.iter().map(|field| cell(field.name())));
@@ -202,7 +213,7 @@ async fn print_table(mut result: QueryResult) -> Result<u64, Failure> {
         }
         rows += batch.num_rows();
     }
-    put(&mut io::stdout(), format!("{table}\n").as_bytes())?;
+    put(&mut io::stdout(), layout.render(&table).as_bytes())?;
     if TABLE_ROWS_MAX < rows {
         crate::terminal::note(&format!(
             "showing {TABLE_ROWS_MAX} of {rows} rows; use -o csv or -o jsonl to print all"

@@ -10,7 +10,8 @@ use futures::stream::{self, BoxStream};
 use tonic::{Request, Response, Status};
 
 use self::samples::Samples;
-use crate::access::Gate;
+use crate::access::{Gate, Needs};
+use crate::calls::Calls;
 use crate::deadline::within;
 use crate::service::admitted;
 
@@ -20,7 +21,7 @@ mod watch;
 /// The path of the streaming status RPC.
 pub(crate) const WATCH_STATUS: &str = "/alluvium.v1.Admin/WatchStatus";
 
-/// The service. Only `WatchStatus` uses its state.
+/// The service. Only the long-lived streams use its state.
 #[derive(Debug, Clone)]
 pub(crate) struct AdminService {
     pub(crate) gate: Gate,
@@ -32,6 +33,22 @@ pub(crate) struct AdminService {
 impl Admin for AdminService {
     type WatchStatusStream = BoxStream<'static, Result<v1::LiveStatus, Status>>;
     type RunSqlStream = BoxStream<'static, Result<v1::SqlResult, Status>>;
+
+    type RunTransactionStream = BoxStream<'static, Result<v1::TransactionResponse, Status>>;
+
+    async fn run_transaction(
+        &self,
+        request: Request<tonic::Streaming<v1::ExecuteRequest>>,
+    ) -> Result<Response<Self::RunTransactionStream>, Status> {
+        let ((_, limit), (metadata, _, requests)) = (admitted(&request)?, request.into_parts());
+        let (gate, headers) = (self.gate.clone(), metadata.into_headers());
+        // Credentials and privileges may change while the transaction is open.
+        let requests = requests.take_until(self.shutdown.clone()).then(move |request| {
+            let (gate, headers) = (gate.clone(), headers.clone());
+            async move { Ok((Calls::new(gate.admit(Needs::User, &headers).await?), request?)) }
+        });
+        Ok(Response::new(Calls::run_transaction(requests.boxed(), limit)))
+    }
 
     async fn watch_status(
         &self,

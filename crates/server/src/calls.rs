@@ -31,6 +31,7 @@ mod profiles;
 mod script;
 mod search;
 mod storage;
+mod transaction;
 mod views;
 
 /// The calls that a client can make on a node.

@@ -5,8 +5,8 @@ use alluvium_proto::v1::lake_client::LakeClient;
 use alluvium_server::Calls;
 use serde_json::json;
 
-use super::{caller, sql};
-use crate::args::{Branch, Condition};
+use super::sql_session::Session;
+use crate::args::Branch;
 use crate::backend::{Backend, ReadPoint};
 use crate::config::Settings;
 use crate::failure::Failure;
@@ -34,10 +34,7 @@ pub(super) async fn run(
             };
         }
     };
-    let caller = caller(settings, Condition { expected_index: None });
-    sql::run_statement(backend, (&caller, ReadPoint::default()), settings.output, &text)
-        .await
-        .map(drop)
+    Session::new(backend, settings, ReadPoint::default()).run(&text).await.map(drop)
 }
 
 fn print_tables(diff: &v1::DiffBranchResponse, format: Format) -> Result<(), Failure> {

@@ -25,6 +25,7 @@ mod search;
 mod serve;
 mod shell;
 mod sql;
+mod sql_session;
 mod status;
 mod top;
 mod user;

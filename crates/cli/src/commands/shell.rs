@@ -1,66 +1,78 @@
 //! The interactive SQL shell: statements up to `;`, and backslash commands as in psql.
 
+mod completion;
+mod history;
+
 use std::borrow::Cow;
-use std::path::PathBuf;
 
 use reedline::{
-    FileBackedHistory, Prompt, PromptEditMode, PromptHistorySearch, Reedline, Signal,
-    ValidationResult, Validator,
+    Prompt, PromptEditMode, PromptHistorySearch, Reedline, Signal, ValidationResult, Validator,
 };
 use tokio::time::Instant;
 
-use alluvium_engine::Caller;
+use alluvium_engine::is_change;
 
 use super::dataset::print_dataset;
-use crate::args::Condition;
-use crate::backend::{Backend, ReadPoint};
-use crate::config::{Settings, user_directory};
+use super::sql_session::Session;
 use crate::failure::Failure;
-use crate::output::Format;
+use crate::output::Layout;
 use crate::statements;
 use crate::terminal::{counted, note};
 
-const HISTORY_LINES: usize = 10_000;
 const HELP: &str = "\\dt         list tables\n\
                     \\d NAME     describe a table\n\
                     \\timing     toggle timing\n\
+                    \\x [MODE]   one column per line: on, off, or auto for wide rows\n\
                     \\?          show this help\n\
                     \\q          quit\n\
-                    End each SQL statement with a semicolon.";
+                    End each SQL statement with a semicolon. Tab completes; Ctrl-C cancels.";
 
 struct Shell<'a> {
-    backend: &'a Backend,
-    format: Format,
-    at: ReadPoint,
-    caller: Caller,
+    session: Session<'a>,
+    names: completion::Names,
     shows_times: bool,
 }
 
-pub(super) async fn run(
-    backend: &Backend,
-    settings: &Settings,
-    at: ReadPoint,
-) -> Result<(), Failure> {
-    let mut editor = Reedline::create().with_validator(Box::new(UntilSemicolon));
-    if let Some(history) = history() {
-        editor = editor.with_history(Box::new(history));
-    }
+pub(super) async fn run(mut session: Session<'_>) -> Result<(), Failure> {
+    session.layout = Layout::Auto;
+    let mut shell = Shell { session, names: completion::Names::default(), shows_times: true };
+    let mut editor = shell
+        .names
+        .install(Reedline::create())
+        .with_validator(Box::new(UntilSemicolon))
+        .with_history(Box::new(history::load()));
     note(&format!("alluvium {}; \\? for help, \\q to quit", env!("CARGO_PKG_VERSION")));
-    let caller = super::caller(settings, Condition { expected_index: None });
-    let mut shell = Shell { backend, format: settings.output, at, caller, shows_times: true };
     loop {
+        shell.names.refresh(shell.session.backend).await;
+        let prompt = Arrow { in_transaction: shell.session.in_transaction() };
         // The editor blocks on the terminal; the node's tasks go on on the other threads.
-        let signal = tokio::task::block_in_place(|| editor.read_line(&Arrow));
-        match signal.map_err(|error| Failure::io("read from the terminal", &error))? {
-            Signal::CtrlD => return Ok(()),
-            Signal::CtrlC => {}
-            Signal::Success(text) => {
-                if shell.take(&text).await {
-                    return Ok(());
-                }
+        let signal = tokio::task::block_in_place(|| editor.read_line(&prompt));
+        let text = match signal.map_err(|error| Failure::io("read from the terminal", &error))? {
+            Signal::CtrlD => break,
+            Signal::CtrlC => continue,
+            Signal::Success(text) => text,
+        };
+        history::append(&text);
+        let leaves = tokio::select! {
+            biased;
+            Ok(()) = tokio::signal::ctrl_c() => None,
+            leaves = Box::pin(shell.take(&text)) => Some(leaves),
+        };
+        let only_reads = statements::split(&text).all().iter().all(|it| !is_change(it.text));
+        match leaves {
+            Some(true) => break,
+            Some(false) => {}
+            None if shell.session.in_transaction() => {
+                note("cancelled, with its transaction; run ROLLBACK")
             }
+            None if only_reads && !prompt.in_transaction => note("cancelled"),
+            None => note("cancelled; the write may have taken effect"),
         }
     }
+    if shell.session.in_transaction() {
+        note("the open transaction was rolled back");
+    }
+    Ok(())
 }
 
 impl Shell<'_> {
@@ -82,7 +94,7 @@ impl Shell<'_> {
     }
 
     fn tell(&self, failure: &Failure) -> bool {
-        failure.report(self.format);
+        failure.report(self.session.format);
         false
     }
 
@@ -90,16 +102,35 @@ impl Shell<'_> {
         match (word, rest) {
             ("q" | "quit", _) => return Ok(true),
             ("?" | "h" | "help", _) => note(HELP),
+            ("x", mode) => {
+                let (layout, name) = match (mode, self.session.layout) {
+                    ("off", _) | ("", Layout::Expanded) => (Layout::Columns, "off"),
+                    ("on" | "", _) => (Layout::Expanded, "on"),
+                    ("auto", _) => (Layout::Auto, "auto"),
+                    _ => return Err(Failure::usage("\\x takes on, off or auto")),
+                };
+                self.session.layout = layout;
+                note(&format!("expanded display is {name}"));
+            }
             ("timing", _) => {
                 self.shows_times = !self.shows_times;
                 note(if self.shows_times { "timing is on" } else { "timing is off" });
             }
             ("d", name) if !name.is_empty() => {
-                let found = self.backend.dataset(name.trim_matches('"'), self.at.as_of).await?;
-                print_dataset(self.format, &found)?;
+                let found = self
+                    .session
+                    .backend
+                    .dataset(name.trim_matches('"'), self.session.at.as_of)
+                    .await?;
+                print_dataset(self.session.format, &found)?;
             }
             ("d" | "dt", _) => {
-                super::dataset::list(self.at.as_of, self.backend, self.format).await?
+                super::dataset::list(
+                    self.session.at.as_of,
+                    self.session.backend,
+                    self.session.format,
+                )
+                .await?
             }
             (word, _) => {
                 let message = format!("invalid command \\{word}");
@@ -109,23 +140,16 @@ impl Shell<'_> {
         Ok(false)
     }
 
-    async fn query(&self, statement: &str) -> Result<(), Failure> {
+    async fn query(&mut self, statement: &str) -> Result<(), Failure> {
         let start = Instant::now();
-        let terms = (&self.caller, self.at);
-        let (index, rows) =
-            super::sql::run_statement(self.backend, terms, self.format, statement).await?;
-        if self.shows_times {
+        self.names.note(statement);
+        let (index, rows) = self.session.run(statement).await?;
+        if self.shows_times && 0 < index {
             let seconds = start.elapsed().as_secs_f64();
             note(&format!("{} at index {index} in {seconds:.3} s", counted(rows, "row")));
         }
         Ok(())
     }
-}
-
-fn history() -> Option<FileBackedHistory> {
-    let path: PathBuf = user_directory("XDG_DATA_HOME", ".local/share")?.join("history");
-    // A shell without history is better than none.
-    FileBackedHistory::with_file(HISTORY_LINES, path).ok()
 }
 
 struct UntilSemicolon;
@@ -141,7 +165,9 @@ impl Validator for UntilSemicolon {
     }
 }
 
-struct Arrow;
+struct Arrow {
+    in_transaction: bool,
+}
 
 impl Prompt for Arrow {
     fn render_prompt_left(&self) -> Cow<'_, str> {
@@ -153,7 +179,7 @@ impl Prompt for Arrow {
     }
 
     fn render_prompt_indicator(&self, _mode: PromptEditMode) -> Cow<'_, str> {
-        Cow::Borrowed("> ")
+        Cow::Borrowed(if self.in_transaction { "*> " } else { "> " })
     }
 
     fn render_prompt_multiline_indicator(&self) -> Cow<'_, str> {

@@ -1709,6 +1709,9 @@ pub struct TableProperties {
     pub defaults: ::prost::alloc::vec::Vec<ColumnText>,
     #[prost(message, repeated, tag = "5")]
     pub declared_types: ::prost::alloc::vec::Vec<ColumnText>,
+    /// The columns in the encoding of the log. They replace `columns`, which has no uuid or json.
+    #[prost(bytes = "bytes", tag = "6")]
+    pub fields: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ColumnText {
@@ -6743,11 +6746,40 @@ pub struct BackupSchedule {
     #[prost(uint64, optional, tag = "4")]
     pub keep_ms: ::core::option::Option<u64>,
 }
+/// Each statement gets any number of `rows`, and then `done` or `error`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TransactionResponse {
+    #[prost(oneof = "transaction_response::Part", tags = "1, 2, 3")]
+    pub part: ::core::option::Option<transaction_response::Part>,
+}
+/// Nested message and enum types in `TransactionResponse`.
+pub mod transaction_response {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Part {
+        #[prost(message, tag = "1")]
+        Rows(super::QueryResponse),
+        #[prost(message, tag = "2")]
+        Done(super::ExecuteResponse),
+        /// After it, only ROLLBACK, also to a savepoint, and COMMIT (which rolls back) are accepted.
+        #[prost(message, tag = "3")]
+        Error(super::StatementError),
+    }
+}
+/// The parts of a gRPC status.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StatementError {
+    #[prost(int32, tag = "1")]
+    pub code: i32,
+    #[prost(string, tag = "2")]
+    pub message: ::prost::alloc::string::String,
+    #[prost(bytes = "bytes", tag = "3")]
+    pub details: ::prost::bytes::Bytes,
+}
 /// Generated client implementations.
 pub mod admin_client {
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
-    /// What the admin console, `alluvium top` and `alluvium debug bundle` read. Except for RunSql, every
+    /// What the admin console, `alluvium top` and `alluvium debug bundle` read. Except for SQL, every
     /// method reads the responding node's own state, so it works without a quorum and may be stale.
     /// Changes are made through the Lake service. Errors are those of the Lake service.
     #[derive(Debug, Clone)]
@@ -6953,6 +6985,32 @@ pub mod admin_client {
             req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Admin", "RunSql"));
             self.inner.server_streaming(req, path, codec).await
         }
+        /// Runs one transaction, from BEGIN to COMMIT or ROLLBACK, with one statement in each request.
+        /// It is rolled back if the call ends earlier, or after 15 minutes without a request.
+        pub async fn run_transaction(
+            &mut self,
+            request: impl tonic::IntoStreamingRequest<Message = super::ExecuteRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::TransactionResponse>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Admin/RunTransaction",
+            );
+            let mut req = request.into_streaming_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Admin", "RunTransaction"));
+            self.inner.streaming(req, path, codec).await
+        }
         /// Reports the node's metrics and settings, without secrets.
         pub async fn get_diagnostics(
             &mut self,
@@ -7056,6 +7114,21 @@ pub mod admin_server {
             &self,
             request: tonic::Request<super::RunSqlRequest>,
         ) -> std::result::Result<tonic::Response<Self::RunSqlStream>, tonic::Status>;
+        /// Server streaming response type for the RunTransaction method.
+        type RunTransactionStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::TransactionResponse, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Runs one transaction, from BEGIN to COMMIT or ROLLBACK, with one statement in each request.
+        /// It is rolled back if the call ends earlier, or after 15 minutes without a request.
+        async fn run_transaction(
+            &self,
+            request: tonic::Request<tonic::Streaming<super::ExecuteRequest>>,
+        ) -> std::result::Result<
+            tonic::Response<Self::RunTransactionStream>,
+            tonic::Status,
+        >;
         /// Reports the node's metrics and settings, without secrets.
         async fn get_diagnostics(
             &self,
@@ -7070,7 +7143,7 @@ pub mod admin_server {
             tonic::Status,
         >;
     }
-    /// What the admin console, `alluvium top` and `alluvium debug bundle` read. Except for RunSql, every
+    /// What the admin console, `alluvium top` and `alluvium debug bundle` read. Except for SQL, every
     /// method reads the responding node's own state, so it works without a quorum and may be stale.
     /// Changes are made through the Lake service. Errors are those of the Lake service.
     #[derive(Debug)]
@@ -7363,6 +7436,51 @@ pub mod admin_server {
                                 max_encoding_message_size,
                             );
                         let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/alluvium.v1.Admin/RunTransaction" => {
+                    struct RunTransactionSvc<T: Admin>(pub Arc<T>);
+                    impl<T: Admin> tonic::server::StreamingService<super::ExecuteRequest>
+                    for RunTransactionSvc<T> {
+                        type Response = super::TransactionResponse;
+                        type ResponseStream = T::RunTransactionStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<
+                                tonic::Streaming<super::ExecuteRequest>,
+                            >,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Admin>::run_transaction(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = RunTransactionSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.streaming(method, req).await;
                         Ok(res)
                     };
                     Box::pin(fut)
