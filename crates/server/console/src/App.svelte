@@ -4,19 +4,23 @@
 
   import ActionDialog from "./components/ActionDialog.svelte";
   import Banners from "./components/Banners.svelte";
+  import BranchSelect from "./components/BranchSelect.svelte";
   import Problem from "./components/Problem.svelte";
   import SignIn from "./components/SignIn.svelte";
   import ThemeSelect from "./components/ThemeSelect.svelte";
   import { actions } from "./lib/actions.svelte";
-  import { storeToken } from "./lib/api";
+  import { storeCredentials } from "./lib/api";
   import { live } from "./lib/live.svelte";
   import { href, route } from "./lib/route.svelte";
   import Access from "./screens/Access.svelte";
   import Activity from "./screens/Activity.svelte";
+  import Backups from "./screens/Backups.svelte";
   import Cluster from "./screens/Cluster.svelte";
+  import Connectors from "./screens/Connectors.svelte";
   import Log from "./screens/Log.svelte";
   import Overview from "./screens/Overview.svelte";
   import Sql from "./screens/Sql.svelte";
+  import Statements from "./screens/Statements.svelte";
   import Storage from "./screens/Storage.svelte";
   import Tables from "./screens/Tables.svelte";
 
@@ -27,7 +31,10 @@
     { path: "log", title: "Log", View: Log },
     { path: "sql", title: "SQL", View: Sql },
     { path: "activity", title: "Activity", View: Activity },
+    { path: "statements", title: "Statements", View: Statements },
     { path: "storage", title: "Storage", View: Storage },
+    { path: "backups", title: "Backups", View: Backups },
+    { path: "connectors", title: "Connectors", View: Connectors },
     { path: "access", title: "Access", View: Access },
   ];
 
@@ -43,14 +50,20 @@
     actions.message = "";
   });
 
+  // After the browser's Back button, an open dialog would act on another branch.
+  $effect(() => {
+    void route.branch;
+    actions.open = undefined;
+  });
+
   // Browsers allow six connections to a host, so hidden tabs give theirs up.
   function onVisibilityChange(): void {
     if (document.hidden) live.stop();
-    else if (!live.needsToken) live.start();
+    else if (!live.needsLogin) live.start();
   }
 
   function signOut(): void {
-    storeToken(null);
+    storeCredentials(null);
     location.reload();
   }
 </script>
@@ -60,7 +73,7 @@
 </svelte:head>
 <svelte:document onvisibilitychange={onVisibilityChange} />
 
-{#if live.needsToken}
+{#if live.needsLogin}
   <SignIn />
 {:else}
   <div class="frame">
@@ -91,7 +104,10 @@
       </div>
     </header>
     <main bind:this={main} tabindex="-1">
-      <h1>{screen?.title ?? "Not found"}</h1>
+      <div class="panel-head">
+        <h1>{screen?.title ?? "Not found"}</h1>
+        {#if live.current && route.hasBranches}<BranchSelect />{/if}
+      </div>
       {#if live.current === undefined}
         {#if live.failure}
           <Problem failure={live.failure} />
@@ -100,7 +116,7 @@
       {:else}
         <Banners current={live.current} />
         {#if screen}
-          <screen.View />
+          {#key route.branch}<screen.View />{/key}
         {:else}
           <p class="placeholder">There is no such screen. <a href={href("overview")}>Go to the overview</a>.</p>
         {/if}

@@ -16,14 +16,14 @@ test("an administrator manages users and views, and a user sees only what is gra
 
   const definition = "SELECT id, mail AS contact FROM staff WHERE id < 5 WITH REDACTION (contact MASK(1, 3))";
   await ui.ask(ui.panel("Views"), "Add view", { Name: "directory", Definition: definition });
-  await expect(ui.row("Views", "directory")).toContainText("contact MASK(1, 3)");
+  await expect(ui.row("Views", "directory")).toContainText('"contact" MASK(1, 3)');
   // Saving the definition as it is offered keeps the redaction and the filter.
   await ui.ask(ui.row("Views", "directory"), "Change");
   await ui.expectDone("Saved view directory.");
   await ui.ask(ui.panel("Users"), "Add user", { Name: "ada" });
-  const token = await ui.dialog.getByLabel("Token").inputValue();
+  const token = await ui.dialog.getByLabel("Token", { exact: true }).inputValue();
   await ui.submit();
-  await ui.ask(ui.row("Users", "ada"), "Grant", { "Table or view": "directory" });
+  await ui.ask(ui.row("Users", "ada"), "Grant", { "Table, view or schema": "directory" });
   await expect(ui.row("Users", "ada")).toContainText("reader on directory");
   await expect(ui.row("Views", "directory")).toContainText("id < 5");
   await ui.inspect("access");
@@ -33,7 +33,7 @@ test("an administrator manages users and views, and a user sees only what is gra
   await expect(ada.page.getByRole("rowheader")).toHaveText(["directory"]);
   await ada.page.getByRole("link", { name: "directory" }).click();
   await expect(ada.panel("Preview").getByRole("cell")).toHaveText(["1", "m***com"]);
-  for (const screen of ["Overview", "Cluster", "Log", "Activity", "Storage", "Access"]) {
+  for (const screen of ["Overview", "Cluster", "Log", "Activity", "Statements", "Storage", "Backups", "Connectors", "Access"]) {
     await ada.go(screen);
     await expect(ada.page.getByText("Loading…")).toHaveCount(0);
     await expect(ada.page.getByRole("main")).not.toContainText(/staff|payroll|admin\b/);

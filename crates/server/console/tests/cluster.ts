@@ -3,6 +3,7 @@
 import { type ChildProcess, execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, openSync, readFileSync, rmSync } from "node:fs";
+import { type AddressInfo, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
@@ -12,7 +13,7 @@ import { expect } from "@playwright/test";
 
 const BINARY = process.env["ALLUVIUM_TEST_BINARY"] ?? "alluvium";
 /** A server that outlives its test run is killed after this long. */
-const LIFETIME = "15m";
+export const LIFETIME = "15m";
 
 export interface Node {
   node_id: number;
@@ -21,6 +22,14 @@ export interface Node {
   console: string;
   peer: string;
   child: ChildProcess;
+}
+
+export async function freeAddress(): Promise<string> {
+  const server = createServer();
+  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  const { port } = server.address() as AddressInfo;
+  await new Promise((resolve) => server.close(resolve));
+  return `127.0.0.1:${port}`;
 }
 
 export class Cluster {

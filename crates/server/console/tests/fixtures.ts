@@ -1,6 +1,8 @@
 // What every test gets: a cluster, and a page that fails the test on a script error, a violation of
 // the content security policy, or a request to another host.
 
+import { basename, join } from "node:path";
+
 import { AxeBuilder } from "@axe-core/playwright";
 import { test as base, expect, type Locator, type Page } from "@playwright/test";
 
@@ -17,6 +19,9 @@ export class Console {
   async open(node: number, link = "", token?: string): Promise<void> {
     await this.page.goto(`${this.cluster.node(node).console}#/${link}`);
     if (token === undefined) return;
+    await expect(this.page.getByRole("button", { name: "Sign in" })).toBeVisible();
+    const useToken = this.page.getByRole("button", { name: "Use a token" });
+    if (await useToken.isVisible()) await useToken.click();
     await this.page.getByLabel("Token").fill(token);
     await this.page.keyboard.press("Enter");
   }
@@ -96,6 +101,12 @@ export const test = base.extend<{ cluster: Cluster; ui: Console }>({
     const cluster = new Cluster();
     await use(cluster);
     await cluster.stop();
+  },
+  /** ALLUVIUM_TEST_DIST names a build to test in place of the one that the binary embeds. */
+  async context({ context }, use) {
+    const dist = process.env["ALLUVIUM_TEST_DIST"];
+    if (dist) await context.route("**/console/*.{js,css}", (it) => it.fulfill({ path: join(dist, basename(it.request().url())) }));
+    await use(context);
   },
   async ui({ page, cluster }, use) {
     const problems: string[] = [];

@@ -18,7 +18,7 @@ test("an operator follows a cluster through a failover and a lost quorum", { tag
   await ui.go("Log");
   await page.getByRole("link", { name: `notes as of index ${first}`, exact: true }).click();
   await expect(ui.panel("Preview").getByRole("cell")).toHaveText(["1", MARKUP]);
-  await expect(ui.panel("Schema")).toContainText("<b>text</b>");
+  await expect(ui.panel("Columns")).toContainText("<b>text</b>");
 
   await ui.go("Overview");
   await cluster.kill(leader);

@@ -1,14 +1,5 @@
-import { createServer, type AddressInfo } from "node:net";
-
+import { freeAddress } from "./cluster";
 import { expect, test } from "./fixtures";
-
-async function freeAddress(): Promise<string> {
-  const server = createServer();
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  const { port } = server.address() as AddressInfo;
-  await new Promise((resolve) => server.close(resolve));
-  return `127.0.0.1:${port}`;
-}
 
 test("members are added, promoted, made leader and removed", async ({ cluster, ui }) => {
   await cluster.start(3);

@@ -106,7 +106,7 @@ test("a linked query cannot be run until the editor has loaded", async ({ cluste
   await cluster.start(1);
   let release = (): void => undefined;
   const released = new Promise<void>((resolve) => (release = resolve));
-  await page.route("**/editor.js", (request) => released.then(() => request.continue()));
+  await page.route("**/editor.js", (request) => released.then(() => request.fallback()));
   await ui.open(1);
   await ui.open(1, `sql?q=${encodeURIComponent("SELECT 4000 + 321")}`);
   const run = page.getByRole("button", { name: "Run" });

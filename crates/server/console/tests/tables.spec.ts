@@ -18,7 +18,7 @@ test("a table is inspected at any index, maintained and dropped", async ({ clust
   await expect(ui.fact("Rows")).toHaveText("480");
   await expect(ui.fact("Hidden rows")).toHaveText("20");
   await expect(ui.fact("Unsealed rows")).toHaveText("500");
-  await expect(ui.row("Schema", "id")).toContainText(/int64\s*key/);
+  await expect(ui.row("Columns", "id")).toContainText(/bigint\s*key/);
   await ui.ask(page, "Seal");
   await ui.expectDone("Sealed 500 rows in 1 file.");
   await expect(ui.fact("Unsealed rows")).toHaveText("0");

@@ -1,6 +1,6 @@
 <!-- A line chart of the node's samples, with the latest values as its legend. -->
 <script lang="ts">
-  import { untrack } from "svelte";
+  import { type Snippet, untrack } from "svelte";
   import uPlot from "uplot";
 
   import type { Sample } from "../generated/alluvium/v1/admin_pb";
@@ -20,9 +20,10 @@
     format: (value: number) => string;
     /** The allowed distances between the lines of the value axis. */
     steps?: number[];
+    controls?: Snippet;
   }
 
-  const { title, series, format, steps }: Props = $props();
+  const { title, series, format, steps, controls }: Props = $props();
   let width = $state(0);
   /** The position of the sample under the pointer. */
   let pointed = $state<number>();
@@ -66,7 +67,7 @@
   }
 </script>
 
-<Panel {title}>
+<Panel {title} {controls}>
   <p class="legend">
     {#each series as { label }, at (label)}
       <span><i style:background={COLORS[at]}></i>{label} <b>{legend(columns[at])}</b></span>

@@ -6,6 +6,7 @@
   import { type LogFilter, LogSearch } from "../lib/log_search.svelte";
   import { href, route } from "../lib/route.svelte";
   import Grid from "./Grid.svelte";
+  import LongText from "./LongText.svelte";
   import Problem from "./Problem.svelte";
 
   const COLUMNS = ["#Index", "Time (UTC)", "Kind", "Table", "User", "#Rows", "#Size", "Detail"];
@@ -29,6 +30,12 @@
   const empty = $derived(search.searching ? "Loading…" : "No entry in the log matches.");
   const tableOf = (record: LogRecord): string | undefined => record.table ?? filter.table;
 
+  /** A table of another branch is named `branch/table`. */
+  function tableLink(qualified: string, at: bigint): string {
+    const [name, branch] = qualified.split("/").reverse();
+    return href("tables", { name, at, branch });
+  }
+
   /** Shortens the hash in the entries that have one. */
   function brief({ kind, detail }: LogRecord): string {
     return ["attest", "checkpoint"].includes(kind) ? detail.replace(/([0-9a-f]{12})[0-9a-f]{52}/, "$1…") : detail;
@@ -50,13 +57,13 @@
         {:else}
           <!-- A dropped table has no state at the entry that drops it. -->
           {const at = $derived(record.kind === "drop" ? record.index - 1n : record.index)}
-          <a href={href("tables", { name, at })} aria-label="{name} as of index {at}">{name}</a>
+          <a href={tableLink(name, at)} aria-label="{name} as of index {at}">{name}</a>
         {/if}
       </td>
       <td>{record.actor || NONE}</td>
       <td class="number">{count(record.rows)}</td>
       <td class="number">{bytes(record.bytes)}</td>
-      <td class="detail" title={record.detail}>{brief(record)}</td>
+      <td class="detail" title={record.detail}><LongText text={brief(record)} /></td>
     {/snippet}
   </Grid>
   <div class="pager">

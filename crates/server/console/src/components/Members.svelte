@@ -3,7 +3,7 @@
   import type { Snippet } from "svelte";
 
   import type { MemberView } from "../lib/cluster";
-  import { count, duration, NONE } from "../lib/format";
+  import { count, duration, NONE, UNKNOWN } from "../lib/format";
   import { live } from "../lib/live.svelte";
   import Grid from "./Grid.svelte";
 
@@ -28,6 +28,9 @@
 <Grid label="Members" {columns} items={members} key={(it) => it.member.node} empty="This node knows no members yet.">
   {#snippet row(view)}
     {const { member, report } = $derived(view)}
+    <!-- The last known leader may be the node that has stopped responding. -->
+    {const role = $derived(live.failure && view.role === "leader" ? "voter" : view.role)}
+    {const lag = $derived(live.failure || view.lag === undefined ? UNKNOWN : count(view.lag))}
     <th scope="row">
       {#if view.consoleUrl && !view.isSelf}
         <a href={view.consoleUrl}>Node {member.node}</a>
@@ -36,7 +39,7 @@
       {/if}
       {#if view.isSelf}<span class="muted">(this node)</span>{/if}
     </th>
-    <td><span class={["badge", { accent: view.role === "leader" }]}>{view.role}</span></td>
+    <td><span class={["badge", { accent: role === "leader" }]}>{role}</span></td>
     <td class="nowrap">
       {#if live.failure}
         <span class="badge">was {view.state}</span>
@@ -47,7 +50,7 @@
         <span class="muted">for {duration(member.silentMs)}</span>
       {/if}
     </td>
-    <td class="number">{view.role === "leader" ? NONE : count(member.behind)}</td>
+    <td class="number">{role === "leader" ? NONE : lag}</td>
     <td class="nowrap">
       {#if report?.digest === undefined}
         {NONE}

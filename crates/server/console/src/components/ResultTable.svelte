@@ -1,6 +1,7 @@
 <!-- The rows of a statement, a page at a time. -->
 <script lang="ts">
   import type { SqlResult } from "../generated/alluvium/v1/admin_pb";
+  import LongText from "./LongText.svelte";
   import Pager from "./Pager.svelte";
 
   const PAGE = 100;
@@ -21,16 +22,21 @@
       <thead>
         <tr>
           {#each result.columns as column, at (at)}
-            <th class={{ number: column.numeric }}>{column.name}<small>{column.type}</small></th>
+            <th class={{ number: column.numeric }}>{column.name}<small title={column.type}>{column.sqlType}</small></th>
           {/each}
         </tr>
       </thead>
       <tbody>
-        {#each result.rows.slice(offset, offset + PAGE) as row, at (at)}
+        {#each result.rows.slice(offset, offset + PAGE) as row, at (offset + at)}
           <tr>
             {#each row.values as { text, truncated }, column (column)}
               <td class={{ number: result.columns[column]?.numeric }}>
-                {#if text === undefined}<i class="muted">NULL</i>{:else}<div>{text}{truncated ? "…" : ""}</div>{/if}
+                {#if text === undefined}
+                  <i class="muted">NULL</i>
+                {:else}
+                  {const shown = $derived(truncated ? `${text}…` : text)}
+                  <div>{#if isPlan}{shown}{:else}<LongText text={shown} />{/if}</div>
+                {/if}
               </td>
             {/each}
           </tr>

@@ -4,18 +4,22 @@ import type { MessageInitShape } from "@bufbuild/protobuf";
 
 import {
   type ChangeAccessRequestSchema,
+  type ExpiringSecretSchema,
   RedactionKind,
   Role,
   type User,
   type View,
   type ViewColumn,
+  type ViewDefinition,
 } from "../generated/alluvium/v1/lake_pb";
-import type { Action } from "./actions.svelte";
+import type { Action, Field, Values } from "./actions.svelte";
 import { caller, identifier, lake, runSql } from "./api";
 
 const SECRET_BYTES = 20;
 /** By the value of `Role`. */
 const ROLES = ["none", "reader", "writer", "admin"];
+const UNIT_MS: Record<string, number> = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+const LIFETIME: Field = { name: "lifetime", label: "Expires in", placeholder: "never, or such as 12h or 90d", optional: true };
 
 export function roleName(role: Role): string {
   return ROLES[role] ?? "unknown";
@@ -23,6 +27,19 @@ export function roleName(role: Role): string {
 
 async function change(change: MessageInitShape<typeof ChangeAccessRequestSchema>["change"]): Promise<void> {
   await lake.changeAccess({ caller, change });
+}
+
+type SecretChange = MessageInitShape<typeof ExpiringSecretSchema>["change"];
+
+/** Makes a change that creates a secret, with the lifetime that the dialog specifies. */
+async function changeWithLifetime(values: Values, secretChange: SecretChange): Promise<void> {
+  const lifetime = values(LIFETIME.name);
+  if (lifetime === "" || lifetime === "never") return change(secretChange);
+  const [, amount, unit = ""] = /^([1-9]\d{0,5}) ?(\w)$/.exec(lifetime) ?? [];
+  const unitMs = UNIT_MS[unit];
+  if (unitMs === undefined) throw new Error(`invalid lifetime “${lifetime}”: use a positive number with s, m, h or d`);
+  const expiresAtMs = BigInt(Date.now() + Number(amount) * unitMs);
+  return change({ case: "expiring", value: { expiresAtMs, change: secretChange } });
 }
 
 /** The server stores only a verifier of it. */
@@ -39,10 +56,11 @@ export function addUser(): Action {
     fields: [
       { name: "name", label: "Name" },
       { name: "role", label: "Global role", options: ROLES },
+      { ...LIFETIME, label: "First token expires in" },
     ],
     async run(values) {
       const [name, secret] = [values("name"), { name: "first", text: newSecret() }];
-      await change({ case: "createUser", value: { name, role: ROLES.indexOf(values("role")), secret } });
+      await changeWithLifetime(values, { case: "createUser", value: { name, role: ROLES.indexOf(values("role")), secret } });
       return { token: `${name}.${secret.text}` };
     },
   };
@@ -64,10 +82,11 @@ export function setRole({ name: user, role }: User): Action {
 export function grant({ name: user }: User): Action {
   return {
     title: `Change a grant of ${user}`,
-    explanation: "Sets the user's role on one table or view. The role none revokes it.",
+    explanation:
+      "Sets the user's role on one table or view, or with SCHEMA.* on all of a schema, including later ones. The role none revokes it.",
     verb: "Save",
     fields: [
-      { name: "on", label: "Table or view" },
+      { name: "on", label: "Table, view or schema", placeholder: "orders or sales.*" },
       { name: "role", label: "Role", options: ROLES.slice(0, Role.ADMIN), value: "reader" },
     ],
     async run(values) {
@@ -82,12 +101,12 @@ export function addToken({ name: user, secrets }: User): Action {
     title: `Create a token for ${user}`,
     explanation: "The user's other tokens stay valid.",
     verb: "Create",
-    fields: [{ name: "name", label: "Name of the token", placeholder: "laptop" }],
+    fields: [{ name: "name", label: "Name of the token", placeholder: "laptop" }, LIFETIME],
     async run(values) {
       const secret = { name: values("name"), text: newSecret() };
       // The server would replace it, which revokes the old one.
       if (secrets.includes(secret.name)) throw new Error(`${user} already has a token named ${secret.name}`);
-      await change({ case: "putSecret", value: { user, secret } });
+      await changeWithLifetime(values, { case: "putSecret", value: { user, secret } });
       return { token: `${user}.${secret.text}` };
     },
   };
@@ -121,14 +140,14 @@ export function removeUser({ name }: User): Action {
 }
 
 /** Returns a column's redaction as SQL has it, if it has one. */
-export function redactionOf({ redaction }: ViewColumn): string | undefined {
+function redactionOf({ redaction }: ViewColumn): string | undefined {
   if (redaction === undefined) return undefined;
   const { kind, prefix, suffix } = redaction;
   return kind === RedactionKind.MASK ? `MASK(${prefix}, ${suffix})` : RedactionKind[kind];
 }
 
-function selectOf(view: View): string {
-  const { base = "", columns = [], filter } = view.definition ?? {};
+/** Returns the query of a simple view. */
+export function selectOf({ base, columns, filter }: ViewDefinition): string {
   const selected = columns.map(({ name, source = name }) =>
     source === name ? identifier(name) : `${identifier(source)} AS ${identifier(name)}`,
   );
@@ -143,21 +162,25 @@ function selectOf(view: View): string {
 }
 
 /** Creates a view, or replaces `existing`. */
-export function putView(existing?: View): Action {
+export function putView(existing?: View & { query?: string }): Action {
+  // The stored query lacks the names from CREATE VIEW name (columns).
+  const names = existing?.definition ? undefined : existing?.columns.map(identifier).join(", ");
   const placeholder = "SELECT id, mail FROM staff WHERE site <> 'Bonn'\nWITH REDACTION (mail HASH)";
   return {
     title: existing ? `Change view ${existing.name}` : "Add a view",
     explanation: existing
-      ? "Its grants are kept. Its hashed values change."
-      : "A view shows some columns and rows of a table, and can redact values.",
+      ? "Its grants are kept. Its hashed values change. Unless it is a simple view, it then reads with your privileges."
+      : "A view is a named query. One that only selects columns and rows of a table can also redact values.",
     verb: "Save",
     fields: [
       ...(existing ? [] : [{ name: "name", label: "Name" }]),
-      { name: "query", label: "Definition", kind: "lines", placeholder, value: existing && selectOf(existing) },
+      { name: "query", label: "Definition", kind: "lines", placeholder, value: existing?.query },
+      ...(names ? [{ name: "columns", label: "Column names, in order", value: names, optional: true }] : []),
     ],
     async run(values) {
       const name = existing?.name ?? values("name");
-      await runSql(`CREATE ${existing ? "OR REPLACE " : ""}VIEW ${identifier(name)} AS ${values("query")}`);
+      const columns = values("columns") && ` (${values("columns")})`;
+      await runSql(`CREATE ${existing ? "OR REPLACE " : ""}VIEW ${identifier(name)}${columns} AS ${values("query")}`);
       return `Saved view ${name}.`;
     },
   };

@@ -6,35 +6,45 @@ import { createGrpcWebTransport } from "@connectrpc/connect-web";
 import { Admin, type SqlResult } from "../generated/alluvium/v1/admin_pb";
 import { Lake } from "../generated/alluvium/v1/lake_pb";
 import { ErrorInfoSchema } from "../generated/error_info_pb";
+import { MAIN, route } from "./route.svelte";
 
-const TOKEN_KEY = "alluvium.token";
+const CREDENTIALS_KEY = "alluvium.authorization";
+const BRANCH_HEADER = "alluvium-branch";
 const BASE_URL = new URL("..", location.href).href;
 
 /** The client name in the log entries of a node without authentication. */
 export const caller = { actor: "console" };
 
-/** The token lasts as long as the tab. It is never a cookie, so no other page can send it. */
-export function storedToken(): string | null {
-  return sessionStorage.getItem(TOKEN_KEY);
+/** The headers of a call that must work even if the selected branch has been deleted. */
+export const ON_MAIN = { [BRANCH_HEADER]: MAIN };
+
+/** The Authorization header lasts as long as the tab. It is never a cookie, so no other page can send it. */
+export function storedCredentials(): string | null {
+  return sessionStorage.getItem(CREDENTIALS_KEY);
 }
 
-export function storeToken(token: string | null): void {
-  if (token === null) sessionStorage.clear();
-  else sessionStorage.setItem(TOKEN_KEY, token);
+export function storeCredentials(credentials: string | null): void {
+  if (credentials === null) sessionStorage.clear();
+  else sessionStorage.setItem(CREDENTIALS_KEY, credentials);
 }
 
-function authorize(headers: Headers): Headers {
-  const token = storedToken();
-  if (token !== null) headers.set("authorization", `Bearer ${token}`);
+/** Adds the credentials and the selected branch. */
+function addContext(headers: Headers): Headers {
+  const credentials = storedCredentials();
+  if (credentials !== null) headers.set("authorization", credentials);
+  const branch = headers.get(BRANCH_HEADER) ?? route.branch;
+  if (branch === MAIN) headers.delete(BRANCH_HEADER);
+  // A link can hold any text. Encoding changes no valid name.
+  else headers.set(BRANCH_HEADER, encodeURIComponent(branch));
   return headers;
 }
 
-const withToken: Interceptor = (next) => (request) => {
-  authorize(request.header);
+const withContext: Interceptor = (next) => (request) => {
+  addContext(request.header);
   return next(request);
 };
 
-const transport = createGrpcWebTransport({ baseUrl: BASE_URL, interceptors: [withToken] });
+const transport = createGrpcWebTransport({ baseUrl: BASE_URL, interceptors: [withContext] });
 export const admin = createClient(Admin, transport);
 export const lake = createClient(Lake, transport);
 
@@ -65,15 +75,23 @@ export class Failure extends Error {
 export interface ReadPoint {
   asOf?: bigint;
   local?: boolean;
+  onMain?: boolean;
 }
 
 /** Runs one statement. */
 export async function runSql(sql: string, at: ReadPoint = {}, signal?: AbortSignal): Promise<SqlResult> {
   const results: SqlResult[] = [];
-  for await (const result of admin.runSql({ caller, sql, ...at }, { signal })) results.push(result);
+  const { asOf, local, onMain } = at;
+  const options = { signal, headers: onMain ? ON_MAIN : undefined };
+  for await (const result of admin.runSql({ caller, sql, asOf, local }, options)) results.push(result);
   const [first] = results;
   if (first === undefined) throw new Failure("the node sent no result");
   return first;
+}
+
+/** Returns the values of each row. NULL is undefined. */
+export function textRows({ rows }: SqlResult): (string | undefined)[][] {
+  return rows.map((row) => row.values.map((value) => value.text));
 }
 
 /** Runs a query again through the HTTP API, which has no row limit, and saves its result. */
@@ -83,7 +101,7 @@ export async function download(sql: string, index: bigint, format: "csv" | "parq
     method: "POST",
     // Otherwise the browser asks for a password when the token has been revoked.
     credentials: "omit",
-    headers: authorize(new Headers({ accept, "content-type": "application/json" })),
+    headers: addContext(new Headers({ accept, "content-type": "application/json" })),
     body: JSON.stringify({ sql, as_of: Number(index), local: true }),
   });
   if (!response.ok) {
@@ -100,4 +118,9 @@ export async function download(sql: string, index: bigint, format: "csv" | "parq
 /** Quotes a name for SQL. */
 export function identifier(name: string): string {
   return `"${name.replaceAll('"', '""')}"`;
+}
+
+/** Quotes a string for SQL. */
+export function literal(text: string): string {
+  return `'${text.replaceAll("'", "''")}'`;
 }

@@ -17,19 +17,25 @@ export interface MemberView {
   report?: MemberReport;
   role: "leader" | "voter" | "learner";
   state: "up" | "quarantined" | "unreachable";
+  /** The entries that it is behind the leader, if that is known. */
+  lag?: bigint;
   isSelf: boolean;
   consoleUrl?: string;
 }
 
 export function memberViews(live: LiveStatus): MemberView[] {
-  return (live.status?.members ?? []).map((member) => {
+  const members = live.status?.members ?? [];
+  // Until the next election, the status still names a leader that has stopped.
+  const leader = members.find(({ leads, node }) => leads && live.hasQuorum && live.reports.some((it) => it.node === node));
+  return members.map((member) => {
     const report = live.reports.find((it) => it.node === member.node);
     const url = member.clientUrl ?? "";
     return {
       member,
       report,
-      role: member.leads && live.hasQuorum ? "leader" : member.votes ? "voter" : "learner",
+      role: member === leader ? "leader" : member.votes ? "voter" : "learner",
       state: report === undefined ? "unreachable" : report.quarantined ? "quarantined" : "up",
+      lag: leader && report && member.silentMs !== undefined ? member.behind : undefined,
       isSelf: member.node === live.status?.nodeId,
       consoleUrl: /^https?:\/\//.test(url) ? `${url}/console/` : undefined,
     };
@@ -67,17 +73,27 @@ export function describeQuorum({ voters, up, needed, spare }: Quorum): Statement
 export function safety(live: LiveStatus): Statement {
   const alarms = live.status?.health?.alarms ?? [];
   const has = (kind: string): boolean => alarms.some((alarm) => alarm.kind === kind);
-  const { voters, up, spare } = quorumOf(votersOf(memberViews(live)));
+  const members = memberViews(live);
+  const { voters, up, spare } = quorumOf(votersOf(members));
   const bad = (text: string): Statement => ({ tone: "bad", text });
   if (live.status?.quarantine !== undefined) {
     return bad("This node is in quarantine: its state differs from the majority's, so it serves no data.");
   }
   if (has("corruption")) return bad("Data may be at risk: corruption was found and is not repaired yet.");
-  if (!live.hasQuorum) {
+  if (!live.hasQuorum || spare < 0) {
     return bad(`No quorum: this node reaches ${up} of ${voters} voters, so writes stop, and its data may be stale.`);
   }
-  if (has("task_failed")) return bad("A task of this node has failed, and the node must be restarted.");
-  if (has("writes_refused")) return bad("Acknowledged data is durable, but new writes are refused.");
+  if (has("bucket_unreachable")) return bad("A bucket is unreachable: the data in it may be unavailable.");
+  if (has("task_failed")) return bad("A task has failed, and its node must be restarted.");
+  const refusing = members.filter(({ member }) =>
+    alarms.some(({ kind, object }) => kind === "writes_refused" && object === `node ${member.node}`),
+  );
+  if (refusing.some((it) => it.role === "leader")) return bad("Acknowledged data is durable, but new writes are refused.");
+  if (refusing.length > 0) {
+    const nodes = refusing.map((it) => `node ${it.member.node}`).join(" and ");
+    const tone = votersOf(refusing).length > spare ? "bad" : "warn";
+    return { tone, text: `Acknowledged data is durable, but writes are refused on ${nodes}.` };
+  }
   const tone = alarms.length === 0 ? "good" : "warn";
   if (voters === 1) return { tone, text: "Your data is durable on one node, and is not replicated." };
   if (spare <= 0) {

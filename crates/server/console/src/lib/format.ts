@@ -1,6 +1,7 @@
 // Numbers, sizes and times as text.
 
 export const NONE = "–";
+export const UNKNOWN = "unknown";
 
 const WHOLE = new Intl.NumberFormat("en-US");
 const ROUNDED = new Intl.NumberFormat("en-US", { maximumSignificantDigits: 3 });

@@ -41,7 +41,7 @@ export function materialize(name: string): Action {
 export function createBranch(): Action {
   return {
     title: "Create a branch",
-    explanation: "Clones every table. Clients choose the branch when they connect; the console shows main.",
+    explanation: "Clones every table of main. Select the branch at the top of the screen to work on it.",
     verb: "Create",
     fields: [{ name: "name", label: "Name" }],
     async run(values) {
@@ -89,7 +89,7 @@ export function erase(name: string, columns: string[]): Action {
   return {
     title: `Erase a key from ${name}`,
     explanation:
-      "Removes its rows from all history and all files, also in clones, branches and dropped tables. Backups keep them. This cannot be undone.",
+      "Removes its rows from all history and all files, on main and every branch, also in clones and dropped tables. Backups keep them. This cannot be undone.",
     verb: "Erase",
     fields: columns.map((column, at) => ({ name: `key${at}`, label: `Key column ${column}` })),
     typedName: name,

@@ -4,7 +4,7 @@ import { Code } from "@connectrpc/connect";
 
 import type { LiveStatus, Sample } from "../generated/alluvium/v1/admin_pb";
 import { Role } from "../generated/alluvium/v1/lake_pb";
-import { admin, Failure, storedToken, storeToken } from "./api";
+import { admin, Failure, ON_MAIN, storeCredentials, storedCredentials } from "./api";
 
 const RECONNECT_MS = 1_000;
 /** A node that sends nothing for this long counts as unreachable. */
@@ -16,9 +16,9 @@ class Live {
   samples = $state.raw<Sample[]>([]);
   /** When `current` arrived. */
   receivedAt = $state(0);
-  /** Why `current` is stale, or why the token was refused. */
+  /** Why `current` is stale, or why the login was refused. */
   failure = $state.raw<Failure>();
-  needsToken = $state(false);
+  needsLogin = $state(false);
   /** Whether a change can succeed now, as far as is known. */
   writable = $derived(this.failure === undefined && this.current?.hasQuorum === true);
   applied = $derived(this.current?.status?.applied ?? 0n);
@@ -40,8 +40,8 @@ class Live {
     this.#watching?.abort();
   }
 
-  signIn(token: string): void {
-    storeToken(token);
+  signIn(credentials: string): void {
+    storeCredentials(credentials);
     this.failure = undefined;
     this.start();
   }
@@ -50,11 +50,12 @@ class Live {
     while (!stopped.aborted) {
       const failure = await this.#follow(stopped);
       if (stopped.aborted) return;
-      if (failure.code === Code.Unauthenticated) {
-        this.failure = storedToken() === null ? undefined : new Failure(failure.message);
+      // A failed login is never retried: the node throttles repeated attempts.
+      if (failure.code === Code.Unauthenticated || this.needsLogin) {
+        this.failure = storedCredentials() === null ? undefined : new Failure(failure.message);
         this.current = undefined;
-        this.needsToken = true;
-        storeToken(null);
+        this.needsLogin = true;
+        storeCredentials(null);
         return;
       }
       this.failure = failure;
@@ -70,7 +71,7 @@ class Live {
     let samples: Sample[] = [];
     try {
       const signal = AbortSignal.any([stopped, silent.signal]);
-      for await (const status of admin.watchStatus({}, { signal })) {
+      for await (const status of admin.watchStatus({}, { signal, headers: ON_MAIN })) {
         clearTimeout(timer);
         timer = setTimeout(() => silent.abort(), SILENCE_MS);
         samples = [...samples, ...status.samples].slice(-SAMPLES_MAX);
@@ -78,7 +79,7 @@ class Live {
         this.current = status;
         this.receivedAt = Date.now();
         this.failure = undefined;
-        this.needsToken = false;
+        this.needsLogin = false;
       }
       return new Failure("the node has stopped");
     } catch (thrown) {

@@ -9,6 +9,7 @@ export interface LogFilter {
   table?: string;
   actor?: string;
   kind?: string;
+  hideCheckpoints?: boolean;
 }
 
 export class LogSearch {

@@ -2,9 +2,15 @@
 
 export type Params = Record<string, string | number | bigint | undefined>;
 
-/** Returns a link. Parameters that are undefined or empty are left out. */
+export const MAIN = "main";
+/** The other screens show what belongs to the whole cluster. */
+const BRANCH_SCREENS = ["tables", "log", "sql"];
+
+/** Returns a link, by default on the selected branch. Undefined and empty parameters are left out. */
 export function href(screen: string, params: Params = {}): string {
-  const given = Object.entries(params).filter(([, value]) => value !== undefined && value !== "");
+  const branch = params["branch"] ?? route.text("branch");
+  const all = { ...params, branch: branch === MAIN ? undefined : branch };
+  const given = Object.entries(all).filter(([, value]) => value !== undefined && value !== "");
   const query = given.map(([name, value]) => `${name}=${encodeURIComponent(String(value))}`);
   return `#/${screen}${query.length === 0 ? "" : "?"}${query.join("&")}`;
 }
@@ -13,6 +19,9 @@ class Route {
   #hash = $state(location.hash);
   #url = $derived(new URL(this.#hash.replace(/^#\/*/, ""), "console:/"));
   screen = $derived(this.#url.pathname.slice(1) || "overview");
+  hasBranches = $derived(BRANCH_SCREENS.includes(this.screen));
+  /** The branch that this screen reads and writes. */
+  branch = $derived((this.hasBranches && this.text("branch")) || MAIN);
 
   constructor() {
     addEventListener("hashchange", () => (this.#hash = location.hash));

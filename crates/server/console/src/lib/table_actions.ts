@@ -3,7 +3,7 @@
 import type { Action } from "./actions.svelte";
 import { caller, lake } from "./api";
 import { count, counted } from "./format";
-import { href } from "./route.svelte";
+import { href, MAIN, route } from "./route.svelte";
 
 export function seal(name: string): Action {
   return {
@@ -57,11 +57,14 @@ export function expire(name: string): Action {
 }
 
 export function drop(name: string): Action {
+  const isOnMain = route.branch === MAIN;
   return {
     title: `Drop ${name}`,
-    explanation: "Removes the table. Unless it is purged, it can be brought back during its grace period.",
+    explanation: isOnMain
+      ? "Removes the table. Unless it is purged, it can be brought back during its grace period."
+      : `Removes the table from branch ${route.branch}. This cannot be undone.`,
     verb: "Drop",
-    fields: [{ name: "purge", label: "Purge its rows, files and history now", kind: "checkbox" }],
+    fields: isOnMain ? [{ name: "purge", label: "Purge its rows, files and history now", kind: "checkbox" }] : [],
     typedName: name,
     async run(values) {
       await (values("purge") === "on" ? lake.dropAndPurge : lake.drop)({ caller, name });

@@ -2,6 +2,7 @@
 <script lang="ts">
   import Ask from "../components/Ask.svelte";
   import Grid from "../components/Grid.svelte";
+  import LongText from "../components/LongText.svelte";
   import Panel from "../components/Panel.svelte";
   import type { Job, RunningQuery } from "../generated/alluvium/v1/admin_pb";
   import { Role } from "../generated/alluvium/v1/lake_pb";
@@ -59,7 +60,7 @@
         <td class="number">{duration(query.elapsedMs)}</td>
         <td class="number">{count(query.rows)}</td>
         <td class="number">{count(query.filesRead)}</td>
-        <td class="detail"><code>{query.sql}</code></td>
+        <td class="detail"><code><LongText text={query.sql} /></code></td>
         <td class="actions">
           {#if live.can(Role.ADMIN) || query.user === user}<Ask text="Cancel" action={cancel(query)} local />{/if}
         </td>

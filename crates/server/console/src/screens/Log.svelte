@@ -14,7 +14,8 @@
   const actor = $derived(route.text("user"));
   const kind = $derived(route.text("kind"));
   const before = $derived(route.number("before"));
-  const filter = $derived({ table, actor, kind });
+  const hideCheckpoints = $derived(route.text("checkpoints") === undefined && kind !== "checkpoint");
+  const filter = $derived({ table, actor, kind, hideCheckpoints });
   let follows = $state(true);
 
   function setFilter({ currentTarget }: { currentTarget: HTMLInputElement | HTMLSelectElement }): void {
@@ -42,6 +43,15 @@
       <label class="inline">
         Up to index
         <input class="short" type="number" min="1" placeholder="latest" value={before ? String(before - 1n) : ""} onchange={jump} />
+      </label>
+      <label class="inline">
+        <input
+          type="checkbox"
+          checked={!hideCheckpoints}
+          disabled={kind === "checkpoint"}
+          onchange={(event) => route.replace({ checkpoints: event.currentTarget.checked ? "on" : undefined })}
+        />
+        Checkpoints
       </label>
       <label class="inline"><input type="checkbox" bind:checked={follows} disabled={before !== undefined} /> Live</label>
     {/snippet}

@@ -4,10 +4,18 @@
   import Facts from "../components/Facts.svelte";
   import Members from "../components/Members.svelte";
   import Panel from "../components/Panel.svelte";
+  import Resources from "../components/Resources.svelte";
+  import type { Sample } from "../generated/alluvium/v1/admin_pb";
   import { memberViews, safety } from "../lib/cluster";
   import { bytes, count, duration, rounded, sentence } from "../lib/format";
   import { live } from "../lib/live.svelte";
-  import { href } from "../lib/route.svelte";
+  import { href, MAIN } from "../lib/route.svelte";
+
+  let withCheckpoints = $state(false);
+
+  function entries({ entriesPerSecond, checkpointsPerSecond }: Sample): number {
+    return withCheckpoints ? entriesPerSecond : Math.max(entriesPerSecond - checkpointsPerSecond, 0);
+  }
 </script>
 
 {#if live.current?.status}
@@ -42,7 +50,7 @@
           <li>
             <span class="badge">notice</span>
             <p><b>{sentence(notice.object)}:</b> {notice.message}</p>
-            <p class="next">Next step: <a href={href("sql", { q: notice.command })}><code>{notice.command}</code></a></p>
+            <p class="next">Next step: <a href={href("sql", { q: notice.command, branch: MAIN })}><code>{notice.command}</code></a></p>
           </li>
         {/each}
       </ul>
@@ -54,15 +62,21 @@
     <Members members={memberViews(live.current)} />
   </Panel>
 
+  <Resources members={memberViews(live.current)} />
+
   <div class="charts">
     <Chart
       title="Writes and queries"
       format={(value) => `${rounded(value)}/s`}
       series={[
-        { label: "Log entries", of: (sample) => sample.entriesPerSecond },
+        { label: "Log entries", of: entries },
         { label: "Queries", of: (sample) => sample.queriesPerSecond },
       ]}
-    />
+    >
+      {#snippet controls()}
+        <label class="inline muted"><input type="checkbox" bind:checked={withCheckpoints} /> Checkpoints</label>
+      {/snippet}
+    </Chart>
     <Chart
       title="Mean latency on this node"
       format={duration}

@@ -10,7 +10,7 @@
   import { actions } from "../lib/actions.svelte";
   import { lake, runSql } from "../lib/api";
   import { putBucket, removeBucket, setRescue, unsetRescue } from "../lib/bucket_actions";
-  import { bytes, count, duration } from "../lib/format";
+  import { bytes, count, duration, UNKNOWN } from "../lib/format";
   import { live } from "../lib/live.svelte";
   import { Resource } from "../lib/resource.svelte";
 
@@ -81,7 +81,7 @@
             ["Rescue bucket", copies.bucket],
             ["Objects", `${count(copies.objects)} (${bytes(copies.bytes)})`],
             ["Not yet copied", `${count(copies.missing)} (${bytes(copies.missingBytes)})`],
-            ["Lag", duration(copies.behindMs)],
+            ["Lag", copies.problem && copies.behindMs === 0n ? UNKNOWN : duration(copies.behindMs)],
           ]}
         />
         {#if copies.problem}<p class="banner bad problem">{copies.problem}</p>{/if}

@@ -9,7 +9,7 @@
   import { addToken, addUser, grant, removeUser, revokeToken, roleName, setRole } from "../../lib/access_actions";
   import { actions } from "../../lib/actions.svelte";
   import { lake } from "../../lib/api";
-  import { NONE } from "../../lib/format";
+  import { NONE, time } from "../../lib/format";
   import { live } from "../../lib/live.svelte";
   import { Resource } from "../../lib/resource.svelte";
 
@@ -39,7 +39,21 @@
           <th scope="row">{user.name}</th>
           <td><span class={["badge", { accent: user.role === Role.ADMIN }]}>{roleName(user.role)}</span></td>
           <td class="detail">{user.grants.map(({ on, role }) => `${roleName(role)} on ${on}`).join(", ") || NONE}</td>
-          <td>{user.secrets.join(", ") || NONE}</td>
+          <td>
+            {#each user.secrets as name (name)}
+              {const expiry = $derived(user.expiries.find((it) => it.name === name)?.expiresAtMs)}
+              <p>
+                {name}
+                {#if expiry !== undefined && expiry <= live.receivedAt}
+                  <span class="badge bad" title="{time(expiry)} UTC">expired</span>
+                {:else if expiry !== undefined}
+                  <span class="muted nowrap">expires {time(expiry)} UTC</span>
+                {/if}
+              </p>
+            {:else}
+              {NONE}
+            {/each}
+          </td>
           {#if isAdmin}
             <td class="actions">
               <Ask text="Role" action={setRole(user)} />

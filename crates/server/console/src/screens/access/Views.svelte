@@ -3,12 +3,14 @@
   import Ask from "../../components/Ask.svelte";
   import Grid from "../../components/Grid.svelte";
   import Loaded from "../../components/Loaded.svelte";
+  import LongText from "../../components/LongText.svelte";
   import Pager from "../../components/Pager.svelte";
   import Panel from "../../components/Panel.svelte";
-  import { Role, type View } from "../../generated/alluvium/v1/lake_pb";
-  import { dropView, putView, redactionOf } from "../../lib/access_actions";
+  import { Role } from "../../generated/alluvium/v1/lake_pb";
+  import { dropView, putView, selectOf } from "../../lib/access_actions";
   import { actions } from "../../lib/actions.svelte";
   import { admin } from "../../lib/api";
+  import { viewQueries } from "../../lib/catalog";
   import { NONE } from "../../lib/format";
   import { live } from "../../lib/live.svelte";
   import { Resource } from "../../lib/resource.svelte";
@@ -19,36 +21,36 @@
 
   let offset = $state(0);
   const isWriter = $derived(live.can(Role.WRITER));
-  const listed = new Resource((signal) => {
+  const listed = new Resource(async (signal) => {
     void actions.done;
-    return admin.listTables({ viewsOnly: true, offset: BigInt(offset), limit: PAGE }, { signal });
+    const { tables, total } = await admin.listTables({ viewsOnly: true, offset: BigInt(offset), limit: PAGE }, { signal });
+    const page = tables.flatMap(({ kind }) => (kind.case === "view" ? [kind.value] : []));
+    // Only a simple view has a structured definition.
+    const others = page.filter((it) => it.definition === undefined).map((it) => it.name);
+    const queries = others.length > 0 && live.can(Role.READER) ? await viewQueries(others, signal) : undefined;
+    const views = page.map((it) => ({ ...it, query: it.definition ? selectOf(it.definition) : queries?.get(it.name) }));
+    return { views, total };
   }, REFRESH_MS);
-
-  function columnsOf({ columns, definition }: View): string {
-    const described = definition?.columns.map((it) => [it.name, redactionOf(it)].filter(Boolean).join(" "));
-    return (described ?? columns).join(", ");
-  }
 </script>
 
 <Panel title="Views">
   {#snippet controls()}{#if isWriter}<Ask text="Add view" action={putView()} />{/if}{/snippet}
   <Loaded resource={listed}>
-    {#snippet children({ tables, total })}
+    {#snippet children({ views, total })}
       <Grid
         label="Views"
-        columns={["View", "Of", "Columns", "Filter", ...(isWriter ? ["Actions"] : [])]}
-        items={tables.flatMap(({ kind }) => (kind.case === "view" ? [kind.value] : []))}
+        columns={["View", "Columns", "Definition", ...(isWriter ? ["Actions"] : [])]}
+        items={views}
         key={(it) => it.name}
         empty="No views."
       >
         {#snippet row(view)}
           <th scope="row"><a href={href("tables", { name: view.name })}>{view.name}</a></th>
-          <td>{view.definition?.base ?? NONE}</td>
-          <td class="detail">{columnsOf(view)}</td>
-          <td class="detail"><code>{view.definition?.filter ?? NONE}</code></td>
+          <td class="detail">{view.columns.join(", ")}</td>
+          <td class="detail"><code><LongText text={view.query ?? NONE} /></code></td>
           {#if isWriter}
             <td class="actions">
-              <Ask text="Change" action={putView(view)} />
+              {#if view.query}<Ask text="Change" action={putView(view)} />{/if}
               <Ask text="Drop" action={dropView(view.name)} />
             </td>
           {/if}

@@ -3,12 +3,12 @@
 
 import type { Completion, CompletionContext, CompletionResult } from "@codemirror/autocomplete";
 
-import { admin, identifier } from "../../lib/api";
+import { admin, identifier, runSql } from "../../lib/api";
 
 const TABLES_MAX = 20;
 const NAMED_TABLES_MAX = 5;
 /** A table name after one of these keywords, with or without quotes. */
-const NAMED_TABLE = /\b(?:from|join|into|update)\s+(?:public\.)?(?:"([^"]+)"|(\w+))/gi;
+const NAMED_TABLE = /\b(?:from|join|into|update)\s+(?:public\.)?(?:"([^"]+)"|([\w.]+))/gi;
 
 function option(label: string, type: string, detail?: string): Completion {
   return { label, type, detail, boost: 1, apply: /^[a-z_][a-z0-9_]*$/.test(label) ? label : identifier(label) };
@@ -20,9 +20,10 @@ async function tables(filter: string): Promise<Completion[]> {
 }
 
 async function columns(name: string): Promise<Completion[]> {
-  const { summary, columnTypes } = await admin.describeTable({ name });
-  if (summary?.kind.case === "view") return summary.kind.value.columns.map((it) => option(it, "property"));
-  return summary?.kind.value?.columns.map((it, at) => option(it.name, "property", columnTypes[at])) ?? [];
+  // This fails for an incomplete name, which so stays out of the statement statistics.
+  await admin.describeTable({ name });
+  const result = await runSql(`SELECT * FROM public.${identifier(name)} LIMIT 0`, { local: true });
+  return result.columns.map((it) => option(it.name, "property", it.sqlType));
 }
 
 export async function complete(context: CompletionContext): Promise<CompletionResult | null> {

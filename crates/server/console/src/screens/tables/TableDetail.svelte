@@ -9,12 +9,14 @@
   import { Role } from "../../generated/alluvium/v1/lake_pb";
   import { actions } from "../../lib/actions.svelte";
   import { admin, identifier, runSql } from "../../lib/api";
+  import { describe } from "../../lib/catalog";
   import { count } from "../../lib/format";
   import { clone, erase } from "../../lib/history_actions";
   import { live } from "../../lib/live.svelte";
   import { Resource } from "../../lib/resource.svelte";
   import { href, route } from "../../lib/route.svelte";
   import { compact, drop, expire, optimize, seal } from "../../lib/table_actions";
+  import TableColumns from "./TableColumns.svelte";
   import TableFacts from "./TableFacts.svelte";
   import TableStructure from "./TableStructure.svelte";
 
@@ -38,6 +40,7 @@
   const preview = new Resource(async (signal) =>
     index === undefined ? undefined : runSql(select, { asOf: index, local: true }, signal),
   );
+  const catalog = new Resource(async (signal) => (index === undefined ? undefined : describe(name, signal)));
 </script>
 
 <div class="panel-head">
@@ -63,6 +66,8 @@
   </div>
 </div>
 
+{#if catalog.value?.comment}<p class="comment">{catalog.value.comment}</p>{/if}
+
 <Panel title={index === undefined ? "State" : `State at index ${count(index)}`}>
   {#snippet controls()}<IndexPicker floor={table?.floor ?? 1n} />{/snippet}
   <Loaded resource={details}>
@@ -81,12 +86,16 @@
 </Panel>
 
 {#if details.value}
+  {#if catalog.value?.definition}
+    <Panel title="Definition"><pre class="code definition">{catalog.value.definition}</pre></Panel>
+  {/if}
   <Panel title="Preview">
     {#snippet controls()}<a href={href("sql", { q: select, at: asOf })}>Open in SQL</a>{/snippet}
     <Loaded resource={preview}>
       {#snippet children(result)}{#if result}<ResultTable {result} empty="It has no rows at this index." />{/if}{/snippet}
     </Loaded>
   </Panel>
+  <TableColumns details={details.value} {catalog} preview={preview.value} isPast={asOf !== undefined} />
   {#if table}<TableStructure {table} details={details.value} fileOffset={Number(fileOffset)} />{/if}
 {/if}
 

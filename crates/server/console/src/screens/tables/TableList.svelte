@@ -16,12 +16,13 @@
   const COLUMNS = ["Name", "Kind", "#Rows in files", "#Unsealed rows", "#Files", "#Size", "Bucket", "#Changed at"];
 
   const filter = $derived(route.text("filter") ?? "");
+  const schema = $derived(route.text("schema"));
   const offset = $derived(route.number("offset") ?? 0n);
   const asOf = $derived(route.number("at"));
   const page = new Resource(
     (signal) => {
       void actions.done;
-      return admin.listTables({ filter, offset, asOf, limit: PAGE }, { signal });
+      return admin.listTables({ filter, schema, offset, asOf, limit: PAGE }, { signal });
     },
     REFRESH_MS,
   );
@@ -32,7 +33,7 @@
   );
 </script>
 
-<Panel title="Tables and views">
+<Panel title={schema === undefined ? "Tables and views" : `Tables and views in ${schema}`}>
   {#snippet controls()}
     <input
       type="search"

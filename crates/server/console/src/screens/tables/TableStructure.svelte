@@ -1,4 +1,4 @@
-<!-- The columns, data files and indexes of a table. -->
+<!-- The data files and indexes of a table. -->
 <script lang="ts">
   import Grid from "../../components/Grid.svelte";
   import Pager from "../../components/Pager.svelte";
@@ -8,50 +8,30 @@
   import { bytes, count, percent } from "../../lib/format";
   import { route } from "../../lib/route.svelte";
 
-  const COLUMNS_PAGE = 50;
   /** As the server pages them. */
   const FILES_PAGE = 25;
 
   const { table, details, fileOffset }: { table: Dataset; details: DescribeTableResponse; fileOffset: number } =
     $props();
-  let offset = $state(0);
-  const columns = $derived(table.columns.map((column, at) => ({ ...column, typeName: details.columnTypes[at] })));
 </script>
 
-<div class="halves">
-  <Panel title="Schema">
-    {const items = $derived(columns.slice(offset, offset + COLUMNS_PAGE))}
-    <Grid label="Columns" columns={["Column", "Type", "Constraints"]} {items} empty="No columns on this page.">
-      {#snippet row({ name, typeName, nullable })}
-        <th scope="row">{name}</th>
-        <td><code>{typeName}</code></td>
-        <td>
-          {#if table.keyColumns.includes(name)}<span class="badge accent">key</span>{/if}
-          {#if !nullable}<span class="badge">not null</span>{/if}
-        </td>
-      {/snippet}
-    </Grid>
-    <Pager {offset} size={COLUMNS_PAGE} total={columns.length} go={(to) => (offset = to)} />
-  </Panel>
-
-  <Panel title="Data files">
-    <Grid
-      label="Data files"
-      columns={["#File", "#Generation", "#Rows", "#Size", "Log indexes"]}
-      items={details.files}
-      empty="No data files. Unsealed rows are read from the log."
-    >
-      {#snippet row(file)}
-        <th scope="row" class="number">{file.id}</th>
-        <td class="number">{file.generation}</td>
-        <td class="number">{count(file.rows)}</td>
-        <td class="number">{bytes(file.bytes)}</td>
-        <td class="nowrap">{count(file.firstIndex)} to {count(file.lastIndex)}</td>
-      {/snippet}
-    </Grid>
-    <Pager offset={fileOffset} size={FILES_PAGE} total={Number(table.files)} go={(files) => route.replace({ files })} />
-  </Panel>
-</div>
+<Panel title="Data files">
+  <Grid
+    label="Data files"
+    columns={["#File", "#Generation", "#Rows", "#Size", "Log indexes"]}
+    items={details.files}
+    empty="No data files. Unsealed rows are read from the log."
+  >
+    {#snippet row(file)}
+      <th scope="row" class="number">{file.id}</th>
+      <td class="number">{file.generation}</td>
+      <td class="number">{count(file.rows)}</td>
+      <td class="number">{bytes(file.bytes)}</td>
+      <td class="nowrap">{count(file.firstIndex)} to {count(file.lastIndex)}</td>
+    {/snippet}
+  </Grid>
+  <Pager offset={fileOffset} size={FILES_PAGE} total={Number(table.files)} go={(files) => route.replace({ files })} />
+</Panel>
 
 <Panel title="Indexes">
   <Grid
