@@ -148,9 +148,8 @@ impl From<tonic::Status> for Failure {
                 Some("check that the server is running and that the address is correct")
             }
             // The server's hint is about request headers.
-            Speaker::Server | Speaker::Stranger => {
-                (kind == ErrorKind::Unauthenticated).then_some("set ALLUVIUM_TOKEN to USER.SECRET")
-            }
+            Speaker::Server | Speaker::Stranger => (kind == ErrorKind::Unauthenticated)
+                .then_some("set ALLUVIUM_TOKEN to USER.SECRET, or to a current OIDC token"),
         };
         let failure = Self::of_kind(kind, message, own_hint.map(str::to_owned).or(hint));
         if verdict.effect == Effect::None { failure.of_read() } else { failure }

@@ -13,8 +13,9 @@ use datafusion::sql::sqlparser::parser::Parser;
 use datafusion::sql::sqlparser::tokenizer::{Location, Token, TokenWithSpan};
 
 use crate::error::Error;
+use crate::parse::backtracking::bounded_dialect;
 use crate::parse::cursor::Cursor;
-use crate::parse::{DIALECT, first_keyword, is_change, offsets, syntax, tokens_of};
+use crate::parse::{first_keyword, is_change, offsets, syntax, tokens_of};
 
 mod copy;
 mod set_config;
@@ -234,7 +235,9 @@ fn parsed(text: &str, tokens: &[TokenWithSpan]) -> Result<Control, Error> {
         query = text.get(bounds[0]..bounds[1]).expect("tokens end between characters").trim();
         tokens.splice(range, tokens_of("SELECT 1")?);
     }
-    let parsed = Parser::new(&DIALECT).with_tokens_with_locations(tokens).parse_statement();
+    let parsed = Parser::new(bounded_dialect(tokens.len()))
+        .with_tokens_with_locations(tokens)
+        .parse_statement();
     of_statement(text, parsed.map_err(|error| syntax(error.into(), end))?, query)
 }
 

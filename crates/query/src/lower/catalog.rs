@@ -123,7 +123,9 @@ impl<'a> SessionCatalog<'a> {
                 *value = guarded_filter(typed, DFSchema::empty(), self.state, &mode)?;
             }
         }
-        if is_series && values.iter().any(|value| value.as_literal().is_none_or(|it| it.is_null()))
+        if is_series
+            && (values.iter().any(|value| value.as_literal().is_none_or(|it| it.is_null()))
+                || series::overflows(&values))
         {
             return Ok(None);
         }

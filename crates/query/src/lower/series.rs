@@ -2,7 +2,7 @@
 
 use crate::mode::SqlMode;
 use datafusion::arrow::datatypes::{DataType, TimeUnit};
-use datafusion::common::DFSchema;
+use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::{Expr, ExprSchemable as _, cast};
 
@@ -39,4 +39,16 @@ pub(super) fn unify(args: &mut [Expr], schema: &DFSchema, mode: &SqlMode) -> Pla
         }
     }
     Ok(elements)
+}
+
+/// Returns whether DataFusion's table function would step beyond the range of `bigint`. A series
+/// that is too long to be read to its end does not count: it may be below a `LIMIT`.
+pub(super) fn overflows(args: &[Expr]) -> bool {
+    let number = |nth: usize| {
+        if let ScalarValue::Int64(number) = args.get(nth)?.as_literal()? { *number } else { None }
+    };
+    let (Some(start), Some(end), step) = (number(0), number(1), number(2).unwrap_or(1)) else {
+        return false;
+    };
+    end.checked_add(step).is_none() && end.abs_diff(start) / step.unsigned_abs() < 1 << 40
 }

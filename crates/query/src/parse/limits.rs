@@ -5,10 +5,12 @@
 //! that are as deep as they are long.
 
 use datafusion::sql::sqlparser::keywords::Keyword;
+use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
-    Expr, Query, SetExpr, SetOperator, TableFactor, Visit, Visitor,
+    Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Query, SetExpr, SetOperator,
+    TableFactor, Visit, Visitor,
 };
 use datafusion::sql::sqlparser::tokenizer::{Token, TokenWithSpan};
 
@@ -34,6 +36,8 @@ const DIMENSIONS_MAX: usize = 32;
 const NESTED_MAX: usize = 8;
 /// BETWEEN within BETWEEN: each becomes two comparisons, with a copy of the operand in both.
 const BETWEENS_MAX: usize = 8;
+/// Likewise for the operands of `coalesce` but the last, which become a test and a result.
+const COALESCES_MAX: usize = 14;
 
 pub(crate) fn check_bytes(text: &str) -> Result<(), Error> {
     check_value("bytes", text.len(), TEXT_BYTES_MAX)
@@ -101,6 +105,7 @@ pub(super) fn check(parsed: &impl Visit) -> Result<(), Error> {
     let mut levels = Levels::default();
     match parsed.walk(&mut levels) {
         ControlFlow::Continue(()) => {
+            check_value("levels of nested coalesce", levels.coalesces.deepest, COALESCES_MAX)?;
             check_value("levels of nested BETWEEN", levels.betweens.deepest, BETWEENS_MAX)
         }
         ControlFlow::Break(()) => check_value("levels of nesting", levels.count(), LEVELS_MAX),
@@ -126,6 +131,9 @@ struct Levels {
     open: Vec<Open>,
     alone: Open,
     betweens: Open,
+    coalesces: Open,
+    /// The operands that count for `coalesces`.
+    copied: BTreeSet<*const Expr>,
 }
 
 /// Expressions of one query.
@@ -191,6 +199,19 @@ impl Visitor for Levels {
 
     fn pre_visit_expr(&mut self, expr: &Expr) -> ControlFlow<()> {
         self.innermost().descend();
+        if let Expr::Function(Function { name, args: FunctionArguments::List(list), .. }) = expr
+            && let Some(name) = name.0.last().and_then(|it| it.as_ident())
+            && ["coalesce", "ifnull", "nvl"].iter().any(|it| name.value.eq_ignore_ascii_case(it))
+        {
+            for operand in list.args.iter().rev().skip(1) {
+                if let FunctionArg::Unnamed(FunctionArgExpr::Expr(operand)) = operand {
+                    self.copied.insert(operand);
+                }
+            }
+        }
+        if self.copied.contains(&std::ptr::from_ref(expr)) {
+            self.coalesces.descend();
+        }
         if matches!(expr, Expr::Between { .. }) {
             self.betweens.descend();
         }
@@ -199,6 +220,7 @@ impl Visitor for Levels {
 
     fn post_visit_expr(&mut self, expr: &Expr) -> ControlFlow<()> {
         self.innermost().level -= 1;
+        self.coalesces.level -= usize::from(self.copied.remove(&std::ptr::from_ref(expr)));
         self.betweens.level -= usize::from(matches!(expr, Expr::Between { .. }));
         ControlFlow::Continue(())
     }

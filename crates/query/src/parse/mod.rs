@@ -25,6 +25,7 @@ pub(crate) use syntax_error::syntax;
 use walk::Walk as _;
 
 pub(crate) mod as_of;
+pub(crate) mod backtracking;
 pub(crate) mod build;
 pub(crate) mod calls;
 pub(crate) mod cursor;
@@ -32,6 +33,7 @@ mod folding;
 pub(crate) mod identifiers;
 mod kind;
 mod limits;
+mod normalized;
 pub(crate) mod parameters;
 mod passwords;
 pub(crate) mod precedence;
@@ -274,7 +276,8 @@ pub fn parse_single(tokens: Vec<TokenWithSpan>) -> Result<Statement, Error> {
 }
 
 fn parser(tokens: Vec<TokenWithSpan>) -> datafusion::error::Result<DFParser<'static>> {
-    DFParserBuilder::new(tokens).with_dialect(&DIALECT).build()
+    let dialect = backtracking::bounded_dialect(tokens.len());
+    DFParserBuilder::new(tokens).with_dialect(dialect).build()
 }
 
 fn end_of(tokens: &[TokenWithSpan]) -> Location {

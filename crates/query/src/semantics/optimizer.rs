@@ -24,7 +24,9 @@ pub(super) fn rules() -> Vec<Rule> {
             | "decorrelate_lateral_join"
             | "rewrite_set_comparison" => Vec::new(),
             "common_sub_expression_eliminate" => vec![unless(repeats_call)],
-            "push_down_filter" => vec![unless(filters_barrier)],
+            "push_down_filter" => {
+                vec![unless(|plan| filters_barrier(plan) || is_huge_filter(plan))]
+            }
             "extract_equijoin_predicate" => vec![unless(matches_nulls)],
             "eliminate_cross_join" => vec![unless(has_inner_join_on_nulls)],
             "replace_distinct_aggregate" | "eliminate_duplicated_expr" | "optimize_projections" => {
@@ -203,4 +205,11 @@ impl OptimizerRule for ForgetDependencies {
         *schema = Arc::new(DFSchema::clone(schema).with_functional_dependencies(none)?);
         Ok(Transformed::yes(plan))
     }
+}
+
+/// Each projection that a filter is pushed through may double its condition.
+fn is_huge_filter(plan: &LogicalPlan) -> bool {
+    const COLUMNS_MAX: usize = 10_000;
+    let LogicalPlan::Filter(filter) = plan else { return false };
+    COLUMNS_MAX < filter.predicate.column_refs_counts().values().sum()
 }

@@ -168,6 +168,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "engine",
             "proto",
             "server",
+            "peer",
             "postgres",
         ],
     ),
