@@ -37,11 +37,15 @@ def container_args(name, kind):
     for document in documents:
         kubernetes_validate.validate(document, KUBERNETES, strict=True)
     workload = next(document for document in documents if document["kind"] == kind)
+    if kind == "StatefulSet":
+        assert workload["spec"]["updateStrategy"] == {"type": "OnDelete"}
+        assert 5432 in [port["port"] for port in documents[0]["spec"]["ports"]]
     return workload["spec"]["template"]["spec"]["containers"][0]["args"]
 
 
 def unit_args(root):
     text = (FILES / "alluvium.service").read_text()
+    assert "PrivateTmp=" not in text
     unit = root / "alluvium.service"
     unit.write_text(text.replace("/usr/bin/alluvium", BINARY))
     line = ["systemd-analyze", "verify", unit]

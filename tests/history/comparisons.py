@@ -53,7 +53,11 @@ def compare_users(trial: Trial) -> None:
         for user in trial.lake.get("/access/users")["users"]
     }
     expected = {
-        name: (user.role, {it.name: user.grants[it.id] for it in targets if it.id in user.grants})
+        name: (
+            user.role,
+            {it.name: user.grants[it.id] for it in targets if it.id in user.grants}
+            | user.schema_grants,
+        )
         for name, user in trial.model.users.items()
     }
     check_equal("grants", found, expected | {"admin": ("admin", {})})

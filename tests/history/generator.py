@@ -18,6 +18,7 @@ SCENARIOS = [
     (1, "branches", f"create_branch @{EDIT} @{EDIT} {EDIT} @{EDIT} merge_branch"),
     (0.5, "columns", "create_branch @update|insert|add_column drop_column|insert merge_branch"),
     (0.5, "users", f"create_user grant create_branch @{MOVE} merge_branch"),
+    (0.5, "users", f"create_user grant_or_revoke_schema {MOVE} insert_as_user"),
     (0.5, "users", "create_user grant drop create_user undrop"),
     (0.5, "users", "create_user create_view grant change_role|create_user change_role"),
     (1, "views", f"create_tag {MOVE}|rename_column create_view create_user grant {MOVE}"),

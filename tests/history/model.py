@@ -125,12 +125,19 @@ class User:
     role: str | None
     # Roles by the ID of a table or view.
     grants: dict[int, str] = field(default_factory=dict)
+    # Roles by `SCHEMA.*`.
+    schema_grants: dict[str, str] = field(default_factory=dict)
+
+    def roles_on(self, target: "Table | View") -> set[str | None]:
+        is_live = isinstance(target, View) or (target.is_live and target.branch == MAIN)
+        schema = is_live and (target.name.rpartition(".")[0] or "public")
+        return {self.grants.get(target.id), self.schema_grants.get(f"{schema}.*")} - {None}
 
     def can_read(self, target: "Table | View", branch: str) -> bool:
-        return self.role is not None or (branch == MAIN and target.id in self.grants)
+        return self.role is not None or (branch == MAIN and bool(self.roles_on(target)))
 
     def can_write(self, table: Table) -> bool:
-        return "writer" in (self.role, self.grants.get(table.id))
+        return "writer" in (self.role, *self.roles_on(table))
 
 
 @dataclass(eq=False)

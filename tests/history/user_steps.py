@@ -22,7 +22,7 @@ def drop_user(trial: Trial, s: Step):
     user = need(trial.model.users.pop(s.user, None))
     trial.execute(MAIN, f"DROP USER {user.name}")
     # Its views still refer to it.
-    user.role, user.grants = None, {}
+    user.role, user.grants, user.schema_grants = None, {}, {}
 
 
 @step(0.7, "users")
@@ -45,6 +45,17 @@ def grant(trial: Trial, s: Step):
     privilege = {"reader": "SELECT", "writer": "ALL"}[role]
     trial.execute(MAIN, f"GRANT {privilege} ON {target.name} TO {user.name}")
     user.grants[target.id] = role
+
+
+@step(1, "users")
+def grant_or_revoke_schema(trial: Trial, s: Step):
+    user, schema = need(trial.model.users.get(s.user)), s.choose(["public", "s"])
+    if user.schema_grants.pop(f"{schema}.*", None):
+        trial.execute(MAIN, f"REVOKE ALL ON SCHEMA {schema} FROM {user.name}")
+        return
+    privilege, role = ("ALL", "writer") if s.flag else ("SELECT", "reader")
+    trial.execute(MAIN, f"GRANT {privilege} ON ALL TABLES IN SCHEMA {schema} TO {user.name}")
+    user.schema_grants[f"{schema}.*"] = role
 
 
 @step(0.5, "users")

@@ -60,7 +60,12 @@ fn a_server_whose_log_cannot_be_synced_ends_with_code_1_and_loses_nothing_that_i
         assert_eq!((&error["kind"], &error["ambiguous"]), (&json!("UNAVAILABLE"), &json!(false)));
         let message = error["message"].as_str().expect("text");
         assert!(message.starts_with("the node stopped unexpectedly: "), "{message}");
-        assert_eq!(error["hint"], json!("restart the server; it recovers from its data directory"));
+        assert_eq!(
+            error["hint"],
+            json!(
+                "restart the server; it recovers from its data directory, unless files were deleted there"
+            )
+        );
         // The refused row may be there: its caller was told that nobody knows.
         lake.start_server();
         let mut found = lake.ids();

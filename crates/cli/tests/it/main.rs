@@ -20,6 +20,7 @@ mod health;
 mod history;
 mod history_model;
 mod imports;
+mod incidents;
 mod indexes;
 mod installed;
 mod lance;

@@ -36,7 +36,7 @@ fn a_value_that_cannot_be_is_refused_with_what_can_be() {
     let lake = Lake::embedded();
     let cases = [
         ("--query-memory", "much", "invalid size \"much\"", "integer with B, KiB"),
-        ("--statement-timeout", "0", "invalid duration \"0\"", "integer with ms, s, m or h"),
+        ("--statement-timeout", "0", "invalid duration \"0\"", "integer with ms, s, m, h or d"),
         ("--connect", "localhost:7171", "invalid server URL \"localhost:7171\"", "http://"),
         ("--config", "nope.toml", "configuration file nope.toml not found", ""),
     ];

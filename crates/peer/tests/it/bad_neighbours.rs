@@ -62,14 +62,14 @@ async fn a_second_process_of_a_node_is_refused_while_the_first_is_connected() {
     let running = cluster(std::slice::from_ref(&machine)).await;
     let process = |run| raw(&endpoint(running[0].address), Claim { run: Some(run), ..FROM_TWO });
     let (mut first, mut second) = (process(1), process(2));
-    let asked = wire::ProgressRequest::default();
-    first.progress(asked).await.expect("answered");
-    let refused = second.progress(asked).await.expect_err("node 2 runs");
+    let asked = wire::ProgressRequest::default;
+    first.progress(asked()).await.expect("answered");
+    let refused = second.progress(asked()).await.expect_err("node 2 runs");
     assert_eq!(refused.code(), Code::AlreadyExists, "{refused}");
     // A second connection of the same process is no second process.
-    process(1).progress(asked).await.expect("answered");
+    process(1).progress(asked()).await.expect("answered");
     drop(first);
-    while let Err(refused) = second.progress(asked).await {
+    while let Err(refused) = second.progress(asked()).await {
         assert_eq!(refused.code(), Code::AlreadyExists, "{refused}");
         tokio::time::sleep(std::time::Duration::from_millis(5)).await;
     }

@@ -166,6 +166,8 @@ impl Lake {
         let mut config = QueryConfig {
             memory_bytes: 256 << 20,
             concurrent_queries: 2,
+            // The tests of admission hold slots with unread results.
+            idle_after: std::time::Duration::from_secs(600),
             queue_len: 1_024,
             spill_dir: spill.path().to_owned(),
             target_partitions: 2,

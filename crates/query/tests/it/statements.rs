@@ -15,11 +15,12 @@ fn read(sql: &str) -> AccessStatement {
 fn statements_about_users_are_read_as_postgres_spells_them() {
     let password = Password("It's".to_owned());
     let (user, role) = ("bob".to_owned(), Some(Role::Reader));
-    let create = AccessStatement::Create { user, password: password.clone(), role };
+    let create =
+        AccessStatement::Create { expires_at_ms: None, user, password: password.clone(), role };
     assert_eq!(read("CREATE USER Bob WITH PASSWORD 'It''s' IN ROLE reader;"), create);
     assert_eq!(read("create role bob login password 'It''s' in role READER"), create);
     let user = "Bob".to_owned();
-    let set = AccessStatement::SetPassword { user: user.clone(), password };
+    let set = AccessStatement::SetPassword { expires_at_ms: None, user: user.clone(), password };
     assert_eq!(read("ALTER USER \"Bob\" PASSWORD 'It''s'"), set);
     let drop = AccessStatement::Drop { user, if_exists: true };
     assert_eq!(read("DROP USER IF EXISTS \"Bob\""), drop);

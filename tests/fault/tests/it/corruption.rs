@@ -201,7 +201,7 @@ fn museum_m21_damage_to_any_other_file_is_named_or_harmless() {
             "buckets/local/_alluvium/bucket" => Some("bucket local"),
             "wal/watermark" => Some("watermark"),
             // What it repeats stands in the log, which is whole.
-            "lock" | "wal/LOCK" | "wal/slot-twin" => None,
+            "lock" | "wal/LOCK" | "log.created" | "wal/slot-twin" => None,
             spare if spare.starts_with("wal/spare-") => None,
             other => panic!("{other} is of no known class"),
         };

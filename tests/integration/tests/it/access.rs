@@ -294,7 +294,7 @@ async fn users_are_made_and_given_rights_through_sql() {
         // She would go on to read.
         ("REVOKE SELECT ON t FROM ann", ErrorKind::Precondition),
         ("GRANT INSERT ON t TO ann", ErrorKind::InvalidArgument),
-        ("GRANT SELECT ON ALL TABLES IN SCHEMA public TO ann", ErrorKind::InvalidArgument),
+        ("GRANT ALL ON SCHEMA public TO ann", ErrorKind::InvalidArgument),
         ("GRANT SELECT ON t TO ann, bob", ErrorKind::InvalidArgument),
         ("GRANT SELECT ON t TO bob", ErrorKind::NotFound),
         ("GRANT SELECT ON u TO ann", ErrorKind::NotFound),

@@ -704,7 +704,7 @@ async fn of_a_lost_majority_a_cluster_is_made_of_what_one_member_has() {
     let to = three.path(2).with_extension("recovered");
     let old = three.tuned[2].clone();
     let looked = alluvium_engine::recover_directory(&old, None).await.expect("looks");
-    assert_eq!((looked.cluster_id.as_str(), looked.files, looked.node_id), ("", 0, 3));
+    assert_eq!((looked.cluster_id.as_str(), looked.files, looked.node_id), ("", 1, 3));
     assert!(!to.exists() && looked.damage.is_empty() && looked.missing.is_empty(), "{looked:?}");
     assert!(unsealed <= looked.index && looked.committed <= looked.index, "{looked:?}");
     let made = alluvium_engine::recover_directory(&old, Some(&to)).await.expect("makes");

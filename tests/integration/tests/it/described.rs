@@ -94,6 +94,9 @@ async fn the_metrics_page_lists_what_a_cluster_exports() {
         allow_http: false,
         credentials: Credentials::Environment,
     };
+    let keys = tempfile::tempdir().expect("a directory");
+    alluvium_peer::Authority::open_or_create(keys.path()).expect("creates a certificate");
+    node.watch_certificate(move || std::fs::read(keys.path().join("ca.crt")).expect("reads"));
     node.put_bucket(&caller(), "cold", place, false).await.expect("adds the bucket");
     node.set_rescue(&caller(), Some("cold")).await.expect("sets the rescue bucket");
     register(node).await;

@@ -74,11 +74,14 @@ async fn a_password_is_not_shown_while_its_statement_waits_and_a_delete_is_ended
     lake.append(&[("a", 1)]).await;
     let threads = std::thread::available_parallelism().map_or(1, usize::from).max(2);
     // All places of those that keep rows, and of those that hand them on.
-    let mut unread = Vec::new();
-    let sorted = ["SELECT value FROM generate_series(1, 100000) ORDER BY -value"; 2];
-    let plain = vec!["SELECT value FROM generate_series(1, 100000000)"; 4 * threads];
+    let mut sleeping = Vec::new();
+    let sorted = ["SELECT pg_sleep(600) ORDER BY 1"; 2];
+    let plain = vec!["SELECT pg_sleep(600)"; 4 * threads];
     for long in sorted.into_iter().chain(plain) {
-        unread.push(lake.node.sql(long, SqlOptions::default()).await.expect("has its turn"));
+        let mut query = lake.node.sql(long, SqlOptions::default()).await.expect("has its turn");
+        // One that was never read would yield its slot.
+        assert!(futures::poll!(query.next()).is_pending());
+        sleeping.push(query);
     }
     let listed = async |like: &str| {
         let text = format!("SELECT count(*) FROM system.queries WHERE sql LIKE '{like}'");
@@ -87,7 +90,7 @@ async fn a_password_is_not_shown_while_its_statement_waits_and_a_delete_is_ended
     let user = lake.node.sql("CREATE USER ada PASSWORD 'a-long-secret'", SqlOptions::default());
     let delete = async { lake.node.execute(&caller(), "DELETE FROM t WHERE value = 1").await };
     let watch = async {
-        let all = i64::try_from(unread.len()).expect("few") + 3;
+        let all = i64::try_from(sleeping.len()).expect("few") + 3;
         until("both wait", || async { listed("%").await == all }).await;
         assert_eq!(listed("CREATE%").await, 0);
         let end = "SELECT CAST(count(cancel_query(id)) AS BIGINT) FROM system.queries \
@@ -99,6 +102,6 @@ async fn a_password_is_not_shown_while_its_statement_waits_and_a_delete_is_ended
         let ended = ended.expect_err("it was ended");
         assert!(ended.to_string().contains("cancelled"), "{ended}");
     }
-    drop(unread);
+    drop(sleeping);
     assert_eq!(lake.rows().await.len(), 1);
 }

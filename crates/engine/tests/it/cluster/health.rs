@@ -190,7 +190,7 @@ async fn a_node_that_refuses_writes_is_not_ready_and_does_not_reveal_its_directo
     // The free space cannot be measured without the link.
     std::fs::remove_file(&link).expect("removes");
     let alarm = raised(&node, AlarmKind::WritesRefused).await;
-    assert!(alarm.message.contains("could not determine the free disk space"), "{alarm}");
+    assert!(alarm.message.contains("is missing, or its disk cannot be read"), "{alarm}");
     node.append(&caller(), "t", vec![rows(10..11)]).await.expect_err("is refused");
     let public = "writes are refused (writes_refused, node 1); next: df -h DIR";
     assert_eq!(node.acting_for(Identity::nobody()).unready(), [public]);
@@ -318,14 +318,19 @@ async fn a_lost_member_is_an_alarm_on_the_others_and_only_a_lost_majority_makes_
 
 #[tokio::test(flavor = "multi_thread")]
 #[expect(clippy::disallowed_methods, reason = "the test moves a directory away")]
-async fn followers_are_not_ready_while_their_leader_refuses_writes() {
+async fn followers_take_over_from_a_leader_that_refuses_writes() {
     let cluster = Three::start().await;
     let path = cluster.members[0].path();
     // The free space cannot be measured under the old name.
     std::fs::rename(&path, path.with_extension("away")).expect("renames");
     for follower in &cluster.nodes[1..] {
         let alarm = raised(follower, AlarmKind::WritesRefused).await;
-        assert_eq!((alarm.object.as_str(), alarm.blocks_readiness), ("node 1", true));
+        assert_eq!((alarm.object.as_str(), alarm.blocks_readiness), ("node 1", false));
+        until("another node leads", async || {
+            follower.members().iter().any(|it| it.leads && it.node != 1)
+                && follower.unready().is_empty()
+        })
+        .await;
     }
     std::fs::rename(path.with_extension("away"), &path).expect("renames");
     for node in &cluster.nodes {

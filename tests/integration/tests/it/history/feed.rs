@@ -122,6 +122,7 @@ async fn a_stalled_consumer_blocks_nothing_and_resumes_from_files_once_the_log_i
     let last = run(&node, "DELETE FROM t WHERE id % 10 = 0").await;
     let oldest = format!("SELECT min(index) > {small} FROM system.log");
     until("the log is purged", async || rows(&node, &oldest).await == ["true"]).await;
+    assert_eq!(alluvium_engine::internals::finds_entry(&node, LogIndex(small)), (false, false));
     loop {
         let changes = node.next_changes(&mut feed).await.expect("reads");
         seen += changes.rows.map_or(0, |rows| rows.num_rows());

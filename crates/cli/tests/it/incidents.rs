@@ -1,0 +1,56 @@
+//! Incidents and the features for production (`tests/operations`).
+
+use std::path::Path;
+use std::process::Command;
+
+use crate::support::Ran;
+
+fn pytest(selection: &[&str]) {
+    let mut command =
+        Command::new(std::env::var_os("ALLUVIUM_PYTHON").expect("`cargo xtask test` sets it"));
+    command.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/operations"));
+    command.args(["-B", "-m", "pytest", "-q", "-p", "no:cacheprovider"]).args(selection);
+    let ran = Ran::of(
+        command.env("ALLUVIUM_BIN", env!("CARGO_BIN_EXE_alluvium")).output().expect("starts"),
+    );
+    assert_eq!(ran.code, Some(0), "{}{}", ran.out, ran.err);
+}
+
+#[test]
+fn the_common_cases_work() {
+    pytest(&["-k", "quick"]);
+}
+
+mod slow {
+    use super::pytest;
+
+    #[test]
+    fn access() {
+        pytest(&["test_access.py", "-k", "not quick"]);
+    }
+
+    #[test]
+    fn backups() {
+        pytest(&["test_backups.py", "-k", "not quick"]);
+    }
+
+    #[test]
+    fn cluster() {
+        pytest(&["test_cluster.py", "-k", "not quick"]);
+    }
+
+    #[test]
+    fn memory() {
+        pytest(&["test_memory.py", "-k", "not quick"]);
+    }
+
+    #[test]
+    fn queries() {
+        pytest(&["test_queries.py", "-k", "not quick"]);
+    }
+
+    #[test]
+    fn shell() {
+        pytest(&["test_shell.py", "-k", "not quick"]);
+    }
+}
