@@ -20,7 +20,12 @@ fn museum_m14_a_failed_sync_is_final_and_nothing_is_acknowledged_after_it() {
     let seed = 14;
     let mut log_syncs_failed = 0;
     // The first ones make the directory, the log and the metadata; from the middle on, the log is synced most.
-    for sync in [6, 9, 14, 22, 31, 44, 47, 52, 60, 67] {
+    let chosen = [6, 9, 14, 22, 31, 44, 47, 52, 60, 67];
+    // Which file has the nth sync depends on timing, so those in between make up for misses.
+    for sync in chosen.into_iter().chain((45..67).filter(|it| !chosen.contains(it))) {
+        if !chosen.contains(&sync) && log_syncs_failed >= 3 {
+            break;
+        }
         let dir = root.path().join(format!("node-{sync}"));
         let fault = Fault::SyncError(sync);
         let ended = run_worker(WORKER, &dir, (seed, OPERATIONS), Some(&fault)).expect("it starts");
