@@ -12,8 +12,8 @@ pub const BODIES_BYTES_MAX: usize = 512 * 1024 * 1024;
 pub const BODY_MAX: Duration = Duration::from_secs(5 * 60);
 /// Characters of an id that a client gives its request.
 pub const REQUEST_ID_CHARS_MAX: usize = 128;
-/// Between the last rows of an answer that fails and its end.
-pub const LAST_WORDS: Duration = Duration::from_millis(10);
+/// Time for the transport to send the buffered part of a response that fails.
+pub const LAST_WORDS: Duration = Duration::from_millis(100);
 /// Characters of what a refusal says in words.
 pub const DETAIL_CHARS_MAX: usize = 4_096;
 /// Bytes of rows in one message to a client.

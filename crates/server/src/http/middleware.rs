@@ -3,19 +3,20 @@
 
 use alluvium_listen::OpenCall;
 use alluvium_stdx::Prng;
-use axum::body::Body;
+use axum::body::{Body, HttpBody as _};
 use axum::extract::{Request, State};
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS};
 use axum::http::{HeaderMap, HeaderValue, StatusCode, Version};
 use axum::middleware::Next;
 use axum::response::Response;
+use futures::StreamExt as _;
 use tonic::Status;
 use tracing::Instrument as _;
 
 use super::AppState;
 use super::call::{INDEX, REQUEST_ID};
 use super::problem::Problem;
-use crate::limits::REQUEST_ID_CHARS_MAX;
+use crate::limits::{LAST_WORDS, REQUEST_ID_CHARS_MAX};
 use crate::panics::contain;
 use crate::transport::whole;
 
@@ -60,10 +61,28 @@ pub(super) async fn enter(State(state): State<AppState>, request: Request, next:
     // What is true at an index is old at the next, and what a dataset holds is no page for a browser.
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    let response = response.map(flush_before_error);
     match open {
         Some(open) => open.until_sent(response).map(Body::new),
         None => response,
     }
+}
+
+/// Delays the error of a streamed body, because the transport then discards what it has buffered,
+/// the status line included. This must wrap the compression, which can absorb a pause.
+fn flush_before_error(body: Body) -> Body {
+    if body.size_hint().exact().is_some() {
+        return body;
+    }
+    Body::from_stream(body.into_data_stream().then(|chunk| async move {
+        if chunk.is_err() {
+            // HTTP/1 flushes when the body is pending. A timer alone may expire before it is polled.
+            tokio::task::yield_now().await;
+            // HTTP/2 flushes in another task.
+            tokio::time::sleep(LAST_WORDS).await;
+        }
+        chunk
+    }))
 }
 
 pub(super) fn is_grpc(headers: &HeaderMap) -> bool {
@@ -85,7 +104,18 @@ pub(super) fn request_id(headers: &HeaderMap) -> String {
 
 #[cfg(test)]
 mod tests {
+    use futures::FutureExt as _;
+
     use super::*;
+
+    #[tokio::test]
+    async fn a_body_is_pending_before_its_error() {
+        let chunks = futures::stream::iter([Ok("rows"), Err("failed")]);
+        let mut body = flush_before_error(Body::from_stream(chunks)).into_data_stream();
+        assert!(matches!(body.next().now_or_never(), Some(Some(Ok(_)))));
+        assert!(body.next().now_or_never().is_none());
+        assert!(matches!(body.next().await, Some(Err(_))));
+    }
 
     #[test]
     fn an_id_is_taken_when_it_can_stand_in_a_log() {

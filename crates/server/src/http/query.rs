@@ -16,7 +16,6 @@ use super::query_types::{OpenSession, Query, Session};
 use super::{HandlerResult, accept, answer, indexed};
 use crate::answer::Answer;
 use crate::formats::Format;
-use crate::limits::LAST_WORDS;
 
 pub(super) async fn open_session(call: Call) -> HandlerResult {
     let OpenSession { ttl_ms } = call.document()?;
@@ -53,13 +52,6 @@ pub(super) async fn streamed(begun: Answer, format: Format) -> HandlerResult {
     for piece in [head, first].into_iter().flatten() {
         early.push(Ok(piece?));
     }
-    let pieces = pieces.then(|piece| async move {
-        if piece.is_err() {
-            // What was written before is sent first: else the connection ends without a word.
-            tokio::time::sleep(LAST_WORDS).await;
-        }
-        piece
-    });
     let mut response = Response::new(Body::from_stream(stream::iter(early).chain(pieces)));
     let media_type = HeaderValue::from_static(format.media_type());
     response.headers_mut().insert(CONTENT_TYPE, media_type);
