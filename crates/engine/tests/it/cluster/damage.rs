@@ -1,5 +1,6 @@
 //! Logs, metadata and snapshots that rot under members: each is found, set aside and repaired, and nobody helps.
 
+use std::collections::BTreeSet;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -27,11 +28,15 @@ fn files(dir: &Path, part: &str) -> Vec<PathBuf> {
 }
 
 /// Flips a bit in place: the node has its files open.
-fn flip(path: &Path, at: u64) {
-    let file = std::fs::File::options().read(true).write(true).open(path).expect("it is there");
+fn try_flip(path: &Path, at: u64) -> std::io::Result<()> {
+    let file = std::fs::File::options().read(true).write(true).open(path)?;
     let mut byte = [0];
-    file.read_exact_at(&mut byte, at).expect("it is long enough");
-    file.write_all_at(&[byte[0] ^ 1], at).expect("writable");
+    file.read_exact_at(&mut byte, at)?;
+    file.write_all_at(&[byte[0] ^ 1], at)
+}
+
+fn flip(path: &Path, at: u64) {
+    try_flip(path, at).expect("the file has that byte");
 }
 
 /// Three members whose rows are in their logs alone, in more than one segment.
@@ -117,7 +122,17 @@ async fn metadata_that_a_scrub_finds_damaged_is_built_anew() {
     cluster.restart(2).await;
     cluster.check_same(8, 28).await;
     let dir = cluster.members[2].path();
-    files(&dir.join("meta"), ".sst").iter().for_each(|file| flip(file, 20));
+    // RocksDB adds and replaces files meanwhile, and a file is empty while it is written.
+    let mut corrupted = BTreeSet::new();
+    until("the scrub stops the node", async || {
+        for file in files(&dir.join("meta"), ".sst") {
+            if !corrupted.contains(&file) && try_flip(&file, 20).is_ok() {
+                corrupted.insert(file);
+            }
+        }
+        cluster.nodes[2].stopped().now_or_never().is_some()
+    })
+    .await;
     reopen(&mut cluster, 2).await;
     assert!(dir.join("meta.damaged.0").exists());
     check_whole(cluster).await;
