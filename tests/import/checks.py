@@ -6,59 +6,14 @@ PG_BIN names the programs of another PostgreSQL than the newest of the system.
 import json
 import os
 import unittest
-import urllib.error
-import urllib.request
 
 import columns
-from servers import PASSWORD, Mariadb, Node, Postgres, free_port, wait_for
+from case import Case
+from servers import PASSWORD, Mariadb, Postgres, free_port, wait_for
 
 
-class Checks:
-    """What holds for both databases. Each test has a table `t` of its own on both sides."""
-
-    maxDiff = None
-
-    @classmethod
-    def setUpClass(cls):
-        cls.source = cls.enterClassContext(cls.database())
-        cls.node = cls.enterClassContext(Node(os.environ["ALLUVIUM_BINARY"]))
-
-    def setUp(self):
-        self.t = self.id().rsplit(".test_")[-1][:40]
-        self.words = ["import", self.t, *self.source.flags(), "--table", self.t]
-
-    def tearDown(self):
-        self.node.attempt("connector", "drop", self.t)
-
-    def execute(self, *statements):
-        return self.source.execute(*(it.replace("$t", self.t) for it in statements))
-
-    def rows(self, query):
-        return self.node.rows(query.replace("$t", self.t))
-
-    def create(self):
-        self.execute(
-            "CREATE TABLE $t (id int PRIMARY KEY, note text)",
-            "INSERT INTO $t VALUES (1, 'one'), (2, NULL)",
-        )
-
-    def follow(self):
-        self.create()
-        self.assertEqual(self.node.cli(*self.words, "--follow")["rows"], 2)
-
-    def await_equal(self):
-        query = "SELECT * FROM $t ORDER BY id"
-        wait_for(lambda: self.rows(query), self.execute(query))
-
-    def copies(self):
-        query = "SELECT count(*) FROM system.lineage WHERE dataset = '$t' AND kind = 'import'"
-        return self.rows(query)[0][0]
-
-    def pause_reason(self):
-        return self.rows("SELECT pause_reason FROM system.connectors WHERE dataset = '$t'")[0][0]
-
-    def has_table(self):
-        return self.rows("SELECT count(*) FROM system.datasets WHERE name = '$t'") == [(1,)]
+class Checks(Case):
+    """What holds for both databases."""
 
     def test_types_are_exact_in_a_snapshot_and_in_changes(self):
         declared, given, types, values = zip(*self.columns, strict=True)
@@ -84,8 +39,10 @@ class Checks:
         insert(3)
         wait_for(lambda: self.rows("SELECT count(*) FROM $t"), [(4,)])
         check(3)
+        self.assertEqual(self.verify(), ("equal", 0))
         self.node.cli("seal", self.t)
         check(3)
+        self.assertEqual(self.verify(), ("equal", 0))
         self.assertEqual(self.copies(), 1)
 
     def test_every_kind_of_change_is_followed(self):
@@ -175,7 +132,7 @@ class Checks:
         for flag in ["--password-env", "--password-file"]:
             words = ["--from", self.source.url, "--table", self.t, flag, PASSWORD]
             shown += self.node.failure("import", "other", *words)
-        status, body = self.post({"name": "other", "from": url, "table": self.t})
+        status, body = self.post(self.route, {"name": "other", "from": url, "table": self.t})
         self.assertEqual(status, 400)
         secret = PASSWORD[-16:]
         self.assertNotIn(secret, shown + json.dumps(body))
@@ -185,20 +142,9 @@ class Checks:
     def test_http_imports(self):
         self.create()
         source = {"from": self.source.url, "password_file": str(self.source.password_file)}
-        status, body = self.post({"name": self.t, "table": self.t, **source})
+        status, body = self.post(self.route, {"name": self.t, "table": self.t, **source})
         self.assertEqual((status, body.get("rows")), (200, 2), body)
         self.await_equal()
-
-    def post(self, body):
-        headers = {"Content-Type": "application/json"}
-        url = self.node.url + self.route
-        request = urllib.request.Request(url, json.dumps(body).encode(), headers)
-        try:
-            response = urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request)
-        except urllib.error.HTTPError as error:
-            response = error
-        with response:
-            return response.status, json.load(response)
 
 
 class FromPostgres(Checks, unittest.TestCase):
@@ -253,10 +199,6 @@ class FromPostgres(Checks, unittest.TestCase):
         self.execute("UPDATE $t SET id = id + 20")
         self.await_equal()
         self.assertEqual(self.copies(), 1)
-
-    def leftovers(self):
-        slots = "SELECT slot_name FROM pg_replication_slots"
-        return self.execute(f"{slots} UNION SELECT pubname FROM pg_publication")
 
     def assert_refused(self, reason):
         self.assertIn(reason, self.node.failure(*self.words, "--follow"))
@@ -381,7 +323,7 @@ class FromMariadb(Checks, unittest.TestCase):
         commit()
         self.execute("DELETE FROM $t WHERE id = 1")
         self.await_equal()
-        self.assertEqual(self.copies(), 2)
+        self.assertEqual((self.copies(), self.connector("verification")), (1, "repaired"))
 
     def test_a_binlog_that_omits_the_changes_is_refused(self):
         self.create()

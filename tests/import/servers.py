@@ -110,12 +110,23 @@ class Database(Process):
                 cursor.execute(statement)
             return [tuple(row) for row in cursor.fetchall()] if cursor.description else None
 
+    def back_up(self):
+        self.kill()
+        self.run("cp", "-a", "data", "backup")
+        self.start()
+
+    def restore(self):
+        self.kill()
+        shutil.rmtree(self.directory / "data")
+        (self.directory / "backup").rename(self.directory / "data")
+        self.start()
+
     def flags(self, parameters=""):
         return ["--from", self.url + parameters, "--password-file", str(self.password_file)]
 
 
 class Postgres(Database):
-    scheme = "postgresql"
+    scheme, schema = "postgresql", "public"
     errors = psycopg.OperationalError
     # The immediate shutdown: every process exits without a checkpoint.
     crash_signal = signal.SIGQUIT
@@ -151,7 +162,7 @@ class Postgres(Database):
 
 
 class Mariadb(Database):
-    scheme = "mysql"
+    scheme, schema = "mysql", "shop"
     errors = (pymysql.OperationalError, pymysql.InterfaceError)
 
     def create(self):
@@ -164,7 +175,7 @@ class Mariadb(Database):
         self.run("mariadb-install-db", *self.common, "--skip-test-db")
         (self.directory / "init.sql").write_text(
             "CREATE DATABASE IF NOT EXISTS shop CHARACTER SET utf8mb4;\n"
-            f"GRANT ALL ON *.* TO tester@'127.0.0.1' IDENTIFIED BY '{PASSWORD}';\n"
+            f"GRANT ALL ON *.* TO tester@'127.0.0.1' IDENTIFIED BY '{PASSWORD}' WITH GRANT OPTION;\n"
         )
 
     def command(self):
@@ -176,6 +187,31 @@ class Mariadb(Database):
 
     def connect(self):
         place = {"host": "127.0.0.1", "port": self.port, "database": "shop", "ssl_disabled": True}
+        return pymysql.connect(user="tester", password=PASSWORD, autocommit=True, **place)
+
+
+class Mysql(Mariadb):
+    """The MySQL server in the directory MYSQL_BIN. Debian has none."""
+
+    def create(self):
+        self.make_certificate()
+        self.program = Path(os.environ["MYSQL_BIN"]) / "mysqld"
+        self.common = ["--no-defaults", f"--datadir={self.directory}/data", "--mysqlx=OFF"]
+        self.common += ["--skip-name-resolve", f"--tmpdir={self.directory}"]
+        self.common += ["--user=root"] if os.geteuid() == 0 else []
+        self.run(self.program, *self.common, "--initialize-insecure")
+        (self.directory / "init.sql").write_text(
+            "CREATE DATABASE IF NOT EXISTS shop;\n"
+            f"CREATE USER IF NOT EXISTS tester@'127.0.0.1' IDENTIFIED BY '{PASSWORD}';\n"
+            "GRANT ALL ON *.* TO tester@'127.0.0.1' WITH GRANT OPTION;\n"
+        )
+
+    def command(self):
+        return [self.program, *super().command()[1:]]
+
+    def connect(self):
+        place = {"host": "127.0.0.1", "port": self.port, "database": "shop"}
+        place["ssl"] = {"check_hostname": False}
         return pymysql.connect(user="tester", password=PASSWORD, autocommit=True, **place)
 
 

@@ -159,9 +159,10 @@ pub(crate) enum Command {
     #[command(verbatim_doc_comment, after_help = examples!(
         "alluvium import orders --from postgresql://etl@db.example/shop --table orders",
         "alluvium import orders --from mysql://etl@db.example/shop --table orders --follow",
+        "alluvium import shop --from postgresql://etl@db.example/shop --schema public --follow",
     ))]
     Import(Box<Import>),
-    /// List, resume and drop the connectors that `import --follow` creates
+    /// List, verify, resume and drop the connectors that `import --follow` creates
     #[command(subcommand, after_help = examples!("alluvium connector list"))]
     Connector(Connector),
     /// Append the rows of a file to a table

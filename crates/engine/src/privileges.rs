@@ -141,7 +141,7 @@ impl Identity {
                     | Step::Lineage(dataset, _) => {
                         self.check_writer(*dataset)
                     }
-                    Step::Connector(..) => self.check_role(Role::Admin),
+                    Step::Connector(..) | Step::Follow(_) => self.check_role(Role::Admin),
                 })
             }
         }

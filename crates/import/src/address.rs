@@ -3,6 +3,9 @@
 use std::fmt;
 use std::str::FromStr;
 
+use rustls_pki_types::CertificateDer;
+use rustls_pki_types::pem::PemObject as _;
+
 use crate::Error;
 use crate::limits::TEXT_BYTES_MAX;
 
@@ -17,12 +20,21 @@ pub enum Dialect {
 }
 
 /// How much TLS is required, as in libpq's `sslmode`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Tls {
     Disable,
     Prefer,
     Require,
+    VerifyCa,
     VerifyFull,
+}
+
+/// Whether SCRAM authentication is bound to the TLS connection, as in libpq's `channel_binding`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Binding {
+    Disable,
+    Prefer,
+    Require,
 }
 
 /// A parsed URL of a database.
@@ -38,6 +50,7 @@ pub struct Address {
     pub(crate) tls: Tls,
     /// The file with the trusted certificates, in place of the usual ones.
     pub(crate) authority: Option<String>,
+    pub(crate) binding: Binding,
 }
 
 fn invalid(reason: &'static str) -> Error {
@@ -81,13 +94,16 @@ impl FromStr for Address {
             return Err(invalid("it must name a user, one host and a database"));
         }
         let (text, database) = (text.to_owned(), decoded(database)?);
-        let (tls, authority) = tls_of(parameters)?;
-        Ok(Self { text, dialect, user, host, port, database, tls, authority })
+        let (tls, authority, binding) = tls_of(parameters)?;
+        if binding == Binding::Require && (dialect != Dialect::Postgres || tls == Tls::Disable) {
+            return Err(invalid("channel_binding=require needs PostgreSQL and TLS"));
+        }
+        Ok(Self { text, dialect, user, host, port, database, tls, authority, binding })
     }
 }
 
-fn tls_of(parameters: &str) -> Result<(Tls, Option<String>), Error> {
-    let (mut tls, mut authority) = (None, None);
+fn tls_of(parameters: &str) -> Result<(Tls, Option<String>, Binding), Error> {
+    let (mut tls, mut authority, mut binding) = (None, None, Binding::Prefer);
     for parameter in parameters.split('&').filter(|it| !it.is_empty()) {
         match parameter.split_once('=') {
             Some(("sslmode" | "ssl-mode", mode)) => {
@@ -95,18 +111,52 @@ fn tls_of(parameters: &str) -> Result<(Tls, Option<String>), Error> {
                     "disable" | "disabled" => Tls::Disable,
                     "prefer" | "preferred" => Tls::Prefer,
                     "require" | "required" => Tls::Require,
+                    "verify-ca" | "verify_ca" => Tls::VerifyCa,
                     "verify-full" | "verify_identity" => Tls::VerifyFull,
-                    _ => return Err(invalid("sslmode is disable, prefer, require or verify-full")),
+                    _ => {
+                        return Err(invalid(
+                            "sslmode is disable, prefer, require, verify-ca or verify-full",
+                        ));
+                    }
                 });
             }
             Some(("sslrootcert" | "ssl-ca", path)) => authority = Some(decoded(path)?),
-            _ => return Err(invalid("its only parameters are sslmode and sslrootcert")),
+            Some(("channel_binding", "disable")) => binding = Binding::Disable,
+            Some(("channel_binding", "prefer")) => binding = Binding::Prefer,
+            Some(("channel_binding", "require")) => binding = Binding::Require,
+            Some(("channel_binding", _)) => {
+                return Err(invalid("channel_binding is disable, prefer or require"));
+            }
+            _ => {
+                return Err(invalid(
+                    "its only parameters are sslmode, sslrootcert and channel_binding",
+                ));
+            }
         }
     }
-    match (tls, &authority) {
-        (None | Some(Tls::Require | Tls::VerifyFull), Some(_)) => Ok((Tls::VerifyFull, authority)),
-        (Some(_), Some(_)) => Err(invalid("sslrootcert needs sslmode=verify-full")),
-        (tls, None) => Ok((tls.unwrap_or(Tls::Prefer), None)),
+    let tls = match (tls, authority.as_deref()) {
+        // Anybody can get a certificate from a public CA, so only its name proves anything.
+        (Some(Tls::VerifyCa), None | Some("system")) => {
+            return Err(invalid("sslmode=verify-ca needs sslrootcert with the path of a CA file"));
+        }
+        (Some(Tls::VerifyCa), Some(_)) => Tls::VerifyCa,
+        (None | Some(Tls::Require | Tls::VerifyFull), Some(_)) => Tls::VerifyFull,
+        (Some(_), Some(_)) => {
+            return Err(invalid("sslrootcert needs sslmode=verify-ca or verify-full"));
+        }
+        (tls, None) => tls.unwrap_or(Tls::Prefer),
+    };
+    Ok((tls, authority.filter(|it| it != "system"), binding))
+}
+
+impl Address {
+    /// Returns the certificates of the CA file, or else those that the system trusts.
+    pub(crate) fn trusted(&self) -> Result<Vec<CertificateDer<'static>>, Error> {
+        let Some(path) = &self.authority else {
+            return Ok(rustls_native_certs::load_native_certs().certs);
+        };
+        let read = CertificateDer::pem_file_iter(path).and_then(Iterator::collect);
+        read.map_err(|error| Error::Authority { path: path.clone(), reason: error.to_string() })
     }
 }
 

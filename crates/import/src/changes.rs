@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 
 use alluvium_rows::KeyEncoder;
+use alluvium_types::LogWitness;
 use arrow::array::{Array, RecordBatch};
 use arrow::compute::interleave;
 
 use crate::layout::RowBuilder;
 use crate::limits::TRANSACTION_BYTES_MAX;
-use crate::{Error, Layout};
+use crate::{Error, Layout, Position, Verdict};
 
 /// What a cell takes in memory beside its text.
 const CELL_BYTES: usize = 48;
@@ -32,32 +33,90 @@ pub(crate) enum Cell {
 pub enum Event {
     /// A transaction has ended, or the stream has advanced without one.
     Commit(Commit),
-    /// For this reason the stream does not tell the table's rows any more, which must be copied
-    /// again.
-    Reload(&'static str),
+    /// The next transaction does not fit the descriptions, and is newer than they are. The stream
+    /// must be opened again.
+    Redefined,
+    /// The source cannot send its log from here on.
+    Lost,
 }
 
-/// One transaction of the source, as far as it concerns the table.
+/// One transaction of the source.
 #[derive(Debug, Default)]
 pub struct Commit {
     /// The position after it.
-    pub position: String,
+    pub position: Position,
     /// When it committed by the source's clock, in milliseconds since 1970; `None` if the stream is
     /// only idle.
     pub at_ms: Option<u64>,
+    /// The new witness of all tables up to this position.
+    pub witness: Option<LogWitness>,
+    /// What it does to each table that lacks it, by the table's place in the stream's request.
+    pub tables: BTreeMap<usize, TableCommit>,
+    /// An estimate of the memory that it takes.
+    pub bytes: usize,
+}
+
+impl Commit {
+    pub(crate) fn table(&mut self, table: usize) -> &mut TableCommit {
+        self.tables.entry(table).or_default()
+    }
+
+    /// Adds an insert, update or delete.
+    pub(crate) fn add(
+        &mut self,
+        (table, key_positions): (usize, &[usize]),
+        before: Option<&[Cell]>,
+        after: Option<Vec<Cell>>,
+    ) {
+        let own = self.tables.entry(table).or_default();
+        if matches!(own.verdict, Verdict::Stale(_)) {
+            return;
+        }
+        let bytes = own.bytes;
+        if let Err(reason) = own.add(key_positions, before, after) {
+            own.verdict = Verdict::Stale(reason);
+        }
+        self.bytes += own.bytes - bytes;
+        if TRANSACTION_BYTES_MAX < self.bytes
+            && let Some(largest) = self.tables.values_mut().max_by_key(|it| it.bytes)
+        {
+            self.bytes -= largest.bytes;
+            *largest = TableCommit {
+                verdict: Verdict::Stale("a transaction is too large"),
+                ..TableCommit::default()
+            };
+        }
+    }
+
+    pub(crate) fn truncate(&mut self, table: usize) {
+        let own = self.tables.entry(table).or_default();
+        (own.truncates, own.rows) = (true, Vec::new());
+        self.bytes -= std::mem::take(&mut own.bytes);
+    }
+}
+
+/// One transaction of the source, as far as it concerns a table.
+#[derive(Debug, Default)]
+pub struct TableCommit {
+    /// Whether its changes tell the table's rows.
+    pub verdict: Verdict,
+    /// The new witness of the table.
+    pub witness: Option<LogWitness>,
     truncates: bool,
     /// The key before each change, and the key and row after it.
     rows: Vec<(Option<Key>, Option<KeyedRow>)>,
     bytes: usize,
 }
 
-impl Commit {
-    pub(crate) fn truncate(&mut self) {
-        (self.truncates, self.rows, self.bytes) = (true, Vec::new(), 0);
+impl TableCommit {
+    /// Returns whether it has changed single rows.
+    #[must_use]
+    pub fn has_rows(&self) -> bool {
+        !self.rows.is_empty()
     }
 
-    /// Adds an insert, update or delete. Fails with the reason for a reload.
-    pub(crate) fn add(
+    /// Fails with the reason for a new copy.
+    fn add(
         &mut self,
         key_positions: &[usize],
         before: Option<&[Cell]>,
@@ -85,11 +144,7 @@ impl Commit {
         let keys = before.iter().chain(after.as_ref().map(|(key, _)| key)).flatten();
         self.bytes += keys.map(|text| 2 * CELL_BYTES + text.len()).sum::<usize>();
         self.rows.push((before, after));
-        (self.bytes <= TRANSACTION_BYTES_MAX).then_some(()).ok_or("a transaction is too large")
-    }
-
-    pub(crate) fn end(&mut self, position: String, at_ms: Option<u64>) -> Event {
-        Event::Commit(Self { position, at_ms, ..std::mem::take(self) })
+        Ok(())
     }
 }
 
@@ -114,7 +169,7 @@ impl Changes {
     }
 
     /// Adds the next transaction.
-    pub fn add(&mut self, commit: Commit) {
+    pub fn add(&mut self, commit: TableCommit) {
         if commit.truncates {
             (self.truncates, self.rows) = (true, BTreeMap::new());
         }
@@ -214,7 +269,7 @@ fn encoded<'a>(
     keys_of(layout, &builder.take()?)
 }
 
-fn keys_of(layout: &Layout, rows: &RecordBatch) -> Result<Vec<Vec<u8>>, Error> {
+pub(crate) fn keys_of(layout: &Layout, rows: &RecordBatch) -> Result<Vec<Vec<u8>>, Error> {
     let mut keys = Vec::new();
     KeyEncoder::new(&layout.schema)?.encode_rows(rows, |_, key| {
         keys.push(key.to_vec());

@@ -1,6 +1,6 @@
-//! The columns of a source, and the changes of them that a connector can follow.
+//! The columns and the key of a source.
 
-use alluvium_types::{DataType, SourceShape};
+use alluvium_types::DataType;
 
 use crate::Error;
 
@@ -16,9 +16,23 @@ pub struct Column {
     pub data_type: DataType,
     /// What that type loses.
     pub loss: Option<&'static str>,
-    /// A text that changes whenever the column is replaced or gets another type. What follows
-    /// a line break in it also changes when the values may have changed without replication.
+    /// A text that changes whenever the column is replaced or gets another type.
     pub(crate) definition: String,
+    /// These are recorded as a [`ColumnRevision`](alluvium_types::ColumnRevision).
+    pub(crate) identity: String,
+    pub(crate) version: String,
+    pub(crate) labels: Vec<String>,
+}
+
+impl Column {
+    pub(crate) fn new(
+        name: String,
+        source_type: String,
+        (data_type, loss): (DataType, Option<&'static str>),
+    ) -> Self {
+        let (definition, identity, version, labels) = Default::default();
+        Self { name, source_type, data_type, loss, definition, identity, version, labels }
+    }
 }
 
 /// The columns and the key of a source.
@@ -31,41 +45,14 @@ pub struct Description {
     pub key: Vec<String>,
     /// What else is lost, such as a column that cannot be followed.
     pub losses: Vec<String>,
+    /// These are recorded as a [`SourceRevision`](alluvium_types::SourceRevision).
+    pub(crate) identity: String,
+    pub(crate) storage: String,
+    /// Each with whether all its rows were written while it was a partition of this table.
+    pub(crate) partitions: Vec<(String, bool)>,
 }
 
 impl Description {
-    /// Returns what a connector records, to notice a later change.
-    #[must_use]
-    pub fn shape(&self) -> SourceShape {
-        let columns = self.columns.iter().map(|it| (it.name.clone(), it.definition.clone()));
-        SourceShape { columns: columns.collect(), key: self.key.clone() }
-    }
-
-    /// Checks that nothing but added columns sets it apart from an earlier shape.
-    ///
-    /// # Errors
-    /// [`Error::Columns`] with the first other change.
-    pub fn check_extends(&self, earlier: &SourceShape) -> Result<(), Error> {
-        let changed = |reason| Err(Error::Columns { reason });
-        for (name, definition) in &earlier.columns {
-            match self.columns.iter().find(|column| column.name == *name) {
-                None => return changed(format!("source column {name:?} was dropped or renamed")),
-                Some(Column { definition: now, source_type, .. })
-                    if now.lines().next() != definition.lines().next() =>
-                {
-                    return changed(format!(
-                        "source column {name:?} was redefined as {source_type}"
-                    ));
-                }
-                Some(_) => {}
-            }
-        }
-        match self.key == earlier.key {
-            true => Ok(()),
-            false => changed("the primary key of the source table has changed".to_owned()),
-        }
-    }
-
     /// Returns the positions of the key columns.
     pub(crate) fn key_positions(&self) -> Vec<usize> {
         let position = |key: &String| self.columns.iter().position(|column| column.name == *key);

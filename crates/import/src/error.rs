@@ -23,6 +23,8 @@ pub enum Error {
     Server { message: String, is_transient: bool, is_of_password: bool },
     #[error("the source database has no table {table:?}")]
     NoTable { table: String },
+    #[error("the source database has no schema {schema:?}")]
+    NoSchema { schema: String },
     /// A setting of the server, or the definition of the table, rules out following it.
     #[error("cannot follow the source table: {reason}")]
     CannotFollow { reason: String },
@@ -50,6 +52,7 @@ impl Error {
             | Self::Authority { .. }
             | Self::Server { .. }
             | Self::NoTable { .. }
+            | Self::NoSchema { .. }
             | Self::CannotFollow { .. }
             | Self::Columns { .. }
             | Self::Value { .. }
@@ -91,6 +94,12 @@ impl Error {
 
     pub(crate) fn connection(reason: impl ToString) -> Self {
         Self::Connection { reason: reason.to_string() }
+    }
+
+    /// Returns an error that a later attempt may not meet.
+    #[must_use]
+    pub fn busy(message: String) -> Self {
+        Self::Server { message, is_transient: true, is_of_password: false }
     }
 
     pub(crate) fn cannot_follow(reason: impl Into<String>) -> Self {

@@ -1,8 +1,6 @@
 //! MySQL and MariaDB: snapshots with one `SELECT`, and changes from the row events of the binlog.
-//!
-//! A position is `FILE:OFFSET on server ID`, and is valid only on that server.
 
-use std::path::PathBuf;
+use std::collections::BTreeSet;
 
 use mysql_async::prelude::Queryable as _;
 use mysql_async::{Conn, DriverError, OptsBuilder, Row, SslOpts, Statement};
@@ -11,20 +9,35 @@ use crate::address::Tls;
 use crate::layout::RowBuilder;
 use crate::limits::{KEEPALIVE, MESSAGE_BYTES_MAX};
 use crate::source::{Pending, RowReader, Sink, send};
-use crate::{ChangeStream, Description, Error, Selection, Snapshot, Source, password};
+use crate::{ChangeStream, Error, Followed, Position, Selection, Snapshot, Source, password};
 use catalog::Table;
+use rustls::RootCertStore;
+use rustls_pki_types::CertificateDer;
 use values::Kind;
 
 mod binlog;
 mod catalog;
 mod json;
 mod statements;
+mod survey;
+mod tokens;
 mod values;
+mod witness;
 
-/// A write of the snapshot can wait this long for the log, in seconds.
+pub(crate) use survey::{Encoding, list, survey};
+pub(crate) use witness::{changes, check_privileges, witness};
+
+/// A snapshot can wait for the log, or for the stream, for a long time. Each kind of server skips
+/// the comment with the settings of the other.
 const SETTINGS: &str = "SET NAMES utf8mb4, time_zone = '+00:00', net_write_timeout = 600, \
-    lock_wait_timeout = 10, sql_select_limit = 18446744073709551615, \
-    sql_mode = REPLACE(@@sql_mode, 'PAD_CHAR_TO_FULL_LENGTH', '')";
+    lock_wait_timeout = 10, sql_select_limit = 18446744073709551615, autocommit = 1, \
+    completion_type = 0, wait_timeout = 28800, sql_big_selects = 1, \
+    sql_mode = REPLACE(@@sql_mode, 'PAD_CHAR_TO_FULL_LENGTH', '') \
+    /*!50708 , max_execution_time = 0 */ /*M!100300 , max_statement_time = 0, \
+    idle_transaction_timeout = 0, idle_readonly_transaction_timeout = 0 */";
+/// `mysql_async` ignores a wrong host name only if the error's text has this word. rustls no longer
+/// prints it, but does print the expected name, after it has verified the chain.
+const ANY_HOST: &str = "NotValidForName.invalid";
 const ACCESS_DENIED: u16 = 1045;
 /// Too many connections, shutdown, lock timeout, deadlock, and an interrupted or killed query.
 const TRANSIENT: [u16; 7] = [1040, 1053, 1205, 1213, 1317, 1412, 1927];
@@ -42,33 +55,11 @@ impl From<mysql_async::Error> for Error {
     }
 }
 
-/// A place in the binlog.
-#[derive(Debug, Clone)]
-struct Position {
-    file: String,
-    offset: u64,
-    server: String,
-}
-
-impl Position {
-    fn parse(text: &str) -> Option<Self> {
-        let (place, server) = text.rsplit_once(" on server ")?;
-        let (file, offset) = place.rsplit_once(':')?;
-        Some(Self {
-            file: file.to_owned(),
-            offset: offset.parse().ok()?,
-            server: server.to_owned(),
-        })
-    }
-}
-
-impl std::fmt::Display for Position {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}:{} on server {}", self.file, self.offset, self.server)
-    }
-}
-
 async fn connect(source: &Source) -> Result<Conn, Error> {
+    connect_for(source, MESSAGE_BYTES_MAX).await
+}
+
+async fn connect_for(source: &Source, message_bytes: usize) -> Result<Conn, Error> {
     let address = &source.address;
     let plain = OptsBuilder::default()
         .ip_or_hostname(&address.host)
@@ -78,16 +69,28 @@ async fn connect(source: &Source) -> Result<Conn, Error> {
         .db_name(Some(&address.database))
         .prefer_socket(false)
         .tcp_keepalive(Some(KEEPALIVE))
-        .max_allowed_packet(Some(MESSAGE_BYTES_MAX))
+        .max_allowed_packet(Some(message_bytes))
+        // Tokens are sent as they are, so only to a server that is authenticated.
+        .enable_cleartext_plugin(Tls::VerifyCa <= address.tls)
         .init(vec![SETTINGS]);
-    let authority = address.authority.iter().map(|path| PathBuf::from(path).into());
+    let trusted = if Tls::VerifyCa <= address.tls { address.trusted()? } else { Vec::new() };
+    let is_usable = |it: &CertificateDer<'_>| RootCertStore::empty().add(it.clone()).is_ok();
     let tls = SslOpts::default()
-        .with_root_certs(authority.collect())
+        .with_root_certs(
+            trusted.into_iter().filter(is_usable).map(|it| it.to_vec().into()).collect(),
+        )
         .with_disable_built_in_roots(address.authority.is_some())
-        .with_danger_accept_invalid_certs(address.tls != Tls::VerifyFull);
-    let tls = Some(tls).filter(|_| address.tls != Tls::Disable);
+        .with_danger_skip_domain_validation(address.tls == Tls::VerifyCa)
+        .with_danger_accept_invalid_certs(address.tls < Tls::VerifyCa);
     let connect = async {
-        match Conn::new(plain.clone().ssl_opts(tls)).await {
+        match Conn::new(plain.clone().ssl_opts((address.tls != Tls::Disable).then(|| tls.clone())))
+            .await
+        {
+            // Only the second time, because a proxy may route by the name.
+            Err(mysql_async::Error::Io(_)) if address.tls == Tls::VerifyCa => {
+                Ok(Conn::new(plain.ssl_opts(tls.with_danger_tls_hostname_override(Some(ANY_HOST))))
+                    .await?)
+            }
             Err(mysql_async::Error::Driver(DriverError::NoClientSslFlagFromServer)) => {
                 match address.tls == Tls::Prefer {
                     true => Ok(Conn::new(plain).await?),
@@ -120,14 +123,19 @@ async fn server_of(connection: &mut Conn) -> Result<String, Error> {
 async fn begin(connection: &mut Conn) -> Result<Option<Position>, Error> {
     connection.query_drop("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ").await?;
     connection.query_drop("START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY").await?;
+    snapshot_position(connection).await
+}
+
+/// Returns the position of the open snapshot, or else of the last commit. It needs no privilege.
+async fn snapshot_position(connection: &mut Conn) -> Result<Option<Position>, Error> {
     let status = texts(connection, "SHOW STATUS LIKE 'binlog_snapshot_%'").await?;
     let value = |wanted: &str| {
         let found = status.iter().find(|[name, _]| name.to_lowercase().ends_with(wanted));
         found.map(|[_, value]| value.clone()).filter(|value| !value.is_empty())
     };
     let place = value("_file").zip(value("_position").and_then(|it| it.parse().ok()));
-    let server = server_of(connection).await?;
-    Ok(place.map(|(file, offset)| Position { file, offset, server }))
+    let origin = server_of(connection).await?;
+    Ok(place.map(|(file, byte)| Position { origin, file, byte }))
 }
 
 /// Returns the binlog's file and offset, the databases that it is limited to, and those it ignores.
@@ -144,8 +152,8 @@ async fn end_of_log(connection: &mut Conn) -> Result<Option<Position>, Error> {
         .await?
         .pop()
         .and_then(|[file, offset, ..]| Some((file, offset.parse().ok()?)));
-    let server = server_of(connection).await?;
-    Ok(place.map(|(file, offset)| Position { file, offset, server }))
+    let origin = server_of(connection).await?;
+    Ok(place.map(|(file, byte)| Position { origin, file, byte }))
 }
 
 pub(crate) async fn snapshot(source: &Source, selection: &Selection) -> Result<Snapshot, Error> {
@@ -166,87 +174,91 @@ pub(crate) async fn snapshot(source: &Source, selection: &Selection) -> Result<S
             (description, statement, kinds)
         }
     };
-    let (position, rows) =
-        (position.map(|it| it.to_string()), Select { connection, statement, kinds });
+    let (position, rows) = (
+        position.map(|it| it.to_string()),
+        Select {
+            connection,
+            database: source.address.database.clone(),
+            query: Some((statement, kinds)),
+        },
+    );
     Ok(Snapshot { description, position, rows: Box::new(rows) })
 }
 
-async fn followed(connection: &mut Conn, source: &Source, table: &str) -> Result<Table, Error> {
-    let table = Table::read(connection, &source.address.database, table).await?;
-    table.check_replicable(connection).await?;
-    Ok(table)
-}
-
-pub(crate) async fn describe_followed(source: &Source, table: &str) -> Result<Description, Error> {
-    Ok(followed(&mut connect(source).await?, source, table).await?.description)
-}
-
-pub(crate) async fn snapshot_to_follow(source: &Source, table: &str) -> Result<Snapshot, Error> {
-    let mut connection = connect(source).await?;
-    let name = followed(&mut connection, source, table).await?.quoted_name();
+pub(crate) async fn snapshot_in(
+    source: &Source,
+    tables: &[String],
+) -> Result<(Box<dyn RowReader>, Position), Error> {
+    let (mut connection, database) = (connect(source).await?, source.address.database.clone());
     let mut position = begin(&mut connection).await?;
     if position.is_none() {
-        // While no transaction writes to the table, the end of the log is the snapshot's position.
+        // While no transaction writes to the tables, the end of the log is the snapshot's position.
         let mut locker = connect(source).await?;
         connection.query_drop("ROLLBACK").await?;
-        locker.query_drop(format!("LOCK TABLES {name} READ")).await?;
+        lock(&mut locker, tables.iter().map(|it| catalog::quoted(&database, it)).collect()).await?;
         begin(&mut connection).await?;
         position = end_of_log(&mut locker).await?;
         locker.disconnect().await?;
     }
     let position = position.ok_or_else(|| Error::cannot_follow("the server has no binlog"))?;
-    let Table { description, statement, kinds, .. } =
-        followed(&mut connection, source, table).await?;
-    let rows = Box::new(Select { connection, statement, kinds });
-    Ok(Snapshot { description, position: Some(position.to_string()), rows })
+    connection.query_drop("SAVEPOINT unlocked").await?;
+    Ok((Box::new(Select { connection, database, query: None }), position))
 }
 
-pub(crate) async fn check(
-    source: &Source,
-    table: &str,
-    position: &str,
-) -> Result<Option<Description>, Error> {
-    let mut connection = connect(source).await?;
-    let description = followed(&mut connection, source, table).await?.description;
-    let server = server_of(&mut connection).await?;
-    connection.disconnect().await?;
-    // The stream itself reports a purged file.
-    Ok(Position::parse(position).filter(|it| it.server == server).map(|_| description))
-}
-
-pub(crate) async fn changes(
-    source: &Source,
-    table: &str,
-    (position, serial): (&str, u32),
-) -> Result<(Description, Box<dyn ChangeStream>), Error> {
-    let mut connection = connect(source).await?;
-    let table = followed(&mut connection, source, table).await?;
-    let server = server_of(&mut connection).await?;
-    let position = Position::parse(position).filter(|position| position.server == server);
-    let position = position.ok_or_else(|| Error::connection("another server has responded"))?;
-    let description = table.description.clone();
-    Ok((description, Box::new(binlog::Binlog::start(connection, table, position, serial).await?)))
+/// A read lock yields to writers, so a busy table never grants one. A write lock does not yield, but
+/// stops all other statements on the table while it waits.
+async fn lock(connection: &mut Conn, tables: BTreeSet<String>) -> Result<(), Error> {
+    let statement = |mode| {
+        format!(
+            "LOCK TABLES {}",
+            tables.iter().map(|it| format!("{it} {mode}")).collect::<Vec<_>>().join(", ")
+        )
+    };
+    connection.query_drop("SET lock_wait_timeout = 1").await?;
+    match connection.query_drop(statement("READ")).await.map_err(Error::from) {
+        Err(busy @ Error::Server { is_transient: true, .. }) => {
+            connection.query_drop(statement("WRITE")).await.or(Err(busy))
+        }
+        locked => locked,
+    }
 }
 
 /// The rows of a prepared query. Unlike the text protocol, its results have every digit of a float.
 struct Select {
     connection: Conn,
-    statement: Statement,
-    kinds: Vec<Kind>,
+    database: String,
+    query: Option<(Statement, Vec<Kind>)>,
 }
 
 impl RowReader for Select {
+    fn select<'a>(&'a mut self, table: &'a str, _owner: &'a str) -> Pending<'a, Followed> {
+        Box::pin(async move {
+            let Self { connection, database, query } = self;
+            connection.query_drop("ROLLBACK TO unlocked").await?;
+            // This keeps the definition from changing. The description has the better errors.
+            let locked = connection
+                .query_drop(format!("SELECT 1 FROM {} LIMIT 1", catalog::quoted(database, table)))
+                .await;
+            let (server, table) =
+                (server_of(connection).await?, Table::read(connection, database, table).await?);
+            locked?;
+            *query = Some((table.statement.clone(), table.kinds.clone()));
+            survey::followed(connection, table, (&server, "")).await
+        })
+    }
+
     fn read<'a>(&'a mut self, builder: &'a mut RowBuilder, sink: &'a Sink) -> Pending<'a, ()> {
         Box::pin(async move {
-            let mut result = self.connection.exec_iter(&self.statement, ()).await?;
-            if result.columns_ref().len() != self.kinds.len() {
+            let (statement, kinds) = self.query.as_ref().expect("a table is selected");
+            let mut result = self.connection.exec_iter(statement, ()).await?;
+            if result.columns_ref().len() != kinds.len() {
                 return Err(Error::connection(
                     "the columns of the source changed while it was read",
                 ));
             }
             let mut buffer = String::new();
             while let Some(row) = result.next().await? {
-                for (at, kind) in self.kinds.iter().enumerate() {
+                for (at, kind) in kinds.iter().enumerate() {
                     let value = row.as_ref(at).unwrap_or(&mysql_async::Value::NULL);
                     builder.push(at, values::text_of(value, *kind, &mut buffer)?)?;
                 }

@@ -5,7 +5,7 @@ use std::io::Read as _;
 use alluvium_types::PasswordRef;
 
 use crate::Error;
-use crate::limits::TEXT_BYTES_MAX;
+use crate::limits::PASSWORD_BYTES_MAX;
 
 /// No error repeats the reference: a user may have given the password in its place.
 pub(crate) fn read(reference: &PasswordRef) -> Result<Option<String>, Error> {
@@ -28,12 +28,12 @@ pub(crate) fn read(reference: &PasswordRef) -> Result<Option<String>, Error> {
             }
             let mut text = String::new();
             std::fs::File::open(path)
-                .and_then(|file| file.take(TEXT_BYTES_MAX as u64 + 1).read_to_string(&mut text))
+                .and_then(|file| file.take(PASSWORD_BYTES_MAX as u64 + 1).read_to_string(&mut text))
                 .map_err(|error| failed(&format!("its file is unreadable: {error}")))?;
             let line = text.trim_end_matches(['\r', '\n']);
-            match text.len() <= TEXT_BYTES_MAX && !line.contains('\n') {
+            match text.len() <= PASSWORD_BYTES_MAX && !line.contains('\n') {
                 true => Ok(Some(line.to_owned())),
-                false => Err(failed("its file must have one line of at most 1,024 bytes")),
+                false => Err(failed("its file must have one line of at most 32 KiB")),
             }
         }
     }

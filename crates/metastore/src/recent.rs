@@ -52,6 +52,8 @@ pub(crate) fn is_kept(table: Table) -> bool {
         | Table::Lineage
         | Table::Personal
         | Table::Connector
+        | Table::Follow
+        | Table::SchemaConnector
         | Table::Tag
         | Table::Erasure
         | Table::ErasurePart

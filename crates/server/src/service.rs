@@ -144,6 +144,7 @@ lake! {
     import(v1::ImportRequest) -> v1::ImportResponse;
     resume_connector(v1::DatasetRequest) -> v1::WriteResponse;
     drop_connector(v1::DatasetRequest) -> v1::DropConnectorResponse;
+    verify_connector(v1::VerifyConnectorRequest) -> v1::WriteResponse;
     create_backup(v1::CreateBackupRequest) -> v1::CreateBackupResponse;
     drop_and_purge(v1::DatasetRequest) -> v1::WriteResponse;
     diff_branch(v1::DiffBranchRequest) -> v1::DiffBranchResponse;

@@ -20,6 +20,7 @@ mod drop_dataset;
 mod erasure;
 mod evolve;
 mod expire;
+mod follow;
 mod history;
 mod indexes;
 mod keep;

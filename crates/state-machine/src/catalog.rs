@@ -60,7 +60,10 @@ pub(crate) use identity::bearers_at;
 pub use identity::{
     bearers, counterpart, created_at, key_as_of, mentions_user, table_at, view_source,
 };
-pub use lineage::{connector, connectors, lineage, personal_columns, redacting_view};
+pub use lineage::{
+    connector, connectors, followed, lineage, personal_columns, redacting_view, schema_connector,
+    schema_connectors,
+};
 pub use maintenance::{format, is_paused, lance, lance_tables, load, policies, policy, uploads};
 pub use merge::{MergeState, TableState, base_of, is_written_since_base, merge_state};
 pub(crate) use names::name_key;

@@ -122,6 +122,8 @@ pub fn record(bytes: &[u8]) -> bool {
         Table::RecentWrite => is_record::<crate::record::RecentWrite>(table, value),
         Table::Lineage => is_record::<crate::record::LineageRecord>(table, value),
         Table::Personal => is_record::<crate::record::PersonalColumns>(table, value),
+        Table::Follow => is_record::<crate::record::FollowRecord>(table, value),
+        Table::SchemaConnector => is_record::<crate::record::SchemaConnectorRecord>(table, value),
         Table::Connector => is_record::<crate::record::ConnectorRecord>(table, value),
         Table::ChangeTime => is_record::<LogIndex>(table, value),
         Table::Trash => is_record::<crate::record::TrashRecord>(table, value),

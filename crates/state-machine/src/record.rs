@@ -11,6 +11,7 @@ use alluvium_types::{
 mod clones;
 mod definitions;
 mod erasure;
+mod follow;
 mod lineage;
 mod search;
 
@@ -18,6 +19,7 @@ pub use clones::{BaseRecord, BranchNamespace, BranchRecord, CloneRecord, TrashRe
 pub(crate) use definitions::PropertiesRecord;
 pub use definitions::{Properties, QueryViewRecord};
 pub use erasure::{ErasedFile, ErasureCompletion, ErasurePart, ErasureRecord, ErasureStage};
+pub use follow::{FollowPhase, FollowRecord, SchemaConnectorRecord};
 pub use lineage::{ConnectorRecord, LineageRecord, PersonalColumns};
 pub use search::{IndexRecord, ProfileRecord, TrialRecord};
 

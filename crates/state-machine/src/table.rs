@@ -133,11 +133,15 @@ pub enum Table {
     CopyOnWrite = 59,
     /// The expiry of a user's secrets, and the roles on schemas.
     UserExtension = 60,
+    /// [`crate::record::FollowRecord`] by dataset; absent until its connector has run. Latest only.
+    Follow = 61,
+    /// [`crate::record::SchemaConnectorRecord`] by schema. Latest only.
+    SchemaConnector = 62,
 }
 
 impl Table {
     /// All tables, in the order of their bytes.
-    pub const ALL: [Self; 60] = [
+    pub const ALL: [Self; 62] = [
         Self::Clock,
         Self::Session,
         Self::SessionResult,
@@ -198,6 +202,8 @@ impl Table {
         Self::DeclaredTypes,
         Self::CopyOnWrite,
         Self::UserExtension,
+        Self::Follow,
+        Self::SchemaConnector,
     ];
 
     /// Returns the byte that stands for the table in stored keys.

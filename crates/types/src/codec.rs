@@ -351,6 +351,7 @@ fn version_of_step(step: &Step) -> u16 {
         Step::CreateIndex(..) => 9,
         Step::Adopt(_)
         | Step::CopyOnWrite(_)
+        | Step::Follow(_)
         | Step::AllUnchanged(_)
         | Step::Define(
             Definition::ExpectSchema(_)

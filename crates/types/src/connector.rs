@@ -24,7 +24,7 @@ impl Connector {
 }
 
 /// Where a node finds the password of a database.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 pub enum PasswordRef {
     /// There is none.
     #[default]
@@ -85,13 +85,18 @@ pub enum ConnectorFault {
     NotPaused,
     #[error("would exceed the limit of 256 connectors")]
     TooMany,
+    /// Only entries of format 14 are refused with this and the next.
+    #[error("has no connector, and neither has a schema of that name")]
+    SchemaNotFound,
+    #[error("has a paused connector; resume it first with `alluvium connector resume`")]
+    Paused,
 }
 
 impl ConnectorFault {
     pub(crate) fn kind(self) -> ErrorKind {
         match self {
-            Self::NotFound => ErrorKind::NotFound,
-            Self::Exists | Self::NotPaused => ErrorKind::Conflict,
+            Self::NotFound | Self::SchemaNotFound => ErrorKind::NotFound,
+            Self::Exists | Self::NotPaused | Self::Paused => ErrorKind::Conflict,
             Self::Changed => ErrorKind::Precondition,
             Self::TooMany => ErrorKind::InvalidArgument,
         }

@@ -20,6 +20,7 @@ mod definition;
 mod dialect;
 mod erasure;
 mod error;
+mod follow;
 pub mod fuzz;
 mod ids;
 mod index;
@@ -62,6 +63,10 @@ pub use definition::{
 pub use dialect::{Dialect, declared_length};
 pub use erasure::ErasureChange;
 pub use error::Error;
+pub use follow::{
+    ColumnRevision, ConnectorName, FollowChange, ListDigest, LogWitness, SchemaConnector,
+    SourceRevision, TableProgress, Verification, VerifySchedule,
+};
 pub use ids::{
     DatasetId, DatasetKey, FieldId, FileId, Incarnation, LogIndex, NodeId, SchemaVersion, Sequence,
     SessionId, Term, UploadId,

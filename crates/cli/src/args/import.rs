@@ -7,9 +7,9 @@ use clap::{ArgGroup, Args, Subcommand};
 use super::{Condition, LoadMode};
 
 #[derive(Debug, Args)]
-#[command(group = ArgGroup::new("selection").required(true).args(["table", "query"]))]
+#[command(group = ArgGroup::new("selection").required(true).args(["table", "query", "schema", "all_tables"]))]
 pub(crate) struct Import {
-    /// Name of the table here
+    /// Name of the table here; with --schema or --all-tables, of the schema
     pub(crate) name: String,
     /// postgresql://USER@HOST/DATABASE or mysql://USER@HOST/DATABASE, without a password
     #[arg(long, value_name = "URL")]
@@ -20,6 +20,15 @@ pub(crate) struct Import {
     /// Query to read, in the source's SQL
     #[arg(long, value_name = "SQL", conflicts_with = "follow")]
     pub(crate) query: Option<String>,
+    /// Follow all tables of a PostgreSQL schema or MySQL database, also later ones
+    #[arg(long, value_name = "NAME", requires = "follow", conflicts_with_all = ["key", "column"])]
+    pub(crate) schema: Option<String>,
+    /// Follow all tables of the URL's database, also later ones
+    #[arg(long, requires = "follow", conflicts_with_all = ["key", "column"])]
+    pub(crate) all_tables: bool,
+    /// Comma-separated tables that --schema or --all-tables leaves out, with * for any characters
+    #[arg(long, value_name = "PATTERNS", value_delimiter = ',', conflicts_with_all = ["table", "query"])]
+    pub(crate) exclude: Vec<String>,
     /// Variable of the node that holds the password [default on a data directory: PGPASSWORD or MYSQL_PWD]
     #[arg(long, value_name = "VARIABLE", conflicts_with = "password_file")]
     pub(crate) password_env: Option<String>,
@@ -55,13 +64,30 @@ pub(crate) enum Connector {
     /// Resume a paused connector, which copies its source table again
     #[command(after_help = examples!("alluvium connector resume orders"))]
     Resume {
-        /// Table name
+        /// Table or schema name
         name: String,
     },
-    /// Drop a connector and its replication slot; the table keeps its rows
+    /// Compare followed tables with their sources, while both take writes
+    ///
+    /// Prints table, result, rows, differing_ranges and index, and fails if a table is left different.
+    #[command(verbatim_doc_comment, after_help = examples!(
+        "alluvium connector verify orders --repair",
+        "alluvium connector verify shop --every 24h",
+    ))]
+    Verify {
+        /// Table or schema name
+        name: String,
+        /// Copy the key ranges that differ
+        #[arg(long)]
+        repair: bool,
+        /// Let the connector verify at this interval instead; `never` ends that
+        #[arg(long, value_name = "DURATION")]
+        every: Option<String>,
+    },
+    /// Drop a connector, and the replication slot of a source's last one; the rows stay
     #[command(after_help = examples!("alluvium connector drop orders"))]
     Drop {
-        /// Table name
+        /// Table or schema name
         name: String,
     },
 }

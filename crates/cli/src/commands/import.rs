@@ -1,6 +1,6 @@
-//! `alluvium import` and `alluvium connector`.
+//! `alluvium import`.
 
-use std::time::Duration;
+use std::collections::BTreeSet;
 
 use alluvium_engine::import::{Address, Dialect};
 use alluvium_proto::v1;
@@ -8,22 +8,19 @@ use alluvium_proto::v1::lake_client::LakeClient;
 use alluvium_server::Calls;
 use alluvium_server::convert::{caller_to, field_to};
 use alluvium_server::limits::DEADLINE_MAX;
-use arrow::util::display::array_value_to_string;
 use serde_json::json;
 
+use super::connector::{TableState, await_tables, texts};
 use super::load::note_personal_data;
 use super::rows::quoted;
 use super::{caller, close};
-use crate::args::{Condition, Connector, Import};
-use crate::backend::{Backend, Missing, ReadPoint, dataset_request};
+use crate::args::Import;
+use crate::backend::{Backend, Missing};
 use crate::config::{Place, Settings};
 use crate::failure::Failure;
-use crate::output::{print_record, print_records, print_result};
+use crate::output::{print_record, print_records};
 use crate::terminal::{Loading, counted, note, rate};
 use crate::type_text;
-
-/// How often `--follow` checks whether the table has been copied.
-const POLL_EVERY: Duration = Duration::from_millis(200);
 
 pub(super) async fn run(arguments: &Import, settings: &Settings) -> Result<(), Failure> {
     let request = request_of(arguments, settings)?;
@@ -54,6 +51,9 @@ fn request_of(arguments: &Import, settings: &Settings) -> Result<v1::ImportReque
         url: arguments.from.clone(),
         table: arguments.table.clone(),
         query: arguments.query.clone(),
+        schema: arguments.schema.clone(),
+        all_tables: arguments.all_tables,
+        exclude: arguments.exclude.clone(),
         password_env: arguments
             .password_env
             .clone()
@@ -75,7 +75,11 @@ async fn import(
     let dry_run = v1::ImportRequest { dry_run: true, ..request.clone() };
     let plan = backend.read(dry_run, Calls::import, LakeClient::import).await?;
     let (name, follows) = (request.name.clone(), request.follow);
-    if plan.created && !request.dry_run {
+    let is_schema = request.schema.is_some() || request.all_tables;
+    let tables = if is_schema { plan.tables } else { vec![name.clone()] };
+    if is_schema && !request.dry_run {
+        note(&format!("copying {} into schema {name}", counted(tables.len() as u64, "table")));
+    } else if plan.created && !request.dry_run {
         note_columns(&name, &plan.columns);
     }
     plan.losses.iter().for_each(|loss| note(&format!("lossy: {loss}")));
@@ -97,7 +101,8 @@ async fn import(
     let imported = async {
         let mut imported = backend.write(request, Calls::import, LakeClient::import).await?;
         if follows {
-            await_copy(&name, &mut imported, backend).await?;
+            let connector = if is_schema { format!("{name}.*") } else { name.clone() };
+            await_copy((&connector, &tables), &mut imported, backend).await?;
         }
         Ok::<_, Failure>(imported)
     };
@@ -115,7 +120,7 @@ async fn import(
             note("changes are applied while `alluvium serve` runs on this data directory")
         }
         (true, Backend::Remote(_)) => {
-            note("the cluster now follows the table; see `alluvium connector list`")
+            note("the cluster now follows the source; see `alluvium connector list`")
         }
         (false, _) => {}
     }
@@ -140,91 +145,44 @@ fn note_columns(table: &str, columns: &[v1::ImportedColumn]) {
     }
 }
 
-/// Returns the rows of a query as text, with an empty text for NULL.
-async fn texts<const N: usize>(
-    backend: &Backend,
-    query: &str,
-) -> Result<Vec<[String; N]>, Failure> {
-    let batches = backend.sql(query, ReadPoint::default()).await?.collect().await?;
-    let rows = batches.iter().flat_map(|batch| {
-        let text = move |row, at| array_value_to_string(batch.column(at), row).unwrap_or_default();
-        (0..batch.num_rows()).map(move |row| std::array::from_fn(|at| text(row, at)))
-    });
-    Ok(rows.collect())
-}
-
-/// Waits until a new connector has copied its table, and completes the result with that copy.
+/// Waits until a new connector has copied its tables, and completes the result with those copies.
 async fn await_copy(
-    table: &str,
+    (name, tables): (&str, &[String]),
     imported: &mut v1::ImportResponse,
     backend: &Backend,
 ) -> Result<(), Failure> {
-    let (loaded, own) =
-        (imported.loaded.get_or_insert_default(), format!("dataset = {}", quoted(table, '\'')));
-    let copy = format!(
-        "SELECT index, rows, position FROM system.lineage WHERE {own} AND kind = 'import' AND {} < index ORDER BY index DESC",
+    let find = |all: &[TableState], table: &String| {
+        all.iter().any(|it| it.name == *table && it.state != "copying")
+    };
+    let states = await_tables(backend, name, |all| tables.iter().all(|it| find(all, it))).await?;
+    if let Some(TableState { name, pause, .. }) =
+        states.iter().find(|it| it.state == "paused" && tables.contains(&it.name))
+    {
+        let hint = format!(
+            "remove the cause and run `alluvium connector resume {name}`, or drop the connector"
+        );
+        return Err(Failure::check(format!("the connector of table {name} has paused: {pause}"))
+            .with_hint(&hint));
+    }
+    let loaded = imported.loaded.get_or_insert_default();
+    let copies = format!(
+        "SELECT dataset, index, rows, position FROM system.lineage WHERE kind = 'import' AND {} < index ORDER BY index",
         loaded.index
     );
-    let state = format!(
-        "SELECT pause_reason, (SELECT last_error FROM system.jobs WHERE name = 'import' AND state = 'failing') FROM system.connectors WHERE {own}"
+    let mut uncounted = BTreeSet::from_iter(tables);
+    for [table, index, rows, position] in texts(backend, &copies).await? {
+        if uncounted.remove(&table) {
+            (loaded.index, imported.position) = (index.parse().unwrap_or(0), Some(position));
+            loaded.rows += rows.parse().unwrap_or(0);
+        }
+    }
+    let personal = format!(
+        "SELECT column_name, suggested_view FROM system.personal_data WHERE dataset = {}",
+        quoted(name, '\'')
     );
-    let mut last_error = String::new();
-    let [index, rows, position] = loop {
-        if let Some(first) = texts(backend, &copy).await?.pop() {
-            break first;
-        }
-        let Some([pause, error]) = texts(backend, &state).await?.pop() else {
-            return Err(Failure::check(format!("the connector of table {table:?} was dropped")));
-        };
-        if !pause.is_empty() {
-            let hint = format!(
-                "remove the cause and run `alluvium connector resume {table}`, or drop the connector"
-            );
-            return Err(
-                Failure::check(format!("the connector has paused: {pause}")).with_hint(&hint)
-            );
-        }
-        if !error.is_empty() && error != last_error {
-            note(&format!("retrying: {error}"));
-            last_error = error;
-        }
-        tokio::time::sleep(POLL_EVERY).await;
-    };
-    (loaded.index, loaded.rows) = (index.parse().unwrap_or(0), rows.parse().unwrap_or(0));
-    imported.position = Some(position);
-    let personal =
-        format!("SELECT column_name, suggested_view FROM system.personal_data WHERE {own}");
     for [column, view] in texts(backend, &personal).await? {
         loaded.personal_columns.push(column);
         loaded.suggested_view = Some(view);
     }
     Ok(())
-}
-
-pub(super) async fn connector(
-    command: Connector,
-    backend: &Backend,
-    settings: &Settings,
-) -> Result<(), Failure> {
-    let request = |name: &str| dataset_request(&caller(settings, Condition::default()), name);
-    let index = match command {
-        Connector::List => {
-            let rows = backend.sql("SELECT * FROM system.connectors", ReadPoint::default()).await?;
-            return print_result(settings.output, rows).await.map(drop);
-        }
-        Connector::Resume { name } => {
-            backend
-                .write(request(&name), Calls::resume_connector, LakeClient::resume_connector)
-                .await?
-                .index
-        }
-        Connector::Drop { name } => {
-            let dropped = backend
-                .write(request(&name), Calls::drop_connector, LakeClient::drop_connector)
-                .await?;
-            dropped.warning.iter().for_each(|warning| note(&format!("warning: {warning}")));
-            dropped.index
-        }
-    };
-    print_record(settings.output, &vec![("index", json!(index))])
 }

@@ -6,6 +6,7 @@ mod bucket;
 mod bundle;
 mod certs;
 mod cluster;
+mod connector;
 mod dataset;
 mod demo;
 mod dev;
@@ -129,9 +130,7 @@ async fn run_open(command: Command, backend: &Backend, settings: &Settings) -> R
         Command::Optimize(named) => maintain::optimize(&named, backend, settings).await,
         Command::Search(search) => Box::pin(search::run(*search, backend, settings)).await,
         Command::Profile(command) => Box::pin(profile::run(command, backend, settings)).await,
-        Command::Connector(command) => {
-            Box::pin(import::connector(command, backend, settings)).await
-        }
+        Command::Connector(command) => Box::pin(connector::run(command, backend, settings)).await,
         Command::Expire(expire) => maintain::expire(&expire, backend, settings).await,
         Command::Sql(sql) => sql::run(&sql, backend, settings).await,
         Command::Log(log) => observe::log(&log, backend, settings.output).await,

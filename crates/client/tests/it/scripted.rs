@@ -338,6 +338,13 @@ impl Lake for Scripted {
         not_scripted()
     }
 
+    async fn verify_connector(
+        &self,
+        _: Request<v1::VerifyConnectorRequest>,
+    ) -> Answers<v1::WriteResponse> {
+        not_scripted()
+    }
+
     async fn drop_connector(
         &self,
         _: Request<v1::DatasetRequest>,

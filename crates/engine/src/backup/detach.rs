@@ -8,8 +8,8 @@ use alluvium_state_machine::record::AppliedEntry;
 use alluvium_state_machine::{BatchEntry, EntryContent, MetaStore as _, apply_batch, catalog};
 use alluvium_types::codec::CLONE_FORMAT;
 use alluvium_types::{
-    BlobChange, BucketChange, Command, ConnectorChange, DatasetKey, Envelope, Keep, KeepChange,
-    LogIndex, Maintenance, Outcome, Progress, Step, Swept, Transaction,
+    BlobChange, BucketChange, Command, ConnectorChange, DatasetKey, Envelope, FollowChange, Keep,
+    KeepChange, LogIndex, Maintenance, Outcome, Progress, Step, Swept, Transaction,
 };
 use bytes::Bytes;
 
@@ -89,10 +89,16 @@ fn remove_buckets(store: &RocksStore, notices: &mut Vec<String>) -> Result<(), E
 
 /// Their replication slots belong to the old cluster, and have moved on.
 fn pause_connectors(store: &RocksStore, notices: &mut Vec<String>) -> Result<(), Error> {
+    let reason = "the cluster was restored from a backup";
+    for schema in catalog::schema_connectors(store)? {
+        notices.push(format!("the connector of schema {} was paused", schema.name));
+        let steps = vec![Step::Follow(FollowChange::PauseSchema(schema.name, reason.to_owned()))];
+        apply(store, Command::Transaction(Transaction { steps }))?;
+    }
     for table in catalog::list(store, LogIndex::MAX)? {
         let connector = catalog::connector(store, table.dataset)?;
         let Some(connector) = connector.filter(|it| it.pause.is_none()) else { continue };
-        let reason = "the cluster was restored from a backup".to_owned();
+        let reason = reason.to_owned();
         let pause = ConnectorChange::Progress(connector.changed_at, Progress::Paused { reason });
         let steps = vec![Step::Connector(table.dataset, pause)];
         apply(store, Command::Transaction(Transaction { steps }))?;

@@ -192,19 +192,51 @@ impl HealthChecker {
     }
 
     pub(super) fn connector_alarms(&self) -> Vec<Alarm> {
+        let (view, mut alarms, mut is_any_running) = (self.cx.view(), Vec::new(), false);
+        let shown = |name: String| if self.may_see_details() { name } else { "NAME".to_owned() };
+        let paused = |reason: &String| self.detailed("its connector is paused", reason);
         // Metadata that cannot be read has an alarm of its own.
-        let connectors = catalog::connectors(self.cx.view()).into_iter().flatten();
-        let alarm = |(dataset, reason): (DatasetKey, String)| {
-            let table =
-                if self.may_see_details() { self.cx.name_of(dataset) } else { "TABLE".into() };
-            let message = self.detailed("its connector is paused", &reason);
-            let command = format!("alluvium connector resume {table}");
-            Alarm::new(AlarmKind::JobFailing, self.table_object(dataset), message, command)
-        };
-        connectors
-            .filter_map(|(dataset, record)| Some((dataset, record.pause?)))
-            .map(alarm)
-            .collect()
+        for (dataset, record) in catalog::connectors(view).into_iter().flatten() {
+            is_any_running |= record.pause.is_none();
+            let differs =
+                catalog::followed(view, dataset).is_ok_and(|it| it.is_streamed() && it.differs());
+            let (message, verb) = match &record.pause {
+                Some(reason) => (paused(reason), "resume"),
+                None if differs => {
+                    ("it differs from the table that it follows".to_owned(), "verify --repair")
+                }
+                None => continue,
+            };
+            let command = format!("alluvium connector {verb} {}", shown(self.cx.name_of(dataset)));
+            alarms.push(Alarm::new(
+                AlarmKind::JobFailing,
+                self.table_object(dataset),
+                message,
+                command,
+            ));
+        }
+        for schema in catalog::schema_connectors(view).into_iter().flatten() {
+            let (Some(reason), name) = (&schema.pause, shown(schema.name.to_string())) else {
+                continue;
+            };
+            let command = format!("alluvium connector resume '{name}.*'");
+            alarms.push(Alarm::new(
+                AlarmKind::JobFailing,
+                format!("schema {name}"),
+                paused(reason),
+                command,
+            ));
+        }
+        if is_any_running && catalog::is_paused(view, Job::Import.name()).unwrap_or(false) {
+            let message = "it is paused, so followed tables fall behind and PostgreSQL sources keep their WAL";
+            alarms.push(Alarm::new(
+                AlarmKind::JobFailing,
+                "job import",
+                message,
+                "alluvium sql 'ALTER SYSTEM RESUME JOB import'",
+            ));
+        }
+        alarms
     }
 
     /// Returns the command that diagnoses a failed file operation.

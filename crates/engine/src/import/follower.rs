@@ -1,53 +1,59 @@
-//! A follower: runs one connector while this node leads, or cleans up after a paused one.
+//! A follower: runs all connectors of one source while this node leads (ADR 0071).
 //!
-//! All its state is the connector's record, which it reads again after any failure. Each of its
-//! entries names the record that it started from, so none can take effect twice.
+//! It has four loops. `stream` applies changes, `copy` copies and repairs tables, `verify` compares
+//! them, and `discovery` adds the new tables of schemas. What must survive is in the connectors'
+//! records, which they read again after any failure. Each entry names the records that it started
+//! from, so none can take effect twice.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use alluvium_import::{Layout, Source};
+use alluvium_import::{LogOffset, Position, Source};
 use alluvium_state_machine::catalog;
-use alluvium_state_machine::record::ConnectorRecord;
+use alluvium_types::codec::IDENTITY_FORMAT;
 use alluvium_types::{
-    ConnectorChange, DatasetKey, ErrorKind, Progress, Rejection, SchemaChange, Step,
+    ConnectorFault, DatasetKey, ErrorKind, FollowChange, LogIndex, Rejection, Step, TableProgress,
 };
-use tokio::sync::watch;
+use tokio::sync::{Mutex, watch};
 
 use super::Importer;
-use super::connectors::{check_key, source_of};
-use super::snapshot::{field_of, fill};
-use crate::api::Caller;
+use super::sources::{FollowedTable, SourceKey};
+use super::status::{Status, Subject};
+use crate::context::Context;
 use crate::error::{Error, error_chain};
 use crate::job_runner::Job;
 use crate::log::targets::Target;
-use crate::tables::appender::loader::LoadMode;
 use crate::tables::write::WriteSet;
 use crate::tables::write::activity::Activity;
 use crate::tables::write::read_set::ReadSet;
 
+mod apply;
+mod compare;
+mod copy;
+mod definitions;
+mod discovery;
+mod pace;
 mod stream;
+mod verify;
 
-/// How often it checks that it should still run.
-const CHECK_EVERY: Duration = Duration::from_millis(200);
+/// How often a loop reads the connectors' records.
+const POLL_EVERY: Duration = Duration::from_millis(250);
+/// How often the source's definitions are read, and the positions of idle tables recorded.
+const SURVEY_EVERY: Duration = Duration::from_secs(5);
 /// The first and the longest wait after a failure.
 const BACKOFF: (Duration, Duration) = (Duration::from_millis(250), Duration::from_secs(10));
-/// How long it may take to clean up after a connector that was dropped.
-const RELEASE_MAX: Duration = Duration::from_secs(30);
-
-/// What a follower is doing.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Status {
-    Connecting,
-    Copying,
-    Following { lag_ms: u64 },
-    Failing(String),
-}
+/// After this long without a response the source counts as unreachable.
+const SILENCE_MAX: Duration = Duration::from_secs(90);
+/// The age of a snapshot after which no further table is begun with it.
+const SNAPSHOT_AGE_MAX: Duration = Duration::from_secs(10);
 
 /// Why an attempt has ended.
 #[derive(Debug)]
 enum Failure {
     Source(alluvium_import::Error),
-    Node(Error),
+    Node(Box<Error>),
+    /// A connector or its source has changed meanwhile. The next attempt starts from there.
+    Outdated,
 }
 
 impl From<alluvium_import::Error> for Failure {
@@ -58,226 +64,239 @@ impl From<alluvium_import::Error> for Failure {
 
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
-        Self::Node(error)
+        let is_outdated = matches!(
+            error,
+            Error::Rejected(Rejection::Connector {
+                reason: ConnectorFault::Changed | ConnectorFault::NotFound,
+                ..
+            })
+        );
+        if is_outdated { Self::Outdated } else { Self::Node(Box::new(error)) }
     }
+}
+
+impl Failure {
+    fn silence() -> Self {
+        alluvium_import::Error::Connection { reason: "the server does not respond".to_owned() }
+            .into()
+    }
+
+    /// Returns the text for an alarm, unless it needs none.
+    fn message(&self) -> Option<String> {
+        match self {
+            Self::Source(error) => Some(error.to_string()),
+            Self::Node(error) => Some(error_chain(error.as_ref())),
+            Self::Outdated => None,
+        }
+    }
+
+    /// Returns the pause of a table that only an operator can continue after it.
+    fn pause_of(&self, table: &FollowedTable) -> Option<TableProgress> {
+        let is_final = match self {
+            // A changed password or privilege may be restored, but a first copy has a waiting user.
+            Self::Source(error) => {
+                error.is_of_table()
+                    || (table.record.changed_at == table.record.since
+                        && error.kind() != ErrorKind::Unavailable)
+            }
+            Self::Node(error) => matches!(
+                **error,
+                Error::Rows(_)
+                    | Error::Invalid(_)
+                    | Error::Statement(_)
+                    | Error::TooLarge { .. }
+                    | Error::Rejected(Rejection::Illegal { .. } | Rejection::LanceColumn { .. })
+            ),
+            Self::Outdated => false,
+        };
+        self.message().filter(|_| is_final).map(|reason| TableProgress::Paused { reason })
+    }
+}
+
+/// Limits a short request to the source.
+async fn in_time<T>(
+    request: impl Future<Output = Result<T, alluvium_import::Error>>,
+) -> Result<T, Failure> {
+    Ok(tokio::time::timeout(SILENCE_MAX, request)
+        .await
+        .map_err(|_elapsed| Failure::silence())??)
+}
+
+/// The point at which the stream must end an entry, so that tables can be compared with a snapshot.
+#[derive(Debug, Clone, Default)]
+enum Barrier {
+    #[default]
+    None,
+    /// The snapshot's position is not known yet.
+    Opening,
+    At(Position),
+    /// At this index, these tables had exactly the transactions of the snapshot.
+    Reached(LogIndex, Vec<FollowedTable>),
 }
 
 pub(super) struct Follower {
     importer: Importer,
-    dataset: DatasetKey,
-    /// As of this follower's last entry, or last read.
-    record: ConnectorRecord,
+    key: SourceKey,
+    source: Source,
+    /// The prefix of what it creates at the source.
+    owner: String,
     status: watch::Sender<Status>,
-    backoff: Duration,
+    /// A running copy needs the source's log from here on.
+    hold: watch::Sender<Option<LogOffset>>,
+    barrier: watch::Sender<Barrier>,
+    /// The tables that may have been written without a trace in the log, and so must be verified.
+    /// Each has the time at which that was last noticed.
+    unconfirmed: watch::Sender<BTreeMap<DatasetKey, Duration>>,
+    /// Held while the publication changes. It has the copies for which that was last cleaned up.
+    publication: Mutex<Option<Vec<(DatasetKey, LogIndex)>>>,
 }
 
 impl Follower {
     pub(super) fn new(
         importer: Importer,
-        dataset: DatasetKey,
-        record: ConnectorRecord,
+        key: SourceKey,
         status: watch::Sender<Status>,
-    ) -> Self {
-        Self { importer, dataset, record, status, backoff: BACKOFF.0 }
+    ) -> Result<Self, Error> {
+        let (source, owner) = (key.source()?, importer.owner_of(&key));
+        let (hold, barrier, unconfirmed, publication) = Default::default();
+        Ok(Self { importer, key, source, owner, status, hold, barrier, unconfirmed, publication })
     }
 
-    pub(super) async fn run(mut self) {
-        let (cx, dataset, since) =
-            (std::sync::Arc::clone(&self.importer.executor.cx), self.dataset, self.record.since);
-        let own = || {
-            Ok::<_, Error>(catalog::connector(cx.view(), dataset)?.filter(|it| it.since == since))
-        };
-        let paused_at = |record: &ConnectorRecord| record.pause.as_ref().map(|_| record.changed_at);
-        let pause = paused_at(&self.record);
+    pub(super) async fn run(self) {
+        let cx = self.cx();
+        let is_gone = || self.importer.sources().is_ok_and(|all| !all.contains_key(&self.key));
         let dismissed = async {
-            let is_wanted = || {
-                let is_paused = catalog::is_paused(cx.view(), Job::Import.name()).unwrap_or(true);
-                let is_same = matches!(own(), Ok(Some(record)) if paused_at(&record) == pause);
-                is_same && !is_paused && cx.leads() && !cx.raft.is_quarantined()
-            };
-            while is_wanted() {
-                tokio::time::sleep(CHECK_EVERY).await;
+            let is_paused = || catalog::is_paused(cx.view(), Job::Import.name()).unwrap_or(true);
+            while !is_gone() && !is_paused() && cx.leads() && !cx.raft.is_quarantined() {
+                tokio::time::sleep(POLL_EVERY).await;
             }
         };
         let work = async {
             tokio::select! {
                 () = dismissed => {}
-                () = Box::pin(self.retry()) => {}
+                () = Box::pin(self.stream_changes()) => {}
+                () = Box::pin(self.copy_tables()) => {}
+                () = Box::pin(self.verify_tables()) => {}
+                () = Box::pin(self.discover_tables()) => {}
             }
-            if matches!(own(), Ok(None)) {
+            if is_gone() {
                 // It may have created a slot after the client that dropped it has cleaned up.
-                drop(tokio::time::timeout(RELEASE_MAX, self.importer.release(&self.record)).await);
+                drop(in_time(self.source.retain(&[], &self.owner)).await);
             }
         };
         cx.lifecycle.until_stopped(work).await;
     }
 
-    /// Drops the slot and the publication of a paused connector, and then idles. A resumed one has
-    /// new ones, and these may be what keeps the source from updating its table.
-    async fn stay_paused(&self) {
-        let mut has_warned = false;
-        while let Err(error) = self.release_if_paused().await {
-            if !std::mem::replace(&mut has_warned, true) {
-                let (table, error) =
-                    (self.importer.executor.cx.name_of(self.dataset), error_chain(&error));
-                tracing::warn!(
-                    table,
-                    error,
-                    "cannot drop the slot of a paused connector, will try again"
-                );
-            }
-            tokio::time::sleep(BACKOFF.1).await;
-        }
-        std::future::pending().await
+    fn cx(&self) -> &Context {
+        &self.importer.executor.cx
     }
 
-    async fn release_if_paused(&self) -> Result<(), Error> {
-        // Another leader may have resumed it.
-        self.importer.executor.proposer.linearizable().await?;
-        let record = catalog::connector(self.importer.executor.cx.view(), self.dataset)?;
-        match record.filter(|record| record.pause.is_some()) {
-            Some(record) => self.importer.release(&record).await,
-            None => Ok(()),
-        }
+    fn now(&self) -> Duration {
+        self.importer.now()
     }
 
-    /// Makes attempts until the connector is paused or gone.
-    async fn retry(&mut self) {
-        if self.record.pause.is_some() {
-            return Box::pin(self.stay_paused()).await;
-        }
-        while let Err(failure) = Box::pin(self.attempt()).await {
-            let (message, is_final) = self.classify(&failure);
-            let table = self.importer.executor.cx.name_of(self.dataset);
-            if is_final
-                && self
-                    .commit(WriteSet::default(), Progress::Paused { reason: message.clone() })
-                    .await
-                    .is_ok()
-            {
-                return tracing::warn!(table, reason = message, "a connector has paused");
-            }
-            let failing = Status::Failing(message.clone());
-            if self.status.send_replace(failing.clone()) != failing {
-                tracing::warn!(table, error = message, "a connector failed, will try again");
-            }
-            tokio::time::sleep(self.backoff).await;
-            self.backoff = self.backoff.saturating_mul(2).min(BACKOFF.1);
-        }
+    /// Returns its tables that meet a condition.
+    fn tables(
+        &self,
+        is_wanted: impl Fn(&FollowedTable) -> bool,
+    ) -> Result<Vec<FollowedTable>, Error> {
+        Ok(self.importer.tables_of(&self.key)?.into_iter().filter(is_wanted).collect())
     }
 
-    /// Returns the text of a failure, and whether it takes an operator to continue.
-    fn classify(&self, failure: &Failure) -> (String, bool) {
-        match failure {
-            // A changed password or privilege may be restored, but a first copy has a waiting user.
-            Failure::Source(error) => {
-                let is_refused = self.record.changed_at == self.record.since
-                    && error.kind() != ErrorKind::Unavailable;
-                (error.to_string(), error.is_of_table() || is_refused)
-            }
-            Failure::Node(error) => {
-                let is_of_rows = matches!(
-                    error,
-                    Error::Rows(_)
-                        | Error::Invalid(_)
-                        | Error::Statement(_)
-                        | Error::TooLarge { .. }
-                ) || matches!(
-                    error,
-                    Error::Rejected(Rejection::Illegal { .. } | Rejection::LanceColumn { .. })
-                );
-                (error_chain(error), is_of_rows)
-            }
-        }
+    /// Makes sure that the records here are current, and that every member can apply its entries.
+    async fn synchronize(&self) -> Result<(), Error> {
+        let proposer = &self.importer.executor.proposer;
+        proposer.linearizable().await?;
+        Box::pin(proposer.require_format(IDENTITY_FORMAT)).await
     }
 
-    async fn attempt(&mut self) -> Result<(), Failure> {
-        self.importer.executor.proposer.linearizable().await?;
-        let record = catalog::connector(self.importer.executor.cx.view(), self.dataset)
-            .map_err(Error::from)?;
-        let Some(record) = record.filter(|it| it.since == self.record.since && it.pause.is_none())
-        else {
-            return Ok(());
+    /// Runs work on tables, and cancels it once none of them is in the phase that it was in.
+    async fn while_current<T>(
+        &self,
+        tables: &[FollowedTable],
+        work: impl Future<Output = Result<T, Failure>>,
+    ) -> Result<T, Failure> {
+        let stage = |it: &FollowedTable| {
+            (it.dataset, it.record.since, it.state.copied_at, it.is_streamed(), it.is_running())
         };
-        self.record = record;
-        let source = source_of(&self.record)?;
-        loop {
-            if self.record.position.is_some() {
-                let reason = Box::pin(self.follow(&source)).await?;
-                let table = self.importer.executor.cx.name_of(self.dataset);
-                tracing::info!(table, reason, "a connector copies its table again");
-                // A cause that a copy does not remove must not keep the source busy.
-                tokio::time::sleep(self.backoff).await;
-                self.backoff = self.backoff.saturating_mul(2).min(BACKOFF.1);
+        let outdated = async {
+            while !self.tables(|now| tables.iter().any(|it| stage(it) == stage(now)))?.is_empty() {
+                tokio::time::sleep(POLL_EVERY).await;
             }
-            Box::pin(self.copy(&source)).await?;
+            Err(Failure::Outdated)
+        };
+        tokio::select! {
+            biased;
+            done = work => done,
+            outdated = outdated => outdated,
         }
     }
 
-    /// Replaces the rows of the table with a snapshot, after adding the columns that it lacks.
-    async fn copy(&mut self, source: &Source) -> Result<(), Failure> {
-        let (tables, followed) = (&self.importer.executor.tables, &self.record.connector.table);
-        // First, so that a connector which pauses does not create a slot.
-        let earlier = self.record.shape.as_ref();
-        let described = source.describe_followed(followed).await?;
-        earlier.map_or(Ok(()), |shape| described.check_extends(shape))?;
-        let owner = self.importer.owner_of(&self.record);
-        let snapshot = source.snapshot_to_follow(followed, (&owner, self.serial())).await?;
-        earlier.map_or(Ok(()), |shape| snapshot.description.check_extends(shape))?;
-        self.status.send_replace(Status::Copying);
-        let Target { record, schema } = self.target().await?;
-        let columns = snapshot.description.columns.iter();
-        let missing = columns.filter(|column| Layout::position(&schema, &column.name).is_none());
-        let added: Vec<_> = missing.map(field_of).map(SchemaChange::Add).collect();
-        if !added.is_empty() {
-            tables.evolve(&self.caller(), record.name.as_str(), added).await?;
-        }
-        let schema = self.target().await?.schema;
-        let layout = Layout::new(&snapshot.description, &schema)?;
-        check_key(&layout, &schema)?;
-        let position = snapshot.position.clone().expect("a snapshot to follow has a position");
-        let shape = snapshot.description.shape();
-        let step = self.step(Progress::Copied { position: position.clone(), shape: shape.clone() });
-        let (name, origin) = (record.name.as_str(), self.record.connector.source());
-        let loader = tables.loader(self.caller(), name, LoadMode::Replace, &origin);
-        let loader = fill::<Failure>(loader, snapshot, &layout).await?;
-        self.record.changed_at = Box::pin(loader.commit(Some(step))).await?.index;
-        (self.record.position, self.record.shape) = (Some(position), Some(shape));
-        Ok(())
+    /// Returns a table as it was at an index. It cannot be dropped before its connector.
+    fn target(&self, dataset: DatasetKey, at: LogIndex) -> Result<Target, Error> {
+        let gone = Error::Rejected(Rejection::DatasetNotFound { dataset });
+        let record = catalog::dataset(self.cx().view(), dataset, at)?.ok_or(gone)?;
+        let schema = catalog::schema(self.cx().view(), dataset, record.schema_version, at)?;
+        Ok(Target { record, schema })
     }
 
-    /// Commits a write together with the connector's progress.
-    async fn commit(&mut self, mut write: WriteSet, progress: Progress) -> Result<(), Error> {
-        write.last_steps.push(self.step(progress));
-        let (caller, mut activity) =
-            (self.caller(), Activity::named("(the changes of a connector)"));
-        self.record.changed_at = self
-            .importer
-            .executor
-            .tables
-            .commit(&caller, &mut write, &mut ReadSet::default(), &mut activity)
+    /// Commits a write together with the progress of its tables.
+    async fn commit(
+        &self,
+        mut write: WriteSet,
+        progress: Vec<(&FollowedTable, Vec<TableProgress>)>,
+    ) -> Result<LogIndex, Error> {
+        let Some((first, _)) = progress.first() else { return Ok(self.cx().applied()) };
+        write.last_steps.push(step(&progress));
+        let (tables, mut activity) = (&self.importer.executor.tables, activity());
+        let index = tables
+            .commit(&first.caller(), &mut write, &mut ReadSet::default(), &mut activity)
             .await?;
-        Ok(())
+        for (table, steps) in &progress {
+            steps.iter().for_each(|step| self.log(table.dataset, step));
+        }
+        Ok(index)
     }
 
-    fn step(&self, progress: Progress) -> Step {
-        Step::Connector(self.dataset, ConnectorChange::Progress(self.record.changed_at, progress))
+    /// Commits the same progress for each of some tables.
+    async fn mark(&self, tables: &[&FollowedTable], progress: &TableProgress) -> Result<(), Error> {
+        self.commit(
+            WriteSet::default(),
+            tables.iter().map(|it| (*it, vec![progress.clone()])).collect(),
+        )
+        .await
+        .map(drop)
     }
 
-    fn caller(&self) -> Caller {
-        Caller::named(&self.record.actor)
+    fn log(&self, dataset: DatasetKey, progress: &TableProgress) {
+        let table = || self.cx().name_of(dataset);
+        if let TableProgress::Paused { reason } = progress {
+            tracing::warn!(table = table(), reason, "a connector has paused");
+        } else if let TableProgress::Stale { reason } = progress {
+            tracing::info!(table = table(), reason, "a connector copies its table again");
+        } else if let TableProgress::Suspect { reason } = progress {
+            tracing::info!(table = table(), reason, "a connector verifies its table");
+        }
     }
 
-    fn serial(&self) -> u32 {
-        u32::try_from(self.importer.executor.cx.draw_number() >> 32).expect("32 bits are left")
+    /// Raises or clears an alarm.
+    fn report(&self, subject: Subject, message: Option<String>) {
+        self.status.send_modify(|status| {
+            let Some(error) = message else { return drop(status.failures.remove(&subject)) };
+            if status.failures.insert(subject, error.clone()).as_ref() != Some(&error) {
+                tracing::warn!(source = self.key.url, error, "a connector failed, will try again");
+            }
+        });
     }
+}
 
-    /// Returns the table. It keeps its name, because it cannot be dropped before its connector.
-    async fn target(&self) -> Result<Target, Error> {
-        self.importer
-            .executor
-            .proposer
-            .target(&self.importer.executor.cx.name_of(self.dataset))
-            .await
-    }
+fn step(progress: &[(&FollowedTable, Vec<TableProgress>)]) -> Step {
+    let tables = progress
+        .iter()
+        .map(|(table, steps)| (table.dataset, table.record.changed_at, steps.clone()));
+    Step::Follow(FollowChange::Progress(tables.collect()))
+}
+
+fn activity() -> Activity {
+    Activity::named("(the changes of a connector)")
 }

@@ -1,15 +1,16 @@
-//! The `import` job: on the leader, starts a follower for each connector and reports on them.
+//! The `import` job: on the leader, starts a follower for each source and reports on them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use alluvium_state_machine::catalog;
-use alluvium_types::{DatasetKey, ErrorKind};
+use alluvium_types::ErrorKind;
 use futures::FutureExt as _;
 use tokio::sync::watch;
 
 use super::Importer;
-use super::follower::{Follower, Status};
+use super::follower::Follower;
+use super::sources::SourceKey;
+use super::status::{Status, Subject};
 use crate::config::Config;
 use crate::error::Error;
 use crate::job_runner::{Job, JobRunner, Periodic};
@@ -20,7 +21,7 @@ const EVERY: Duration = Duration::from_millis(500);
 #[derive(Debug)]
 pub(crate) struct ImportJob {
     runner: JobRunner,
-    followers: BTreeMap<DatasetKey, watch::Receiver<Status>>,
+    followers: BTreeMap<SourceKey, watch::Receiver<Status>>,
     has_reported: bool,
 }
 
@@ -42,26 +43,23 @@ impl Periodic for ImportJob {
         let cx = &importer.executor.cx;
         self.followers.retain(|_, status| status.has_changed().is_ok());
         let (mut progress, mut failures) = (Vec::new(), Vec::new());
-        for (dataset, record) in catalog::connectors(cx.view())? {
-            let table = cx.name_of(dataset);
-            let is_paused = record.pause.is_some();
-            let status = self.followers.entry(dataset).or_insert_with(|| {
-                let (status, receiver) = watch::channel(Status::Connecting);
-                let follower = Follower::new(importer.clone(), dataset, record, status);
+        for (key, tables) in importer.sources()? {
+            if !self.followers.contains_key(&key) {
+                let (status, receiver) = watch::channel(Status::default());
+                let follower = Follower::new(importer.clone(), key.clone(), status)?;
                 importer.executor.tables.tasks.background("connector", follower.run().boxed());
-                receiver
-            });
-            let state = match &*status.borrow() {
-                _ if is_paused => "paused".to_owned(),
-                Status::Connecting => "connecting".to_owned(),
-                Status::Copying => "copying".to_owned(),
-                Status::Following { lag_ms } => format!("lag {lag_ms} ms"),
-                Status::Failing(error) => {
-                    failures.push(format!("table {table}: {error}"));
-                    "retrying".to_owned()
-                }
-            };
-            progress.push(format!("table {table}: {state}"));
+                self.followers.insert(key.clone(), receiver);
+            }
+            let status = self.followers[&key].borrow();
+            let shared = status.failures.range(..=Subject::Discovery);
+            failures.extend(shared.map(|(_, error)| format!("{}: {error}", key.url)));
+            for table in &tables {
+                let name = cx.name_of(table.dataset);
+                failures
+                    .extend(status.failure_of(table).map(|error| format!("table {name}: {error}")));
+                progress
+                    .push(format!("table {name}: {}", status.progress_of(table, importer.now())));
+            }
         }
         if std::mem::replace(&mut self.has_reported, !progress.is_empty()) || self.has_reported {
             self.runner.note_progress(Job::Import, progress.join("; "));

@@ -1,9 +1,9 @@
-//! Imports from PostgreSQL and MySQL, and connectors that follow their tables (ADR 0055).
+//! Imports from PostgreSQL and MySQL, and connectors that follow their tables (ADR 0055, 0071).
 //!
-//! `snapshot` runs an import for a client. `connectors` creates and drops connectors, `job` runs a
-//! `follower` for each of them on the leader.
+//! `snapshot` runs an import for a client. `connectors` and `schemas` create and drop connectors,
+//! and `job` runs a `follower` for each of their `sources` on the leader.
 
-use alluvium_types::{ErrorKind, Field, PasswordRef, Schema};
+use alluvium_types::{ErrorKind, Field, LogIndex, PasswordRef, Schema, SchemaConnector};
 
 pub use alluvium_import::{Address, Dialect, Selection};
 
@@ -14,7 +14,10 @@ use crate::tables::appender::loader::{LoadMode, Loaded};
 mod connectors;
 mod follower;
 pub(crate) mod job;
+mod schemas;
 mod snapshot;
+mod sources;
+mod status;
 
 /// What to import, and where to.
 #[derive(Debug, Clone)]
@@ -74,6 +77,38 @@ pub struct Imported {
     pub source_types: Vec<(String, String)>,
     /// What the table does not keep of the source.
     pub losses: Vec<String>,
+}
+
+/// A schema or database to follow.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct SchemaImport {
+    /// The schema here, which is created if it does not exist.
+    pub name: String,
+    /// The source tables.
+    pub connector: SchemaConnector,
+    /// [`LoadMode::Replace`] lets it take over tables that exist here.
+    pub mode: LoadMode,
+    /// Only check the request and report the tables.
+    pub dry_run: bool,
+}
+
+impl SchemaImport {
+    /// Returns the request to follow tables that do not exist here.
+    #[must_use]
+    pub fn new(name: impl Into<String>, connector: SchemaConnector) -> Self {
+        Self { name: name.into(), connector, mode: LoadMode::Append, dry_run: false }
+    }
+}
+
+/// The result of a [`SchemaImport`].
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct FollowedSchema {
+    /// The entry of the connector; zero in a dry run.
+    pub index: LogIndex,
+    /// The tables that it is about to add, by their names here.
+    pub tables: Vec<(String, Imported)>,
 }
 
 /// Runs imports on behalf of one client, or of the node.

@@ -5,6 +5,9 @@ use std::sync::Arc;
 use alluvium_import::{Column, Description, Layout, Selection, Snapshot, Source};
 use alluvium_state_machine::catalog;
 use alluvium_types::{Field, FieldId, LogIndex, Rejection, Role, Schema};
+use arrow::array::RecordBatch;
+use futures::stream::BoxStream;
+use futures::{StreamExt as _, stream};
 
 use super::{Import, Imported, Importer, invalid};
 use crate::api::{Caller, RegisterOptions};
@@ -31,7 +34,7 @@ impl Importer {
         if import.follow {
             return Box::pin(self.create_connector(caller, import, &source)).await;
         }
-        let snapshot = source.snapshot(&import.selection).await?;
+        let mut snapshot = source.snapshot(&import.selection).await?;
         let mut result = self.plan(import, &snapshot.description).await?;
         if import.dry_run {
             return Ok(result);
@@ -63,7 +66,7 @@ impl Importer {
                 loader.create_if_missing(arrow, options).await?;
             }
             let layout = Layout::new(&snapshot.description, &result.schema)?;
-            fill::<Error>(loader, snapshot, &layout).await?.commit(None).await
+            fill::<Error>(loader, &mut snapshot, &layout).await?.commit(None).await
         })
         .await;
         if let Some(creator) = creator.filter(|_| loaded.as_ref().is_err_and(Error::had_no_effect))
@@ -145,7 +148,7 @@ impl Importer {
 /// Gives all rows of a snapshot to a loader. The source is read while the log is written.
 pub(super) async fn fill<E: From<Error> + From<alluvium_import::Error>>(
     loader: Loader,
-    snapshot: Snapshot,
+    snapshot: &mut Snapshot,
     layout: &Layout,
 ) -> Result<Loader, E> {
     let mut loader = loader.of_snapshot(snapshot.position.clone());
@@ -159,6 +162,17 @@ pub(super) async fn fill<E: From<Error> + From<alluvium_import::Error>>(
     };
     futures::future::try_join(read, Box::pin(write)).await?;
     Ok(loader)
+}
+
+/// Returns the rows of a snapshot, for a reader that does not wait between them.
+pub(super) fn batches_of<'a>(
+    snapshot: &'a mut Snapshot,
+    layout: &'a Layout,
+) -> BoxStream<'a, Result<RecordBatch, alluvium_import::Error>> {
+    let (sender, mut receiver) = tokio::sync::mpsc::channel(1);
+    let failure = stream::once(snapshot.read(layout, sender))
+        .filter_map(|read| std::future::ready(read.err().map(Err)));
+    stream::select(stream::poll_fn(move |cx| receiver.poll_recv(cx)).map(Ok), failure).boxed()
 }
 
 pub(super) fn definition(schema: &Schema) -> (arrow::datatypes::SchemaRef, RegisterOptions) {

@@ -3,15 +3,17 @@
 use alluvium_raft::Frame;
 use alluvium_types::{
     AccessChange, AttestIn, AttestOutcome, BlobChange, BucketChange, CatalogChange, Checkpoint,
-    Command, ConnectorChange, DatasetKey, Definition, DropView, Entry, EntryKind, Envelope,
-    ErasureChange, IndexChange, KeepChange, LogIndex, Maintenance, NamespaceChange, NewIndex,
-    Object, OpenSession, OpenSessionOf, PolicySetting, ProfileChange, Progress, PutView,
+    Command, ConnectorName, DatasetKey, Definition, DropView, Entry, EntryKind, Envelope,
+    ErasureChange, FollowChange, IndexChange, KeepChange, LogIndex, Maintenance, NamespaceChange,
+    NewIndex, Object, OpenSession, OpenSessionOf, PolicySetting, ProfileChange, PutView,
     PutViewOver, RegisterWith, Role, RowSource, Step, TombstoneSource,
 };
 use bytes::Bytes;
 
 use crate::api::LogRecord;
 use crate::error::Error;
+
+mod connectors;
 
 /// Returns the name under which a table is shown.
 type TableNames<'a> = &'a dyn Fn(DatasetKey) -> String;
@@ -85,7 +87,18 @@ pub(crate) fn table_names(command: &Command, name_of: TableNames<'_>) -> Vec<Str
             Definition::Rename(Object::Dataset(dataset), _)
             | Definition::SetProperty(Object::Dataset(dataset), _),
         ) => known(*dataset),
-        Step::Unchanged { .. } | Step::AllUnchanged(_) | Step::Define(_) | Step::Report(_) => None,
+        Step::Follow(
+            FollowChange::AddTable { dataset, .. }
+            | FollowChange::Verified { dataset, .. }
+            | FollowChange::Verify { connector: ConnectorName::Table(dataset), .. }
+            | FollowChange::Schedule(ConnectorName::Table(dataset), _),
+        ) => known(*dataset),
+        Step::Follow(FollowChange::Progress(tables)) if tables.len() == 1 => known(tables[0].0),
+        Step::Follow(_)
+        | Step::Unchanged { .. }
+        | Step::AllUnchanged(_)
+        | Step::Define(_)
+        | Step::Report(_) => None,
         Step::Create(register) | Step::CreateWith(RegisterWith { register, .. }) => {
             Some(register.name.to_string())
         }
@@ -331,7 +344,8 @@ fn steps(steps: &[Step], name_of: TableNames<'_>) -> String {
         Step::Truncate(dataset) => format!("truncate {}", name_of(*dataset)),
         Step::Upsert(upsert) => format!("upsert into {}", name_of(upsert.dataset)),
         Step::Lineage(_, origin) => format!("{} from {}", origin.kind.name(), origin.source),
-        Step::Connector(_, change) => connector(change),
+        Step::Connector(_, change) => connectors::of_table(change),
+        Step::Follow(change) => connectors::of_stream(change, name_of),
         Step::Define(change) => definition(change, name_of),
         Step::RemoveFiles(dataset, files) => {
             format!("remove {} files of {}", files.len(), name_of(*dataset))
@@ -395,21 +409,6 @@ fn catalog_change(change: &CatalogChange, name_of: TableNames<'_>) -> String {
         CatalogChange::RegisterOn { branch, table } => {
             format!("register {} on branch {branch}", table.register.name)
         }
-    }
-}
-
-fn connector(change: &ConnectorChange) -> String {
-    match change {
-        ConnectorChange::Create(connector) => format!("follow {}", connector.source()),
-        ConnectorChange::Progress(
-            _,
-            Progress::Copied { position, .. } | Progress::Advanced { position, .. },
-        ) => format!("source position {position}"),
-        ConnectorChange::Progress(_, Progress::Paused { reason }) => {
-            format!("pause connector: {reason}")
-        }
-        ConnectorChange::Resume => "resume connector".to_owned(),
-        ConnectorChange::Drop => "drop connector".to_owned(),
     }
 }
 

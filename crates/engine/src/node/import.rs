@@ -1,12 +1,14 @@
 //! The facade's methods for loads, imports and connectors.
 
+use std::time::Duration;
+
 use alluvium_types::LogIndex;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 
 use crate::api::Caller;
 use crate::error::Error;
-use crate::import::{Import, Imported, Importer};
+use crate::import::{FollowedSchema, Import, Imported, Importer, SchemaImport};
 use crate::node::Node;
 use crate::tables::appender::loader::{LoadMode, Loader};
 
@@ -36,7 +38,36 @@ impl Node {
         async move { self.importer().import(caller, import).await }.boxed()
     }
 
-    /// Resumes the paused connector of a table, which copies its source again.
+    /// Creates the connector of a schema, or sets its exclusions. It adds and copies its tables in the
+    /// background.
+    ///
+    /// # Errors
+    /// As [`Node::import`], for any of the tables.
+    #[must_use]
+    pub fn follow_schema<'a>(
+        &'a self,
+        caller: &'a Caller,
+        import: &'a SchemaImport,
+    ) -> BoxFuture<'a, Result<FollowedSchema, Error>> {
+        async move { self.importer().follow_schema(caller, import).await }.boxed()
+    }
+
+    /// Requests that the connector of a table or schema compares its tables with their sources: once, or
+    /// at an interval, which zero ends. `system.connectors` shows the results.
+    ///
+    /// # Errors
+    /// Without the admin role, or if there is no such connector.
+    pub async fn verify_connector(
+        &self,
+        caller: &Caller,
+        name: &str,
+        repairs: bool,
+        every: Option<Duration>,
+    ) -> Result<LogIndex, Error> {
+        Box::pin(self.importer().verify(caller, name, repairs, every)).await
+    }
+
+    /// Resumes the paused connector of a table or schema, which copies its source again.
     ///
     /// # Errors
     /// Without the admin role, or if the table has no paused connector.
@@ -44,7 +75,7 @@ impl Node {
         self.importer().resume(caller, table).await
     }
 
-    /// Drops the connector of a table, which keeps its rows. Also returns a warning if its
+    /// Drops the connector of a table or schema. The rows stay. Also returns a warning if its
     /// replication slot could not be dropped.
     ///
     /// # Errors

@@ -4,9 +4,10 @@ use alluvium_types::{DataType, TimeUnit};
 use mysql_async::consts::{ColumnFlags, ColumnType};
 use mysql_async::prelude::Queryable as _;
 use mysql_async::{Conn, Statement};
+use xxhash_rust::xxh3::xxh3_64;
 
+use super::texts;
 use super::values::{Kind, Logged};
-use super::{log_status, texts};
 use crate::description::decimal;
 use crate::{Column, Description, Error};
 
@@ -24,16 +25,28 @@ pub(super) struct Table {
     pub(super) logged: Vec<Option<Logged>>,
 }
 
-fn identifier(name: &str) -> String {
+pub(super) fn identifier(name: &str) -> String {
     format!("`{}`", name.replace('`', "``"))
 }
 
-/// Returns the condition for the rows about one table in the information schema. Hexadecimal
-/// literals mean the same in every SQL mode.
-fn condition(schema_column: &str, database: &str, table: &str) -> String {
-    let hex = |text: &str| text.bytes().map(|byte| format!("{byte:02x}")).collect::<String>();
-    let (database, table) = (hex(database), hex(table));
-    format!("{schema_column} = _utf8mb4 x'{database}' AND table_name = _utf8mb4 x'{table}'")
+/// Returns the database and the name of `table` or `database.table`.
+pub(super) fn split<'a>(database: &'a str, table: &'a str) -> (&'a str, &'a str) {
+    table.split_once('.').unwrap_or((database, table))
+}
+
+pub(super) fn quoted(database: &str, table: &str) -> String {
+    let (database, name) = split(database, table);
+    format!("{}.{}", identifier(database), identifier(name))
+}
+
+/// A hexadecimal literal means the same in every SQL mode.
+pub(super) fn literal(text: &str) -> String {
+    format!("_utf8mb4 x'{}'", text.bytes().map(|byte| format!("{byte:02x}")).collect::<String>())
+}
+
+/// Returns the condition for the rows about one table in the information schema.
+pub(super) fn condition((database, name): (&str, &str)) -> String {
+    format!("table_schema = {} AND table_name = {}", literal(database), literal(name))
 }
 
 impl Table {
@@ -43,8 +56,7 @@ impl Table {
         database: &str,
         table: &str,
     ) -> Result<Self, Error> {
-        let (database, name) = table.split_once('.').unwrap_or((database, table));
-        let condition = condition("table_schema", database, name);
+        let condition = condition(split(database, table));
         let columns = format!(
             "SELECT table_schema, table_name, column_name, column_type, character_set_name \
              FROM information_schema.columns WHERE {condition} ORDER BY ordinal_position"
@@ -63,7 +75,11 @@ impl Table {
         for (column, [.., declared, charset]) in description.columns.iter_mut().zip(columns) {
             logged.push(Logged::of(&declared, &charset));
             column.definition = format!("{declared} {charset}");
-            column.source_type = declared;
+            if let Some(Some(Logged::Enum(labels) | Logged::Set(labels))) = logged.last() {
+                column.labels.clone_from(labels);
+            }
+            (column.identity, column.version, column.source_type) =
+                (charset, format!("{:x}", xxh3_64(declared.as_bytes())), declared);
         }
         let key = format!(
             "SELECT column_name FROM information_schema.statistics \
@@ -72,83 +88,13 @@ impl Table {
         description.key = texts(connection, &key).await?.into_iter().map(|[name]| name).collect();
         Ok(Self { database, name, description, statement, kinds, logged })
     }
-
-    pub(super) fn quoted_name(&self) -> String {
-        format!("{}.{}", identifier(&self.database), identifier(&self.name))
-    }
-
-    pub(super) async fn check_replicable(&self, connection: &mut Conn) -> Result<(), Error> {
-        self.description.check_keyed()?;
-        let mut columns = self.description.columns.iter().zip(&self.logged);
-        if let Some((Column { name, definition, .. }, _)) = columns.find(|(_, it)| it.is_none()) {
-            let definition = definition.trim_end();
-            return Err(Error::cannot_follow(format!(
-                "column {name:?} is {definition}, which is not supported"
-            )));
-        }
-        let settings = "SHOW GLOBAL VARIABLES WHERE (Variable_name = 'log_bin' AND Value <> 'ON') \
-            OR (Variable_name = 'binlog_format' AND Value <> 'ROW') \
-            OR (Variable_name = 'binlog_row_image' AND Value <> 'FULL') \
-            OR (Variable_name = 'binlog_row_value_options' AND Value <> '') \
-            OR (Variable_name = 'log_bin_compress' AND Value <> 'OFF')";
-        if let Some([name, value]) = texts(connection, settings).await?.pop() {
-            return Err(Error::cannot_follow(format!(
-                "the server has {name} = {value}, but needs an uncompressed binlog with binlog_format = ROW and binlog_row_image = FULL"
-            )));
-        }
-        self.check_logged(connection).await?;
-        let (own, keys) = (
-            condition("table_schema", &self.database, &self.name),
-            condition("constraint_schema", &self.database, &self.name),
-        );
-        let obstacles = format!(
-            "SELECT 'it is not an ordinary InnoDB table' FROM information_schema.tables \
-             WHERE {own} AND NOT (engine = 'InnoDB' AND table_type = 'BASE TABLE') \
-             UNION ALL SELECT 'it has a cascading foreign key, whose changes the binlog omits' \
-             FROM information_schema.referential_constraints WHERE {keys} \
-             AND (update_rule IN ('CASCADE', 'SET NULL') OR delete_rule IN ('CASCADE', 'SET NULL'))"
-        );
-        let obstacle = texts(connection, &obstacles).await?.pop();
-        obstacle.map_or(Ok(()), |[reason]| Err(Error::cannot_follow(reason)))
-    }
-
-    /// Refuses a server whose binlog omits changes of the table, as far as the user may see that.
-    async fn check_logged(&self, connection: &mut Conn) -> Result<(), Error> {
-        for [_, _, only, ignored] in permitted(log_status(connection).await)? {
-            let lists = |databases: &str| databases.split(',').any(|it| it == self.database);
-            let is_logged = if only.is_empty() { !lists(&ignored) } else { lists(&only) };
-            if !is_logged {
-                return Err(Error::cannot_follow("binlog_do_db or binlog_ignore_db excludes it"));
-            }
-        }
-        let unlogged = "SHOW GLOBAL VARIABLES WHERE Value = 'OFF' \
-            AND Variable_name IN ('log_slave_updates', 'log_replica_updates')";
-        let Some([setting]) = texts(connection, unlogged).await?.pop() else { return Ok(()) };
-        let running = "SHOW GLOBAL STATUS WHERE Variable_name = 'Slave_running' AND Value = 'ON'";
-        let mut sources = permitted(texts::<1>(connection, "SHOW REPLICA STATUS").await)?;
-        sources.extend(texts(connection, running).await?);
-        match sources.is_empty() {
-            true => Ok(()),
-            false => {
-                Err(Error::cannot_follow(format!("the server is a replica with {setting} = OFF")))
-            }
-        }
-    }
-}
-
-/// Returns no rows for a statement that the server has refused.
-fn permitted<T>(rows: Result<Vec<T>, Error>) -> Result<Vec<T>, Error> {
-    match rows {
-        Err(Error::Server { .. }) => Ok(Vec::new()),
-        rows => rows,
-    }
 }
 
 /// Describes the result of a prepared query.
 pub(super) fn describe(statement: &Statement) -> Result<(Description, Vec<Kind>), Error> {
     let column = |column: &mysql_async::Column| {
-        let ((data_type, loss), name) = (type_of(column), column.name_str().into_owned());
-        let kind = match (column.column_type(), &data_type) {
+        let (stored, name) = (type_of(column), column.name_str().into_owned());
+        let kind = match (column.column_type(), &stored.0) {
             (ColumnType::MYSQL_TYPE_BIT, _) => Kind::Bits,
             (_, DataType::Binary) => Kind::Bytes,
             (_, DataType::Date32) => Kind::Date,
@@ -156,7 +102,7 @@ pub(super) fn describe(statement: &Statement) -> Result<(Description, Vec<Kind>)
         };
         let source_type =
             format!("{:?}", column.column_type()).replace("MYSQL_TYPE_", "").to_lowercase();
-        (Column { name, definition: source_type.clone(), source_type, data_type, loss }, kind)
+        (Column::new(name, source_type, stored), kind)
     };
     let (columns, kinds): (Vec<_>, Vec<_>) = statement.columns().iter().map(column).unzip();
     match columns.is_empty() {

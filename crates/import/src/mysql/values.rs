@@ -3,8 +3,16 @@
 use std::fmt::Write as _;
 
 use mysql_async::Value;
+use mysql_async::consts::ColumnType;
 
 use crate::Error;
+
+const INTEGER_BITS: [(ColumnType, u32); 4] = [
+    (ColumnType::MYSQL_TYPE_TINY, 8),
+    (ColumnType::MYSQL_TYPE_SHORT, 16),
+    (ColumnType::MYSQL_TYPE_INT24, 24),
+    (ColumnType::MYSQL_TYPE_LONG, 32),
+];
 
 /// What a value of a query means, where the value does not tell.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -19,10 +27,8 @@ pub(super) enum Kind {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Logged {
     Same,
-    /// An integer of this many bits, which may be read as signed.
-    Unsigned(u32),
-    /// A `mediumint`, whose sign the library does not extend.
-    Signed24,
+    /// An integer that may be read as signed.
+    Unsigned,
     /// Its trailing zeros are dropped.
     Binary(usize),
     Latin1,
@@ -43,19 +49,12 @@ impl Logged {
     /// Returns how a column is logged, from its declaration; `None` if it cannot be read.
     pub(super) fn of(declared: &str, charset: &str) -> Option<Self> {
         let (name, rest) = declared.split_once(['(', ' ']).unwrap_or((declared, ""));
-        let unsigned =
-            |bits| if rest.contains("unsigned") { Self::Unsigned(bits) } else { Self::Same };
         Some(match name {
             "enum" => Self::Enum(labels(rest)?),
             "set" => Self::Set(labels(rest)?),
             // MariaDB marks compressed columns and old temporal formats with a comment.
             _ if rest.contains("/*") => return None,
-            "tinyint" => unsigned(8),
-            "smallint" => unsigned(16),
-            "mediumint" if rest.contains("unsigned") => Self::Unsigned(24),
-            "mediumint" => Self::Signed24,
-            "int" => unsigned(32),
-            "bigint" => unsigned(64),
+            _ if name.ends_with("int") && rest.contains("unsigned") => Self::Unsigned,
             "binary" => Self::Binary(rest.trim_end_matches(')').parse().ok()?),
             "timestamp" => Self::Timestamp,
             "year" => Self::Year,
@@ -71,13 +70,16 @@ impl Logged {
     }
 
     /// Returns the value that a query has for this one; `None` if that is not known.
-    pub(super) fn as_queried(&self, value: Value) -> Option<Value> {
+    /// An integer has the width of its event, because its column may have been widened since.
+    pub(super) fn as_queried(&self, value: Value, logged_as: ColumnType) -> Option<Value> {
+        let bits = INTEGER_BITS.iter().find(|(known, _)| *known == logged_as).map_or(64, |it| it.1);
         let text = |text: String| Value::Bytes(text.into_bytes());
         Some(match (self, value) {
-            (Self::Unsigned(bits), Value::Int(number)) => {
+            (Self::Unsigned, Value::Int(number)) => {
                 Value::UInt(number.cast_unsigned() & (u64::MAX >> (64 - bits)))
             }
-            (Self::Signed24, Value::Int(number)) => Value::Int(number << 40 >> 40),
+            // The library does not extend the sign of a `mediumint`.
+            (_, Value::Int(number)) if bits == 24 => Value::Int(number << 40 >> 40),
             (Self::Binary(length), Value::Bytes(mut bytes)) => {
                 bytes.resize(*length, 0);
                 Value::Bytes(bytes)

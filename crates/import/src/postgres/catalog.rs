@@ -3,7 +3,7 @@
 use alluvium_types::{DataType, Field, FieldId, TimeUnit};
 
 use super::connection::Connection;
-use super::{identifier, literal, standby};
+use super::{identifier, literal};
 use crate::description::decimal;
 use crate::{Column, Description, Error};
 
@@ -14,30 +14,18 @@ pub(super) struct Relation {
     pub(super) name: String,
 }
 
-/// A table that can be followed.
-pub(super) struct Followed {
-    pub(super) oid: u32,
-    pub(super) description: Description,
-    /// The declared type OID and modifier of each column, as `pgoutput` announces them.
-    pub(super) types: Vec<(u32, i32)>,
-}
-
-/// Returns the fields of a row of a catalog query, with an empty text for NULL.
-fn fields<const N: usize>(row: Vec<Option<String>>) -> [String; N] {
-    let mut values = row.into_iter();
-    std::array::from_fn(|_| values.next().flatten().unwrap_or_default())
+/// Returns the expression that finds a table by its name in SQL, or else by its exact name.
+pub(super) fn regclass(table: &str) -> String {
+    let is_sql = |it: char| it.is_alphanumeric() || "_$.".contains(it);
+    let parts = table.split('.').map(identifier).collect::<Vec<_>>().join(".");
+    let plain = if table.chars().all(is_sql) || table.contains('"') { table } else { &parts };
+    format!("coalesce(to_regclass({}), to_regclass({}))", literal(plain), literal(&parts))
 }
 
 impl Relation {
-    /// Finds a table by its name in SQL, or else by its exact name.
     pub(super) async fn find(connection: &mut Connection, table: &str) -> Result<Self, Error> {
-        let is_sql = |it: char| it.is_alphanumeric() || "_$.".contains(it);
-        let parts = table.split('.').map(identifier).collect::<Vec<_>>().join(".");
-        let plain = if table.chars().all(is_sql) || table.contains('"') { table } else { &parts };
-        let (plain, exact) = (literal(plain), literal(&parts));
-        let find =
-            format!("SELECT r::oid, r FROM coalesce(to_regclass({plain}), to_regclass({exact})) r");
-        let [oid, name] = fields(connection.query(&find).await?.rows.pop().unwrap_or_default());
+        let find = format!("SELECT r::oid, r FROM {} r", regclass(table));
+        let [oid, name] = connection.texts(&find).await?.pop().unwrap_or_default();
         let oid = oid.parse().ok().ok_or_else(|| Error::NoTable { table: table.to_owned() })?;
         Ok(Self { oid, name })
     }
@@ -51,79 +39,6 @@ impl Relation {
         );
         connection.values(&key).await
     }
-
-    pub(super) async fn followed(&self, connection: &mut Connection) -> Result<Followed, Error> {
-        self.check_replicable(connection).await?;
-        // `ALTER COLUMN .. USING` and renaming an enum's label change values, and replicate no row.
-        let attributes = format!(
-            "SELECT attname, attnum, atttypid, atttypmod, attgenerated, concat(a.xmin, ' ', \
-               (SELECT sum(hashtext(concat(e.oid, enumlabel))) FROM pg_enum e, pg_type t \
-                WHERE t.oid = atttypid AND enumtypid IN (t.oid, typelem, typbasetype))) \
-             FROM pg_attribute a \
-             WHERE attrelid = {} AND 0 < attnum AND NOT attisdropped ORDER BY attnum",
-            self.oid
-        );
-        let (mut names, mut numbers, mut types, mut losses) = (vec![], vec![], vec![], vec![]);
-        for row in connection.query(&attributes).await?.rows {
-            let [name, number, oid, modifier, generated, revision] = fields(row);
-            if !generated.is_empty() {
-                losses.push(format!(
-                    "column {name:?} is left out: it is generated, and so not replicated"
-                ));
-                continue;
-            }
-            names.push(identifier(&name));
-            numbers.push((number, revision));
-            types.push((oid.parse().unwrap_or(0), modifier.parse().unwrap_or(-1)));
-        }
-        let query = format!("SELECT {} FROM {}", names.join(", "), self.name);
-        let mut columns = describe(connection, &query).await?.columns;
-        for (column, (number, revision)) in columns.iter_mut().zip(numbers) {
-            column.definition = format!("{number} {}\n{revision}", column.source_type);
-        }
-        let description = Description { columns, key: self.key(connection).await?, losses };
-        description.check_keyed()?;
-        standby::check_unlisted(connection).await?;
-        Ok(Followed { oid: self.oid, description, types })
-    }
-
-    /// Refuses a table whose changes cannot be streamed, or whose `UPDATE` and `DELETE` would fail
-    /// once it is published. PostgreSQL goes by the replica identity of the partition with the row.
-    async fn check_replicable(&self, connection: &mut Connection) -> Result<(), Error> {
-        let server = "SELECT CASE \
-             WHEN current_setting('server_version_num')::int < 130000 THEN 'it needs PostgreSQL 13 or later' \
-             WHEN current_setting('wal_level') <> 'logical' THEN 'the server needs wal_level = logical' END";
-        if let Some(obstacle) = connection.value(server).await? {
-            return Err(Error::cannot_follow(obstacle));
-        }
-        // Not `pg_partition_tree`, which would wait for a lock on each partition.
-        let table = format!(
-            "WITH RECURSIVE tree(member) AS (SELECT {oid}::oid UNION \
-               SELECT inhrelid FROM pg_inherits, tree WHERE inhparent = member) \
-             SELECT CASE WHEN c.oid = {oid} THEN '' ELSE format('partition %s: ', c.oid::regclass) END \
-             || CASE \
-             WHEN relkind NOT IN ('r', 'p') OR relpersistence <> 'p' THEN 'it is not an ordinary table' \
-             WHEN relkind = 'r' AND EXISTS (SELECT FROM pg_inherits WHERE inhparent = c.oid) \
-               THEN 'other tables inherit from it' \
-             WHEN indexrelid IS NULL OR NOT indisvalid THEN 'it has no primary key' \
-             WHEN NOT indimmediate THEN 'its primary key is deferrable' \
-             WHEN relreplident <> 'd' AND relreplident <> 'f' AND NOT (relreplident = 'i' AND indisreplident) \
-               THEN 'its replica identity is not DEFAULT or FULL' \
-             WHEN generated && (indkey::int2[])[0:indnkeyatts - 1] \
-               THEN 'its primary key has a generated column' \
-             WHEN relkind = 'r' AND relreplident = 'f' AND generated IS NOT NULL \
-               AND 180000 <= current_setting('server_version_num')::int \
-               THEN 'with a generated column and REPLICA IDENTITY FULL, publishing it would make its \
-                 updates and deletes fail; set REPLICA IDENTITY DEFAULT' END \
-             FROM tree JOIN pg_class c ON c.oid = member \
-             LEFT JOIN pg_index ON indrelid = c.oid AND indisprimary, \
-             LATERAL (SELECT array_agg(attnum) AS generated FROM pg_attribute \
-               WHERE attrelid = c.oid AND attgenerated <> '' AND NOT attisdropped) g \
-             WHERE c.oid = {oid} OR relkind <> 'p' ORDER BY c.oid = {oid}, c.oid DESC",
-            oid = self.oid
-        );
-        connection.value(&table).await?.map_or(Ok(()), |it| Err(Error::cannot_follow(it)))
-    }
 }
 
 /// Describes the result of a query without running it.
@@ -136,6 +51,17 @@ pub(super) async fn describe(
     if found.is_empty() {
         return Err(Error::Columns { reason: "the source has no columns".to_owned() });
     }
+    Ok(Description { columns: typed(connection, found).await?, ..Description::default() })
+}
+
+/// Returns the columns with these names, type OIDs and type modifiers. No type is a domain.
+pub(super) async fn typed(
+    connection: &mut Connection,
+    found: Vec<(String, u32, i32)>,
+) -> Result<Vec<Column>, Error> {
+    if found.is_empty() {
+        return Ok(Vec::new());
+    }
     let list = found
         .iter()
         .enumerate()
@@ -147,21 +73,20 @@ pub(super) async fn describe(
          LEFT JOIN pg_type e ON e.typarray = t.oid AND e.typdelim = ',' ORDER BY place",
         list.collect::<Vec<_>>().join(", ")
     );
-    let types = connection.query(&types).await?.rows;
+    let types = connection.texts(&types).await?;
     if types.len() != found.len() {
         return Err(Error::connection("the types of the source changed while they were read"));
     }
     let column = |((name, _, modifier), row)| {
-        let [source_type, own, element] = fields(row);
-        let (data_type, loss) = match &*element {
+        let [source_type, own, element]: [String; 3] = row;
+        let stored = match &*element {
             "" => type_of(&own, modifier),
             "vector" => list_of(type_of("text", modifier)),
             _ => list_of(type_of(&element, modifier)),
         };
-        Column { name, definition: source_type.clone(), source_type, data_type, loss }
+        Column::new(name, source_type, stored)
     };
-    let columns = found.into_iter().zip(types).map(column).collect();
-    Ok(Description { columns, ..Description::default() })
+    Ok(found.into_iter().zip(types).map(column).collect())
 }
 
 fn list_of((data_type, loss): (DataType, Option<&str>)) -> (DataType, Option<&str>) {

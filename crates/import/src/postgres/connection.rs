@@ -2,17 +2,19 @@
 //!
 //! `postgres-protocol` encodes the messages. Its client, `tokio-postgres`, has no replication mode.
 
-use bytes::{Buf as _, BytesMut};
+use bytes::{Buf as _, Bytes, BytesMut};
 use fallible_iterator::FallibleIterator as _;
 use postgres_protocol::authentication::md5_hash;
-use postgres_protocol::authentication::sasl::{ChannelBinding, SCRAM_SHA_256, ScramSha256};
+use postgres_protocol::authentication::sasl::{
+    ChannelBinding, SCRAM_SHA_256, SCRAM_SHA_256_PLUS, ScramSha256,
+};
 use postgres_protocol::message::backend::{ErrorResponseBody, Message};
 use postgres_protocol::message::frontend;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 use super::tls;
-use crate::address::Tls;
+use crate::address::{Binding, Tls};
 use crate::limits::{KEEPALIVE, MESSAGE_BYTES_MAX};
 use crate::{Address, Error, Source, password};
 
@@ -22,7 +24,11 @@ const COPY_BOTH: u8 = b'W';
 /// These make the text of a value exact, and independent of the server's settings.
 const SETTINGS: &str = "SET DateStyle = ISO; SET IntervalStyle = iso_8601; SET TimeZone = UTC; \
     SET extra_float_digits = 3; SET bytea_output = hex; SET standard_conforming_strings = on; \
-    SET statement_timeout = 0; SET idle_in_transaction_session_timeout = 0";
+    SET synchronous_commit = local; SET statement_timeout = 0; \
+    SELECT set_config(name, '0', false) FROM pg_settings WHERE name IN ('jit', 'lock_timeout', \
+    'idle_in_transaction_session_timeout', 'idle_session_timeout', 'transaction_timeout')";
+/// What is kept of a message that is too large.
+const HEAD_BYTES: usize = 64;
 
 trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Socket for T {}
@@ -37,6 +43,10 @@ pub(super) enum Mode {
 pub(super) struct Connection {
     socket: Box<dyn Socket>,
     input: BytesMut,
+    /// The start of the last message that was too large, after its header.
+    pub(super) oversized: Option<Bytes>,
+    /// The bytes of that message that are still to be discarded.
+    skipped: usize,
 }
 
 /// The result of a query.
@@ -51,7 +61,9 @@ impl Connection {
     pub(super) async fn open(source: &Source, mode: Mode) -> Result<Self, Error> {
         let (address, password) = (&source.address, password::read(&source.password)?);
         let connect = async {
-            let mut connection = Self { socket: socket(address).await?, input: BytesMut::new() };
+            let (socket, end_point) = socket(address).await?;
+            let mut connection =
+                Self { socket, input: BytesMut::new(), oversized: None, skipped: 0 };
             let mut parameters = vec![
                 ("user", address.user.as_str()),
                 ("database", &address.database),
@@ -60,14 +72,24 @@ impl Connection {
             ];
             parameters.extend((mode == Mode::Replication).then_some(("replication", "database")));
             connection.send(|out| frontend::startup_message(parameters, out)).await?;
-            connection.authenticate(&address.user, password.as_deref()).await?;
+            connection.authenticate(address, password.as_deref(), end_point).await?;
             connection.query(SETTINGS).await?;
             Ok(connection)
         };
         source.connected(connect).await
     }
 
-    async fn authenticate(&mut self, user: &str, password: Option<&str>) -> Result<(), Error> {
+    async fn authenticate(
+        &mut self,
+        address: &Address,
+        password: Option<&str>,
+        end_point: Option<Vec<u8>>,
+    ) -> Result<(), Error> {
+        let (user, mut end_point) =
+            (&address.user, end_point.filter(|_| address.binding != Binding::Disable));
+        let mut needs_binding = address.binding == Binding::Require;
+        let unbound =
+            || Error::connection("channel binding is required, but the server does not offer it");
         let missing = || Error::Server {
             message: format!("user {user:?} needs a password"),
             is_transient: false,
@@ -77,6 +99,21 @@ impl Connection {
         let mut scram = None;
         loop {
             match (self.receive().await?, &mut scram) {
+                (Message::AuthenticationSasl(body), None) => {
+                    let is_offered = body.mechanisms().any(|it| Ok(it == SCRAM_SHA_256_PLUS))?;
+                    let (mechanism, binding) = match end_point.take() {
+                        Some(hash) if is_offered => {
+                            (SCRAM_SHA_256_PLUS, ChannelBinding::tls_server_end_point(hash))
+                        }
+                        _ if needs_binding => return Err(unbound()),
+                        Some(_) => (SCRAM_SHA_256, ChannelBinding::unrequested()),
+                        None => (SCRAM_SHA_256, ChannelBinding::unsupported()),
+                    };
+                    let first = scram.insert(ScramSha256::new(password()?, binding)).message();
+                    self.send(|out| frontend::sasl_initial_response(mechanism, first, out)).await?;
+                }
+                // Before any password is sent.
+                (_, None) if needs_binding => return Err(unbound()),
                 (Message::ReadyForQuery(_), None) => return Ok(()),
                 (Message::AuthenticationOk | Message::BackendKeyData(_), None) => {}
                 (Message::AuthenticationCleartextPassword, None) => {
@@ -87,20 +124,13 @@ impl Connection {
                     let hash = md5_hash(user.as_bytes(), password()?, body.salt());
                     self.send(|out| frontend::password_message(hash.as_bytes(), out)).await?;
                 }
-                (Message::AuthenticationSasl(_), None) => {
-                    let scram =
-                        scram.insert(ScramSha256::new(password()?, ChannelBinding::unsupported()));
-                    let first = scram.message();
-                    self.send(|out| frontend::sasl_initial_response(SCRAM_SHA_256, first, out))
-                        .await?;
-                }
                 (Message::AuthenticationSaslContinue(body), Some(scram)) => {
                     scram.update(body.data())?;
                     self.send(|out| frontend::sasl_response(scram.message(), out)).await?;
                 }
                 (Message::AuthenticationSaslFinal(body), Some(begun)) => {
                     begun.finish(body.data())?;
-                    scram = None;
+                    (scram, needs_binding) = (None, false);
                 }
                 _ => return Err(Error::connection("the authentication method is not supported")),
             }
@@ -131,9 +161,14 @@ impl Connection {
     }
 
     fn received(&mut self) -> Result<Option<Message>, Error> {
+        let skipped = self.skipped.min(self.input.len());
+        self.input.advance(skipped);
+        self.skipped -= skipped;
         while let Some(&[tag, a, b, c, d]) = self.input.first_chunk() {
             let length = 1 + u32::from_be_bytes([a, b, c, d]) as usize;
             if MESSAGE_BYTES_MAX < length {
+                let Some(head) = self.input.get(5..HEAD_BYTES) else { return Ok(None) };
+                (self.oversized, self.skipped) = (Some(Bytes::copy_from_slice(head)), length);
                 let reason = format!("a row has {length} bytes (limit {MESSAGE_BYTES_MAX})");
                 return Err(Error::Columns { reason });
             }
@@ -175,6 +210,18 @@ impl Connection {
         }
     }
 
+    /// Returns the rows of a query, with an empty text for NULL.
+    pub(super) async fn texts<const N: usize>(
+        &mut self,
+        text: &str,
+    ) -> Result<Vec<[String; N]>, Error> {
+        let fields = |row: Vec<Option<String>>| {
+            let mut values = row.into_iter();
+            std::array::from_fn(|_| values.next().flatten().unwrap_or_default())
+        };
+        Ok(self.query(text).await?.rows.into_iter().map(fields).collect())
+    }
+
     /// Returns the first column of a query, without NULLs.
     pub(super) async fn values(&mut self, text: &str) -> Result<Vec<String>, Error> {
         let rows = self.query(text).await?.rows.into_iter();
@@ -195,21 +242,26 @@ impl Drop for Connection {
     }
 }
 
+/// Also returns what binds an authentication to this connection.
 #[expect(clippy::disallowed_methods, reason = "the simulator has no source databases")]
-async fn socket(address: &Address) -> Result<Box<dyn Socket>, Error> {
+async fn socket(address: &Address) -> Result<(Box<dyn Socket>, Option<Vec<u8>>), Error> {
     let mut socket = TcpStream::connect((address.host.as_str(), address.port)).await?;
     socket.set_nodelay(true)?;
     let keepalive = socket2::TcpKeepalive::new().with_time(KEEPALIVE);
     socket2::SockRef::from(&socket).set_tcp_keepalive(&keepalive)?;
     if address.tls == Tls::Disable {
-        return Ok(Box::new(socket));
+        return Ok((Box::new(socket), None));
     }
     let mut request = BytesMut::new();
     frontend::ssl_request(&mut request);
     socket.write_all(&request).await?;
     match socket.read_u8().await? {
-        b'S' => Ok(Box::new(tls::start(address, socket).await?)),
-        b'N' if address.tls == Tls::Prefer => Ok(Box::new(socket)),
+        b'S' => {
+            let stream = tls::start(address, socket).await?;
+            let end_point = tls::end_point(&stream);
+            Ok((Box::new(stream), end_point))
+        }
+        b'N' if address.tls == Tls::Prefer => Ok((Box::new(socket), None)),
         b'N' => Err(Error::connection("the server does not offer TLS")),
         _ => Err(Error::connection("it is not a PostgreSQL server")),
     }
@@ -221,8 +273,9 @@ fn server_error(body: &ErrorResponseBody) -> Error {
         found.map(|field| String::from_utf8_lossy(field.value_bytes()).into_owned())
     };
     let code = field(b'C').unwrap_or_default();
-    // Connection failures, rollbacks, lack of resources, an object in use, and shutdowns.
-    let is_transient = ["08", "40", "53", "55006", "57"].iter().any(|it| code.starts_with(it));
+    // Connection failures, rollbacks, lack of resources, an object in use or locked, and shutdowns.
+    let is_transient =
+        ["08", "40", "53", "55006", "55P03", "57"].iter().any(|it| code.starts_with(it));
     let message = [field(b'M'), field(b'H')].into_iter().flatten().collect::<Vec<_>>().join("; ");
     Error::Server { message, is_transient, is_of_password: code == "28P01" }
 }

@@ -3,10 +3,12 @@
 use postgres_protocol::message::backend::Message;
 use postgres_protocol::message::frontend;
 
+use super::catalog::regclass;
 use super::connection::Connection;
-use crate::Error;
+use super::{Encoding, identifier, survey};
 use crate::layout::RowBuilder;
 use crate::source::{Pending, RowReader, Sink, send};
+use crate::{Error, Followed};
 
 pub(super) struct CopyReader {
     pub(super) connection: Connection,
@@ -14,6 +16,34 @@ pub(super) struct CopyReader {
 }
 
 impl RowReader for CopyReader {
+    fn select<'a>(&'a mut self, table: &'a str, owner: &'a str) -> Pending<'a, Followed> {
+        Box::pin(async move {
+            let connection = &mut self.connection;
+            connection.query("ROLLBACK TO unlocked").await?;
+            let found = survey::read(connection, &[table.to_owned()], owner).await?.pop();
+            let found = found.ok_or_else(|| Error::NoTable { table: table.to_owned() })??;
+            let Encoding { oid, name, partitions, .. } = &found.encoding;
+            let columns = found.description.columns.iter().map(|it| identifier(&it.name));
+            self.query = format!("SELECT {} FROM {name}", columns.collect::<Vec<_>>().join(", "));
+            connection.query(&format!("LOCK {name} IN ACCESS SHARE MODE")).await?;
+            // DDL ignores snapshots: a table that was rewritten before this lock would look empty.
+            let ids =
+                partitions.iter().chain([oid]).map(u32::to_string).collect::<Vec<_>>().join(", ");
+            let changed = format!(
+                "SELECT 1 FROM pg_class WHERE oid IN ({ids}) \
+                 AND relfilenode <> coalesce(pg_relation_filenode(oid), 0) \
+                 UNION SELECT 1 FROM pg_partition_tree({oid}) HAVING greatest(count(*), 1) <> {} \
+                 UNION SELECT 1 WHERE {} IS DISTINCT FROM {oid}",
+                partitions.len() + 1,
+                regclass(name)
+            );
+            match connection.value(&changed).await? {
+                Some(_) => Err(Error::busy(format!("table {name} was altered while it was read"))),
+                None => Ok(found.into()),
+            }
+        })
+    }
+
     fn read<'a>(&'a mut self, builder: &'a mut RowBuilder, sink: &'a Sink) -> Pending<'a, ()> {
         Box::pin(async move {
             let copy = format!("COPY ({}) TO STDOUT", self.query);

@@ -321,7 +321,7 @@ pub struct ImportRequest {
     /// A postgresql:// or mysql:// URL without a password.
     #[prost(string, tag = "3")]
     pub url: ::prost::alloc::string::String,
-    /// The table to read. Exactly one of table and query is required.
+    /// The table to read. Exactly one of table, query, schema and all_tables is required.
     #[prost(string, optional, tag = "4")]
     pub table: ::core::option::Option<::prost::alloc::string::String>,
     #[prost(string, optional, tag = "5")]
@@ -346,6 +346,14 @@ pub struct ImportRequest {
     /// Only check the request and report the columns.
     #[prost(bool, tag = "12")]
     pub dry_run: bool,
+    /// Follow all tables of this schema, or of the whole database. The name is then that of a schema.
+    #[prost(string, optional, tag = "13")]
+    pub schema: ::core::option::Option<::prost::alloc::string::String>,
+    #[prost(bool, tag = "14")]
+    pub all_tables: bool,
+    /// Patterns for the names of the tables that these two leave out.
+    #[prost(string, repeated, tag = "15")]
+    pub exclude: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ImportResponse {
@@ -363,6 +371,9 @@ pub struct ImportResponse {
     /// What the table does not keep of the source.
     #[prost(string, repeated, tag = "5")]
     pub losses: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// The tables that the connector of a schema is about to add.
+    #[prost(string, repeated, tag = "6")]
+    pub tables: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ImportedColumn {
@@ -375,6 +386,20 @@ pub struct ImportedColumn {
     pub r#type: ::prost::alloc::string::String,
     #[prost(bool, tag = "4")]
     pub key: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct VerifyConnectorRequest {
+    #[prost(message, optional, tag = "1")]
+    pub caller: ::core::option::Option<Caller>,
+    /// A table or a schema. NAME.\* is always a schema.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// Copy the key ranges that differ.
+    #[prost(bool, tag = "3")]
+    pub repair: bool,
+    /// Verify at this interval from now on, instead of once. Zero ends that.
+    #[prost(uint64, optional, tag = "4")]
+    pub every_ms: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DropConnectorResponse {
@@ -3130,7 +3155,7 @@ pub mod lake_client {
             req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Lake", "Import"));
             self.inner.unary(req, path, codec).await
         }
-        /// Resumes the paused connector of a table, which copies its source again.
+        /// Resumes the paused connector of a table or schema, which copies its source again.
         pub async fn resume_connector(
             &mut self,
             request: impl tonic::IntoRequest<super::DatasetRequest>,
@@ -3152,7 +3177,7 @@ pub mod lake_client {
                 .insert(GrpcMethod::new("alluvium.v1.Lake", "ResumeConnector"));
             self.inner.unary(req, path, codec).await
         }
-        /// Drops the connector of a table, and its replication slot. The table keeps its rows.
+        /// Drops the connector of a table or schema, and the replication slot of the last one. Rows stay.
         pub async fn drop_connector(
             &mut self,
             request: impl tonic::IntoRequest<super::DatasetRequest>,
@@ -3175,6 +3200,29 @@ pub mod lake_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("alluvium.v1.Lake", "DropConnector"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Requests or schedules the comparison of followed tables with their sources. It does not wait:
+        /// system.connectors shows the results.
+        pub async fn verify_connector(
+            &mut self,
+            request: impl tonic::IntoRequest<super::VerifyConnectorRequest>,
+        ) -> std::result::Result<tonic::Response<super::WriteResponse>, tonic::Status> {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/alluvium.v1.Lake/VerifyConnector",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("alluvium.v1.Lake", "VerifyConnector"));
             self.inner.unary(req, path, codec).await
         }
         /// Backs up the cluster from this node, copying only what the location lacks. It is safe to retry,
@@ -3671,12 +3719,12 @@ pub mod lake_server {
             &self,
             request: tonic::Request<super::ImportRequest>,
         ) -> std::result::Result<tonic::Response<super::ImportResponse>, tonic::Status>;
-        /// Resumes the paused connector of a table, which copies its source again.
+        /// Resumes the paused connector of a table or schema, which copies its source again.
         async fn resume_connector(
             &self,
             request: tonic::Request<super::DatasetRequest>,
         ) -> std::result::Result<tonic::Response<super::WriteResponse>, tonic::Status>;
-        /// Drops the connector of a table, and its replication slot. The table keeps its rows.
+        /// Drops the connector of a table or schema, and the replication slot of the last one. Rows stay.
         async fn drop_connector(
             &self,
             request: tonic::Request<super::DatasetRequest>,
@@ -3684,6 +3732,12 @@ pub mod lake_server {
             tonic::Response<super::DropConnectorResponse>,
             tonic::Status,
         >;
+        /// Requests or schedules the comparison of followed tables with their sources. It does not wait:
+        /// system.connectors shows the results.
+        async fn verify_connector(
+            &self,
+            request: tonic::Request<super::VerifyConnectorRequest>,
+        ) -> std::result::Result<tonic::Response<super::WriteResponse>, tonic::Status>;
         /// Backs up the cluster from this node, copying only what the location lacks. It is safe to retry,
         /// and a retry continues the work.
         async fn create_backup(
@@ -5982,6 +6036,50 @@ pub mod lake_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = DropConnectorSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/alluvium.v1.Lake/VerifyConnector" => {
+                    struct VerifyConnectorSvc<T: Lake>(pub Arc<T>);
+                    impl<
+                        T: Lake,
+                    > tonic::server::UnaryService<super::VerifyConnectorRequest>
+                    for VerifyConnectorSvc<T> {
+                        type Response = super::WriteResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::VerifyConnectorRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Lake>::verify_connector(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = VerifyConnectorSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

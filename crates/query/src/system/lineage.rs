@@ -1,4 +1,4 @@
-//! `system.lineage`, `system.personal_data` and `system.connectors`.
+//! `system.lineage` and `system.personal_data`.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use datafusion::arrow::array::{
 use datafusion::arrow::datatypes::{DataType, SchemaRef, TimeUnit};
 
 use alluvium_state_machine::catalog;
-use alluvium_state_machine::record::{ConnectorRecord, DatasetRecord};
+use alluvium_state_machine::record::DatasetRecord;
 use alluvium_types::LogIndex;
 
 use super::tables::{batch, each, schema};
@@ -24,11 +24,11 @@ fn flattened<T>(read: Vec<(DatasetRecord, impl IntoIterator<Item = T>)>) -> (Arr
     (Arc::new(StringArray::from(names)), items)
 }
 
-fn texts<T>(rows: &[T], of: impl Fn(&T) -> Option<&str>) -> ArrayRef {
+pub(super) fn texts<T>(rows: &[T], of: impl Fn(&T) -> Option<&str>) -> ArrayRef {
     Arc::new(rows.iter().map(of).collect::<StringArray>())
 }
 
-fn numbers<T>(rows: &[T], of: impl Fn(&T) -> u64) -> ArrayRef {
+pub(super) fn numbers<T>(rows: &[T], of: impl Fn(&T) -> u64) -> ArrayRef {
     Arc::new(rows.iter().map(of).collect::<UInt64Array>())
 }
 
@@ -89,36 +89,4 @@ pub(super) fn personal(scope: &QueryScope, at: LogIndex) -> Result<RecordBatch, 
         texts(&rows, |row| Some(&row.2)),
     ];
     batch(personal_schema(), columns)
-}
-
-pub(super) fn connectors_schema() -> SchemaRef {
-    schema(&[
-        ("dataset", DataType::Utf8, false),
-        ("state", DataType::Utf8, false),
-        ("url", DataType::Utf8, false),
-        ("source_table", DataType::Utf8, false),
-        ("position", DataType::Utf8, true),
-        ("index", DataType::UInt64, false),
-        ("pause_reason", DataType::Utf8, true),
-    ])
-}
-
-pub(super) fn connectors(scope: &QueryScope, at: LogIndex) -> Result<RecordBatch, Error> {
-    let (tables, rows) =
-        flattened(each(scope, at, |view, table| Ok(catalog::connector(view, table.dataset)?))?);
-    let state = |row: &ConnectorRecord| match (&row.pause, &row.position) {
-        (Some(_), _) => "paused",
-        (None, None) => "copying",
-        (None, Some(_)) => "following",
-    };
-    let columns = vec![
-        tables,
-        texts(&rows, |row| Some(state(row))),
-        texts(&rows, |row| Some(&row.connector.url)),
-        texts(&rows, |row| Some(&row.connector.table)),
-        texts(&rows, |row| row.position.as_deref()),
-        numbers(&rows, |row| row.changed_at.0),
-        texts(&rows, |row| row.pause.as_deref()),
-    ];
-    batch(connectors_schema(), columns)
 }

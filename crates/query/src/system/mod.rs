@@ -26,6 +26,7 @@ use crate::scope::QueryScope;
 mod bucket_requests;
 mod buckets;
 mod clones;
+mod connectors;
 mod erasures;
 mod indexes;
 mod lineage;
@@ -72,7 +73,7 @@ const TABLES: [Definition; 24] = [
     ("index_trials", indexes::trials_schema, Rows::Now(indexes::trials)),
     ("lineage", lineage::lineage_schema, Rows::At(lineage::lineage)),
     ("personal_data", lineage::personal_schema, Rows::At(lineage::personal)),
-    ("connectors", lineage::connectors_schema, Rows::At(lineage::connectors)),
+    ("connectors", connectors::connectors_schema, Rows::At(connectors::connectors)),
     ("tags", tags::schema, Rows::Now(tags::rows)),
     ("clones", clones::clones_schema, Rows::Now(clones::clones)),
     ("branches", clones::branches_schema, Rows::Now(clones::branches)),

@@ -37,7 +37,7 @@ test("backups are listed with their schedule, and created", async ({ cluster, ui
   await ui.inspect("backups");
 });
 
-test("a connector is shown, resumed and dropped", async ({ cluster, ui }) => {
+test("a connector is shown, repaired, resumed and dropped", async ({ cluster, ui }) => {
   const source = new Postgres();
   try {
     await source.start();
@@ -49,6 +49,12 @@ test("a connector is shown, resumed and dropped", async ({ cluster, ui }) => {
     await ui.open(1, "connectors");
     const row = ui.row("Connectors", "orders");
     await expect(row).toContainText("following");
+
+    await cluster.run(1, "sql", "INSERT INTO orders VALUES (7, NULL)");
+    await ui.ask(row, "Verify");
+    await expect(row).toContainText("diverged");
+    await ui.ask(row, "Repair");
+    await expect(row).toContainText(/following\s*repaired/);
 
     source.run("INSERT INTO orders VALUES (1, 'infinity')");
     await expect(row).toContainText(/paused.*due/);

@@ -1,9 +1,11 @@
 //! Calls that load files and import databases with their lineage, and those on connectors.
 
-use alluvium_engine::import::{Address, Import, Imported, Selection};
+use std::time::Duration;
+
+use alluvium_engine::import::{Address, Import, Imported, SchemaImport, Selection};
 use alluvium_engine::{Caller, Error, LoadMode, Loaded, Loader, RegisterOptions};
 use alluvium_proto::v1;
-use alluvium_types::{PasswordRef, codec};
+use alluvium_types::{PasswordRef, SchemaConnector, codec};
 use arrow::array::RecordBatch;
 use futures::future::Either;
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
@@ -142,13 +144,7 @@ impl Calls {
     pub async fn import(&self, request: v1::ImportRequest) -> Result<v1::ImportResponse, Status> {
         let address: Address =
             request.url.parse().map_err(|error| self.failed(&Error::from(error)))?;
-        let selection = match (request.table, request.query) {
-            (Some(table), None) => Selection::Table(table),
-            (None, Some(query)) => Selection::Query(query),
-            _ => return Err(invalid("an import needs either a table or a query")),
-        };
-        let mut import = Import::new(request.name, address, selection);
-        import.password = match (request.password_env, request.password_file) {
+        let password = match (request.password_env.clone(), request.password_file.clone()) {
             (None, None) => PasswordRef::None,
             (Some(variable), None) => PasswordRef::Variable(variable),
             (None, Some(path)) => PasswordRef::File(path),
@@ -156,6 +152,16 @@ impl Calls {
                 return Err(invalid("a password is in a variable or in a file, not in both"));
             }
         };
+        if request.schema.is_some() || request.all_tables || !request.exclude.is_empty() {
+            return self.follow_schema(request, password).await;
+        }
+        let selection = match (request.table, request.query) {
+            (Some(table), None) => Selection::Table(table),
+            (None, Some(query)) => Selection::Query(query),
+            _ => return Err(invalid("an import needs either a table or a query")),
+        };
+        let mut import = Import::new(request.name, address, selection);
+        import.password = password;
         import.columns =
             convert::fields_from(request.columns).map_err(|error| bad_message(&error))?;
         (import.key, import.mode) = (request.key_columns, mode_from(request.mode)?);
@@ -165,7 +171,60 @@ impl Calls {
         self.done(&caller, imported).await.map(imported_to)
     }
 
-    /// Resumes the paused connector of a table.
+    async fn follow_schema(
+        &self,
+        request: v1::ImportRequest,
+        password: PasswordRef,
+    ) -> Result<v1::ImportResponse, Status> {
+        let is_of_table = request.table.is_some()
+            || request.query.is_some()
+            || !request.key_columns.is_empty()
+            || !request.columns.is_empty();
+        if is_of_table || !request.follow || request.schema.is_some() == request.all_tables {
+            return Err(invalid(
+                "an import of several tables needs follow and either schema or all_tables, and takes no table, query, key or columns",
+            ));
+        }
+        let connector = SchemaConnector {
+            url: request.url,
+            password,
+            schema: request.schema,
+            excluded: request.exclude,
+        };
+        let mut import = SchemaImport::new(request.name, connector);
+        (import.mode, import.dry_run) = (mode_from(request.mode)?, request.dry_run);
+        let caller = convert::caller_from(request.caller);
+        let followed = self.done(&caller, self.node.follow_schema(&caller, &import).await).await?;
+        let loaded =
+            Some(v1::LoadResponse { index: followed.index.0, ..v1::LoadResponse::default() });
+        let mut response = v1::ImportResponse { loaded, ..v1::ImportResponse::default() };
+        for (table, imported) in followed.tables {
+            let v1::ImportResponse { created, columns, losses, .. } = imported_to(imported);
+            response.created |= created;
+            response.columns.extend(
+                columns
+                    .into_iter()
+                    .map(|it| v1::ImportedColumn { name: format!("{table}.{}", it.name), ..it }),
+            );
+            response.losses.extend(losses.iter().map(|loss| format!("table {table}: {loss}")));
+            response.tables.push(table);
+        }
+        Ok(response)
+    }
+
+    /// Requests or schedules the verification of a connector's tables.
+    pub async fn verify_connector(
+        &self,
+        request: v1::VerifyConnectorRequest,
+    ) -> Result<v1::WriteResponse, Status> {
+        let (caller, every) =
+            (convert::caller_from(request.caller), request.every_ms.map(Duration::from_millis));
+        let requested =
+            self.node.verify_connector(&caller, &request.name, request.repair, every).await;
+        Ok(v1::WriteResponse { index: self.done(&caller, requested).await?.0, count: 1 })
+    }
+
+    /// Resumes the paused connector of a table or schema.
     pub async fn resume_connector(
         &self,
         request: v1::DatasetRequest,
@@ -175,7 +234,7 @@ impl Calls {
         Ok(v1::WriteResponse { index: self.done(&caller, resumed).await?.0, count: 1 })
     }
 
-    /// Drops the connector of a table.
+    /// Drops the connector of a table or schema.
     pub async fn drop_connector(
         &self,
         request: v1::DatasetRequest,
@@ -210,5 +269,12 @@ fn imported_to(imported: Imported) -> v1::ImportResponse {
         Some(v1::ImportedColumn { name, source_type, r#type, key })
     };
     let columns = source_types.into_iter().filter_map(column).collect();
-    v1::ImportResponse { loaded: Some(loaded_to(loaded)), position, created, columns, losses }
+    v1::ImportResponse {
+        loaded: Some(loaded_to(loaded)),
+        position,
+        created,
+        columns,
+        losses,
+        tables: Vec::new(),
+    }
 }

@@ -20,13 +20,21 @@ use crate::convert::field_to;
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Import {
-    /// The table here, which is created if it does not exist.
+    /// The table or schema here, which is created if it does not exist.
     name: String,
     /// The URL of the database, without a password.
     from: String,
-    /// The table to read. Exactly one of `table` and `query` is required.
+    /// The table to read. Exactly one of `table`, `query`, `schema` and `all_tables` is required.
     table: Option<String>,
     query: Option<String>,
+    /// Follow all tables of this schema.
+    schema: Option<String>,
+    /// Follow all tables of the database.
+    #[serde(default)]
+    all_tables: bool,
+    /// Patterns for the names of the tables that `schema` or `all_tables` leaves out.
+    #[serde(default)]
+    exclude: Vec<String>,
     /// The environment variable of the node that holds the password.
     password_env: Option<String>,
     /// The absolute path of the node's file that holds the password.
@@ -68,6 +76,8 @@ pub(crate) struct Imported {
     columns: Vec<ImportedColumn>,
     /// What the table does not keep of the source.
     losses: Vec<String>,
+    /// The tables that the connector of a schema is about to add.
+    tables: Vec<String>,
     /// The columns that look like personal data.
     personal_columns: Vec<String>,
     /// A statement that creates a view with those columns redacted.
@@ -83,7 +93,18 @@ pub(crate) struct ImportedColumn {
     key: bool,
 }
 
-/// The result of resuming or dropping a connector.
+/// How a connector compares its tables with their sources.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct VerifyConnector {
+    /// Copy the key ranges that differ.
+    #[serde(default)]
+    repair: bool,
+    /// Verify at this interval from now on, instead of once. Zero ends that.
+    every_ms: Option<u64>,
+}
+
+/// The result of a command on a connector.
 #[derive(Debug, Serialize, ToSchema)]
 pub(crate) struct ConnectorChanged {
     index: u64,
@@ -117,6 +138,9 @@ pub(super) async fn import(call: Call) -> HandlerResult {
         url: import.from,
         table: import.table,
         query: import.query,
+        schema: import.schema,
+        all_tables: import.all_tables,
+        exclude: import.exclude,
         password_env: import.password_env,
         password_file: import.password_file,
         key_columns: import.key,
@@ -125,7 +149,7 @@ pub(super) async fn import(call: Call) -> HandlerResult {
         follow: import.follow,
         dry_run: import.dry_run,
     };
-    let v1::ImportResponse { loaded, position, created, columns, losses } =
+    let v1::ImportResponse { loaded, position, created, columns, losses, tables } =
         call.calls.import(request).await?;
     let v1::LoadResponse { index, rows, personal_columns, suggested_view } =
         loaded.unwrap_or_default();
@@ -143,6 +167,7 @@ pub(super) async fn import(call: Call) -> HandlerResult {
         created,
         columns,
         losses,
+        tables,
         personal_columns,
         suggested_view,
     };
@@ -151,6 +176,18 @@ pub(super) async fn import(call: Call) -> HandlerResult {
 
 pub(super) async fn resume(call: Call) -> HandlerResult {
     let index = call.calls.resume_connector(of_table(&call)?).await?.index;
+    Ok(answer(StatusCode::OK, index, &ConnectorChanged { index, warning: None }))
+}
+
+pub(super) async fn verify(call: Call) -> HandlerResult {
+    let VerifyConnector { repair, every_ms } = call.document()?;
+    let request = v1::VerifyConnectorRequest {
+        caller: call.caller()?,
+        name: call.named.clone(),
+        repair,
+        every_ms,
+    };
+    let index = call.calls.verify_connector(request).await?.index;
     Ok(answer(StatusCode::OK, index, &ConnectorChanged { index, warning: None }))
 }
 

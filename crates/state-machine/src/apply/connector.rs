@@ -8,7 +8,7 @@ use alluvium_types::{
 
 use super::draft::{Draft, Stop};
 use super::lineage;
-use crate::record::{ConnectorRecord, LineageRecord};
+use crate::record::{ConnectorRecord, FollowPhase, FollowRecord, LineageRecord};
 use crate::{Key, Table, catalog};
 
 pub(super) fn apply(
@@ -37,14 +37,32 @@ pub(super) fn apply(
             return refuse(ConnectorFault::NotPaused);
         }
         (ConnectorChange::Resume, Some(record)) => {
+            if let Some(state) = draft.record::<FollowRecord>(Table::Follow, &key)? {
+                let state = FollowRecord { phase: FollowPhase::Copying, revision: None, ..state };
+                draft.put(Table::Follow, key.clone(), &state)?;
+            }
             ConnectorRecord { position: None, shape: None, pause: None, ..record }
         }
         (ConnectorChange::Drop, Some(record)) => {
+            forget(draft, &key, record.connector.table)?;
             draft.delete(Table::Connector, key);
             return record.changes.map_or(Ok(()), |it| lineage::add(draft, dataset, &it));
         }
     };
     draft.put(Table::Connector, key, &ConnectorRecord { changed_at: draft.index, ..record })
+}
+
+/// Deletes what only format 14 records, and keeps a schema connector from adding the table again.
+fn forget(draft: &mut Draft<'_>, key: &Key, source_table: String) -> Result<(), Stop> {
+    let Some(state) = draft.record::<FollowRecord>(Table::Follow, key)? else { return Ok(()) };
+    draft.delete(Table::Follow, key.clone());
+    if let Some(name) = state.schema
+        && let Some(mut schema) = catalog::schema_connector(draft.view(), &name)?
+    {
+        schema.dropped.push(source_table);
+        draft.put(Table::SchemaConnector, Key::name(&name), &schema)?;
+    }
+    Ok(())
 }
 
 fn created(draft: &Draft<'_>, connector: &Connector) -> ConnectorRecord {
@@ -60,7 +78,7 @@ fn created(draft: &Draft<'_>, connector: &Connector) -> ConnectorRecord {
     }
 }
 
-fn progressed(
+pub(super) fn progressed(
     draft: &mut Draft<'_>,
     dataset: DatasetKey,
     mut record: ConnectorRecord,

@@ -75,6 +75,7 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Transaction) -> Result<Outc
             Step::RemoveFiles(dataset, files) => truncate::remove_files(draft, *dataset, files),
             Step::Adopt(command) => reservation::adopt(draft, command),
             Step::CopyOnWrite(dataset) => truncate::mark_copy(draft, *dataset),
+            Step::Follow(change) => super::follow::apply(draft, change),
             Step::Report(_) => Ok(()),
         }?;
     }
@@ -129,6 +130,7 @@ fn check(draft: &Draft<'_>, steps: &[Step]) -> Result<(), Stop> {
         | Step::AllUnchanged(_)
         | Step::Define(_)
         | Step::CopyOnWrite(_)
+        | Step::Follow(_)
         | Step::Report(_)
         | Step::NotErased { .. }
         | Step::Lineage(..)

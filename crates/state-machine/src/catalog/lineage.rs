@@ -3,7 +3,9 @@
 use alluvium_types::{DatasetKey, DatasetName, Field, LogIndex, PersonalKind, Schema};
 
 use super::maintenance::by_dataset;
-use crate::record::{ConnectorRecord, LineageRecord, PersonalColumns};
+use crate::record::{
+    ConnectorRecord, FollowRecord, LineageRecord, PersonalColumns, SchemaConnectorRecord,
+};
 use crate::view::{View, ViewError, decode_record, record_at};
 use crate::{Key, Table};
 
@@ -73,4 +75,32 @@ pub fn connector(
 /// A local fault.
 pub fn connectors(view: &dyn View) -> Result<Vec<(DatasetKey, ConnectorRecord)>, ViewError> {
     by_dataset(view, Table::Connector)
+}
+
+/// Returns the rest of what the connector of a dataset has recorded.
+///
+/// # Errors
+/// A local fault.
+pub fn followed(view: &dyn View, dataset: DatasetKey) -> Result<FollowRecord, ViewError> {
+    Ok(record_at(view, Table::Follow, &Key::dataset(dataset), LogIndex::MAX)?.unwrap_or_default())
+}
+
+/// Returns the connector of a schema.
+///
+/// # Errors
+/// A local fault.
+pub fn schema_connector(
+    view: &dyn View,
+    name: &DatasetName,
+) -> Result<Option<SchemaConnectorRecord>, ViewError> {
+    record_at(view, Table::SchemaConnector, &Key::name(name), LogIndex::MAX)
+}
+
+/// Returns the connectors of all schemas.
+///
+/// # Errors
+/// A local fault.
+pub fn schema_connectors(view: &dyn View) -> Result<Vec<SchemaConnectorRecord>, ViewError> {
+    let stored = view.scan_prefix(Table::SchemaConnector, &Key::empty(), LogIndex::MAX)?;
+    stored.iter().map(|(_, value)| decode_record(Table::SchemaConnector, value)).collect()
 }

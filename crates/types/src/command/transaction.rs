@@ -72,4 +72,6 @@ pub enum Step {
     /// Declares that the entry adds some of the rows again that it truncates or removes with their
     /// files. The change feed omits those.
     CopyOnWrite(DatasetKey),
+    /// Changes connectors.
+    Follow(crate::FollowChange),
 }

@@ -14,8 +14,8 @@
   import { href, MAIN } from "../lib/route.svelte";
 
   const REFRESH_MS = 5_000;
-  const SELECT = `SELECT dataset, state, url, source_table, "position", pause_reason FROM system.connectors ORDER BY dataset`;
-  const TONES: Record<string, string> = { following: "good", paused: "bad" };
+  const SELECT = `SELECT dataset, state, url, source_table, "position", pause_reason, verification FROM system.connectors ORDER BY dataset`;
+  const TONES: Record<string, string> = { following: "good", paused: "bad", diverged: "bad" };
 
   const isAdmin = $derived(live.can(Role.ADMIN));
   const job = $derived(live.current?.jobs.find((it) => it.name === "import"));
@@ -36,10 +36,23 @@
     };
   }
 
+  function verify(name: string, repair: boolean): Action {
+    const verb = repair ? "Repair" : "Verify";
+    return {
+      title: `${verb} ${name}`,
+      explanation: `The connector reads all rows of its source, and ${repair ? "copies the key ranges that differ" : "compares them"}.`,
+      verb,
+      async run() {
+        await lake.verifyConnector({ caller, name, repair });
+        return `Requested a verification of ${name}.`;
+      },
+    };
+  }
+
   function drop(name: string): Action {
     return {
       title: `Drop the connector of ${name}`,
-      explanation: "Drops the connector and its replication slot. The table keeps its rows.",
+      explanation: "Drops the connector, and the replication slot of a source's last one. The rows stay.",
       verb: "Drop",
       typedName: name,
       async run() {
@@ -63,23 +76,32 @@
     <Loaded resource={listed}>
       <Grid
         label="Connectors"
-        columns={["Table", "State", "Source", "Source table", "Position", ...(isAdmin ? ["Actions"] : [])]}
+        columns={["Table", "State", "Verification", "Source", "Source table", "Position", ...(isAdmin ? ["Actions"] : [])]}
         items={listed.value ?? []}
         key={([name]) => name}
         empty="No connectors. “alluvium import --follow” creates one."
       >
-        {#snippet row([name = "", state = "", url, source, position = NONE, reason])}
-          <th scope="row"><a href={href("tables", { name, branch: MAIN })}>{name}</a></th>
+        {#snippet row([name = "", state = "", url, source, position = NONE, reason, verification = NONE])}
+          <th scope="row">
+            {#if name.endsWith(".*")}{name}{:else}<a href={href("tables", { name, branch: MAIN })}>{name}</a>{/if}
+          </th>
           <td>
             <span class="badge {TONES[state] ?? ''}">{state}</span>
             {#if reason}<p class="error">{reason}</p>{/if}
           </td>
+          <td>{verification}</td>
           <td class="detail"><code>{url}</code></td>
           <td>{source}</td>
           <td class="detail"><code><LongText text={position} /></code></td>
           {#if isAdmin}
             <td class="actions">
-              {#if state === "paused"}<Ask text="Resume" action={resume(name)} />{/if}
+              {#if state === "paused"}
+                <Ask text="Resume" action={resume(name)} />
+              {:else if state === "diverged"}
+                <Ask text="Repair" action={verify(name, true)} />
+              {:else}
+                <Ask text="Verify" action={verify(name, false)} />
+              {/if}
               <Ask text="Drop" action={drop(name)} />
             </td>
           {/if}

@@ -29,17 +29,27 @@ pub(super) static OPERATIONS: &[Operation] = &[
     Operation {
         path: "/ingest/connectors/{name}/resume",
         name: "resumeConnector",
-        summary: "Resumes the paused connector of a table, which copies its source again.",
+        summary: "Resumes the paused connector of a table or schema, which copies its source again.",
         headers: &[ACTOR, SESSION],
         gives: &[(200, &[json::<imports::ConnectorChanged>()])],
         call: |call| imports::resume(call).boxed(),
         ..COMMAND
     },
     Operation {
+        path: "/ingest/connectors/{name}/verify",
+        name: "verifyConnector",
+        summary: "Requests or schedules a comparison with the source. system.connectors has the result.",
+        headers: &[ACTOR, SESSION],
+        takes: &[json::<imports::VerifyConnector>()],
+        gives: &[(200, &[json::<imports::ConnectorChanged>()])],
+        call: |call| imports::verify(call).boxed(),
+        ..COMMAND
+    },
+    Operation {
         method: Method::Delete,
         path: "/ingest/connectors/{name}",
         name: "dropConnector",
-        summary: "Drops the connector of a table. The table keeps its rows.",
+        summary: "Drops the connector of a table or schema. The rows stay.",
         headers: &[ACTOR, SESSION],
         gives: &[(200, &[json::<imports::ConnectorChanged>()])],
         call: |call| imports::drop_connector(call).boxed(),

@@ -1,10 +1,15 @@
 //! Connectors and lineage.
 
 use alluvium_types::limits::LINEAGE_MAX;
-use alluvium_types::{Connector, ConnectorChange, Origin, OriginKind, PasswordRef, Progress, Step};
+use alluvium_types::{
+    Connector, ConnectorChange, FollowChange, Origin, OriginKind, PasswordRef, Progress,
+    SchemaConnector, Step, TableProgress, Verification,
+};
 
 use super::transactions::append_of;
 use super::*;
+use crate::record::FollowPhase;
+use crate::{Key, Table};
 
 fn connected() -> (Machine, DatasetKey) {
     let mut machine = Machine::new();
@@ -53,4 +58,57 @@ fn only_the_newest_lineage_is_kept() {
     }
     let kept = catalog::lineage(&machine.store, dataset).expect("reads");
     assert_eq!((kept.len(), kept[0].rows), (LINEAGE_MAX, 1));
+}
+
+fn follow(machine: &mut Machine, change: FollowChange) -> Outcome {
+    machine.commit(vec![Step::Follow(change)])
+}
+
+#[test]
+fn a_verification_settles_only_what_was_known_before_its_snapshot() {
+    let (mut machine, dataset) = connected();
+    let progress = |read_at, step| FollowChange::Progress(vec![(dataset, read_at, vec![step])]);
+    let verified = |begun| {
+        let result = Verification { begun, index: begun, rows: 1, differing_ranges: 1 };
+        FollowChange::Verified { dataset, result, repairs: true }
+    };
+    let changed = "table \"t\" has a connector that changed concurrently";
+    let created = machine.last();
+    follow(&mut machine, progress(created, TableProgress::Copied));
+    let copied = machine.last();
+    assert_rejected(follow(&mut machine, verified(created)), changed);
+    follow(&mut machine, progress(copied, TableProgress::Suspect { reason: String::new() }));
+    let suspected = machine.last();
+    follow(&mut machine, verified(copied));
+    let state = catalog::followed(&machine.store, dataset).expect("reads");
+    assert_eq!((state.suspect_at, state.phase), (Some(suspected), FollowPhase::Repairing));
+    // The stream must not continue a table that is being repaired.
+    assert_rejected(follow(&mut machine, progress(suspected, TableProgress::CaughtUp)), changed);
+}
+
+#[test]
+fn a_schema_connector_does_not_add_a_dropped_table_again_and_leaves_no_record() {
+    let mut machine = Machine::new();
+    let (a, b, name) =
+        (machine.register("a"), machine.register("b"), || "s".parse().expect("a name"));
+    let connector = SchemaConnector {
+        url: "db".into(),
+        password: PasswordRef::None,
+        schema: None,
+        excluded: Vec::new(),
+    };
+    let add = |dataset, table: &str| FollowChange::AddTable {
+        schema: name(),
+        dataset,
+        source_table: table.into(),
+    };
+    for change in [FollowChange::PutSchema(name(), connector), add(a, "a"), add(b, "b")] {
+        assert_eq!(follow(&mut machine, change), Outcome::Committed { steps: 1 });
+    }
+    machine.commit(vec![Step::Connector(a, ConnectorChange::Drop)]);
+    assert!(matches!(follow(&mut machine, add(a, "a")), Outcome::Rejected(_)));
+    follow(&mut machine, FollowChange::DropSchema(name()));
+    for table in [Table::Connector, Table::Follow, Table::SchemaConnector] {
+        assert_eq!(catalog::keys(&machine.store, table, &Key::empty()).expect("reads"), []);
+    }
 }
