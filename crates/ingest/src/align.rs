@@ -1,6 +1,6 @@
 //! Columns of a file matched by name to the columns of a table.
 //!
-//! It never matches by position, except for a column without a name. Invariant: an [`Alignment`]
+//! Only columns without a name in the file are matched by position. Invariant: an [`Alignment`]
 //! has a source for every column that may not be NULL.
 
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use std::sync::Arc;
 use alluvium_rows::vector;
 use alluvium_types::{Field, Schema};
 use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions, UInt32Array, new_null_array};
-use arrow::datatypes::SchemaRef;
+use arrow::datatypes::{DataType, SchemaRef};
 
 use crate::builder::Builder;
 use crate::convert::convert;
@@ -86,6 +86,14 @@ impl Alignment {
             Some(Origin::Position(position)) => Some((*position, field)),
             Some(Origin::Partition(_)) | None => None,
         })
+    }
+
+    /// Returns the Arrow types of [`Alignment::present`].
+    pub(crate) fn present_types(&self) -> impl Iterator<Item = &DataType> {
+        let pairs = self.arrow.fields().iter().zip(&self.sources);
+        pairs
+            .filter(|(_, it)| matches!(it, Some(Origin::Position(_))))
+            .map(|(it, _)| it.data_type())
     }
 
     /// Returns the positions that are not loaded. The caller must check that they are empty.
@@ -173,4 +181,19 @@ fn at_row(source: alluvium_rows::Error, locate: impl Fn(usize) -> Location) -> E
 
 pub(crate) fn column_names(schema: &Schema) -> Vec<String> {
     schema.fields.iter().map(|field| field.name.clone()).collect()
+}
+
+/// Returns the names for a file without a header: `numbered` if the table has those, and otherwise
+/// the table's own in their order, without those that the file's path gives a value.
+pub(crate) fn by_position(file: &DataFile, numbered: &[String], schema: &Schema) -> Vec<String> {
+    if numbered.iter().all(|name| schema.field(name).is_some()) {
+        return numbered.to_vec();
+    }
+    let mut columns = column_names(schema);
+    if numbered.len() < columns.len() {
+        columns.retain(|name| {
+            file.partitions.iter().all(|it| names::fold(&it.column) != names::fold(name))
+        });
+    }
+    columns
 }

@@ -1,89 +1,141 @@
-//! The CSV tokenizer: records, their fields and their line numbers.
+//! The CSV tokenizer: blocks of records, with their fields and line numbers.
 //!
 //! The `csv` crate drops what exact loading needs: whether a field was quoted, blank lines, and
-//! whether the last quote was closed. At most one record is in memory.
+//! whether the last quote was closed.
 
 use std::io::{self, BufRead};
 
 use crate::dialect::Dialect;
-use crate::limits::RECORD_BYTES_MAX;
-use crate::{Error, Location, Options};
+use crate::limits::{FOOTER_BYTES_MAX, RECORD_BYTES_MAX};
+use crate::{Error, Location, names};
 
+mod block;
 mod scanner;
+mod totals;
 
-use scanner::{Scanner, Span, State};
+pub(crate) use block::{Block, Cell};
+use scanner::{Scanner, Stop};
+
+/// The most bytes that are taken from the input at once.
+const READ_BYTES: usize = 32 * 1024;
+/// A block counts as the last one if fewer bytes follow it, which may be notes below a table.
+const NOTES_BYTES: usize = 256;
 
 /// The records of a CSV file, after its header.
 pub(crate) struct Records<R> {
     name: String,
     input: R,
-    header: Vec<String>,
-    scanner: Scanner,
-    /// Bytes consumed so far.
-    offset: usize,
-    /// How many rows of only separators were skipped; `None` if they are kept.
-    empty_rows: Option<u64>,
+    has_ended: bool,
+    /// What was read and is in no block yet, and its first line.
+    buffer: Vec<u8>,
+    line: u64,
+    dialect: Dialect,
+    pub(crate) header: Vec<String>,
+    /// Whether every name is in quotes, as from a program that quotes all text.
+    pub(crate) is_header_quoted: bool,
+    /// How many rows of only separators were skipped.
+    pub(crate) empty_rows: u64,
+    is_first_block: bool,
+    /// The number of fields in the previous block.
+    fields: usize,
 }
 
 impl<R: BufRead> Records<R> {
     /// Opens a file at its first record, which is not read as a header.
     pub(crate) fn without_header(name: &str, input: R, dialect: Dialect) -> Result<Self, Error> {
-        let scanner = Scanner::new(dialect.separator, dialect.has_spaces);
-        let (name, header) = (name.to_owned(), Vec::new());
-        let mut records = Self { name, input, header, scanner, offset: 0, empty_rows: None };
-        while records.scanner.line <= dialect.skip_lines && records.skip_line()? {}
+        let mut records = Self {
+            name: name.to_owned(),
+            input,
+            has_ended: false,
+            buffer: Vec::new(),
+            line: 1,
+            dialect,
+            header: Vec::new(),
+            is_header_quoted: false,
+            empty_rows: 0,
+            is_first_block: true,
+            fields: 0,
+        };
+        while records.line <= dialect.skip_lines && records.skip_line()? {}
         Ok(records)
     }
 
-    pub(crate) fn open(
-        name: &str,
-        input: R,
-        dialect: Dialect,
-        options: &Options,
-    ) -> Result<Self, Error> {
+    pub(crate) fn open(name: &str, input: R, dialect: Dialect) -> Result<Self, Error> {
         let mut records = Self::without_header(name, input, dialect)?;
-        records.empty_rows = (!options.keep_empty_rows).then_some(0);
-        let line = loop {
-            match records.read()? {
+        let first = loop {
+            let scanner = records.scan(1)?;
+            match scanner.rows.first() {
                 None => return Err(Error::Empty { name: name.to_owned() }),
-                Some(_) if records.is_blank() => {}
-                Some(line) => break line,
+                Some(row) if row.is_blank() => drop(records.take(scanner)),
+                Some(_) => break scanner,
             }
         };
-        let names = (0..records.scanner.fields.len()).map(|column| records.text(column, line));
-        records.header = names.map(|name| name.map(str::to_owned)).collect::<Result<_, _>>()?;
+        let row = first.rows[0];
+        if dialect.header_rows == 0 {
+            records.header = (0..row.width).map(|at| names::or_numbered("", at)).collect();
+            return Ok(records);
+        }
+        let mut block = records.take(first);
+        if let Some(rejected) = block.rejected.pop() {
+            return Err(rejected.reason);
+        }
+        records.header = block.cells(&row).map(|cell| cell.text.to_owned()).collect();
+        records.is_header_quoted = block.cells(&row).all(|cell| cell.is_quoted);
+        for _ in 1..dialect.header_rows {
+            records.read(1)?;
+        }
         Ok(records)
     }
 
-    pub(crate) fn header(&self) -> &[String] {
-        &self.header
-    }
-
-    /// Reads the next record and checks its number of fields. Returns the line where it starts.
+    /// Reads up to `rows` records, and rejects those that do not have the fields of the header.
     ///
     /// A blank line is a record in a file with one column. In any other it is skipped, and so is a
     /// row of only separators.
-    pub(crate) fn next(&mut self) -> Result<Option<u64>, Error> {
-        while let Some(line) = self.read()? {
-            let (expected, found) = (self.header.len(), self.scanner.fields.len());
-            let is_empty =
-                |it: &Span| !it.is_quoted && self.scanner.field(*it).trim_ascii().is_empty();
-            let is_empty = 1 < expected && self.scanner.fields.iter().all(is_empty);
-            match &mut self.empty_rows {
-                _ if is_empty && found == 1 => {}
-                Some(count) if is_empty => *count += 1,
-                _ if expected == found => return Ok(Some(line)),
-                _ => return Err(Error::Ragged { line, expected, found }),
+    pub(crate) fn next(&mut self, rows: usize) -> Result<Option<Block>, Error> {
+        let mut scanner = self.scan(rows)?;
+        if let Some(footer @ 1..) = self.dialect.footer_rows {
+            self.fill(scanner.position + FOOTER_BYTES_MAX)?;
+            if self.has_ended {
+                self.cut_footer(footer)?;
+                scanner = self.scan(rows)?;
             }
         }
-        Ok(None)
+        if scanner.rows.is_empty() {
+            return Ok(None);
+        }
+        let (mut block, expected) = (self.take(scanner), self.header.len());
+        let (mut rows, mut ragged) = (std::mem::take(&mut block.rows), Vec::new());
+        rows.retain(|row| {
+            let (line, found) = (row.line, row.width);
+            if 1 < expected && block.is_empty(row) && (found == 1 || !self.dialect.keeps_empty_rows)
+            {
+                self.empty_rows += u64::from(1 < found);
+                return false;
+            }
+            if expected != found {
+                ragged.push((line, Error::Ragged { line, expected, found }));
+            }
+            true
+        });
+        block.rows = rows;
+        block.reject(ragged);
+        let is_first = std::mem::take(&mut self.is_first_block);
+        if self.dialect.footer_rows.is_none() {
+            self.fill(NOTES_BYTES)?;
+            let is_last = self.has_ended && self.buffer.len() < NOTES_BYTES;
+            let lines = totals::find(&block, totals::Part { is_first, is_last });
+            block.reject(lines.into_iter().map(|line| (line, Error::Totals { line })));
+        }
+        Ok(Some(block))
     }
 
     /// Returns the line and the fields of the next record. A malformed one has a single field.
     pub(crate) fn next_leniently(&mut self) -> Option<(u64, Vec<String>)> {
-        let line = self.scanner.line;
-        match self.read() {
-            Ok(read) => Some((read?, self.fields())),
+        let line = self.line;
+        match self.read(1) {
+            Ok(block) => {
+                Some((line, block.cells(block.rows.first()?).map(|it| it.text.into()).collect()))
+            }
             Err(Error::TextAfterQuote { .. }) => {
                 self.skip_line().ok().map(|_| (line, vec!["\"".to_owned()]))
             }
@@ -91,118 +143,119 @@ impl<R: BufRead> Records<R> {
         }
     }
 
-    /// Returns the number of skipped rows that had only separators.
-    pub(crate) fn empty_rows(&self) -> u64 {
-        self.empty_rows.unwrap_or(0)
-    }
-
-    /// Returns the current record as a line of CSV.
-    pub(crate) fn line_text(&self) -> String {
-        let quote = |(field, span): (String, &Span)| match span.is_quoted {
-            true => format!("\"{}\"", field.replace('"', "\"\"")),
-            false => field,
-        };
-        let fields = self.fields().into_iter().zip(&self.scanner.fields).map(quote);
-        fields.collect::<Vec<_>>().join(&char::from(self.scanner.separator).to_string())
-    }
-
-    fn fields(&self) -> Vec<String> {
-        let text = |span: &Span| String::from_utf8_lossy(self.scanner.field(*span)).into();
-        self.scanner.fields.iter().map(text).collect()
-    }
-
-    /// Skips the rest of a line, whatever quotes it has. Returns false at the end of the input.
+    /// Skips a line, whatever quotes it has. Returns false at the end of the input.
     fn skip_line(&mut self) -> Result<bool, Error> {
+        if self.dialect.sheet.is_some() {
+            return Ok(!self.read(1)?.rows.is_empty());
+        }
         loop {
-            let available = self.input.fill_buf().map_err(|it| read_error(&self.name, it))?;
-            let Some(&byte) = available.first() else { return Ok(false) };
-            self.input.consume(1);
-            let was_after_cr = std::mem::replace(&mut self.scanner.is_after_cr, byte == b'\r');
-            if byte == b'\r' || (byte == b'\n' && !was_after_cr) {
-                self.scanner.line += 1;
+            if let Some(end) = self.buffer.iter().position(|byte| matches!(byte, b'\n' | b'\r')) {
+                self.fill(end + 2)?;
+                self.buffer.drain(..=end + usize::from(self.buffer[end..].starts_with(b"\r\n")));
+                self.line += 1;
                 return Ok(true);
             }
+            self.buffer.clear();
+            self.fill(1)?;
+            if self.buffer.is_empty() {
+                return Ok(false);
+            }
         }
     }
 
-    /// Returns a field of the current record.
-    #[inline]
-    pub(crate) fn text(&self, column: usize, line: u64) -> Result<&str, Error> {
-        self.scanner.text(column).ok_or_else(|| Error::NotUtf8 {
-            at: Location::Line(line),
-            column: self.column_name(column),
-        })
+    /// Removes the last rows that have a value from the buffer, which has the end of the input.
+    fn cut_footer(&mut self, rows: u16) -> Result<(), Error> {
+        let is_value = |byte: &u8| *byte != self.dialect.separator && !byte.is_ascii_whitespace();
+        let (mut starts, mut scanner) = (Vec::new(), Scanner::new(self.dialect, 0, self.line));
+        while scanner.position < self.buffer.len() {
+            scanner = Scanner::new(self.dialect, scanner.position, scanner.line);
+            scanner
+                .scan(&self.buffer, true, usize::MAX)
+                .map_err(|it| self.error(it, scanner.line))?;
+            let filled =
+                scanner.rows.iter().filter(|it| self.buffer[it.start..it.end].iter().any(is_value));
+            starts.extend(filled.map(|row| row.start));
+        }
+        let first = starts.len().checked_sub(rows.into());
+        let first = first.ok_or(Error::Footer { rows, limit: FOOTER_BYTES_MAX })?;
+        self.buffer.truncate(starts[first]);
+        self.dialect.footer_rows = Some(0);
+        Ok(())
     }
 
-    pub(crate) fn is_quoted(&self, column: usize) -> bool {
-        self.scanner.fields[column].is_quoted
+    fn read(&mut self, rows: usize) -> Result<Block, Error> {
+        self.scan(rows).map(|scanner| self.take(scanner))
     }
 
-    /// Returns whether the current record is a line without any character.
-    pub(crate) fn is_blank(&self) -> bool {
-        self.scanner.record().is_empty()
-            && matches!(self.scanner.fields[..], [only] if !only.is_quoted)
-    }
-
-    /// Returns the offset of the first byte that was not read yet.
-    pub(crate) fn offset(&self) -> usize {
-        self.offset
-    }
-
-    fn column_name(&self, column: usize) -> String {
-        self.header.get(column).cloned().unwrap_or_else(|| format!("number {}", column + 1))
-    }
-
-    fn read(&mut self) -> Result<Option<u64>, Error> {
-        let (line, start) = (self.scanner.line, self.offset);
-        self.scanner.begin_record();
+    /// Finds the next records, which stay in the buffer. A malformed one is an error once it is the
+    /// first.
+    fn scan(&mut self, rows: usize) -> Result<Scanner, Error> {
+        let mut scanner = Scanner::new(self.dialect, 0, self.line);
+        scanner.rows.reserve(rows.min(self.fields));
+        scanner.spans.reserve(self.fields);
         loop {
+            let scanned = scanner.scan(&self.buffer, self.has_ended, rows);
+            let partial = self.buffer.len() - scanner.position;
+            match scanned {
+                // Doubling keeps the repeated scans of a long record linear.
+                Err(Stop::Incomplete) if partial <= RECORD_BYTES_MAX => {
+                    self.fill(scanner.position + (2 * partial).min(RECORD_BYTES_MAX) + 1)?;
+                }
+                Err(stop) if scanner.rows.is_empty() => return Err(self.error(stop, scanner.line)),
+                Ok(()) | Err(_) => return Ok(scanner),
+            }
+        }
+    }
+
+    fn take(&mut self, scanner: Scanner) -> Block {
+        let mut rest = Vec::with_capacity(self.buffer.len() + READ_BYTES);
+        rest.extend_from_slice(&self.buffer[scanner.position..]);
+        self.buffer.truncate(scanner.position);
+        (self.line, self.fields) = (scanner.line, scanner.spans.len());
+        Block::new(
+            std::mem::replace(&mut self.buffer, rest),
+            scanner.spans,
+            scanner.rows,
+            &self.header,
+        )
+    }
+
+    /// Reads until the buffer has `length` bytes, or the input ends.
+    fn fill(&mut self, length: usize) -> Result<(), Error> {
+        while self.buffer.len() < length && !self.has_ended {
             let available = match self.input.fill_buf() {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
-                filled => filled.map_err(|source| read_error(&self.name, source))?,
+                filled => {
+                    filled.map_err(|source| Error::Read { name: self.name.clone(), source })?
+                }
             };
-            if available.is_empty() {
-                return self.end_of_input(line);
-            }
-            let used = self.scanner.scan(available);
-            self.input.consume(used);
-            self.offset += used;
-            if RECORD_BYTES_MAX < self.offset - start {
-                let (at, limit) = (Location::Line(line), RECORD_BYTES_MAX);
-                return Err(Error::RecordTooLarge { at, limit });
-            }
-            if self.scanner.state == State::RecordEnd {
-                return Ok(Some(line));
-            }
-            if self.scanner.state == State::Malformed {
-                let (at, column) = self.open_quote();
-                return Err(Error::TextAfterQuote { at, column, line: self.scanner.line });
-            }
+            // Above the header, the buffer is moved for each line.
+            let count = available.len().min(if self.header.is_empty() { 256 } else { READ_BYTES });
+            self.buffer.extend_from_slice(&available[..count]);
+            self.input.consume(count);
+            self.has_ended = count == 0;
         }
+        Ok(())
     }
 
-    fn end_of_input(&mut self, line: u64) -> Result<Option<u64>, Error> {
-        match self.scanner.state {
-            State::RecordStart => Ok(None),
-            State::Quoted | State::Malformed => {
-                let (at, column) = self.open_quote();
-                Err(Error::UnclosedQuote { at, column })
+    fn error(&self, stop: Stop, line: u64) -> Error {
+        let name = |column| column_name(&self.header, column);
+        match stop {
+            Stop::Incomplete | Stop::TooLarge => {
+                Error::RecordTooLarge { at: Location::Line(line), limit: RECORD_BYTES_MAX }
             }
-            State::FieldStart | State::Unquoted | State::AfterQuote | State::RecordEnd => {
-                self.scanner.end_record();
-                Ok(Some(line))
+            Stop::UnclosedQuote { opened, column } => {
+                Error::UnclosedQuote { at: Location::Line(opened), column: name(column) }
+            }
+            Stop::TextAfterQuote { opened, column, line } => {
+                Error::TextAfterQuote { at: Location::Line(opened), column: name(column), line }
             }
         }
-    }
-
-    /// Returns where the quoted field that is being read starts.
-    fn open_quote(&self) -> (Location, String) {
-        (Location::Line(self.scanner.quote_line), self.column_name(self.scanner.fields.len()))
     }
 }
 
-fn read_error(name: &str, source: io::Error) -> Error {
-    Error::Read { name: name.to_owned(), source }
+fn column_name(header: &[String], column: usize) -> String {
+    header.get(column).cloned().unwrap_or_else(|| format!("number {}", column + 1))
 }
 
 #[cfg(test)]
@@ -228,20 +281,24 @@ mod tests {
             let bytes = writer.into_inner().expect("flushed");
             for capacity in [1, 2, 7, 4096] {
                 let input = BufReader::with_capacity(capacity, bytes.as_slice());
-                let (dialect, mut options) = (
-                    Dialect { separator: b',', skip_lines: 0, has_spaces: false },
-                    Options::default(),
-                );
-                options.keep_empty_rows = true;
-                let mut records = Records::open("a.csv", input, dialect, &options).expect("header");
+                let dialect = Dialect {
+                    separator: b',',
+                    header_rows: 1,
+                    keeps_empty_rows: true,
+                    ..Dialect::default()
+                };
+                let mut records = Records::open("a.csv", input, dialect).expect("header");
                 let mut expected_line = 2;
-                for row in &rows {
-                    let line = records.next().expect("valid").expect("a record");
-                    assert_eq!(line, expected_line);
-                    assert_eq!([0, 1].map(|at| records.text(at, line).expect("text")), *row);
-                    expected_line += 1 + row.concat().matches('\n').count() as u64;
+                for rows in rows.chunks(17) {
+                    let block = records.next(17).expect("valid").expect("records");
+                    assert_eq!(block.rows.len(), rows.len());
+                    for (found, row) in block.rows.iter().zip(rows) {
+                        assert_eq!(found.line, expected_line);
+                        assert_eq!([0, 1].map(|at| block.cell(found, at).text), *row);
+                        expected_line += 1 + row.concat().matches('\n').count() as u64;
+                    }
                 }
-                assert_eq!(records.next().expect("valid"), None);
+                assert!(records.next(1).expect("valid").is_none());
             }
         }
     }

@@ -9,20 +9,28 @@ use alluvium_types::{DataType, Field};
 
 use crate::align::Alignment;
 use crate::builder::Builder;
-use crate::csv_records::Records;
+use crate::csv_records::{Cell, Records};
+use crate::dialect::Dialect;
 use crate::json::parse_value;
-use crate::spelling::{Evidence, Spelling, iso_date, null_marker, plain_number};
+use crate::limits::BATCH_ROWS;
+use crate::spelling::{
+    Evidence, NULL_WORDS, Spelling, iso_date, null_marker, plain_number, serial_date,
+};
 use crate::text::Fault;
-use crate::{DateOrder, DecimalMark, Error, Location, Options};
+use crate::workbook::DateSystem;
+use crate::{DateOrder, DecimalMark, Options};
 
 /// How the fields of a file are spelled.
 pub(crate) struct Spellings {
     /// By position in the file.
-    columns: Vec<Spelling>,
-    /// The fields that are NULL in a text column too, because they are in others.
-    nulls: Vec<String>,
-    /// The first number that is an integer only because its file has decimal commas.
-    regrouped: Option<Error>,
+    pub(crate) columns: Vec<Spelling>,
+    /// The NULL markers that the user has listed, or else those found in columns other than text.
+    pub(crate) nulls: Vec<String>,
+    are_nulls_given: bool,
+    /// Whether all text is in quotes, as R writes it, so that an unquoted word is not text.
+    is_text_quoted: bool,
+    has_serials: bool,
+    sheet: Option<DateSystem>,
     /// Whether no more evidence is to be had.
     pub(crate) is_final: bool,
 }
@@ -52,64 +60,104 @@ impl Spellings {
     /// Gathers the evidence of the records, up to the first one that cannot be parsed.
     pub(crate) fn survey(
         mut records: Records<impl BufRead>,
-        (alignment, separator): (&Alignment, u8),
+        (alignment, dialect): (&Alignment, Dialect),
         options: &Options,
         is_final: bool,
     ) -> Self {
-        let mut evidence = vec![Evidence::default(); records.header().len()];
-        let mut nulls = options.nulls.clone().unwrap_or_default();
-        let typed = alignment.present().map(|(at, field)| (at, kind_of(&field.data_type)));
-        let typed: Vec<_> = typed.filter(|(_, kind)| *kind != Kind::Text).collect();
-        while !typed.is_empty() {
-            let line = match records.next() {
-                Ok(Some(line)) => line,
-                Err(Error::Ragged { .. }) => continue,
-                Ok(None) | Err(_) => break,
-            };
-            for (at, kind) in &typed {
-                let text = records.text(*at, line).unwrap_or_default().trim();
-                match (null_marker(text, options), kind) {
-                    (Some(null), _) if !nulls.iter().any(|it| it == null) => {
-                        nulls.push(null.into())
-                    }
-                    (None, Kind::Number) => evidence[*at].observe_number(line, text),
-                    (None, Kind::Date) => evidence[*at].observe_date(line, text),
-                    _ => {}
-                }
+        let mut evidence = vec![Evidence::default(); records.header.len()];
+        let mut found = Self {
+            columns: Vec::new(),
+            nulls: options.nulls.clone().unwrap_or_default(),
+            are_nulls_given: options.nulls.is_some(),
+            is_text_quoted: records.is_header_quoted,
+            has_serials: false,
+            sheet: dialect.sheet,
+            is_final,
+        };
+        while let Ok(Some(block)) = records.next(BATCH_ROWS) {
+            for (at, field) in alignment.present() {
+                let kind = kind_of(&field.data_type);
+                block
+                    .column(at)
+                    .for_each(|cell| found.observe(cell, &kind, &mut evidence[at], options));
             }
         }
-        let all: Vec<&Evidence> = typed.iter().map(|(at, _)| &evidence[*at]).collect();
-        let columns: Vec<_> =
-            evidence.iter().map(|it| it.spelling(&all, separator, options)).collect();
-        let regrouped = alignment.present().filter_map(|(at, field)| {
-            let (line, text) = evidence[at].ambiguous_number()?;
-            let is_regrouped = columns[at].mark == Some(DecimalMark::Comma) && text.contains('.');
-            is_regrouped.then(|| Fault::AmbiguousNumber.at(Location::Line(*line), field, text))
-        });
-        let regrouped = regrouped.min_by_key(|error| error.place().0.map(Location::number));
-        Self { columns, nulls, regrouped, is_final }
+        let all: Vec<&Evidence> = evidence.iter().collect();
+        found.columns =
+            all.iter().map(|it| it.spelling(&all, dialect.separator, options)).collect();
+        for (at, field) in alignment.present() {
+            let Spelling { mark, doubts_point, .. } = &mut found.columns[at];
+            *doubts_point &= !matches!(field.data_type, DataType::Decimal128(_, 3));
+            *doubts_point |= mark.is_none() && !is_final;
+        }
+        found
     }
 
-    /// Takes the evidence of the whole file, unless that changes a number before `line`.
-    pub(crate) fn revise(&mut self, mut whole: Self, line: u64) -> Result<(), Error> {
-        let is_before = |error: &mut Error| error.place().0.is_some_and(|at| at.number() < line);
-        if let Some(error) = whole.regrouped.take_if(is_before).filter(|_| self.regrouped.is_none())
-        {
-            return Err(error);
+    fn observe(
+        &mut self,
+        (line, cell): (u64, Cell<'_>),
+        kind: &Kind,
+        evidence: &mut Evidence,
+        options: &Options,
+    ) {
+        let text = cell.text.trim();
+        match (null_marker(text, options), kind) {
+            _ if text.is_empty() || self.nulls.iter().any(|null| null == text) => {}
+            (marker, Kind::Text) => self.is_text_quoted &= cell.is_quoted || marker.is_some(),
+            (Some(null), _) => self.nulls.push(null.into()),
+            (None, Kind::Number) if !self.is_typed(cell) => evidence.observe_number(line, text),
+            (None, Kind::Date) => {
+                self.has_serials |= serial_date(text, DateSystem::default()).is_some();
+                evidence.observe_date(line, text);
+            }
+            (None, Kind::Number | Kind::Other) => {}
         }
+    }
+
+    /// Returns whether it is a cell of a sheet other than text, which has no local spelling.
+    fn is_typed(&self, cell: Cell<'_>) -> bool {
+        self.sheet.is_some() && !cell.is_quoted
+    }
+
+    /// Returns whether a field of a text column is NULL.
+    #[inline]
+    pub(crate) fn is_null_text(&self, Cell { text, is_quoted }: Cell<'_>, field: &Field) -> bool {
+        if text.is_empty() {
+            return field.nullable && !is_quoted;
+        }
+        // A detected marker may be a value, and in a column without NULLs it must be one.
+        self.nulls.iter().any(|null| null == text)
+            && match self.are_nulls_given {
+                true => !is_quoted || self.sheet.is_some(),
+                false => !is_quoted && field.nullable && self.applies_to_text(text),
+            }
+    }
+
+    fn applies_to_text(&self, marker: &str) -> bool {
+        self.are_nulls_given || self.is_text_quoted || !NULL_WORDS.contains(&marker)
+    }
+
+    /// Takes the evidence of the whole file for what the sample has left open.
+    pub(crate) fn revise(&mut self, whole: Self) {
         for (known, new) in self.columns.iter_mut().zip(whole.columns) {
-            *known = Spelling { mark: known.mark.or(new.mark), order: known.order.or(new.order) };
+            *known =
+                Spelling { mark: known.mark.or(new.mark), order: known.order.or(new.order), ..new };
         }
         self.is_final = true;
-        Ok(())
     }
 
     /// Describes what differs from plain CSV.
     pub(crate) fn notes(&self, alignment: &Alignment) -> Vec<String> {
-        let mut notes: Vec<String> =
-            self.nulls.iter().map(|it| format!("{it:?} is NULL")).collect();
+        let null = |marker: &String| match self.are_nulls_given
+            || (self.sheet.is_none() && self.applies_to_text(marker))
+        {
+            true => format!("{marker:?} is NULL"),
+            false => format!("{marker:?} is NULL except as text (see --null)"),
+        };
+        let mut notes: Vec<String> = self.nulls.iter().map(null).collect();
+        notes.extend(self.has_serials.then(|| "spreadsheet date serials".to_owned()));
         for (at, field) in alignment.present() {
-            let Spelling { mark, order } = self.columns[at];
+            let Spelling { mark, order, .. } = self.columns[at];
             notes.extend(match (kind_of(&field.data_type), mark, order) {
                 (Kind::Number, Some(DecimalMark::Comma), _) => Some("decimal commas".into()),
                 (Kind::Date, _, Some(DateOrder::DayFirst)) => Some("day before month".into()),
@@ -120,35 +168,32 @@ impl Spellings {
         notes
     }
 
-    /// Adds the field at a position of the file. After an ambiguity the builder is still usable.
+    /// Adds the field at a position of the file.
     pub(crate) fn push(
         &self,
         builder: &mut Builder,
         (at, field): (usize, &Field),
-        (text, is_quoted): (&str, bool),
+        cell: Cell<'_>,
         options: &Options,
     ) -> Result<(), Fault> {
         let kind = kind_of(&field.data_type);
-        let is_listed = || self.nulls.iter().any(|null| null == text);
         if kind == Kind::Text {
-            // A detected marker may be a value, and in a column without NULLs it must be one.
-            let is_null = match text.is_empty() || options.nulls.is_none() {
-                true => field.nullable && (text.is_empty() || is_listed()),
-                false => is_listed(),
-            };
-            return if is_null && !is_quoted {
-                builder.push_null(field)
-            } else {
-                builder.push_text(text)
+            return match self.is_null_text(cell, field) {
+                true => builder.push_null(field),
+                false => builder.push_text(cell.text),
             };
         }
-        let text = text.trim_ascii();
-        if text.is_empty() || is_listed() {
+        let text = cell.text.trim_ascii();
+        if text.is_empty() || self.nulls.iter().any(|null| null == text || null == cell.text) {
             return builder.push_null(field);
         }
         let pushed = match kind {
-            Kind::Number => push_number(builder, text, self.columns[at].mark),
-            Kind::Date => push_date(builder, text, self.columns[at].order),
+            Kind::Number if self.is_typed(cell) => builder.push_text(text),
+            Kind::Number => push_number(builder, text, self.columns[at]),
+            Kind::Date => match serial_date(text, self.sheet.unwrap_or_default()) {
+                Some(iso) => builder.push_text(&iso),
+                None => push_date(builder, text, self.columns[at].order, options.date_order),
+            },
             Kind::Other if field.data_type.children().is_empty() => builder.push_text(text),
             Kind::Text | Kind::Other => {
                 parse_value(text).map_or(Err(Fault::Invalid), |it| builder.push_json(&it, field))
@@ -161,7 +206,11 @@ impl Spellings {
     }
 }
 
-fn push_number(builder: &mut Builder, text: &str, mark: Option<DecimalMark>) -> Result<(), Fault> {
+fn push_number(builder: &mut Builder, text: &str, spelling: Spelling) -> Result<(), Fault> {
+    let Spelling { mark, doubts_point, .. } = spelling;
+    if doubts_point && text.contains('.') && plain_number(text, DecimalMark::Comma).is_some() {
+        return Err(Fault::AmbiguousNumber);
+    }
     if mark != Some(DecimalMark::Comma) || !text.contains([',', '.']) {
         match builder.push_text(text) {
             Err(Fault::Invalid) => {}
@@ -179,13 +228,18 @@ fn push_number(builder: &mut Builder, text: &str, mark: Option<DecimalMark>) -> 
     builder.push_text(plain.strip_suffix(".0").unwrap_or(&plain))
 }
 
-fn push_date(builder: &mut Builder, text: &str, order: Option<DateOrder>) -> Result<(), Fault> {
+fn push_date(
+    builder: &mut Builder,
+    text: &str,
+    order: Option<DateOrder>,
+    given: Option<DateOrder>,
+) -> Result<(), Fault> {
     match builder.push_text(text) {
         Err(Fault::Invalid) => {}
         pushed => return pushed,
     }
-    let iso = iso_date(text, order.unwrap_or(DateOrder::DayFirst));
-    if order.is_none() && iso != iso_date(text, DateOrder::MonthFirst) {
+    let iso = iso_date(text, order.unwrap_or(DateOrder::DayFirst), given);
+    if order.is_none() && iso != iso_date(text, DateOrder::MonthFirst, given) {
         return Err(Fault::AmbiguousDate);
     }
     builder.push_text(&iso.ok_or(Fault::Invalid)?)

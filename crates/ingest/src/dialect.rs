@@ -1,15 +1,20 @@
-//! Detects the separator of a CSV file and the lines above its header.
+//! Detects the separator of a CSV file, and which of its rows are data.
 //!
-//! A row is skipped only on evidence that it is a title. Otherwise it is the header, and a file
-//! that then makes no sense is refused.
+//! A row is skipped only if it is certainly a title. If it may be data, the file is refused.
 
 use std::cmp::Reverse;
 
 use alluvium_types::Schema;
 
 use crate::csv_records::Records;
-use crate::names::Positions;
+use crate::names::{Positions, or_numbered};
+use crate::source::Opened;
+use crate::workbook::DateSystem;
 use crate::{Error, Options};
+
+mod header;
+
+use header::{Row, Verdict};
 
 const SEPARATORS: [u8; 4] = *b",;\t|";
 /// The rows that are examined.
@@ -18,44 +23,61 @@ const ROWS_MAX: usize = 100;
 const TITLE_ROWS_MAX: usize = 30;
 
 /// How to split a CSV file.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Dialect {
     pub(crate) separator: u8,
     /// The lines above the header.
     pub(crate) skip_lines: u64,
     /// Whether a space after the separator belongs to it, as in `id, name`.
     pub(crate) has_spaces: bool,
+    /// The rows of the header, of which the first has the names.
+    pub(crate) header_rows: u16,
+    /// The rows at the end that are not data. With `None`, a row of totals is a bad row.
+    pub(crate) footer_rows: Option<u16>,
+    pub(crate) keeps_empty_rows: bool,
+    /// The date system, if the text is a sheet of a workbook.
+    pub(crate) sheet: Option<DateSystem>,
 }
 
-/// A record of the sample. One that cannot be parsed has a single field.
-struct Row {
-    line: u64,
-    fields: Vec<String>,
+impl Dialect {
+    /// Returns the dialect for reading only a sample, whose last rows may not be those of the file.
+    pub(crate) fn of_sample(self, is_whole: bool) -> Self {
+        if is_whole { self } else { Self { footer_rows: Some(0), ..self } }
+    }
 }
 
 /// The sample as one separator splits it.
 struct Reading {
-    separator: u8,
+    dialect: Dialect,
     rows: Vec<Row>,
 }
 
 /// Detects the dialect of a file from its start. A row that names only columns of `target` is the
 /// header.
 pub(crate) fn detect(
-    name: &str,
+    opened: &Opened,
     sample: &[u8],
     target: Option<&Schema>,
     options: &Options,
 ) -> Result<Dialect, Error> {
     let declared = declared_separator(sample);
-    let skip_lines = options.skip_rows.unwrap_or(u64::from(declared.is_some()));
-    let given = options.separator.map(|separator| separator.0).or(declared);
+    let given = opened.sheet.map(|_| b',').or(options.separator.map(|it| it.0)).or(declared);
     let candidates = given.as_ref().map_or(&SEPARATORS[..], std::slice::from_ref);
-    let title_rows = if options.skip_rows.is_some() { 0 } else { TITLE_ROWS_MAX };
-    let columns = target.map(Positions::of);
+    let plain = Dialect {
+        separator: candidates[0],
+        skip_lines: options.skip_rows.unwrap_or(u64::from(declared.is_some())),
+        has_spaces: false,
+        header_rows: options.header_rows.unwrap_or(1),
+        footer_rows: options.skip_footer,
+        keeps_empty_rows: options.keep_empty_rows,
+        sheet: opened.sheet,
+    };
+    let is_placed = options.skip_rows.is_some() || plain.header_rows == 0;
+    let title_rows = if is_placed { 0 } else { TITLE_ROWS_MAX };
+    let columns = target.filter(|_| 0 < plain.header_rows).map(Positions::of);
     let mut readings = Vec::new();
     for &separator in candidates {
-        let reading = Reading::of(sample, Dialect { separator, skip_lines, has_spaces: false });
+        let reading = Reading::of(sample, Dialect { separator, ..plain });
         let named = columns.as_ref().and_then(|columns| reading.naming(columns, title_rows));
         if let Some(header) = named {
             // A table can have the spaces in its column names, and then has them in its values.
@@ -67,15 +89,33 @@ pub(crate) fn detect(
         }
         readings.push(reading);
     }
-    let mut ranked: Vec<_> = readings.iter().filter_map(|it| it.rank(title_rows)).collect();
+    let mut ranked: Vec<_> =
+        readings.iter().filter_map(|it| Some((it.rank(title_rows)?, it))).collect();
     ranked.sort_by_key(|(rank, _)| Reverse(*rank));
-    match ranked[..] {
+    let reading = match ranked[..] {
         [(best, first), (next, second), ..] if best == next && best.0 == 100 => {
-            let separators = [first, second].map(|dialect| char::from(dialect.separator));
-            Err(Error::AmbiguousSeparator { name: name.to_owned(), separators })
+            let separators = [first, second].map(|it| char::from(it.dialect.separator));
+            return Err(Error::AmbiguousSeparator { name: opened.name.clone(), separators });
         }
-        [(_, dialect), ..] => Ok(dialect),
-        [] => Ok(Dialect { separator: candidates[0], skip_lines, has_spaces: false }),
+        [(_, reading), ..] => reading,
+        [] => &readings[0],
+    };
+    reading.settle(title_rows, columns.as_ref(), options)
+}
+
+/// Refuses a row of units or names below the header, which would make every column text.
+pub(crate) fn check_first_row(
+    sample: &[u8],
+    dialect: Dialect,
+    is_declared: impl Fn(&str) -> bool,
+) -> Result<(), Error> {
+    let mut rows = Reading::of(sample, dialect).rows;
+    rows.retain(|row| 0 < row.filled());
+    match &rows[..] {
+        [names, row, body @ ..] if header::is_second_header(names, row, body, is_declared) => {
+            Err(Error::SecondHeader { line: row.line })
+        }
+        _ => Ok(()),
     }
 }
 
@@ -97,13 +137,18 @@ impl Reading {
                 rows.push(Row { line, fields });
             }
         }
-        Self { separator: dialect.separator, rows }
+        Self { dialect, rows }
     }
 
     fn dialect(&self, header: usize) -> Dialect {
         let Row { line, fields } = &self.rows[header];
-        let has_spaces = 1 < fields.len() && fields[1..].iter().all(|name| name.starts_with(' '));
-        Dialect { separator: self.separator, skip_lines: line - 1, has_spaces }
+        let has_spaces = self.dialect.sheet.is_none()
+            && self.dialect.separator != b' '
+            && 1 < fields.len()
+            && fields[1..].iter().all(|name| name.starts_with(' '));
+        let skip_lines =
+            if self.dialect.header_rows == 0 { self.dialect.skip_lines } else { line - 1 };
+        Dialect { skip_lines, has_spaces, ..self.dialect }
     }
 
     /// Returns the row that names only columns of the table. Below other text it needs two names,
@@ -115,66 +160,49 @@ impl Reading {
             (*at == first || 2 <= self.rows[*at].filled())
                 && names.all(|name| columns.find(name).is_some())
         };
-        (first..self.rows.len()).take(title_rows + 1).find(is_header)
+        let at = (first..self.rows.len()).take(title_rows + 1).find(is_header)?;
+        (!header::has_data(&self.rows[..at], &self.rows[at])).then_some(at)
     }
 
     /// Returns the percentage of rows that are as wide as the header, and that width, unless it is
     /// one.
-    fn rank(&self, title_rows: usize) -> Option<((usize, usize), Dialect)> {
+    fn rank(&self, title_rows: usize) -> Option<(usize, usize)> {
+        let widths = header::widths(&self.rows[self.top(title_rows)?.0..]);
+        let matching = widths.iter().filter(|other| **other == widths[0]).count();
+        (1 < widths[0]).then(|| (100 * matching / widths.len(), widths[0]))
+    }
+
+    /// Returns the first row of the table, and whether the rows above it are titles.
+    fn top(&self, title_rows: usize) -> Option<(usize, Verdict)> {
         let first = self.rows.iter().position(|row| 0 < row.filled())?;
-        let header = self.below_titles(first).filter(|at| *at <= first + title_rows);
-        let header = header.unwrap_or(first);
-        let width = self.rows[header].fields.len();
-        let widths = self.widths(header);
-        let matching = widths.iter().filter(|other| **other == width).count();
-        (1 < width).then(|| ((100 * matching / widths.len(), width), self.dialect(header)))
+        let below = header::below_titles(&self.rows[first..]).filter(|(at, _)| *at <= title_rows);
+        Some(below.map_or((first, Verdict::Certain), |(at, verdict)| (first + at, verdict)))
     }
 
-    fn widths(&self, from: usize) -> Vec<usize> {
-        let rows = self.rows[from..].iter().filter(|row| 0 < row.filled());
-        rows.map(|row| row.fields.len()).collect()
-    }
-
-    /// Returns the header, if the rows from `first` up to it are titles.
-    fn below_titles(&self, first: usize) -> Option<usize> {
-        let widths = self.widths(first);
-        let count = |width: &usize| widths.iter().filter(|other| *other == width).count();
-        let width = widths.iter().copied().filter(|width| 1 < *width).max_by_key(count)?;
-        let top = &self.rows[first];
-        if top.fields.len() == width && 1 < top.filled() {
-            return None;
+    /// Decides where the data starts.
+    fn settle(
+        &self,
+        title_rows: usize,
+        columns: Option<&Positions>,
+        options: &Options,
+    ) -> Result<Dialect, Error> {
+        let Some((at, verdict)) = self.top(title_rows) else { return Ok(self.dialect) };
+        let (dialect, line) = (self.dialect(at), self.rows[at].line);
+        if verdict == Verdict::Possible {
+            return Err(Error::AmbiguousTitle { line });
         }
-        let most = self.rows.iter().map(Row::filled).max()?;
-        let is_full = |row: &Row| row.fields.len() == width && most < 2 * row.filled();
-        let at = self.rows.iter().position(|row| is_full(row) && 1 < row.filled())?;
-        let (titles, [header, body @ ..]) = self.rows.split_at(at) else { return None };
-        let is_apart = titles.last()?.filled() == 0;
-        let is_title = |row: &Row| match row.filled() {
-            0 => true,
-            // Not the header `,name` above an index column.
-            1 => row.indent() <= header.indent(),
-            filled if is_apart => filled < header.filled() || row.fields.len() != width,
-            filled => 2 * filled <= header.filled() || row.fields[0].starts_with('#'),
-        };
-        let is_padded = 3 <= width && top.fields.len() == width;
-        let has_names = !header.has_number() && (is_padded || body.iter().any(Row::has_number));
-        (titles.iter().all(is_title) && (is_apart || has_names)).then_some(at)
-    }
-}
-
-impl Row {
-    fn filled(&self) -> usize {
-        self.fields.iter().filter(|field| !field.trim().is_empty()).count()
-    }
-
-    fn indent(&self) -> usize {
-        self.fields.iter().take_while(|field| field.trim().is_empty()).count()
-    }
-
-    /// Dates count as numbers.
-    fn has_number(&self) -> bool {
-        self.fields.iter().any(|field| {
-            field.contains(|it: char| it.is_ascii_digit()) && !field.contains(char::is_alphabetic)
-        })
+        if options.header_rows.is_some() || options.skip_rows.is_some() {
+            return Ok(dialect);
+        }
+        // Only the user can say that a file has the columns of a table in their order.
+        let is_numbered = columns.is_none_or(|it| it.find(&or_numbered("", 0)).is_some());
+        let is_first = self.rows[..at].iter().all(|row| row.filled() == 0);
+        match header::is_data(&self.rows[at], &self.rows[at + 1..]) {
+            None => Ok(dialect),
+            Some(Verdict::Certain) if is_numbered && is_first => {
+                Ok(Dialect { header_rows: 0, ..dialect })
+            }
+            Some(_) => Err(Error::AmbiguousHeader { line }),
+        }
     }
 }

@@ -9,6 +9,8 @@ use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE, W
 
 use crate::stream::{Stream, buffered, invalid_data, peek};
 
+mod western;
+
 /// The bytes that decide between UTF-8 and Windows-1252.
 const LOOK_AHEAD_BYTES: usize = 64 * 1024;
 
@@ -30,7 +32,8 @@ pub(crate) fn as_utf8(
         [0, 1..=0x7f, 0, 1..=0xff] => Some(UTF_16BE),
         _ => None,
     });
-    let mut text = Text { input, state: State::Ascii, detected: Arc::clone(detected) };
+    let mut text =
+        Text { input, state: State::Ascii, recent: *b"   ", detected: Arc::clone(detected) };
     if let Some(encoding) = known {
         text.decide(encoding);
     }
@@ -40,6 +43,8 @@ pub(crate) fn as_utf8(
 struct Text {
     input: Stream,
     state: State,
+    /// The last ASCII bytes, which may begin the word that has the first other byte.
+    recent: [u8; 3],
     detected: Detected,
 }
 
@@ -73,10 +78,13 @@ impl Read for Text {
                     let available = &available[..available.len().min(output.len())];
                     let ascii = Encoding::ascii_valid_up_to(available);
                     if 0 < ascii || available.is_empty() {
+                        for &byte in &available[ascii.saturating_sub(3)..ascii] {
+                            self.recent = [self.recent[1], self.recent[2], byte];
+                        }
                         return self.input.read(&mut output[..ascii]);
                     }
-                    let encoding = guess(&peek(&mut self.input, LOOK_AHEAD_BYTES)?);
-                    self.decide(encoding);
+                    let ahead = peek(&mut self.input, LOOK_AHEAD_BYTES)?;
+                    self.decide(guess(&[&self.recent[..], &ahead].concat()));
                 }
                 State::Decoding(decoder) => {
                     let available = self.input.fill_buf()?;
@@ -100,15 +108,13 @@ impl Read for Text {
     }
 }
 
-/// Every byte string is Windows-1252, so it is chosen only for what looks like a Western language:
-/// no unassigned bytes, and few accented letters in a row. Other text is then refused as UTF-8.
+/// Every byte string is Windows-1252, so it is chosen only for what looks like a Western language.
+/// Other text is then refused as UTF-8.
 fn guess(text: &[u8]) -> &'static Encoding {
     let (mut valid, mut invalid) = (0, 0);
     for chunk in text.utf8_chunks() {
         valid += chunk.valid().chars().filter(|it| !it.is_ascii()).count();
         invalid += usize::from(!chunk.invalid().is_empty());
     }
-    let is_western = !text.iter().any(|byte| matches!(byte, 0 | 0x81 | 0x8d | 0x8f | 0x90 | 0x9d))
-        && text.split(u8::is_ascii).all(|run| run.len() < 4);
-    if valid < invalid && is_western { WINDOWS_1252 } else { UTF_8 }
+    if valid < invalid && western::is_western(text) { WINDOWS_1252 } else { UTF_8 }
 }

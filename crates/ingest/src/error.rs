@@ -184,6 +184,29 @@ pub enum Error {
     /// A CSV file that two separators split equally well.
     #[error("the separator of {name} is ambiguous: {:?} or {:?}", separators[0], separators[1])]
     AmbiguousSeparator { name: String, separators: [char; 2] },
+    /// A first row that looks like the rows below it.
+    #[error("line {line} looks like data, not like a header")]
+    AmbiguousHeader { line: u64 },
+    /// A possible header below rows that may be titles or data.
+    #[error(
+        "the header is ambiguous: the rows above line {line} may be titles, or part of the table"
+    )]
+    AmbiguousTitle { line: u64 },
+    /// A row of text between the header and columns of numbers.
+    #[error("line {line} looks like a row of units or a second header row")]
+    SecondHeader { line: u64 },
+    /// The header again, as in files that were concatenated.
+    #[error("line {line} repeats the header")]
+    RepeatedHeader { line: u64 },
+    /// A row that sums those above it.
+    #[error("line {line} looks like a row of totals")]
+    Totals { line: u64 },
+    /// A footer that is longer than the file, or than its limit.
+    #[error("cannot skip a footer of {rows} rows: the last {limit} bytes have fewer rows")]
+    Footer { rows: u16, limit: usize },
+    /// Values that the type of a sample does not keep; see [`crate::Options::sample_types_except`].
+    #[error("column {column:?} needs another type than its first rows")]
+    Widened { column: String },
     /// A ZIP or OLE container that is not a workbook.
     #[error("{name} is an archive, or a workbook that is encrypted or corrupt")]
     Archive { name: String },
@@ -226,6 +249,7 @@ impl Error {
 
     /// Returns what the caller can do, where that is not plain from the message.
     #[must_use]
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the other messages need no hint")]
     pub fn hint(&self) -> Option<String> {
         let hint = match self {
             Self::NotSeekable { .. } => "pass the file's path, or pipe an Arrow IPC stream",
@@ -250,6 +274,26 @@ impl Error {
             Self::AmbiguousNumber { .. } => "use --decimal comma or --decimal point",
             Self::AmbiguousDate { .. } => "use --date-order dmy or --date-order mdy",
             Self::AmbiguousSeparator { .. } => "use --separator",
+            Self::AmbiguousHeader { .. } => {
+                "use --no-header if it is data, or else --header-rows 1"
+            }
+            Self::AmbiguousTitle { line } => {
+                return Some(format!(
+                    "use --skip-rows {} if they are titles, or else --skip-rows 0",
+                    line - 1
+                ));
+            }
+            Self::SecondHeader { line } => {
+                return Some(format!(
+                    "skip it with --header-rows 2, take the names from it with --skip-rows {}, \
+                     or load it with --header-rows 1",
+                    line - 1
+                ));
+            }
+            Self::RepeatedHeader { .. } => "remove it, or load it as data with --header-rows 1",
+            Self::Totals { .. } => {
+                "leave it out with --skip-footer COUNT or --rejects, or load it with --skip-footer 0"
+            }
             Self::Archive { .. } => "unpack the archive, or save the workbook without a password",
             Self::Compressed { .. } => "decompress the file first",
             Self::DeltaTable { .. } => "export its current rows with a Delta Lake reader first",
@@ -270,28 +314,7 @@ impl Error {
             Self::NullKey { .. } => "fill in the key value, or choose other columns with --key",
             Self::Json { at: Location::Line(_), .. } => "write one complete JSON object per line",
             Self::NotAnArray { .. } => "write the rows as an array of objects: [{...}, {...}]",
-            Self::Open { .. }
-            | Self::Workbook { .. }
-            | Self::Read { .. }
-            | Self::Empty { .. }
-            | Self::Value { .. }
-            | Self::Inexact { .. }
-            | Self::MixedKinds { .. }
-            | Self::Null { .. }
-            | Self::Json { .. }
-            | Self::NotAnObject { .. }
-            | Self::ArrayUnended { .. }
-            | Self::ArrayTrailing { .. }
-            | Self::TwiceAt { .. }
-            | Self::Twice { .. }
-            | Self::Rows { .. }
-            | Self::Schema { .. }
-            | Self::NoFiles { .. }
-            | Self::Partition { .. }
-            | Self::Vector { .. }
-            | Self::Parquet { .. }
-            | Self::Arrow { .. }
-            | Self::Damaged { .. } => return None,
+            _ => return None,
         };
         Some(hint.to_owned())
     }
@@ -317,7 +340,12 @@ impl Error {
     #[must_use]
     pub fn place(&self) -> (Option<Location>, Option<&str>) {
         match self {
-            Self::Ragged { line, .. } => (Some(Location::Line(*line)), None),
+            Self::Ragged { line, .. }
+            | Self::AmbiguousHeader { line }
+            | Self::AmbiguousTitle { line }
+            | Self::SecondHeader { line }
+            | Self::RepeatedHeader { line }
+            | Self::Totals { line } => (Some(Location::Line(*line)), None),
             Self::RecordTooLarge { at, .. }
             | Self::NotText { at }
             | Self::Json { at, .. }
@@ -342,6 +370,7 @@ impl Error {
             | Self::NoTextForm { column, .. }
             | Self::Partition { column, .. }
             | Self::TypeConflict { column, .. }
+            | Self::Widened { column }
             | Self::NotInFile { column, .. } => (None, Some(column)),
             Self::InFile { source, .. } => source.place(),
             Self::Open { .. }
@@ -363,6 +392,7 @@ impl Error {
             | Self::Compressed { .. }
             | Self::NoFiles { .. }
             | Self::DeltaTable { .. }
+            | Self::Footer { .. }
             | Self::Damaged { .. } => (None, None),
         }
     }

@@ -19,6 +19,8 @@ const DEPTH_MAX: usize = 32;
 pub struct DataFile {
     /// The file.
     pub source: Source,
+    /// The name of the pipe or URL that `source` is a temporary copy of.
+    pub origin: Option<String>,
     pub(crate) partitions: Vec<Partition>,
 }
 
@@ -31,9 +33,17 @@ pub(crate) struct Partition {
     pub(crate) is_required: bool,
 }
 
+impl DataFile {
+    /// Returns the name by which the user knows it.
+    #[must_use]
+    pub fn name(&self) -> String {
+        self.origin.clone().unwrap_or_else(|| self.source.name())
+    }
+}
+
 impl From<Source> for DataFile {
     fn from(source: Source) -> Self {
-        Self { source, partitions: Vec::new() }
+        Self { source, origin: None, partitions: Vec::new() }
     }
 }
 
@@ -62,11 +72,49 @@ pub fn find_files(paths: &[PathBuf]) -> Result<Vec<DataFile>, Error> {
         for (root_depth, file) in found {
             if seen.insert(file.canonicalize().unwrap_or_else(|_| file.clone())) {
                 let partitions = partitions_of(&file, root_depth);
-                files.push(DataFile { source: Source::at(file), partitions });
+                files.push(DataFile { source: Source::at(file), origin: None, partitions });
             }
         }
     }
     Ok(files)
+}
+
+/// As [`find_files`], for a key, folder or pattern among the `keys` of the object store at `url`.
+/// Returns each key with its file, whose source the caller replaces with a copy.
+///
+/// # Errors
+/// If there is no such file, or a folder is a Delta Lake table.
+pub fn find_objects<'a>(
+    url: &str,
+    wanted: &str,
+    keys: impl IntoIterator<Item = &'a str>,
+) -> Result<Vec<(&'a str, DataFile)>, Error> {
+    let (pattern, mut files) = (glob::Pattern::new(wanted).ok(), Vec::new());
+    let options =
+        glob::MatchOptions { require_literal_separator: true, ..glob::MatchOptions::new() };
+    let is_match =
+        |path: &Path| pattern.as_ref().is_some_and(|it| it.matches_path_with(path, options));
+    let is_named = |path: &&Path| Path::new(wanted).starts_with(path);
+    for key in keys {
+        let path = Path::new(key);
+        let roots = path.ancestors().filter(|it| *it == Path::new(wanted) || is_match(it));
+        let Some(root) = roots.last() else { continue };
+        let mut unnamed = path.ancestors().take_while(|it| !is_named(it));
+        if let Some(table) =
+            unnamed.clone().find(|it| it.ends_with("_delta_log")).and_then(Path::parent)
+        {
+            return Err(Error::DeltaTable { name: format!("{url}/{}", table.display()) });
+        }
+        if !unnamed.any(is_hidden) && (root == path || is_data(path)) {
+            let (origin, partitions) =
+                (Some(format!("{url}/{key}")), partitions_of(path, root.components().count()));
+            files.push((key, DataFile { source: Source::at(path), origin, partitions }));
+        }
+    }
+    match files.is_empty() {
+        true => Err(Error::NoFiles { name: format!("{url}/{wanted}") }),
+        false => Ok(files),
+    }
 }
 
 fn matches_of(path: &Path) -> Result<Vec<PathBuf>, Error> {
@@ -96,15 +144,18 @@ fn walk(folder: &Path, depth: usize, files: &mut Vec<PathBuf>) -> Result<(), Err
         entries.map(|entry| Ok(entry?.path())).collect::<io::Result<BTreeSet<_>>>()
     });
     for path in entries.map_err(|error| open_error(folder, error))? {
-        let extension = extension_of(&path);
         match path.is_dir() {
             _ if is_hidden(&path) => {}
             true => walk(&path, depth + 1, files)?,
-            false if BY_CONTENT.contains(&&*extension) => files.push(path),
-            false => files.extend(by_extension(&extension).map(|_| path)),
+            false => files.extend(is_data(&path).then_some(path)),
         }
     }
     Ok(())
+}
+
+fn is_data(path: &Path) -> bool {
+    let extension = extension_of(path);
+    BY_CONTENT.contains(&&*extension) || by_extension(&extension).is_some()
 }
 
 /// Spark's `_SUCCESS` and `.crc` files are hidden, but not a partition such as `_day=1`.

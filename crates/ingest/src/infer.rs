@@ -1,7 +1,9 @@
 //! Infers the columns of a table from files.
 //!
-//! A file is read to its end, so that it fits the types. Only a pipe is judged by its start.
+//! A file is read to its end, so that it fits the types. Only a pipe is judged by its start, and a
+//! CSV file whose reader confirms the types (ADR 0072).
 
+use std::io::BufRead;
 use std::sync::Arc;
 
 use alluvium_types::{Field, Schema};
@@ -10,19 +12,21 @@ use arrow::datatypes::{DataType, Field as ArrowField, FieldRef};
 use crate::columnar::Decoder;
 use crate::convert::storable_field;
 use crate::csv_records::Records;
+use crate::dialect::Dialect;
 use crate::files::DataFile;
 use crate::json::parse_object;
+use crate::limits::BATCH_ROWS;
 use crate::objects::Objects;
 use crate::rejected::is_of_one_row;
-use crate::source::{Opened, Source};
-use crate::{Error, Format, Options, dialect, names};
+use crate::source::{Opened, Sample, Source};
+use crate::{Error, Format, Location, Options, dialect, names};
 
 mod csv_types;
 mod json_types;
 mod merge;
 mod numeric;
 
-use csv_types::CsvTypes;
+pub(crate) use csv_types::CsvTypes;
 use json_types::JsonTypes;
 use merge::Columns;
 
@@ -105,6 +109,23 @@ pub(crate) fn own_text_schema(source: &Source, opened: &mut Opened) -> Result<Sc
     wanted.schema(&opened.name, &fields)
 }
 
+/// Returns the types of a sample, if the options let them stand for those of its file.
+pub(crate) fn sampled_types(
+    name: &str,
+    sample: &Sample,
+    dialect: Dialect,
+    options: &Options,
+) -> Result<Option<CsvTypes>, Error> {
+    // A row must not be rejected for a type that is provisional.
+    let applies = !sample.is_whole && !options.rejects_rows && dialect.sheet.is_none();
+    let Some(declared) = options.sample_types_except.as_ref().filter(|_| applies) else {
+        return Ok(None);
+    };
+    Wanted { key_columns: &[], declared, options }
+        .csv_types(name, (&sample.bytes[..], false), dialect)
+        .map(Some)
+}
+
 /// Returns the columns in which a table stores those of a Parquet or Arrow file.
 pub(crate) fn own_columnar_schema(name: &str, decoder: &Decoder) -> Result<Schema, Error> {
     let wanted = Wanted { key_columns: &[], declared: &[], options: &Options::default() };
@@ -143,17 +164,18 @@ impl Wanted<'_> {
 
     fn text_fields(&self, source: &Source, opened: &mut Opened) -> Result<Vec<FieldRef>, Error> {
         let (sample, options) = (opened.sample()?, self.options);
-        let (name, (mut stream, is_whole)) = (&opened.name, sample.or_whole(source, options)?);
+        let name = &opened.name;
         if opened.format == Format::Csv {
-            let dialect = dialect::detect(name, &sample.bytes, None, options)?;
-            let mut records = Records::open(name, stream, dialect, options)?;
-            let mut types = CsvTypes::new(records.header(), self);
-            self.each_row(is_whole, || {
-                let Some(line) = records.next()? else { return Ok(false) };
-                types.observe_record(&records, line).map(|()| true)
-            })?;
-            return types.fields(dialect.separator, self);
+            let dialect = dialect::detect(opened, &sample.bytes, None, options)?;
+            if options.header_rows.is_none() && 0 < dialect.header_rows {
+                dialect::check_first_row(&sample.bytes, dialect, |name| self.is_declared(name))?;
+            }
+            return match sampled_types(name, &sample, dialect, options)? {
+                Some(types) => types.fields(),
+                None => self.csv_types(name, sample.or_whole(source, options)?, dialect)?.fields(),
+            };
         }
+        let (mut stream, is_whole) = sample.or_whole(source, options)?;
         let mut objects = Objects::of(opened.format, &sample.bytes);
         let (mut types, mut text, mut last) = (JsonTypes::default(), Vec::new(), 0);
         self.each_row(is_whole, || {
@@ -166,26 +188,54 @@ impl Wanted<'_> {
         Ok(types.fields().to_vec())
     }
 
+    fn csv_types(
+        &self,
+        name: &str,
+        (input, is_whole): (impl BufRead, bool),
+        dialect: Dialect,
+    ) -> Result<CsvTypes, Error> {
+        let mut records = Records::open(name, input, dialect.of_sample(is_whole))?;
+        let mut types = CsvTypes::new(&records.header, dialect, self);
+        let judge = |error: Error| {
+            let line = error.place().0.map_or(0, Location::number);
+            self.judge(error, line.saturating_sub(dialect.skip_lines + 1), is_whole)
+        };
+        while let Some(mut block) =
+            records.next(BATCH_ROWS).or_else(|error| judge(error).map(|_| None))?
+        {
+            types.observe(&mut block);
+            block.rejected.into_iter().try_for_each(|row| judge(row.reason).map(drop))?;
+        }
+        Ok(types)
+    }
+
     /// Calls `row` until it returns false.
     fn each_row(
         &self,
         is_whole: bool,
         mut row: impl FnMut() -> Result<bool, Error>,
     ) -> Result<(), Error> {
-        let (mut rows, rejects_rows) = (0, self.options.rejects_rows);
-        loop {
-            rows += 1;
-            let is_late = STRICT_ROWS < rows;
-            match row() {
-                Ok(true) => {}
-                Ok(false) => return Ok(()),
-                Err(Error::NullKey { .. }) if rejects_rows => {}
-                Err(error @ (Error::NullKey { .. } | Error::Read { .. })) => return Err(error),
-                Err(error) if (rejects_rows || is_late) && is_of_one_row(&error) => {}
-                // A sample may end within a record. The load reports any other cause.
-                Err(_) if is_late || !is_whole => return Ok(()),
-                Err(error) => return Err(error),
-            }
+        let mut number = 1;
+        while row().or_else(|error| self.judge(error, number, is_whole))? {
+            number += 1;
+        }
+        Ok(())
+    }
+
+    /// Returns whether inference goes on after an error in a row, unless it fails.
+    fn judge(&self, error: Error, row: u64, is_whole: bool) -> Result<bool, Error> {
+        let (is_late, rejects_rows) = (STRICT_ROWS < row, self.options.rejects_rows);
+        let is_key = matches!(error, Error::NullKey { .. });
+        if rejects_rows && (is_key || is_of_one_row(&error)) {
+            return Ok(true);
+        }
+        // A sample may end within a record. The load reports any other cause.
+        match is_key
+            || matches!(error, Error::Read { .. } | Error::RepeatedHeader { .. })
+            || (is_whole && !is_late)
+        {
+            true => Err(error),
+            false => Ok(is_of_one_row(&error)),
         }
     }
 

@@ -57,7 +57,7 @@ impl Json<'_> {
 /// Parses an object in which no key occurs twice.
 pub(crate) fn parse_object(bytes: &[u8], at: Location) -> Result<Object<'_>, Error> {
     let text = std::str::from_utf8(bytes).map_err(|_invalid| Error::NotText { at })?;
-    let value = Parser { document: text, at }.document()?;
+    let value = parse(text, at)?;
     let found = value.kind_name();
     if let Kind::Object(object) = value.kind {
         return Ok(object);
@@ -67,15 +67,43 @@ pub(crate) fn parse_object(bytes: &[u8], at: Location) -> Result<Object<'_>, Err
 
 /// Parses any value.
 pub(crate) fn parse_value(text: &str) -> Option<Json<'_>> {
-    Parser { document: text, at: Location::Row(0) }.document().ok()
+    parse(text, Location::Row(0)).ok()
 }
 
-struct Parser<'a> {
+fn parse(document: &str, at: Location) -> Result<Json<'_>, Error> {
+    let parsed = Parser { document, strict: document, at }.document();
+    parsed
+        .or_else(|_invalid| Parser { document, strict: &mask_non_finite(document), at }.document())
+}
+
+/// Replaces the bare `NaN` and `Infinity` that Python writes with numbers of the same length.
+fn mask_non_finite(document: &str) -> String {
+    let (mut masked, mut in_string, mut is_escaped) = (document.to_owned(), false, false);
+    for (at, byte) in document.bytes().enumerate() {
+        in_string ^= byte == b'"' && !is_escaped;
+        is_escaped = byte == b'\\' && !is_escaped;
+        if in_string || !matches!(byte, b'N' | b'I') {
+            continue;
+        }
+        let (before, rest) = document.split_at(at);
+        for (word, mask) in [("NaN", "0e0"), ("Infinity", "0.0000e0")] {
+            let ends = rest.strip_prefix(word).is_some_and(|it| !it.starts_with(char::is_numeric));
+            if ends && !before.ends_with(|it: char| it.is_numeric() || it == '.') {
+                masked.replace_range(at..at + word.len(), mask);
+            }
+        }
+    }
+    masked
+}
+
+struct Parser<'a, 's> {
     document: &'a str,
+    /// The document as standard JSON, with every value at the same offset.
+    strict: &'s str,
     at: Location,
 }
 
-impl<'a> Parser<'a> {
+impl<'a, 's> Parser<'a, 's> {
     fn document(&self) -> Result<Json<'a>, Error> {
         if self.document.trim_ascii_start().starts_with('{') {
             return Ok(Json { source: self.document, kind: self.object(self.document, 0)? });
@@ -83,8 +111,14 @@ impl<'a> Parser<'a> {
         self.value(self.decode(self.document)?, 0)
     }
 
-    fn value(&self, raw: &'a RawValue, depth: usize) -> Result<Json<'a>, Error> {
-        let source = raw.get();
+    /// Returns a value as the document has it.
+    fn source(&self, raw: &'s RawValue) -> &'a str {
+        let start = raw.get().as_ptr().addr() - self.strict.as_ptr().addr();
+        &self.document[start..start + raw.get().len()]
+    }
+
+    fn value(&self, raw: &'s RawValue, depth: usize) -> Result<Json<'a>, Error> {
+        let source = self.source(raw);
         if DEPTH_MAX <= depth {
             return Err(self.invalid(source, 1, "recursion limit exceeded"));
         }
@@ -105,8 +139,8 @@ impl<'a> Parser<'a> {
 
     fn object(&self, source: &'a str, depth: usize) -> Result<Kind<'a>, Error> {
         let mut object = Object::new();
-        for (key, value) in self.decode::<Entries<'a>>(source)?.0 {
-            let key = self.string(key.get())?;
+        for (key, value) in self.decode::<Entries<'s>>(source)?.0 {
+            let key = self.string(self.source(key))?;
             if object.contains_key(&key) {
                 return Err(Error::TwiceAt { at: self.at, column: key.into_owned() });
             }
@@ -123,8 +157,9 @@ impl<'a> Parser<'a> {
     }
 
     /// Decodes a part of the document.
-    fn decode<T: Deserialize<'a>>(&self, part: &'a str) -> Result<T, Error> {
-        serde_json::from_str(part).map_err(|error| {
+    fn decode<T: Deserialize<'s>>(&self, part: &'a str) -> Result<T, Error> {
+        let start = part.as_ptr().addr() - self.document.as_ptr().addr();
+        serde_json::from_str(&self.strict[start..start + part.len()]).map_err(|error| {
             let lines = part.split_inclusive('\n').take(error.line().saturating_sub(1));
             let character = lines.map(str::len).sum::<usize>() + error.column();
             let reason = error.to_string();

@@ -3,7 +3,7 @@
 //! Every batch from a [`Reader`] has exactly the columns of its schema. No value is truncated, and
 //! only float and vector columns round. A bad row is an error that names its line (or row) and
 //! column, unless the caller collects such rows. No input makes a reader panic or hold more than a
-//! sample, one batch and one line, except that a workbook is read into memory.
+//! sample and a few batches per thread, except that a workbook is read into memory.
 //!
 //! Start with `source` (the input) and `reader` (batches). `encoding`, `dialect` and `spelling`
 //! detect how a text is written (ADR 0054); `align` matches columns by name; `csv_batches`, `ndjson`
@@ -46,7 +46,7 @@ mod workbook;
 
 pub use alluvium_rows::text::{JSON_INTEGER_MAX, JSON_NOT_FINITE};
 pub use error::{Error, Location};
-pub use files::{DataFile, find_files};
+pub use files::{DataFile, find_files, find_objects};
 pub use infer::{Inferred, infer_schema, infer_schema_with, infer_table};
 pub use limits::{BATCH_BYTES, BATCH_ROWS, RECORD_BYTES_MAX, SAMPLE_BYTES};
 pub use options::{DateOrder, DecimalMark, Encoding, InvalidOption, Options, Separator};

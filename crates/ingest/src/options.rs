@@ -12,6 +12,10 @@ pub struct Options {
     pub encoding: Option<Encoding>,
     /// The number of lines above the header of a CSV file.
     pub skip_rows: Option<u64>,
+    /// The number of rows of a CSV header. The first has the names; without one, columns go by position.
+    pub header_rows: Option<u16>,
+    /// The number of rows at the end of a CSV file that are not data. Empty rows do not count.
+    pub skip_footer: Option<u16>,
     /// Load a CSV row that has only separators as a row of NULLs.
     pub keep_empty_rows: bool,
     /// The unquoted CSV fields that mean NULL, besides the empty one.
@@ -26,6 +30,9 @@ pub struct Options {
     pub keys_in_file_order: bool,
     /// Set bad rows aside instead of failing; see [`crate::Reader::take_rejected`].
     pub rejects_rows: bool,
+    /// Infer the types of a CSV file from its start, except those of these declared columns. A
+    /// reader then fails with [`crate::Error::Widened`] where the whole file would give other types.
+    pub sample_types_except: Option<Vec<alluvium_types::Field>>,
 }
 
 /// The value of an option is not valid.

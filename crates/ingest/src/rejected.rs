@@ -44,6 +44,8 @@ pub(crate) fn is_of_one_row(error: &Error) -> bool {
     matches!(
         error,
         Error::Ragged { .. }
+            | Error::Totals { .. }
+            | Error::RepeatedHeader { .. }
             | Error::NotUtf8 { .. }
             | Error::NotText { .. }
             | Error::Value { .. }

@@ -12,9 +12,9 @@ use std::sync::atomic::AtomicU64;
 use bytes::Bytes;
 
 use crate::encoding::{Detected, as_utf8};
-use crate::limits::{RECEIVED_BYTES_MAX, SAMPLE_BYTES, SHEET_BYTES_MAX};
+use crate::limits::{RECEIVED_BYTES_MAX, SAMPLE_BYTES};
 use crate::stream::{Counted, Stream, buffered, decompressed, peek};
-use crate::workbook::{self, Sheet};
+use crate::workbook::{self, DateSystem, Sheet};
 use crate::{Error, Options};
 
 /// A format that rows are read from.
@@ -138,24 +138,23 @@ impl Source {
                 }
             }
         };
-        Ok(Opened { name, format, stream, position, length, encoding, note: None })
+        Ok(Opened { name, format, stream, position, length, encoding, note: None, sheet: None })
     }
 
     fn open_sheet(&self, stream: Stream, options: &Options) -> Result<Opened, Error> {
-        let (name, mut bytes) = (self.name(), Vec::new());
-        if let Input::Received(_) = self.input {
-            // A few bytes of a workbook can ask for any amount of memory.
-            let reason = "a server does not read workbooks; use `alluvium load`".to_owned();
-            return Err(Error::Workbook { name, reason });
+        let name = self.name();
+        if let (Input::Received(_), Some(format)) = (&self.input, self.format) {
+            return Err(Error::Workbook {
+                name,
+                reason: format!("its Content-Type is that of {format}"),
+            });
         }
-        let read = stream.take(SHEET_BYTES_MAX as u64).read_to_end(&mut bytes);
-        read.map_err(|source| Error::Read { name: name.clone(), source })?;
-        let Sheet { csv, note } = workbook::read(&name, &bytes, options.sheet.as_deref())?;
+        let Sheet { csv, dates, note } = workbook::read(self, stream, options.sheet.as_deref())?;
         let (position, length) = (Arc::default(), Some(csv.len() as u64));
         let stream =
             buffered(Counted { inner: io::Cursor::new(csv), position: Arc::clone(&position) });
         let (format, encoding) = (Format::Csv, Detected::default());
-        Ok(Opened { name, format, stream, position, length, encoding, note })
+        Ok(Opened { name, format, stream, position, length, encoding, note, sheet: Some(dates) })
     }
 
     /// Returns the lowercase extension, ignoring that of a compression.
@@ -220,6 +219,8 @@ pub(crate) struct Opened {
     pub(crate) encoding: Detected,
     /// Which sheet of a workbook it is.
     pub(crate) note: Option<String>,
+    /// The date system, if it is a sheet.
+    pub(crate) sheet: Option<DateSystem>,
 }
 
 /// The start of a text.

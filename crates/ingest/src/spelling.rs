@@ -7,13 +7,18 @@ use crate::{DateOrder, DecimalMark, Options};
 
 mod dates;
 mod numbers;
+mod shape;
 
-pub(crate) use dates::iso_date;
+pub(crate) use dates::{iso_date, serial_date};
 pub(crate) use numbers::plain_number;
+pub(crate) use shape::Shape;
 
 /// What programs write for NULL. They count only where they cannot be a value of the column.
 const NULL_MARKERS: [&str; 12] =
     ["NA", "N/A", "n/a", "#N/A", "<NA>", "NaT", "NULL", "null", "Null", "None", "nil", "\\N"];
+
+/// The markers that are also ordinary values: `NA` is Namibia.
+pub(crate) const NULL_WORDS: [&str; 4] = ["NA", "None", "nil", "Null"];
 
 /// Returns the marker that a field of a column other than text is, unless the user has listed them.
 pub(crate) fn null_marker(text: &str, options: &Options) -> Option<&'static str> {
@@ -67,6 +72,11 @@ impl<T: Copy + PartialEq> Votes<T> {
 pub(crate) struct Evidence {
     marks: Votes<DecimalMark>,
     orders: Votes<DateOrder>,
+    /// Whether it has an integer such as `870`, and one such as `8700`.
+    has_small_integer: bool,
+    has_ungrouped_integer: bool,
+    /// Whether a number with two readings ends with a zero, as `12.100` does.
+    has_trailing_zero: bool,
 }
 
 /// How the values of a column are spelled, as far as that is known.
@@ -74,10 +84,16 @@ pub(crate) struct Evidence {
 pub(crate) struct Spelling {
     pub(crate) mark: Option<DecimalMark>,
     pub(crate) order: Option<DateOrder>,
+    /// Whether `12.100` is ambiguous. Otherwise it has a fraction, unless `mark` is a comma.
+    pub(crate) doubts_point: bool,
 }
 
 impl Evidence {
     pub(crate) fn observe_number(&mut self, line: u64, text: &str) {
+        let digits = text.strip_prefix('-').unwrap_or(text).as_bytes();
+        if digits.iter().all(u8::is_ascii_digit) {
+            return self.observe_integer(digits);
+        }
         let has_comma = text.contains(',');
         // A point with other than three digits after it cannot group thousands.
         if !has_comma && text.rsplit_once('.').is_none_or(|(_, rest)| rest.len() != 3) {
@@ -88,12 +104,21 @@ impl Evidence {
         }
         let is_valid = |mark| plain_number(text, mark).is_some();
         match (is_valid(DecimalMark::Point), is_valid(DecimalMark::Comma)) {
-            (true, true) => self.marks.doubt(line, text),
+            (true, true) => {
+                self.has_trailing_zero |= text.ends_with('0');
+                self.marks.doubt(line, text);
+            }
             (true, false) => self.marks.require(DecimalMark::Point),
             // Without a comma it may as well be an address, such as 192.168.100.200.
             (false, true) if has_comma => self.marks.require(DecimalMark::Comma),
             (false, _) => {}
         }
+    }
+
+    #[inline]
+    pub(crate) fn observe_integer(&mut self, digits: &[u8]) {
+        self.has_small_integer |= !matches!(digits, [] | [b'0']) && digits.len() <= 3;
+        self.has_ungrouped_integer |= 3 < digits.len();
     }
 
     /// Observes a number that is valid only with a decimal point.
@@ -105,7 +130,8 @@ impl Evidence {
         if !dates::has_order(text) {
             return;
         }
-        match [DateOrder::DayFirst, DateOrder::MonthFirst].map(|order| iso_date(text, order)) {
+        match [DateOrder::DayFirst, DateOrder::MonthFirst].map(|order| iso_date(text, order, None))
+        {
             [Some(one), Some(other)] if one != other => self.orders.doubt(line, text),
             [Some(_), None] => self.orders.require(DateOrder::DayFirst),
             [None, Some(_)] => self.orders.require(DateOrder::MonthFirst),
@@ -131,6 +157,18 @@ impl Evidence {
             mark = mark.filter(|mark| *mark == DecimalMark::Point);
         }
         let order = self.orders.choose(file.iter().map(|column| &column.orders));
-        Spelling { mark: options.decimal.or(mark), order: options.date_order.or(order) }
+        let (mark, order) = (options.decimal.or(mark), options.date_order.or(order));
+        let may_be_grouped = match separator {
+            // The separator of the locales that group with points.
+            b';' => true,
+            // A program that prints `870` for a float does not print `12.100`.
+            b',' => self.has_small_integer && self.has_trailing_zero,
+            _ => self.has_small_integer,
+        };
+        Spelling {
+            mark,
+            order,
+            doubts_point: mark.is_none() && may_be_grouped && !self.has_ungrouped_integer,
+        }
     }
 }

@@ -1,28 +1,47 @@
-//! Excel and OpenDocument workbooks. One sheet is converted to CSV in memory, so that titles, empty
-//! rows and types are detected as in any other text.
+//! Excel and OpenDocument workbooks. One sheet is converted to CSV in memory, so that titles and
+//! empty rows are detected as in any other text. Exactly the text cells are quoted, which keeps the
+//! type of each cell.
 
-use std::io::Cursor;
+use std::io::{self, Cursor, Read as _};
 
 use calamine::{Data, ExcelDateTime, Reader as _, SheetType, SheetVisible, Sheets};
 use chrono::NaiveTime;
 
-use crate::Error;
-use crate::limits::SHEET_BYTES_MAX;
+use crate::limits::{RECEIVED_SHEET_BYTES_MAX, RECEIVED_STYLES_BYTES_MAX, SHEET_BYTES_MAX};
+use crate::stream::Stream;
+use crate::{Error, Input, Source};
+
+/// The year from which a workbook counts days.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum DateSystem {
+    #[default]
+    From1900,
+    From1904,
+}
 
 /// A sheet as text.
 pub(crate) struct Sheet {
     pub(crate) csv: Vec<u8>,
+    pub(crate) dates: DateSystem,
     /// Names the sheet, if there are others.
     pub(crate) note: Option<String>,
 }
 
 /// Reads the sheet `wanted`, or else the first visible one that has a value.
-pub(crate) fn read(name: &str, bytes: &[u8], wanted: Option<&str>) -> Result<Sheet, Error> {
+pub(crate) fn read(source: &Source, stream: Stream, wanted: Option<&str>) -> Result<Sheet, Error> {
+    let (name, is_received) = (&source.name(), matches!(source.input, Input::Received(_)));
+    let limit = if is_received { RECEIVED_SHEET_BYTES_MAX } else { SHEET_BYTES_MAX };
+    let mut bytes = Vec::new();
+    let read = stream.take(limit as u64).read_to_end(&mut bytes);
+    read.map_err(|source| Error::Read { name: name.clone(), source })?;
     let failed = |reason: String| Error::Workbook { name: name.to_owned(), reason };
     // A parser of such a complex format must not end the process on a corrupt file.
     std::panic::catch_unwind(|| {
-        let opened = calamine::open_workbook_auto_from_rs(Cursor::new(bytes));
-        let mut book = opened.map_err(|_unknown| Error::Archive { name: name.to_owned() })?;
+        let mut book = match is_received {
+            true => open_received(&bytes).map_err(failed)?,
+            false => calamine::open_workbook_auto_from_rs(Cursor::new(&bytes[..]))
+                .map_err(|_unknown| Error::Archive { name: name.to_owned() })?,
+        };
         let mut sheets = book.sheets_metadata().to_vec();
         sheets.retain(|sheet| sheet.typ == SheetType::WorkSheet);
         let names = sheets.iter().map(|sheet| format!("{:?}", sheet.name));
@@ -35,10 +54,14 @@ pub(crate) fn read(name: &str, bytes: &[u8], wanted: Option<&str>) -> Result<She
             return Err(failed(format!("it has no sheet {wanted:?}, only {names}")));
         }
         for sheet in sheets {
-            let csv = csv_of(&mut book, &sheet.name).map_err(failed)?;
+            let csv = csv_of(&mut book, &sheet.name, limit).map_err(failed)?;
             let note = format!("sheet {:?} (--sheet selects one of {names})", sheet.name);
             if !csv.is_empty() {
-                return Ok(Sheet { csv, note: (1 < count && wanted.is_none()).then_some(note) });
+                return Ok(Sheet {
+                    csv,
+                    dates: date_system(&book),
+                    note: (1 < count && wanted.is_none()).then_some(note),
+                });
             }
         }
         Err(Error::Empty { name: name.to_owned() })
@@ -46,8 +69,43 @@ pub(crate) fn read(name: &str, bytes: &[u8], wanted: Option<&str>) -> Result<She
     .unwrap_or_else(|_panic| Err(failed("it is corrupt".to_owned())))
 }
 
-fn csv_of(book: &mut Sheets<Cursor<&[u8]>>, sheet: &str) -> Result<Vec<u8>, String> {
-    let mut grid = Grid::default();
+/// Opens a workbook with bounded memory. In the other formats, a few bytes can ask for any amount.
+fn open_received(bytes: &[u8]) -> Result<Sheets<Cursor<&[u8]>>, String> {
+    let other =
+        || "a server reads only valid .xlsx files; use `alluvium load` for others".to_owned();
+    let archive =
+        zip::ZipArchive::new(Cursor::new(bytes)).ok().filter(|_| bytes.starts_with(b"PK"));
+    let (mut archive, mut left) = (archive.ok_or_else(other)?, RECEIVED_SHEET_BYTES_MAX as u64);
+    for index in 0..archive.len() {
+        let part = archive.by_index(index).map_err(|it| it.to_string())?;
+        let is_styles = part.name_raw().to_ascii_lowercase().ends_with(b"styles.xml");
+        let limit = if is_styles { left.min(RECEIVED_STYLES_BYTES_MAX) } else { left };
+        // The sizes that an archive declares may be wrong.
+        let size =
+            io::copy(&mut part.take(limit + 1), &mut io::sink()).map_err(|it| it.to_string())?;
+        if limit < size {
+            return Err(format!(
+                "it expands to over {RECEIVED_SHEET_BYTES_MAX} bytes, or its styles to over \
+                 {RECEIVED_STYLES_BYTES_MAX}; use `alluvium load`"
+            ));
+        }
+        left -= size;
+    }
+    calamine::Xlsx::new(Cursor::new(bytes)).map(Sheets::Xlsx).map_err(|_invalid| other())
+}
+
+fn date_system(book: &Sheets<Cursor<&[u8]>>) -> DateSystem {
+    let is_1904 = match book {
+        Sheets::Xlsx(book) => book.has_1904_epoch(),
+        Sheets::Xlsb(book) => book.has_1904_epoch(),
+        Sheets::Xls(book) => book.has_1904_epoch(),
+        Sheets::Ods(_) => false,
+    };
+    if is_1904 { DateSystem::From1904 } else { DateSystem::From1900 }
+}
+
+fn csv_of(book: &mut Sheets<Cursor<&[u8]>>, sheet: &str, limit: usize) -> Result<Vec<u8>, String> {
+    let mut grid = Grid { limit, ..Grid::default() };
     if let Sheets::Xlsx(book) = book {
         // Cell by cell, because a range allocates every empty cell up to the last used one.
         let mut cells = book.worksheet_cells_reader(sheet).map_err(|it| it.to_string())?;
@@ -71,6 +129,7 @@ struct Grid {
     /// The number of each row that has a value, its text, and its last column.
     rows: Vec<(usize, String, usize)>,
     bytes: usize,
+    limit: usize,
 }
 
 impl Grid {
@@ -87,7 +146,7 @@ impl Grid {
             _ => self.rows.push((row, String::new(), 0)),
         }
         let (_, line, end) = self.rows.last_mut().expect("it has a row now");
-        self.bytes = checked(self.bytes + text.len() + column - *end)?;
+        self.bytes = checked(self.bytes + text.len() + column - *end, self.limit)?;
         line.extend(std::iter::repeat_n(',', column - *end));
         line.push_str(&text);
         *end = column;
@@ -98,7 +157,7 @@ impl Grid {
         let width = self.rows.iter().map(|(.., end)| *end).max().unwrap_or(0);
         let (mut csv, mut next) = (Vec::new(), 0);
         for (row, line, end) in self.rows {
-            checked(csv.len() + row - next + width)?;
+            checked(csv.len() + row - next + width, self.limit)?;
             csv.extend(std::iter::repeat_n(b'\n', row - next));
             csv.extend(line.bytes().chain(std::iter::repeat_n(b',', width - end)).chain([b'\n']));
             next = row + 1;
@@ -107,16 +166,18 @@ impl Grid {
     }
 }
 
-fn checked(bytes: usize) -> Result<usize, String> {
-    let too_large = || format!("the sheet has more than {SHEET_BYTES_MAX} bytes as text");
-    (bytes <= SHEET_BYTES_MAX).then_some(bytes).ok_or_else(too_large)
+fn checked(bytes: usize, limit: usize) -> Result<usize, String> {
+    let too_large = || format!("the sheet has more than {limit} bytes as text");
+    (bytes <= limit).then_some(bytes).ok_or_else(too_large)
 }
 
 fn text_of(value: &Data) -> String {
     match value {
-        Data::String(text) if text.contains([',', ';', '\t', '|', '"', '\r', '\n']) => {
+        Data::String(text) if !text.is_empty() => {
             format!("\"{}\"", text.replace('"', "\"\""))
         }
+        // Without an exponent it would be read as an integer that is too long for its type.
+        Data::Float(number) if i64::MAX as f64 <= number.abs() => format!("{number:e}"),
         Data::DateTime(time) => time_text(time).unwrap_or_else(|| time.as_f64().to_string()),
         Data::String(_)
         | Data::Int(_)

@@ -1,173 +1,163 @@
-//! The state machine of RFC 4180, which splits one record into fields.
+//! Splits buffered bytes into records and fields, as RFC 4180 does.
 //!
 //! A record ends with LF, CR LF or CR, and a quote inside an unquoted field is an ordinary character.
 
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum State {
-    #[default]
-    RecordStart,
-    FieldStart,
-    Unquoted,
-    Quoted,
-    /// After a quote in a quoted field: it closes the field, or another quote follows.
-    AfterQuote,
-    RecordEnd,
-    /// Text follows a closing quote.
-    Malformed,
-}
+use super::block::{Quoting, Row, Span};
+use crate::dialect::Dialect;
+use crate::limits::{BATCH_BYTES, BLOCK_FIELDS, RECORD_BYTES_MAX};
 
-/// Where a field is in its record.
+/// Why the record at the scanner's position was not read.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Span {
-    start: usize,
-    end: usize,
-    pub(super) is_quoted: bool,
+pub(super) enum Stop {
+    /// It may continue after the buffered bytes.
+    Incomplete,
+    TooLarge,
+    UnclosedQuote {
+        opened: u64,
+        column: usize,
+    },
+    TextAfterQuote {
+        opened: u64,
+        column: usize,
+        line: u64,
+    },
 }
 
-#[derive(Default)]
+/// The records found in a buffer so far.
 pub(super) struct Scanner {
-    pub(super) separator: u8,
-    has_spaces: bool,
-    pub(super) state: State,
-    /// The record with its separators and without its quotes. Once it is whole, and if it is valid
-    /// UTF-8, it moves to `text`.
-    bytes: Vec<u8>,
-    text: String,
-    pub(super) fields: Vec<Span>,
+    dialect: Dialect,
+    /// The offset and the line of the next record.
+    pub(super) position: usize,
     pub(super) line: u64,
-    pub(super) quote_line: u64,
-    /// The previous record ended with CR, so an LF that follows belongs to it.
-    pub(super) is_after_cr: bool,
+    pub(super) rows: Vec<Row>,
+    pub(super) spans: Vec<Span>,
 }
 
 impl Scanner {
-    pub(super) fn new(separator: u8, has_spaces: bool) -> Self {
-        Self { line: 1, separator, has_spaces, ..Self::default() }
+    pub(super) fn new(dialect: Dialect, position: usize, line: u64) -> Self {
+        Self { dialect, position, line, rows: Vec::new(), spans: Vec::new() }
     }
 
-    pub(super) fn record(&self) -> &[u8] {
-        if self.bytes.is_empty() { self.text.as_bytes() } else { &self.bytes }
+    /// Reads records until there are `rows` of them, a block is full, or the input has ended.
+    pub(super) fn scan(&mut self, bytes: &[u8], has_ended: bool, rows: usize) -> Result<(), Stop> {
+        let mut marks = Marks::new(bytes, self.position, self.dialect.separator);
+        let start = self.rows.first().map_or(self.position, |row| row.start);
+        while self.rows.len() < rows
+            && self.position - start < BATCH_BYTES
+            && self.spans.len() < BLOCK_FIELDS
+            && !(has_ended && self.position == bytes.len())
+        {
+            let first = self.spans.len();
+            self.record(&mut marks, has_ended).inspect_err(|_| self.spans.truncate(first))?;
+        }
+        Ok(())
     }
 
-    pub(super) fn field(&self, span: Span) -> &[u8] {
-        &self.record()[span.start..span.end]
-    }
-
-    /// Returns a field, if it is valid UTF-8.
     #[inline]
-    pub(super) fn text(&self, column: usize) -> Option<&str> {
-        let span = self.fields[column];
-        self.text.get(span.start..span.end).or_else(|| str::from_utf8(self.field(span)).ok())
-    }
-
-    pub(super) fn begin_record(&mut self) {
-        self.state = State::RecordStart;
-        if !self.text.is_empty() {
-            self.bytes = std::mem::take(&mut self.text).into_bytes();
-        }
-        self.bytes.clear();
-        self.fields.clear();
-    }
-
-    /// Ends the last field of the record.
-    pub(super) fn end_record(&mut self) {
-        self.end_field(self.bytes.len());
-        self.state = State::RecordEnd;
-        match String::from_utf8(std::mem::take(&mut self.bytes)) {
-            Ok(text) => self.text = text,
-            Err(invalid) => self.bytes = invalid.into_bytes(),
-        }
-    }
-
-    fn end_field(&mut self, end: usize) {
-        let start = self.fields.last().map_or(0, |previous| previous.end + 1);
-        self.fields.push(Span { start, end, is_quoted: self.state == State::AfterQuote });
-    }
-
-    /// Consumes input until the record ends or is malformed. Returns the number of bytes used.
-    pub(super) fn scan(&mut self, input: &[u8]) -> usize {
-        let mut used = usize::from(std::mem::take(&mut self.is_after_cr) && input[0] == b'\n');
-        if self.state == State::RecordStart && !self.has_spaces {
-            used += self.scan_unquoted(&input[used..]);
-        }
-        while used < input.len() {
-            let byte = input[used];
-            used += 1;
-            self.state = match (self.state, byte) {
-                (State::Quoted, b'"') => State::AfterQuote,
-                (State::Quoted, _) | (State::AfterQuote, b'"') => {
-                    self.line += u64::from(byte == b'\n');
-                    used += self.copy_until(&input[used - 1..], |it| matches!(it, b'"' | b'\n'));
-                    State::Quoted
-                }
-                _ if byte == self.separator => {
-                    self.end_field(self.bytes.len());
-                    self.bytes.push(byte);
-                    State::FieldStart
-                }
-                (_, b'\n' | b'\r') => {
-                    self.end_record();
-                    self.line += 1;
-                    self.is_after_cr = byte == b'\r';
-                    break;
-                }
-                (State::FieldStart, b' ') if self.has_spaces => State::FieldStart,
-                (State::AfterQuote, _) => {
-                    self.state = State::Malformed;
-                    break;
-                }
-                (State::RecordStart | State::FieldStart, b'"') => {
-                    self.quote_line = self.line;
-                    State::Quoted
-                }
-                _ => {
-                    let separator = self.separator;
-                    let is_end = |it| it == separator || matches!(it, b'\n' | b'\r');
-                    used += self.copy_until(&input[used - 1..], is_end);
-                    State::Unquoted
-                }
-            };
-        }
-        used
-    }
-
-    /// Copies the first byte and those after it, up to an end. Returns the number of the latter.
-    fn copy_until(&mut self, input: &[u8], is_end: impl Fn(u8) -> bool) -> usize {
-        let more = input[1..].iter().position(|byte| is_end(*byte)).unwrap_or(input.len() - 1);
-        self.bytes.extend_from_slice(&input[..=more]);
-        more
-    }
-
-    /// Consumes the start of a record up to its first quote or line end, eight bytes at a time.
-    /// That is all of most records. Returns the number of bytes used.
-    fn scan_unquoted(&mut self, input: &[u8]) -> usize {
-        let mut used = 0;
-        for word in input.as_chunks::<8>().0.iter().copied().map(u64::from_le_bytes) {
-            let stops = marks(word, b'\n') | marks(word, b'\r') | marks(word, b'"');
-            let before_stop = stops.wrapping_sub(1) & !stops;
-            let mut separators = marks(word, self.separator) & before_stop;
-            while separators != 0 {
-                self.end_field(used + separators.trailing_zeros() as usize / 8);
-                separators &= separators - 1;
+    fn record(&mut self, marks: &mut Marks<'_>, has_ended: bool) -> Result<(), Stop> {
+        let (bytes, first) = (marks.bytes, self.spans.len());
+        let (mut start, mut line) = (self.position, self.line);
+        let end = loop {
+            let mut end = marks.next();
+            if bytes.get(end) != Some(&b'"') {
+                self.spans.push(Span::new(start, end, Quoting::None));
+            } else if end == start {
+                end =
+                    self.quoted(marks, (start, self.spans.len() - first), &mut line, has_ended)?;
+            } else {
+                continue;
             }
-            used += stops.trailing_zeros() as usize / 8;
-            if stops != 0 {
-                break;
+            if bytes.get(end) != Some(&self.dialect.separator) {
+                break end;
             }
-        }
-        self.bytes.extend_from_slice(&input[..used]);
-        self.state = match self.bytes.last() {
-            None => State::RecordStart,
-            Some(last) if *last == self.separator => State::FieldStart,
-            Some(_) => State::Unquoted,
+            start = end + 1;
+            if self.dialect.has_spaces {
+                start += bytes[start..].iter().take_while(|byte| **byte == b' ').count();
+            }
         };
-        used
+        let next = match bytes[end..] {
+            [] | [b'\r'] if !has_ended => return Err(Stop::Incomplete),
+            [] => end,
+            [b'\r', b'\n', ..] => marks.next() + 1,
+            _ => end + 1,
+        };
+        if RECORD_BYTES_MAX < next - self.position {
+            return Err(Stop::TooLarge);
+        }
+        let width = self.spans.len() - first;
+        self.rows.push(Row { line: self.line, start: self.position, end, first, width });
+        (self.position, self.line) = (next, line + 1);
+        Ok(())
+    }
+
+    /// Reads the field whose opening quote is at `start`. Returns the offset after its closing one.
+    #[inline]
+    fn quoted(
+        &mut self,
+        marks: &mut Marks<'_>,
+        (start, column): (usize, usize),
+        line: &mut u64,
+        has_ended: bool,
+    ) -> Result<usize, Stop> {
+        let (opened, mut quoting) = (*line, Quoting::Plain);
+        loop {
+            let at = marks.next();
+            match marks.bytes[at..] {
+                [] if has_ended => return Err(Stop::UnclosedQuote { opened, column }),
+                [] => return Err(Stop::Incomplete),
+                [b'"', b'"', ..] => {
+                    marks.next();
+                    quoting = Quoting::Escaped;
+                }
+                [b'"', ..] => {
+                    self.spans.push(Span::new(start + 1, at, quoting));
+                    let malformed = Stop::TextAfterQuote { opened, column, line: *line };
+                    return Some(marks.next()).filter(|end| *end == at + 1).ok_or(malformed);
+                }
+                // The lines of a sheet are its rows.
+                [byte, ..] => *line += u64::from(byte == b'\n' && self.dialect.sheet.is_none()),
+            }
+        }
     }
 }
 
-/// Returns a word with the high bit set in each byte where `word` has `byte`.
-fn marks(word: u64, byte: u8) -> u64 {
-    const LOW_BITS: u64 = u64::from_ne_bytes([0x7f; 8]);
-    let difference = word ^ u64::from_ne_bytes([byte; 8]);
-    !((difference & LOW_BITS).wrapping_add(LOW_BITS) | difference | LOW_BITS)
+/// The offsets of separators, quotes and line ends, found 64 bytes at a time.
+struct Marks<'a> {
+    bytes: &'a [u8],
+    separator: u8,
+    base: usize,
+    /// A bit for each mark from `base` on that was not returned yet.
+    bits: u64,
+}
+
+impl<'a> Marks<'a> {
+    fn new(bytes: &'a [u8], base: usize, separator: u8) -> Self {
+        Self { bytes, separator, base, bits: marks_of(&bytes[base..], separator) }
+    }
+
+    /// Returns the length of the bytes if no mark is left.
+    #[inline]
+    fn next(&mut self) -> usize {
+        while self.bits == 0 {
+            self.base += 64;
+            let Some(rest) = self.bytes.get(self.base..) else { return self.bytes.len() };
+            self.bits = marks_of(rest, self.separator);
+        }
+        let at = self.base + self.bits.trailing_zeros() as usize;
+        self.bits &= self.bits - 1;
+        at
+    }
+}
+
+/// The compiler turns the comparisons into vector instructions.
+#[inline(never)]
+fn marks_of(bytes: &[u8], separator: u8) -> u64 {
+    /// Moves the lowest bit of each byte into the highest byte.
+    const GATHER: u64 = 0x0102_0408_1020_4080;
+    let mut flags = [0_u8; 64];
+    for (flag, &byte) in flags.iter_mut().zip(bytes) {
+        *flag = u8::from((byte == separator) | (byte == b'"') | (byte == b'\n') | (byte == b'\r'));
+    }
+    let words = flags.as_chunks::<8>().0.iter().rev();
+    words.fold(0, |bits, word| bits << 8 | u64::from_le_bytes(*word).wrapping_mul(GATHER) >> 56)
 }

@@ -1,6 +1,5 @@
 //! The types of CSV columns. A column is text unless another type keeps all its values.
 
-use std::io::BufRead;
 use std::sync::Arc;
 
 use alluvium_rows::cast::without_offset;
@@ -9,25 +8,31 @@ use arrow::datatypes::{DataType, Field, FieldRef, TimeUnit};
 
 use super::Wanted;
 use super::numeric::Numeric;
-use crate::csv_records::Records;
+use crate::csv_records::{Block, Cell};
+use crate::dialect::Dialect;
+use crate::durations::parse_duration;
 use crate::files::DataFile;
 use crate::iso_time::IsoTime;
 use crate::numbers::Numeral;
 use crate::spelling::{Evidence, Spelling, iso_date, null_marker, plain_number};
 use crate::text::excerpt;
-use crate::times::{fraction, parse_instant, utc};
+use crate::times::{fraction, parse_instant, parse_time, utc};
 use crate::{DateOrder, DecimalMark, Error, Location, Options, names};
 
 /// The types that the fields seen so far allow.
-pub(super) struct CsvTypes<'a> {
+#[derive(Clone)]
+pub(crate) struct CsvTypes {
     columns: Vec<Column>,
-    options: &'a Options,
+    header: Vec<String>,
+    dialect: Dialect,
+    options: Options,
     utc: Tz,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Column {
     name: String,
+    is_declared: bool,
     is_unnamed: bool,
     is_key: bool,
     guess: Guess,
@@ -46,6 +51,9 @@ enum Guess {
     Number([Option<Numeric>; 2]),
     /// With whether all dates are valid with the day first, and with the month first.
     Time(Temporal, [bool; 2]),
+    /// Cells of a sheet that are times of day, and ones of which some are longer.
+    Clock,
+    Duration,
     Text,
 }
 
@@ -58,57 +66,105 @@ struct Temporal {
     fits_nanoseconds: bool,
 }
 
-impl<'a> CsvTypes<'a> {
-    pub(super) fn new(header: &[String], wanted: &Wanted<'a>) -> Self {
+impl CsvTypes {
+    pub(super) fn new(header: &[String], dialect: Dialect, wanted: &Wanted<'_>) -> Self {
         let column = |(written, name): (&String, String)| Column {
             is_unnamed: written.trim().is_empty(),
             is_key: wanted.is_key(&name),
+            is_declared: wanted.is_declared(&name),
             name,
             ..Column::default()
         };
         let columns = header.iter().zip(names::of_header(header)).map(column).collect();
-        Self { columns, options: wanted.options, utc: utc() }
+        let mut options = wanted.options.clone();
+        if dialect.sheet.is_some() {
+            options.decimal = Some(DecimalMark::Point);
+        }
+        Self { columns, header: header.to_vec(), dialect, options, utc: utc() }
     }
 
-    pub(super) fn observe_record(
-        &mut self,
-        records: &Records<impl BufRead>,
-        line: u64,
-    ) -> Result<(), Error> {
-        for (position, column) in self.columns.iter_mut().enumerate() {
-            let (text, is_quoted) = (records.text(position, line)?, records.is_quoted(position));
-            // An empty key of a text column is the empty string, and blank lines may end a file.
-            let is_typed = !matches!(column.guess, Guess::Unknown | Guess::Empty | Guess::Text);
-            if column.is_key && is_typed && text.is_empty() && !records.is_blank() {
-                return Err(Error::NullKey {
-                    at: Location::Line(line),
-                    column: column.name.clone(),
-                });
+    /// Observes a block, and rejects its rows that repeat the header or lack a key.
+    pub(super) fn observe(&mut self, block: &mut Block) {
+        let mut errors = Vec::new();
+        for row in &block.rows {
+            let line = row.line;
+            if block.cells(row).map(|cell| cell.text).eq(&self.header)
+                && self.options.header_rows.is_none()
+                && self.columns.iter().any(Column::is_typed)
+            {
+                errors.push((line, Error::RepeatedHeader { line }));
+                continue;
             }
-            column.observe((text, is_quoted), line, self.options, &self.utc);
+            for (position, cell) in block.cells(row).enumerate() {
+                let column = &self.columns[position];
+                // An empty key of a text column is the empty string, and blank lines may end a file.
+                if column.is_key && column.is_typed() && cell.text.is_empty() && !row.is_blank() {
+                    let (at, column) = (Location::Line(line), column.name.clone());
+                    errors.push((line, Error::NullKey { at, column }));
+                    break;
+                }
+                self.observe_cell(position, line, cell);
+            }
         }
-        Ok(())
+        block.reject(errors);
+    }
+
+    #[inline]
+    fn observe_cell(&mut self, position: usize, line: u64, cell: Cell<'_>) {
+        let column = &mut self.columns[position];
+        if self.dialect.sheet.is_none() || !column.takes_type_of(cell, &self.options) {
+            column.observe((cell.text, cell.is_quoted), line, &self.options, &self.utc);
+        }
+    }
+
+    /// Checks that these columns of a later block would not change a type.
+    pub(crate) fn confirm(
+        &self,
+        block: &Block,
+        positions: &[usize],
+        is_text: impl Fn(usize) -> bool,
+    ) -> Result<(), Error> {
+        let mut later = self.clone();
+        for &position in positions {
+            if !matches!(
+                self.columns[position],
+                Column { guess: Guess::Text, .. } | Column { is_declared: true, .. }
+            ) {
+                block
+                    .column(position)
+                    .for_each(|(line, cell)| later.observe_cell(position, line, cell));
+            }
+        }
+        let is_changed = |(position, (old, new)): (usize, (Result<_, _>, Result<_, _>))| match (
+            old.ok(),
+            new.ok(),
+        ) {
+            // The table has text where no sample has a value.
+            (Some(DataType::Null), Some(DataType::Utf8)) => !is_text(position),
+            (old, new) => old != new,
+        };
+        match self.types().zip(later.types()).enumerate().position(is_changed) {
+            Some(position) => Err(Error::Widened { column: self.columns[position].name.clone() }),
+            None => Ok(()),
+        }
     }
 
     /// Returns the columns, without those that have neither a name nor a value.
-    pub(super) fn fields(
-        &self,
-        separator: u8,
-        wanted: &Wanted<'_>,
-    ) -> Result<Vec<FieldRef>, Error> {
-        let typed = self.columns.iter().filter(|it| !matches!(it.guess, Guess::Text));
+    pub(super) fn fields(&self) -> Result<Vec<FieldRef>, Error> {
+        let columns = self.columns.iter().zip(self.types());
+        let kept = columns.filter(|(it, _)| !(it.is_unnamed && matches!(it.guess, Guess::Unknown)));
+        kept.map(|(it, data_type)| Ok(Arc::new(Field::new(&it.name, data_type?, true)))).collect()
+    }
+
+    fn types(&self) -> impl Iterator<Item = Result<DataType, Error>> {
+        let typed = self.columns.iter().filter(|it| it.is_typed());
         let file: Vec<&Evidence> = typed.map(|column| &column.evidence).collect();
-        let kept =
-            |column: &&Column| !(column.is_unnamed && matches!(column.guess, Guess::Unknown));
-        let field = |column: &Column| {
-            let spelling = column.evidence.spelling(&file, separator, self.options);
-            let data_type = match wanted.is_declared(&column.name) {
-                true => DataType::Null,
-                false => column.data_type(spelling, separator)?,
-            };
-            Ok(Arc::new(Field::new(&column.name, data_type, true)))
-        };
-        self.columns.iter().filter(kept).map(field).collect()
+        let separator = self.dialect.separator;
+        self.columns.iter().map(move |column| match column.is_declared {
+            true => Ok(DataType::Null),
+            false => column
+                .data_type(column.evidence.spelling(&file, separator, &self.options), separator),
+        })
     }
 }
 
@@ -128,6 +184,7 @@ pub(super) fn of_partitions(files: &[DataFile]) -> Vec<FieldRef> {
             Guess::Number(_) => Numeral::parse(text).is_some(),
             Guess::Time(..) => temporal(text, &utc).is_some(),
             Guess::Unknown | Guess::Empty | Guess::Boolean | Guess::Text => true,
+            Guess::Clock | Guess::Duration => false,
         };
         if !is_plain && !text.is_empty() {
             column.guess = Guess::Text;
@@ -141,6 +198,31 @@ pub(super) fn of_partitions(files: &[DataFile]) -> Vec<FieldRef> {
 }
 
 impl Column {
+    fn is_typed(&self) -> bool {
+        !matches!(self.guess, Guess::Unknown | Guess::Empty | Guess::Text)
+    }
+
+    /// Observes a cell of a sheet whose type does not follow from its text in CSV. Returns false for
+    /// any other cell.
+    fn takes_type_of(&mut self, Cell { text, is_quoted }: Cell<'_>, options: &Options) -> bool {
+        let is_listed = options.nulls.iter().flatten().any(|null| null == text);
+        if is_listed || text.trim_ascii().is_empty() || null_marker(text, options).is_some() {
+            return false;
+        }
+        let is_duration =
+            || text.contains([':', 'P']) && parse_duration(text, TimeUnit::Microsecond).is_ok();
+        self.guess = match self.guess {
+            _ if is_quoted => Guess::Text,
+            _ if !is_duration() => return false,
+            Guess::Unknown | Guess::Empty | Guess::Clock if parse_time(text).is_ok() => {
+                Guess::Clock
+            }
+            Guess::Unknown | Guess::Empty | Guess::Clock | Guess::Duration => Guess::Duration,
+            Guess::Boolean | Guess::Number(_) | Guess::Time(..) | Guess::Text => Guess::Text,
+        };
+        true
+    }
+
     #[inline]
     fn observe(&mut self, field: (&str, bool), line: u64, options: &Options, utc: &Tz) {
         let is_listed = options.nulls.iter().flatten().any(|null| null == field.0);
@@ -157,6 +239,7 @@ impl Column {
             Guess::Number([Some(point), comma]) => match short_number(text) {
                 Some((whole, [])) => {
                     point.observe_short(whole, &[]);
+                    self.evidence.observe_integer(whole);
                     comma.iter_mut().for_each(|it| it.observe_short(whole, &[]));
                     true
                 }
@@ -174,6 +257,7 @@ impl Column {
                 merged.map(|merged| *seen = merged).is_some()
             }
             Guess::Unknown | Guess::Empty | Guess::Boolean | Guess::Number(_) => false,
+            Guess::Clock | Guess::Duration => false,
         }
     }
 
@@ -188,11 +272,11 @@ impl Column {
             same if text.is_empty() || is_listed => Some(same),
             Guess::Unknown | Guess::Empty => boolean(text)
                 .or_else(|| number([Some(Numeric::default()); 2], text))
-                .or_else(|| time(None, text, utc)),
+                .or_else(|| time(None, text, options, utc)),
             Guess::Boolean => boolean(text),
             Guess::Number(readings) => number(readings, text),
-            Guess::Time(seen, orders) => time(Some((seen, orders)), text, utc),
-            Guess::Text => None,
+            Guess::Time(seen, orders) => time(Some((seen, orders)), text, options, utc),
+            Guess::Clock | Guess::Duration | Guess::Text => None,
         };
         match new {
             Some(Guess::Number(_)) if !is_listed => self.evidence.observe_number(line, text),
@@ -203,6 +287,8 @@ impl Column {
             _ if null_marker(text, options).is_none() => Guess::Text,
             Guess::Unknown => Guess::Empty,
             same @ (Guess::Empty
+            | Guess::Clock
+            | Guess::Duration
             | Guess::Boolean
             | Guess::Number(_)
             | Guess::Time(..)
@@ -217,13 +303,18 @@ impl Column {
         Ok(match self.guess {
             Guess::Unknown => DataType::Null,
             Guess::Boolean => DataType::Boolean,
+            Guess::Clock => DataType::Time64(TimeUnit::Microsecond),
+            Guess::Duration => DataType::Duration(TimeUnit::Microsecond),
             Guess::Number([point, comma]) => {
-                let ambiguous = self.evidence.ambiguous_number().filter(|it| it.1.contains(','));
+                let ambiguous = self
+                    .evidence
+                    .ambiguous_number()
+                    .filter(|it| spelling.doubts_point || it.1.contains(','));
                 let numeric = match (spelling.mark, ambiguous.map(located)) {
                     (Some(DecimalMark::Comma), _) => comma,
                     (Some(DecimalMark::Point), _) | (None, None) => point,
                     // Between commas it may also be a list, so it stays as it is.
-                    (None, Some(_)) if separator == b',' => None,
+                    (None, Some((.., text))) if separator == b',' && text.contains(',') => None,
                     (None, Some((at, column, text))) => {
                         return Err(Error::AmbiguousNumber { at, column, text });
                     }
@@ -304,11 +395,16 @@ fn short_number(text: &str) -> Option<(&[u8], &[u8])> {
     (is_short && matches!(whole, [b'1'..=b'9', ..] | [b'0'])).then_some((whole, fraction))
 }
 
-fn time(seen: Option<(Temporal, [bool; 2])>, text: &str, utc: &Tz) -> Option<Guess> {
+fn time(
+    seen: Option<(Temporal, [bool; 2])>,
+    text: &str,
+    options: &Options,
+    utc: &Tz,
+) -> Option<Guess> {
     let readings = match temporal(text, utc) {
         Some(iso) => [Some(iso); 2],
         None => [DateOrder::DayFirst, DateOrder::MonthFirst]
-            .map(|order| temporal(&iso_date(text, order)?, utc)),
+            .map(|order| temporal(&iso_date(text, order, options.date_order)?, utc)),
     };
     let new = readings[0].or(readings[1])?;
     let (seen, [day_first, month_first]) = seen.unwrap_or((new, [true; 2]));

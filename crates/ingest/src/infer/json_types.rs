@@ -106,7 +106,7 @@ impl Shape {
                 Self::List(item)
             }
             (Self::Unknown | Self::Boolean, Kind::Boolean) => Self::Boolean,
-            (Self::Unknown | Self::NonFinite, _) if is_non_finite => Self::NonFinite,
+            (Self::Unknown | Self::NonFinite, Kind::String(_)) if is_non_finite => Self::NonFinite,
             (Self::Unknown, Kind::Number) => number(Numeric::default(), value),
             (Self::NonFinite, Kind::Number) => {
                 let mut numeric = Numeric::default();

@@ -2,9 +2,10 @@
 //!
 //! The year must have four digits, because the century of a shorter one is a guess.
 
-use chrono::{Month, NaiveDate};
+use chrono::{Month, NaiveDate, NaiveTime, TimeDelta};
 
 use crate::DateOrder;
+use crate::workbook::DateSystem;
 
 /// Returns whether a date starts with two numbers that could each be the day or the month.
 pub(super) fn has_order(text: &str) -> bool {
@@ -13,8 +14,9 @@ pub(super) fn has_order(text: &str) -> bool {
     })
 }
 
-/// Rewrites a date, with an optional time, in ISO 8601. With points, the day is always first.
-pub(crate) fn iso_date(text: &str, order: DateOrder) -> Option<String> {
+/// Rewrites a date, with an optional time, in ISO 8601. With points, the day is first unless the
+/// user has `given` the order.
+pub(crate) fn iso_date(text: &str, order: DateOrder, given: Option<DateOrder>) -> Option<String> {
     let (date, time) = match text.find(':') {
         Some(colon) => text.split_at(text.get(..colon)?.rfind([' ', 'T'])?),
         None => (text, ""),
@@ -36,7 +38,7 @@ pub(crate) fn iso_date(text: &str, order: DateOrder) -> Option<String> {
             }
             match (first.len(), order) {
                 (4, _) => (first, small(second)?, small(third)?),
-                (_, DateOrder::MonthFirst) if between != '.' => {
+                (_, DateOrder::MonthFirst) if between != '.' || given.is_some() => {
                     (third, small(first)?, small(second)?)
                 }
                 _ => (third, small(second)?, small(first)?),
@@ -48,6 +50,28 @@ pub(crate) fn iso_date(text: &str, order: DateOrder) -> Option<String> {
         Some(time) => Some(format!("{date}T{}", iso_time(time)?)),
         None => Some(date.to_string()),
     }
+}
+
+/// Rewrites a spreadsheet's count of days, such as `45356.5`, in ISO 8601. It must have five digits
+/// (1927 to 2173), because a shorter number may be a year and a longer one a Unix time.
+pub(crate) fn serial_date(text: &str, system: DateSystem) -> Option<String> {
+    let (days, fraction) = text.split_once(['.', ',']).unwrap_or((text, "0"));
+    let days = number(days, 5..=5).filter(|days| 10_000 <= *days)?;
+    if 20 < fraction.len() || !fraction.bytes().all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
+    let scale = 10_i128.pow(fraction.len().try_into().ok()?);
+    let seconds = fraction.parse::<i128>().ok()? * 86_400;
+    let rounded = |value: i128| (value + scale / 2) / scale;
+    // A whole second, if that would be printed with the same digits.
+    let is_whole = (rounded(seconds) * scale - seconds).abs() <= 86_400 / 2;
+    let ms = if is_whole { rounded(seconds) * 1_000 } else { rounded(seconds * 1_000) };
+    let epoch = match system {
+        DateSystem::From1900 => NaiveDate::from_ymd_opt(1899, 12, 30),
+        DateSystem::From1904 => NaiveDate::from_ymd_opt(1904, 1, 1),
+    };
+    let since = TimeDelta::days(days.into()) + TimeDelta::milliseconds(ms.try_into().ok()?);
+    Some((epoch?.and_time(NaiveTime::MIN) + since).to_string())
 }
 
 /// Completes `9:05`, and replaces `PM` and `UTC`. A fraction and an offset stay as they are.
@@ -91,13 +115,13 @@ mod tests {
             "March 5, 2024",
             "05-MAR-2024",
         ] {
-            let iso = |text: &str| iso_date(text, DateOrder::MonthFirst).expect(text);
+            let iso = |text: &str| iso_date(text, DateOrder::MonthFirst, None).expect(text);
             assert_eq!(iso(text), "2024-03-05");
             assert_eq!(iso(&format!("{text} 12:07 AM")), "2024-03-05T00:07:00");
             assert_eq!(iso(&format!("{text}, 9:07:01.5 UTC")), "2024-03-05T09:07:01.5Z");
         }
         for text in ["3/5/24", "2/30/2024", "1, 2, 2024", "1.2.3", "3/5/2024 13:00 PM", "é:é"] {
-            assert_eq!(iso_date(text, DateOrder::MonthFirst), None, "{text}");
+            assert_eq!(iso_date(text, DateOrder::MonthFirst, None), None, "{text}");
         }
     }
 }

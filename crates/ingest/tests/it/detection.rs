@@ -5,21 +5,22 @@ use std::io::Write as _;
 use alluvium_ingest::{
     DateOrder, DecimalMark, Error, Options, SAMPLE_BYTES, infer_table, open_with,
 };
+use alluvium_types::{DataType, Schema, TimeUnit};
 use arrow::array::RecordBatch;
 
-use crate::{TestFile, show};
+use crate::{TestFile, field, show};
 
 const CLEAN: &str = "id,city,price,day\n1,Köln,1234.5,2024-03-04\n2,,,2024-12-25\n";
 
 /// Infers the columns and then loads the file, as two separate commands would.
-fn load(file: &TestFile, options: &Options) -> Result<Vec<RecordBatch>, Error> {
+pub(crate) fn load(file: &TestFile, options: &Options) -> Result<Vec<RecordBatch>, Error> {
     let file = file.source().into();
     let schema = infer_table(std::slice::from_ref(&file), &[], &[], options)?.schema;
     open_with(&file, &schema, options)?.collect()
 }
 
 /// Returns the types and the values.
-fn loaded(name: &'static str, content: impl AsRef<[u8]>, options: &Options) -> String {
+pub(crate) fn loaded(name: &'static str, content: impl AsRef<[u8]>, options: &Options) -> String {
     let text = String::from_utf8_lossy(content.as_ref()).into_owned();
     let batches = load(&TestFile::new(name, content), options).expect(&text);
     let schema = batches[0].schema();
@@ -27,11 +28,17 @@ fn loaded(name: &'static str, content: impl AsRef<[u8]>, options: &Options) -> S
     format!("{}\n{}", types.join(" "), show(&batches))
 }
 
-fn csv(content: impl AsRef<[u8]>) -> String {
+pub(crate) fn with(set: impl FnOnce(&mut Options)) -> Options {
+    let mut options = Options::default();
+    set(&mut options);
+    options
+}
+
+pub(crate) fn csv(content: impl AsRef<[u8]>) -> String {
     loaded("a.csv", content, &Options::default())
 }
 
-fn refused(content: impl AsRef<[u8]>) -> String {
+pub(crate) fn refused(content: impl AsRef<[u8]>) -> String {
     let file = TestFile::new("a.csv", content);
     let error = load(&file, &Options::default()).expect_err("is refused");
     file.plain(&format!("{error}; {}", error.hint().unwrap_or_default()))
@@ -53,7 +60,12 @@ fn separators_titles_empty_rows_and_local_spellings_give_the_clean_rows() {
         CLEAN.lines().map(|line| format!(",{line}\n")).collect(),
         CLEAN.replace("id,city", " id , city").replace(",1234.5", ", 1234.5 "),
         CLEAN.replace(',', ", ").replace("Köln", "\"Köln\""),
-        CLEAN.replace("2,,,", "2,NA,NA,"),
+        CLEAN.replace("2,,,", "2,,NA,"),
+        CLEAN.replace("2,,,", "2,NULL,NULL,"),
+        CLEAN
+            .replace("2,,,", "2,NA,NA,")
+            .replace("Köln", "\"Köln\"")
+            .replace("id,city,price,day", r#""id","city","price","day""#),
         CLEAN.replace("2,,,", "2,\\N,\\N,"),
         CLEAN.replace("1234.5", "\"1,234.5\""),
         "id;city;price;day\n1;Köln;1.234,5;04.03.2024\n2;;;25.12.2024\n".to_owned(),
@@ -155,4 +167,94 @@ fn json_loads_as_lines_arrays_and_indented_objects_with_any_mix_of_kinds() {
     assert!(expected.starts_with("Utf8 Utf8"));
     assert_eq!(json("\u{feff} [{\"a\":\"Up\",\"b\":null},\n{\"A\":{\"n\": 1}}]"), expected);
     assert_eq!(json("{\n \"a\": \"Up\",\n \"b\": null\n}\n{\n \"a\": {\"n\": 1}\n}"), expected);
+}
+
+#[test]
+fn a_word_that_marks_null_among_numbers_stays_a_word_in_text() {
+    let text = "code,n\nNA,1\nNone,NA\nZA,None\n";
+    assert_eq!(csv(text), csv("code,n\n\"NA\",1\n\"None\",\nZA,\n"));
+    let listed = with(|it| it.nulls = Some(vec!["NA".into(), "None".into()]));
+    assert_eq!(loaded("a.csv", text, &listed), csv("code,n\n,1\nNULL,NULL\nZA,\n"));
+}
+
+#[test]
+fn a_given_date_order_applies_to_dates_with_points() {
+    let options = with(|it| it.date_order = Some(DateOrder::MonthFirst));
+    assert_eq!(
+        loaded("a.csv", "d\n05.06.2021\n12.31.2021\n", &options),
+        csv("d\n2021-05-06\n2021-12-31\n")
+    );
+}
+
+#[test]
+fn a_point_that_may_group_thousands_is_ambiguous() {
+    for text in ["k;n\na;4.500\nb;12\n", "k,n\na,4.500\nb,12\n", "k\tn\na\t4.501\nb\t12\n"] {
+        assert!(refused(text).ends_with("use --decimal comma or --decimal point"), "{text}");
+        let table = Schema {
+            fields: vec![field("k", DataType::Utf8, true), field("n", DataType::Float64, true)],
+            key_columns: Vec::new(),
+        };
+        let read = TestFile::new("a.csv", text).read(Some(&table));
+        assert!(matches!(read, Err(Error::AmbiguousNumber { .. })), "{text}");
+        assert!(
+            loaded("a.csv", text, &with(|it| it.decimal = Some(DecimalMark::Comma)))
+                .contains("| 450")
+        );
+    }
+    for text in ["k;n\na;4.500\nb;0.125\n", "k,n\na,4.500\nb,1.250\n", "k,n\na,4.501\nb,12\n"] {
+        assert!(csv(text).contains("| 4.5"), "{text}");
+    }
+}
+
+#[test]
+fn other_latin_code_pages_are_not_taken_for_windows_1252() {
+    use encoding_rs::{
+        ISO_8859_2, MACINTOSH, WINDOWS_1250, WINDOWS_1251, WINDOWS_1252, WINDOWS_1254,
+    };
+    let file = |word| format!("id,word\n1,{word}\n");
+    for (encoding, words) in [
+        (WINDOWS_1250, "Poznań Białystok Michał Plzeň Přerov Győr Petrović Česko Braşov Bacău"),
+        (ISO_8859_2, "Śląsk Košice"),
+        (WINDOWS_1254, "Muğla İzmir"),
+        (WINDOWS_1251, "Уфа да"),
+        (MACINTOSH, "Zürich Köln"),
+    ] {
+        for word in words.split(' ') {
+            let read =
+                load(&TestFile::new("a.csv", encoding.encode(&file(word)).0), &Options::default());
+            assert!(read.expect_err(word).hint().is_some_and(|hint| hint.contains("--encoding")));
+        }
+    }
+    for word in
+        "Genève España São Tromsø Næstved Größe più août cœur £5 m³ 1º l’été “so” Bjørn".split(' ')
+    {
+        assert_eq!(csv(WINDOWS_1252.encode(&file(word)).0), csv(file(word)));
+    }
+}
+
+#[test]
+fn a_declared_date_takes_the_serials_of_a_spreadsheet() {
+    let read = |data_type, text: &str| {
+        let table = Schema { fields: vec![field("d", data_type, true)], key_columns: Vec::new() };
+        TestFile::new("a.csv", format!("d\n{text}\n")).read(Some(&table)).map(|it| show(&it))
+    };
+    assert!(read(DataType::Date32, "36526").expect("a date").contains("2000-01-01"));
+    let time = read(DataType::Timestamp(TimeUnit::Second, None), "36526.35417");
+    assert!(time.expect("a time").contains("2000-01-01T08:30:00 "));
+    for text in ["2024", "36526.5", "946684800"] {
+        read(DataType::Date32, text).expect_err(text);
+    }
+}
+
+#[test]
+fn json_may_have_bare_nan_and_infinity() {
+    let json = |text: &str| loaded("a.json", text, &Options::default());
+    assert_eq!(
+        json(r#"{"a":NaN,"b":"\" NaN","c":-Infinity}"#),
+        csv("a,b,c\nNaN,\"\"\" NaN\",-inf\n")
+    );
+    assert!(json(r#"[{"a":[1,Infinity]}]"#).contains("[1.0, inf]"));
+    for text in [r#"{"a":1NaN}"#, r#"{"a":NaN1}"#, r#"{"a":Nan}"#] {
+        load(&TestFile::new("a.json", text), &Options::default()).expect_err(text);
+    }
 }

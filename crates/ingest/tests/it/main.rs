@@ -6,8 +6,11 @@ mod detection;
 mod exact;
 mod formats;
 mod int96;
+mod layout;
 mod mangled;
+mod sampling;
 mod several;
+mod sheets;
 mod vectors;
 
 use alluvium_ingest::{Error, Source, open};

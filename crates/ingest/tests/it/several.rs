@@ -77,3 +77,33 @@ fn bad_rows_are_set_aside_with_their_lines_in_every_format() {
     let mut reader = open_with(&unclosed.source().into(), &parcels(), &options).expect("opens");
     reader.next().expect("a batch").expect_err("a stray quote swallows other rows");
 }
+
+#[test]
+fn objects_are_selected_as_files_are() {
+    let keys = [
+        "a/1.csv",
+        "a/_tmp/2.csv",
+        "a/b/3.csv",
+        "a/notes.txt",
+        "ab/4.csv",
+        "d/_delta_log/0.json",
+        "d/5.parquet",
+    ];
+    let find = |wanted| {
+        alluvium_ingest::find_objects("s3://b", wanted, keys)
+            .map(|found| Vec::from_iter(found.into_iter().map(|(key, _)| key)).join(" "))
+    };
+    for (wanted, found) in [
+        ("a", "a/1.csv a/b/3.csv"),
+        ("a*/?.csv", "a/1.csv ab/4.csv"),
+        ("a/**/*.csv", "a/1.csv a/b/3.csv"),
+        ("a/_tmp", "a/_tmp/2.csv"),
+        ("a/notes.txt", "a/notes.txt"),
+    ] {
+        assert_eq!(find(wanted).expect(wanted), found);
+    }
+    assert!(
+        find("d").expect_err("has deleted rows").to_string().starts_with("s3://b/d is a Delta")
+    );
+    find("a/*.json").expect_err("has no files");
+}

@@ -1,0 +1,91 @@
+//! Titles, headers, units and totals: no row is dropped on a guess, or loaded as data that is none.
+
+use alluvium_ingest::{BATCH_ROWS, Error, open_with};
+
+use crate::detection::{csv, load, loaded, refused, with};
+use crate::{TestFile, parcels, show};
+
+const FRUIT: &str = "fruit,boxes,kg\nfig,4,1.5\nplum,6,2.25\nlime,1,8\n";
+
+#[test]
+fn a_file_without_a_header_loads_whole_or_asks() {
+    let named = |rows| csv(format!("column_1,column_2\n{rows}"));
+    for rows in ["7,fig\n8,plum\n", "fig,2021-01-02\nplum,2021-01-03\n", "0.5,1.5\n"] {
+        assert_eq!(csv(rows), named(rows));
+    }
+    let no_header = with(|it| it.header_rows = Some(0));
+    for rows in ["fig,4\nplum,6\n", "0,1\n5,6\n"] {
+        assert!(refused(rows).starts_with("line 1 looks like data"), "{rows}");
+        assert_eq!(loaded("a.csv", rows, &no_header), named(rows));
+        assert!(!loaded("a.csv", rows, &with(|it| it.header_rows = Some(1))).contains("column_"));
+    }
+    for pivot in ["fruit,2020,2021\nfig,4,5\n", "fruit,2020-01-01\nfig,4\n", ",0,1\n0,4,5\n"] {
+        assert!(!csv(pivot).contains("column_2"), "{pivot}");
+    }
+
+    let file = TestFile::new("a.csv", "1,Graz,2.5,3.10,2021-01-02\n");
+    assert!(matches!(file.read(Some(&parcels())), Err(Error::AmbiguousHeader { line: 1 })));
+    let mut reader = open_with(&file.source().into(), &parcels(), &no_header).expect("opens");
+    assert!(
+        show(&[reader.next().expect("a batch").expect("valid")]).contains("| 1  | Graz | 2.5 ")
+    );
+}
+
+#[test]
+fn rows_that_may_be_data_are_not_skipped_as_titles() {
+    for (text, error) in [
+        ("pet,,\ncat,grey,shy\ndog,tan,loud\n", "the rows above line 2"),
+        ("word\nup\n\nleft,right\n", "line 4: found 2 fields"),
+        ("word\nup\n\nleft,right\nin,out\n", "the rows above line 4"),
+        (&format!("pet,legs\ncat,4\nhen,2\n\n{FRUIT}"), "the rows above line 5"),
+    ] {
+        assert!(refused(text).contains(error), "{}", refused(text));
+    }
+    assert_eq!(csv("Pets\n\npet,coat\ncat,grey\n"), csv("pet,coat\ncat,grey\n"));
+    TestFile::new("a.csv", "1,Graz\nid,city\n2,Linz\n")
+        .read(Some(&parcels()))
+        .expect_err("has data above");
+}
+
+#[test]
+fn units_and_further_headers_stop_the_load_at_their_line() {
+    for second in [",pcs,kg", "Obst,Kisten,Gewicht", ",,[kg]"] {
+        let text = FRUIT.replacen('\n', &format!("\n{second}\n"), 1);
+        assert!(refused(&text).starts_with("line 2 looks like a row of units"), "{text}");
+        assert_eq!(loaded("a.csv", &text, &with(|it| it.header_rows = Some(2))), csv(FRUIT));
+        assert_eq!(
+            load(&TestFile::new("a.csv", text), &with(|it| it.header_rows = Some(1)))
+                .expect("loads")[0]
+                .num_rows(),
+            4
+        );
+    }
+    assert!(refused("fruit,sold,\n,2020,2021\nfig,4,5\n").starts_with("line 2 looks like"));
+    assert!(refused(FRUIT.repeat(2)).starts_with("line 5 repeats the header"));
+    assert!(csv("name,room\nAda,B7\nBen,12\nCem,14\n").contains("B7"));
+}
+
+#[test]
+fn totals_stop_the_load_unless_a_flag_says_what_they_are() {
+    for total in ["Grand total:,11,11.75", "SUMME,,11.75", ",11,11.75", "Yhteensä,11,11.75"] {
+        let text = format!("{FRUIT}\n{total}\n,,\n");
+        assert!(refused(&text).starts_with("line 6 looks like a row of totals"), "{total}");
+        assert_eq!(loaded("a.csv", &text, &with(|it| it.skip_footer = Some(1))), csv(FRUIT));
+        assert_eq!(loaded("a.csv", &text, &with(|it| it.rejects_rows = true)), csv(FRUIT));
+        assert!(loaded("a.csv", &text, &with(|it| it.skip_footer = Some(0))).contains("11.75"));
+    }
+    assert!(
+        refused(format!("{FRUIT}Subtotal,11,\n{}", "pear,1,1\n".repeat(9))).starts_with("line 5 ")
+    );
+    assert!(csv("firm,wells\nEni,4\nOMV,6\nTotal,7\n").contains("Total"));
+}
+
+#[test]
+fn a_footer_is_found_on_either_side_of_a_batch_boundary() {
+    for rows in BATCH_ROWS - 2..=BATCH_ROWS + 1 {
+        let text = format!("k,n\n{}Total,{rows}\nestimated,\n", "a,1\n".repeat(rows));
+        assert!(refused(&text).starts_with(&format!("line {} looks like", rows + 2)));
+        let batches = load(&TestFile::new("a.csv", text), &with(|it| it.skip_footer = Some(2)));
+        assert_eq!(batches.expect("loads").iter().map(|it| it.num_rows()).sum::<usize>(), rows);
+    }
+}
