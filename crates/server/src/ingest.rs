@@ -5,13 +5,14 @@
 
 use alluvium_engine::search::Embed;
 use alluvium_engine::{Appender, Caller, Node, TombstoneKeys, Written};
-use alluvium_ingest::{DataFile, Options};
+use alluvium_ingest::{DataFile, Options, Reader};
 use alluvium_proto::v1;
 use alluvium_rows::StreamLimits;
 use alluvium_types::{DataType, ErrorKind, Field, Schema};
 use arrow::array::RecordBatch;
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
+use tokio::sync::{Semaphore, oneshot};
 use tonic::Status;
 
 use crate::calls::invalid;
@@ -110,13 +111,36 @@ pub(crate) async fn append_file(
     finished(node, &caller, Box::pin(appended).await).await
 }
 
+/// Opens a file. A workbook is unpacked as a whole, so that happens on a thread of its own, and for
+/// one request at a time.
+async fn open(
+    file: &DataFile,
+    schema: &Schema,
+    options: &Options,
+) -> Result<Reader, alluvium_ingest::Error> {
+    static WORKBOOKS: Semaphore = Semaphore::const_new(1);
+    if file.source.format.is_some() {
+        return alluvium_ingest::open_with(file, schema, options);
+    }
+    let failed = |source| alluvium_ingest::Error::Read { name: file.source.name(), source };
+    let (permit, (sender, opened)) = (WORKBOOKS.acquire().await, oneshot::channel());
+    let (file, schema, options) = (file.clone(), schema.clone(), options.clone());
+    let unpack = move || {
+        // A failure to send means that the request was cancelled.
+        drop(sender.send(alluvium_ingest::open_with(&file, &schema, &options)));
+        drop(permit);
+    };
+    alluvium_stdx::spawn::thread("workbook", unpack).map_err(failed)?;
+    opened.await.map_err(|lost| failed(std::io::Error::other(lost)))?
+}
+
 async fn push_file(
     appender: &mut Appender,
     file: &DataFile,
     options: &Options,
     schema: &Schema,
 ) -> Result<(), WriteError> {
-    let batches = alluvium_ingest::open_with(file, schema, options);
+    let batches = open(file, schema, options).await;
     let (mut rows, mut bytes) = (0_u64, 0_u64);
     for batch in batches.map_err(|error| ingest_status(&error))? {
         let batch = batch.map_err(|error| ingest_status(&error))?;
@@ -169,7 +193,7 @@ async fn read_for_embedding(
     let decoded: Box<dyn Iterator<Item = Result<RecordBatch, _>> + Send> = match rows {
         SentRows::Stream(bytes) => Box::new(decode(&bytes)?.into_iter().map(Ok)),
         SentRows::File(file, options) => {
-            Box::new(alluvium_ingest::open_with(&file, &input, &options).map_err(refused)?)
+            Box::new(open(&file, &input, &options).await.map_err(refused)?)
         }
     };
     let (mut batches, mut rows, mut bytes) = (Vec::new(), 0_u64, 0_u64);

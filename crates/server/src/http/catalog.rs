@@ -113,17 +113,19 @@ fn change(change: Change) -> v1::SchemaChange {
     v1::SchemaChange { change: Some(change) }
 }
 
-/// The types of bodies with rows, and which of them are read as files: an Arrow stream is what gRPC takes, too.
-const ROW_TYPES: [(&str, Option<Kind>); 6] = [
+/// The media types of bodies with rows, and their formats. A workbook is known by its content.
+const ROW_TYPES: [(&str, Option<Kind>); 7] = [
     (JSON, Some(Kind::Json)),
     ("application/x-ndjson", Some(Kind::Ndjson)),
     ("text/csv", Some(Kind::Csv)),
     (TSV, Some(Kind::Csv)),
-    (ARROW, None),
+    (ARROW, Some(Kind::ArrowStream)),
     ("application/vnd.apache.parquet", Some(Kind::Parquet)),
+    (XLSX, None),
 ];
 const JSON: &str = "application/json";
 pub(super) const TSV: &str = "text/tab-separated-values";
+pub(super) const XLSX: &str = "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet";
 /// The Arrow IPC stream format.
 pub(super) const ARROW: &str = "application/vnd.apache.arrow.stream";
 
@@ -131,11 +133,12 @@ pub(super) const ARROW: &str = "application/vnd.apache.arrow.stream";
 pub(super) fn rows(call: &Call, options: Options) -> Result<SentRows, Problem> {
     let sent = accept::sent(&call.parts.headers);
     match ROW_TYPES.iter().find(|(name, _)| sent.as_deref() == Some(name)) {
-        Some((_, Some(kind))) => {
-            let source = Source { input: Input::Received(call.bytes()), format: Some(*kind) };
+        Some((ARROW, _)) => Ok(SentRows::Stream(call.bytes())),
+        Some((_, kind)) => {
+            let source = Source { input: Input::Received(call.bytes()), format: *kind };
             Ok(SentRows::File(source.into(), options))
         }
-        Some((_, None)) => Ok(SentRows::Stream(call.bytes())),
+
         None => Err(other_type(sent.as_deref(), &ROW_TYPES.map(|(name, _)| name))),
     }
 }

@@ -22,8 +22,8 @@ mod vectors;
 use method::Method;
 pub(super) use parameters::ALWAYS;
 use parameters::{
-    ACTOR, AS_OF, DATE_ORDER, DECIMAL, ENCODING, FROM, IF_MATCH, IF_NONE_MATCH, KEEP_EMPTY_ROWS,
-    LIMIT, NULL, SEPARATOR, SESSION, SKIP_ROWS, UPSERT,
+    ACTOR, AS_OF, DATE_ORDER, DECIMAL, ENCODING, FROM, HEADER_ROWS, IF_MATCH, IF_NONE_MATCH,
+    KEEP_EMPTY_ROWS, LIMIT, NULL, SEPARATOR, SESSION, SHEET, SKIP_FOOTER, SKIP_ROWS, UPSERT,
 };
 
 /// One operation.
@@ -118,6 +118,7 @@ const NEW_ROWS: &[Content] = &[
     plain(Format::Ndjson.media_type()),
     plain(Format::Csv.media_type()),
     plain(catalog::TSV),
+    plain(catalog::XLSX),
     plain(catalog::ARROW),
     plain(Format::Parquet.media_type()),
 ];
@@ -200,6 +201,9 @@ static OPERATIONS: &[Operation] = &[
             SEPARATOR,
             ENCODING,
             SKIP_ROWS,
+            HEADER_ROWS,
+            SKIP_FOOTER,
+            SHEET,
             KEEP_EMPTY_ROWS,
             NULL,
             DECIMAL,

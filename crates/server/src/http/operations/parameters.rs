@@ -28,6 +28,21 @@ pub(super) const SKIP_ROWS: Parameter = Parameter {
     kind: "integer",
     about: "The number of lines above the CSV header. Default: detected.",
 };
+pub(super) const HEADER_ROWS: Parameter = Parameter {
+    name: "header_rows",
+    kind: "integer",
+    about: "The number of CSV header rows; 0 matches columns by position. Default: detected.",
+};
+pub(super) const SKIP_FOOTER: Parameter = Parameter {
+    name: "skip_footer",
+    kind: "integer",
+    about: "The number of last CSV rows to leave out. Default: a row of totals is refused.",
+};
+pub(super) const SHEET: Parameter = Parameter {
+    name: "sheet",
+    kind: "string",
+    about: "The sheet of a workbook. Default: the first with a value.",
+};
 pub(super) const KEEP_EMPTY_ROWS: Parameter = Parameter {
     name: "keep_empty_rows",
     kind: "boolean",

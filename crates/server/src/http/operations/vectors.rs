@@ -4,8 +4,8 @@ use futures::FutureExt as _;
 
 use super::method::Method;
 use super::parameters::{
-    ACTOR, AS_OF, COLUMN, DATE_ORDER, DECIMAL, EMBED, ENCODING, ID, INDEX_NAME, INTO,
-    KEEP_EMPTY_ROWS, MODEL, NULL, SEPARATOR, SESSION, SKIP_ROWS, UPSERT,
+    ACTOR, AS_OF, COLUMN, DATE_ORDER, DECIMAL, EMBED, ENCODING, HEADER_ROWS, ID, INDEX_NAME, INTO,
+    KEEP_EMPTY_ROWS, MODEL, NULL, SEPARATOR, SESSION, SHEET, SKIP_FOOTER, SKIP_ROWS, UPSERT,
 };
 use super::{COMMAND, NEW_ROWS, Operation, READ, READ_BY_POST, RESULT, json};
 use crate::http::{dataset_types, profiles, vector_types, vectors};
@@ -96,6 +96,9 @@ pub(super) static OPERATIONS: &[Operation] = &[
             SEPARATOR,
             ENCODING,
             SKIP_ROWS,
+            HEADER_ROWS,
+            SKIP_FOOTER,
+            SHEET,
             KEEP_EMPTY_ROWS,
             NULL,
             DECIMAL,
