@@ -190,6 +190,17 @@ impl Backend {
         }
     }
 
+    /// Writes the Delta log of a table, or updates all that exist. A server does that by itself.
+    pub(crate) async fn publish_delta_lake(&self, table: Option<&str>) {
+        let Self::Embedded(node) = self else { return };
+        // The command itself has succeeded.
+        match Box::pin(node.publish_delta_lake(table)).await {
+            Ok(behind) if behind.is_empty() => {}
+            Ok(behind) => tracing::warn!("the Delta log of {} is behind", behind.join(", ")),
+            Err(error) => tracing::warn!("cannot write the Delta log: {}", read_failure(error)),
+        }
+    }
+
     /// Makes a unary call that may change something.
     pub(crate) async fn write<M, T>(
         &self,

@@ -47,6 +47,9 @@ pub(super) async fn run(
     // Nothing would continue a new erasure in a data directory.
     let waits = waits || (arguments.name.is_some() && matches!(backend, Backend::Embedded(_)));
     let erasure = if waits { completed(erasure, backend).await? } else { erasure };
+    if waits {
+        backend.publish_delta_lake(None).await;
+    }
     print_record(settings.output, &receipt_of(&erasure, settings.output))
 }
 

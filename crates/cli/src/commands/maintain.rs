@@ -18,6 +18,7 @@ pub(super) async fn seal(
 ) -> Result<(), Failure> {
     let caller = caller(settings, arguments.condition);
     let report = backend.seal(&caller, &arguments.name).await?;
+    backend.publish_delta_lake(Some(&arguments.name)).await;
     let record = vec![
         ("index", json!(report.index)),
         ("files", json!(report.files)),
@@ -33,6 +34,7 @@ pub(super) async fn compact(
 ) -> Result<(), Failure> {
     let caller = caller(settings, arguments.condition);
     let report = backend.compact(&caller, &arguments.name).await?;
+    backend.publish_delta_lake(None).await;
     let record = vec![
         ("index", json!(report.index)),
         ("files_in", json!(report.files_in)),
@@ -53,6 +55,7 @@ pub(super) async fn optimize(
 ) -> Result<(), Failure> {
     let request = dataset_request(&caller(settings, arguments.condition), &arguments.name);
     let report = backend.write(request, Calls::optimize, LakeClient::optimize).await?;
+    backend.publish_delta_lake(None).await;
     let record = vec![
         ("index", json!(report.index)),
         ("files_in", json!(report.files_in)),
@@ -70,6 +73,7 @@ pub(super) async fn expire(
 ) -> Result<(), Failure> {
     let caller = caller(settings, arguments.condition);
     let written = backend.expire(&caller, &arguments.name, arguments.before).await?;
+    backend.publish_delta_lake(None).await;
     let record = vec![("index", json!(written.index)), ("versions_pruned", json!(written.count))];
     print_record(settings.output, &record)
 }

@@ -78,6 +78,11 @@ impl TableExport {
             self.writer.request_repair();
         }
     }
+
+    /// Returns whether the table was written, or found to need no version, since the last repair.
+    pub(super) fn is_published(&self) -> bool {
+        self.shows.is_some()
+    }
 }
 
 impl DeltaExporter {

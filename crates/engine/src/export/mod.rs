@@ -2,6 +2,7 @@
 
 pub(crate) mod delta_cleanup;
 pub(crate) mod delta_lake;
+mod delta_once;
 pub(crate) mod delta_table;
 pub(crate) mod delta_verification;
 pub(crate) mod lance;

@@ -25,6 +25,7 @@ use crate::tables::key_locks::KeyLocks;
 mod backup;
 mod buckets;
 mod cluster;
+mod delta_lake;
 mod erasure;
 mod history;
 mod import;

@@ -1,0 +1,75 @@
+//! Delta Lake versions on request, for a node that runs too briefly to have the exporter's job.
+
+use std::time::Duration;
+
+use alluvium_materialize::{DeletedRows, DeltaLakeFormat, delta_lake_versions};
+use alluvium_state_machine::record::DatasetRecord;
+use alluvium_storage::Bucket;
+use alluvium_storage::layout::outside::DeltaLakeName;
+use alluvium_types::DatasetKey;
+
+use crate::config::DeltaLake;
+use crate::error::Error;
+use crate::export::delta_cleanup::Manifests;
+use crate::export::delta_lake::{DeltaExporter, is_without_tables};
+use crate::export::delta_table::TableExport;
+
+/// A version waits for the seal or compaction that it needs for this many polls.
+const POLLS_MAX: u32 = 1_200;
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+impl DeltaExporter {
+    /// Publishes one table, or else all that have a Delta log. Returns those that are still behind.
+    pub(crate) async fn publish(&self, only: Option<DatasetKey>) -> Result<Vec<String>, Error> {
+        let mut behind = Vec::new();
+        if self.cx.config.delta_lake != DeltaLake::Off {
+            return Ok(behind);
+        }
+        let mut tables = self.exported_tables()?;
+        tables.retain(|table| self.cx.writes_to(&table.bucket));
+        let manifests = Manifests::of(&tables);
+        for (manifest, table) in manifests.tables().collect::<Vec<_>>() {
+            if only.is_some_and(|only| only != table.dataset) {
+                continue;
+            }
+            let bucket = match self.inventory.buckets.bucket_in_use(&table.bucket).await {
+                Err(error) if is_without_tables(&error) => continue,
+                bucket => bucket?,
+            };
+            if only.is_none() && delta_lake_versions(&bucket, table.dataset).await?.is_empty() {
+                continue;
+            }
+            let mut export =
+                TableExport::new(&table.bucket, format_of(&bucket, table.dataset).await?);
+            export.set_manifest(manifest);
+            if !self.catch_up(table, export).await? {
+                behind.push(table.name.to_string());
+            }
+        }
+        Ok(behind)
+    }
+
+    async fn catch_up(
+        &self,
+        table: &DatasetRecord,
+        mut export: TableExport,
+    ) -> Result<bool, Error> {
+        for _ in 0..POLLS_MAX {
+            Box::pin(self.export_table(table, &mut export)).await?;
+            if export.is_published() {
+                return Ok(true);
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        Ok(false)
+    }
+}
+
+/// Continues the numbering of an existing log. Only a contiguous one has `_last_checkpoint`.
+async fn format_of(bucket: &Bucket, table: DatasetKey) -> Result<DeltaLakeFormat, Error> {
+    let name = DeltaLakeName { dataset: table.id.uuid(), incarnation: table.incarnation.0 };
+    Ok(match bucket.get(name.last_checkpoint().path()).await? {
+        Some(_) => DeltaLakeFormat::Contiguous,
+        None => DeltaLakeFormat::LogIndexes(DeletedRows::Vectors),
+    })
+}

@@ -1,0 +1,25 @@
+//! The node's methods for Delta Lake logs.
+
+use alluvium_types::Role;
+
+use super::Node;
+use crate::error::Error;
+
+impl Node {
+    /// Writes the Delta log of a table, or with `None` updates all logs that exist. Returns the
+    /// tables that still wait for a seal or compaction after a minute.
+    ///
+    /// It is for a program that runs only briefly, and does nothing unless
+    /// [`Config::delta_lake`](crate::Config::delta_lake) is `Off`.
+    ///
+    /// # Errors
+    /// If the table does not exist, or its bucket fails.
+    pub async fn publish_delta_lake(&self, table: Option<&str>) -> Result<Vec<String>, Error> {
+        self.who().check_role(Role::Admin)?;
+        let only = match table {
+            Some(name) => Some(self.proposer.target(name).await?.record.dataset),
+            None => None,
+        };
+        self.parts.integrity.exporter.publish(only).await
+    }
+}
