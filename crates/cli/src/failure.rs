@@ -26,6 +26,8 @@ pub(crate) struct Failure {
 const USAGE: &str = "USAGE";
 /// The kind of a file or terminal that cannot be read or written.
 const IO: &str = "IO";
+/// The kind of a file whose rows cannot be used.
+pub(crate) const FILE: &str = "FILE";
 /// The kind of a call that a cluster with older members cannot take.
 pub(crate) const UNIMPLEMENTED: &str = "UNIMPLEMENTED";
 
@@ -49,7 +51,7 @@ impl Failure {
 
     /// A file whose rows cannot be used.
     pub(crate) fn file(message: String, hint: Option<String>) -> Self {
-        Self { hint, ..Self::plain("FILE", message) }
+        Self { hint, ..Self::plain(FILE, message) }
     }
 
     pub(crate) fn of_kind(kind: ErrorKind, message: String, hint: Option<String>) -> Self {
@@ -188,7 +190,7 @@ impl From<alluvium_export::Error> for Failure {
         use alluvium_export::Error as E;
         let kind = match error {
             E::Exists { .. } | E::NotReplaceable { .. } | E::Io { .. } | E::Encode { .. } => IO,
-            E::Column { .. } | E::NoColumns => "FILE",
+            E::Column { .. } | E::NoColumns => FILE,
         };
         Self { hint: error.hint().map(str::to_owned), ..Self::plain(kind, failures::chain(&error)) }
     }

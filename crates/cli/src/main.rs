@@ -15,6 +15,7 @@ mod failure;
 mod logging;
 mod memory;
 mod output;
+mod remote;
 mod retry;
 mod statements;
 mod terminal;

@@ -13,7 +13,7 @@ pub(crate) struct Export {
     /// Table or view to export; omit it with --sql
     #[arg(value_name = "TABLE")]
     pub(crate) first: Option<PathBuf>,
-    /// File to write; a directory for Lance
+    /// File or `s3://` or `https://` URL to write; a directory for Lance
     #[arg(value_name = "PATH")]
     pub(crate) second: Option<PathBuf>,
     /// Export the result of this query instead of a table

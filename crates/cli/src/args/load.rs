@@ -11,7 +11,7 @@ use super::Condition;
 pub(crate) struct LoadFiles {
     /// Table name
     pub(crate) name: String,
-    /// Files, folders or quoted glob patterns; `-` reads standard input
+    /// Files, folders or quoted glob patterns, also on `s3://`; `https://` URLs; `-` reads standard input
     #[arg(required = true, value_name = "PATH")]
     pub(crate) paths: Vec<PathBuf>,
     /// Comma-separated key columns of a new table; a key does not enforce uniqueness
@@ -69,6 +69,15 @@ pub(crate) struct Reading {
     /// Number of lines above the CSV header [default: detected]
     #[arg(long, value_name = "COUNT")]
     skip_rows: Option<u64>,
+    /// The CSV file has no header: match columns by position, or name them column_1, column_2, ...
+    #[arg(long, conflicts_with = "header_rows")]
+    no_header: bool,
+    /// Number of CSV header rows, of which the first has the names [default: detected]
+    #[arg(long, value_name = "COUNT")]
+    header_rows: Option<u16>,
+    /// Number of last CSV rows to leave out [default: a row of totals is refused]
+    #[arg(long, value_name = "COUNT")]
+    skip_footer: Option<u16>,
     /// Load a CSV row that has only separators as a row of NULLs
     #[arg(long)]
     keep_empty_rows: bool,
@@ -114,6 +123,8 @@ impl Reading {
         options.separator = self.separator;
         options.encoding = self.encoding;
         options.skip_rows = self.skip_rows;
+        options.header_rows = self.header_rows.or(self.no_header.then_some(0));
+        options.skip_footer = self.skip_footer;
         options.keep_empty_rows = self.keep_empty_rows;
         options.nulls = Some(self.null.clone()).filter(|nulls| !nulls.is_empty());
         options.decimal = self.decimal;

@@ -1,4 +1,4 @@
-//! `alluvium export`: the rows of a table or a query, at one index, written to a local path.
+//! `alluvium export`: the rows of a table or a query, at one index, written to a path or URL.
 //!
 //! An export is an ordinary query, so the node checks privileges and applies tombstones as for any
 //! other.
@@ -19,6 +19,7 @@ use crate::backend::{Backend, Missing, ReadPoint};
 use crate::config::Settings;
 use crate::failure::Failure;
 use crate::output::{QueryResult, print_record};
+use crate::remote::Remote;
 use crate::terminal::{Exporting, counted, note, rate};
 
 /// What an export wrote.
@@ -30,7 +31,9 @@ pub(super) struct Exported {
 
 pub(super) async fn run(arguments: &args::Export, settings: &Settings) -> Result<(), Failure> {
     let (query, path) = query_and_path(arguments)?;
-    let format = format_of(arguments, path)?;
+    let remote = Remote::parse(path)?;
+    let name = remote.as_ref().map_or_else(|| path.to_string_lossy().into_owned(), Remote::name);
+    let format = format_of(arguments, Path::new(&name))?;
     let existing = if arguments.overwrite { Existing::Replace } else { Existing::Refuse };
     // The default time limit is for interactive statements.
     let statement_timeout = settings.statement_timeout.or(Some(DEADLINE_MAX));
@@ -40,9 +43,26 @@ pub(super) async fn run(arguments: &args::Export, settings: &Settings) -> Result
     let at = ReadPoint { as_of: arguments.as_of.as_of, is_local: false };
     let progress = Exporting::start();
     let written = async {
-        let interrupted = interruption()?;
-        let destination = Destination::prepare(path, format, existing)?;
-        write(backend.sql(&query, at), destination, settings.formulas, &progress, interrupted).await
+        let mut staging = None;
+        if let Some(remote) = &remote {
+            remote.check(format, existing).await?;
+            staging = Some(
+                tempfile::tempdir()
+                    .map_err(|error| Failure::io("create a temporary directory", &error))?,
+            );
+        }
+        let path = staging.as_ref().map_or_else(|| path.to_owned(), |it| it.path().join("export"));
+        let mut interrupted = std::pin::pin!(interruption()?);
+        let (result, destination) =
+            (backend.sql(&query, at), Destination::prepare(&path, format, existing)?);
+        let exported =
+            write(result, destination, settings.formulas, &progress, &mut interrupted).await?;
+        let Some(remote) = &remote else { return Ok(exported) };
+        tokio::select! {
+            biased;
+            failure = interrupted => Err(failure),
+            uploaded = remote.upload(&path, existing) => uploaded.map(|()| exported),
+        }
     };
     let written = Box::pin(written).await.map_err(|failure| explain_deadline(failure, &backend));
     let seconds = progress.finish();
@@ -52,7 +72,7 @@ pub(super) async fn run(arguments: &args::Export, settings: &Settings) -> Result
             ("index", json!(index)),
             ("rows", json!(rows)),
             ("bytes", json!(bytes)),
-            ("path", json!(path.to_string_lossy())),
+            ("path", json!(name)),
         ];
         print_record(settings.output, &record)
     });
@@ -135,7 +155,7 @@ fn query_and_path(arguments: &args::Export) -> Result<(String, &Path), Failure> 
     if is_change(&query) {
         return Err(Failure::usage("--sql takes a query, not a statement that changes data"));
     }
-    if path.as_os_str() == "-" || path.to_string_lossy().contains("://") {
+    if path.as_os_str() == "-" {
         return Err(Failure::usage(format!("{} is not a local path", path.display()))
             .with_hint("for standard output, use `alluvium sql` with -o csv or -o jsonl"));
     }

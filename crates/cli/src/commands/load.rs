@@ -2,33 +2,34 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use alluvium_ingest::{DataFile, Input, Options, Source};
+use alluvium_ingest::Options;
 use alluvium_proto::v1;
 use alluvium_server::convert::field_to;
 use alluvium_types::{ErrorKind, Field, Rejection, Schema};
 use serde_json::json;
-use tempfile::NamedTempFile;
 
 use super::rows::{self, Write, schema_of};
 use super::{close, dataset};
 use crate::args::{Condition, LoadFiles, LoadMode};
 use crate::backend::{Backend, Missing, ReadPoint};
 use crate::config::{Place, Settings};
-use crate::failure::{Failure, UNIMPLEMENTED};
+use crate::failure::{FILE, Failure, UNIMPLEMENTED};
 use crate::output::print_record;
 use crate::terminal::{counted, note};
 use crate::type_text;
-use files::Files;
+use files::{Files, WIDENED};
+use inputs::Inputs;
 
 mod drift;
 pub(super) mod files;
+mod inputs;
 mod rejects;
 mod stepwise;
 
 /// A load and where it runs.
 struct Load<'a> {
     arguments: &'a LoadFiles,
-    files: Vec<DataFile>,
+    inputs: Inputs,
     declared: Vec<Field>,
     options: Options,
     backend: &'a Backend,
@@ -45,12 +46,7 @@ pub(super) async fn run(arguments: &LoadFiles, settings: &Settings) -> Result<()
             "--rejects must name another table than the one that is loaded",
         ));
     }
-    let mut files = alluvium_ingest::find_files(&arguments.paths)?;
-    let mut copies = Vec::new();
-    for file in &mut files {
-        copies.extend(copy_if_piped(&mut file.source)?);
-        file.source.format = arguments.reading.format();
-    }
+    let inputs = Box::pin(Inputs::gather(&arguments.paths, arguments.reading.format())).await?;
     let mut options = arguments.reading.options();
     (options.keys_in_file_order, options.rejects_rows) = (true, arguments.rejects.is_some());
     if let Place::Directory(directory) = &settings.place
@@ -58,23 +54,19 @@ pub(super) async fn run(arguments: &LoadFiles, settings: &Settings) -> Result<()
     {
         note(&format!("creating the data directory {}", directory.display()));
     }
-    let settings = &rows::with_time_to_load(files.iter().map(files::size_of).sum(), settings);
+    let settings =
+        &rows::with_time_to_load(inputs.files.iter().map(files::size_of).sum(), settings);
     let backend = Backend::open(settings, Missing::Create).await?;
     let load = Load {
         arguments,
-        files,
+        inputs,
         declared,
         options,
         backend: &backend,
         settings,
         is_creating: false.into(),
     };
-    let done = Box::pin(load.run()).await.map_err(|mut failure| {
-        for (copy, name) in &copies {
-            failure.message = failure.message.replace(&copy.path().display().to_string(), name);
-        }
-        failure
-    });
+    let done = Box::pin(load.run()).await.map_err(|failure| load.inputs.explain(failure));
     close(backend, done).await
 }
 
@@ -85,41 +77,12 @@ fn new_table(name: &str, schema: &Schema) -> v1::Dataset {
     v1::Dataset { name: name.to_owned(), columns, key_columns, ..v1::Dataset::default() }
 }
 
-/// Returns the paths of a load as its lineage names them.
-fn source_of(paths: &[std::path::PathBuf]) -> String {
-    let absolute = |path: &std::path::PathBuf| match std::path::absolute(path) {
-        Ok(absolute) if path.as_os_str() != "-" => absolute.display().to_string(),
-        Ok(_) | Err(_) => Source::at(path).name(),
-    };
-    paths.iter().map(absolute).collect::<Vec<_>>().join(", ")
-}
-
 pub(super) fn note_personal_data(loaded: &v1::LoadResponse) {
     if let Some(view) = &loaded.suggested_view {
         let columns = loaded.personal_columns.join(", ");
         note(&format!("these columns look like personal data: {columns}; to redact them, run:"));
         note(&format!("  {view}"));
     }
-}
-
-/// Replaces a pipe with a temporary file, because a load reads its input more than once. Returns
-/// that file and the name of the pipe.
-fn copy_if_piped(source: &mut Source) -> Result<Option<(NamedTempFile, String)>, Failure> {
-    let name = source.name();
-    let mut pipe: Box<dyn std::io::Read> = match &source.input {
-        Input::Path(path) if !path.is_file() => {
-            let opened = std::fs::File::open(path);
-            let failed = |source| alluvium_ingest::Error::Open { name: name.clone(), source };
-            Box::new(opened.map_err(failed)?)
-        }
-        Input::Stdin => Box::new(std::io::stdin()),
-        Input::Path(_) | Input::Received(_) => return Ok(None),
-    };
-    let failed = |error| Failure::io(&format!("copy {name} to a temporary file"), &error);
-    let mut copy = NamedTempFile::new().map_err(failed)?;
-    std::io::copy(&mut pipe, &mut copy).map_err(failed)?;
-    *source = Source::at(copy.path());
-    Ok(Some((copy, name)))
 }
 
 impl Load<'_> {
@@ -137,12 +100,13 @@ impl Load<'_> {
 
     async fn attempt(&self) -> Result<(), Failure> {
         let LoadFiles { name, condition, .. } = self.arguments;
-        let (table, is_created) = match self.find(name).await? {
-            Some(table) => (self.check_flags(&table).map(|()| table)?, false),
-            None => (self.infer()?, true),
+        let ((written, rejected), is_created) = match self.find(name).await? {
+            Some(table) => {
+                self.check_flags(&table)?;
+                (self.load(&table, &self.options, *condition).await?, false)
+            }
+            None => (Box::pin(self.create()).await?, true),
         };
-        let expected_index = condition.expected_index.or(is_created.then_some(0));
-        let (written, rejected) = self.load(&table, Condition { expected_index }).await?;
         if let Some(table) = self.arguments.rejects.as_ref().filter(|_| 0 < rejected) {
             note(&format!("recorded {} in table {table}", counted(rejected, "rejected row")));
         }
@@ -150,7 +114,7 @@ impl Load<'_> {
         let record = vec![
             ("index", json!(written.index)),
             ("rows", json!(written.rows)),
-            ("files", json!(self.files.len())),
+            ("files", json!(self.inputs.files.len())),
             ("rejected", json!(rejected)),
             ("created", json!(is_created)),
         ];
@@ -188,34 +152,64 @@ impl Load<'_> {
         Ok(())
     }
 
-    fn infer(&self) -> Result<v1::Dataset, Failure> {
-        let LoadFiles { name, key, mode, .. } = self.arguments;
+    /// Loads a new table with the types of the first rows. If later rows need others, it starts again
+    /// with those of all rows.
+    async fn create(&self) -> Result<(v1::LoadResponse, u64), Failure> {
+        let LoadFiles { key, mode, condition, .. } = self.arguments;
         if *mode == LoadMode::Upsert && key.is_empty() {
             return Err(Failure::usage("--mode upsert needs a key").with_hint("add --key COLUMNS"));
         }
-        let schema = dataset::schema_of_files(&self.files, &self.declared, key, &self.options)?;
+        let condition = Condition { expected_index: condition.expected_index.or(Some(0)) };
+        let infer =
+            |options| dataset::schema_of_files(&self.inputs.files, &self.declared, key, options);
+        let mut sampling = self.options.clone();
+        sampling.sample_types_except = Some(self.declared.clone());
+        let Ok(sampled) = infer(&sampling) else {
+            return self
+                .load(&self.announce(&infer(&self.options)?), &self.options, condition)
+                .await;
+        };
+        let mut table = self.announce(&sampled);
+        let failure = match self.load(&table, &sampling, condition).await {
+            Err(failure) if [FILE, WIDENED, UNIMPLEMENTED].contains(&failure.kind) => failure,
+            done => return done,
+        };
+        let schema = infer(&self.options)?;
+        if schema != sampled {
+            note("later rows need other types; starting again (--column avoids this)");
+            table = self.announce(&schema);
+        } else if failure.kind == FILE {
+            return Err(failure);
+        }
+        self.load(&table, &self.options, condition).await
+    }
+
+    /// Prints the columns of the new table, and returns its description.
+    fn announce(&self, schema: &Schema) -> v1::Dataset {
+        let name = &self.arguments.name;
         note(&format!("creating table {name}:"));
         let width = schema.fields.iter().map(|it| it.name.chars().count()).max().unwrap_or(0);
         for Field { name, data_type, .. } in &schema.fields {
             let key = if schema.key_columns.contains(name) { " (key)" } else { "" };
             note(&format!("  {name:width$}  {data_type}{key}"));
         }
-        Ok(new_table(name, &schema))
+        new_table(name, schema)
     }
 
     /// Also returns the number of rejected rows.
     async fn load(
         &self,
         table: &v1::Dataset,
+        options: &Options,
         condition: Condition,
     ) -> Result<(v1::LoadResponse, u64), Failure> {
         let (schema, upsert) = (schema_of(table)?, self.arguments.mode == LoadMode::Upsert);
         if upsert && schema.key_columns.is_empty() {
             return Err(alluvium_engine::Error::Rejected(Rejection::Keyless).into());
         }
-        let (files, options) = (self.files.clone(), self.options.clone());
+        let (files, options) = (self.inputs.files.clone(), options.clone());
         let files = Files { table: table.name.clone(), schema, files, options };
-        let (mode, source) = (self.arguments.mode, &source_of(&self.arguments.paths));
+        let (mode, source) = (self.arguments.mode, &self.inputs.sources.join(", "));
         let rejects = match &self.arguments.rejects {
             Some(name) => Some(self.rejects_table(name).await?),
             None => None,
@@ -226,7 +220,11 @@ impl Load<'_> {
         let how = (Write::Load { mode, source, table, rejects }, condition);
         let (written, summary) =
             match Box::pin(rows::write(&files, how, table, self.backend, self.settings)).await {
-                Err(failure) if failure.kind == UNIMPLEMENTED => {
+                // A table that is created in a step of its own needs its final types.
+                Err(failure)
+                    if failure.kind == UNIMPLEMENTED
+                        && files.options.sample_types_except.is_none() =>
+                {
                     Box::pin(self.load_stepwise(&files, (table, rejects), condition)).await?
                 }
                 written => {

@@ -1,10 +1,12 @@
 //! `alluvium load`.
 
-use std::process::Stdio;
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::process::{Command, Stdio};
 
 use serde_json::json;
 
-use crate::support::{CITIES, Lake, Ran, USER, cities, index_of, program};
+use crate::support::{CITIES, Lake, Ran, USER, cities, index_of, parse, program};
 
 #[test]
 fn a_load_creates_its_table_and_takes_all_files_or_none() {
@@ -95,7 +97,7 @@ fn a_replacement_keeps_the_past_and_each_load_has_its_lineage() {
 
 #[test]
 fn a_sheet_of_a_workbook_loads_with_its_types() {
-    let lake = Lake::served();
+    let mut lake = Lake::served();
     let file = lake.file("stock.xlsx", include_bytes!("../../../../tests/testdata/stock.xlsx"));
     lake.json(&["load", "stock", &file]);
     let rows = json!([
@@ -106,6 +108,18 @@ fn a_sheet_of_a_workbook_loads_with_its_types() {
     assert_eq!(lake.json(&["load", "notes", &file, "--sheet", "notes"])["rows"], 1);
     let message = lake.error(1, &["load", "t", &file, "--sheet", "other"])["message"].to_string();
     assert!(message.contains("has no sheet"), "{message}");
+
+    let media_type = "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet";
+    let (server, mut curl) = (lake.server(), Command::new("curl"));
+    curl.args([
+        "-sS",
+        "-H",
+        &format!("Content-Type: {media_type}"),
+        "--data-binary",
+        &format!("@{file}"),
+    ]);
+    curl.arg(format!("{}/catalog/datasets/by-name/notes/rows?sheet=notes", server.url));
+    assert_eq!(Ran::of(curl.output().expect("it starts")).json()["rows"], 1);
 }
 
 #[test]
@@ -118,4 +132,57 @@ fn concurrent_first_loads_both_succeed_and_a_dot_without_a_schema_gets_a_warning
     let ran = running.map(|it| Ran::of(it.wait_with_output().expect("ends")));
     assert_eq!(ran.iter().filter(|it| it.err.contains(r#"public."no.t""#)).count(), 1);
     assert_eq!(lake.rows(r#"SELECT count(*) AS n FROM "no.t""#), json!([{"n": 2}]));
+}
+
+#[test]
+fn a_late_value_widens_its_column_and_every_row_is_loaded_once() {
+    // Enough for parts of the first attempt to be in the log.
+    let rows = format!("{},7\n", "x".repeat(10_000)).repeat(1_000);
+    for lake in Lake::both() {
+        let ran = lake.run(&["load", "t", &lake.file("a.csv", format!("k,zip\n{rows}y,00501\n"))]);
+        assert!(ran.err.contains("starting again"), "{}", ran.err);
+        ran.ok();
+        assert_eq!(
+            lake.rows("SELECT count(*) AS n, min(zip) AS zip FROM t"),
+            json!([{"n": 1_001, "zip": "00501"}])
+        );
+    }
+}
+
+#[test]
+fn flags_say_which_rows_are_data() {
+    let lake = Lake::served();
+    let file = lake.file("a.csv", "k,n\n,kg\na,1\nb,2\nTotal,3\n");
+    lake.json(&["load", "t", &file, "--header-rows", "2", "--skip-footer", "1"]);
+    lake.json(&["append", "t", &lake.file("b.csv", "c,4\n"), "--no-header"]);
+    assert_eq!(lake.rows("SELECT n FROM t ORDER BY k"), json!([{"n": 1}, {"n": 2}, {"n": 4}]));
+}
+
+#[test]
+fn without_a_server_a_seal_writes_the_delta_log_and_later_commands_keep_it_readable() {
+    let (lake, _) = Lake::embedded().with_cities();
+    let entries = |folder: &Path| {
+        BTreeSet::from_iter(folder.read_dir().expect("lists").map(|it| it.expect("lists").path()))
+    };
+    let rows_in_files = || -> u64 {
+        let mut table = Path::new(&lake.dir()).join("buckets/local/data");
+        while !table.join("_delta_log").exists() {
+            table = entries(&table).pop_first().expect("has a Delta log");
+        }
+        let newest = entries(&table.join("_delta_log")).pop_last().expect("has a version");
+        let commit = std::fs::read_to_string(newest).expect("reads");
+        let rows = commit.lines().map(parse).filter_map(|action| {
+            assert!(table.join(action["add"]["path"].as_str()?).exists(), "{action}");
+            parse(action["add"]["stats"].as_str()?)["numRecords"].as_u64()
+        });
+        rows.sum()
+    };
+    lake.json(&["seal", "cities"]);
+    assert_eq!(rows_in_files(), 3);
+    lake.json(&["tombstone", "cities", "--key", "1"]);
+    lake.json(&["compact", "cities"]);
+    lake.json(&["expire", "cities"]);
+    assert_eq!(rows_in_files(), 2);
+    lake.json(&["erase", "cities", "--key", "2"]);
+    assert_eq!(rows_in_files(), 1);
 }

@@ -25,6 +25,7 @@ mod indexes;
 mod installed;
 mod lance;
 mod load;
+mod locations;
 mod manual;
 mod operations;
 mod pipelined;

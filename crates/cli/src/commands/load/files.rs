@@ -12,8 +12,10 @@ use super::rejects::Rejects;
 use crate::failure::Failure;
 use crate::terminal::Loading;
 
+/// The kind of a failure that only inference from the whole files resolves. No user sees it.
+pub(super) const WIDENED: &str = "WIDENED";
 /// Batches that are parsed while the previous one is written.
-const BATCHES_AHEAD: usize = 2;
+const BATCHES_AHEAD: usize = 8;
 
 /// Files, and the table that they are read for.
 #[derive(Debug, Clone)]
@@ -88,7 +90,7 @@ impl Files {
                 alluvium_ingest::open_with(file, &self.schema, &self.options).map_err(failed)?;
             let size = size_of(file);
             while let Some(batch) = reader.next().transpose().map_err(failed)? {
-                summary.rejects.add(&file.source.name(), reader.take_rejected())?;
+                summary.rejects.add(&file.name(), reader.take_rejected())?;
                 rows += batch.num_rows() as u64;
                 loading.advance(
                     Progress { done: before + share(reader.progress(), size), total },
@@ -109,6 +111,9 @@ impl Files {
     }
 
     fn failure(&self, file: &DataFile, error: Error) -> Failure {
+        if let Error::Widened { .. } = error {
+            return Failure { kind: WIDENED, ..error.into() };
+        }
         let hint = drift::hint(self, file, &error);
         let failure = Failure::from(error.in_file(&file.source, self.files.len()));
         Failure { hint: hint.or(failure.hint), ..failure }

@@ -8,9 +8,9 @@ use alluvium_proto::v1;
 use alluvium_proto::v1::lake_client::LakeClient;
 use alluvium_server::Calls;
 
+use super::Load;
 use super::files::{Files, Summary};
 use super::rejects::Rejects;
-use super::{Load, source_of};
 use crate::args::Condition;
 use crate::backend::dataset_request;
 use crate::commands::caller;
@@ -31,7 +31,7 @@ impl Load<'_> {
         };
         let (is_new, table) =
             (table.changed_at == 0, &self.register_if_new(table, condition).await?);
-        let (mode, source) = (self.arguments.mode, &source_of(&self.arguments.paths));
+        let (mode, source) = (self.arguments.mode, &self.inputs.sources.join(", "));
         let how = (
             Write::Load { mode, source, table, rejects: None },
             if is_new { Condition::default() } else { condition },

@@ -1,0 +1,194 @@
+//! An object, folder or pattern in S3, configured by the AWS environment variables.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{self, Read as _, Write as _};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use alluvium_export::Existing;
+use alluvium_ingest::DataFile;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use object_store::path::Path as Key;
+use object_store::{Error, GetOptions, ObjectMeta, ObjectStore, ObjectStoreExt as _, PutMode};
+
+use super::{Cause, exists, failed};
+use crate::failure::Failure;
+
+/// Bytes of one request, which has a time limit.
+const PART_BYTES: u64 = 8 * 1024 * 1024;
+/// The most parts that S3 takes for one object.
+const PARTS_MAX: u64 = 10_000;
+const PARTS_IN_FLIGHT: usize = 2;
+const WILDCARDS: [char; 3] = ['*', '?', '['];
+
+pub(crate) struct Objects {
+    store: Arc<dyn ObjectStore>,
+    /// `s3://BUCKET`
+    bucket: String,
+    key: Key,
+    is_folder: bool,
+}
+
+impl Objects {
+    /// Parses `BUCKET/KEY`.
+    pub(super) fn new(location: &str) -> Result<Self, Failure> {
+        let (bucket, key) = location.split_once('/').unwrap_or((location, ""));
+        // Other programs take keys before the bucket or in a query. A lone `?` is a wildcard.
+        let has_query =
+            key.split('?').skip(1).any(|it| it.split('/').take(1).any(|it| it.contains('=')));
+        if bucket.contains([':', '@']) || has_query {
+            return Err(Failure::usage(
+                "an s3:// URL must not have credentials, a port or a query",
+            )
+            .with_hint("set the AWS environment variables"));
+        }
+        let (bucket, is_folder) = (format!("s3://{bucket}"), key.is_empty() || key.ends_with('/'));
+        let store = alluvium_engine::open_s3(&bucket, alluvium_engine::variables());
+        let store = store.map_err(|error| Failure::usage(error.to_string()))?;
+        let key = Key::parse(key).map_err(|error| Failure::usage(error.to_string()))?;
+        Ok(Self { store, bucket, key, is_folder })
+    }
+
+    pub(super) fn name(&self) -> String {
+        format!("{}/{}", self.bucket, self.key)
+    }
+
+    /// Returns the objects to load, sorted by key.
+    pub(crate) async fn find(&self) -> Result<Vec<(ObjectMeta, DataFile)>, Failure> {
+        let listed = self.list().await.map_err(|error| failed("read", &self.name(), error))?;
+        let by_key: BTreeMap<&str, _> =
+            listed.iter().map(|it| (it.location.as_ref(), it)).collect();
+        // Consoles create an empty object for each folder.
+        let is_marker = |key: &&str| by_key[key].size == 0 && Path::new(key).extension().is_none();
+        let keys = by_key.keys().copied().filter(|key| !is_marker(key));
+        let found = alluvium_ingest::find_objects(&self.bucket, self.key.as_ref(), keys)?;
+        Ok(found.into_iter().map(|(key, file)| (by_key[key].clone(), file)).collect())
+    }
+
+    /// A single object needs no permission to list.
+    async fn list(&self) -> Result<Vec<ObjectMeta>, Error> {
+        if !self.is_folder {
+            match self.store.head(&self.key).await {
+                Err(Error::NotFound { .. } | Error::PermissionDenied { .. }) => {}
+                found => return found.map(|object| vec![object]),
+            }
+        }
+        let prefix: Key =
+            self.key.parts().take_while(|it| !it.as_ref().contains(WILDCARDS)).collect();
+        self.store.list(Some(&prefix)).try_collect().await
+    }
+
+    /// Copies an object, and fails if it has changed since it was found.
+    pub(crate) async fn download(
+        &self,
+        object: &ObjectMeta,
+        mut copy: File,
+    ) -> Result<(), Failure> {
+        let part = |number: u64| async move {
+            let range = number * PART_BYTES..object.size.min((number + 1) * PART_BYTES);
+            let options = GetOptions {
+                if_match: object.e_tag.clone(),
+                range: Some(range.into()),
+                ..GetOptions::default()
+            };
+            self.store.get_opts(&object.location, options).await?.bytes().await
+        };
+        let name = format!("{}/{}", self.bucket, object.location);
+        let mut parts =
+            stream::iter(0..object.size.div_ceil(PART_BYTES)).map(part).buffered(PARTS_IN_FLIGHT);
+        while let Some(bytes) =
+            parts.try_next().await.map_err(|it| failed("download", &name, it))?
+        {
+            copy.write_all(&bytes).map_err(|error| failed("download", &name, error))?;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn check_file(&self, existing: Existing) -> Result<(), Failure> {
+        if self.is_folder {
+            return Err(Failure::usage(format!("{} is a folder; add a file name", self.name())));
+        }
+        self.check_key(&self.key, existing).await
+    }
+
+    async fn check_key(&self, key: &Key, existing: Existing) -> Result<(), Failure> {
+        if existing == Existing::Replace {
+            return Ok(());
+        }
+        match self.store.head(key).await {
+            Ok(_) => Err(exists(&self.name())),
+            Err(Error::NotFound { .. }) => Ok(()),
+            Err(error) => Err(failed("check for", &self.name(), error)),
+        }
+    }
+
+    /// S3 cannot replace several objects atomically, so a Lance dataset needs an empty folder.
+    pub(super) async fn check_folder(&self) -> Result<(), Failure> {
+        let first = self.store.list(Some(&self.key)).try_next().await;
+        match first.map_err(|error| failed("list", &self.name(), error))? {
+            Some(_) => {
+                Err(exists(&self.name()).with_hint("a Lance dataset on S3 needs a new folder"))
+            }
+            None => Ok(()),
+        }
+    }
+
+    pub(super) async fn upload(&self, path: &Path, existing: Existing) -> Result<(), Failure> {
+        let uploaded = async {
+            if !path.is_dir() {
+                return self.put(path, &self.key, existing).await;
+            }
+            // The manifest makes the dataset visible, so it comes last.
+            let mut files = files_below(path)?;
+            files.sort_by_key(|file| file.starts_with(path.join("_versions")));
+            for file in files {
+                let key =
+                    Key::parse(format!("{}/{}", self.key, file.strip_prefix(path)?.display()))?;
+                self.put(&file, &key, Existing::Refuse).await?;
+            }
+            Ok(())
+        };
+        uploaded.await.map_err(|cause| failed("upload", &self.name(), cause))
+    }
+
+    async fn put(&self, path: &Path, key: &Key, existing: Existing) -> Result<(), Cause> {
+        let (file, size) = (File::open(path)?, path.metadata()?.len());
+        let part_bytes = PART_BYTES.max(size.div_ceil(PARTS_MAX));
+        let read_part = || {
+            let mut bytes = Vec::new();
+            (&file).take(part_bytes).read_to_end(&mut bytes).map(|_| bytes)
+        };
+        if size <= part_bytes {
+            let mode =
+                if existing == Existing::Refuse { PutMode::Create } else { PutMode::Overwrite };
+            return Ok(self
+                .store
+                .put_opts(key, read_part()?.into(), mode.into())
+                .await
+                .map(drop)?);
+        }
+        let mut upload = self.store.put_multipart(key).await?;
+        let sent = async {
+            for _ in 0..size.div_ceil(part_bytes) {
+                upload.put_part(read_part()?.into()).await?;
+            }
+            self.check_key(key, existing).await?;
+            Ok(upload.complete().await.map(drop)?)
+        };
+        let sent: Result<(), Cause> = sent.await;
+        if sent.is_err() {
+            // Stores charge for the parts. The caller needs the first error.
+            drop(upload.abort().await);
+        }
+        sent
+    }
+}
+
+fn files_below(path: &Path) -> io::Result<Vec<PathBuf>> {
+    if !path.is_dir() {
+        return Ok(vec![path.to_owned()]);
+    }
+    let entries = path.read_dir()?.map(|entry| files_below(&entry?.path()));
+    Ok(entries.collect::<io::Result<Vec<_>>>()?.concat())
+}
