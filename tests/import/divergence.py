@@ -54,6 +54,7 @@ class Divergence(Case):
         self.await_equal()
         [(changed,)] = self.rows(f"SELECT count(*) FROM changes('$t', {before}) WHERE id >= 3")
         self.assertLess(changed, 100)
+        self.assertEqual(len(self.node.differences(self.t)), 2)
         self.assertEqual((self.copies(), self.connector("state")), (1, "following"))
 
     def test_a_schedule_repairs_by_itself(self):
@@ -94,8 +95,7 @@ class Divergence(Case):
         query = "SELECT id, n, note, CAST(price AS char(7)), state FROM $t WHERE id > 99"
         wait_for(lambda: self.rows(query), self.execute(query))
         self.assertEqual(self.verify(), ("equal", 0))
-        repairs = "SELECT count(*) FROM system.log WHERE summary LIKE '%copied $t%'"
-        self.assertEqual((self.copies(), self.rows(repairs)), (1, [(1,)]))
+        self.assertEqual((self.copies(), self.node.differences(self.t)), (1, []))
 
     def test_a_paused_job_is_an_alarm(self):
         self.follow()
@@ -119,8 +119,10 @@ class FromPostgres(Divergence, unittest.TestCase):
     narrow = (
         "CREATE TYPE $t_state AS ENUM ('new')",
         "CREATE DOMAIN $t_id AS int",
-        "CREATE TABLE $t (id $t_id PRIMARY KEY, n int, note varchar(2), price numeric(3, 1), "
-        "state $t_state)",
+        (
+            "CREATE TABLE $t (id $t_id PRIMARY KEY, n int, note varchar(2), price numeric(3, 1), "
+            "state $t_state)"
+        ),
     )
     widen = (
         "ALTER TABLE $t ALTER n TYPE bigint",
@@ -129,6 +131,24 @@ class FromPostgres(Divergence, unittest.TestCase):
         "ALTER TABLE $t ALTER n SET DEFAULT 7",
         "ALTER TABLE $t ALTER id TYPE bigint",
     )
+
+    def test_an_altered_type_changes_values(self):
+        self.execute(
+            "CREATE TYPE $t_state AS ENUM ('new')",
+            "CREATE TYPE $t_step AS (states $t_state[])",
+            "CREATE TABLE $t (id int PRIMARY KEY, step $t_step)",
+        )
+        self.node.cli(*self.words, "--follow")
+        self.node.kill()
+        self.execute(
+            "ALTER TYPE $t_state ADD VALUE 'snet'",
+            "INSERT INTO $t VALUES (1, '({snet})')",
+            "ALTER TYPE $t_state RENAME VALUE 'snet' TO 'sent'",
+        )
+        self.node.start()
+        self.await_equal()
+        self.execute("ALTER TYPE $t_step ADD ATTRIBUTE more int")
+        self.await_equal()
 
     def follow_partitions(self):
         self.execute(
@@ -149,8 +169,10 @@ class FromPostgres(Divergence, unittest.TestCase):
             "DROP TABLE $t_1",
             "TRUNCATE $t_2",
             "ALTER TABLE $t DETACH PARTITION $t_3",
-            "CREATE TABLE $t_4 (LIKE $t); INSERT INTO $t_4 VALUES (4, 4); "
-            "ALTER TABLE $t ATTACH PARTITION $t_4 FOR VALUES IN (4)",
+            (
+                "CREATE TABLE $t_4 (LIKE $t); INSERT INTO $t_4 VALUES (4, 4); "
+                "ALTER TABLE $t ATTACH PARTITION $t_4 FOR VALUES IN (4)"
+            ),
         ]:
             self.execute(statement)
             self.await_equal()
@@ -209,8 +231,10 @@ class FromPostgres(Divergence, unittest.TestCase):
 class Binlog(Divergence):
     sleep, extreme = "sleep", 2**32 - 1
     narrow = (
-        "CREATE TABLE $t (id int PRIMARY KEY, n int unsigned, note varchar(2), "
-        "price numeric(3, 1), state enum('new'))",
+        (
+            "CREATE TABLE $t (id int PRIMARY KEY, n int unsigned, note varchar(2), "
+            "price numeric(3, 1), state enum('new'))"
+        ),
     )
     widen = (
         "ALTER TABLE $t MODIFY n bigint unsigned",
@@ -284,6 +308,12 @@ class Binlog(Divergence):
 class FromMariadb(Binlog, unittest.TestCase):
     database, reset, privileges = Mariadb, "RESET MASTER", "SELECT, REPLICATION SLAVE"
     hidden_column = "CREATE UNIQUE INDEX hashed ON $t (note)"
+
+    def test_a_filtered_binlog_is_verified_unasked(self):
+        with Mariadb(["binlog-ignore-db=other"]) as source:
+            source.execute("CREATE TABLE t (id int PRIMARY KEY)")
+            self.node.cli("import", self.t, *source.flags(), "--table", "t", "--follow")
+            wait_for(lambda: self.connector("verification"), "equal")
 
     def test_an_ignored_database_is_seen_with_few_privileges(self):
         with Mariadb(["binlog-ignore-db=shop"]) as source:

@@ -150,8 +150,9 @@ def main(binary, kind, kills="8", seed="1"):
         reasons = nodes[0].rows("SELECT dataset, pause_reason FROM system.connectors")
         assert paused <= workload.may_pause, (paused - workload.may_pause, reasons)
         # A second copy, or a repair, would have hidden a lost change.
-        copies = "SELECT count(*) FROM system.log WHERE summary LIKE '%copied lake.ledger%'"
-        assert nodes[0].rows(copies) == [(len(LEDGER),)], nodes[0].rows(copies)
+        copies = "SELECT dataset FROM system.lineage WHERE kind = 'import' AND dataset ~ 'ledger'"
+        assert len(nodes[0].rows(copies)) == len(LEDGER), nodes[0].rows(copies)
+        assert not [line for node in nodes for line in node.differences("ledger")]
         print(f"{workload.ddl} DDL statements, {len(tables - paused)} equal, {len(paused)} paused")
 
 

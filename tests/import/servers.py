@@ -175,7 +175,8 @@ class Mariadb(Database):
         self.run("mariadb-install-db", *self.common, "--skip-test-db")
         (self.directory / "init.sql").write_text(
             "CREATE DATABASE IF NOT EXISTS shop CHARACTER SET utf8mb4;\n"
-            f"GRANT ALL ON *.* TO tester@'127.0.0.1' IDENTIFIED BY '{PASSWORD}' WITH GRANT OPTION;\n"
+            f"GRANT ALL ON *.* TO tester@'127.0.0.1' IDENTIFIED BY '{PASSWORD}' "
+            "WITH GRANT OPTION;\n"
         )
 
     def command(self):
@@ -256,3 +257,8 @@ class Node(Process):
 
     def rows(self, query):
         return [tuple(row.values()) for row in self.cli("sql", query)["rows"]]
+
+    def differences(self, prefix):
+        """Returns the lines of its log that report a failed verification of some tables."""
+        lines = self.log.read_text().splitlines()
+        return [it for it in lines if "differs from its source" in it and prefix in it]

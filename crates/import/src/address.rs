@@ -48,7 +48,7 @@ pub struct Address {
     pub(crate) port: u16,
     pub(crate) database: String,
     pub(crate) tls: Tls,
-    /// The file with the trusted certificates, in place of the usual ones.
+    /// The file with the trusted certificates, or `system`, in place of the usual ones.
     pub(crate) authority: Option<String>,
     pub(crate) binding: Binding,
 }
@@ -146,13 +146,13 @@ fn tls_of(parameters: &str) -> Result<(Tls, Option<String>, Binding), Error> {
         }
         (tls, None) => tls.unwrap_or(Tls::Prefer),
     };
-    Ok((tls, authority.filter(|it| it != "system"), binding))
+    Ok((tls, authority, binding))
 }
 
 impl Address {
     /// Returns the certificates of the CA file, or else those that the system trusts.
     pub(crate) fn trusted(&self) -> Result<Vec<CertificateDer<'static>>, Error> {
-        let Some(path) = &self.authority else {
+        let Some(path) = self.authority.as_ref().filter(|it| *it != "system") else {
             return Ok(rustls_native_certs::load_native_certs().certs);
         };
         let read = CertificateDer::pem_file_iter(path).and_then(Iterator::collect);

@@ -43,10 +43,10 @@ fn digest<'a>(items: impl Iterator<Item = &'a String>) -> ListDigest {
     })
 }
 
-/// Returns what was appended to an earlier list; `None` after any other change.
-fn appended<T>(items: &[T], text: fn(&T) -> &String, earlier: ListDigest) -> Option<&[T]> {
-    let (old, new) = items.split_at_checked(usize::try_from(earlier.count).ok()?)?;
-    (digest(old.iter().map(text)) == earlier).then_some(new)
+/// Returns the partitions that were added to earlier ones; `None` after any other change.
+fn appended(partitions: &[(String, bool)], earlier: ListDigest) -> Option<&[(String, bool)]> {
+    let (old, new) = partitions.split_at_checked(usize::try_from(earlier.count).ok()?)?;
+    (digest(old.iter().map(|it| &it.0)) == earlier).then_some(new)
 }
 
 impl Description {
@@ -123,7 +123,7 @@ impl Description {
         if !self.columns.iter().map(|it| &it.name).eq(shape.columns.iter().map(|it| &it.0)) {
             return Verdict::Stale("a column was added or moved");
         }
-        match appended(&self.partitions, |it| &it.0, earlier.partitions) {
+        match appended(&self.partitions, earlier.partitions) {
             Some(new) if new.iter().all(|(_, is_streamed)| *is_streamed) => Verdict::Intact,
             Some(_) | None => Verdict::Suspect("a partition was attached, removed or rewritten"),
         }
@@ -134,8 +134,9 @@ impl Column {
     fn verdict(&self, earlier: &ColumnRevision, may_convert: bool) -> Verdict {
         if self.identity != earlier.identity {
             Verdict::Stale("a column was replaced")
-        } else if appended(&self.labels, |it| it, earlier.labels).is_none() {
-            Verdict::Stale("a label of an enum was changed")
+        } else if digest(self.labels.iter()) != earlier.labels {
+            // Even a new label may have had another name while rows were written.
+            Verdict::Suspect("the type of a column was altered")
         } else if may_convert && self.version != earlier.version {
             // The catalog does not tell a plain widening from one with `USING`.
             Verdict::Suspect("a column was converted")

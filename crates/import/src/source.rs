@@ -70,6 +70,9 @@ pub struct Survey {
     pub tables: BTreeMap<String, Result<Followed, Error>>,
     /// The bytes of log that the source keeps for the owner.
     pub retained_bytes: u64,
+    /// Whether the binlog leaves out some databases. It then also lacks the DDL that a session in one
+    /// of them runs on any table.
+    pub is_filtered: bool,
 }
 
 /// A table of a source's schema.

@@ -80,7 +80,7 @@ pub(crate) enum Connector {
         /// Copy the key ranges that differ
         #[arg(long)]
         repair: bool,
-        /// Let the connector verify at this interval instead; `never` ends that
+        /// Let the connector verify at this interval instead; `never` stops the schedule
         #[arg(long, value_name = "DURATION")]
         every: Option<String>,
     },

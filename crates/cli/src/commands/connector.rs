@@ -76,15 +76,21 @@ pub(super) async fn run(
     print_record(settings.output, &vec![("index", json!(index))])
 }
 
-/// Returns the rows of a query as text, with an empty text for NULL.
+/// Returns columns of a system table as text. NULL is empty, and so is a column that an older server lacks.
 pub(super) async fn texts<const N: usize>(
     backend: &Backend,
-    query: &str,
+    columns: [&str; N],
+    from: &str,
 ) -> Result<Vec<[String; N]>, Failure> {
-    let batches = backend.sql(query, ReadPoint::default()).await?.collect().await?;
+    let batches = backend
+        .sql(&format!("SELECT * FROM {from}"), ReadPoint::default())
+        .await?
+        .collect()
+        .await?;
     let rows = batches.iter().flat_map(|batch| {
-        let text = move |row, at| array_value_to_string(batch.column(at), row).unwrap_or_default();
-        (0..batch.num_rows()).map(move |row| std::array::from_fn(|at| text(row, at)))
+        let text = move |row, name| array_value_to_string(batch.column_by_name(name)?, row).ok();
+        (0..batch.num_rows())
+            .map(move |row| columns.map(|name| text(row, name).unwrap_or_default()))
     });
     Ok(rows.collect())
 }
@@ -93,14 +99,22 @@ pub(super) async fn texts<const N: usize>(
 pub(super) async fn await_tables(
     backend: &Backend,
     connector: &str,
-    is_done: impl Fn(&[TableState]) -> bool,
+    mut is_done: impl FnMut(&[TableState]) -> bool,
 ) -> Result<Vec<TableState>, Failure> {
-    let select = "SELECT dataset, schema_connector, state, pause_reason, verification, verified_rows, \
-        differing_ranges, verified_index FROM system.connectors ORDER BY dataset";
-    let job = "SELECT state, last_error FROM system.jobs WHERE name = 'import'";
+    let columns = [
+        "dataset",
+        "schema_connector",
+        "state",
+        "pause_reason",
+        "verification",
+        "verified_rows",
+        "differing_ranges",
+        "verified_index",
+    ];
+    let job = "system.jobs WHERE name = 'import'";
     let (schema, mut last_error) = (connector.trim_end_matches(".*"), String::new());
     loop {
-        let mut rows = texts::<8>(backend, select).await?;
+        let mut rows = texts(backend, columns, "system.connectors ORDER BY dataset").await?;
         if connector == schema && rows.iter().any(|[name, ..]| name == connector) {
             rows.retain(|[name, ..]| name == connector);
         } else if rows.iter().any(|[name, ..]| name.strip_suffix(".*") == Some(schema)) {
@@ -122,7 +136,7 @@ pub(super) async fn await_tables(
         if is_done(&tables) {
             return Ok(tables);
         }
-        let error = match texts(backend, job).await?.pop() {
+        let error = match texts(backend, ["state", "last_error"], job).await?.pop() {
             Some([state, error]) if state == "failing" => format!("retrying: {error}"),
             Some([state, _]) if state == "paused" => "waiting: the import job is paused".to_owned(),
             Some(_) | None => String::new(),

@@ -22,6 +22,9 @@ use crate::output::{print_record, print_records};
 use crate::terminal::{Loading, counted, note, rate};
 use crate::type_text;
 
+/// The polls for a missing table after which `--follow` checks that the source still has it.
+const POLLS_PER_PLAN: u32 = 50;
+
 pub(super) async fn run(arguments: &Import, settings: &Settings) -> Result<(), Failure> {
     let request = request_of(arguments, settings)?;
     let is_remote = matches!(settings.place, Place::Server(_));
@@ -73,7 +76,7 @@ async fn import(
     settings: &Settings,
 ) -> Result<(), Failure> {
     let dry_run = v1::ImportRequest { dry_run: true, ..request.clone() };
-    let plan = backend.read(dry_run, Calls::import, LakeClient::import).await?;
+    let plan = backend.read(dry_run.clone(), Calls::import, LakeClient::import).await?;
     let (name, follows) = (request.name.clone(), request.follow);
     let is_schema = request.schema.is_some() || request.all_tables;
     let tables = if is_schema { plan.tables } else { vec![name.clone()] };
@@ -102,7 +105,7 @@ async fn import(
         let mut imported = backend.write(request, Calls::import, LakeClient::import).await?;
         if follows {
             let connector = if is_schema { format!("{name}.*") } else { name.clone() };
-            await_copy((&connector, &tables), &mut imported, backend).await?;
+            await_copy((&connector, tables), &dry_run, &mut imported, backend).await?;
         }
         Ok::<_, Failure>(imported)
     };
@@ -147,14 +150,29 @@ fn note_columns(table: &str, columns: &[v1::ImportedColumn]) {
 
 /// Waits until a new connector has copied its tables, and completes the result with those copies.
 async fn await_copy(
-    (name, tables): (&str, &[String]),
+    (name, mut tables): (&str, Vec<String>),
+    dry_run: &v1::ImportRequest,
     imported: &mut v1::ImportResponse,
     backend: &Backend,
 ) -> Result<(), Failure> {
-    let find = |all: &[TableState], table: &String| {
-        all.iter().any(|it| it.name == *table && it.state != "copying")
+    let has = |all: &[TableState], table: &String| all.iter().any(|it| it.name == *table);
+    let states = loop {
+        let mut polls = 0..POLLS_PER_PLAN;
+        let states = await_tables(backend, name, |all| {
+            let is_copied =
+                all.iter().all(|it| it.state != "copying" || !tables.contains(&it.name));
+            is_copied && (tables.iter().all(|it| has(all, it)) || polls.next().is_none())
+        })
+        .await?;
+        if tables.iter().all(|it| has(&states, it)) {
+            break states;
+        }
+        // The source may have dropped a table before the connector found it.
+        let planned =
+            backend.read(dry_run.clone(), Calls::import, LakeClient::import).await?.tables;
+        let states = await_tables(backend, name, |_| true).await?;
+        tables.retain(|it| planned.contains(it) || has(&states, it));
     };
-    let states = await_tables(backend, name, |all| tables.iter().all(|it| find(all, it))).await?;
     if let Some(TableState { name, pause, .. }) =
         states.iter().find(|it| it.state == "paused" && tables.contains(&it.name))
     {
@@ -165,22 +183,19 @@ async fn await_copy(
             .with_hint(&hint));
     }
     let loaded = imported.loaded.get_or_insert_default();
-    let copies = format!(
-        "SELECT dataset, index, rows, position FROM system.lineage WHERE kind = 'import' AND {} < index ORDER BY index",
-        loaded.index
-    );
-    let mut uncounted = BTreeSet::from_iter(tables);
-    for [table, index, rows, position] in texts(backend, &copies).await? {
+    let copies =
+        format!("system.lineage WHERE kind = 'import' AND {} < index ORDER BY index", loaded.index);
+    let mut uncounted = BTreeSet::from_iter(&tables);
+    for [table, index, rows, position] in
+        texts(backend, ["dataset", "index", "rows", "position"], &copies).await?
+    {
         if uncounted.remove(&table) {
             (loaded.index, imported.position) = (index.parse().unwrap_or(0), Some(position));
             loaded.rows += rows.parse().unwrap_or(0);
         }
     }
-    let personal = format!(
-        "SELECT column_name, suggested_view FROM system.personal_data WHERE dataset = {}",
-        quoted(name, '\'')
-    );
-    for [column, view] in texts(backend, &personal).await? {
+    let personal = format!("system.personal_data WHERE dataset = {}", quoted(name, '\''));
+    for [column, view] in texts(backend, ["column_name", "suggested_view"], &personal).await? {
         loaded.personal_columns.push(column);
         loaded.suggested_view = Some(view);
     }

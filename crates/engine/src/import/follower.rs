@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use alluvium_import::{LogOffset, Position, Source};
+use alluvium_import::{LogOffset, Position, Snapshot, Source};
 use alluvium_state_machine::catalog;
 use alluvium_types::codec::IDENTITY_FORMAT;
 use alluvium_types::{
@@ -17,7 +17,7 @@ use alluvium_types::{
 use tokio::sync::{Mutex, watch};
 
 use super::Importer;
-use super::sources::{FollowedTable, SourceKey};
+use super::sources::{FollowedTable, SourceKey, source_tables};
 use super::status::{Status, Subject};
 use crate::context::Context;
 use crate::error::{Error, error_chain};
@@ -46,6 +46,9 @@ const BACKOFF: (Duration, Duration) = (Duration::from_millis(250), Duration::fro
 const SILENCE_MAX: Duration = Duration::from_secs(90);
 /// The age of a snapshot after which no further table is begun with it.
 const SNAPSHOT_AGE_MAX: Duration = Duration::from_secs(10);
+
+/// How long a snapshot may take to begin before that is an alarm.
+const SNAPSHOT_WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// Why an attempt has ended.
 #[derive(Debug)]
@@ -127,8 +130,8 @@ async fn in_time<T>(
 enum Barrier {
     #[default]
     None,
-    /// The snapshot's position is not known yet.
-    Opening,
+    /// The snapshot's position is not known yet. Changes, which may be newer, wait this long for it.
+    Opening(Duration),
     At(Position),
     /// At this index, these tables had exactly the transactions of the snapshot.
     Reached(LogIndex, Vec<FollowedTable>),
@@ -230,6 +233,29 @@ impl Follower {
             done = work => done,
             outdated = outdated => outdated,
         }
+    }
+
+    /// Begins a snapshot of tables, and raises their alarms if that takes long.
+    async fn snapshot(
+        &self,
+        tables: &[FollowedTable],
+        stream: &Position,
+        subject: fn(DatasetKey) -> Subject,
+    ) -> Result<(Snapshot, Position), Failure> {
+        let names = source_tables(tables);
+        let mut snapshot = self.source.snapshot_in(&names, (stream, self.importer.serial()));
+        if let Ok(begun) = tokio::time::timeout(SNAPSHOT_WAIT_MAX, &mut snapshot).await {
+            return Ok(begun?);
+        }
+        let report = |message: Option<&str>| {
+            tables
+                .iter()
+                .for_each(|it| self.report(subject(it.dataset), message.map(str::to_owned)))
+        };
+        report(Some("its snapshot is waiting for an open or prepared transaction at the source"));
+        let begun = snapshot.await;
+        report(None);
+        Ok(begun?)
     }
 
     /// Returns a table as it was at an index. It cannot be dropped before its connector.

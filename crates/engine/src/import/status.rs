@@ -17,6 +17,7 @@ pub(super) enum Subject {
     Stream,
     Publication,
     RetainedLog,
+    RepeatedVerification,
     Discovery,
     Copy(DatasetKey),
     Verification(DatasetKey),
@@ -26,6 +27,8 @@ pub(super) enum Subject {
 pub(super) struct Status {
     /// The lag of an open stream, with the monotonic time at which it was measured.
     pub(super) lag: Option<(Duration, Duration)>,
+    /// See [`alluvium_import::Survey::is_filtered`].
+    pub(super) is_filtered: bool,
     /// The table whose rows are being copied.
     pub(super) copying: Option<DatasetKey>,
     pub(super) failures: BTreeMap<Subject, String>,

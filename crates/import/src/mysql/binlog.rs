@@ -5,10 +5,10 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use alluvium_types::LogWitness;
 use futures::StreamExt as _;
-use mysql_async::binlog::StatusVarKey;
 use mysql_async::binlog::events::{self, EventData, QueryEvent, RowsEventData, StatusVarVal};
 use mysql_async::binlog::row::BinlogRow;
 use mysql_async::binlog::value::BinlogValue;
+use mysql_async::binlog::{EventFlags, StatusVarKey};
 use mysql_async::{BinlogStream, Value};
 
 use super::statements::{Control, Effect, Statement};
@@ -129,6 +129,14 @@ impl Binlog {
             }
             Some(EventData::QueryEvent(query)) => {
                 self.statement(query.query_raw(), &query.schema(), is_utf8(&query));
+                if header.flags().contains(EventFlags::LOG_EVENT_THREAD_SPECIFIC_F) {
+                    let hidden = Verdict::Suspect("a statement may have meant a temporary table");
+                    self.open
+                        .tables
+                        .values_mut()
+                        .filter(|it| !it.has_rows())
+                        .for_each(|it| it.verdict.raise(hidden));
+                }
                 (!self.is_in_transaction).then(|| self.commit(at_ms))
             }
             Some(EventData::ExecuteLoadQueryEvent(load)) => {

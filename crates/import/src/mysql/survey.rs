@@ -46,7 +46,10 @@ pub(crate) async fn survey(
     check_settings(&mut connection).await?;
     let end = end(&mut connection).await?;
     let filters = permitted(log_status(&mut connection).await)?.and_then(|mut it| it.pop());
-    let mut survey = Survey { end: end.offset(), ..Survey::default() };
+    let is_filtered = filters
+        .as_ref()
+        .is_some_and(|[_, _, only, ignored]| !only.is_empty() || !ignored.is_empty());
+    let mut survey = Survey { end: end.offset(), is_filtered, ..Survey::default() };
     for name in names {
         let known = earlier.and_then(|it| it.tables.get(name)?.as_ref().ok());
         let table = (source.address.database.as_str(), name.as_str());

@@ -216,6 +216,12 @@ impl Replication {
     fn change(&mut self, oid: u32, row: Option<(u8, Bytes)>) -> Result<(), Malformed> {
         let commit = self.open.as_mut().ok_or(Malformed)?;
         let partition = self.announced.take().filter(|it| it.oid != oid);
+        for at in (0..self.tables.len()).filter(|at| {
+            partition.as_ref().is_some_and(|it| it.oid == self.tables[*at].encoding.oid)
+        }) {
+            commit.table(at).verdict =
+                Verdict::Stale("its changes were sent as those of its parent");
+        }
         for (at, table) in self.tables.iter().enumerate().filter(|(_, it)| it.encoding.oid == oid) {
             // A partition may have come and gone, or had another replica identity, between surveys.
             if partition.as_ref().is_some_and(|it| {

@@ -80,6 +80,8 @@ pub(crate) async fn snapshot_in(
     serial: u32,
 ) -> Result<(Box<dyn RowReader>, Position), Error> {
     let mut connection = Connection::open(source, Mode::Replication).await?;
+    // Otherwise a server that waits would keep the slot after a cancellation. Not every one can.
+    drop(connection.query("SET client_connection_check_interval = '2s'").await);
     // The stream ignores row security, so a copy that it would restrict must fail.
     connection.query("SET row_security = off").await?;
     connection.query("BEGIN READ ONLY ISOLATION LEVEL REPEATABLE READ").await?;

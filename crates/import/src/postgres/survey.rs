@@ -49,14 +49,19 @@ const PARTITIONS: &str = "SELECT root, member, concat(member, ' ', relfilenode, 
     FROM tree JOIN pg_class c ON c.oid = member JOIN pg_inherits i ON inhrelid = member \
     WHERE member <> root ORDER BY member";
 
-/// A domain is read as its base type.
+/// A domain is read as its base type. Altering an enum or a composite type anywhere within a
+/// user-defined type changes values, and replicates no row.
 const COLUMNS: &str = "SELECT attrelid, attname, base, modifier, attnum, atttypid, atttypmod, \
     attgenerated, a.xmin, \
-    (SELECT string_agg(concat(e.oid, ':', hashtext(enumlabel)), ' ' ORDER BY e.oid) \
-    FROM pg_enum e WHERE enumtypid IN (base, element)) \
+    CASE WHEN 16384 <= atttypid THEN (WITH RECURSIVE inside(id) AS (SELECT a.atttypid UNION \
+    SELECT part FROM inside JOIN pg_type t ON t.oid = id, LATERAL (VALUES (typbasetype), (typelem) \
+    UNION ALL SELECT f.atttypid FROM pg_attribute f WHERE f.attrelid = typrelid) p(part)) \
+    SELECT string_agg(item, ' ' ORDER BY item) FROM inside JOIN pg_type t ON t.oid = id, LATERAL ( \
+    SELECT concat(e.oid, ':', e.xmin) FROM pg_enum e WHERE enumtypid = id UNION ALL \
+    SELECT concat(f.attnum, ':', f.xmin) FROM pg_attribute f WHERE f.attrelid = typrelid) v(item)) END \
     FROM pg_attribute a, LATERAL (WITH RECURSIVE d(base, modifier) AS (SELECT atttypid, atttypmod \
     UNION ALL SELECT typbasetype, typtypmod FROM d, pg_type t WHERE t.oid = base AND typtype = 'd') \
-    SELECT base, modifier, typelem AS element FROM d, pg_type t WHERE t.oid = base AND typtype <> 'd') b \
+    SELECT base, modifier FROM d, pg_type t WHERE t.oid = base AND typtype <> 'd') b \
     WHERE attrelid IN (SELECT id FROM wanted) AND 0 < attnum AND NOT attisdropped ORDER BY attnum";
 
 const KEYS: &str = "SELECT conrelid, attname FROM pg_constraint, \
@@ -149,6 +154,7 @@ pub(crate) async fn survey(
         end: LogOffset(0, end),
         tables: tables.collect(),
         retained_bytes: retained.parse().unwrap_or(0),
+        is_filtered: false,
     })
 }
 

@@ -100,7 +100,7 @@ pub(crate) struct VerifyConnector {
     /// Copy the key ranges that differ.
     #[serde(default)]
     repair: bool,
-    /// Verify at this interval from now on, instead of once. Zero ends that.
+    /// Verify at this interval from now on, instead of once. Zero stops the schedule.
     every_ms: Option<u64>,
 }
 

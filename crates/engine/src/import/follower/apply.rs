@@ -104,7 +104,19 @@ impl<'a> Applier<'a> {
         }
         let entry =
             progress.iter().map(|(at, steps)| (&self.tables[*at].table, steps.clone())).collect();
-        let index = self.follower.commit(write, entry).await?;
+        let index = match self.follower.commit(write, entry).await.map_err(Failure::from) {
+            Ok(index) => index,
+            Err(failure) => {
+                let changed = Vec::from_iter(effects.keys().map(|at| &self.tables[*at].table));
+                if let Some(TableProgress::Paused { reason }) =
+                    changed.first().and_then(|it| failure.pause_of(it))
+                {
+                    // Their copies show which of them must pause.
+                    self.follower.mark(&changed, &TableProgress::Stale { reason }).await?;
+                }
+                return Err(failure);
+            }
+        };
         for (at, steps) in progress {
             self.note(at, index, steps);
         }
@@ -195,7 +207,9 @@ impl<'a> Applier<'a> {
         let Some(rows) = changes.rows(&layout, &present)? else {
             return Ok((
                 Vec::new(),
-                Vec::from_iter(progress_of(Verdict::Stale("a changed row is missing here"))),
+                Vec::from_iter(progress_of(Verdict::Stale(
+                    "the table lacks a row that its source has updated",
+                ))),
             ));
         };
         let mut write = TableWrite::new(tables, &own.table.caller(), target);

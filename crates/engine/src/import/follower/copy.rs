@@ -99,7 +99,7 @@ impl Follower {
             in_time(self.importer.drop_own_slots(&self.source, batch)).await?;
             in_time(self.source.publish(&names, (&self.owner, serial), joined)).await?
         };
-        let (snapshot, position) = self.source.snapshot_in(&names, (&stream, serial)).await?;
+        let (snapshot, position) = self.snapshot(batch, &stream, Subject::Copy).await?;
         let witness = in_time(self.source.witness(&position, serial)).await?;
         Ok((snapshot, Checkpoint { position, witness }))
     }

@@ -70,6 +70,7 @@ impl Follower {
                     return Err(failure);
                 }
             };
+        self.status.send_modify(|it| it.is_filtered = survey.is_filtered);
         let retained = Some(survey.retained_bytes).filter(|it| RETAINED_BYTES_MAX < *it);
         self.report(
             Subject::RetainedLog,

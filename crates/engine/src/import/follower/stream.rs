@@ -21,8 +21,6 @@ use crate::import::status::Subject;
 /// How long changes wait for others to share their entry, and how much memory they may take.
 const WINDOW: Duration = Duration::from_millis(100);
 const WINDOW_BYTES: usize = 32 * 1024 * 1024;
-/// How long changes wait for the position of a snapshot that may be older than they are.
-const BARRIER_WAIT: Duration = Duration::from_millis(250);
 
 /// What is known about a source that hides which databases it logs. That changes only when the
 /// server restarts, so it holds until the connection fails.
@@ -200,9 +198,11 @@ impl OpenStream<'_> {
         let follower = self.follower;
         let oldest_ms = commits.iter().filter(|it| !it.tables.is_empty()).find_map(|it| it.at_ms);
         let mut barriers = follower.barrier.subscribe();
+        let wait =
+            if let Barrier::Opening(wait) = *barriers.borrow() { wait } else { Duration::ZERO };
         let opened =
-            async { barriers.wait_for(|it| !matches!(it, Barrier::Opening)).await.is_ok() };
-        drop(tokio::time::timeout(BARRIER_WAIT, opened).await);
+            async { barriers.wait_for(|it| !matches!(it, Barrier::Opening(_))).await.is_ok() };
+        drop(tokio::time::timeout(wait, opened).await);
         while !commits.is_empty() {
             let barrier = if let Barrier::At(at) = &*follower.barrier.borrow() {
                 Some(at.clone())

@@ -13,25 +13,39 @@ use alluvium_types::{
 
 use super::definitions::evolution_of;
 use super::pace::Pace;
-use super::{Barrier, Failure, Follower, POLL_EVERY, SNAPSHOT_AGE_MAX};
-use crate::import::sources::{FollowedTable, source_tables};
+use super::{BACKOFF, Barrier, Failure, Follower, POLL_EVERY, SNAPSHOT_AGE_MAX, SURVEY_EVERY};
+use crate::import::sources::FollowedTable;
 use crate::import::status::Subject;
 
-/// Without a request, a table rests this many times as long as its last verification took.
+/// Without a request, the source rests this many times as long as the last verifications took.
 const REST: u32 = 4;
-const UNLOGGED: &str = "the table differs from its source, and the binlog has had no row of its database; \
+/// A table that is suspect again at once waits twice as long each time, and this often is an alarm.
+const REPEATS_MAX: u32 = 10;
+const REPEATED: &str = "tables are verified again and again; `alluvium log tail` shows why";
+/// The schedule of a table whose source may not log all its DDL.
+const DAILY: VerifySchedule = VerifySchedule { every_ms: 24 * 3_600_000, repairs: true };
+const UNLOGGED: &str = "the table differs from its source, and the binlog has no row event of its database; \
     check binlog_do_db and binlog_ignore_db, or grant BINLOG MONITOR so that the connector can";
 
 struct Verifier<'a> {
     follower: &'a Follower,
     pace: Pace,
-    rests_until: BTreeMap<DatasetKey, Duration>,
+    rests_until: Duration,
+    /// How often in a row each table was suspect, and the end of its wait.
+    repeats: BTreeMap<DatasetKey, (u32, Duration)>,
+    /// See [`Barrier::Opening`]. It grows with the distance to the source.
+    barrier_wait: Duration,
 }
 
 impl Follower {
     pub(super) async fn verify_tables(&self) {
-        let mut verifier =
-            Verifier { follower: self, pace: Pace::default(), rests_until: BTreeMap::new() };
+        let mut verifier = Verifier {
+            follower: self,
+            pace: Pace::default(),
+            rests_until: Duration::ZERO,
+            repeats: BTreeMap::new(),
+            barrier_wait: BACKOFF.0,
+        };
         loop {
             tokio::time::sleep(POLL_EVERY).await;
             // Before the records are read, so that they have every request up to it.
@@ -40,6 +54,10 @@ impl Follower {
                 self.tables(|it| it.is_streamed() && verifier.is_wanted(it)).unwrap_or_default();
             let is_settled = |subject: &Subject| matches!(subject, Subject::Verification(table) if wanted.iter().all(|it| it.dataset != *table));
             self.status.send_modify(|it| it.failures.retain(|subject, _| !is_settled(subject)));
+            let (now, rests_until) = (self.now(), verifier.rests_until);
+            verifier.repeats.retain(|_, (_, until)| now < rests_until.max(*until) + BACKOFF.1);
+            let is_repeated = verifier.repeats.values().any(|(count, _)| *count == REPEATS_MAX);
+            self.report(Subject::RepeatedVerification, is_repeated.then(|| REPEATED.to_owned()));
             let batch = verifier.pace.batch(wanted, self.now());
             if !batch.is_empty() && self.status.borrow().lag.is_some() {
                 Box::pin(verifier.verify_batch(&batch, begun)).await;
@@ -50,8 +68,11 @@ impl Follower {
 
 impl Verifier<'_> {
     fn is_wanted(&self, table: &FollowedTable) -> bool {
-        let has_rested =
-            self.rests_until.get(&table.dataset).is_none_or(|it| *it <= self.follower.now());
+        let has_rested = self
+            .repeats
+            .get(&table.dataset)
+            .map_or(self.rests_until, |(_, until)| self.rests_until.max(*until))
+            <= self.follower.now();
         let is_doubted = table.state.suspect_at.is_some()
             || self.follower.unconfirmed.borrow().contains_key(&table.dataset);
         table.state.request.is_some()
@@ -62,7 +83,11 @@ impl Verifier<'_> {
         let age_ms = table.state.verified.map_or(u64::MAX, |(_, at_ms)| {
             self.follower.cx().clock.wall_ms().saturating_sub(at_ms)
         });
-        table.state.schedule.filter(|it| it.every_ms <= age_ms)
+        table
+            .state
+            .schedule
+            .or(self.follower.status.borrow().is_filtered.then_some(DAILY))
+            .filter(|it| it.every_ms <= age_ms)
     }
 
     fn end(&mut self, table: DatasetKey, started: Duration, failure: Option<&Failure>) {
@@ -88,11 +113,17 @@ impl Verifier<'_> {
                 return batch.iter().for_each(|it| self.end(it.dataset, started, Some(&failure)));
             }
         };
-        let until = follower.now() + SNAPSHOT_AGE_MAX;
+        let opened_at = follower.now();
+        for missed in
+            batch.iter().filter(|wanted| level.iter().all(|it| it.dataset != wanted.dataset))
+        {
+            self.end(missed.dataset, started, Some(&Failure::Outdated));
+            self.barrier_wait = (self.barrier_wait + BACKOFF.0).min(SURVEY_EVERY);
+        }
         let tables =
             batch.iter().filter_map(|wanted| level.iter().find(|it| it.dataset == wanted.dataset));
-        for table in tables.take_while(|_| follower.now() < until) {
-            let (own_start, noticed) = (follower.now(), unconfirmed.get(&table.dataset));
+        for table in tables.take_while(|_| follower.now() < opened_at + SNAPSHOT_AGE_MAX) {
+            let noticed = unconfirmed.get(&table.dataset);
             let verify =
                 Box::pin(self.verify(table, &mut snapshot, (begun, index), noticed.is_some()));
             let verified = follower.while_current(std::slice::from_ref(table), verify).await;
@@ -103,8 +134,15 @@ impl Verifier<'_> {
             follower.unconfirmed.send_modify(|all| {
                 all.retain(|dataset, at| (*dataset, Some(&*at)) != (table.dataset, noticed))
             });
-            self.rests_until
-                .insert(table.dataset, follower.now() + REST * (follower.now() - own_start));
+            self.rests_until = follower.now() + REST * (follower.now() - opened_at);
+            if table.state.suspect_at.is_some() {
+                let count = self
+                    .repeats
+                    .get(&table.dataset)
+                    .map_or(0, |(count, _)| REPEATS_MAX.min(count + 1));
+                self.repeats
+                    .insert(table.dataset, (count, follower.now() + BACKOFF.0 * (1 << count)));
+            }
         }
     }
 
@@ -114,11 +152,8 @@ impl Verifier<'_> {
         batch: &[FollowedTable],
     ) -> Result<(Snapshot, LogIndex, Vec<FollowedTable>), Failure> {
         let (follower, stream) = (self.follower, batch[0].checkpoint().position);
-        follower.barrier.send_replace(Barrier::Opening);
-        let (snapshot, position) = follower
-            .source
-            .snapshot_in(&source_tables(batch), (&stream, follower.importer.serial()))
-            .await?;
+        follower.barrier.send_replace(Barrier::Opening(self.barrier_wait));
+        let (snapshot, position) = follower.snapshot(batch, &stream, Subject::Verification).await?;
         follower.barrier.send_replace(Barrier::At(position));
         // A stream that fails must not keep the snapshot open.
         while follower.status.borrow().lag.is_some() {
