@@ -161,7 +161,7 @@ impl Reading {
                 && names.all(|name| columns.find(name).is_some())
         };
         let at = (first..self.rows.len()).take(title_rows + 1).find(is_header)?;
-        (!header::has_data(&self.rows[..at], &self.rows[at])).then_some(at)
+        header::has_only_titles(&self.rows[..at], &self.rows[at]).then_some(at)
     }
 
     /// Returns the percentage of rows that are as wide as the header, and that width, unless it is

@@ -39,7 +39,13 @@ impl Resource {
     pub(crate) async fn download(&self, mut copy: File, has_format: bool) -> Result<(), Failure> {
         let copied = async {
             let request = self.client().read_timeout(TIMEOUT).build()?.get(self.0.clone());
-            let mut response = request.send().await.map_err(Error::without_url)?;
+            let mut response = match request.send().await {
+                // Its cause has the whole URL.
+                Err(error) if error.is_redirect() => {
+                    return Err("it redirects too often, or away from HTTPS".into());
+                }
+                sent => sent.map_err(Error::without_url)?,
+            };
             if response.status() != StatusCode::OK {
                 return Err(format!("the server returned {}", response.status()).into());
             }

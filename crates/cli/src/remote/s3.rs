@@ -60,7 +60,12 @@ impl Objects {
         let by_key: BTreeMap<&str, _> =
             listed.iter().map(|it| (it.location.as_ref(), it)).collect();
         // Consoles create an empty object for each folder.
-        let is_marker = |key: &&str| by_key[key].size == 0 && Path::new(key).extension().is_none();
+        let is_parent = |key: &str| {
+            by_key.keys().any(|it| it.strip_prefix(key).is_some_and(|rest| rest.starts_with('/')))
+        };
+        let is_marker = |key: &&str| {
+            by_key[key].size == 0 && (Path::new(key).extension().is_none() || is_parent(key))
+        };
         let keys = by_key.keys().copied().filter(|key| !is_marker(key));
         let found = alluvium_ingest::find_objects(&self.bucket, self.key.as_ref(), keys)?;
         Ok(found.into_iter().map(|(key, file)| (by_key[key].clone(), file)).collect())

@@ -98,7 +98,7 @@ pub(super) fn below_titles(rows: &[Row]) -> Option<(usize, Verdict)> {
 }
 
 /// Returns whether the rows above a header look like rows of its table, or like another table.
-pub(super) fn has_data(above: &[Row], header: &Row) -> bool {
+fn has_data(above: &[Row], header: &Row) -> bool {
     let is_record = |row: &Row| {
         (row.fields.len(), row.filled()) == (header.fields.len(), header.filled())
             && row.has_number()
@@ -107,6 +107,16 @@ pub(super) fn has_data(above: &[Row], header: &Row) -> bool {
     let is_table = |rows: &[Row]| 3 <= rows.len() && rows[0].labels(&rows[1..]).next().is_some();
     above.last().is_some_and(is_record)
         || above.split(|row| row.filled() == 0 || row.is_comment()).any(is_table)
+}
+
+/// Returns whether only titles are above a header that is known by its names.
+pub(super) fn has_only_titles(above: &[Row], header: &Row) -> bool {
+    let may_be_record = |row: &Row| {
+        row.fields.len() == header.fields.len()
+            && header.filled() < 2 * row.filled()
+            && !row.is_comment()
+    };
+    !has_data(above, header) && !above.iter().any(may_be_record)
 }
 
 /// Returns whether the first row of a table is data: it has numbers and dates where the others do.
@@ -118,7 +128,20 @@ pub(super) fn is_data(row: &Row, body: &[Row]) -> Option<Verdict> {
     let is_name = |at: &usize| match row.shape(*at) {
         Shape::Date => shape_of(body, *at) == Shape::Number,
         Shape::Number | Shape::Empty | Shape::Text => {
-            is_year(row, *at) && !body.iter().any(|row| is_year(row, *at))
+            let most = |range: std::ops::RangeInclusive<usize>, at: &usize| {
+                body.len()
+                    < 2 * body
+                        .iter()
+                        .filter(|row| number(row, *at).is_some_and(|it| range.contains(&it)))
+                        .count()
+            };
+            // A single one may as well be a value like those below it.
+            let is_value = if typed.len() == 1 {
+                most(200..=20_000, at)
+            } else {
+                typed.iter().all(|at| most(1900..=2100, at))
+            };
+            is_year(row, *at) && !is_value
         }
     };
     // pandas numbers its columns from zero, and leaves the name of the index empty.
@@ -134,7 +157,10 @@ pub(super) fn is_data(row: &Row, body: &[Row]) -> Option<Verdict> {
     let is_alike =
         typed.iter().all(|at| [Shape::Empty, row.shape(*at)].contains(&shape_of(body, *at)));
     let is_record = typed[0] == 0 || typed.iter().any(|at| shape_of(body, *at) == Shape::Date);
-    Some(if is_alike && is_record && !is_counted && !is_pivot {
+    // Columns can be named after wavelengths, hours or ages.
+    let names: Option<Vec<_>> = (0..row.fields.len()).map(|at| number(row, at)).collect();
+    let is_scale = names.is_some_and(|it| 1 < it.len() && it.is_sorted_by(|a, b| a < b));
+    Some(if is_alike && is_record && !is_counted && !is_pivot && !is_scale {
         Verdict::Certain
     } else {
         Verdict::Possible

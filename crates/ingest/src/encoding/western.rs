@@ -41,6 +41,8 @@ fn is_plausible(context: &[char]) -> Option<bool> {
         'ñ' => is_vowel(after),
         'ã' => "oe".contains(after) || (ends && "hmç".contains(before)),
         'õ' => after == 'e',
+        'è' if before == 'o' => after == 'm' || (after, next) == ('t', 'e'),
+        '£' if starts && !next.is_alphabetic() => true,
         'è' => !"aeoáí".contains(before) && !is_vowel(after) && after != 'k',
         'æ' => !is_vowel(before) && before.is_ascii() && !is_vowel(after),
         'ø' => !is_vowel(before) && !is_vowel(after),

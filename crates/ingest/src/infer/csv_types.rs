@@ -89,7 +89,7 @@ impl CsvTypes {
         for row in &block.rows {
             let line = row.line;
             if block.cells(row).map(|cell| cell.text).eq(&self.header)
-                && self.options.header_rows.is_none()
+                && self.options.header_rows.is_none_or(|rows| 1 < rows)
                 && self.columns.iter().any(Column::is_typed)
             {
                 errors.push((line, Error::RepeatedHeader { line }));

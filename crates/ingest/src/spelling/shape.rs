@@ -5,7 +5,7 @@ use crate::DateOrder;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Shape {
-    /// Also a NULL marker.
+    /// Also a NULL marker, or a placeholder such as `-`.
     Empty,
     /// Digits without letters, in any spelling, or a float.
     Number,
@@ -17,7 +17,7 @@ impl Shape {
     pub(crate) fn of(text: &str) -> Self {
         let text = text.trim();
         let is_date = |order| iso_date(text, order, None).is_some();
-        if text.is_empty() || NULL_MARKERS.contains(&text) {
+        if text.chars().all(|it| "-–?.".contains(it)) || NULL_MARKERS.contains(&text) {
             Self::Empty
         } else if matches!(text, "NaN" | "nan" | "inf" | "-inf") {
             Self::Number

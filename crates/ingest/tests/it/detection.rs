@@ -226,7 +226,8 @@ fn other_latin_code_pages_are_not_taken_for_windows_1252() {
         }
     }
     for word in
-        "Genève España São Tromsø Næstved Größe più août cœur £5 m³ 1º l’été “so” Bjørn".split(' ')
+        "Genève España São Tromsø Næstved Größe più août cœur £5 (£m) poème m³ 1º l’été “so” Bjørn"
+            .split(' ')
     {
         assert_eq!(csv(WINDOWS_1252.encode(&file(word)).0), csv(file(word)));
     }

@@ -89,3 +89,34 @@ fn a_footer_is_found_on_either_side_of_a_batch_boundary() {
         assert_eq!(batches.expect("loads").iter().map(|it| it.num_rows()).sum::<usize>(), rows);
     }
 }
+
+#[test]
+fn ordinary_rows_that_resemble_totals_or_units_are_loaded() {
+    let films = format!("title,year\n{}Total Recall,1990\n", "Up,2009\n".repeat(BATCH_ROWS + 99));
+    for text in [
+        "name,a,b\nw,1,0\nx,0,1\ny,1,1\nz,2,2\n",
+        "metric,n\nrequests,5\ntotal errors,5\n",
+        "name,a,b\nAnn,-,-\nBob,1,2\n",
+        "region,2023,2024\nN,1950,30\n",
+        &films,
+    ] {
+        let batches = load(&TestFile::new("a.csv", text), &with(|_| ())).expect("loads");
+        assert_eq!(batches.iter().map(|it| it.num_rows()).sum::<usize>(), text.lines().count() - 1);
+    }
+    let rows = BATCH_ROWS + 99;
+    assert!(
+        refused(format!("k,n,unit\n{}Total,{rows},EUR\n", "a,1,EUR\n".repeat(rows)))
+            .contains("totals")
+    );
+}
+
+#[test]
+fn conflicting_evidence_about_a_header_loses_and_invents_no_row() {
+    assert!(csv("1,Ann,-\n2,Bob,30\n").contains("column_3"));
+    for text in ["Tea,1999\nRye,350\nOats,420\n", "400,410,420\n0.12,0.13,0.15\n"] {
+        assert!(refused(text).starts_with("line 1 looks like data"), "{text}");
+    }
+    for text in ["1,Graz\n2,Wels\n\nid,city\n3,Linz\n", "1,Graz,\nid,city,day\n2,Linz,\n"] {
+        TestFile::new("a.csv", text).read(Some(&parcels())).expect_err(text);
+    }
+}
