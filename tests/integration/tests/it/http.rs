@@ -232,7 +232,7 @@ async fn rows_that_are_wrong_are_refused_by_row_and_column_and_none_is_appended(
                 2,
                 "value",
             ),
-            (json, format!("[{good},\n{{\"key\":\"b\",\"value\":NaN}}]"), "row", 2, ""),
+            (json, format!("[{good},\n{{\"key\":\"b\",\"value\":undefined}}]"), "row", 2, ""),
             (json, format!("[{good},{{\"key\":\"b\",\"value\":1,\"more\":1}}]"), "row", 2, ""),
             (json, format!("[{good},{{\"key\":null,\"value\":1}}]"), "row", 2, "key"),
             (json, format!("[{good},7]"), "row", 2, ""),
