@@ -49,6 +49,7 @@ class Schemas(Case):
         self.assertRegex(self.node.failure(*self.words), "heap_1.*no primary key")
         self.assertIsNone(self.connector("state", "$t.*"))
         self.node.cli(*self.words, "--exclude", "heap_*")
+        self.assertIn("drop its connector", self.node.failure(*self.words, "--exclude", "heap_*,a"))
         self.execute("CREATE TABLE $t.late (id int)")
         wait_for(lambda: "late: cannot follow" in self.alarms())
         self.execute("ALTER TABLE $t.late ADD PRIMARY KEY (id)")

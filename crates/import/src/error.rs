@@ -21,7 +21,7 @@ pub enum Error {
     /// The server reported an error.
     #[error("the source database reports: {message}")]
     Server { message: String, is_transient: bool, is_of_password: bool },
-    #[error("the source database has no table {table:?}")]
+    #[error("the source database has no table {table:?} that the user can see")]
     NoTable { table: String },
     #[error("the source database has no schema {schema:?}")]
     NoSchema { schema: String },

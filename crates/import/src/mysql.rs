@@ -9,7 +9,7 @@ use crate::address::Tls;
 use crate::layout::RowBuilder;
 use crate::limits::{KEEPALIVE, MESSAGE_BYTES_MAX};
 use crate::source::{Pending, RowReader, Sink, send};
-use crate::{ChangeStream, Error, Followed, Position, Selection, Snapshot, Source, password};
+use crate::{Error, Followed, Position, Selection, Snapshot, Source, password};
 use catalog::Table;
 use rustls::RootCertStore;
 use rustls_pki_types::CertificateDer;

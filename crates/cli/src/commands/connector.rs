@@ -166,7 +166,7 @@ async fn await_verification(
         match result.as_str() {
             // It was added after the request.
             "" => continue,
-            "paused" => {
+            "paused" if failure.is_none() => {
                 failure =
                     Some((format!("the connector of table {name} is paused: {pause}"), "resume"))
             }

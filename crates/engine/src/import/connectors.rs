@@ -154,7 +154,9 @@ impl Importer {
         match self.executor.proposer.target(name).await {
             Err(Error::DatasetNotFound { .. })
                 if name == catalog::PUBLIC_SCHEMA
-                    || catalog::has_namespace(self.executor.cx.view(), name)? =>
+                    || catalog::has_namespace(self.executor.cx.view(), name)?
+                    || catalog::schema_connector(self.executor.cx.view(), &name.parse()?)?
+                        .is_some() =>
             {
                 Ok(ConnectorName::Schema(name.parse()?))
             }

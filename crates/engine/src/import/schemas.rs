@@ -83,7 +83,9 @@ impl Importer {
         if let Some(message) = summary(&problems) {
             return Err(invalid(
                 message,
-                Some("fix these tables, or leave them out with --exclude"),
+                Some(
+                    "fix these tables or --exclude them; --mode replace takes over tables that exist here",
+                ),
             ));
         }
         SourceKey::new(&connector.url, &connector.password)
@@ -115,32 +117,9 @@ impl Importer {
         mode: LoadMode,
     ) -> Result<(Vec<NewTable>, Vec<String>), Error> {
         let key = SourceKey::new(&schema.1.url, &schema.1.password);
-        let (source, known) = (key.source()?, self.tables_of(&key)?);
-        let pattern = |text: &String| {
-            Pattern::new(text)
-                .map_err(|error| invalid(format!("invalid pattern {text:?}: {}", error.msg), None))
-        };
-        let excluded = schema.1.excluded.iter().map(pattern).collect::<Result<Vec<_>, _>>()?;
-        let (members, own): (Vec<_>, Vec<_>) =
-            known.iter().partition(|it| it.state.schema.as_ref() == Some(schema.0));
-        let mut listed = source.list(schema.1.schema.as_deref()).await?;
-        listed.retain(|it| {
-            let names = [&it.table, &format!("{}.{}", it.schema, it.table), &it.source_table];
-            // A table can be followed by itself first, to choose its types.
-            let is_own = own.iter().any(|own| {
-                names.contains(&own.source_table())
-                    && self.executor.cx.name_of(own.dataset)
-                        == name_for(schema, source.address.dialect, it)
-            });
-            let is_known = dropped
-                .iter()
-                .chain(members.iter().map(|it| it.source_table()))
-                .any(|known| *known == it.source_table);
-            !is_own
-                && !is_known
-                && !excluded.iter().any(|pattern| names.iter().any(|name| pattern.matches(name)))
-        });
-        let (mut tables, mut problems, mut taken) = (Vec::new(), Vec::new(), BTreeSet::new());
+        let source = key.source()?;
+        let (mut listed, mut problems) = self.unfollowed(schema, dropped).await?;
+        let (mut tables, mut taken) = (Vec::new(), BTreeSet::new());
         let free =
             CONNECTORS_MAX.saturating_sub(catalog::connectors(self.executor.cx.view())?.len());
         if free < listed.len() {
@@ -150,7 +129,8 @@ impl Importer {
             ));
             listed.truncate(free);
         }
-        if listed.is_empty() && !members.is_empty() {
+        // A new connector has its server checked even without a table.
+        if listed.is_empty() && !self.tables_of(&key)?.is_empty() {
             return Ok((tables, problems));
         }
         let names = Vec::from_iter(listed.iter().map(|it| it.source_table.clone()));
@@ -174,6 +154,45 @@ impl Importer {
             }
         }
         Ok((tables, problems))
+    }
+
+    /// Lists the source tables that are neither followed nor left out. One that is both is a problem.
+    async fn unfollowed(
+        &self,
+        schema: (&DatasetName, &SchemaConnector),
+        dropped: &[String],
+    ) -> Result<(Vec<Listed>, Vec<String>), Error> {
+        let key = SourceKey::new(&schema.1.url, &schema.1.password);
+        let (source, known) = (key.source()?, self.tables_of(&key)?);
+        let pattern = |text: &String| {
+            Pattern::new(text)
+                .map_err(|error| invalid(format!("invalid pattern {text:?}: {}", error.msg), None))
+        };
+        let excluded = schema.1.excluded.iter().map(pattern).collect::<Result<Vec<_>, _>>()?;
+        let (members, own): (Vec<_>, Vec<_>) =
+            known.iter().partition(|it| it.state.schema.as_ref() == Some(schema.0));
+        let (mut listed, mut problems) =
+            (source.list(schema.1.schema.as_deref()).await?, Vec::new());
+        listed.retain(|it| {
+            let names = [&it.table, &format!("{}.{}", it.schema, it.table), &it.source_table];
+            // A table can be followed by itself first, to choose its types.
+            let is_own = own.iter().any(|own| {
+                names.contains(&own.source_table())
+                    && self.executor.cx.name_of(own.dataset)
+                        == name_for(schema, source.address.dialect, it)
+            });
+            let is_member = members.iter().any(|member| *member.source_table() == it.source_table);
+            let is_excluded =
+                excluded.iter().any(|pattern| names.iter().any(|name| pattern.matches(name)));
+            if is_member && is_excluded {
+                problems.push(format!(
+                    "table {} is followed; drop its connector to exclude it",
+                    it.source_table
+                ));
+            }
+            !is_own && !is_member && !is_excluded && !dropped.contains(&it.source_table)
+        });
+        Ok((listed, problems))
     }
 
     pub(super) async fn add_steps(

@@ -113,7 +113,7 @@ async fn inspect(
 ) -> Result<Followed, Error> {
     // The time of an update has whole seconds, so the current second may get another one.
     let status = format!(
-        "SELECT table_schema, concat(engine, ' ', table_type), create_time, \
+        "SELECT table_schema, concat_ws(' ', engine, table_type), create_time, \
          concat(update_time, ' ', update_time < now() - INTERVAL 1 SECOND) \
          FROM information_schema.tables WHERE {}",
         condition(split(database, name))
@@ -122,7 +122,9 @@ async fn inspect(
     let [own, kind, created, updated] =
         status.ok_or_else(|| Error::NoTable { table: name.to_owned() })?;
     if kind != "InnoDB BASE TABLE" {
-        return Err(Error::cannot_follow("it is not an ordinary InnoDB table"));
+        return Err(Error::cannot_follow(format!(
+            "it is not an ordinary InnoDB table, but {kind}"
+        )));
     }
     let lists = |databases: &str| databases.split(',').any(|it| it == own);
     if filters.is_some_and(

@@ -19,7 +19,8 @@ const TREE: &str = "tree(root, member) AS (SELECT id, id FROM wanted UNION \
 /// it is published. PostgreSQL goes by the replica identity of the partition with the row.
 const OBSTACLES: &str = "SELECT root, \
     CASE WHEN c.oid = root THEN '' ELSE format('partition %s: ', c.oid::regclass) END || CASE \
-    WHEN relkind NOT IN ('r', 'p') OR relpersistence <> 'p' THEN 'it is not an ordinary table' \
+    WHEN relkind NOT IN ('r', 'p') THEN 'it is not an ordinary table' \
+    WHEN relpersistence <> 'p' THEN 'it is unlogged' \
     WHEN relkind = 'r' AND EXISTS (SELECT FROM pg_inherits WHERE inhparent = c.oid) \
     THEN 'other tables inherit from it' \
     WHEN indexrelid IS NULL OR NOT indisvalid THEN 'it has no primary key' \
