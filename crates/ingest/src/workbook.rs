@@ -109,9 +109,20 @@ fn csv_of(book: &mut Sheets<Cursor<&[u8]>>, sheet: &str, limit: usize) -> Result
     if let Sheets::Xlsx(book) = book {
         // Cell by cell, because a range allocates every empty cell up to the last used one.
         let mut cells = book.worksheet_cells_reader(sheet).map_err(|it| it.to_string())?;
-        while let Some(cell) = cells.next_cell().map_err(|it| it.to_string())? {
-            let (row, column) = cell.get_position();
-            grid.add((row as usize, column as usize), &cell.get_value().clone().into())?;
+        while let Some(cell) =
+            cells.next_cell_with_formula_metadata().map_err(|it| it.to_string())?
+        {
+            let (row, column) = (cell.pos.0 as usize, cell.pos.1 as usize);
+            let value = Data::from(cell.value);
+            // Libraries write formulas without computing them.
+            if cell.formula.is_some() && value == Data::Empty {
+                return Err(format!(
+                    "the formula in row {}, column {} has no saved result; open and save the file in a spreadsheet program",
+                    row + 1,
+                    column + 1
+                ));
+            }
+            grid.add((row, column), &value)?;
         }
     } else {
         let range = book.worksheet_range(sheet).map_err(|it| it.to_string())?;

@@ -54,7 +54,7 @@ pub(super) fn run(harness: &Harness) -> Result<Section> {
         title: "ingest: loading a file, importing and following a database",
         note: format!(
             "The rows are flights with an id. Alluvium runs `load` and `seal` on a new data \
-             directory, and infers the types from the whole file; DuckDB samples it, fills a new \
+             directory, and infers the types from a sample; DuckDB samples too, fills a new \
              database file and checkpoints. An import goes to a running node. While a table of \
              {rows} rows is followed, a client commits 100 transactions a second for {seconds} s, \
              each with 30 updated, 10 inserted and 10 deleted rows. The lag runs from a commit \

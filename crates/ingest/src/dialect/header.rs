@@ -27,6 +27,11 @@ impl Row {
         self.fields.iter().take_while(|field| field.trim().is_empty()).count()
     }
 
+    /// A title has capitals or several words.
+    fn is_column_name(&self) -> bool {
+        self.filled() == 1 && self.fields.concat().chars().all(|it| it.is_lowercase() || it == '_')
+    }
+
     fn is_comment(&self) -> bool {
         self.fields[0].starts_with('#')
     }
@@ -92,6 +97,9 @@ pub(super) fn below_titles(rows: &[Row]) -> Option<(usize, Verdict)> {
     });
     let are_comments = titles.iter().all(|row| row.filled() == 0 || row.is_comment());
     match has_names || (are_comments && !is_padded) || (is_apart && above == 1) {
+        true if !is_apart && titles.iter().any(Row::is_column_name) => {
+            Some((at, Verdict::Possible))
+        }
         true if !has_data(titles, header) => Some((at, Verdict::Certain)),
         _ => (is_apart || (is_padded && 3 <= width)).then_some((at, Verdict::Possible)),
     }
@@ -147,6 +155,11 @@ pub(super) fn is_data(row: &Row, body: &[Row]) -> Option<Verdict> {
     // pandas numbers its columns from zero, and leaves the name of the index empty.
     let is_counted =
         (row.indent()..row.fields.len()).zip(0..).all(|(at, n)| number(row, at) == Some(n));
+    let lacks_value = (row.indent()..row.fields.len())
+        .any(|at| row.shape(at) == Shape::Empty && shape_of(body, at).is_typed());
+    if typed.is_empty() && lacks_value && row.labels(body).next().is_none() {
+        return Some(Verdict::Possible);
+    }
     let is_pivot = typed.iter().all(is_name);
     if (is_pivot && typed != [0])
         || row.labels(body).next().is_some()
@@ -187,7 +200,8 @@ pub(super) fn is_second_header(
     let [only] = labels[..] else { return !labels.is_empty() };
     let text = row.fields[only].trim().to_lowercase();
     let is_unit = text.contains(['(', '[', '%', '°', '/', '$', '€', '£'])
-        || UNITS.split(' ').any(|unit| unit == text);
+        || (UNITS.split(' ').any(|unit| unit == text)
+            && !["S", "M", "L"].contains(&row.fields[only].trim()));
     let has_gaps = row.filled() == 1 || names.filled() < row.filled();
     let is_only_word = 5 <= body.len() && text.chars().all(|it| it.is_alphabetic() || it == ' ');
     is_unit || (1 < row.fields.len() && (has_gaps || is_only_word))

@@ -35,6 +35,7 @@ fn a_file_without_a_header_loads_whole_or_asks() {
 fn rows_that_may_be_data_are_not_skipped_as_titles() {
     for (text, error) in [
         ("pet,,\ncat,grey,shy\ndog,tan,loud\n", "the rows above line 2"),
+        ("tags\na|b\nc|1\nd|2\n", "the rows above line 2"),
         ("word\nup\n\nleft,right\n", "line 4: found 2 fields"),
         ("word\nup\n\nleft,right\nin,out\n", "the rows above line 4"),
         (&format!("pet,legs\ncat,4\nhen,2\n\n{FRUIT}"), "the rows above line 5"),
@@ -98,6 +99,7 @@ fn ordinary_rows_that_resemble_totals_or_units_are_loaded() {
         "metric,n\nrequests,5\ntotal errors,5\n",
         "name,a,b\nAnn,-,-\nBob,1,2\n",
         "region,2023,2024\nN,1950,30\n",
+        "id,size\nA1,M\nA2,38\n",
         &films,
     ] {
         let batches = load(&TestFile::new("a.csv", text), &with(|_| ())).expect("loads");
@@ -113,7 +115,12 @@ fn ordinary_rows_that_resemble_totals_or_units_are_loaded() {
 #[test]
 fn conflicting_evidence_about_a_header_loses_and_invents_no_row() {
     assert!(csv("1,Ann,-\n2,Bob,30\n").contains("column_3"));
-    for text in ["Tea,1999\nRye,350\nOats,420\n", "400,410,420\n0.12,0.13,0.15\n"] {
+    for text in [
+        "Tea,1999\nRye,350\nOats,420\n",
+        "Ann,,Rome\nBob,41,Oslo\n",
+        "Ann,NA\nBob,41\n",
+        "400,410,420\n0.12,0.13,0.15\n",
+    ] {
         assert!(refused(text).starts_with("line 1 looks like data"), "{text}");
     }
     for text in ["1,Graz\n2,Wels\n\nid,city\n3,Linz\n", "1,Graz,\nid,city,day\n2,Linz,\n"] {

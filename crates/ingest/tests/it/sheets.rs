@@ -7,10 +7,12 @@ use alluvium_ingest::{DecimalMark, Input, Location, Options, Source, open};
 use crate::detection::{loaded, with};
 use crate::{TestFile, parcels, show};
 
-/// Returns an `.xlsx` file. A cell is text, a number after `=`, or a time after `@`.
+/// Returns an `.xlsx` file. A cell is text, a number after `=`, a time after `@`, or a formula
+/// without a result after `?`.
 fn workbook(rows: &[&[&str]], properties: &str, styles: &str) -> Vec<u8> {
     let cell = |text: &&str| match text.split_at(1) {
         ("=", number) => format!("<c><v>{number}</v></c>"),
+        ("?", formula) => format!("<c><f>{formula}</f><v/></c>"),
         ("@", days) => format!("<c s='1'><v>{days}</v></c>"),
         _ => format!("<c t='inlineStr'><is><t>{text}</t></is></c>"),
     };
@@ -84,4 +86,11 @@ fn a_workbook_in_a_request_may_not_expand_without_limit() {
     };
     assert_eq!(open("").expect("opens").count(), 1);
     assert!(open(&" ".repeat(1 << 20)).expect_err("is too large").to_string().contains("expands"));
+}
+
+#[test]
+fn a_formula_without_a_result_is_refused() {
+    let file = TestFile::new("a.xlsx", workbook(&[&["id"], &["=1"], &["?A2+1"]], "", ""));
+    let error = file.read(Some(&parcels())).expect_err("has no value").to_string();
+    assert!(error.contains("row 3, column 1 has no saved result"), "{error}");
 }
