@@ -115,7 +115,7 @@ pub struct ColumnRevision {
     pub identity: String,
     /// Changes whenever it is altered.
     pub version: String,
-    /// The labels of its enum, oldest first.
+    /// The labels and attributes of the enums and composite types in its type.
     pub labels: ListDigest,
 }
 
