@@ -5,11 +5,12 @@
 //! Must not: look at anything but rows, schema and recipe. Values under a null are never looked at, because
 //! equal rows may differ there. Invariant INV-P1: equal rows, equal choice.
 
+use std::hash::{BuildHasherDefault, Hasher};
 use std::sync::Arc;
 
-use alluvium_stdx::HashSet;
+use alluvium_stdx::spawn;
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch};
-use arrow::datatypes::{DataType, SchemaRef};
+use arrow::datatypes::{DataType, FieldRef, SchemaRef};
 use parquet::arrow::arrow_writer::{ArrowWriter, ArrowWriterOptions};
 use parquet::basic::Encoding;
 use parquet::schema::types::ColumnPath;
@@ -37,29 +38,36 @@ pub(crate) fn choose(
     recipe: &Recipe,
     first_rows: &[RecordBatch],
 ) -> Result<Vec<(ColumnPath, Choice)>> {
-    let mut choices = Vec::new();
-    for (at, field) in schema.fields().iter().enumerate() {
-        if vector::dimensions(field.data_type()).is_some() {
-            choices.push((vector::element_path(field), Choice::Vector));
-            continue;
-        }
-        let candidates = candidates(field.data_type(), recipe.writer_version);
-        let columns: Vec<&ArrayRef> = first_rows.iter().map(|batch| batch.column(at)).collect();
-        if candidates.is_empty() || has_few_values(&columns) {
-            continue;
-        }
-        let mut narrow = first_rows
-            .iter()
-            .map(|batch| batch.project(&[at]).map_err(Error::Join))
-            .collect::<Result<Vec<_>>>()?;
-        if 4 <= recipe.writer_version {
-            narrow = leading(&narrow, TRIAL_BYTES);
-        }
-        let path = ColumnPath::new(vec![field.name().clone()]);
-        let best = smallest(recipe, &path, &narrow, candidates)?;
-        choices.push((path, best));
+    let columns = schema.fields().iter().enumerate().collect();
+    let choices = spawn::side_by_side("encode", spawn::workers(), columns, |column| {
+        choose_for(column, recipe, first_rows)
+    });
+    choices.into_iter().filter_map(Result::transpose).collect()
+}
+
+fn choose_for(
+    (at, field): (usize, &FieldRef),
+    recipe: &Recipe,
+    first_rows: &[RecordBatch],
+) -> Result<Option<(ColumnPath, Choice)>> {
+    if vector::dimensions(field.data_type()).is_some() {
+        return Ok(Some((vector::element_path(field), Choice::Vector)));
     }
-    Ok(choices)
+    let candidates = candidates(field.data_type(), recipe.writer_version);
+    let columns: Vec<&ArrayRef> = first_rows.iter().map(|batch| batch.column(at)).collect();
+    if candidates.is_empty() || has_few_values(&columns) {
+        return Ok(None);
+    }
+    let mut narrow = first_rows
+        .iter()
+        .map(|batch| batch.project(&[at]).map_err(Error::Join))
+        .collect::<Result<Vec<_>>>()?;
+    if 4 <= recipe.writer_version {
+        narrow = leading(&narrow, TRIAL_BYTES);
+    }
+    let path = ColumnPath::new(vec![field.name().clone()]);
+    let best = smallest(recipe, &path, &narrow, candidates)?;
+    Ok(Some((path, best)))
 }
 
 /// The encodings worth a try, the one that reads fastest first.
@@ -163,17 +171,34 @@ fn trial(
     Ok(writer.inner().len())
 }
 
+/// A set of hashes, which it does not hash again.
+#[expect(clippy::disallowed_types, reason = "the hasher has no seed")]
+type Hashes = std::collections::HashSet<u64, BuildHasherDefault<IdentityHasher>>;
+
+#[derive(Default)]
+struct IdentityHasher(u64);
+
+impl Hasher for IdentityHasher {
+    fn write(&mut self, bytes: &[u8]) {
+        self.0 = u64::from_ne_bytes(bytes.try_into().expect("the keys are u64"));
+    }
+
+    fn finish(&self) -> u64 {
+        self.0
+    }
+}
+
 /// Returns whether at most one value in `DICTIONARY_SHARE` is new.
 fn has_few_values(columns: &[&ArrayRef]) -> bool {
     let rows: usize = columns.iter().map(|column| column.len()).sum();
     let few = rows / DICTIONARY_SHARE;
-    let mut seen = HashSet::default();
+    let mut seen = Hashes::default();
     columns.iter().all(|column| add_values(column, few, &mut seen))
 }
 
 /// Adds the hashes of the values that are not null; false as soon as there are more than `few`.
 #[expect(clippy::wildcard_enum_match_arm, reason = "fixed-width values share one layout")]
-fn add_values(column: &ArrayRef, few: usize, seen: &mut HashSet<u64>) -> bool {
+fn add_values(column: &ArrayRef, few: usize, seen: &mut Hashes) -> bool {
     let mut add = |value: &[u8]| {
         seen.insert(xxh3_64(value));
         seen.len() <= few

@@ -5,10 +5,13 @@
 //! of a comparison must have one schema. Invariant INV-P3: the encoding of a row is prefix-free, so that
 //! different rows have different encodings.
 
+use std::slice;
+
 use arrow::array::{
     Array, ArrayRef, AsArray, BinaryArray, BinaryViewArray, BooleanArray, FixedSizeBinaryArray,
-    FixedSizeListArray, LargeBinaryArray, LargeListArray, LargeStringArray, ListArray,
-    PrimitiveArray, RecordBatch, StringArray, StringViewArray, StructArray,
+    FixedSizeListArray, GenericListArray, LargeBinaryArray, LargeListArray, LargeStringArray,
+    ListArray, OffsetSizeTrait, PrimitiveArray, RecordBatch, StringArray, StringViewArray,
+    StructArray,
 };
 use arrow::buffer::{NullBuffer, ScalarBuffer};
 use arrow::compute::cast;
@@ -24,6 +27,8 @@ use crate::vector;
 const NULL: u8 = 0;
 const PRESENT: u8 = 1;
 const NAN_BITS: u64 = 0x7ff8_0000_0000_0000;
+/// Rows that are encoded together, a column at a time, so that a type is matched once for all.
+const BLOCK_ROWS: usize = 32;
 
 /// Returns the hash of each row over all columns of `batch`.
 ///
@@ -37,15 +42,20 @@ pub fn row_hashes(batch: &RecordBatch) -> Result<Vec<u128>> {
         .zip(batch.columns())
         .map(|(field, column)| Encoder::new(field.name(), column))
         .collect::<Result<Vec<_>>>()?;
-    let mut encoded = Vec::new();
-    let hash = |row| {
-        encoded.clear();
+    let rows = batch.num_rows();
+    let (mut hashes, mut block) =
+        (Vec::with_capacity(rows), vec![Vec::new(); rows.min(BLOCK_ROWS)]);
+    for first in (0..rows).step_by(BLOCK_ROWS) {
+        block.truncate(rows - first);
         for column in &columns {
-            column.append(row, &mut encoded);
+            column.append(first, &mut block);
         }
-        xxh3_128(&encoded)
-    };
-    Ok((0..batch.num_rows()).map(hash).collect())
+        for encoded in &mut block {
+            hashes.push(xxh3_128(encoded));
+            encoded.clear();
+        }
+    }
+    Ok(hashes)
 }
 
 /// Returns the wrapping sum of the row hashes: equal for equal multisets of rows.
@@ -156,81 +166,89 @@ impl Encoder {
         Ok(Self::Vector(array.clone(), elements, dimensions))
     }
 
-    fn append(&self, row: usize, out: &mut Vec<u8>) {
+    /// Appends the value of row `first + n` to `block[n]`.
+    fn append(&self, first: usize, block: &mut [Vec<u8>]) {
         match self {
-            Self::Boolean(a) => fixed(out, a, row, || [u8::from(a.value(row))]),
-            Self::Signed(a) => fixed(out, a, row, || a.value(row).to_le_bytes()),
-            Self::Unsigned(a) => fixed(out, a, row, || a.value(row).to_le_bytes()),
-            Self::Float(a) => fixed(out, a, row, || {
+            Self::Boolean(a) => fixed(block, a, first, |row| [u8::from(a.value(row))]),
+            Self::Signed(a) => fixed(block, a, first, |row| a.value(row).to_le_bytes()),
+            Self::Unsigned(a) => fixed(block, a, first, |row| a.value(row).to_le_bytes()),
+            Self::Float(a) => fixed(block, a, first, |row| {
                 let value = a.value(row);
                 if value.is_nan() { NAN_BITS.to_le_bytes() } else { value.to_bits().to_le_bytes() }
             }),
-            Self::Decimal(a) => fixed(out, a, row, || a.value(row).to_le_bytes()),
-            Self::Utf8(a) => sized(out, a, row, || a.value(row).as_bytes()),
-            Self::LargeUtf8(a) => sized(out, a, row, || a.value(row).as_bytes()),
-            Self::Utf8View(a) => sized(out, a, row, || a.value(row).as_bytes()),
-            Self::Binary(a) => sized(out, a, row, || a.value(row)),
-            Self::LargeBinary(a) => sized(out, a, row, || a.value(row)),
-            Self::BinaryView(a) => sized(out, a, row, || a.value(row)),
-            Self::FixedBinary(a) => sized(out, a, row, || a.value(row)),
-            Self::Vector(a, values, dimensions) => {
-                sized(out, a, row, || values[row * dimensions..][..*dimensions].to_byte_slice());
+            Self::Decimal(a) => fixed(block, a, first, |row| a.value(row).to_le_bytes()),
+            Self::Utf8(a) => sized(block, a, first, |row| a.value(row).as_bytes()),
+            Self::LargeUtf8(a) => sized(block, a, first, |row| a.value(row).as_bytes()),
+            Self::Utf8View(a) => sized(block, a, first, |row| a.value(row).as_bytes()),
+            Self::Binary(a) => sized(block, a, first, |row| a.value(row)),
+            Self::LargeBinary(a) => sized(block, a, first, |row| a.value(row)),
+            Self::BinaryView(a) => sized(block, a, first, |row| a.value(row)),
+            Self::FixedBinary(a) => sized(block, a, first, |row| a.value(row)),
+            Self::Vector(a, elements, dimensions) => {
+                sized(block, a, first, |row| {
+                    elements[row * dimensions..][..*dimensions].to_byte_slice()
+                });
             }
-            Self::List(a, items) => {
-                let range = a.is_valid(row).then(|| (a.value_offsets()[row], a.value_length(row)));
-                elements(out, items, range.map(|(start, len)| (i64::from(start), i64::from(len))));
-            }
-            Self::LargeList(a, items) => {
-                let range = a.is_valid(row).then(|| (a.value_offsets()[row], a.value_length(row)));
-                elements(out, items, range);
-            }
-            Self::Struct(nulls, fields) => {
-                if nulls.as_ref().is_some_and(|nulls| nulls.is_null(row)) {
-                    out.push(NULL);
-                    return;
-                }
-                out.push(PRESENT);
-                fields.iter().for_each(|field| field.append(row, out));
-            }
+            Self::List(a, items) => lists(block, a, first, items),
+            Self::LargeList(a, items) => lists(block, a, first, items),
+            Self::Struct(nulls, fields) => values(block, nulls.as_ref(), first, |row, out| {
+                fields.iter().for_each(|field| field.append(row, slice::from_mut(out)));
+            }),
+        }
+    }
+}
+
+/// Marks each row as NULL or present, and calls `append` for the present ones.
+fn values(
+    block: &mut [Vec<u8>],
+    nulls: Option<&NullBuffer>,
+    first: usize,
+    append: impl Fn(usize, &mut Vec<u8>),
+) {
+    for (row, out) in (first..).zip(block) {
+        if nulls.is_some_and(|nulls| nulls.is_null(row)) {
+            out.push(NULL);
+        } else {
+            out.push(PRESENT);
+            append(row, out);
         }
     }
 }
 
 fn fixed<const N: usize>(
-    out: &mut Vec<u8>,
+    block: &mut [Vec<u8>],
     array: &impl Array,
-    row: usize,
-    value: impl FnOnce() -> [u8; N],
+    first: usize,
+    value: impl Fn(usize) -> [u8; N],
 ) {
-    if array.is_null(row) {
-        out.push(NULL);
-        return;
-    }
-    out.push(PRESENT);
-    out.extend_from_slice(&value());
+    values(block, array.nulls(), first, |row, out| out.extend_from_slice(&value(row)));
 }
 
-fn sized<'a>(out: &mut Vec<u8>, array: &impl Array, row: usize, value: impl FnOnce() -> &'a [u8]) {
-    if array.is_null(row) {
-        out.push(NULL);
-        return;
-    }
-    let value = value();
-    out.push(PRESENT);
-    out.extend_from_slice(&(value.len() as u64).to_le_bytes());
-    out.extend_from_slice(value);
+fn sized<'a>(
+    block: &mut [Vec<u8>],
+    array: &impl Array,
+    first: usize,
+    value: impl Fn(usize) -> &'a [u8],
+) {
+    values(block, array.nulls(), first, |row, out| {
+        let value = value(row);
+        out.extend_from_slice(&(value.len() as u64).to_le_bytes());
+        out.extend_from_slice(value);
+    });
 }
 
-fn elements(out: &mut Vec<u8>, items: &Encoder, range: Option<(i64, i64)>) {
-    let Some((start, len)) = range else {
-        out.push(NULL);
-        return;
-    };
-    out.push(PRESENT);
-    out.extend_from_slice(&len.to_le_bytes());
-    let start = usize::try_from(start).expect("an offset is not negative");
-    let len = usize::try_from(len).expect("a length is not negative");
-    (start..start + len).for_each(|row| items.append(row, out));
+fn lists<O: OffsetSizeTrait>(
+    block: &mut [Vec<u8>],
+    array: &GenericListArray<O>,
+    first: usize,
+    items: &Encoder,
+) {
+    let offsets = array.value_offsets();
+    values(block, array.nulls(), first, |row, out| {
+        let range = offsets[row].as_usize()..offsets[row + 1].as_usize();
+        out.extend_from_slice(&(range.len() as u64).to_le_bytes());
+        range.for_each(|item| items.append(item, slice::from_mut(out)));
+    });
 }
 
 fn unsupported(column: &str, data_type: &DataType) -> Error {

@@ -230,12 +230,21 @@ fn binary<'a>(values: impl Iterator<Item = Option<&'a [u8]>>) -> Bounds {
     known(min, max, |value| StatValue::Bytes(value.to_owned()))
 }
 
-fn extremes<T: Ord + Copy>(values: impl Iterator<Item = T>) -> (Option<T>, Option<T>) {
-    values.fold((None, None), |(min, max), value| {
-        let min = min.map_or(value, |old: T| old.min(value));
-        let max = max.map_or(value, |old: T| old.max(value));
-        (Some(min), Some(max))
-    })
+fn extremes<T: AsRef<[u8]> + Ord + Copy>(
+    mut values: impl Iterator<Item = T>,
+) -> (Option<T>, Option<T>) {
+    let Some(first) = values.next() else { return (None, None) };
+    let (mut min, mut max) = (first, first);
+    for value in values {
+        // The first byte often decides, and saves a call of memcmp.
+        let byte = value.as_ref().first();
+        if byte <= min.as_ref().first() && value < min {
+            min = value;
+        } else if max.as_ref().first() <= byte && max < value {
+            max = value;
+        }
+    }
+    (Some(min), Some(max))
 }
 
 /// A prefix is never above what it is a prefix of.

@@ -93,6 +93,13 @@ fn a_bound_that_cannot_be_rounded_up_is_left_out() {
 
 proptest! {
     #[test]
+    fn short_text_bounds_are_exact(texts in proptest::collection::vec("[abé]{0,3}", 1..12)) {
+        let stats = stats_of(&[Arc::new(StringArray::from(texts.clone()))]);
+        prop_assert_eq!(stats.min, texts.iter().min().cloned().map(StatValue::Str));
+        prop_assert_eq!(stats.max, texts.iter().max().cloned().map(StatValue::Str));
+    }
+
+    #[test]
     fn cut_text_bounds_still_hold(texts in proptest::collection::vec(long_text(), 1..5)) {
         let stats = stats_of(&[Arc::new(StringArray::from(texts.clone()))]);
         let Some(StatValue::Str(min)) = stats.min else { panic!("no min") };
