@@ -71,6 +71,31 @@ class Schemas(Case):
         self.assertIn("would replace its rows", self.node.failure(*self.words))
         self.assertEqual(self.node.cli(*self.words, "--mode", "replace")["rows"], 3)
 
+    def test_views_follow_but_clones_branches_and_the_past_do_not(self):
+        self.node.cli(*self.words)
+        self.node.cli("sql", f"CREATE VIEW {self.t}.v AS SELECT n FROM {self.t}.a")
+        self.node.cli("sql", f"CREATE TABLE {self.t}.c CLONE {self.t}.a")
+        self.node.cli("branch", "create", "side")
+        self.addCleanup(self.node.cli, "sql", "DROP BRANCH side")
+        [(copied,)] = self.rows("SELECT max(index) FROM system.lineage WHERE dataset = '$t.a'")
+        self.execute("UPDATE $t.a SET n = 1")
+        wait_for(lambda: self.rows("SELECT n FROM $t.v"), [(1,)])
+        self.assertEqual(self.rows("SELECT n FROM $t.c"), [(0,)])
+        self.assertEqual(self.rows(f"SELECT n FROM $t.a AS OF {copied}"), [(0,)])
+        on_branch = self.node.cli("--branch", "side", "sql", f"SELECT n FROM {self.t}.a")
+        self.assertEqual(on_branch["rows"], [{"n": 0}])
+        self.await_following("a", "b")
+
+    def test_an_erased_row_differs_until_the_source_deletes_it(self):
+        self.node.cli(*self.words)
+        self.node.cli("erase", f"{self.t}.a", "--key", "1")
+        self.execute("INSERT INTO $t.a VALUES (2, 0)")
+        wait_for(lambda: self.rows("SELECT id FROM $t.a"), [(2,)])
+        self.assertIn("differ", self.node.failure("connector", "verify", f"{self.t}.a"))
+        self.execute("DELETE FROM $t.a WHERE id = 1")
+        verified = self.node.cli("connector", "verify", self.t)
+        self.assertEqual([it["result"] for it in verified], ["equal"] * 2)
+
     def test_a_restored_cluster_follows_once_it_is_resumed(self):
         self.node.cli(*self.words)
         backup, restored = self.node.directory / "backup", Node(os.environ["ALLUVIUM_BINARY"])
