@@ -5,8 +5,10 @@
 //! of a comparison must have one schema. Invariant INV-P3: the encoding of a row is prefix-free, so that
 //! different rows have different encodings.
 
+use std::ops::Range;
 use std::slice;
 
+use alluvium_stdx::spawn;
 use arrow::array::{
     Array, ArrayRef, AsArray, BinaryArray, BinaryViewArray, BooleanArray, FixedSizeBinaryArray,
     FixedSizeListArray, GenericListArray, LargeBinaryArray, LargeListArray, LargeStringArray,
@@ -29,6 +31,8 @@ const PRESENT: u8 = 1;
 const NAN_BITS: u64 = 0x7ff8_0000_0000_0000;
 /// Rows that are encoded together, a column at a time, so that a type is matched once for all.
 const BLOCK_ROWS: usize = 32;
+/// Rows of a large batch that one thread hashes at a time.
+const TASK_ROWS: usize = 8 * 1024;
 
 /// Returns the hash of each row over all columns of `batch`.
 ///
@@ -43,11 +47,20 @@ pub fn row_hashes(batch: &RecordBatch) -> Result<Vec<u128>> {
         .map(|(field, column)| Encoder::new(field.name(), column))
         .collect::<Result<Vec<_>>>()?;
     let rows = batch.num_rows();
-    let (mut hashes, mut block) =
-        (Vec::with_capacity(rows), vec![Vec::new(); rows.min(BLOCK_ROWS)]);
-    for first in (0..rows).step_by(BLOCK_ROWS) {
-        block.truncate(rows - first);
-        for column in &columns {
+    if rows < 2 * TASK_ROWS {
+        return Ok(hash_range(&columns, 0..rows));
+    }
+    let tasks = (0..rows).step_by(TASK_ROWS).map(|first| first..rows.min(first + TASK_ROWS));
+    let hash = |range| hash_range(&columns, range);
+    Ok(spawn::side_by_side("row-hash", spawn::workers(), tasks.collect(), hash).concat())
+}
+
+fn hash_range(columns: &[Encoder], rows: Range<usize>) -> Vec<u128> {
+    let mut hashes = Vec::with_capacity(rows.len());
+    let mut block = vec![Vec::new(); rows.len().min(BLOCK_ROWS)];
+    for first in rows.clone().step_by(BLOCK_ROWS) {
+        block.truncate(rows.end - first);
+        for column in columns {
             column.append(first, &mut block);
         }
         for encoded in &mut block {
@@ -55,7 +68,7 @@ pub fn row_hashes(batch: &RecordBatch) -> Result<Vec<u128>> {
             encoded.clear();
         }
     }
-    Ok(hashes)
+    hashes
 }
 
 /// Returns the wrapping sum of the row hashes: equal for equal multisets of rows.

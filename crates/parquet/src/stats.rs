@@ -46,11 +46,12 @@ pub struct ColumnStats {
 /// Collects the bounds of every column over all chunks.
 #[derive(Debug)]
 pub struct StatsCollector {
-    columns: Vec<Column>,
+    pub(crate) columns: Vec<Column>,
 }
 
+/// The collector of one column.
 #[derive(Debug)]
-struct Column {
+pub(crate) struct Column {
     stats: ColumnStats,
     /// Once true, no bound is ever given.
     unsure: bool,
@@ -102,7 +103,7 @@ enum Bounds {
 }
 
 impl Column {
-    fn observe(&mut self, values: &ArrayRef) {
+    pub(crate) fn observe(&mut self, values: &ArrayRef) {
         self.stats.null_count += values.null_count() as u64;
         if !self.unsure {
             self.widen(bounds(values));

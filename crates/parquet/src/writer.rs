@@ -60,7 +60,6 @@ pub struct WrittenFile {
 #[derive(Debug)]
 pub struct ParquetTableWriter {
     rechunker: Rechunker,
-    stats: StatsCollector,
     has_copied: bool,
     rows: u64,
     output: Output,
@@ -74,6 +73,7 @@ struct Output {
     recipe: Recipe,
     held: Vec<RecordBatch>,
     held_rows: usize,
+    stats: StatsCollector,
     encoder: Option<Encoder>,
 }
 
@@ -100,8 +100,9 @@ impl ParquetTableWriter {
         let stats = StatsCollector::new(&schema);
         let rechunker = Rechunker::new(Arc::clone(&schema), chunk_rows(&schema));
         let recipe = recipe.clone();
-        let output = Output { schema, recipe, held: Vec::new(), held_rows: 0, encoder: None };
-        Ok(Self { rechunker, stats, has_copied: false, rows: 0, output })
+        let output =
+            Output { schema, recipe, held: Vec::new(), held_rows: 0, stats, encoder: None };
+        Ok(Self { rechunker, has_copied: false, rows: 0, output })
     }
 
     /// Writes all `batches` into one file.
@@ -155,7 +156,6 @@ impl ParquetTableWriter {
         let schema = Arc::clone(&self.output.schema);
         let empty = Rechunker::new(Arc::clone(&schema), chunk_rows(&schema));
         if let Some(chunk) = std::mem::replace(&mut self.rechunker, empty).finish()? {
-            self.stats.observe(&chunk);
             self.output.push(&chunk)?;
         }
         if 0 < self.output.held_rows {
@@ -228,10 +228,13 @@ impl Output {
     fn encode(&mut self, chunks: &[RecordBatch]) -> Result<()> {
         let encoder = self.encoder.as_mut().expect("started before");
         let properties = encoder.file.properties();
-        let columns: Vec<_> = self.schema.fields().iter().enumerate().collect();
-        let encoded = spawn::side_by_side("encode", spawn::workers(), columns, |column| {
-            encode_column(chunks, column, properties)
-        });
+        let columns =
+            self.schema.fields().iter().enumerate().zip(&mut self.stats.columns).collect();
+        let encoded =
+            spawn::side_by_side("encode", spawn::workers(), columns, |(column, stats)| {
+                chunks.iter().for_each(|chunk| stats.observe(chunk.column(column.0)));
+                encode_column(chunks, column, properties)
+            });
         let mut group = encoder.file.next_row_group().map_err(Error::Encode)?;
         for column in encoded {
             for leaf in column.map_err(Error::Encode)? {
@@ -244,9 +247,9 @@ impl Output {
     }
 
     /// Returns the file and how many rows its footer counts.
-    fn finish(mut self) -> Result<(Vec<u8>, u64)> {
+    fn finish(&mut self) -> Result<(Vec<u8>, u64)> {
         self.start()?;
-        let mut file = self.encoder.expect("started above").file;
+        let mut file = self.encoder.take().expect("started above").file;
         let footer = file.finish().map_err(Error::Encode)?;
         let rows = u64::try_from(footer.file_metadata().num_rows()).unwrap_or(u64::MAX);
         Ok((std::mem::take(file.inner_mut()), rows))
@@ -285,11 +288,8 @@ fn leaf_writers(
 
 impl TableWriter for ParquetTableWriter {
     fn write(&mut self, batch: &RecordBatch) -> Result<()> {
-        let Self { rechunker, stats, rows, output, .. } = self;
-        rechunker.push(batch, |chunk| {
-            stats.observe(chunk);
-            output.push(chunk)
-        })?;
+        let Self { rechunker, rows, output, .. } = self;
+        rechunker.push(batch, |chunk| output.push(chunk))?;
         *rows += batch.num_rows() as u64;
         Ok(())
     }
@@ -299,7 +299,7 @@ impl TableWriter for ParquetTableWriter {
         let (bytes, in_footer) = self.output.finish()?;
         assert!(in_footer == self.rows, "INV-P2: {in_footer} rows in the footer of {}", self.rows);
         assert!(bytes.ends_with(b"PAR1"), "INV-P2: the encoder left no footer");
-        let stats = if self.has_copied { Vec::new() } else { self.stats.finish() };
+        let stats = if self.has_copied { Vec::new() } else { self.output.stats.finish() };
         Ok(WrittenFile { bytes: bytes.into(), rows: self.rows, stats })
     }
 }

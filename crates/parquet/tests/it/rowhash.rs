@@ -94,3 +94,11 @@ fn row_hashes_are_pinned_because_replicas_compare_them() {
 }
 
 const PINNED: &str = "e8165988e597cc8b333ca6495a434d23";
+
+#[test]
+fn a_batch_that_several_threads_hash_has_the_hashes_of_its_slices_in_order() {
+    let rows = random(7, 17_017);
+    let slices = (0..17).map(|nth| rows.slice(nth * 1_001, 1_001));
+    let expected = Vec::from_iter(slices.flat_map(|slice| row_hashes(&slice).expect("hashes")));
+    assert_eq!(row_hashes(&rows).expect("hashes"), expected);
+}
