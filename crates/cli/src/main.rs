@@ -17,6 +17,7 @@ mod memory;
 mod output;
 mod remote;
 mod retry;
+mod scratch;
 mod statements;
 mod terminal;
 mod traces;

@@ -20,6 +20,7 @@ use crate::config::Settings;
 use crate::failure::Failure;
 use crate::output::{QueryResult, print_record};
 use crate::remote::Remote;
+use crate::scratch::Scratch;
 use crate::terminal::{Exporting, counted, note, rate};
 
 /// What an export wrote.
@@ -46,12 +47,9 @@ pub(super) async fn run(arguments: &args::Export, settings: &Settings) -> Result
         let mut staging = None;
         if let Some(remote) = &remote {
             remote.check(format, existing).await?;
-            staging = Some(
-                tempfile::tempdir()
-                    .map_err(|error| Failure::io("create a temporary directory", &error))?,
-            );
+            staging = Some(Scratch::new()?);
         }
-        let path = staging.as_ref().map_or_else(|| path.to_owned(), |it| it.path().join("export"));
+        let path = staging.as_ref().map_or_else(|| path.to_owned(), |it| it.join("export"));
         let mut interrupted = std::pin::pin!(interruption()?);
         let (result, destination) =
             (backend.sql(&query, at), Destination::prepare(&path, format, existing)?);

@@ -16,6 +16,7 @@ use crate::backend::{Backend, Missing, ReadPoint};
 use crate::config::Settings;
 use crate::failure::Failure;
 use crate::output::print_record;
+use crate::scratch::Scratch;
 
 pub(super) async fn run(
     place: &BucketPlace,
@@ -47,14 +48,11 @@ async fn restore(
         );
         return Err(exists.with_hint("choose another name with --as"));
     }
-    let private = std::os::unix::fs::PermissionsExt::from_mode(0o700);
-    let scratch =
-        tempfile::Builder::new().prefix("alluvium-restore-").permissions(private).tempdir();
-    let scratch = scratch.map_err(|error| Failure::io("create a temporary directory", &error))?;
+    let scratch = Scratch::new()?;
     let config = Config {
         statement_timeout: DEADLINE_MAX,
         segment_bytes: 16 << 20,
-        ..Config::single(scratch.path())
+        ..Config::single(scratch.join("data"))
     };
     let (restored, properties) = backup::extract_table(&config, place, to, table)
         .await

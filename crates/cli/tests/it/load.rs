@@ -1,6 +1,7 @@
 //! `alluvium load`.
 
 use std::collections::BTreeSet;
+use std::io::Write as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
@@ -34,6 +35,28 @@ fn a_load_creates_its_table_and_takes_all_files_or_none() {
         assert_eq!(bad, json!([{"line": 3, "column_name": "id", "record": "x,2"}]));
         assert_eq!(lake.json(&["dataset", "show", "bad"])["changed_at"], loaded["index"]);
     }
+}
+
+#[test]
+fn the_next_load_deletes_the_copies_of_a_killed_one_but_not_of_a_running_one() {
+    let (lake, temporary) = (Lake::embedded(), tempfile::tempdir().expect("a directory"));
+    let count = || std::fs::read_dir(temporary.path()).expect("listed").count();
+    let start = || {
+        let mut command = lake.command(&["load", "t", "-"]);
+        command.env("TMPDIR", temporary.path()).stdin(Stdio::piped()).stderr(Stdio::piped());
+        let mut child = command.stdout(Stdio::null()).spawn().expect("starts");
+        // More than a pipe holds, so the copy exists once this is written.
+        let rows = format!("id,note\n1,a\n2,{}\n", "x".repeat(2 << 20));
+        child.stdin.as_mut().expect("piped").write_all(rows.as_bytes()).expect("written");
+        child
+    };
+    let (running, mut killed) = (start(), start());
+    killed.kill().and_then(|()| killed.wait()).expect("killed");
+    assert_eq!(count(), 2);
+    Ran::of(start().wait_with_output().expect("ends")).ok();
+    assert_eq!(count(), 1);
+    Ran::of(running.wait_with_output().expect("ends")).ok();
+    assert_eq!((count(), lake.rows("SELECT count(*) AS n FROM t")), (0, json!([{"n": 4}])));
 }
 
 #[test]

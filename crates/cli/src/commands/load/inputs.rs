@@ -6,10 +6,10 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use alluvium_ingest::{DataFile, Format, Input, Source};
-use tempfile::TempPath;
 
 use crate::failure::Failure;
 use crate::remote::Remote;
+use crate::scratch::Scratch;
 
 /// The files of a load. Dropping it deletes the copies.
 #[derive(Default)]
@@ -17,7 +17,7 @@ pub(super) struct Inputs {
     pub(super) files: Vec<DataFile>,
     /// The paths as the lineage names them.
     pub(super) sources: Vec<String>,
-    copies: Vec<TempPath>,
+    copies: Option<Scratch>,
 }
 
 impl Inputs {
@@ -80,12 +80,12 @@ impl Inputs {
         let name = file.name();
         let last = name.rsplit('/').next().unwrap_or_default();
         let end = &last[last.floor_char_boundary(last.len().saturating_sub(32))..];
-        let copy = tempfile::Builder::new().prefix("alluvium-").suffix(end).tempfile();
-        let (copy, path) =
-            copy.map_err(|error| Failure::io("create a temporary file", &error))?.into_parts();
-        (file.source, file.origin) = (Source::at(&*path), Some(name));
+        let copies = self.copies.take().map_or_else(Scratch::new, Ok)?;
+        let path = self.copies.insert(copies).join(&format!("{}-{end}", self.files.len()));
+        let copy = File::create_new(&path)
+            .map_err(|error| Failure::io("create a temporary file", &error))?;
+        (file.source, file.origin) = (Source::at(path), Some(name));
         self.files.push(file);
-        self.copies.push(path);
         Ok(copy)
     }
 }

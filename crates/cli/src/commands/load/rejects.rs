@@ -1,6 +1,8 @@
 //! The rejected rows of a load, which wait in a temporary file until its other rows are sent.
 
+use std::fs::File;
 use std::io::Write as _;
+use std::path::PathBuf;
 
 use alluvium_ingest::{Format, Rejected, Source};
 use alluvium_types::{DataType, Field, FieldId, Schema};
@@ -8,17 +10,18 @@ use arrow::array::RecordBatch;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, TryStreamExt as _};
 use serde_json::json;
-use tempfile::NamedTempFile;
 
 use crate::failure::Failure;
+use crate::scratch::Scratch;
 
 /// The most bytes of a rejected row that are recorded.
 const RECORD_BYTES_MAX: usize = 64 * 1024;
+const FILE_NAME: &str = "rejects.jsonl";
 
 /// Rejected rows as JSON Lines.
 #[derive(Debug, Default)]
 pub(crate) struct Rejects {
-    file: Option<NamedTempFile>,
+    scratch: Option<Scratch>,
     pub(crate) count: u64,
 }
 
@@ -51,14 +54,22 @@ impl Rejects {
             });
             row.to_string() + "\n"
         };
-        let file = self.file.take().map_or_else(NamedTempFile::new, Ok).map_err(failed)?;
+        let scratch = self.scratch.take().map_or_else(Scratch::new, Ok)?;
+        let path = self.scratch.insert(scratch).join(FILE_NAME);
+        let mut file = File::options().create(true).append(true).open(path).map_err(failed)?;
         let lines: String = rows.iter().map(line).collect();
         self.count += rows.len() as u64;
-        self.file.insert(file).write_all(lines.as_bytes()).map_err(failed)
+        file.write_all(lines.as_bytes()).map_err(failed)
     }
 
     pub(super) fn source(&self) -> Option<Source> {
-        Some(Source { format: Some(Format::Ndjson), ..Source::at(self.file.as_ref()?.path()) })
+        let path = self.scratch.as_ref()?.join(FILE_NAME);
+        Some(Source { format: Some(Format::Ndjson), ..Source::at(path) })
+    }
+
+    /// Returns a file of them that outlives the command, if one can be made.
+    pub(super) fn keep(&self) -> Option<PathBuf> {
+        self.scratch.as_ref()?.keep(FILE_NAME).ok()
     }
 
     /// Reads them as rows of their table.

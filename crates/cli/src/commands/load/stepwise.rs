@@ -70,7 +70,7 @@ impl Load<'_> {
         index: u64,
     ) -> Result<(), Failure> {
         let Some(source) = rejects.source() else { return Ok(()) };
-        let (path, schema, files) = (source.name(), schema_of(table)?, vec![source.into()]);
+        let (schema, files) = (schema_of(table)?, vec![source.into()]);
         let files = Files { table: table.name.clone(), schema, files, options: Options::default() };
         let how = (Write::Plain { upsert: false }, Condition::default());
         let Err(failure) = rows::write(&files, how, table, self.backend, self.settings).await
@@ -80,11 +80,11 @@ impl Load<'_> {
         let message = format!(
             "the load committed at index {index}, but recording its rejected rows failed: {failure}"
         );
-        // The temporary file is deleted when the process ends.
-        let kept = format!("{path}.jsonl");
-        let hint = match std::fs::hard_link(path, &kept) {
-            Ok(()) => format!("do not repeat the load; the rejected rows are in {kept}"),
-            Err(_) => "do not repeat the load".to_owned(),
+        let hint = match rejects.keep() {
+            Some(kept) => {
+                format!("do not repeat the load; the rejected rows are in {}", kept.display())
+            }
+            None => "do not repeat the load".to_owned(),
         };
         Err(Failure { message, hint: Some(hint), retryable: false, ..failure })
     }
