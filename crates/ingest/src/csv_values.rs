@@ -3,7 +3,9 @@
 //! An empty field is NULL. In a text or binary column it is the empty value if it is quoted, or if
 //! the column is not nullable. Lists and structs are JSON.
 
+use std::collections::BTreeSet;
 use std::io::BufRead;
+use std::sync::{Mutex, PoisonError};
 
 use alluvium_types::{DataType, Field};
 
@@ -27,6 +29,8 @@ pub(crate) struct Spellings {
     /// The NULL markers that the user has listed, or else those found in columns other than text.
     pub(crate) nulls: Vec<String>,
     are_nulls_given: bool,
+    /// The markers that were read as NULL although the sample has none of them.
+    late_nulls: Mutex<BTreeSet<&'static str>>,
     /// Whether all text is in quotes, as R writes it, so that an unquoted word is not text.
     is_text_quoted: bool,
     has_serials: bool,
@@ -69,6 +73,7 @@ impl Spellings {
             columns: Vec::new(),
             nulls: options.nulls.clone().unwrap_or_default(),
             are_nulls_given: options.nulls.is_some(),
+            late_nulls: Mutex::default(),
             is_text_quoted: records.is_header_quoted,
             has_serials: false,
             sheet: dialect.sheet,
@@ -82,9 +87,10 @@ impl Spellings {
                     .for_each(|cell| found.observe(cell, &kind, &mut evidence[at], options));
             }
         }
-        let all: Vec<&Evidence> = evidence.iter().collect();
+        // Other columns decide only once no later value of the column itself can.
+        let others = if is_final { evidence.iter().collect() } else { Vec::new() };
         found.columns =
-            all.iter().map(|it| it.spelling(&all, dialect.separator, options)).collect();
+            evidence.iter().map(|it| it.spelling(&others, dialect.separator, options)).collect();
         for (at, field) in alignment.present() {
             let Spelling { mark, doubts_point, .. } = &mut found.columns[at];
             *doubts_point &= !matches!(field.data_type, DataType::Decimal128(_, 3));
@@ -148,13 +154,16 @@ impl Spellings {
 
     /// Describes what differs from plain CSV.
     pub(crate) fn notes(&self, alignment: &Alignment) -> Vec<String> {
+        let except_text = |marker: &str| format!("{marker:?} is NULL except as text (see --null)");
         let null = |marker: &String| match self.are_nulls_given
             || (self.sheet.is_none() && self.applies_to_text(marker))
         {
             true => format!("{marker:?} is NULL"),
-            false => format!("{marker:?} is NULL except as text (see --null)"),
+            false => except_text(marker),
         };
         let mut notes: Vec<String> = self.nulls.iter().map(null).collect();
+        let late = self.late_nulls.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        notes.extend(late.into_iter().map(except_text));
         notes.extend(self.has_serials.then(|| "spreadsheet date serials".to_owned()));
         for (at, field) in alignment.present() {
             let Spelling { mark, order, .. } = self.columns[at];
@@ -199,10 +208,11 @@ impl Spellings {
                 parse_value(text).map_or(Err(Fault::Invalid), |it| builder.push_json(&it, field))
             }
         };
-        match pushed {
-            Err(_) if null_marker(text, options).is_some() => builder.push_null(field),
-            pushed => pushed,
-        }
+        pushed.or_else(|fault| {
+            let marker = null_marker(text, options).ok_or(fault)?;
+            self.late_nulls.lock().unwrap_or_else(PoisonError::into_inner).insert(marker);
+            builder.push_null(field)
+        })
     }
 }
 

@@ -9,8 +9,9 @@ use alluvium_types::Schema;
 use crate::csv_records::Records;
 use crate::names::{Positions, or_numbered};
 use crate::source::Opened;
+use crate::spelling::plain_number;
 use crate::workbook::DateSystem;
-use crate::{Error, Options};
+use crate::{DecimalMark, Error, Options};
 
 mod header;
 
@@ -93,7 +94,9 @@ pub(crate) fn detect(
         readings.iter().filter_map(|it| Some((it.rank(title_rows)?, it))).collect();
     ranked.sort_by_key(|(rank, _)| Reverse(*rank));
     let reading = match ranked[..] {
-        [(best, first), (next, second), ..] if best == next && best.0 == 100 => {
+        [(best, first), (next, second), ..]
+            if next.0 == 100 && (best == next || first.splits_numbers_of(second)) =>
+        {
             let separators = [first, second].map(|it| char::from(it.dialect.separator));
             return Err(Error::AmbiguousSeparator { name: opened.name.clone(), separators });
         }
@@ -103,7 +106,7 @@ pub(crate) fn detect(
     reading.settle(title_rows, columns.as_ref(), options)
 }
 
-/// Refuses a row of units or names below the header, which would make every column text.
+/// Refuses rows of units or names below the header, which would make every column text.
 pub(crate) fn check_first_row(
     sample: &[u8],
     dialect: Dialect,
@@ -111,12 +114,12 @@ pub(crate) fn check_first_row(
 ) -> Result<(), Error> {
     let mut rows = Reading::of(sample, dialect).rows;
     rows.retain(|row| 0 < row.filled());
-    match &rows[..] {
-        [names, row, body @ ..] if header::is_second_header(names, row, body, is_declared) => {
-            Err(Error::SecondHeader { line: row.line })
-        }
-        _ => Ok(()),
-    }
+    let [names, row, body @ ..] = &rows[..] else { return Ok(()) };
+    let further = match header::is_second_header(names, row, body, &is_declared) {
+        true => Some(1),
+        false => header::further_headers(names, &rows[1..], is_declared),
+    };
+    further.map_or(Ok(()), |rows| Err(Error::SecondHeader { line: row.line, rows }))
 }
 
 /// Reads the first line `sep=;`, which Excel honors.
@@ -170,6 +173,13 @@ impl Reading {
         let widths = header::widths(&self.rows[self.top(title_rows)?.0..]);
         let matching = widths.iter().filter(|other| **other == widths[0]).count();
         (1 < widths[0]).then(|| (100 * matching / widths.len(), widths[0]))
+    }
+
+    /// Returns whether it separates at what are decimal commas in the other reading.
+    fn splits_numbers_of(&self, other: &Self) -> bool {
+        let mut fields = other.rows.iter().flat_map(|row| &row.fields);
+        self.dialect.separator == b','
+            && fields.any(|it| it.contains(',') && plain_number(it, DecimalMark::Comma).is_some())
     }
 
     /// Returns the first row of the table, and whether the rows above it are titles.

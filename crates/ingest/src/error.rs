@@ -192,9 +192,9 @@ pub enum Error {
         "the header is ambiguous: the rows above line {line} may be titles, or part of the table"
     )]
     AmbiguousTitle { line: u64 },
-    /// A row of text between the header and columns of numbers.
+    /// `rows` rows of text between the header and columns of numbers.
     #[error("line {line} looks like a row of units or a second header row")]
-    SecondHeader { line: u64 },
+    SecondHeader { line: u64, rows: usize },
     /// The header again, as in files that were concatenated.
     #[error("line {line} repeats the header")]
     RepeatedHeader { line: u64 },
@@ -283,10 +283,11 @@ impl Error {
                     line - 1
                 ));
             }
-            Self::SecondHeader { line } => {
+            Self::SecondHeader { line, rows } => {
                 return Some(format!(
-                    "skip it with --header-rows 2, take the names from it with --skip-rows {}, \
+                    "skip it with --header-rows {}, take the names from it with --skip-rows {}, \
                      or load it with --header-rows 1",
+                    rows + 1,
                     line - 1
                 ));
             }
@@ -343,7 +344,7 @@ impl Error {
             Self::Ragged { line, .. }
             | Self::AmbiguousHeader { line }
             | Self::AmbiguousTitle { line }
-            | Self::SecondHeader { line }
+            | Self::SecondHeader { line, .. }
             | Self::RepeatedHeader { line }
             | Self::Totals { line } => (Some(Location::Line(*line)), None),
             Self::RecordTooLarge { at, .. }

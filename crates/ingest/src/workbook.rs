@@ -2,10 +2,11 @@
 //! empty rows are detected as in any other text. Exactly the text cells are quoted, which keeps the
 //! type of each cell.
 
+use std::collections::BTreeMap;
 use std::io::{self, Cursor, Read as _};
 
 use calamine::{Data, ExcelDateTime, Reader as _, SheetType, SheetVisible, Sheets};
-use chrono::NaiveTime;
+use chrono::{Datelike as _, Days, NaiveTime};
 
 use crate::limits::{RECEIVED_SHEET_BYTES_MAX, RECEIVED_STYLES_BYTES_MAX, SHEET_BYTES_MAX};
 use crate::stream::Stream;
@@ -139,6 +140,8 @@ fn csv_of(book: &mut Sheets<Cursor<&[u8]>>, sheet: &str, limit: usize) -> Result
 struct Grid {
     /// The number of each row that has a value, its text, and its last column.
     rows: Vec<(usize, String, usize)>,
+    /// Whether the first cell of each column that is close to the epoch is a time of day.
+    has_clock: BTreeMap<usize, bool>,
     bytes: usize,
     limit: usize,
 }
@@ -148,6 +151,15 @@ impl Grid {
         let text = text_of(value);
         if text.is_empty() {
             return Ok(());
+        }
+        if let Some(is_clock) = near_epoch(value)
+            && *self.has_clock.entry(column).or_insert(is_clock) != is_clock
+        {
+            return Err(format!(
+                "the column of the cell in row {}, column {} has times both under and over 24 hours; format it as [h]:mm",
+                row + 1,
+                column + 1
+            ));
         }
         match self.rows.last() {
             Some((last, _, end)) if (row, column) <= (*last, *end) => {
@@ -201,8 +213,16 @@ fn text_of(value: &Data) -> String {
     }
 }
 
+/// For a time within a year of the epoch, returns whether it is under a day. The parser does not
+/// tell `h:mm` from a date's format, so a longer one would become a date.
+fn near_epoch(value: &Data) -> Option<bool> {
+    let Data::DateTime(time) = value else { return None };
+    let days = time.as_f64().abs();
+    (!time.is_duration() && 0.0 < days && days < 366.0).then_some(days < 1.0)
+}
+
 fn time_text(time: &ExcelDateTime) -> Option<String> {
-    if time.is_duration() || time.as_f64() < 1.0 {
+    if time.is_duration() || time.as_f64().abs() < 1.0 {
         let ms = time.as_duration()?.num_milliseconds();
         let (sign, seconds, ms) =
             (if ms < 0 { "-" } else { "" }, ms.abs() / 1_000, ms.abs() % 1_000);
@@ -211,5 +231,7 @@ fn time_text(time: &ExcelDateTime) -> Option<String> {
         return Some(format!("{sign}{hours:02}:{minutes:02}:{:02}{fraction}", seconds % 60));
     }
     let time = time.as_datetime()?;
+    // Excel has no earlier dates, and the programs that write them do not count its 1900-02-29.
+    let time = time.checked_sub_days(Days::new((time.year() < 1900).into()))?;
     Some(if time.time() == NaiveTime::MIN { time.date().to_string() } else { time.to_string() })
 }

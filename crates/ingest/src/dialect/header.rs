@@ -4,6 +4,8 @@ use crate::spelling::Shape;
 
 const UNITS: &str = "s ms sec min h d mm cm m km ft g mg kg t lb l ml pa hpa kpa bar psi v mv ma w \
                      kw kwh hz ppm pcs usd eur gbp chf years days";
+/// The most rows of units or names that are recognized below a header.
+const FURTHER_HEADERS_MAX: usize = 4;
 
 /// A record of the sample. One that cannot be parsed has a single field.
 pub(super) struct Row {
@@ -71,7 +73,7 @@ pub(super) fn below_titles(rows: &[Row]) -> Option<(usize, Verdict)> {
     let width = all.iter().copied().filter(|it| 1 < *it).max_by_key(|it| count(&all, *it))?;
     let is_padded = rows[0].fields.len() == width;
     if is_padded && 1 < rows[0].filled() {
-        return None;
+        return below_wide_titles(rows).map(|at| (at, Verdict::Possible));
     }
     let most = rows.iter().map(Row::filled).max()?;
     let is_full = |row: &Row| row.fields.len() == width && most < 2 * row.filled();
@@ -103,6 +105,22 @@ pub(super) fn below_titles(rows: &[Row]) -> Option<(usize, Verdict)> {
         true if !has_data(titles, header) => Some((at, Verdict::Certain)),
         _ => (is_apart || (is_padded && 3 <= width)).then_some((at, Verdict::Possible)),
     }
+}
+
+/// Returns a row that follows a blank one and has names above numbers, if the rows above it are as
+/// wide as a table but do not look like one.
+fn below_wide_titles(rows: &[Row]) -> Option<usize> {
+    (1..rows.len()).find(|at| {
+        let (titles, [header, body @ ..]) = rows.split_at(*at) else { return false };
+        titles[at - 1].filled() == 0
+            && body.first().is_some_and(|row| 0 < row.filled())
+            && 1 < widths(titles).len()
+            && 1 < header.filled()
+            && header.fields != titles[0].fields
+            && !header.has_number()
+            && header.labels(body).next().is_some()
+            && !has_data(titles, header)
+    })
 }
 
 /// Returns whether the rows above a header look like rows of its table, or like another table.
@@ -205,4 +223,16 @@ pub(super) fn is_second_header(
     let has_gaps = row.filled() == 1 || names.filled() < row.filled();
     let is_only_word = 5 <= body.len() && text.chars().all(|it| it.is_alphabetic() || it == ' ');
     is_unit || (1 < row.fields.len() && (has_gaps || is_only_word))
+}
+
+/// Returns the number of rows without a number at the start of `rows`, if the first one has text
+/// above several numeric columns. Data loggers write such headers.
+pub(super) fn further_headers(
+    names: &Row,
+    rows: &[Row],
+    is_declared: impl Fn(&str) -> bool,
+) -> Option<usize> {
+    let count = rows.iter().take(FURTHER_HEADERS_MAX + 1).position(Row::has_number)?;
+    let is_inferred = |at: &usize| names.fields.get(*at).is_some_and(|name| !is_declared(name));
+    (1 < count && 1 < rows[0].labels(&rows[count..]).filter(is_inferred).count()).then_some(count)
 }

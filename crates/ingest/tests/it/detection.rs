@@ -259,3 +259,10 @@ fn json_may_have_bare_nan_and_infinity() {
         load(&TestFile::new("a.json", text), &Options::default()).expect_err(text);
     }
 }
+
+#[test]
+fn commas_in_the_header_do_not_make_decimal_commas_separators() {
+    for text in ["Length, m\tMass, kg\n1,5\t4,50\n", "Name, first;Sum, EUR\nMeier, Anna;4,50\n"] {
+        assert!(refused(text).starts_with("the separator of a.csv is ambiguous"), "{text}");
+    }
+}

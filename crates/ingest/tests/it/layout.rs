@@ -35,6 +35,8 @@ fn a_file_without_a_header_loads_whole_or_asks() {
 fn rows_that_may_be_data_are_not_skipped_as_titles() {
     for (text, error) in [
         ("pet,,\ncat,grey,shy\ndog,tan,loud\n", "the rows above line 2"),
+        ("Report:,Sales\nPeriod:,May\n\nfruit,kg\nfig,4\n", "the rows above line 4"),
+        (&format!("Stock,,by Ann\nNorth,,\n,,\n{FRUIT}"), "the rows above line 4"),
         ("tags\na|b\nc|1\nd|2\n", "the rows above line 2"),
         ("word\nup\n\nleft,right\n", "line 4: found 2 fields"),
         ("word\nup\n\nleft,right\nin,out\n", "the rows above line 4"),
@@ -62,6 +64,9 @@ fn units_and_further_headers_stop_the_load_at_their_line() {
         );
     }
     assert!(refused("fruit,sold,\n,2020,2021\nfig,4,5\n").starts_with("line 2 looks like"));
+    let logged = FRUIT.replacen('\n', "\n,pcs,kg\n,Sum,Avg\n", 1);
+    assert!(refused(&logged).contains("--header-rows 3"));
+    assert_eq!(loaded("a.csv", &logged, &with(|it| it.header_rows = Some(3))), csv(FRUIT));
     assert!(refused(FRUIT.repeat(2)).starts_with("line 5 repeats the header"));
     assert!(csv("name,room\nAda,B7\nBen,12\nCem,14\n").contains("B7"));
 }

@@ -45,6 +45,36 @@ fn a_late_value_of_the_sampled_type_needs_no_second_pass() {
     }
 }
 
+/// Returns a file of `rows` long rows that end with `early`, and one that ends with `late`.
+fn ending_with(rows: usize, early: &str, late: &str) -> TestFile {
+    let row = format!("{};{early}\n", "x".repeat(SAMPLE_BYTES / 8));
+    TestFile::new("a.csv", format!("city;weight;price\n{}y;{late}\n", row.repeat(rows)))
+}
+
+#[test]
+fn a_late_value_of_a_column_outweighs_the_sample_of_another() {
+    for (early, late) in [
+        ("1.234;2,5", "1.5;2,5"),
+        ("1.234;2,5", "7;2,5"),
+        ("03/04/2025;25/12/2025", "12/25/2025;25/12/2025"),
+    ] {
+        let [small, large] = [2, 10].map(|rows| {
+            let batches = load(&ending_with(rows, early, late), &with(|it| it.rejects_rows = true));
+            batches.expect(late)[0].project(&[1, 2]).expect("columns").slice(rows - 1, 2)
+        });
+        assert_eq!(large, small);
+    }
+}
+
+#[test]
+fn a_null_marker_after_the_sample_is_reported() {
+    let (file, mut table) = (ending_with(10, "1;2", "NA;2"), parcels());
+    (table.fields[0].nullable, table.key_columns) = (true, Vec::new());
+    let mut reader = open_with(&file.source().into(), &table, &Options::default()).expect("opens");
+    assert!(reader.all(|batch| batch.is_ok()));
+    assert!(reader.notes().iter().any(|note| note.starts_with("\"NA\" is NULL")));
+}
+
 #[test]
 fn rows_and_bad_rows_keep_the_order_and_the_lines_of_the_file() {
     let is_bad = |id: &i64| id % 9_001 == 9_000;

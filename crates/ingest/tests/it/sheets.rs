@@ -4,7 +4,7 @@ use std::io::{Cursor, Write as _};
 
 use alluvium_ingest::{DecimalMark, Input, Location, Options, Source, open};
 
-use crate::detection::{loaded, with};
+use crate::detection::{csv, loaded, with};
 use crate::{TestFile, parcels, show};
 
 /// Returns an `.xlsx` file. A cell is text, a number after `=`, a time after `@`, or a formula
@@ -93,4 +93,14 @@ fn a_formula_without_a_result_is_refused() {
     let file = TestFile::new("a.xlsx", workbook(&[&["id"], &["=1"], &["?A2+1"]], "", ""));
     let error = file.read(Some(&parcels())).expect_err("has no value").to_string();
     assert!(error.contains("row 3, column 1 has no saved result"), "{error}");
+}
+
+#[test]
+fn an_early_date_is_no_time_and_a_long_time_is_no_date() {
+    let dates = workbook(&[&["day"], &["@36526"], &["@-29"], &["@1"]], "", "");
+    let expected = csv("day\n2000-01-01\n1899-12-01\n1900-01-01\n");
+    assert_eq!(loaded("a.xlsx", dates, &Options::default()), expected);
+    let file = TestFile::new("a.xlsx", workbook(&[&["hours"], &["@0.5"], &["@1.25"]], "", ""));
+    let error = file.read(None).expect_err("is ambiguous").to_string();
+    assert!(error.contains("row 3, column 1 has times both"), "{error}");
 }
