@@ -191,6 +191,12 @@ async fn a_newcomer_votes_without_a_file_that_no_member_has_and_says_so() {
     .await;
     let lost: Vec<PathBuf> = cluster.members.iter().map(data_file).collect();
     purge_beyond(&cluster.nodes, cluster.nodes[0].applied()).await;
+    // The short log seals in the background. A file attested after the vote would be missing too.
+    insist(async || Box::pin(cluster.nodes[0].seal(&caller(), "t")).await).await;
+    until("no file is planned", async || {
+        cluster.nodes[0].status().await.expect("status").jobs == 0
+    })
+    .await;
     for file in lost {
         std::fs::remove_file(file).expect("it was there");
     }
