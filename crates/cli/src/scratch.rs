@@ -33,11 +33,11 @@ impl Scratch {
         self.directory.path().join(FILES).join(name)
     }
 
-    /// Returns a private copy of a file, which no command deletes.
+    /// Moves a file to a private path that no command deletes.
     pub(crate) fn keep(&self, name: &str) -> io::Result<PathBuf> {
         let kept = self.directory.path().with_extension(name);
         fs::set_permissions(self.join(name), Permissions::from_mode(0o600))?;
-        fs::hard_link(self.join(name), &kept).map(|()| kept)
+        alluvium_stdx::durable::rename(&self.join(name), &kept).map(|()| kept)
     }
 
     fn create() -> io::Result<Self> {

@@ -95,7 +95,8 @@ pub(crate) fn detect(
     ranked.sort_by_key(|(rank, _)| Reverse(*rank));
     let reading = match ranked[..] {
         [(best, first), (next, second), ..]
-            if next.0 == 100 && (best == next || first.splits_numbers_of(second)) =>
+            if best.0 == next.0
+                && ((best.0 == 100 && best == next) || first.splits_numbers_of(second)) =>
         {
             let separators = [first, second].map(|it| char::from(it.dialect.separator));
             return Err(Error::AmbiguousSeparator { name: opened.name.clone(), separators });
@@ -112,14 +113,15 @@ pub(crate) fn check_first_row(
     dialect: Dialect,
     is_declared: impl Fn(&str) -> bool,
 ) -> Result<(), Error> {
-    let mut rows = Reading::of(sample, dialect).rows;
-    rows.retain(|row| 0 < row.filled());
+    let (rows, blank): (Vec<_>, Vec<_>) =
+        Reading::of(sample, dialect).rows.into_iter().partition(|row| 0 < row.filled());
     let [names, row, body @ ..] = &rows[..] else { return Ok(()) };
-    let further = match header::is_second_header(names, row, body, &is_declared) {
-        true => Some(1),
-        false => header::further_headers(names, &rows[1..], is_declared),
-    };
-    further.map_or(Ok(()), |rows| Err(Error::SecondHeader { line: row.line, rows }))
+    let further = header::further_headers(names, &rows[1..], &is_declared)
+        .or_else(|| header::is_second_header(names, row, body, &is_declared).then_some(1));
+    let Some(count) = further else { return Ok(()) };
+    // --header-rows counts blank rows too.
+    let gaps = blank.iter().filter(|it| (names.line..rows[count].line).contains(&it.line)).count();
+    Err(Error::SecondHeader { line: row.line, rows: count + gaps })
 }
 
 /// Reads the first line `sep=;`, which Excel honors.
@@ -177,7 +179,8 @@ impl Reading {
 
     /// Returns whether it separates at what are decimal commas in the other reading.
     fn splits_numbers_of(&self, other: &Self) -> bool {
-        let mut fields = other.rows.iter().flat_map(|row| &row.fields);
+        let fields = other.rows.iter().flat_map(|row| &row.fields);
+        let mut fields = fields.map(|it| it.trim_matches([' ', '\u{a0}', '$', '€', '£', '%']));
         self.dialect.separator == b','
             && fields.any(|it| it.contains(',') && plain_number(it, DecimalMark::Comma).is_some())
     }

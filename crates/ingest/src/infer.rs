@@ -204,6 +204,13 @@ impl Wanted<'_> {
             records.next(BATCH_ROWS).or_else(|error| judge(error).map(|_| None))?
         {
             types.observe(&mut block);
+            if let Some((line, column)) = types.long_time(&block) {
+                let reason = format!(
+                    "row {line}, column {column:?} has times both under and over 24 hours; \
+                     use --column '{column}:duration(ms)', or --skip-footer COUNT if it is a total"
+                );
+                return Err(Error::Workbook { name: name.to_owned(), reason });
+            }
             block.rejected.into_iter().try_for_each(|row| judge(row.reason).map(drop))?;
         }
         Ok(types)

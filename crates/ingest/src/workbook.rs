@@ -2,7 +2,7 @@
 //! empty rows are detected as in any other text. Exactly the text cells are quoted, which keeps the
 //! type of each cell.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Cursor, Read as _};
 
 use calamine::{Data, ExcelDateTime, Reader as _, SheetType, SheetVisible, Sheets};
@@ -107,6 +107,16 @@ fn date_system(book: &Sheets<Cursor<&[u8]>>) -> DateSystem {
 
 fn csv_of(book: &mut Sheets<Cursor<&[u8]>>, sheet: &str, limit: usize) -> Result<Vec<u8>, String> {
     let mut grid = Grid { limit, ..Grid::default() };
+    fill(&mut grid, book, sheet)?;
+    if !grid.mixed.is_empty() {
+        // A long time may precede the first short one.
+        grid = Grid { limit, mixed: grid.mixed, ..Grid::default() };
+        fill(&mut grid, book, sheet)?;
+    }
+    grid.finish()
+}
+
+fn fill(grid: &mut Grid, book: &mut Sheets<Cursor<&[u8]>>, sheet: &str) -> Result<(), String> {
     if let Sheets::Xlsx(book) = book {
         // Cell by cell, because a range allocates every empty cell up to the last used one.
         let mut cells = book.worksheet_cells_reader(sheet).map_err(|it| it.to_string())?;
@@ -132,7 +142,7 @@ fn csv_of(book: &mut Sheets<Cursor<&[u8]>>, sheet: &str, limit: usize) -> Result
             grid.add((top + row, column), value)?;
         }
     }
-    grid.finish()
+    Ok(())
 }
 
 /// Rows of CSV that are not padded to one width yet.
@@ -142,24 +152,23 @@ struct Grid {
     rows: Vec<(usize, String, usize)>,
     /// Whether the first cell of each column that is close to the epoch is a time of day.
     has_clock: BTreeMap<usize, bool>,
+    /// The columns that have times both under and over a day.
+    mixed: BTreeSet<usize>,
     bytes: usize,
     limit: usize,
 }
 
 impl Grid {
     fn add(&mut self, (row, column): (usize, usize), value: &Data) -> Result<(), String> {
-        let text = text_of(value);
+        let long = self.mixed.contains(&column).then(|| long_time(value)).flatten();
+        let text = long.unwrap_or_else(|| text_of(value));
         if text.is_empty() {
             return Ok(());
         }
         if let Some(is_clock) = near_epoch(value)
             && *self.has_clock.entry(column).or_insert(is_clock) != is_clock
         {
-            return Err(format!(
-                "the column of the cell in row {}, column {} has times both under and over 24 hours; format it as [h]:mm",
-                row + 1,
-                column + 1
-            ));
+            self.mixed.insert(column);
         }
         match self.rows.last() {
             Some((last, _, end)) if (row, column) <= (*last, *end) => {
@@ -218,7 +227,14 @@ fn text_of(value: &Data) -> String {
 fn near_epoch(value: &Data) -> Option<bool> {
     let Data::DateTime(time) = value else { return None };
     let days = time.as_f64().abs();
-    (!time.is_duration() && 0.0 < days && days < 366.0).then_some(days < 1.0)
+    (!time.is_duration() && days < 366.0).then_some(days < 1.0)
+}
+
+/// Returns text such as `1 days 06:00:00`. No other unquoted cell has this form.
+fn long_time(value: &Data) -> Option<String> {
+    let (Data::DateTime(time), Some(false)) = (value, near_epoch(value)) else { return None };
+    let (clock, seconds) = NaiveTime::MIN.overflowing_add_signed(time.as_duration()?);
+    Some(format!("{} days {clock}", seconds / 86_400))
 }
 
 fn time_text(time: &ExcelDateTime) -> Option<String> {

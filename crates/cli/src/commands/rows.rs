@@ -152,6 +152,15 @@ pub(super) async fn write(
         let (mut batches, mut summary) = files.read(&loading)?;
         // A file that is refused at its start asks nothing of the log, not even for a session.
         let first = batches.next().transpose()?;
+        if first.is_none()
+            && matches!(how, Write::Load { mode: LoadMode::Replace, .. })
+            && summary.get().is_some_and(|it| 0 < it.rejects.count)
+        {
+            let message =
+                format!("every row was rejected, so table {:?} was not replaced", files.table);
+            let hint = "run it without --rejects to see the first error";
+            return Err(Failure::file(message, Some(hint.to_owned())));
+        }
         if first.is_none() && !how.needs_no_rows() {
             preview::check_condition(condition, dataset)?;
             return Ok((

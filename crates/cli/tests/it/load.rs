@@ -209,3 +209,14 @@ fn without_a_server_a_seal_writes_the_delta_log_and_later_commands_keep_it_reada
     lake.json(&["erase", "cities", "--key", "2"]);
     assert_eq!(rows_in_files(), 1);
 }
+
+#[test]
+fn a_replacement_with_only_bad_rows_changes_nothing() {
+    for lake in Lake::both() {
+        lake.json(&["load", "t", &lake.file("a.csv", "id\n1\n")]);
+        let bad = lake.file("b.csv", "id\nx\n");
+        lake.error(1, &["load", "t", &bad, "--mode", "replace", "--rejects", "bad"]);
+        assert_eq!(lake.rows("SELECT id FROM t"), json!([{"id": 1}]));
+        assert_eq!(lake.error(1, &["dataset", "show", "bad"])["kind"], "NOT_FOUND");
+    }
+}

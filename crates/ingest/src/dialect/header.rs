@@ -108,7 +108,7 @@ pub(super) fn below_titles(rows: &[Row]) -> Option<(usize, Verdict)> {
 }
 
 /// Returns a row that follows a blank one and has names above numbers, if the rows above it are as
-/// wide as a table but do not look like one.
+/// wide as a table.
 fn below_wide_titles(rows: &[Row]) -> Option<usize> {
     (1..rows.len()).find(|at| {
         let (titles, [header, body @ ..]) = rows.split_at(*at) else { return false };
@@ -119,7 +119,6 @@ fn below_wide_titles(rows: &[Row]) -> Option<usize> {
             && header.fields != titles[0].fields
             && !header.has_number()
             && header.labels(body).next().is_some()
-            && !has_data(titles, header)
     })
 }
 
@@ -225,14 +224,18 @@ pub(super) fn is_second_header(
     is_unit || (1 < row.fields.len() && (has_gaps || is_only_word))
 }
 
-/// Returns the number of rows without a number at the start of `rows`, if the first one has text
-/// above several numeric columns. Data loggers write such headers.
+/// Returns the number of rows of units or names at the start of `rows`, if there are several.
+/// Data loggers write such headers.
 pub(super) fn further_headers(
     names: &Row,
     rows: &[Row],
     is_declared: impl Fn(&str) -> bool,
 ) -> Option<usize> {
-    let count = rows.iter().take(FURTHER_HEADERS_MAX + 1).position(Row::has_number)?;
+    let end = rows.iter().take(FURTHER_HEADERS_MAX + 1).position(Row::has_number)?;
+    let (above, body) = rows.split_at(end);
     let is_inferred = |at: &usize| names.fields.get(*at).is_some_and(|name| !is_declared(name));
-    (1 < count && 1 < rows[0].labels(&rows[count..]).filter(is_inferred).count()).then_some(count)
+    let labels = |row: &Row| row.labels(body).filter(is_inferred).count();
+    let count = 1 + above.iter().rposition(|row| 0 < labels(row))?;
+    let is_header = |row: &Row| 1 < labels(row) || is_second_header(names, row, body, &is_declared);
+    (1 < count && 0 < labels(&above[0]) && above.iter().any(is_header)).then_some(count)
 }

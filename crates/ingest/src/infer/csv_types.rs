@@ -83,6 +83,18 @@ impl CsvTypes {
         Self { columns, header: header.to_vec(), dialect, options, utc: utc() }
     }
 
+    /// Returns the line and the undeclared column of a cell that may be a date or a duration.
+    pub(super) fn long_time(&self, block: &Block) -> Option<(u64, &str)> {
+        self.dialect.sheet?;
+        self.columns.iter().enumerate().filter(|(_, it)| !it.is_declared).find_map(
+            |(at, column)| {
+                let found =
+                    block.column(at).find(|(_, it)| !it.is_quoted && it.text.contains(" days "));
+                found.map(|(line, _)| (line, column.name.as_str()))
+            },
+        )
+    }
+
     /// Observes a block, and rejects its rows that repeat the header or lack a key.
     pub(super) fn observe(&mut self, block: &mut Block) {
         let mut errors = Vec::new();

@@ -262,7 +262,12 @@ fn json_may_have_bare_nan_and_infinity() {
 
 #[test]
 fn commas_in_the_header_do_not_make_decimal_commas_separators() {
-    for text in ["Length, m\tMass, kg\n1,5\t4,50\n", "Name, first;Sum, EUR\nMeier, Anna;4,50\n"] {
+    for text in [
+        "Length, m\tMass, kg\n1,5\t4,50\n",
+        "Name, first;Sum, EUR\nMeier, Anna;4,50\n",
+        "Name, first;Sum, EUR\nMeier, Anna;4,50 €\n",
+        "Length, m\tMass, kg\n1,5\t4,50\nend\n",
+    ] {
         assert!(refused(text).starts_with("the separator of a.csv is ambiguous"), "{text}");
     }
 }

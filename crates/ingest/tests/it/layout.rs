@@ -36,6 +36,7 @@ fn rows_that_may_be_data_are_not_skipped_as_titles() {
     for (text, error) in [
         ("pet,,\ncat,grey,shy\ndog,tan,loud\n", "the rows above line 2"),
         ("Report:,Sales\nPeriod:,May\n\nfruit,kg\nfig,4\n", "the rows above line 4"),
+        ("Report:,Sales\nYear:,2024\nMonth:,5\n\nfruit,kg\nfig,4\n", "the rows above line 5"),
         (&format!("Stock,,by Ann\nNorth,,\n,,\n{FRUIT}"), "the rows above line 4"),
         ("tags\na|b\nc|1\nd|2\n", "the rows above line 2"),
         ("word\nup\n\nleft,right\n", "line 4: found 2 fields"),
@@ -67,6 +68,16 @@ fn units_and_further_headers_stop_the_load_at_their_line() {
     let logged = FRUIT.replacen('\n', "\n,pcs,kg\n,Sum,Avg\n", 1);
     assert!(refused(&logged).contains("--header-rows 3"));
     assert_eq!(loaded("a.csv", &logged, &with(|it| it.header_rows = Some(3))), csv(FRUIT));
+    for (text, rows) in [
+        ("fruit,mass\n,kg\n,Avg\nfig,4\n", 3),
+        ("mass\nkg\nAvg\n4\n", 3),
+        ("fruit,boxes,kg\n,pcs,kg\n,Sum,Avg\nfig,NA,NA\nplum,6,2\n", 3),
+        ("fruit,boxes,kg\n,pcs,kg\n,,Avg\nfig,4,1\n", 3),
+        ("fruit,boxes,kg\n\n,pcs,kg\n,Sum,Avg\nfig,4,1\n", 4),
+    ] {
+        assert!(refused(text).contains(&format!("--header-rows {rows},")), "{text}");
+    }
+    assert!(csv("id,size\nA1,M\nA2,L\nA3,38\n").contains("A1"));
     assert!(refused(FRUIT.repeat(2)).starts_with("line 5 repeats the header"));
     assert!(csv("name,room\nAda,B7\nBen,12\nCem,14\n").contains("B7"));
 }

@@ -2,10 +2,11 @@
 
 use std::io::{Cursor, Write as _};
 
-use alluvium_ingest::{DecimalMark, Input, Location, Options, Source, open};
+use alluvium_ingest::{DecimalMark, Input, Location, Options, Source, infer_schema_with, open};
+use alluvium_types::{DataType, TimeUnit};
 
 use crate::detection::{csv, loaded, with};
-use crate::{TestFile, parcels, show};
+use crate::{TestFile, field, parcels, show};
 
 /// Returns an `.xlsx` file. A cell is text, a number after `=`, a time after `@`, or a formula
 /// without a result after `?`.
@@ -102,5 +103,13 @@ fn an_early_date_is_no_time_and_a_long_time_is_no_date() {
     assert_eq!(loaded("a.xlsx", dates, &Options::default()), expected);
     let file = TestFile::new("a.xlsx", workbook(&[&["hours"], &["@0.5"], &["@1.25"]], "", ""));
     let error = file.read(None).expect_err("is ambiguous").to_string();
-    assert!(error.contains("row 3, column 1 has times both"), "{error}");
+    assert!(error.contains("row 3, column \"hours\" has times both"), "{error}");
+    let cut = crate::detection::load(&file, &with(|it| it.skip_footer = Some(1))).expect("loads");
+    assert!(cut[0].num_rows() == 1 && show(&cut).contains("12:00:00"));
+    let declared = [field("hours", DataType::Duration(TimeUnit::Millisecond), true)];
+    let schema = infer_schema_with(&file.source(), &[], &declared).expect("declared").schema;
+    let rows = |file: &TestFile| file.read(Some(&schema)).expect("loads");
+    assert_eq!(rows(&file), rows(&TestFile::new("a.csv", "hours\n12:00:00\n30:00:00\n")));
+    let whole_day = workbook(&[&["hours"], &["@0"], &["@1"]], "", "");
+    TestFile::new("a.xlsx", whole_day).read(None).expect_err("is ambiguous");
 }
