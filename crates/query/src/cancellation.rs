@@ -81,20 +81,15 @@ impl CancelFlag {
         }
     }
 
-    /// Returns the plan with joins that can be stopped, and whether one of them compares each row with each row.
-    pub(crate) fn guard(
-        &self,
-        plan: Arc<dyn ExecutionPlan>,
-    ) -> PlanResult<(Arc<dyn ExecutionPlan>, bool)> {
-        let mut has_nested_loops = false;
+    /// Returns the plan with joins that can be stopped.
+    pub(crate) fn guard(&self, plan: Arc<dyn ExecutionPlan>) -> PlanResult<Arc<dyn ExecutionPlan>> {
         let guarded = plan.transform_up(|node| {
-            has_nested_loops |= node.downcast_ref::<NestedLoopJoinExec>().is_some();
             Ok(match self.guard_join(&node)? {
                 Some(join) => Transformed::yes(Arc::new(CooperativeExec::new(join)) as _),
                 None => Transformed::no(node),
             })
         });
-        Ok((guarded?.data, has_nested_loops))
+        Ok(guarded?.data)
     }
 
     fn guard_join(

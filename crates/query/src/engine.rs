@@ -23,6 +23,7 @@ use crate::cache::log_rows::DeltaRows;
 use crate::cache::pinned_files::Pins;
 use crate::cache::results::ResultCache;
 use crate::cancellation::CancelFlag;
+use crate::cost::sketches::Sketches;
 use crate::error::Error;
 use crate::exec::admission::AdmissionQueue;
 use crate::exec::planning_thread::on_planning_thread;
@@ -114,6 +115,7 @@ pub struct QueryEngine {
     footers: Arc<Footers>,
     delta_rows: Arc<DeltaRows>,
     key_caches: Arc<KeyCaches>,
+    sketches: Arc<Sketches>,
     pins: Arc<Pins>,
     results: Arc<ResultCache>,
     cache_reads: CacheReads,
@@ -190,6 +192,7 @@ impl QueryEngine {
         Ok(Self {
             view: Arc::clone(&planner.sources.view),
             names_at: None,
+            key_caches: Arc::new(KeyCaches::new()),
             spill: SpillDirectory::new(config.spill_dir.clone()),
             config,
             planner,
@@ -200,7 +203,7 @@ impl QueryEngine {
             resolver,
             footers,
             delta_rows,
-            key_caches: Arc::new(KeyCaches::new()),
+            sketches: Arc::new(Sketches::new()),
             pins,
             results,
             cache_reads,
@@ -334,6 +337,7 @@ impl QueryEngine {
         self.delta_rows.clear();
         self.footers.clear();
         self.key_caches.clear();
+        self.sketches.clear();
         self.resolver.clear();
         self.results.clear();
         self.queries.statistics.clear();
@@ -479,6 +483,7 @@ impl QueryEngine {
             footers: Arc::clone(&self.footers),
             delta_rows: Arc::clone(&self.delta_rows),
             key_caches: Arc::clone(&self.key_caches),
+            sketches: Arc::clone(&self.sketches),
             pins: Arc::clone(&self.pins),
             results: Arc::clone(&self.results),
             dependencies: Arc::new(self.results.dependencies(!pending.is_empty())),

@@ -27,6 +27,12 @@ mod control;
 // From the text of a query to a running plan.
 mod plan;
 
+// Cardinality estimates and the order of joins.
+mod cost;
+
+// Joins that spill, and their runtime filters.
+mod join;
+
 // The schemas of a query, `pg_catalog` and `information_schema`.
 mod catalog;
 

@@ -12,6 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use datafusion::catalog::{SchemaProvider, TableProvider};
 
 use alluvium_state_machine::catalog;
+use alluvium_state_machine::record::FileRecord;
 use alluvium_types::{DatasetKey, Incarnation, LogIndex, Rights, Role, UserName, ViewSource};
 
 use crate::cache::footers::Footers;
@@ -19,6 +20,7 @@ use crate::cache::log_rows::DeltaRows;
 use crate::cache::pinned_files::Pins;
 use crate::cache::results::{Dependencies, ResultCache};
 use crate::cancellation::CancelFlag;
+use crate::cost::sketches::Sketches;
 use crate::error::{Error, unsupported};
 use crate::exec::registry::RunningQueries;
 use crate::key_lookup::{KeyCaches, Lookup};
@@ -29,7 +31,7 @@ use crate::sources::Sources;
 use crate::spill::SpillDirectory;
 use crate::spill::spool::Spool;
 use crate::stats::QueryStats;
-use crate::stores::QueryStores;
+use crate::stores::{OpenFile, QueryStores};
 use crate::tombstones::Resolver;
 
 /// What one query shares between its tables.
@@ -67,6 +69,7 @@ pub(crate) struct QueryScope {
     pub(crate) delta_rows: Arc<DeltaRows>,
     /// What key lookups have read before.
     pub(crate) key_caches: Arc<KeyCaches>,
+    pub(crate) sketches: Arc<Sketches>,
     /// Files of pinned datasets.
     pub(crate) pins: Arc<Pins>,
     /// Answers that were given before.
@@ -156,6 +159,21 @@ impl QueryScope {
             columns,
             may_block: true,
         })
+    }
+
+    /// Has a file of a pinned table read from memory, unless only reads of the past need it.
+    pub(crate) fn pin(
+        &self,
+        dataset: DatasetKey,
+        record: &FileRecord,
+        open: &OpenFile,
+    ) -> Result<(), Error> {
+        if let Some(pinned) =
+            self.pins.file(self.sources.view.as_ref(), dataset, (&open.path, record))?
+        {
+            self.stores.pin(open, pinned);
+        }
+        Ok(())
     }
 
     pub(crate) fn allows_indexes(&self) -> bool {

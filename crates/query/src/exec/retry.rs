@@ -7,7 +7,6 @@ use std::sync::{Arc, PoisonError};
 use datafusion::error::{DataFusionError, Result as PlanResult};
 use datafusion::execution::SendableRecordBatchStream;
 use datafusion::execution::context::SessionState;
-use datafusion::execution::disk_manager::{DiskManagerBuilder, DiskManagerMode};
 use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_plan::execute_stream;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
@@ -68,18 +67,13 @@ impl Execution {
         }
         let (state, repeats) = (&self.state, LongValues::new(rows_max, self.memory_bytes));
         let physical = state.query_planner().create_physical_plan(&self.plan, state).await?;
-        let (guarded, has_nested_loops) = self.stop.guard(split_batches(physical, &repeats)?)?;
+        let guarded = self.stop.guard(split_batches(physical, &repeats)?)?;
+        let guarded = crate::join::prepare(guarded, self.memory_bytes, state.config_options())?;
         let mut runtime = runtime_of(state);
         // Tasks of the attempt before give back what they hold a moment later.
         runtime.memory_pool = memory_pool(self.memory_bytes);
         *self.pool.lock().unwrap_or_else(PoisonError::into_inner) =
             Some(Arc::clone(&runtime.memory_pool));
-        if has_nested_loops {
-            // DataFusion 54 executes the left side of a nested-loop join again when it has to spill, and operators below it
-            // that have run once panic. Without a place to spill to, it says that memory ran out.
-            let disk = DiskManagerBuilder::default().with_mode(DiskManagerMode::Disabled);
-            runtime.disk_manager = Arc::new(disk.build()?);
-        }
         Ok((execute_stream(guarded, task_context(state, runtime))?, repeats))
     }
 }

@@ -36,18 +36,23 @@ const MEMORY_SHARE: usize = 4;
 
 type Plan = Arc<dyn ExecutionPlan>;
 /// The number of a query, and of the operator in it.
-type Id = (usize, usize);
+pub(crate) type Id = (usize, usize);
 /// Any reader advances the future, so none waits for another that is no longer polled.
 type Cell = Arc<OnceLock<future::Shared<BoxFuture<'static, SharedResult<Arc<Rows>>>>>>;
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Hash)]
-pub(super) struct Shared {
-    id: Id,
-    input: LogicalPlan,
+pub(crate) struct Shared {
+    pub(crate) id: Id,
+    pub(crate) input: LogicalPlan,
 }
 
 impl Shared {
-    pub(super) fn over(id: Id, input: LogicalPlan) -> LogicalPlan {
+    pub(crate) fn of(plan: &LogicalPlan) -> Option<&Self> {
+        let LogicalPlan::Extension(extension) = plan else { return None };
+        extension.node.as_any().downcast_ref()
+    }
+
+    pub(crate) fn over(id: Id, input: LogicalPlan) -> LogicalPlan {
         LogicalPlan::Extension(Extension { node: Arc::new(Self { id, input }) })
     }
 }

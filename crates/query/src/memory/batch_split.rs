@@ -72,6 +72,8 @@ pub(crate) fn split_batches(
         let is_wide = node.downcast_ref::<WindowAggExec>().is_some()
             || node.downcast_ref::<BoundedWindowAggExec>().is_some()
             || node.downcast_ref::<UnnestExec>().is_some()
+            // It returns the rows that it has kept for the end as one batch.
+|| node.downcast_ref::<HashJoinExec>().is_some_and(|it| !it.maintains_input_order()[1])
             || (is_few && node.children().is_empty());
         let mut inputs = Vec::new();
         for (nth, input) in node.children().into_iter().enumerate() {

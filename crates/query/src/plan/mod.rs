@@ -18,6 +18,7 @@ use crate::catalog::QueryCatalog;
 use crate::catalog::postgres::{
     definitions, object_functions, privileges, scans_only_catalog, settings, user_functions,
 };
+use crate::cost::order_joins;
 use crate::error::Error;
 use crate::exec::error_mapping::from_datafusion;
 use crate::exec::registry::{Requester, cancel_function};
@@ -39,6 +40,7 @@ mod cacheability;
 pub(crate) mod formats;
 mod point_lookup;
 pub(crate) mod session;
+mod shared_filters;
 mod text_filters;
 mod text_keys;
 pub(crate) mod views;
@@ -136,6 +138,7 @@ impl Planner {
         }
         // The optimizer computes what is constant.
         let plan = state.optimize(&plan).map_err(recovered)?;
+        let plan = shared_filters::push_down(plan, &state).map_err(recovered)?;
         let plan = use_indexes(plan).map_err(recovered)?;
         // An approximate result depends on the index files and on the session's settings.
         let lookup = lookup.filter(|_| !plan.transformed);
@@ -143,7 +146,8 @@ impl Planner {
             // The candidates are too few to be worth a second thread.
             state.config_mut().options_mut().optimizer.enable_round_robin_repartition = false;
         }
-        let plan = text_keys::read_as_views(plan.data).map_err(recovered)?;
+        let plan = Box::pin(order_joins(plan.data, state.config_options())).await;
+        let plan = plan.and_then(text_keys::read_as_views).map_err(recovered)?;
         let plan = text_filters::read_as_views(plan).map_err(recovered)?;
         let attempts = Execution {
             state,

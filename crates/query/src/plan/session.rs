@@ -40,6 +40,8 @@ const MERGE_BYTES_MAX: usize = 10 * 1024 * 1024;
 /// Memory of a query for each part of its plan that runs at once: with less, the parts together hold what the
 /// operator that joins them needs, and the query fails where fewer parts would have spilled.
 const PARTITION_BYTES: usize = 64 * 1024 * 1024;
+/// A join looks up integer keys within so narrow a range in an array of 1 MiB, without hashing.
+const ARRAY_KEY_RANGE: usize = 256 * 1024;
 /// Files above this are read by several parts of a plan.
 const SPLIT_FILE_BYTES: usize = 1024 * 1024;
 
@@ -77,6 +79,9 @@ impl SharedSession {
         options.optimizer.repartition_file_min_size = SPLIT_FILE_BYTES;
         // A TIMESTAMPTZ is a moment: without a zone it would be a time of day somewhere. Files say it by this name.
         options.execution.time_zone = Some("UTC".to_owned());
+        // All partitions of a join share one hash table, as `crate::join` expects.
+        options.optimizer.repartition_joins = false;
+        options.execution.perfect_hash_join_small_build_threshold = ARRAY_KEY_RANGE;
         semantics::configure(options);
         let builder = SessionStateBuilder::new()
             .with_config(config)

@@ -23,7 +23,7 @@ use datafusion::physical_plan::union::UnionExec;
 use datafusion::physical_plan::{ExecutionPlan, PhysicalExpr};
 
 use alluvium_state_machine::catalog;
-use alluvium_state_machine::record::IndexRecord;
+use alluvium_state_machine::record::{FileRecord, IndexRecord};
 use alluvium_types::Incarnation;
 
 use crate::error::Error;
@@ -86,6 +86,28 @@ impl DatasetTable {
 
     pub(crate) fn dataset(&self) -> &DatasetAt {
         &self.dataset
+    }
+
+    pub(crate) fn scope(&self) -> &QueryScope {
+        &self.scope
+    }
+
+    /// Returns the files that a scan reads, and its rows including the deleted ones.
+    pub(crate) fn files_and_rows(&self) -> Result<(Vec<FileRecord>, u64), Error> {
+        let uncommitted = self.changes().map_or(0, |it| it.rows.len() as u64);
+        if self.is_uncommitted() {
+            return Ok((Vec::new(), uncommitted));
+        }
+        let Contents { files, deltas } = self.contents()?;
+        let sealed = files.iter().filter_map(FileRecord::attested).map(|it| it.rows);
+        let rows: u64 = sealed.chain(deltas.iter().map(|it| it.1.rows)).sum();
+        Ok((files, rows + uncommitted))
+    }
+
+    /// Returns whether a transaction has created the table or replaced all its rows.
+    fn is_uncommitted(&self) -> bool {
+        self.dataset.key().incarnation == Incarnation::UNMADE
+            || self.changes().is_some_and(|changed| changed.is_all)
     }
 
     /// Returns the indexes that find rows by a column.
@@ -156,15 +178,7 @@ impl DatasetTable {
         &self.dataset.schema.key_columns
     }
 
-    fn plan(
-        &self,
-        state: &dyn Session,
-        projection: Vec<usize>,
-        predicate: Option<&Arc<dyn PhysicalExpr>>,
-    ) -> PlanResult<Vec<Arc<dyn ExecutionPlan>>> {
-        if let Some(rows) = &self.key_rows {
-            return Ok(vec![rows.plan(&projection)?]);
-        }
+    fn contents(&self) -> Result<Contents, Error> {
         let (dataset, scope) = (&self.dataset, &self.scope);
         let Contents { mut files, mut deltas } = dataset.contents(&scope.sources.view)?;
         let part = scope.pending.part_of(dataset.key());
@@ -176,6 +190,20 @@ impl DatasetTable {
         {
             deltas.clear();
         }
+        Ok(Contents { files, deltas })
+    }
+
+    fn plan(
+        &self,
+        state: &dyn Session,
+        projection: Vec<usize>,
+        predicate: Option<&Arc<dyn PhysicalExpr>>,
+    ) -> PlanResult<Vec<Arc<dyn ExecutionPlan>>> {
+        if let Some(rows) = &self.key_rows {
+            return Ok(vec![rows.plan(&projection)?]);
+        }
+        let (dataset, scope) = (&self.dataset, &self.scope);
+        let Contents { mut files, deltas } = self.contents()?;
         // For the error of a read, which knows a file only by its key.
         let owners = BTreeSet::from_iter(files.iter().map(|file| file.owner(dataset.key())));
         scope.stats.note_owners(owners, dataset.name());
@@ -238,10 +266,8 @@ impl DatasetTable {
     ) -> PlanResult<Vec<Arc<dyn ExecutionPlan>>> {
         let dataset = &self.dataset;
         let changed = self.changes();
-        let is_all = dataset.key().incarnation == Incarnation::UNMADE
-            || changed.is_some_and(|changed| changed.is_all);
         let mut parts = match changed.filter(|changed| !changed.hidden.is_empty()) {
-            _ if is_all => Vec::new(),
+            _ if self.is_uncommitted() => Vec::new(),
             None => self.plan(state, projection.to_vec(), predicate)?,
             Some(changed) => self.without(&changed.hidden, state, projection, predicate)?,
         };

@@ -54,7 +54,6 @@ mod relations;
 mod rewrite;
 mod rows;
 mod scalars;
-mod semi_joins;
 mod set_operations;
 mod simplifier;
 mod subqueries;
@@ -79,7 +78,7 @@ pub(crate) use zones::fix_instants;
 
 /// Turns off the optimizations that are unsound, and a check that fails on right plans.
 pub(crate) fn configure(options: &mut ConfigOptions) {
-    // Its bound ignores that NULL keys may match, and that NOT IN must see them.
+    // Its bound ignores that NULL keys may match, and that NOT IN must see them. See `crate::join`.
     options.optimizer.enable_join_dynamic_filter_pushdown = false;
     // Its bound for one aggregate prunes the files that another one needs.
     options.optimizer.enable_aggregate_dynamic_filter_pushdown = false;

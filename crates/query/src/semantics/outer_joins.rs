@@ -6,6 +6,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use datafusion::common::tree_node::TreeNode as _;
 use datafusion::common::{JoinType, Statistics};
 use datafusion::error::Result as PlanResult;
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
@@ -44,6 +45,21 @@ pub(super) fn forget_constants(plan: &Plan) -> PlanResult<Option<Plan>> {
         }
     }
     is_changed.then(|| Arc::clone(plan).with_new_children(sides)).transpose()
+}
+
+/// Returns a hash join whose build side claims no order. DataFusion would append it to that of the
+/// probe side, which is wrong if that has ties or the join spills.
+pub(super) fn forget_build_order(plan: &Plan) -> PlanResult<Option<Plan>> {
+    let Some(join) = plan.downcast_ref::<HashJoinExec>() else { return Ok(None) };
+    let may_be_ordered = |node: &Plan| {
+        Ok(node.output_ordering().is_some()
+            || node.required_input_ordering().iter().any(Option::is_some))
+    };
+    if !join.left().exists(may_be_ordered)? {
+        return Ok(None);
+    }
+    let build = Arc::new(PaddedExec::new(Arc::clone(join.left())));
+    Arc::clone(plan).with_new_children(vec![build, Arc::clone(join.right())]).map(Some)
 }
 
 /// Two columns that are equal stay so when both become NULL. Other expressions need not.

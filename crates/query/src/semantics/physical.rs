@@ -1,5 +1,6 @@
 //! DataFusion's physical optimizer rules, each kept from the plans that it gets wrong.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use datafusion::common::JoinType;
@@ -9,6 +10,7 @@ use datafusion::error::Result as PlanResult;
 use datafusion::physical_expr::expressions::Column;
 use datafusion::physical_expr::{AcrossPartitions, PhysicalExpr};
 use datafusion::physical_optimizer::PhysicalOptimizerRule;
+use datafusion::physical_optimizer::filter_pushdown::FilterPushdown;
 use datafusion::physical_optimizer::optimizer::PhysicalOptimizer;
 use datafusion::physical_optimizer::output_requirements::OutputRequirements;
 use datafusion::physical_optimizer::projection_pushdown::ProjectionPushdown;
@@ -20,7 +22,6 @@ use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties as _};
 
-use super::semi_joins::build_on_groups;
 use crate::cancellation::check_cancelled;
 
 type Plan = Arc<dyn ExecutionPlan>;
@@ -34,9 +35,11 @@ pub(super) fn rules() -> Vec<Rule> {
         match rule.name() {
             // It moves a HAVING without columns below its aggregate. Scans have their filters.
             "FilterPushdown" => Vec::new(),
-            "join_selection" => {
-                vec![rule, guard("BuildOnGroups", |plan, _| replace_each(plan, build_on_groups))]
-            }
+            "FilterPushdown(Post)" => vec![guard("FilterPushdown(Post)", push_down_bounds)],
+            // `crate::cost` has chosen the build sides.
+            "join_selection" => vec![guard("UnorderedBuild", |plan, _| {
+                replace_each(plan, super::outer_joins::forget_build_order)
+            })],
             "ProjectionPushdown" => vec![guard("ProjectionPushdown", push_down_projections)],
             "EnsureCooperative" => {
                 vec![guard("SeparateTopK", |plan, _| replace_each(plan, separate_top_k)), rule]
@@ -47,7 +50,9 @@ pub(super) fn rules() -> Vec<Rule> {
     // First: the other rules act on what a plan claims about its rows.
     let padded: Rule = Arc::new(Guard {
         name: "PaddedSides",
-        optimize: |plan, _| replace_each(plan, super::outer_joins::forget_constants),
+        optimize: |plan, _| {
+            replace_each(replace_each(plan, separate_join)?, super::outer_joins::forget_constants)
+        },
     });
     let rules = PhysicalOptimizer::new().rules.into_iter().flat_map(guarded);
     let ordered = Arc::new(Guard { name: "OrderBesideSubqueries", optimize: require_order });
@@ -63,6 +68,18 @@ fn require_order(plan: Plan, config: &ConfigOptions) -> PlanResult<Plan> {
     let mut inputs = Vec::from_iter(plan.children().into_iter().cloned());
     inputs[0] = OutputRequirements::new_add_mode().optimize(Arc::clone(&inputs[0]), config)?;
     plan.with_new_children(inputs)
+}
+
+/// The rule finds the column of a top-k bound by its name, and would prune the wrong table.
+fn push_down_bounds(plan: Plan, config: &ConfigOptions) -> PlanResult<Plan> {
+    let repeats_name = |node: &Plan| {
+        let (schema, mut names) = (node.schema(), BTreeSet::new());
+        Ok(!schema.fields().iter().all(|field| names.insert(field.name())))
+    };
+    match plan.exists(repeats_name)? {
+        true => Ok(plan),
+        false => FilterPushdown::new_post_optimization().optimize(plan, config),
+    }
 }
 
 fn replace_each(plan: Plan, replace: fn(&Plan) -> PlanResult<Option<Plan>>) -> PlanResult<Plan> {
@@ -88,13 +105,25 @@ fn push_down_projections(plan: Plan, config: &ConfigOptions) -> PlanResult<Plan>
 fn separate_filter(plan: &Plan) -> PlanResult<Option<Plan>> {
     let Some(filter) = plan.downcast_ref::<FilterExec>() else { return Ok(None) };
     let Some(kept) = filter.projection() else { return Ok(None) };
-    let schema = filter.input().schema();
+    let whole = FilterExecBuilder::from(filter).apply_projection(None)?.build()?;
+    select(Arc::new(whole), kept).map(Some)
+}
+
+/// Moves a join's own projection above it: the pushdown of sorts takes its first columns for those
+/// of the build side. A join has one this early if it belongs to a view that was planned apart.
+fn separate_join(plan: &Plan) -> PlanResult<Option<Plan>> {
+    let Some(join) = plan.downcast_ref::<HashJoinExec>() else { return Ok(None) };
+    let Some(kept) = &join.projection else { return Ok(None) };
+    select(join.builder().with_projection(None).build_exec()?, kept).map(Some)
+}
+
+fn select(input: Plan, kept: &[usize]) -> PlanResult<Plan> {
+    let schema = input.schema();
     let column = |index: &usize| {
         let name = schema.field(*index).name();
         (Arc::new(Column::new(name, *index)) as Arc<dyn PhysicalExpr>, name.clone())
     };
-    let whole = FilterExecBuilder::from(filter).apply_projection(None)?.build()?;
-    Ok(Some(Arc::new(ProjectionExec::try_new(kept.iter().map(column), Arc::new(whole))?)))
+    Ok(Arc::new(ProjectionExec::try_new(kept.iter().map(column), input)?))
 }
 
 fn gives_right_side(kind: JoinType) -> bool {

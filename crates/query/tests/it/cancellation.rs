@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use alluvium_query::{Error, QueryConfig, QueryRequest};
 use alluvium_state_machine::Table;
-use alluvium_types::ErrorKind;
 
 use crate::lake::{Lake, keyed_schema, rows};
 use crate::watched::Watched;
@@ -61,15 +60,17 @@ async fn a_reader_that_goes_ends_its_query() {
 }
 
 #[tokio::test]
-async fn a_join_of_each_row_with_each_row_that_has_no_memory_says_so() {
-    // One column of a table has room, and a second one does not.
+async fn a_join_that_has_spilled_ends_with_its_time() {
+    // Two columns of the table do not fit.
     let lake = many(60_000, |config| config.memory_bytes = 1 << 18).await;
     for text in [
         "SELECT count(*) FROM t a, t b, t c WHERE a.n + b.n + c.n = 5",
         "SELECT count(*) FROM t a JOIN t b ON a.id < b.id - 59000 JOIN t c ON c.id < a.id",
     ] {
-        let error = lake.error(text).await;
-        assert_eq!(error.kind(), ErrorKind::ResourceExhausted, "{text}: {error:?}");
+        let request =
+            QueryRequest { timeout: Some(Duration::from_secs(1)), ..QueryRequest::at(lake.at) };
+        let result = async { lake.engine.run(text, request).await?.collect().await }.await;
+        assert!(matches!(result, Err(Error::Deadline { .. })), "{text}: {result:?}");
     }
     until_none_runs(&lake).await;
 }

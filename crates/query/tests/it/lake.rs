@@ -355,6 +355,36 @@ impl Lake {
         lines(&batches)
     }
 
+    /// Returns a metric of each operator that has it, among those whose line contains `operator`.
+    pub(crate) async fn metric(&self, sql: &str, operator: &str, name: &str) -> Vec<f64> {
+        let plan = self.sql(&format!("EXPLAIN ANALYZE {sql}")).await;
+        let value = |line: &String| {
+            let text = line.split(&format!("{name}=")).nth(1)?.split([',', ']']).next()?;
+            Some(text.replace(" K", "e3").replace(" M", "e6").parse::<f64>().expect(text))
+        };
+        plan.iter().filter(|line| line.contains(operator)).filter_map(value).collect()
+    }
+
+    /// Creates a table of [`keyed_schema`] with the rows of a query, in one file.
+    pub(crate) async fn create_as(&mut self, name: &str, sql: &str) -> DatasetKey {
+        let table = self.register(name, keyed_schema());
+        self.insert(table, sql).await;
+        table
+    }
+
+    /// Adds a file with the rows of a query, whose columns are those of [`keyed_schema`].
+    pub(crate) async fn insert(&mut self, table: DatasetKey, sql: &str) {
+        let sql =
+            format!("SELECT id::bigint AS id, n::int AS n, v::text AS v FROM ({sql}) q(id, n, v)");
+        for batch in self.try_sql(&sql).await.expect(&sql) {
+            for start in (0..batch.num_rows()).step_by(2_048) {
+                self.append(table, &batch.slice(start, 2_048.min(batch.num_rows() - start)));
+            }
+        }
+        self.seal(table).await;
+        self.make_planned().await;
+    }
+
     pub(crate) async fn error(&self, sql: &str) -> Error {
         self.try_sql(sql).await.expect_err(sql)
     }

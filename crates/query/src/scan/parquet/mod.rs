@@ -112,7 +112,7 @@ impl FileScan<'_> {
         let bucket = &dataset.record.bucket;
         let open = scope.stores.admit(bucket, dataset.key(), record, attested)?;
         if self.is_pinned {
-            self.pin(record, &open)?;
+            scope.pin(dataset.key(), record, &open)?;
         }
         let target = self.target(record, hidden_by)?;
         let hides = target.is_some();
@@ -147,16 +147,6 @@ impl FileScan<'_> {
             })),
             Some(_) | None => Ok(None),
         }
-    }
-
-    /// Has a file read from memory, unless only reads of the past need it.
-    fn pin(&self, record: &FileRecord, open: &OpenFile) -> Result<(), Error> {
-        let (scope, dataset) = (self.scope, self.dataset.key());
-        let view = scope.sources.view.as_ref();
-        if let Some(pinned) = scope.pins.file(view, dataset, (&open.path, record))? {
-            scope.stores.pin(open, pinned);
-        }
-        Ok(())
     }
 
     fn scan(
