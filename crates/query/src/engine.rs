@@ -192,7 +192,7 @@ impl QueryEngine {
         Ok(Self {
             view: Arc::clone(&planner.sources.view),
             names_at: None,
-            key_caches: Arc::new(KeyCaches::new()),
+            key_caches: Arc::new(KeyCaches::new(SpillDirectory::new(config.spill_dir.clone()))),
             spill: SpillDirectory::new(config.spill_dir.clone()),
             config,
             planner,

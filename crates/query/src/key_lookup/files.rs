@@ -20,20 +20,22 @@ use alluvium_stdx::memory::scaled;
 use alluvium_types::{LogIndex, Schema};
 
 use super::key_index::KeyIndex;
-use super::layout::Layout;
+use super::layout::{Layout, OVERLAP_MAX};
 use super::parts::LiveFile;
 use super::{ENTRY_BYTES, FileKey, Found, INDEX_CACHE_BYTES, Lookup, Miss, lock};
 use crate::cache::footers::FOOTER_HINT_BYTES;
 
 /// What a key index takes for each row beside its key, at most.
 const INDEX_ROW_BYTES: usize = 13;
+/// In a large table, a file is searched by hash if its statistics leave more rows than this.
+const ORDERED_ROWS_MAX: usize = OVERLAP_MAX * alluvium_parquet::limits::PAGE_ROWS;
 
 /// A file that a lookup reads.
-struct OpenFile<'a> {
-    lookup: &'a Lookup<'a>,
+pub(super) struct OpenFile<'a> {
+    pub(super) lookup: &'a Lookup<'a>,
     file: &'a LiveFile,
-    key: FileKey,
-    layout: Arc<Layout>,
+    pub(super) key: FileKey,
+    pub(super) layout: Arc<Layout>,
 }
 
 impl Lookup<'_> {
@@ -41,6 +43,7 @@ impl Lookup<'_> {
     pub(super) async fn read_file(
         &self,
         file: &LiveFile,
+        table_rows: usize,
         (key, deleted_at): (&[u8], LogIndex),
         found: &mut Found,
     ) -> Result<(), Miss> {
@@ -54,23 +57,31 @@ impl Lookup<'_> {
         let spans: Vec<(usize, Range<usize>)> = groups
             .flat_map(|(number, group)| group.candidates(key).map(move |rows| (number, rows)))
             .collect();
-        for (group, rows) in &spans {
-            found.index_bytes +=
-                rows.len() * (layout.groups[*group].key_row_bytes + INDEX_ROW_BYTES);
-        }
+        let Some((first, _)) = spans.first() else { return Ok(()) };
+        let row_bytes = layout.groups[*first].key_row_bytes + INDEX_ROW_BYTES;
+        let count: usize = spans.iter().map(|(_, rows)| rows.len()).sum();
+        let new = spans
+            .iter()
+            .filter(|(group, rows)| !found.indexes.contains(&(id.1, *group, rows.start)));
+        let index_bytes = found.index_bytes + new.map(|it| it.1.len() * row_bytes).sum::<usize>();
         // Indexes that evict each other would be built again by every lookup.
-        if scaled(INDEX_CACHE_BYTES) / 2 < found.index_bytes {
-            return Err(Miss::NeedsScan);
+        let limit = scaled(INDEX_CACHE_BYTES) / 2;
+        let is_large = limit < table_rows * row_bytes && ORDERED_ROWS_MAX < count;
+        let (open, mut matches) = (OpenFile { lookup: self, file, key: id, layout }, Vec::new());
+        if is_large || limit < index_bytes {
+            matches = Box::pin(open.rows_by_hash(key, &spans, found)).await?;
+        } else {
+            found.index_bytes = index_bytes;
+            for (group, rows) in spans {
+                found.indexes.insert((id.1, group, rows.start));
+                let index = open.key_index(group, rows.clone()).await?;
+                matches.extend(index.rows_of(key).into_iter().map(|row| (group, rows.start + row)));
+            }
         }
-        let open = OpenFile { lookup: self, file, key: id, layout };
-        for (group, rows) in spans {
-            let index = open.key_index(group, rows.clone()).await?;
-            for row in index.rows_of(key).into_iter().map(|row| rows.start + row) {
-                if deleted_at <= file.visible_after
-                    || deleted_at <= open.written_at(group, row).await?
-                {
-                    found.push(open.row(group, row).await?)?;
-                }
+        for (group, row) in matches {
+            if deleted_at <= file.visible_after || deleted_at <= open.written_at(group, row).await?
+            {
+                found.push(open.row(group, row).await?)?;
             }
         }
         Ok(())
@@ -107,9 +118,7 @@ impl OpenFile<'_> {
         if let Some(index) = cached {
             return Ok(index);
         }
-        let schema = &self.layout.schema;
-        let is_key = |column: &usize| schema.key_columns.contains(&schema.fields[*column].name);
-        let columns: Vec<usize> = (0..schema.fields.len()).filter(is_key).collect();
+        let (schema, columns) = (&self.layout.schema, self.layout.key_columns());
         let batch = Box::pin(self.decode(group, &columns, rows)).await?;
         let index = Arc::new(KeyIndex::new(&KeyEncoder::new(schema)?, &batch)?);
         lock(cache).put(id, Arc::clone(&index), index.bytes());
@@ -138,7 +147,12 @@ impl OpenFile<'_> {
     }
 
     /// Returns one value, as a slice of its chunk.
-    async fn value(&self, group: usize, column: usize, row: usize) -> Result<ArrayRef, Miss> {
+    pub(super) async fn value(
+        &self,
+        group: usize,
+        column: usize,
+        row: usize,
+    ) -> Result<ArrayRef, Miss> {
         let layout = &self.layout.groups[group];
         let start = row - row % layout.chunk_rows[column];
         let (cache, id) = (&self.lookup.caches.columns, (self.key, group, column, start));
@@ -154,13 +168,13 @@ impl OpenFile<'_> {
     }
 
     /// Reads ascending columns of some rows of a group, in the types of the file's schema.
-    async fn decode(
+    pub(super) async fn decode(
         &self,
         group: usize,
         columns: &[usize],
         rows: Range<usize>,
     ) -> Result<RecordBatch, Miss> {
-        let Layout { footer, schema, groups } = self.layout.as_ref();
+        let Layout { footer, schema, groups, .. } = self.layout.as_ref();
         let (reader, count) = (self.lookup.reader(self.file)?, rows.len());
         let mut batches =
             ParquetRecordBatchStreamBuilder::new_with_metadata(reader, footer.clone())

@@ -22,6 +22,8 @@ pub(super) struct Layout {
     /// The file's columns. The hidden index column follows them.
     pub(super) schema: Schema,
     pub(super) groups: Vec<Group>,
+    /// The first row of each group.
+    pub(super) starts: Vec<usize>,
 }
 
 /// A row group.
@@ -89,7 +91,15 @@ impl Layout {
                 spans: spans(&footer, number, rows, first_key),
             });
         }
-        Ok(Self { footer, schema, groups })
+        let starts =
+            groups.iter().scan(0, |next, it| Some(std::mem::replace(next, *next + it.rows)));
+        Ok(Self { footer, schema, starts: starts.collect(), groups })
+    }
+
+    /// Returns the positions of the key columns, ascending.
+    pub(super) fn key_columns(&self) -> Vec<usize> {
+        let Schema { fields, key_columns } = &self.schema;
+        (0..fields.len()).filter(|at| key_columns.contains(&fields[*at].name)).collect()
     }
 
     pub(super) fn bytes(&self) -> usize {

@@ -3,6 +3,7 @@
 //! Everything here is derived, bounded in memory and optional. A lookup reports no errors: where it
 //! fails or would be too large, the caller scans, and the scan says what is wrong.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use arrow::array::{ArrayRef, RecordBatch};
@@ -16,19 +17,23 @@ use alluvium_types::{DatasetKey, Field, FileId, LogIndex, Schema};
 use crate::cache::lru::{Cache, FILE_PASSES, UNSEALED_PASSES};
 use crate::snapshot::DatasetAt;
 use crate::sources::Sources;
+use crate::spill::SpillDirectory;
 use crate::stats::QueryStats;
 use crate::stores::QueryStores;
 use alluvium_stdx::memory::scaled;
+use hash_index::HashIndex;
 use history::History;
 use key_index::KeyIndex;
 use layout::Layout;
 use parts::Parts;
 
 mod files;
+mod hash_index;
 mod history;
 pub(crate) mod key_index;
 pub(crate) mod layout;
 mod parts;
+mod unordered;
 
 /// The most keys of one lookup.
 pub(crate) const KEYS_MAX: usize = crate::snapshot::uncommitted::Part::KEYS_MAX;
@@ -42,6 +47,7 @@ const HISTORY_CACHE_BYTES: usize = 64 * MIB;
 const DELTA_CACHE_BYTES: usize = 32 * MIB;
 const LAYOUT_CACHE_BYTES: usize = 32 * MIB;
 const INDEX_CACHE_BYTES: usize = 96 * MIB;
+const HASH_CACHE_BYTES: usize = 96 * MIB;
 const COLUMN_CACHE_BYTES: usize = 96 * MIB;
 /// What a cached value takes beside its contents.
 const ENTRY_BYTES: usize = 512;
@@ -69,7 +75,7 @@ type FileKey = (DatasetKey, FileId, u32);
 /// The rows of a delta, and their schema.
 type DecodedDelta = (Schema, Vec<RecordBatch>);
 
-/// What the lookups of an engine share. No lock is held across a read.
+/// What the lookups of an engine share. Only `building` is held across a read.
 pub(crate) struct KeyCaches {
     /// At the newest index that was asked for.
     parts: Mutex<Cache<DatasetKey, Parts>>,
@@ -78,18 +84,26 @@ pub(crate) struct KeyCaches {
     layouts: Mutex<Cache<FileKey, Layout>>,
     /// By row group and first row.
     indexes: Mutex<Cache<(FileKey, usize, usize), KeyIndex>>,
+    /// By segment.
+    hashes: Mutex<Cache<(FileKey, usize), HashIndex>>,
+    /// Held while a hash index is built, so that concurrent lookups build it once.
+    building: futures::lock::Mutex<()>,
+    spill: SpillDirectory,
     /// By row group, column and first row.
     columns: Mutex<Cache<(FileKey, usize, usize, usize), ArrayRef>>,
 }
 
 impl KeyCaches {
-    pub(crate) fn new() -> Self {
+    pub(crate) fn new(spill: SpillDirectory) -> Self {
         Self {
             parts: Mutex::new(Cache::new(scaled(PARTS_CACHE_BYTES))),
             histories: Mutex::new(Cache::new(scaled(HISTORY_CACHE_BYTES))),
             deltas: Mutex::new(Cache::new(scaled(DELTA_CACHE_BYTES))),
             layouts: Mutex::new(Cache::new(scaled(LAYOUT_CACHE_BYTES))),
             indexes: Mutex::new(Cache::new(scaled(INDEX_CACHE_BYTES))),
+            hashes: Mutex::new(Cache::new(scaled(HASH_CACHE_BYTES))),
+            building: futures::lock::Mutex::new(()),
+            spill,
             columns: Mutex::new(Cache::new(scaled(COLUMN_CACHE_BYTES))),
         }
     }
@@ -100,6 +114,7 @@ impl KeyCaches {
         lock(&self.deltas).clear();
         lock(&self.layouts).clear();
         lock(&self.indexes).clear();
+        lock(&self.hashes).clear();
         lock(&self.columns).clear();
     }
 
@@ -108,6 +123,7 @@ impl KeyCaches {
         lock(&self.histories).evict_unused(FILE_PASSES);
         lock(&self.deltas).evict_unused(UNSEALED_PASSES);
         lock(&self.layouts).evict_unused(UNSEALED_PASSES);
+        lock(&self.hashes).evict_unused(FILE_PASSES);
         // Updates replace files quickly, and a page costs little to decode again.
         lock(&self.indexes).evict_unused(UNSEALED_PASSES);
         lock(&self.columns).evict_unused(UNSEALED_PASSES);
@@ -138,6 +154,10 @@ struct Found {
     bytes: u64,
     /// The estimated size of the key indexes that it has used.
     index_bytes: usize,
+    /// Those indexes, by file, row group and first row.
+    indexes: BTreeSet<(FileId, usize, usize)>,
+    /// The rows for which it has built hash indexes.
+    indexed_rows: usize,
 }
 
 impl Found {
@@ -163,7 +183,7 @@ impl Lookup<'_> {
             for (key, history) in keys.iter().zip(&histories) {
                 if file.may_have(key, history.deleted_at) {
                     is_read = true;
-                    self.read_file(file, (key, history.deleted_at), &mut found).await?;
+                    self.read_file(file, parts.rows, (key, history.deleted_at), &mut found).await?;
                 }
             }
             files_read += usize::from(is_read);

@@ -14,6 +14,8 @@ const INLINE_FILES_MAX: usize = 64;
 pub(super) struct Parts {
     at: LogIndex,
     pub(super) files: Vec<LiveFile>,
+    /// Of all files, with the deleted ones.
+    pub(super) rows: usize,
     /// No delta is at or below this index.
     pub(super) deltas_after: LogIndex,
     /// No tombstone at or below this index hides a row.
@@ -70,7 +72,9 @@ impl Lookup<'_> {
         let tombstones_after =
             files.iter().map(|file| file.visible_after).fold(first_delta.min(at), LogIndex::min);
         let bytes = ENTRY_BYTES + files.iter().map(LiveFile::bytes).sum::<usize>();
-        let parts = Arc::new(Parts { at, files, deltas_after, tombstones_after });
+        let rows = files.iter().filter_map(|file| file.record.attested()).map(|it| it.rows);
+        let rows = usize::try_from(rows.sum::<u64>())?;
+        let parts = Arc::new(Parts { at, files, rows, deltas_after, tombstones_after });
         if cached.is_none_or(|cached| cached.at < at) {
             lock(&self.caches.parts).put(dataset, Arc::clone(&parts), bytes);
         }

@@ -21,7 +21,7 @@ use crate::error::Error;
 /// The free space that spill files leave to the log and the metadata.
 const RESERVE_BYTES: u64 = 256 * 1024 * 1024;
 
-/// Returns the size from which a write counts as large. A debug build lowers it if
+/// Returns the size from which a write or a join counts as large. A debug build lowers it if
 /// `ALLUVIUM_TINY_WRITES` is set, so that generated tests reach that code with a few rows.
 pub fn threshold<T: From<u8>>(usual: T) -> T {
     static IS_TINY: LazyLock<bool> =
@@ -53,12 +53,17 @@ impl SpillDirectory {
         Self(Arc::new(path))
     }
 
-    fn write(&self, bytes: &[u8], block_bytes: usize) -> Result<Arc<SpillFile>, Error> {
-        static NEXT: AtomicU64 = AtomicU64::new(0);
+    pub(crate) fn check_space(&self, bytes: usize) -> Result<(), Error> {
         fs::create_dir_all(self.0.as_ref()).map_err(failed)?;
-        if durable::bytes_free(&self.0).map_err(failed)? < RESERVE_BYTES + bytes.len() as u64 {
+        if durable::bytes_free(&self.0).map_err(failed)? < RESERVE_BYTES + bytes as u64 {
             return Err(failed(io::ErrorKind::StorageFull.into()));
         }
+        Ok(())
+    }
+
+    pub(crate) fn write(&self, bytes: &[u8], block_bytes: usize) -> Result<Arc<SpillFile>, Error> {
+        static NEXT: AtomicU64 = AtomicU64::new(0);
+        self.check_space(bytes.len())?;
         let file = SpillFile {
             path: self.0.join(format!("write-{}", NEXT.fetch_add(1, Ordering::Relaxed))),
             directory: self.clone(),
@@ -72,7 +77,7 @@ impl SpillDirectory {
 
 /// It is opened for each read, so that a large write holds no file descriptors.
 #[derive(Debug)]
-struct SpillFile {
+pub(crate) struct SpillFile {
     path: PathBuf,
     directory: SpillDirectory,
     block_bytes: usize,
@@ -80,7 +85,7 @@ struct SpillFile {
 }
 
 impl SpillFile {
-    fn read(&self, block: usize) -> Result<Vec<u8>, Error> {
+    pub(crate) fn read(&self, block: usize) -> Result<Vec<u8>, Error> {
         let mut bytes = Vec::with_capacity(self.block_bytes);
         let mut file = File::open(&self.path).map_err(failed)?;
         file.seek(SeekFrom::Start((block * self.block_bytes) as u64)).map_err(failed)?;

@@ -3,6 +3,8 @@
 use alluvium_materialize::KeyBounds;
 use alluvium_query::internals::{Group, KeyIndex, OVERLAP_MAX, Spans};
 
+use crate::lake::{Lake, keyed_schema};
+
 #[test]
 fn every_layout_finds_the_rows_that_a_search_of_all_finds() {
     for keys in ["ka ka", "ka kb kb kc", "kc ka kb ka", "k ka kaa kb", "kb k kaa k", "a", "a b"] {
@@ -32,4 +34,46 @@ fn pages_are_selected_in_any_order_unless_many_overlap() {
     assert_eq!(candidates(&shuffled, 50), []);
     assert_eq!(candidates(&[(0, 9); OVERLAP_MAX + 1], 5), [(0, OVERLAP_MAX + 1)]);
     assert_eq!(candidates(&[(0, 9); OVERLAP_MAX + 1], 10), []);
+}
+
+#[tokio::test]
+async fn random_keys_that_exceed_the_cache_are_found_without_a_scan() {
+    let (mut lake, mut schema) = (Lake::new(), keyed_schema());
+    (schema.key_columns, schema.fields[2].nullable) = (vec!["v".to_owned()], false);
+    let t = lake.register("t", schema);
+    let key = |number: &str| format!("repeat(md5(({number})::text), 30)");
+    let rows = format!("SELECT i, 0, {} FROM generate_series(1, 56000) s(i)", key("i % 55990"));
+    lake.insert(t, &rows).await;
+    let before = lake.at;
+    lake.tombstone(
+        t,
+        &lake.try_sql(&format!("SELECT {} AS v", key("77"))).await.expect("a key")[0],
+    );
+    let query = |table: &str, number| format!("SELECT id FROM {table} WHERE v = {}", key(number));
+    for (sql, expected) in [
+        (query("t", "1"), &["1", "55991"][..]),
+        (query("t", "10"), &["10", "56000"]),
+        (query("t", "40000"), &["40000"]),
+        (query("t", "-1"), &[]),
+        (query("t", "77"), &[]),
+    ] {
+        assert_eq!(lake.sql(&sql).await, expected);
+        assert!(
+            lake.sql(&format!("EXPLAIN {sql}")).await.concat().contains("KeyLookupExec"),
+            "{sql}"
+        );
+    }
+    assert_eq!(lake.sql(&query(&format!("t AS OF {before}"), "77")).await, ["77"]);
+    let indexes = || {
+        let entries = std::fs::read_dir(lake.spill.path()).expect("exists").flatten();
+        Vec::from_iter(entries.map(|it| it.path()).filter(|it| it.is_file()))
+    };
+    let corrupt = indexes();
+    for path in &corrupt {
+        alluvium_stdx::durable::write(path, b"corrupt").expect("writable");
+    }
+    for _scan_then_rebuild in 0..2 {
+        assert_eq!(lake.sql(&query("t", "12")).await, ["12"]);
+    }
+    assert!(indexes().iter().any(|path| !corrupt.contains(path)));
 }
