@@ -20,7 +20,8 @@ const FIRST_SHARED_COLUMN: usize = 4;
 /// The soak test ignores `--rounds`.
 const SOAK: &str = "bench-cluster soak";
 /// The long benchmarks, which have a part each. The others share the part of their suite.
-const OWN_PARTS: [&str; 8] = [
+const OWN_PARTS: [&str; 9] = [
+    "bench tpcds",
     "bench search",
     "bench pgbench",
     "bench ingest",

@@ -38,6 +38,10 @@ const PYTHON_PINS: [(&str, &str); 18] = [
 /// What only the long tests and the benchmarks need.
 const LONG_PINS: [(&str, &str); 2] = [("tpchgen-cli", "4.0.0"), ("schemathesis", "4.32.5")];
 
+/// The data generator and the queries of TPC-DS.
+const TPCDS_PINS: [(&str, &str); 2] =
+    [("tpcgen-cli", "4.0.0"), ("duckdb-extension-tpcds", "2.0.0")];
+
 /// The Kubernetes schemas, against which the manifests are checked.
 const KUBERNETES_PINS: [(&str, &str); 1] = [("kubernetes-validate", "1.37.0")];
 
@@ -226,6 +230,7 @@ pub(crate) fn bench_tools() -> Result<PathBuf> {
     let interpreter = python()?;
     if given_python().is_none() {
         add_pins(&interpreter, &LONG_PINS)?;
+        add_pins(&interpreter, &TPCDS_PINS)?;
     }
     Ok(interpreter)
 }

@@ -1,4 +1,6 @@
-//! The 22 queries of TPC-H. No time is taken before all contenders were found to give the same answers.
+//! The queries of TPC-H and TPC-DS. Nothing is timed until all contenders return the same results.
+
+use std::sync::LazyLock;
 
 use anyhow::Result;
 
@@ -8,20 +10,53 @@ use crate::report::Section;
 use crate::results::{Better, Outcome};
 use crate::sample::Params;
 
-const PEER: &str = "tpch.py";
+/// The keys of the queries' times in a sample, and those keys with their headings.
+static KEYS: LazyLock<Vec<String>> =
+    LazyLock::new(|| (1..=99).map(|it| format!("q{it}")).collect());
+static QUERIES: LazyLock<Vec<(&str, &str)>> = LazyLock::new(|| {
+    let others = KEYS[1..].iter().map(|key| (key.as_str(), &key[1..]));
+    [("q1", "query 1")].into_iter().chain(others).collect()
+});
 
-/// How many rows there are: at scale 1, six million items of orders.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Scale {
-    Tenth,
-    One,
+pub(super) enum Workload {
+    TpchTenth,
+    TpchOne,
+    Tpcds,
 }
 
-pub(super) fn run(harness: &Harness, scale: Scale) -> Result<Section> {
+struct QuerySet {
+    peer: &'static str,
+    count: usize,
+    /// Against DuckDB.
+    goal: f64,
+    engines: &'static [&'static str],
+    note: &'static str,
+}
+
+const TPCH: QuerySet = QuerySet {
+    peer: "tpch.py",
+    count: 22,
+    goal: 0.83,
+    engines: &["alluvium", "datafusion"],
+    note: note(),
+};
+const TPCDS: QuerySet = QuerySet {
+    peer: "tpcds.py",
+    count: 99,
+    goal: 0.7,
+    engines: &["alluvium"],
+    note: "The method is that of `tpch`, with tables that have no keys. `tpcgen-cli` generates the \
+           rows, and the queries are those of DuckDB's `tpcds` extension. Results are compared in \
+           any row order. Alluvium has its default of 1 GiB for a query.",
+};
+
+pub(super) fn run(harness: &Harness, workload: Workload) -> Result<Section> {
     let [tenth, one] = harness.plan.tpch_scales;
-    let (title, scale) = match scale {
-        Scale::Tenth => ("tpch: the 22 queries of TPC-H at scale 0.1", tenth),
-        Scale::One => ("tpch-1: the 22 queries of TPC-H at scale 1", one),
+    let (title, scale, set) = match workload {
+        Workload::TpchTenth => ("tpch: the 22 queries of TPC-H at scale 0.1", tenth, &TPCH),
+        Workload::TpchOne => ("tpch-1: the 22 queries of TPC-H at scale 1", one, &TPCH),
+        Workload::Tpcds => ("tpcds: the 99 queries of TPC-DS at scale 1", one, &TPCDS),
     };
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
     let directory = harness.scratch.fresh()?;
@@ -32,14 +67,14 @@ pub(super) fn run(harness: &Harness, scale: Scale) -> Result<Section> {
             .with("threads", threads)
             .with("repeats", harness.plan.tpch_repeats)
     };
-    let case = case(scale, &params);
+    let case = case(set, scale, &params);
     Ok(Section {
         title,
-        note: note().to_owned(),
+        note: set.note.to_owned(),
         figure: "ms, all warm",
         extras: &[("cold", "ms, all cold")],
-        details: &QUERIES,
-        cases: vec![match prepare(harness, &params) {
+        details: &QUERIES[..set.count],
+        cases: vec![match prepare(harness, set, &params) {
             Ok(None) => harness.contest(case),
             Ok(Some(missing)) => case.unmeasured(Outcome::Absent(missing)),
             Err(error) => case.unmeasured(Outcome::Failed(format!("{error:#}"))),
@@ -47,7 +82,7 @@ pub(super) fn run(harness: &Harness, scale: Scale) -> Result<Section> {
     })
 }
 
-fn note() -> &'static str {
+const fn note() -> &'static str {
     "Rows are loaded through the log and sealed into files. DuckDB and plain DataFusion \
      (Alluvium's version, with the same number of partitions) read the same files. The results of \
      Alluvium and DataFusion are first compared with DuckDB's, value by value, and nothing is \
@@ -56,53 +91,31 @@ fn note() -> &'static str {
      cache."
 }
 
-fn case(scale: &str, params: &impl Fn(&str) -> Params) -> Case {
+fn case(set: &QuerySet, scale: &str, params: &impl Fn(&str) -> Params) -> Case {
     let ask = |engine: &str| params("tpch-ask").with("engine", engine);
-    Case {
-        name: format!("scale {scale}"),
-        better: Better::Lower,
-        contenders: vec![
-            Contender::own("Alluvium", READS, ask("alluvium")),
-            Contender::python("DuckDB", READS, PEER, params("tpch-ask")).goal(0.83),
-            Contender::own("limit: plain DataFusion", READS, ask("datafusion")).goal(1.0),
-        ],
+    let mut contenders = vec![
+        Contender::own("Alluvium", READS, ask("alluvium")),
+        Contender::python("DuckDB", READS, set.peer, params("tpch-ask")).goal(set.goal),
+    ];
+    if set.engines.contains(&"datafusion") {
+        contenders
+            .push(Contender::own("limit: plain DataFusion", READS, ask("datafusion")).goal(1.0));
     }
+    Case { name: format!("scale {scale}"), better: Better::Lower, contenders }
 }
 
 /// Makes the rows, puts them into a node, and compares all answers; returns what is not installed.
-fn prepare(harness: &Harness, params: &impl Fn(&str) -> Params) -> Result<Option<String>> {
-    if let Some(missing) = harness.prepare(Run::Python(PEER, params("tpch-generate")))? {
+fn prepare(
+    harness: &Harness,
+    set: &QuerySet,
+    params: &impl Fn(&str) -> Params,
+) -> Result<Option<String>> {
+    if let Some(missing) = harness.prepare(Run::Python(set.peer, params("tpch-generate")))? {
         return Ok(Some(missing));
     }
     harness.prepare(Run::Own(params("tpch-fill")))?;
-    for engine in ["alluvium", "datafusion"] {
+    for engine in set.engines {
         harness.prepare(Run::Own(params("tpch-answers").with("engine", engine)))?;
     }
-    harness.prepare(Run::Python(PEER, params("tpch-compare")))
+    harness.prepare(Run::Python(set.peer, params("tpch-compare")))
 }
-
-/// Keys and headings of the queries' times.
-const QUERIES: [(&str, &str); 22] = [
-    ("q1", "query 1"),
-    ("q2", "2"),
-    ("q3", "3"),
-    ("q4", "4"),
-    ("q5", "5"),
-    ("q6", "6"),
-    ("q7", "7"),
-    ("q8", "8"),
-    ("q9", "9"),
-    ("q10", "10"),
-    ("q11", "11"),
-    ("q12", "12"),
-    ("q13", "13"),
-    ("q14", "14"),
-    ("q15", "15"),
-    ("q16", "16"),
-    ("q17", "17"),
-    ("q18", "18"),
-    ("q19", "19"),
-    ("q20", "20"),
-    ("q21", "21"),
-    ("q22", "22"),
-];

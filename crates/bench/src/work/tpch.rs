@@ -1,4 +1,4 @@
-//! TPC-H: the rows put into a node, and its queries asked of the node or of DataFusion alone.
+//! TPC-H and TPC-DS: the rows put into a node, and its queries asked of the node or of DataFusion alone.
 //!
 //! `peers/tpch.py` makes the rows and compares the answers. Invariant: all contenders read the same files.
 
@@ -31,6 +31,8 @@ struct Told {
     /// Key columns of each table.
     tables: BTreeMap<String, Vec<String>>,
     questions: Vec<String>,
+    #[serde(default)]
+    has_nulls: bool,
 }
 
 impl Told {
@@ -49,9 +51,12 @@ pub(super) fn fill(params: &Params) -> Result<Sample> {
     std::fs::create_dir(&links).context("make the directory of links")?;
     runtime()?.block_on(async {
         let node = open(&directory.join("node")).await?;
-        for (table, key) in &Told::read(&directory)?.tables {
+        let Told { tables, has_nulls, .. } = Told::read(&directory)?;
+        for (table, key) in &tables {
             let rows = directory.join(format!("generated/{table}.parquet"));
-            load(&node, table, key, rows).await.with_context(|| format!("load `{table}`"))?;
+            load(&node, table, key, has_nulls, rows)
+                .await
+                .with_context(|| format!("load `{table}`"))?;
             let files = sealed(&node, table, &directory.join("node")).await;
             let files = files.with_context(|| format!("seal `{table}`"))?;
             std::os::unix::fs::symlink(files, links.join(table)).context("link the files")?;
@@ -61,13 +66,19 @@ pub(super) fn fill(params: &Params) -> Result<Sample> {
     })
 }
 
-async fn load(node: &Node, table: &str, key: &[String], rows: PathBuf) -> Result<()> {
+async fn load(
+    node: &Node,
+    table: &str,
+    key: &[String],
+    has_nulls: bool,
+    rows: PathBuf,
+) -> Result<()> {
     let mut is_registered = false;
     for batch in alluvium_ingest::open(&Source::at(rows), None)? {
         let batch = batch?;
         if !is_registered {
             let key: Vec<&str> = key.iter().map(String::as_str).collect();
-            let schema = without_nulls(&batch);
+            let schema = columns(&batch, has_nulls);
             node.register(&caller(), table, schema, RegisterOptions::keyed(&key)).await?;
             is_registered = true;
         }
@@ -77,11 +88,10 @@ async fn load(node: &Node, table: &str, key: &[String], rows: PathBuf) -> Result
     Ok(())
 }
 
-/// Returns the columns as TPC-H has them: none may be NULL.
-fn without_nulls(batch: &RecordBatch) -> SchemaRef {
+fn columns(batch: &RecordBatch, has_nulls: bool) -> SchemaRef {
     let schema = batch.schema();
     let fields = schema.fields().iter();
-    let fields = fields.map(|field| Field::new(field.name(), field.data_type().clone(), false));
+    let fields = fields.map(|field| Field::new(field.name(), field.data_type().clone(), has_nulls));
     Schema::new(fields.collect::<Vec<_>>()).into()
 }
 
