@@ -9,7 +9,7 @@ use alluvium_types::{
 
 use crate::lake::{Lake, field, keyed_schema, rows, small};
 
-fn define(lake: &mut Lake, definition: Definition) {
+pub(crate) fn define(lake: &mut Lake, definition: Definition) {
     let command = Command::Transaction(Transaction { steps: vec![Step::Define(definition)] });
     let outcome = lake.propose(command, Bytes::new());
     assert!(!matches!(outcome, Outcome::Rejected(_)), "{outcome:?}");

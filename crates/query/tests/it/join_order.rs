@@ -1,6 +1,10 @@
 //! The order and the build sides of joins do not depend on how a query is written.
 
-use crate::lake::Lake;
+use alluvium_query::QueryRequest;
+use alluvium_types::{DataType, DatasetName, Definition, Grant, Object, QueryView, Rights, Role};
+
+use crate::identity::define;
+use crate::lake::{Lake, field, lines};
 
 /// `sales.n` refers to `shops`, and `sales.id` to `orders`.
 async fn shop() -> Lake {
@@ -66,4 +70,18 @@ async fn the_bound_of_a_top_k_does_not_prune_another_column_of_its_name() {
     let sql = "SELECT sales.id, shops.id, kinds.n FROM sales JOIN shops ON shops.id = sales.n \
                JOIN kinds ON reverse(kinds.v) = sales.v ORDER BY shops.id LIMIT 1";
     assert_eq!(lake.sql(sql).await, ["40000|1|1"]);
+}
+
+#[tokio::test]
+async fn a_view_that_is_planned_apart_can_sort_by_the_build_side() {
+    let (mut lake, name) = (shop().await, "ranks".parse::<DatasetName>().expect("a name"));
+    let query = "SELECT sales.id, (rank() OVER (ORDER BY shops.v))::bigint AS place \
+                 FROM sales JOIN shops ON sales.n = shops.id";
+    let columns = ["id", "place"].map(|name| field(name, DataType::Int64, true)).into();
+    let view = QueryView { query: query.to_owned(), columns, sources: Vec::new(), owner: None };
+    define(&mut lake, Definition::PutQueryView { name: name.clone(), view, replaces: false });
+    let rights = Rights::of(None, vec![Grant { object: Object::View(name), role: Role::Reader }]);
+    let request = QueryRequest { rights, ..QueryRequest::at(lake.at) };
+    let rows = lake.engine.run("SELECT * FROM ranks WHERE id = 10", request).await.expect("plans");
+    assert_eq!(lines(&rows.collect().await.expect("runs")), ["10|101"]);
 }
