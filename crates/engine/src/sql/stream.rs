@@ -2,7 +2,7 @@
 
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use alluvium_query::{CancelToken, Cancelled, QueryStats, StatementTimer};
@@ -44,6 +44,8 @@ struct Running {
     _lease: Option<Lease>,
     /// What a trace shows of the query from its plan to its end.
     span: Span,
+    /// Of the last poll. Dropping `batches` discards the wake-ups that the reader waits for.
+    reader: Waker,
 }
 
 impl QueryStream {
@@ -55,7 +57,8 @@ impl QueryStream {
     ) -> (Self, Guard) {
         let (schema, index) = (Arc::clone(&batches.schema), batches.index);
         let stats = Arc::clone(&batches.stats);
-        let running = Running { batches, _lease: lease, span: alluvium_trace::part("execute") };
+        let (span, reader) = (alluvium_trace::part("execute"), Waker::noop().clone());
+        let running = Running { batches, _lease: lease, span, reader };
         let running = Arc::new(Mutex::new(Some(running)));
         let (read, dropped) = oneshot::channel();
 
@@ -156,6 +159,7 @@ impl QueryStream {
             let late = alluvium_query::Error::Deadline { timeout_ms };
             return Poll::Ready(Some(Err(late.into())));
         };
+        query.reader.clone_from(cx.waker());
         let batch = query.batches.poll_next_unpin(cx);
         if let Poll::Ready(Some(Err(error))) = &batch {
             alluvium_trace::failed(&query.span, error.kind().name());
@@ -191,7 +195,9 @@ impl Guard {
         }
         if let Some(running) = self.running.upgrade() {
             let over = running.lock().unwrap_or_else(PoisonError::into_inner).take();
-            drop(over);
+            if let Some(reader) = over.map(|query| query.reader) {
+                reader.wake();
+            }
         }
     }
 }

@@ -420,6 +420,21 @@ async fn a_node_stops_while_an_answer_is_held_unread() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_reader_that_waits_for_rows_is_woken_when_its_query_is_stopped() {
+    let root = tempfile::tempdir().expect("temporary directory");
+    let node = lake(root.path()).await;
+    let endless = "SELECT max(value * 2) FROM generate_series(1, 1000000000000)";
+    let mut rows = node.sql(endless, SqlOptions::default()).await.expect("plans");
+    // This polls the reader again only after a wake-up.
+    let mut reader = futures::stream::FuturesUnordered::from_iter([rows.next()]);
+    assert!(futures::poll!(reader.next()).is_pending());
+    node.shutdown().await.expect("stops");
+    let woken = tokio::time::timeout(Duration::from_secs(30), reader.next()).await;
+    let error = woken.expect("is woken").flatten().expect("an error").expect_err("has stopped");
+    assert_eq!(error.kind(), ErrorKind::Unavailable, "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_number_that_moved_a_floor_answers_for_that_floor_only() {
     let root = tempfile::tempdir().expect("temporary directory");
     let node = lake(root.path()).await;
