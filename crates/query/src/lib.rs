@@ -30,9 +30,6 @@ mod plan;
 // Cardinality estimates and the order of joins.
 mod cost;
 
-// Joins that spill, and their runtime filters.
-mod join;
-
 // The schemas of a query, `pg_catalog` and `information_schema`.
 mod catalog;
 
@@ -74,6 +71,9 @@ mod scope;
 
 // Admission, tasks, retries, cancellation and the result stream.
 mod exec;
+
+// Joins that spill, and their runtime filters.
+mod join;
 
 // The rows of a key, without a scan.
 mod key_lookup;

@@ -5,3 +5,4 @@ pub(crate) mod log_rows;
 pub(crate) mod lru;
 pub(crate) mod pinned_files;
 pub(crate) mod results;
+pub(crate) mod sketches;

@@ -8,20 +8,27 @@
     reason = "most of DataFusion's plans and expressions share a default estimate"
 )]
 
+use std::sync::Arc;
+
+use async_trait::async_trait;
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TreeNode as _, TreeNodeRecursion};
 use datafusion::error::Result as PlanResult;
+use datafusion::execution::context::{QueryPlanner, SessionState};
 use datafusion::logical_expr::LogicalPlan;
+use datafusion::physical_plan::ExecutionPlan;
+use datafusion::physical_planner::PhysicalPlanner as _;
 
 use crate::cancellation::check_cancelled;
+use crate::lower::shared::physical_planner;
 use estimate::Estimate;
 use join_order::JoinGraph;
 use tables::Tables;
 
+mod distinct;
 mod estimate;
 mod join_order;
 mod selectivity;
-pub(crate) mod sketches;
 mod tables;
 
 struct Estimated {
@@ -29,11 +36,24 @@ struct Estimated {
     estimate: Estimate,
 }
 
+/// The physical planner of all queries, and of the views that are planned apart.
+#[derive(Debug)]
+pub(crate) struct CostPlanner;
+
+#[async_trait]
+impl QueryPlanner for CostPlanner {
+    async fn create_physical_plan(
+        &self,
+        plan: &LogicalPlan,
+        state: &SessionState,
+    ) -> PlanResult<Arc<dyn ExecutionPlan>> {
+        let plan = order_joins(plan.clone(), state.config_options()).await?;
+        physical_planner().create_physical_plan(&plan, state).await
+    }
+}
+
 /// Reorders the joins of an optimized plan, and puts the smaller input of each on the left.
-pub(crate) async fn order_joins(
-    plan: LogicalPlan,
-    config: &ConfigOptions,
-) -> PlanResult<LogicalPlan> {
+async fn order_joins(plan: LogicalPlan, config: &ConfigOptions) -> PlanResult<LogicalPlan> {
     let mut joins = 0;
     plan.apply_with_subqueries(|node| {
         joins += usize::from(matches!(node, LogicalPlan::Join(_)));

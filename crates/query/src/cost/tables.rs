@@ -13,8 +13,8 @@ use datafusion::logical_expr::{Expr, LogicalPlan, TableScan};
 use alluvium_state_machine::record::FileRecord;
 use alluvium_types::{DatasetKey, Field, LogIndex, StatValue};
 
+use super::distinct::distinct_values;
 use super::estimate::{ColumnEstimate, Estimate};
-use super::sketches::distinct_values;
 use crate::cancellation::check_cancelled;
 use crate::scan::DatasetTable;
 use crate::view::ViewTable;

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use datafusion::execution::TaskContext;
 use datafusion::execution::context::SessionState;
 use datafusion::execution::runtime_env::RuntimeEnv;
-use datafusion::prelude::SessionConfig;
+
+use crate::memory::context_of;
 
 /// Returns the memory pool, spill directory and stores of a query's session.
 pub(crate) fn runtime_of(state: &SessionState) -> RuntimeEnv {
@@ -15,22 +16,4 @@ pub(crate) fn runtime_of(state: &SessionState) -> RuntimeEnv {
 /// Returns the context in which a plan runs. It has no functions: the plan holds its own.
 pub(crate) fn task_context(state: &SessionState, runtime: RuntimeEnv) -> Arc<TaskContext> {
     context_of(state.session_id().to_owned(), state.config().clone(), runtime)
-}
-
-pub(crate) fn context_of(
-    id: String,
-    config: SessionConfig,
-    runtime: RuntimeEnv,
-) -> Arc<TaskContext> {
-    let (scalar, higher, aggregate, window) = Default::default();
-    Arc::new(TaskContext::new(
-        None,
-        id,
-        config,
-        scalar,
-        higher,
-        aggregate,
-        window,
-        Arc::new(runtime),
-    ))
 }

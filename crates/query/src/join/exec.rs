@@ -42,6 +42,7 @@ pub(super) struct JoinExec {
     quota: Arc<dyn MemoryPool>,
     /// A handle for each partition that has not started. The last to end frees the build side.
     waiting: Arc<Mutex<Vec<Building>>>,
+    /// Of the join in memory, which is gone by the time they are shown.
     memory_metrics: Arc<Mutex<Option<MetricsSet>>>,
     spill_metrics: ExecutionPlanMetricsSet,
 }

@@ -28,11 +28,7 @@ pub(super) fn rows_of(
 pub(super) fn prepaid(context: &TaskContext) -> Arc<TaskContext> {
     let memory_pool = Arc::new(UnboundedMemoryPool::default());
     let runtime = RuntimeEnv { memory_pool, ..RuntimeEnv::clone(&context.runtime_env()) };
-    crate::exec::context::context_of(
-        context.session_id(),
-        context.session_config().clone(),
-        runtime,
-    )
+    crate::memory::context_of(context.session_id(), context.session_config().clone(), runtime)
 }
 
 pub(super) struct Feed {

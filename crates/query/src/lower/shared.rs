@@ -11,7 +11,7 @@ use async_trait::async_trait;
 use datafusion::arrow::array::RecordBatch;
 use datafusion::common::{DFSchemaRef, Statistics};
 use datafusion::error::{DataFusionError, Result as PlanResult, SharedResult};
-use datafusion::execution::context::{QueryPlanner, SessionState};
+use datafusion::execution::context::SessionState;
 use datafusion::execution::disk_manager::RefCountedTempFile;
 use datafusion::execution::memory_pool::{MemoryConsumer, MemoryLimit, MemoryReservation};
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
@@ -92,21 +92,9 @@ impl UserDefinedLogicalNodeCore for Shared {
     }
 }
 
-/// DataFusion's physical planner, with new rows for each plan that it makes.
-#[derive(Debug)]
-pub(crate) struct SharingPlanner;
-
-#[async_trait]
-impl QueryPlanner for SharingPlanner {
-    async fn create_physical_plan(
-        &self,
-        plan: &LogicalPlan,
-        state: &SessionState,
-    ) -> PlanResult<Plan> {
-        let planner =
-            DefaultPhysicalPlanner::with_extension_planners(vec![Arc::new(Cells::default())]);
-        planner.create_physical_plan(plan, state).await
-    }
+/// Returns DataFusion's planner for one plan, whose readers share their rows.
+pub(crate) fn physical_planner() -> DefaultPhysicalPlanner {
+    DefaultPhysicalPlanner::with_extension_planners(vec![Arc::new(Cells::default())])
 }
 
 #[derive(Default)]

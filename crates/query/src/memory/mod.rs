@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
+use datafusion::execution::TaskContext;
 use datafusion::execution::memory_pool::{MemoryPool, TrackConsumersPool};
+use datafusion::execution::runtime_env::RuntimeEnv;
+use datafusion::prelude::SessionConfig;
 
 pub(crate) mod batch_split;
 mod budget;
@@ -16,4 +19,23 @@ const CONSUMERS_NAMED: usize = 3;
 pub(crate) fn memory_pool(memory_bytes: usize) -> Arc<dyn MemoryPool> {
     let named = std::num::NonZeroUsize::new(CONSUMERS_NAMED).expect("it is not zero");
     Arc::new(TrackConsumersPool::new(budget::BudgetedPool::new(memory_bytes), named))
+}
+
+/// Returns the context of operators that use the memory pool of `runtime`.
+pub(crate) fn context_of(
+    id: String,
+    config: SessionConfig,
+    runtime: RuntimeEnv,
+) -> Arc<TaskContext> {
+    let (scalar, higher, aggregate, window) = Default::default();
+    Arc::new(TaskContext::new(
+        None,
+        id,
+        config,
+        scalar,
+        higher,
+        aggregate,
+        window,
+        Arc::new(runtime),
+    ))
 }

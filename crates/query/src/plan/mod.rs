@@ -18,7 +18,6 @@ use crate::catalog::QueryCatalog;
 use crate::catalog::postgres::{
     definitions, object_functions, privileges, scans_only_catalog, settings, user_functions,
 };
-use crate::cost::order_joins;
 use crate::error::Error;
 use crate::exec::error_mapping::from_datafusion;
 use crate::exec::registry::{Requester, cancel_function};
@@ -146,8 +145,7 @@ impl Planner {
             // The candidates are too few to be worth a second thread.
             state.config_mut().options_mut().optimizer.enable_round_robin_repartition = false;
         }
-        let plan = Box::pin(order_joins(plan.data, state.config_options())).await;
-        let plan = plan.and_then(text_keys::read_as_views).map_err(recovered)?;
+        let plan = text_keys::read_as_views(plan.data).map_err(recovered)?;
         let plan = text_filters::read_as_views(plan).map_err(recovered)?;
         let attempts = Execution {
             state,

@@ -18,10 +18,10 @@ use datafusion::logical_expr::ScalarUDF;
 
 use crate::catalog::QueryCatalog;
 use crate::catalog::postgres::Compatibility;
+use crate::cost::CostPlanner;
 use crate::error::{Error, is_full};
 use crate::exec::pacing::paced;
 use crate::exec::pacing::patterns::PacePatterns;
-use crate::lower::shared::SharingPlanner;
 use crate::memory::batch_split::BATCH_ROWS;
 use crate::memory::memory_pool;
 use crate::memory::output_size::{BoundConcat, BoundFunctions, bounded, bounded_string_agg};
@@ -86,7 +86,7 @@ impl SharedSession {
         let builder = SessionStateBuilder::new()
             .with_config(config)
             .with_default_features()
-            .with_query_planner(Arc::new(SharingPlanner));
+            .with_query_planner(Arc::new(CostPlanner));
         let mut template = semantics::with_rules(crate::functions::with_operators(builder))
             .with_analyzer_rule(Arc::new(PacePatterns))
             .build();

@@ -93,7 +93,6 @@ impl QueryViewTable {
         }
         let column = |place: &usize| Expr::Column(Column::from_name(schema.field(*place).name()));
         let plan = state.optimize(&plan.project(wanted.iter().map(column))?.build()?)?;
-        let plan = Box::pin(crate::cost::order_joins(plan, state.config_options())).await?;
         let input = state.query_planner().create_physical_plan(&plan, state).await?;
         let shown = (0..wanted.len()).map(|source| Shown { source, redaction: None }).collect();
         let schema = Arc::new(schema.project(&wanted)?);

@@ -1,7 +1,7 @@
 //! The number of distinct values in a column, from cached sketches of the first rows of its files.
 
 use std::cmp::Reverse;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use datafusion::common::hash_utils::{RandomState, create_hashes};
 use datafusion::error::Result as PlanResult;
@@ -13,68 +13,17 @@ use futures::TryStreamExt as _;
 use xxhash_rust::xxh3::xxh3_64;
 
 use alluvium_state_machine::record::FileRecord;
-use alluvium_stdx::memory::scaled;
-use alluvium_types::{DatasetKey, Field, FieldId, FileId};
+use alluvium_types::Field;
 
 use crate::cache::footers::FOOTER_HINT_BYTES;
-use crate::cache::lru::Cache;
+use crate::cache::sketches::{HASHES, Sample};
 use crate::scan::DatasetTable;
 
-/// The hashes that a sketch keeps. Its standard error is then 3%.
-const HASHES: usize = 1_024;
 /// The files of a table that are sampled, and the rows of each.
 const FILES_MAX: usize = 4;
 const ROWS_MAX: usize = 128 * 1024;
 /// No memory pool accounts for a sample, so a column whose first row group is larger has none.
 const COLUMN_BYTES_MAX: i64 = 32 * 1024 * 1024;
-const CACHE_BYTES: usize = 16 * 1024 * 1024;
-
-/// A k-minimum-values sketch: the smallest hashes of a set, ascending.
-#[derive(Debug, Clone, Default)]
-struct Sketch {
-    hashes: Vec<u64>,
-    rows: usize,
-}
-
-impl Sketch {
-    fn add(&mut self, hashes: impl Iterator<Item = u64>, rows: usize) {
-        let limit = self.hashes.get(HASHES - 1).copied().unwrap_or(u64::MAX);
-        let new = hashes.filter(|it| *it < limit && self.hashes.binary_search(it).is_err());
-        self.hashes.append(&mut new.collect());
-        self.hashes.sort();
-        self.hashes.dedup();
-        self.hashes.truncate(HASHES);
-        self.rows += rows;
-    }
-
-    fn distinct(&self) -> f64 {
-        match self.hashes.get(HASHES - 1) {
-            Some(last) => (HASHES - 1) as f64 * u64::MAX as f64 / *last as f64,
-            None => self.hashes.len() as f64,
-        }
-    }
-}
-
-/// Of the first half of the sampled rows, and of all.
-type Sample = [Sketch; 2];
-/// With the file's generation, which an erasure changes.
-type SampleKey = (DatasetKey, FileId, u32, FieldId);
-
-pub(crate) struct Sketches(Mutex<Cache<SampleKey, Sample>>);
-
-impl Sketches {
-    pub(crate) fn new() -> Self {
-        Self(Mutex::new(Cache::new(scaled(CACHE_BYTES))))
-    }
-
-    pub(crate) fn clear(&self) {
-        self.lock().clear();
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Cache<SampleKey, Sample>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
 
 /// Estimates the distinct values among `rows` rows. Beyond the sample, their number is assumed to
 /// grow with the same power of the row count as in its second half.
