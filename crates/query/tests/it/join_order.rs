@@ -75,9 +75,9 @@ async fn the_bound_of_a_top_k_does_not_prune_another_column_of_its_name() {
 #[tokio::test]
 async fn a_view_that_is_planned_apart_can_sort_by_the_build_side() {
     let (mut lake, name) = (shop().await, "ranks".parse::<DatasetName>().expect("a name"));
-    let query = "SELECT sales.id, (rank() OVER (ORDER BY shops.v))::bigint AS place \
+    let query = "SELECT sales.id, (rank() OVER (ORDER BY shops.v))::bigint AS score \
                  FROM sales JOIN shops ON sales.n = shops.id";
-    let columns = ["id", "place"].map(|name| field(name, DataType::Int64, true)).into();
+    let columns = ["id", "score"].map(|name| field(name, DataType::Int64, true)).into();
     let view = QueryView { query: query.to_owned(), columns, sources: Vec::new(), owner: None };
     define(&mut lake, Definition::PutQueryView { name: name.clone(), view, replaces: false });
     let rights = Rights::of(None, vec![Grant { object: Object::View(name), role: Role::Reader }]);
