@@ -136,7 +136,7 @@ async fn finds_lost(mut other: Wire, leader: u64) -> bool {
 
 /// Returns whether an address refuses connections. An exiting process may still listen briefly.
 async fn refuses(address: &str) -> bool {
-    for _ in 0..limits::PROBES {
+    for probe in 0..limits::PROBES {
         #[cfg_attr(
             not(simulation),
             expect(
@@ -147,7 +147,9 @@ async fn refuses(address: &str) -> bool {
         let connected = TcpStream::connect(address);
         match tokio::time::timeout(limits::PROBE_MAX, connected).await {
             Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => return true,
-            Ok(Ok(_stream)) => tokio::time::sleep(limits::PROBE_AGAIN).await,
+            // The listener closed with this connection in its backlog.
+            Ok(Err(error)) if error.kind() == ErrorKind::ConnectionReset => {}
+            Ok(Ok(_stream)) => tokio::time::sleep(limits::PROBE_AGAIN * (1 << probe)).await,
             Ok(Err(_)) | Err(_) => return false,
         }
     }
@@ -169,5 +171,16 @@ mod tests {
         drop(listener);
         assert!(refuses(&address.to_string()).await);
         assert!(!refuses("nowhere.invalid:1").await);
+    }
+
+    #[tokio::test]
+    async fn a_listener_that_closes_during_a_probe_refuses() {
+        let address = free_address().to_string();
+        #[expect(clippy::disallowed_methods, reason = "a listener that never accepts")]
+        let listener = tokio::net::TcpListener::bind(&address).await.expect("the port is free");
+        let mut probe = std::pin::pin!(refuses(&address));
+        assert!(futures::poll!(&mut probe).is_pending());
+        drop(listener);
+        assert!(probe.await);
     }
 }

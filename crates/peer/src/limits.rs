@@ -49,11 +49,11 @@ pub const INSTALL_MAX: Duration = Duration::from_secs(30 * 60);
 pub const KEEPALIVE: Duration = Duration::from_secs(2);
 
 /// Connection attempts after the leader's connection closed, before the leader is assumed alive.
-pub const PROBES: u32 = 4;
+pub const PROBES: u32 = 7;
 /// The timeout for one such attempt. After it, failover waits for the lease to expire.
 pub const PROBE_MAX: Duration = Duration::from_millis(200);
-/// The delay between those attempts.
-pub const PROBE_AGAIN: Duration = Duration::from_millis(20);
+/// The delay after the first of those attempts. It doubles after each.
+pub const PROBE_AGAIN: Duration = Duration::from_millis(2);
 /// How often the other voters are polled on whether the leader is down, before failover waits for
 /// the lease to expire.
 pub const AGREE_ROUNDS: u32 = 20;
