@@ -7,11 +7,11 @@
 use alluvium_engine::decode_hex;
 use alluvium_engine::vector::is_vector;
 use arrow::array::{Array, ArrayRef, AsArray as _, StructArray};
+use arrow::buffer::NullBuffer;
 use arrow::datatypes::DataType;
 use bytes::{BufMut as _, BytesMut};
 use pgwire::api::Type;
 use pgwire::api::results::{FieldFormat, FieldInfo};
-use pgwire::messages::data::DataRow;
 use postgres_types::Kind;
 
 use crate::failure::{Failure, state};
@@ -23,18 +23,58 @@ mod scalar;
 /// The length that stands for NULL.
 const NULL: i32 = -1;
 
-/// Encodes one row of `columns`.
-pub(crate) fn row(
-    columns: &[ArrayRef],
-    fields: &[FieldInfo],
-    row: usize,
-) -> Result<DataRow, Failure> {
-    let mut out = BytesMut::with_capacity(128);
-    for (values, field) in columns.iter().zip(fields) {
-        let encoder = Encoder { element: element_of(field.datatype()), format: field.format() };
-        encoder.with_length(values, row, &mut out)?;
+type Write = fn(&dyn Array, usize, &mut BytesMut) -> Result<(), Failure>;
+
+/// A column of a batch, with what is decided once for all of its values.
+pub(crate) struct Column {
+    values: ArrayRef,
+    nulls: Option<NullBuffer>,
+    element: Type,
+    format: FieldFormat,
+    /// Set if the Arrow type alone decides the encoding.
+    scalar: Option<Write>,
+}
+
+impl Column {
+    pub(crate) fn new(values: ArrayRef, field: &FieldInfo) -> Self {
+        let (element, format) = (element_of(field.datatype()).clone(), field.format());
+        let is_scalar = !values.data_type().is_nested()
+            && ![Type::NUMERIC, Type::UUID, Type::JSONB].contains(&element);
+        let write: Write = if format == FieldFormat::Text { scalar::text } else { scalar::binary };
+        Self {
+            nulls: values.logical_nulls(),
+            values,
+            element,
+            format,
+            scalar: is_scalar.then_some(write),
+        }
     }
-    Ok(DataRow::new(out, fitting(columns.len())?))
+}
+
+/// Writes the values of one row, each after its length.
+pub(crate) fn row(columns: &[Column], row: usize, out: &mut BytesMut) -> Result<(), Failure> {
+    for Column { values, nulls, element, format, scalar } in columns {
+        match scalar {
+            _ if nulls.as_ref().is_some_and(|it| it.is_null(row)) => out.put_i32(NULL),
+            Some(write) => prefixed(out, 0, |out| write(values.as_ref(), row, out))?,
+            None => Encoder { element, format: *format }.with_length(values.as_ref(), row, out)?,
+        }
+    }
+    Ok(())
+}
+
+/// Writes the length of what `write` writes, plus `extra`, and then that.
+pub(crate) fn prefixed(
+    out: &mut BytesMut,
+    extra: usize,
+    write: impl FnOnce(&mut BytesMut) -> Result<(), Failure>,
+) -> Result<(), Failure> {
+    out.extend_from_slice(&[0; 4]);
+    let body = out.len();
+    write(out)?;
+    let length: i32 = fitting(extra + out.len() - body)?;
+    out[body - 4..body].copy_from_slice(&length.to_be_bytes());
+    Ok(())
 }
 
 /// Returns the element type of an array type, or any other type itself.
@@ -73,15 +113,11 @@ impl Encoder<'_> {
         row: usize,
         out: &mut BytesMut,
     ) -> Result<(), Failure> {
-        let start = out.len();
-        out.put_i32(NULL);
-        if !is_null(values, row) {
-            let body = out.len();
-            self.value(values, row, out)?;
-            let length: i32 = fitting(out.len() - body)?;
-            out[start..body].copy_from_slice(&length.to_be_bytes());
+        if is_null(values, row) {
+            out.put_i32(NULL);
+            return Ok(());
         }
-        Ok(())
+        prefixed(out, 0, |out| self.value(values, row, out))
     }
 
     fn value(self, values: &dyn Array, row: usize, out: &mut BytesMut) -> Result<(), Failure> {
@@ -256,8 +292,9 @@ mod tests {
         let data_type = pg_type(values.data_type())?;
         let field = FieldInfo::new("x".to_owned(), None, None, data_type, FieldFormat::Text);
         let values: ArrayRef = Arc::new(values);
-        let row = row(&[values], &[field], 0)?;
-        Ok(String::from_utf8_lossy(&row.data[4..]).into_owned())
+        let mut out = BytesMut::new();
+        row(&[Column::new(values, &field)], 0, &mut out)?;
+        Ok(String::from_utf8_lossy(&out[4..]).into_owned())
     }
 
     fn check(values: impl Array + 'static, expect: &str) {

@@ -346,16 +346,6 @@ impl Session {
         self.socket.read_buffer().first() == Some(&SYNC)
     }
 
-    /// Sends rows, up to the limit `most`. Returns whether more may remain.
-    async fn send(&mut self, rows: &mut Rows, most: Option<u64>) -> Result<bool, Stop> {
-        let end = most.map_or(u64::MAX, |most| rows.sent.saturating_add(most));
-        while rows.sent < end {
-            let Some(row) = rows.next().await? else { return Ok(false) };
-            self.feed(PgWireBackendMessage::DataRow(row)).await?;
-        }
-        Ok(true)
-    }
-
     async fn complete(&mut self, tag: String) -> Result<(), Stop> {
         Ok(self.feed(PgWireBackendMessage::CommandComplete(CommandComplete::new(tag))).await?)
     }

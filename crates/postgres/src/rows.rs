@@ -6,6 +6,8 @@
 use alluvium_engine::{Dialect, SqlMode};
 use pgwire::api::Type;
 use pgwire::api::results::FieldFormat;
+use std::collections::VecDeque;
+use std::ops::Range;
 use std::pin::Pin;
 use std::sync::Arc;
 
@@ -13,25 +15,33 @@ use alluvium_engine::{Error, QueryError, QueryStream, Returned, text_format};
 use arrow::array::{Array as _, ArrayRef, RecordBatch, StringArray};
 use arrow::compute::{CastOptions, cast_with_options};
 use arrow::datatypes::{DataType, Field, FieldRef, Schema, SchemaRef};
+use bytes::{BufMut as _, BytesMut};
 use futures::{Stream, StreamExt as _, stream};
 use pgwire::api::portal::Format;
 use pgwire::api::results::FieldInfo;
-use pgwire::messages::data::{DataRow, RowDescription};
+use pgwire::messages::data::{DataRow, MESSAGE_TYPE_BYTE_DATA_ROW, RowDescription};
 
 use crate::cancel::Cancelled;
+use crate::encode::{Column, fitting};
 use crate::failure::{Failure, state};
 use crate::types::{as_described, canonical, column_type, is_convertible};
 use crate::{datetime_range, encode};
 
 type Batches = Pin<Box<dyn Stream<Item = Result<RecordBatch, Error>> + Send>>;
-type Encoded = Box<dyn Iterator<Item = Result<DataRow, Failure>> + Send>;
+
+/// Rows that have been read and not sent.
+struct Unsent {
+    columns: Arc<[Column]>,
+    rows: Range<usize>,
+}
 
 /// A result set that is being sent.
 pub(crate) struct Rows {
     schema: SchemaRef,
     fields: Arc<Vec<FieldInfo>>,
     batches: Batches,
-    current: Option<Encoded>,
+    /// None of them is empty.
+    unsent: VecDeque<Unsent>,
     cancelled: Cancelled,
     /// Decides the text of instants and floats.
     mode: SqlMode,
@@ -112,7 +122,7 @@ impl Rows {
             schema,
             fields: Arc::new(fields),
             batches,
-            current: None,
+            unsent: VecDeque::new(),
             cancelled,
             mode: SqlMode::default(),
             sent: 0,
@@ -136,7 +146,7 @@ impl Rows {
         if is_as_told && told.fields().iter().zip(self.schema.fields()).all(is_same) {
             return Ok(self);
         }
-        if !is_as_told || self.current.is_some() {
+        if !is_as_told || 0 < self.sent || !self.unsent.is_empty() {
             return Err(changed());
         }
         self.fields = Arc::new(fields(told, format)?);
@@ -146,17 +156,15 @@ impl Rows {
 
     /// Reads up to `count` rows into a separate result set.
     pub(crate) async fn part(&mut self, count: u64) -> Result<Self, Failure> {
-        let (end, mut rows) = (self.sent.saturating_add(count), Vec::new());
-        while self.sent < end {
-            let Some(row) = self.next().await? else { break };
-            rows.push(Ok(row));
+        let (end, mut unsent) = (self.sent.saturating_add(count), VecDeque::new());
+        while self.sent < end && self.has_more().await? {
+            unsent.push_back(self.take(usize::try_from(end - self.sent).unwrap_or(usize::MAX)));
         }
-        let current: Encoded = Box::new(rows.into_iter());
         Ok(Self {
             schema: Arc::clone(&self.schema),
             fields: Arc::clone(&self.fields),
             batches: stream::empty().boxed(),
-            current: Some(current),
+            unsent,
             cancelled: self.cancelled.clone(),
             mode: SqlMode::default(),
             sent: 0,
@@ -183,20 +191,57 @@ impl Rows {
         self.fields.iter().map(|field| field.name().to_owned()).collect()
     }
 
-    /// Returns the next row.
-    pub(crate) async fn next(&mut self) -> Result<Option<DataRow>, Failure> {
-        loop {
-            if let Some(row) = self.current.as_mut().and_then(Iterator::next) {
-                self.sent += 1;
-                return Ok(Some(row?));
-            }
+    /// Waits for a row, and returns whether there is one.
+    pub(crate) async fn has_more(&mut self) -> Result<bool, Failure> {
+        while self.unsent.is_empty() {
             let batch = tokio::select! {
                 batch = self.batches.next() => batch,
                 () = self.cancelled.wait() => return Err(cancelled()),
             };
-            let Some(batch) = batch else { return Ok(None) };
-            self.current = Some(self.encoded(&batch?)?);
+            let Some(batch) = batch.transpose()? else { return Ok(false) };
+            let unsent = Unsent { columns: self.converted(&batch)?, rows: 0..batch.num_rows() };
+            self.unsent.extend(Some(unsent).filter(|it| !it.rows.is_empty()));
         }
+        Ok(true)
+    }
+
+    /// Removes up to `count` rows of one batch, after [`Self::has_more`].
+    fn take(&mut self, count: usize) -> Unsent {
+        let Unsent { columns, rows } = &mut self.unsent[0];
+        let taken = Unsent {
+            columns: Arc::clone(columns),
+            rows: rows.start..rows.start + count.min(rows.len()),
+        };
+        rows.start = taken.rows.end;
+        self.sent += taken.rows.len() as u64;
+        self.unsent.pop_front_if(|it| Range::is_empty(&it.rows));
+        taken
+    }
+
+    /// Returns the next row.
+    pub(crate) async fn next(&mut self) -> Result<Option<DataRow>, Failure> {
+        if !self.has_more().await? {
+            return Ok(None);
+        }
+        let (Unsent { columns, rows }, mut out) = (self.take(1), BytesMut::with_capacity(128));
+        encode::row(&columns, rows.start, &mut out)?;
+        Ok(Some(DataRow::new(out, fitting(columns.len())?)))
+    }
+
+    /// Writes up to `count` messages, until `out` has `bytes`, after [`Self::has_more`].
+    pub(crate) fn write(
+        &mut self,
+        count: u64,
+        out: &mut BytesMut,
+        bytes: usize,
+    ) -> Result<(), Failure> {
+        let (Unsent { columns, rows }, mut written) = (&self.unsent[0], 0);
+        while written < rows.len() && (written as u64) < count && out.len() < bytes {
+            write_message(columns, rows.start + written, out)?;
+            written += 1;
+        }
+        self.take(written);
+        Ok(())
     }
 
     /// Returns values in a type whose text is the one that the session's mode asks for.
@@ -220,8 +265,8 @@ impl Rows {
         }
     }
 
-    /// Encodes a batch as `DataRow` messages.
-    fn encoded(&self, batch: &RecordBatch) -> Result<Encoded, Failure> {
+    /// Converts a batch to the types in which it is sent.
+    fn converted(&self, batch: &RecordBatch) -> Result<Arc<[Column]>, Failure> {
         let prepare = |((values, described), sent): ((&ArrayRef, &FieldRef), &FieldInfo)| {
             datetime_range::check(values)?;
             let strict = CastOptions { safe: false, ..CastOptions::default() };
@@ -234,14 +279,22 @@ impl Rows {
             let values =
                 values.map_err(|error| Failure::new(state::OUT_OF_RANGE, error.to_string()));
             self.in_text_form(as_described(values?, described)?, sent)
+                .map(|values| Column::new(values, sent))
                 .map_err(|reason| Failure::new(state::INTERNAL, reason))
         };
-        let columns =
-            batch.columns().iter().zip(self.schema.fields()).zip(&*self.fields).map(prepare);
-        let columns = columns.collect::<Result<Vec<_>, Failure>>()?;
-        let fields = Arc::clone(&self.fields);
-        Ok(Box::new((0..batch.num_rows()).map(move |row| encode::row(&columns, &fields, row))))
+        batch.columns().iter().zip(self.schema.fields()).zip(&*self.fields).map(prepare).collect()
     }
+}
+
+/// Writes a whole `DataRow` message, or nothing.
+fn write_message(columns: &[Column], row: usize, out: &mut BytesMut) -> Result<(), Failure> {
+    let start = out.len();
+    out.put_u8(MESSAGE_TYPE_BYTE_DATA_ROW);
+    let written = encode::prefixed(out, size_of::<i32>(), |out| {
+        out.put_i16(fitting(columns.len())?);
+        encode::row(columns, row, out)
+    });
+    written.inspect_err(|_| out.truncate(start))
 }
 
 /// Returns whether a result can be sent with the columns that were described to the client.
@@ -270,8 +323,10 @@ pub(crate) fn check_returned(
             answer = answer.described_as(told, format)?;
         }
         for batch in &rows.batches {
-            for row in answer.encoded(batch)? {
-                drop(row?);
+            let (columns, mut out) = (answer.converted(batch)?, BytesMut::new());
+            for row in 0..batch.num_rows() {
+                out.clear();
+                write_message(&columns, row, &mut out)?;
             }
         }
         Ok(())
@@ -308,9 +363,10 @@ mod tests {
         for format in [Format::UnifiedText, Format::UnifiedBinary] {
             let rows = Returned { schema: Arc::clone(&schema), batches: vec![batch.clone()] };
             let rows = Rows::returned(rows, &format, Cancelled::never()).expect("it has a type");
-            let row = rows.encoded(&batch).expect("encodes").next().expect("a row");
+            let (columns, mut out) = (rows.converted(&batch).expect("converts"), BytesMut::new());
+            encode::row(&columns, 0, &mut out).expect("encodes");
             // A length of -1 stands for NULL.
-            assert_eq!(row.expect("encodes").data.as_ref(), (-1_i32).to_be_bytes());
+            assert_eq!(out.as_ref(), (-1_i32).to_be_bytes());
         }
     }
 

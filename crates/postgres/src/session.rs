@@ -30,6 +30,7 @@ use crate::codec::Codec;
 use crate::disconnect::Watched;
 use crate::extended::{Portal, Prepared};
 use crate::failure::{Failure, Stop, state};
+use crate::rows::Rows;
 use crate::settings::{BRANCH, REPORTED, Settings, settings_in};
 
 /// The number of buffered output bytes that triggers a flush.
@@ -412,6 +413,21 @@ impl Session {
 
     pub(crate) async fn feed(&mut self, message: PgWireBackendMessage) -> Result<(), PgWireError> {
         self.socket.feed(message).await
+    }
+
+    /// Sends rows, up to the limit `most`. Returns whether more may remain.
+    pub(crate) async fn send(&mut self, rows: &mut Rows, most: Option<u64>) -> Result<bool, Stop> {
+        let end = most.map_or(u64::MAX, |most| rows.sent.saturating_add(most));
+        while rows.sent < end {
+            if !rows.has_more().await? {
+                return Ok(false);
+            }
+            rows.write(end - rows.sent, self.socket.write_buffer_mut(), SEND_BYTES)?;
+            if SEND_BYTES <= self.socket.write_buffer().len() {
+                self.socket.flush().await?;
+            }
+        }
+        Ok(true)
     }
 
     /// Returns how long the session may be idle. Only a transaction block has such a timeout.

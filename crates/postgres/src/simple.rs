@@ -36,9 +36,7 @@ impl Session {
         {
             Outcome::Rows { mut rows, tag } => {
                 self.feed(PgWireBackendMessage::RowDescription(rows.description())).await?;
-                while let Some(row) = rows.next().await? {
-                    self.feed(PgWireBackendMessage::DataRow(row)).await?;
-                }
+                self.send(&mut rows, None).await?;
                 format!("{tag} {}", rows.sent)
             }
             Outcome::Done(tag) => tag,

@@ -33,6 +33,14 @@ fn put(out: &mut BytesMut, text: fmt::Arguments<'_>) {
     out.write_fmt(text).expect("the buffer grows");
 }
 
+/// Writes an integer, after zeros up to `width`.
+fn digits(number: impl itoa::Integer, width: usize, out: &mut BytesMut) {
+    let mut buffer = itoa::Buffer::new();
+    let text = buffer.format(number);
+    (text.len()..width).for_each(|_| out.put_u8(b'0'));
+    out.extend_from_slice(text.as_bytes());
+}
+
 /// Returns a number in plain decimal notation, or as `NaN`, `Infinity` or `-Infinity`.
 pub(super) fn number(values: &dyn Array, row: usize) -> Result<String, Failure> {
     let float = |text: String| text.replace("inf", "Infinity");
@@ -71,9 +79,9 @@ fn scaled(unscaled: impl fmt::Display, scale: i8) -> String {
 pub(super) fn text(values: &dyn Array, row: usize, out: &mut BytesMut) -> Result<(), Failure> {
     match values.data_type() {
         DataType::Boolean => out.put_u8(if values.as_boolean().value(row) { b't' } else { b'f' }),
-        DataType::Int16 => put(out, format_args!("{}", at::<Int16Type>(values, row))),
-        DataType::Int32 => put(out, format_args!("{}", at::<Int32Type>(values, row))),
-        DataType::Int64 => put(out, format_args!("{}", at::<Int64Type>(values, row))),
+        DataType::Int16 => digits(at::<Int16Type>(values, row), 0, out),
+        DataType::Int32 => digits(at::<Int32Type>(values, row), 0, out),
+        DataType::Int64 => digits(at::<Int64Type>(values, row), 0, out),
         DataType::Float32 => float(at::<Float32Type>(values, row), out)?,
         DataType::Float64 => float(at::<Float64Type>(values, row), out)?,
         DataType::Utf8 => out.put_slice(values.as_string::<i32>().value(row).as_bytes()),
@@ -121,7 +129,11 @@ pub(super) fn text(values: &dyn Array, row: usize, out: &mut BytesMut) -> Result
 /// Writes a date, and returns the era that must follow the whole value.
 fn date(day: chrono::NaiveDate, out: &mut BytesMut) -> &'static [u8] {
     let (is_common_era, year) = day.year_ce();
-    put(out, format_args!("{year:04}-{:02}-{:02}", day.month(), day.day()));
+    digits(year, 4, out);
+    for part in [day.month(), day.day()] {
+        out.put_u8(b'-');
+        digits(part, 2, out);
+    }
     if is_common_era { b"" } else { b" BC" }
 }
 
@@ -171,9 +183,17 @@ fn float(value: impl ToSqlText + Into<f64> + Copy, out: &mut BytesMut) -> Result
 
 /// Writes `hh:mm:ss`, and the fraction without trailing zeros.
 fn clock(seconds: u64, nanos: u64, out: &mut BytesMut) {
-    put(out, format_args!("{:02}:{:02}:{:02}", seconds / 3_600, seconds / 60 % 60, seconds % 60));
+    digits(seconds / 3_600, 2, out);
+    for part in [seconds / 60 % 60, seconds % 60] {
+        out.put_u8(b':');
+        digits(part, 2, out);
+    }
     if nanos > 0 {
-        out.put_slice(format!(".{nanos:09}").trim_end_matches('0').as_bytes());
+        out.put_u8(b'.');
+        digits(nanos, 9, out);
+        while out.ends_with(b"0") {
+            out.truncate(out.len() - 1);
+        }
     }
 }
 
