@@ -80,8 +80,6 @@ pub(crate) use zones::fix_instants;
 pub(crate) fn configure(options: &mut ConfigOptions) {
     // Its bound ignores that NULL keys may match, and that NOT IN must see them. See `crate::join`.
     options.optimizer.enable_join_dynamic_filter_pushdown = false;
-    // Its bound for one aggregate prunes the files that another one needs.
-    options.optimizer.enable_aggregate_dynamic_filter_pushdown = false;
     // It drops the groups whose aggregate is NULL.
     options.optimizer.enable_topk_aggregation = false;
     // It moves a field access below `unnest`, and into one copy of shared rows.

@@ -1,8 +1,10 @@
 //! DataFusion's physical optimizer rules, each kept from the plans that it gets wrong.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use datafusion::arrow::datatypes::DataType;
 use datafusion::common::JoinType;
 use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TreeNode as _};
@@ -14,10 +16,12 @@ use datafusion::physical_optimizer::filter_pushdown::FilterPushdown;
 use datafusion::physical_optimizer::optimizer::PhysicalOptimizer;
 use datafusion::physical_optimizer::output_requirements::OutputRequirements;
 use datafusion::physical_optimizer::projection_pushdown::ProjectionPushdown;
+use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode};
 use datafusion::physical_plan::filter::{FilterExec, FilterExecBuilder};
 use datafusion::physical_plan::joins::{HashJoinExec, NestedLoopJoinExec};
 use datafusion::physical_plan::limit::LocalLimitExec;
 use datafusion::physical_plan::projection::{ProjectionExec, remove_unnecessary_projections};
+use datafusion::physical_plan::recursive_query::RecursiveQueryExec;
 use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
 use datafusion::physical_plan::sorts::sort::SortExec;
 use datafusion::physical_plan::{ExecutionPlan, ExecutionPlanProperties as _};
@@ -70,16 +74,47 @@ fn require_order(plan: Plan, config: &ConfigOptions) -> PlanResult<Plan> {
     plan.with_new_children(inputs)
 }
 
-/// The rule finds the column of a top-k bound by its name, and would prune the wrong table.
+/// The rule finds the column of a top-k bound by its name, and would prune the wrong table. The
+/// step of a recursion would keep the bounds of its previous run.
 fn push_down_bounds(plan: Plan, config: &ConfigOptions) -> PlanResult<Plan> {
     let repeats_name = |node: &Plan| {
         let (schema, mut names) = (node.schema(), BTreeSet::new());
         Ok(!schema.fields().iter().all(|field| names.insert(field.name())))
     };
-    match plan.exists(repeats_name)? {
-        true => Ok(plan),
-        false => FilterPushdown::new_post_optimization().optimize(plan, config),
+    if plan.exists(|it| Ok(it.downcast_ref::<RecursiveQueryExec>().is_some()))?
+        || plan.exists(repeats_name)?
+    {
+        return Ok(plan);
     }
+    let mut config = Cow::Borrowed(config);
+    if plan.exists(|it| ungrouped(it).map_or(Ok(false), has_unsound_bound))? {
+        config.to_mut().optimizer.enable_aggregate_dynamic_filter_pushdown = false;
+    }
+    FilterPushdown::new_post_optimization().optimize(plan, &config)
+}
+
+/// Returns an aggregation whose `min` or `max` so far could prune its input.
+fn ungrouped(plan: &Plan) -> Option<&AggregateExec> {
+    plan.downcast_ref::<AggregateExec>()
+        .filter(|it| *it.mode() == AggregateMode::Partial && it.group_expr().is_empty())
+}
+
+/// The bound of one aggregate prunes the files that another one needs, statistics omit NaN, and
+/// only a scan is sure to lose no other rows than those that the bound excludes.
+fn has_unsound_bound(aggregate: &AggregateExec) -> PlanResult<bool> {
+    const SCANNING: [&str; 5] =
+        ["CooperativeExec", "FilterExec", "ProjectionExec", "RepartitionExec", "UnionExec"];
+    let is_other = |it: &Plan| {
+        let scans = it.children().is_empty() || SCANNING.contains(&it.name());
+        Ok(!scans || it.fetch().is_some())
+    };
+    let is_exact = |it: &DataType| {
+        it.is_integer()
+            || it.is_decimal()
+            || matches!(it, DataType::Date32 | DataType::Timestamp(..))
+    };
+    Ok(!matches!(aggregate.aggr_expr(), [only] if is_exact(only.field().data_type()))
+        || aggregate.input().exists(is_other)?)
 }
 
 fn replace_each(plan: Plan, replace: fn(&Plan) -> PlanResult<Option<Plan>>) -> PlanResult<Plan> {

@@ -71,3 +71,30 @@ async fn a_shared_query_computes_only_the_rows_that_one_of_its_readers_keeps() {
         assert_eq!(rows.iter().sum::<f64>(), scanned, "{second}");
     }
 }
+
+#[tokio::test]
+async fn a_single_minimum_skips_the_files_that_cannot_lower_it() {
+    let mut lake = Lake::new();
+    let rows = |from: usize| {
+        format!("SELECT i, nullif(i / 100, 0), 'v' FROM generate_series({from}, {from} + 99) s(i)")
+    };
+    let t = lake.create_as("t", &rows(0)).await;
+    for file in 1..12 {
+        lake.insert(t, &rows(100 * file)).await;
+    }
+    assert_eq!(lake.sql("SELECT min(id) FROM t").await, ["0"]);
+    let read = lake.metric("SELECT min(id) FROM t", "DataSourceExec", "output_rows").await;
+    assert!(matches!(read[..], [rows] if rows <= 600.0), "{read:?}");
+    assert_eq!(
+        lake.sql("SELECT min(id), max(n), min(n), max(id + 1) FROM t").await,
+        ["0|11|1|1200"]
+    );
+    assert_eq!(lake.sql("SELECT min(n) FROM t").await, ["1"]);
+    for bound in ["SELECT max(n) m FROM t", "SELECT n m FROM t ORDER BY n DESC NULLS LAST LIMIT 1"]
+    {
+        let step = format!("SELECT k + 1 FROM r, ({bound}) x WHERE k < m");
+        let sql =
+            format!("WITH RECURSIVE r(k) AS (SELECT 1 UNION ALL {step}) SELECT count(*) FROM r");
+        assert_eq!(lake.sql(&sql).await, ["11"], "{bound}");
+    }
+}
