@@ -22,6 +22,7 @@ use crate::cache::footers::Footers;
 use crate::cache::log_rows::DeltaRows;
 use crate::cache::pinned_files::Pins;
 use crate::cache::results::ResultCache;
+use crate::cache::shapes::ByShape;
 use crate::cache::sketches::Sketches;
 use crate::cancellation::CancelFlag;
 use crate::error::Error;
@@ -33,8 +34,9 @@ use crate::exec::slot::{PoolCell, Slot};
 use crate::exec::stream::{Limits, QueryStream, Running};
 use crate::exec::{registry, runner};
 use crate::key_lookup::KeyCaches;
-use crate::metrics::{CacheBytes, CacheReads, Seconds};
+use crate::metrics::{CacheReads, Seconds};
 use crate::plan::Planner;
+use crate::plan::row_plan::RowPlan;
 use crate::plan::session::SharedSession;
 use crate::request::{CancelToken, QueryRequest};
 use crate::scope::QueryScope;
@@ -43,13 +45,15 @@ use crate::snapshot::uncommitted::Pending;
 use crate::snapshot::{DatasetAt, SharedView};
 use crate::sources::Sources;
 use crate::spill::SpillDirectory;
-use crate::statement::key_statements::KeySelect;
+use crate::statement::describe::Described;
+use crate::statement::key_filter::KeyFilter;
 use crate::stats::QueryStats;
 use crate::stores::QueryStores;
 use crate::tombstones::Resolver;
 
 pub(crate) mod activity;
 mod by_key;
+mod caches;
 mod history;
 mod predicate;
 pub(crate) mod probes;
@@ -116,6 +120,9 @@ pub struct QueryEngine {
     delta_rows: Arc<DeltaRows>,
     key_caches: Arc<KeyCaches>,
     sketches: Arc<Sketches>,
+    /// `None` for a lookup that needs a whole plan.
+    row_plans: Arc<ByShape<Option<Arc<RowPlan>>>>,
+    descriptions: Arc<ByShape<Described>>,
     pins: Arc<Pins>,
     results: Arc<ResultCache>,
     cache_reads: CacheReads,
@@ -148,6 +155,10 @@ impl Lane {
         let limit = self.memory_bytes;
         request.memory_bytes.map_or(limit, |asked| asked.min(limit))
     }
+}
+
+fn is_monitoring(sql: &Statement) -> bool {
+    registry::NAMES.iter().any(|name| name.split('.').all(|part| sql.mentions(part)))
 }
 
 impl std::fmt::Debug for QueryEngine {
@@ -204,6 +215,8 @@ impl QueryEngine {
             footers,
             delta_rows,
             sketches: Arc::new(Sketches::new()),
+            row_plans: Arc::default(),
+            descriptions: Arc::default(),
             pins,
             results,
             cache_reads,
@@ -227,7 +240,7 @@ impl QueryEngine {
 
     /// Returns where a statement runs. One that only looks as if it were about running queries keeps nobody but these waiting.
     fn lane_of(&self, sql: &Statement) -> &Lane {
-        if registry::NAMES.iter().any(|name| name.split('.').all(|part| sql.mentions(part))) {
+        if is_monitoring(sql) {
             return &self.monitoring;
         }
         match is_streaming(sql, |function| self.planner.session.is_aggregate(function)) {
@@ -256,8 +269,10 @@ impl QueryEngine {
         if request.pending.zone.is_some() {
             require_offsets(sql.words())?;
         }
-        let by_key = KeySelect::read(sql);
-        let lane = if by_key.is_some() { &self.streaming } else { self.lane_of(sql) };
+        // A lookup does not pay for choosing a lane, unless it has to be planned after all.
+        let filter = KeyFilter::of_query(sql).filter(|_| !is_monitoring(sql));
+        let chosen = filter.is_none().then(|| self.lane_of(sql));
+        let lane = chosen.unwrap_or(&self.streaming);
         let default = Duration::from_millis(self.config.default_timeout_ms);
         let timeout = request.timeout.unwrap_or(default).min(lane.time_max);
         let mut limits = Limits::new(timeout, request.cancel.cancelled());
@@ -268,12 +283,11 @@ impl QueryEngine {
         let memory_bytes = lane.memory_of(&request);
         let mut is_complete = false;
         let started = async {
-            if let Some(select) = &by_key
-                && let Some(rows) = self.select_by_key(select, &scope).await
-            {
+            if let Some(rows) = self.select_by_key(sql, filter, &scope).await {
                 is_complete = true;
                 return Ok(rows);
             }
+            let lane = chosen.unwrap_or_else(|| self.lane_of(sql));
             let (stop, memory) = (scope.stop.clone(), (Arc::clone(&lane.memory), memory_bytes));
             let (tell, planned) = oneshot::channel();
             let started = self.start(sql.clone(), Arc::clone(&scope), memory, tell);
@@ -293,55 +307,6 @@ impl QueryEngine {
     #[must_use]
     pub fn seconds(&self) -> Seconds {
         self.queries.seconds().clone()
-    }
-
-    /// Returns how often files of pinned datasets and answers were in memory, and how often not.
-    #[must_use]
-    pub fn cache_reads(&self) -> CacheReads {
-        self.cache_reads.clone()
-    }
-
-    /// Returns how many bytes of each are in memory now.
-    #[must_use]
-    pub fn cache_bytes(&self) -> CacheBytes {
-        let bytes = CacheBytes::default();
-        let held =
-            [("pins", self.pins.held_bytes()), ("answers", self.results.held_bytes() as u64)];
-        for (cache, held) in held {
-            let held = i64::try_from(held).unwrap_or(i64::MAX);
-            bytes.get_or_create(&[("cache", cache)]).set(held);
-        }
-        bytes
-    }
-
-    /// Evicts stale and unused values from the caches. Call it every two seconds; no result depends
-    /// on it.
-    ///
-    /// # Errors
-    /// A fault of the metadata.
-    pub fn release(&self) -> Result<(), Error> {
-        let view = self.planner.sources.view.as_ref();
-        self.delta_rows.evict_unused();
-        self.footers.evict_unused();
-        self.key_caches.evict_unused();
-        self.resolver.evict_unused();
-        self.pins.release(view)?;
-        self.results.release(view)
-    }
-
-    /// Empties every cache that may hold erased rows or keys.
-    ///
-    /// # Errors
-    /// If the metadata cannot be read.
-    pub fn clear_caches(&self) -> Result<(), Error> {
-        self.delta_rows.clear();
-        self.footers.clear();
-        self.key_caches.clear();
-        self.sketches.clear();
-        self.resolver.clear();
-        self.results.clear();
-        self.queries.statistics.clear();
-        self.pins.release(self.planner.sources.view.as_ref())
     }
 
     /// Returns where writes spill to.

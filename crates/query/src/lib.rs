@@ -161,7 +161,7 @@ pub use statement::describe::Described;
 pub use statement::grants::{AccessStatement, Password};
 pub use statement::history::{HistoryStatement, Restore};
 pub use statement::index::IndexStatement;
-pub use statement::key_statements::KeyUpdate;
+pub use statement::key_update::KeyUpdate;
 pub use statement::literal_insert::LiteralInsert;
 pub use statement::modify::{
     Action, ActionKind, Modification, RETURNED_TABLE, SOURCE_TABLE, Source, TARGET_TABLE,

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use alluvium_query::{HashJoin, Pairing, Pending, QueryRequest, Scan};
+use alluvium_query::{HashJoin, Pairing, Part, Pending, QueryRequest, Scan};
 use alluvium_rows::KeyEncoder;
 use alluvium_state_machine::{View, catalog};
 use alluvium_types::{Definition, LogIndex, Object, Property, Step};
@@ -56,7 +56,18 @@ impl Tables {
         keys: &KeyList,
         (at, pending): (LogIndex, &Pending),
     ) -> Result<(), Error> {
-        let pending = Arc::new(pending.restricted(target.record.dataset, keys.part()));
+        let (part, request) = (
+            keys.part(),
+            QueryRequest { pending: Arc::new(pending.clone()), ..QueryRequest::at(at) },
+        );
+        if let Part::Keys(Some(few)) = &part
+            && let lookup = self.query.has_any_key(target.record.name.as_str(), few, &request)
+            && tokio::time::timeout(self.cx.config.statement_timeout, lookup).await
+                == Ok(Some(false))
+        {
+            return Ok(());
+        }
+        let pending = Arc::new(pending.restricted(target.record.dataset, part));
         let request = QueryRequest { pending, ..QueryRequest::at(at) };
         let failed = |error| Error::from(error).overtaken_at(at);
         let query = Scan::of_table(target.record.name.as_str()).columns(&target.schema.key_columns);

@@ -1,22 +1,27 @@
-//! Runs the simplest statements on one key without a session or a plan: on the caller's thread if
-//! what they read is cached, and otherwise on a query thread.
+//! Runs statements on one key without a session: on the caller's thread if what they read is cached
+//! and they compute nothing, and otherwise on a query thread.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use datafusion::arrow::array::RecordBatch;
-use datafusion::arrow::compute::concat_batches;
 use datafusion::execution::SendableRecordBatchStream;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
-use futures::stream;
+use futures::{FutureExt as _, stream};
 
 use super::QueryEngine;
+use crate::cache::shapes::{Shape, without};
+use crate::cancellation::CancelOnDrop;
 use crate::exec::runner;
 use crate::key_lookup::{Lookup, Miss};
-use crate::name_lookup::TableOrView;
+use crate::name_lookup::{TableOrView, qualify};
+use crate::parse::statement::Statement;
+use crate::plan::row_plan::RowPlan;
 use crate::request::QueryRequest;
 use crate::scope::QueryScope;
 use crate::snapshot::DatasetAt;
-use crate::statement::key_statements::{KeyFilter, KeySelect, KeyUpdate};
+use crate::statement::key_filter::{KeyFilter, NamedKey};
+use crate::statement::key_update::KeyUpdate;
 
 /// What a lookup that reads files takes of the memory of streaming queries.
 const LOOKUP_BYTES: usize = 32 * 1024 * 1024;
@@ -25,23 +30,81 @@ impl QueryEngine {
     /// Returns the result, or `None` if the statement has to be planned.
     pub(super) async fn select_by_key(
         &self,
-        select: &KeySelect,
+        sql: &Statement,
+        filter: Option<KeyFilter>,
         scope: &Arc<QueryScope>,
     ) -> Option<SendableRecordBatchStream> {
-        let (dataset, key) = table_and_key(&select.filter, scope)?;
-        let columns = select.columns(&dataset.schema)?;
-        let schema = Arc::new(dataset.arrow.project(&columns).ok()?);
-        let mut rows = self.look_up(scope, &dataset, &key, &columns).await?;
-        if 1 < rows.len() {
-            rows = vec![concat_batches(&schema, &rows).ok()?];
-        }
+        let filter = filter.filter(|_| scope.allows_indexes())?;
+        let dataset = table_of(&filter, scope)?;
+        let NamedKey { encoded, conditions } = filter.key(&dataset.schema)?;
+        let (shape, keys) = (Shape::new(sql, &conditions, &dataset, &scope.mode), vec![encoded]);
+        let plan = match self.row_plans.get(&shape) {
+            Some(plan) => Option::clone(&plan),
+            None => self.compile((sql, &conditions), shape, &dataset, scope).boxed().await,
+        }?;
+        let rows = self.look_up(scope, &dataset, &keys, &plan.columns).await?;
+        let result = if plan.computes && !rows.is_empty() {
+            let (memory, bytes) = (Arc::clone(&self.streaming.memory), self.streaming.memory_bytes);
+            let work = async move { memory.take(bytes).await.map(|_memory| plan.run(rows)) };
+            runner::run(self.streaming.spawner.as_ref(), work).boxed().await.ok()?
+        } else {
+            plan.run(rows)
+        }?;
         let reference = scope.stats.note_dataset(dataset.key(), dataset.name());
         scope.stats.note_name(dataset.name(), dataset.at, scope.at);
-        scope.stats.note_scan(reference, Some(key.into()));
-        Some(Box::pin(RecordBatchStreamAdapter::new(
-            schema,
-            stream::iter(rows.into_iter().map(Ok)),
-        )))
+        scope.stats.note_scan(reference, Some(keys));
+        let schema = result.schema();
+        let batches = stream::iter((0 < result.num_rows()).then_some(Ok(result)));
+        Some(Box::pin(RecordBatchStreamAdapter::new(schema, batches)))
+    }
+
+    /// Compiles a query without its key, and keeps the plan or that it has none.
+    async fn compile(
+        &self,
+        (sql, conditions): (&Statement, &[Range<usize>]),
+        shape: Shape,
+        table: &DatasetAt,
+        query: &QueryScope,
+    ) -> Option<Arc<RowPlan>> {
+        // Other values rarely help, and to try each would plan every run twice.
+        let general = Shape::of_any_values(sql, conditions, table, &query.mode);
+        if self.row_plans.get(&general).is_some_and(|plan| plan.is_none()) {
+            return None;
+        }
+        let (sql, requester) =
+            (without(sql, conditions), (query.rights.clone(), query.user.clone()));
+        let scope = self.scope(query.at, &query.pending, requester).ok()?;
+        let scope = Arc::new(QueryScope { mode: query.mode.clone(), ..scope });
+        // The plan keeps this flag. So a function that is costly enough to check it fails, and its
+        // query is planned with a flag of its own.
+        let stop = CancelOnDrop(scope.stop.clone());
+        let (planner, key, memory_bytes) =
+            (Arc::clone(&self.planner), table.key(), self.config.memory_bytes);
+        let work = move || async move { planner.row_plan((&sql, key), &scope, memory_bytes) };
+        let plan = self.plan(&self.streaming, work).await.ok()?.map(Arc::new);
+        drop(stop);
+        let bytes = plan.as_ref().map_or(0, |it| it.constant_bytes + it.schema.fields().size());
+        self.row_plans.put(
+            if plan.is_some() { shape } else { general },
+            Arc::new(plan.clone()),
+            bytes,
+        );
+        plan
+    }
+
+    /// Returns whether a table has one of some encoded keys, or `None` if only a scan can tell.
+    pub async fn has_any_key(
+        &self,
+        table: &str,
+        keys: &[Vec<u8>],
+        request: &QueryRequest,
+    ) -> Option<bool> {
+        let found = async {
+            let requester = (request.rights.clone(), request.user.clone());
+            let scope = Arc::new(self.scope(request.at, &request.pending, requester).ok()?);
+            self.look_up(&scope, &unchanged_table(table, &scope)?, keys, &[0]).await
+        };
+        found.boxed().await.map(|rows| !rows.is_empty())
     }
 
     /// Returns the row that an update writes, with a column for each of the table's, or `None` if
@@ -53,7 +116,9 @@ impl QueryEngine {
     ) -> Option<RecordBatch> {
         let requester = (request.rights.clone(), request.user.clone());
         let scope = Arc::new(self.scope(request.at, &request.pending, requester).ok()?);
-        let (dataset, key) = table_and_key(&update.filter, &scope)?;
+        let dataset = table_of(&update.filter, &scope)
+            .filter(|it| it.name() == update.table() && !it.has_formats())?;
+        let key = [update.key(&dataset.schema)?];
         let columns: Vec<usize> = (0..dataset.schema.fields.len()).collect();
         match self.look_up(&scope, &dataset, &key, &columns).await?.as_slice() {
             [row] => update.apply(row, &dataset.schema, &scope.mode),
@@ -65,30 +130,42 @@ impl QueryEngine {
         &self,
         scope: &Arc<QueryScope>,
         dataset: &DatasetAt,
-        key: &[Vec<u8>; 1],
+        keys: &[Vec<u8>],
         columns: &[usize],
     ) -> Option<Vec<RecordBatch>> {
         let inline = Lookup { may_block: false, ..scope.key_lookup(dataset, columns)? };
-        match inline.rows(key).await {
+        match inline.rows(keys).await {
             Err(Miss::WouldBlock) => {}
             done => return done.ok(),
         }
-        let (scope, dataset, key) = (Arc::clone(scope), dataset.clone(), key.clone());
+        let (scope, dataset, keys) = (Arc::clone(scope), dataset.clone(), keys.to_vec());
         let (memory, columns) = (Arc::clone(&self.streaming.memory), columns.to_vec());
         let work = async move {
             let _memory = memory.take(LOOKUP_BYTES).await?;
             let lookup = scope.key_lookup(&dataset, &columns).expect("it was allowed above");
-            Ok(lookup.rows(&key).await.ok())
+            Ok(lookup.rows(&keys).await.ok())
         };
         Box::pin(runner::run(self.streaming.spawner.as_ref(), work)).await.ok()?
     }
 }
 
+/// Returns all that the description of a query depends on, if it reads one table.
+pub(super) fn shape_of(sql: &Statement, scope: &QueryScope) -> Option<Shape> {
+    let filter = KeyFilter::of_query(sql)?;
+    let table = table_of(&filter, scope)?;
+    let conditions = filter.key(&table.schema).map_or_else(Vec::new, |key| key.conditions);
+    Some(Shape::new(sql, &conditions, &table, &scope.mode))
+}
+
+fn table_of(filter: &KeyFilter, scope: &QueryScope) -> Option<DatasetAt> {
+    unchanged_table(&qualify(&filter.relation(), scope).ok()?.parts[0].value, scope)
+}
+
 /// Resolves a table that the user may read and that the transaction has not changed.
-fn table_and_key(filter: &KeyFilter, scope: &QueryScope) -> Option<(DatasetAt, [Vec<u8>; 1])> {
-    let found = TableOrView::by_name(&filter.table, scope.at, scope).ok()??;
+fn unchanged_table(name: &str, scope: &QueryScope) -> Option<DatasetAt> {
+    let (found, pending) = (TableOrView::by_name(name, scope.at, scope).ok()??, &scope.pending);
     let TableOrView::Dataset(dataset) = found else { return None };
-    let is_stored = !scope.pending.changes_names() && !dataset.has_formats();
-    let key = filter.key(&dataset.schema)?;
-    (is_stored && scope.pending.of(dataset.key()).is_none()).then_some((dataset, [key]))
+    let is_stored = pending.catalog.is_empty() && pending.made(name).is_none();
+    let is_whole = pending.of(dataset.key()).is_none() && pending.part_of(dataset.key()).is_none();
+    (is_stored && is_whole).then_some(dataset)
 }

@@ -9,6 +9,7 @@ use alluvium_types::{LogIndex, Rights, Role};
 use futures::FutureExt as _;
 
 use super::QueryEngine;
+use super::by_key::shape_of;
 use crate::cancellation::CancelOnDrop;
 use crate::error::Error;
 use crate::snapshot::uncommitted::Pending;
@@ -34,14 +35,21 @@ impl QueryEngine {
                 ..self.scope(at, pending, (rights.clone(), None))?
             }),
         );
+        let shape = shape_of(&sql, &scope);
+        if let Some(described) = shape.as_ref().and_then(|shape| self.descriptions.get(shape)) {
+            return Ok(Described::clone(&described));
+        }
         let lane = self.lane_of(&sql);
         let memory_bytes = self.config.memory_bytes;
         let _stop = CancelOnDrop(scope.stop.clone());
-        self.plan(lane, move || async move {
-            Box::pin(planner.describe(&sql, &scope, memory_bytes)).await
-        })
-        .boxed()
-        .await
+        let work =
+            move || async move { Box::pin(planner.describe(&sql, &scope, memory_bytes)).await };
+        let described = self.plan(lane, work).boxed().await?;
+        if let Some((shape, columns)) = shape.zip(described.columns.as_ref()) {
+            let bytes = columns.fields().size() + size_of_val(&*described.parameters);
+            self.descriptions.put(shape, Arc::new(described.clone()), bytes);
+        }
+        Ok(described)
     }
 
     /// Analyzes a write or DDL statement. Names are resolved at `at`, with the uncommitted changes of

@@ -39,6 +39,8 @@ const FUNCTIONS: [&str; 11] = [
 const ROW_STEPS_MAX: u64 = 1 << 34;
 /// The steps between two checks for cancellation.
 const SLICE_STEPS: u64 = 1 << 26;
+/// The steps of a single row that are not worth a check.
+const UNCHECKED_STEPS: u64 = 1 << 16;
 /// What it may cost to compile a row's own pattern.
 const COMPILE_STEPS: u64 = SLICE_STEPS / 32;
 
@@ -90,9 +92,11 @@ impl ScalarUDFImpl for Paced {
     fn invoke_with_args(&self, args: ScalarFunctionArgs) -> PlanResult<ColumnarValue> {
         let steps = self.steps(&args)?;
 
-        if steps.len() <= 1
-            || steps.iter().fold(0_u64, |sum, it| sum.saturating_add(*it)) <= SLICE_STEPS
-        {
+        let total = steps.iter().fold(0_u64, |sum, it| sum.saturating_add(*it));
+        if args.number_rows == 1 && total <= UNCHECKED_STEPS {
+            return self.0.invoke_with_args(args);
+        }
+        if steps.len() <= 1 || total <= SLICE_STEPS {
             return self.invoke(args, steps.first().copied().unwrap_or(0));
         }
         let (mut parts, mut start) = (Vec::new(), 0);

@@ -71,11 +71,8 @@ pub(crate) fn with_output_names(schema: &SchemaRef) -> SchemaRef {
 }
 
 /// Gives the columns of a result their names in the statement, and the text formats in `planned`.
-pub(crate) fn restore_columns(
-    answer: SendableRecordBatchStream,
-    planned: &Schema,
-) -> SendableRecordBatchStream {
-    let mut schema = with_output_names(&answer.schema());
+pub(crate) fn restored_schema(computed: &SchemaRef, planned: &Schema) -> SchemaRef {
+    let mut schema = with_output_names(computed);
     if planned.fields().iter().any(|field| format_of(field).is_some() || type_oid(field).is_some())
     {
         let fields = schema.fields().iter().zip(planned.fields()).map(|(field, planned)| {
@@ -85,6 +82,15 @@ pub(crate) fn restore_columns(
         });
         schema = Arc::new(Schema::new(fields.collect::<Vec<_>>()));
     }
+    schema
+}
+
+/// Gives a result the columns of [`restored_schema`].
+pub(crate) fn restore_columns(
+    answer: SendableRecordBatchStream,
+    planned: &Schema,
+) -> SendableRecordBatchStream {
+    let schema = restored_schema(&answer.schema(), planned);
     if schema == answer.schema() {
         return answer;
     }

@@ -75,6 +75,18 @@ impl Statement {
         Self { source: Arc::clone(&self.source), values: values.into() }
     }
 
+    /// Returns the statement with other tokens, which its text does not show.
+    pub(crate) fn with_tokens(&self, tokens: Vec<TokenWithSpan>) -> Self {
+        let source = Source {
+            text: self.shared_text(),
+            tokens: tokens.into(),
+            tree: OnceLock::new(),
+            derived: None,
+            normalized: OnceLock::new(),
+        };
+        Self { source: Arc::new(source), values: Arc::clone(&self.values) }
+    }
+
     /// Returns its text, without parameter values.
     #[must_use]
     pub fn text(&self) -> &str {

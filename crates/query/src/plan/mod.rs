@@ -9,8 +9,11 @@ use crate::parse::statement::Statement;
 use crate::schemas;
 use std::sync::Arc;
 
+use datafusion::arrow::datatypes::SchemaRef;
+use datafusion::error::Result as PlanResult;
 use datafusion::execution::context::SessionState;
 use datafusion::execution::{FunctionRegistry as _, SendableRecordBatchStream};
+use datafusion::logical_expr::LogicalPlan;
 use datafusion::sql::parser::Statement as Tree;
 
 use crate::cache::results::ResultLookup;
@@ -38,6 +41,7 @@ pub(crate) mod assignment;
 mod cacheability;
 pub(crate) mod formats;
 mod point_lookup;
+pub(crate) mod row_plan;
 pub(crate) mod session;
 mod shared_filters;
 mod text_filters;
@@ -128,15 +132,7 @@ impl Planner {
         let lookup = lookup.filter(|lookup| {
             lookup.matches_plan(&scope.dependencies) && matches!(is_repeatable(&plan), Ok(true))
         });
-        let plan = formats::coerce(plan).map_err(recovered)?;
-        let formats = formats::with_formats(plan.schema().inner(), &plan, scope.mode.dialect);
-        let plan = formats::compare_documents(plan, scope.mode.dialect).map_err(recovered)?;
-        let mut plan = typed_plan(plan, &typing).map_err(recovered)?;
-        if !scope.bound().is_empty() {
-            plan = crate::view::query::inline(plan).map_err(recovered)?;
-        }
-        // The optimizer computes what is constant.
-        let plan = state.optimize(&plan).map_err(recovered)?;
+        let (plan, formats) = optimized(plan, &typing, scope, &state).map_err(recovered)?;
         let plan = shared_filters::push_down(plan, &state).map_err(recovered)?;
         let plan = use_indexes(plan).map_err(recovered)?;
         // An approximate result depends on the index files and on the session's settings.
@@ -192,6 +188,23 @@ impl Planner {
         let typing = prepare(&mut statement, &scope.mode)?;
         Ok((statement, typing, names))
     }
+}
+
+/// Types and optimizes a bound plan. Also returns its columns with their text formats.
+fn optimized(
+    plan: LogicalPlan,
+    typing: &Typing,
+    scope: &QueryScope,
+    state: &SessionState,
+) -> PlanResult<(LogicalPlan, SchemaRef)> {
+    let plan = formats::coerce(plan)?;
+    let formats = formats::with_formats(plan.schema().inner(), &plan, scope.mode.dialect);
+    let mut plan = typed_plan(formats::compare_documents(plan, scope.mode.dialect)?, typing)?;
+    if !scope.bound().is_empty() {
+        plan = crate::view::query::inline(plan)?;
+    }
+    // The optimizer computes what is constant.
+    Ok((state.optimize(&plan)?, formats))
 }
 
 /// Prepares a statement for the binder.

@@ -1,9 +1,13 @@
 //! The search for a key in the pages and rows of a file.
 
+use std::sync::Arc;
+
 use alluvium_materialize::KeyBounds;
 use alluvium_query::internals::{Group, KeyIndex, OVERLAP_MAX, Spans};
+use alluvium_query::{Literal, QueryRequest, Statement};
+use alluvium_types::SchemaChange;
 
-use crate::lake::{Lake, keyed_schema};
+use crate::lake::{Lake, keyed_schema, lines, rows, small};
 
 #[test]
 fn every_layout_finds_the_rows_that_a_search_of_all_finds() {
@@ -76,4 +80,64 @@ async fn random_keys_that_exceed_the_cache_are_found_without_a_scan() {
         assert_eq!(lake.sql(&query("t", "12")).await, ["12"]);
     }
     assert!(indexes().iter().any(|path| !corrupt.contains(path)));
+}
+
+/// Compares a query with its run as a scan, and returns whether it needed no whole plan.
+async fn is_looked_up(lake: &Lake, text: &str, values: &[i64]) -> bool {
+    let sql = Statement::from(text)
+        .with_values(values.iter().map(|it| Some(Literal::Integer(*it))).collect());
+    let (mut results, mut is_complete) = (Vec::new(), false);
+    for indexes in ["on", "off"] {
+        let settings = Some(Arc::new([("enable_indexscan".to_owned(), indexes.to_owned())].into()));
+        let result = async {
+            let stream = lake
+                .engine
+                .run(&sql, QueryRequest { settings, ..QueryRequest::at(lake.at) })
+                .await?;
+            is_complete |= stream.is_complete;
+            Ok((Arc::clone(&stream.schema), lines(&stream.collect().await?)))
+        };
+        results
+            .push(Box::pin(result).await.map_err(|error: alluvium_query::Error| error.to_string()));
+    }
+    assert_eq!(results[0], results[1], "{text} with {values:?}");
+    is_complete
+}
+
+#[tokio::test]
+async fn a_kept_plan_gives_what_a_scan_gives() {
+    let (mut lake, t) = small().await;
+    lake.append(t, &rows(&[(4, Some(i32::MAX), Some(" twice "))]));
+    let kept = [
+        "SELECT * FROM t WHERE id = $1",
+        "SELECT 1 FROM public.t WHERE id = $1",
+        "SELECT id, id, n + 1, upper(v) AS u, trim(v), n * 1.50, v || '!' FROM t WHERE id = $1",
+        "SELECT x.n AS x_n FROM t AS x WHERE x.id = $1::INTEGER ORDER BY x.n DESC LIMIT 1",
+        "SELECT n + $2, $1, coalesce(n, 0), json_build_object('v', v) FROM t WHERE id = $1",
+        "SELECT CASE WHEN n > 0 THEN n * n END, n * n FROM t WHERE v IS NOT NULL AND id = $1 AND (n < $2 OR n > 5)",
+        "SELECT n FROM t WHERE id = $1 AND id = $2",
+    ];
+    let planned = [
+        "SELECT n FROM t WHERE id = $1 AND n = 10 OR id = 3",
+        "SELECT n FROM t WHERE NOT id = $1",
+        "SELECT n FROM t WHERE id = $1 + 2",
+        "SELECT n FROM t WHERE CASE WHEN true AND id = $1 AND true THEN false ELSE true END",
+        "SELECT n FROM t WHERE id = $1 OFFSET 1",
+        "SELECT n FROM t x WHERE t.id = $1",
+        "SELECT count(*) FROM t WHERE id = $1",
+        "SELECT now() IS NULL, current_user FROM t WHERE id = $1",
+        "SELECT 'now'::timestamp IS NULL FROM t WHERE id = $1",
+        "SELECT (SELECT max(n) FROM t) FROM t WHERE id = $1",
+        "SELECT 1 / (n - n) FROM t WHERE id = $1",
+    ];
+    for text in kept.into_iter().chain(planned) {
+        assert_eq!(is_looked_up(&lake, text, &[1, 1]).await, kept.contains(&text), "{text}");
+        for key in [1, 2, 3, 4, 1 << 40] {
+            is_looked_up(&lake, text, &[key, 7]).await;
+        }
+    }
+    lake.evolve(t, SchemaChange::Drop { column: "n".to_owned() });
+    for text in kept {
+        is_looked_up(&lake, text, &[1, 7]).await;
+    }
 }
