@@ -8,6 +8,8 @@ LAYOUTS = ["unsealed", "sealed", "compacted", "restarted"]
 
 # Steps that are not SQL. A reproduction shows them as these comments, followed by the table.
 SEAL, COMPACT = "-- seal ", "-- compact "
+# Begins SQL that PostgreSQL must ignore.
+ONLY_ALLUVIUM = "-- in Alluvium: "
 
 
 def load_steps(table: Table, layout: str) -> list[str]:
@@ -16,6 +18,9 @@ def load_steps(table: Table, layout: str) -> list[str]:
     sealed_writes = {"unsealed": 0, "restarted": len(writes) // 2}.get(layout, len(writes))
     for index, write in enumerate(writes):
         steps += [write, SEAL + table.name] if index < sealed_writes else [write]
+    if layout == "compacted" and len(table.rows) % 2:
+        columns = ", ".join([it.name for it in table.columns if "[" not in it.type.name][-2:])
+        steps += [f"{ONLY_ALLUVIUM}ALTER TABLE {table.name} CLUSTER BY ({columns})"] * bool(columns)
     return [*steps, COMPACT + table.name] if layout == "compacted" and writes else steps
 
 

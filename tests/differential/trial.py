@@ -7,7 +7,7 @@ from itertools import count
 
 import psycopg
 from cases import Statement
-from layouts import COMPACT, SEAL, load_steps, steps_after_change
+from layouts import COMPACT, ONLY_ALLUVIUM, SEAL, load_steps, steps_after_change
 from results import Result, are_same
 from servers import Alluvium, Postgres
 from tables import ENFORCED, Table
@@ -68,7 +68,7 @@ class Trial:
                 elif step.startswith(COMPACT):
                     self.alluvium.compact(step.removeprefix(COMPACT))
                 else:
-                    self.alluvium.execute(step)
+                    self.alluvium.execute(step.removeprefix(ONLY_ALLUVIUM))
             except (psycopg.Error, OSError) as error:
                 message = f"{self.rejected(error).error} (in the setup step: {step[:60]})"
                 return Outcome(Verdict.INTERNAL, error=message)

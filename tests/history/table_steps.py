@@ -23,6 +23,7 @@ def build(trial: Trial, s: Step, name: str) -> Table:
     has_lance = s.branch == MAIN and s.one_in(6, "lance")
     key_clause = KEY_CLAUSES[trial.model.dialect].get(key, "").format(key_name)
     text = f"CREATE TABLE {name} ({key_name} INT, p INT, q VARCHAR(200){key_clause})"
+    text += f" CLUSTER BY (p, {key_name})" * s.one_in(2, "clustered")
     trial.execute(s.branch, text + " WITH (lance = 'on')" * has_lance)
     rows = new_rows(state, s, sorted({1, *s.keys}))
     trial.execute(s.branch, f"INSERT INTO {name} VALUES {values(state, rows)}")

@@ -43,10 +43,11 @@ pub(crate) enum Job {
     Import,
     Backup,
     Erase,
+    Ttl,
 }
 
 impl Job {
-    const ALL: [Self; 18] = [
+    const ALL: [Self; 19] = [
         Self::Seal,
         Self::Compact,
         Self::Expire,
@@ -65,6 +66,7 @@ impl Job {
         Self::Import,
         Self::Backup,
         Self::Erase,
+        Self::Ttl,
     ];
 
     pub(crate) fn name(self) -> &'static str {
@@ -87,6 +89,7 @@ impl Job {
             Self::Import => "import",
             Self::Backup => "backup",
             Self::Erase => "erase",
+            Self::Ttl => "ttl",
         }
     }
 
@@ -105,6 +108,7 @@ impl Job {
                 | Self::Autotune
                 | Self::Import
                 | Self::Backup
+                | Self::Ttl
         )
     }
 
@@ -123,6 +127,7 @@ impl Job {
                 | Self::Autotune
                 | Self::Import
                 | Self::Backup
+                | Self::Ttl
         )
     }
 }

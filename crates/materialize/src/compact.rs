@@ -4,6 +4,7 @@
 //! meanwhile has an index above the cutoff and is applied by readers. Invariant INV-F2: rows in as the log attests
 //! them, minus rows hidden, are the rows out, by count and by hash sum of what was read back.
 
+use alluvium_parquet::RowGroup;
 use alluvium_rows::{KeyEncoder, adapt};
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::{FileContent, FileRecord};
@@ -29,25 +30,31 @@ pub async fn compact(
     plan: &FileRecord,
     is_stopping: &(dyn Fn() -> bool + Sync),
 ) -> Result<AttestOutcome, Error> {
-    let FileContent::Compaction { inputs, cutoff } = &plan.content else {
+    let FileContent::Compaction { cutoff, .. } = &plan.content else {
         return Err(Error::Plan { file: plan.file });
     };
     let at = LogIndex(plan.file.0);
     let schema = catalog::schema(context.view.as_ref(), context.key(), plan.schema_version, at)?;
-    let tombstones = tombstones(context, &schema, *cutoff, at)?;
     let output = Output::new(context, plan, &schema)?;
-    let mut rewrite = Rewrite::new(plan, *cutoff, tombstones, output);
-    let inputs: Vec<(FileRecord, Attested)> =
-        inputs.iter().map(|input| live_input(context, plan, *input)).collect::<Result<_, _>>()?;
-    for (record, attested) in &inputs {
+    let rewrite = read_inputs(context, (plan, &schema, *cutoff), output, is_stopping).await?;
+    blamed(context, plan, rewrite.finish(context).await).await
+}
+
+/// Passes the visible rows of a compaction's inputs to `output`.
+pub(crate) async fn read_inputs<'a, S: Sink>(
+    context: &FileContext,
+    (plan, schema, cutoff): (&'a FileRecord, &Schema, LogIndex),
+    output: S,
+    is_stopping: &(dyn Fn() -> bool + Sync),
+) -> Result<Rewrite<'a, S>, Error> {
+    let at = LogIndex(plan.file.0);
+    let mut rewrite = Rewrite::new(plan, cutoff, tombstones(context, schema, cutoff, at)?, output);
+    for (record, attested) in &live_inputs(context, plan)? {
         let from =
             catalog::schema(context.view.as_ref(), context.key(), record.schema_version, at)?;
-        rewrite.input(context, (record, attested), (&from, &schema), is_stopping).await?;
+        rewrite.input(context, (record, attested), (&from, schema), is_stopping).await?;
     }
-    match rewrite.finish(context).await {
-        Err(error @ Error::Conservation { .. }) => Err(blame(context, &inputs, error).await),
-        outcome => outcome,
-    }
+    Ok(rewrite)
 }
 
 /// Writes the planned version of a file without erased rows, as [`compact`] does.
@@ -82,17 +89,22 @@ pub async fn erase(
 
 /// Returns the error of the input that does not hold the rows which the log attests, if that is why the rows
 /// do not add up.
-async fn blame(context: &FileContext, inputs: &[(FileRecord, Attested)], error: Error) -> Error {
-    for (record, attested) in inputs {
-        let expected = Sums { rows: attested.rows, hash_sum: attested.row_hash_sum };
-        let digest = storage_digest(&attested.digest);
-        match read_back(context, record, &digest, attested.rows).await {
-            Ok(found) if found == expected => {}
-            Ok(found) => return Error::Differs { file: record.file, expected, found },
-            Err(unreadable) => return unreadable,
+pub(crate) async fn blamed<T>(
+    context: &FileContext,
+    plan: &FileRecord,
+    outcome: Result<T, Error>,
+) -> Result<T, Error> {
+    if let Err(Error::Conservation { .. }) = outcome {
+        for (record, attested) in &live_inputs(context, plan)? {
+            let expected = Sums { rows: attested.rows, hash_sum: attested.row_hash_sum };
+            let digest = storage_digest(&attested.digest);
+            let found = read_back(context, record, &digest, attested.rows).await?;
+            if found != expected {
+                return Err(Error::Differs { file: record.file, expected, found });
+            }
         }
     }
-    error
+    outcome
 }
 
 /// The tombstones that a compaction folds.
@@ -119,34 +131,64 @@ fn tombstones(
     Ok(Some(TombstoneFilter { keys: KeyEncoder::new(schema)?, index }))
 }
 
-fn live_input(
+fn live_inputs(
     context: &FileContext,
     plan: &FileRecord,
-    input: FileId,
-) -> Result<(FileRecord, Attested), Error> {
-    let at = LogIndex(plan.file.0);
-    let record = catalog::file(context.view.as_ref(), context.key(), input, at)?;
-    let missing = Error::Input { file: plan.file, input };
-    let Some(record) = record.filter(FileRecord::is_live) else { return Err(missing) };
-    let Some(attested) = record.attested().cloned() else { return Err(missing) };
-    Ok((record, attested))
+) -> Result<Vec<(FileRecord, Attested)>, Error> {
+    let live = |&input: &FileId| {
+        let at = LogIndex(plan.file.0);
+        let record = catalog::file(context.view.as_ref(), context.key(), input, at)?;
+        let missing = Error::Input { file: plan.file, input };
+        let Some(record) = record.filter(FileRecord::is_live) else { return Err(missing) };
+        let Some(attested) = record.attested().cloned() else { return Err(missing) };
+        Ok((record, attested))
+    };
+    plan.compaction_inputs().unwrap_or_default().iter().map(live).collect()
 }
 
-struct Rewrite<'a> {
+/// Where the visible rows of a rewrite go.
+pub(crate) trait Sink {
+    fn write(&mut self, rows: &RecordBatch) -> Result<(), Error>;
+
+    /// Returns whether it takes a row group without decoding it.
+    fn can_copy(&self, _group: &RowGroup) -> bool {
+        false
+    }
+
+    fn copy(&mut self, _group: &RowGroup) -> Result<(), Error> {
+        unreachable!("it copies no row group")
+    }
+}
+
+impl Sink for Output<'_> {
+    fn write(&mut self, rows: &RecordBatch) -> Result<(), Error> {
+        Output::write(self, rows)
+    }
+
+    fn can_copy(&self, group: &RowGroup) -> bool {
+        Output::can_copy(self, group)
+    }
+
+    fn copy(&mut self, group: &RowGroup) -> Result<(), Error> {
+        Output::copy(self, group)
+    }
+}
+
+pub(crate) struct Rewrite<'a, S> {
     plan: &'a FileRecord,
     cutoff: LogIndex,
     tombstones: Option<TombstoneFilter>,
-    output: Output<'a>,
-    rows_in: Sums,
-    hidden: Sums,
+    pub(crate) output: S,
+    pub(crate) rows_in: Sums,
+    pub(crate) hidden: Sums,
 }
 
-impl<'a> Rewrite<'a> {
+impl<'a, S: Sink> Rewrite<'a, S> {
     fn new(
         plan: &'a FileRecord,
         cutoff: LogIndex,
         tombstones: Option<TombstoneFilter>,
-        output: Output<'a>,
+        output: S,
     ) -> Self {
         let (rows_in, hidden) = (Sums::default(), Sums::default());
         Self { plan, cutoff, tombstones, output, rows_in, hidden }
@@ -238,7 +280,9 @@ impl<'a> Rewrite<'a> {
         let rows = filter_record_batch(rows, &kept).map_err(alluvium_rows::Error::from)?;
         self.output.write(&rows)
     }
+}
 
+impl Rewrite<'_, Output<'_>> {
     async fn finish(self, context: &FileContext) -> Result<AttestOutcome, Error> {
         let Self { plan, output, rows_in, hidden, .. } = self;
         let (expected, found) = (plan.rows_planned, rows_in.rows);

@@ -10,7 +10,7 @@
 //! |---|---|
 //! | `context` | what a job may read |
 //! | `deltas`, `keys`, `tombstones` | unsealed rows, their keys, and deleted rows |
-//! | `seal`, `compact`, `publish` | writing a file, reading it back and attesting it |
+//! | `seal`, `compact`, `slice`, `publish` | writing a file, reading it back and attesting it |
 //! | `verify`, `scrub` | checks for corruption |
 //! | `sweep` | garbage collection |
 //! | `projection` | the index, files and deleted rows of a version for outside readers |
@@ -30,6 +30,7 @@ mod projection;
 mod publish;
 mod scrub;
 mod seal;
+mod slice;
 mod sweep;
 mod tombstones;
 mod verify;
@@ -49,6 +50,7 @@ pub use keys::{KeyBounds, count_keys, has_key_before, key_stats};
 pub use projection::HiddenRows;
 pub use scrub::{ScrubReport, check_file, scrub};
 pub use seal::seal;
+pub use slice::{SortCache, write_slice};
 pub use sweep::{leave, sweep};
 pub use tombstones::TombstoneIndex;
 pub use verify::{Damage, DatasetReport, verify_dataset};

@@ -36,6 +36,7 @@ pub async fn seal(context: &FileContext, plan: &FileRecord) -> Result<AttestOutc
             (at, at, deltas.map(|delta| (at, delta)).collect())
         }
         FileContent::Compaction { .. }
+        | FileContent::Slice(_)
         | FileContent::Shared { .. }
         | FileContent::Erasure { .. } => {
             return Err(Error::Plan { file: plan.file });

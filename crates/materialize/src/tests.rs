@@ -5,3 +5,4 @@ pub(crate) mod history;
 mod identity;
 pub(crate) mod lake;
 mod museum;
+mod slices;

@@ -21,6 +21,7 @@ pub(crate) fn is_kept(table: Table) -> bool {
     match table {
         Table::Clock
         | Table::Session
+        | Table::ResultPage
         | Table::SessionCount
         | Table::Name
         | Table::Dataset
@@ -44,6 +45,7 @@ pub(crate) fn is_kept(table: Table) -> bool {
         | Table::Properties
         | Table::Dialect
         | Table::DeclaredTypes
+        | Table::Layout
         | Table::Namespace
         | Table::BranchNamespace
         | Table::Index => true,

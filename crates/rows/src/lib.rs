@@ -12,6 +12,7 @@
 //! | `stream` | Arrow IPC streams from clients |
 //! | `keys` | key encoding |
 //! | `adapt` | reading old rows under a newer schema |
+//! | `sort` | sorting the rows of a compaction |
 //! | [`cast`], [`text`] | SQL casts; JSON and CSV output |
 //! | [`vector`] | the `vector(n)` type: text form, conversion and validation |
 //! | [`fuzz`] | entry points of the fuzz targets |
@@ -31,6 +32,7 @@ mod layout;
 mod lz4;
 pub mod schema;
 mod size;
+mod sort;
 mod split;
 mod stream;
 mod stream_schema;
@@ -47,5 +49,6 @@ pub use ipc::{decode_body, encode_body, join_keys, keys_part, rows_part};
 pub use keys::KeyEncoder;
 pub use schema::{INDEX_COLUMN, INDEX_FIELD_ID, from_arrow, to_arrow, with_index};
 pub use size::slice_bytes;
+pub use sort::{SortedRows, Sorter};
 pub use split::{Piece, split};
 pub use stream::{StreamLimits, decode_stream};

@@ -149,19 +149,23 @@ pub fn properties_from(message: v1::TableProperties) -> Properties {
     let [comments, defaults, declared_types] =
         [message.column_comments, message.defaults, message.declared_types]
             .map(|texts| texts.into_iter().map(|it| (it.column, it.text)).collect());
-    Properties {
+    let mut properties = Properties {
         comment: message.comment,
         comments,
         defaults,
         is_key_enforced: message.key_enforced,
         declared_types,
-    }
+        ..Properties::default()
+    };
+    properties.layout.cluster_by = message.cluster_by;
+    properties
 }
 
 /// Makes the message for the properties of a table.
 #[must_use]
 pub fn properties_to(properties: Properties, fields: &[Field]) -> v1::TableProperties {
-    let Properties { comment, comments, defaults, is_key_enforced, declared_types } = properties;
+    let Properties { comment, comments, defaults, is_key_enforced, declared_types, layout } =
+        properties;
     let [column_comments, defaults, declared_types] =
         [comments, defaults, declared_types].map(|texts| {
             texts.into_iter().map(|(column, text)| v1::ColumnText { column, text }).collect()
@@ -169,6 +173,7 @@ pub fn properties_to(properties: Properties, fields: &[Field]) -> v1::TablePrope
     v1::TableProperties {
         comment,
         key_enforced: is_key_enforced,
+        cluster_by: layout.cluster_by,
         fields: codec::encode(&fields).expect("the columns were in a log entry").into(),
         column_comments,
         defaults,

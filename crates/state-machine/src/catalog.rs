@@ -21,6 +21,7 @@ use crate::{Key, Table};
 
 mod changes;
 mod clones;
+mod clustering;
 mod conflicts;
 mod current;
 mod definitions;
@@ -33,6 +34,7 @@ mod maintenance;
 mod merge;
 mod names;
 mod privileges;
+mod results;
 mod search;
 mod storage;
 
@@ -42,6 +44,7 @@ pub use clones::{
     trashed,
 };
 pub(crate) use clones::{relatives, uses_object};
+pub use clustering::{FileRange, cluster_columns, compaction_outputs, file_ranges, layout};
 pub use conflicts::{KeyCheck, check_keys};
 pub use current::{current_files, deltas, deltas_beside, files_from, first_delta, tombstone_sizes};
 pub(crate) use definitions::{branch_namespace, namespace};
@@ -69,6 +72,7 @@ pub use merge::{MergeState, TableState, base_of, is_written_since_base, merge_st
 pub(crate) use names::name_key;
 pub use names::{all_names, find, key_of, list, live, names, stored};
 pub use privileges::{PUBLIC_SCHEMA, UserExtension, rights, user_extension};
+pub use results::session_result;
 pub use search::{active_profile, all_indexes, index_named, indexes, profiles, trials};
 pub use storage::{blob, blobs, files_hash, homes, is_pinned, kept, leaving, rescue};
 

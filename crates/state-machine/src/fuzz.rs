@@ -134,6 +134,8 @@ pub fn record(bytes: &[u8]) -> bool {
         Table::Namespace => is_record::<Option<String>>(table, value),
         Table::QueryView => is_record::<crate::record::QueryViewRecord>(table, value),
         Table::Properties => is_record::<crate::record::PropertiesRecord>(table, value),
+        Table::Layout => is_record::<crate::record::Layout>(table, value),
+        Table::ResultPage => is_record::<crate::record::ResultPage>(table, value),
         Table::Dialect => is_record::<alluvium_types::Dialect>(table, value),
         Table::DeclaredTypes => {
             is_record::<std::collections::BTreeMap<String, String>>(table, value)

@@ -11,7 +11,7 @@ use crate::Table;
 #[doc(hidden)]
 #[must_use]
 pub fn is_lost_on_install(table: Table) -> bool {
-    let is_session = matches!(table, Table::Session | Table::SessionResult);
+    let is_session = matches!(table, Table::Session | Table::SessionResult | Table::ResultPage);
     is_session && is_awake("session-table-not-in-snapshot")
         || table == Table::Tombstone && is_awake("lost-tombstone-on-install")
 }

@@ -16,7 +16,7 @@ pub enum Table {
     Clock = 1,
     /// [`crate::record::SessionRecord`] by session. Latest only.
     Session = 2,
-    /// [`crate::record::ResultRecord`] by session and sequence. Latest only.
+    /// [`crate::record::ResultRecord`] by session and sequence, before format 14. Latest only.
     SessionResult = 3,
     /// Sessions by (last activity, id), to expire the oldest first. Latest only; empty values.
     SessionByActivity = 4,
@@ -137,11 +137,15 @@ pub enum Table {
     Follow = 61,
     /// [`crate::record::SchemaConnectorRecord`] by schema. Latest only.
     SchemaConnector = 62,
+    /// [`crate::record::Layout`] by table; absent without clustering or a TTL. Latest only.
+    Layout = 63,
+    /// [`crate::record::ResultPage`] by session and page. Latest only.
+    ResultPage = 64,
 }
 
 impl Table {
     /// All tables, in the order of their bytes.
-    pub const ALL: [Self; 62] = [
+    pub const ALL: [Self; 64] = [
         Self::Clock,
         Self::Session,
         Self::SessionResult,
@@ -204,6 +208,8 @@ impl Table {
         Self::UserExtension,
         Self::Follow,
         Self::SchemaConnector,
+        Self::Layout,
+        Self::ResultPage,
     ];
 
     /// Returns the byte that stands for the table in stored keys.
@@ -246,6 +252,11 @@ impl Key {
         Self(id.0.to_be_bytes().to_vec())
     }
 
+    /// A key of [`Table::ResultPage`].
+    pub(crate) fn result_page(id: SessionId, page: u64) -> Self {
+        Self::session(id).then(&page.to_be_bytes())
+    }
+
     /// A key of [`Table::SessionResult`].
     #[must_use]
     pub fn session_result(id: SessionId, sequence: Sequence) -> Self {
@@ -276,7 +287,7 @@ impl Key {
         Self(name.as_str().as_bytes().to_vec())
     }
 
-    /// A key of [`Table::Properties`] and [`Table::DeclaredTypes`].
+    /// A key of [`Table::Properties`], [`Table::DeclaredTypes`] and [`Table::Layout`].
     #[must_use]
     pub fn object(object: &Object) -> Self {
         match object {

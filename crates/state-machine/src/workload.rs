@@ -389,6 +389,9 @@ impl Workload {
         record: &DatasetRecord,
         index: LogIndex,
     ) -> Result<Command, ViewError> {
+        if let Some(command) = self.clustering(view, record)? {
+            return Ok(command);
+        }
         let files = catalog::files(view, record.dataset, LogIndex::MAX)?;
         let mut inputs: Vec<FileId> = Vec::new();
         for file in files {
@@ -409,7 +412,10 @@ impl Workload {
         };
         let rows_hidden = match file.content {
             FileContent::Seal { .. } | FileContent::Load { .. } | FileContent::Shared { .. } => 0,
-            FileContent::Compaction { .. } => self.prng.below(file.rows_planned + 1),
+            FileContent::Slice(_) if file.first_output() != file.file => 0,
+            FileContent::Compaction { .. } | FileContent::Slice(_) => {
+                self.prng.below(file.rows_planned + 1)
+            }
             FileContent::Erasure { .. } => 1,
         };
         let outcome = match (&file.content, self.prng.below(8)) {
@@ -417,7 +423,7 @@ impl Workload {
             (FileContent::Erasure { .. }, _) if file.rows_planned == 1 => {
                 AttestOutcome::Empty { rows_hidden }
             }
-            (FileContent::Compaction { .. }, 1) => {
+            (FileContent::Compaction { .. } | FileContent::Slice(_), 1) => {
                 AttestOutcome::Empty { rows_hidden: file.rows_planned }
             }
             _ => AttestOutcome::Written(Box::new(written(view, dataset, file, rows_hidden)?)),

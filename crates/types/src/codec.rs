@@ -357,7 +357,10 @@ fn version_of_step(step: &Step) -> u16 {
             Definition::ExpectSchema(_)
             | Definition::DropViewIfExists(_)
             | Definition::SetDialect(_)
-            | Definition::SetProperty(_, Property::DeclaredType(..)),
+            | Definition::SetProperty(
+                _,
+                Property::DeclaredType(..) | Property::ClusterBy(_) | Property::Ttl(_),
+            ),
         ) => IDENTITY_FORMAT,
         Step::Lineage(dataset, _) if dataset.incarnation == Incarnation::UNMADE => IDENTITY_FORMAT,
         Step::Define(_) | Step::RemoveFiles(..) | Step::Report(_) => DEFINITION_FORMAT,

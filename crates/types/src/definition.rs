@@ -105,6 +105,10 @@ pub enum Property {
     /// The type of a text column as PostgreSQL prints it, such as `character varying(30)`. The
     /// proposer of a row checks its length. It needs entry format 14.
     DeclaredType(String, Option<String>),
+    /// The columns by which compactions sort its rows. It needs entry format 14.
+    ClusterBy(Vec<String>),
+    /// The time to live of its rows. It needs entry format 14.
+    Ttl(Option<crate::Ttl>),
 }
 
 /// A view over any query.

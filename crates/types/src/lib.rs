@@ -39,6 +39,7 @@ mod schema;
 mod script;
 mod stored_text;
 mod text_format;
+mod ttl;
 mod type_text;
 mod view;
 
@@ -88,6 +89,7 @@ pub use recipe::{Codec, Recipe};
 pub use response::{FileFault, LanceFault, MoveFault, Outcome, Rejection, Response, UploadFault};
 pub use schema::{DataType, DatasetOptions, Field, Schema, SchemaChange, TimeUnit};
 pub use text_format::TextFormat;
+pub use ttl::Ttl;
 pub use type_text::TYPE_TEXTS;
 pub use view::{
     DropView, Footing, PutView, PutViewOver, Redaction, RowFilter, ViewColumn, ViewDefinition,

@@ -116,6 +116,10 @@ pub const SEAL_DELTAS: u64 = 8_192;
 pub const COMPACT_INPUTS_MAX: usize = 1_024;
 /// Rows of the output of one compaction.
 pub const COMPACT_ROWS_MAX: u64 = 64 * 1024 * 1024;
+/// Files that one compaction of a clustered table writes.
+pub const SLICES_MAX: u64 = 256;
+/// Columns by which a table is clustered.
+pub const CLUSTER_COLUMNS_MAX: usize = 8;
 /// Metadata versions that one expire entry may prune.
 pub const EXPIRE_VERSIONS_MAX: usize = 65_536;
 /// Branches of a cluster, besides the main one.

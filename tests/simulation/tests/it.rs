@@ -76,11 +76,12 @@ fn clones_and_erasures_keep_the_other_rows_and_the_files_that_they_share() {
 
 #[test]
 fn large_writes_take_effect_whole_or_not_at_all() {
-    let mut commits = 0;
-    for seed in [30, 190, 350] {
+    let (mut commits, mut slices) = (0, 0);
+    for seed in [30, 110, 190, 310, 350, 550] {
         let outcome = run(Plan::from_seed(seed), false);
         assert_eq!(outcome.violation, None, "cargo xtask sim --seed {seed}");
         commits += outcome.counts["lake: large writes"];
+        slices += outcome.counts["lake: later slices"];
     }
-    assert!(20 < commits, "only {commits} commits");
+    assert!(20 < commits && 0 < slices, "only {commits} commits and {slices} later slices");
 }

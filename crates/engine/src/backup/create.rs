@@ -133,7 +133,7 @@ impl BackupWriter {
             }));
         }
         let snapshot = upload.file(&scratch.snapshot()).await?;
-        self.inventory.await_files(LogIndex(index), false).await?;
+        self.inventory.await_all_files(LogIndex(index), false).await?;
         let mut transfers = Vec::new();
         for file in &files {
             transfers.push((file.digest.len_bytes, self.copy_file(repository, file).boxed()));

@@ -8,8 +8,9 @@ use alluvium_state_machine::record::AppliedEntry;
 use alluvium_state_machine::{BatchEntry, EntryContent, MetaStore as _, apply_batch, catalog};
 use alluvium_types::codec::CLONE_FORMAT;
 use alluvium_types::{
-    BlobChange, BucketChange, Command, ConnectorChange, DatasetKey, Envelope, FollowChange, Keep,
-    KeepChange, LogIndex, Maintenance, Outcome, Progress, Step, Swept, Transaction,
+    Attest, AttestIn, AttestOutcome, BlobChange, BucketChange, Command, ConnectorChange,
+    DatasetKey, Envelope, FollowChange, Keep, KeepChange, LogIndex, Maintenance, Outcome, Progress,
+    Step, Swept, Transaction,
 };
 use bytes::Bytes;
 
@@ -24,11 +25,43 @@ pub(super) fn detach(store: &RocksStore) -> Result<Vec<String>, Error> {
     move_tables(store, &mut notices)?;
     remove_buckets(store, &mut notices)?;
     pause_connectors(store, &mut notices)?;
+    pause_ttl(store, &mut notices)?;
     Ok(notices)
 }
 
-/// Pauses the jobs that would read or write the files of tables that were not restored.
+/// The job would delete the rows that have expired since the backup before anyone could read them.
+fn pause_ttl(store: &RocksStore, notices: &mut Vec<String>) -> Result<(), Error> {
+    for table in catalog::stored(store)? {
+        if catalog::layout(store, table.dataset)?.ttl.is_some() {
+            notices
+                .push("job ttl was paused; resume it with ALTER SYSTEM RESUME JOB ttl".to_owned());
+            let job = Job::Ttl.name().to_owned();
+            return apply(
+                store,
+                Command::Maintenance(Maintenance::PauseJob { job, is_paused: true }),
+            );
+        }
+    }
+    Ok(())
+}
+
+/// Pauses the jobs that would read or write the files of tables that were not restored, and aborts
+/// the planned compactions.
 pub(super) fn pause_jobs(store: &RocksStore) -> Result<(), Error> {
+    for (dataset, file) in catalog::planned(store)? {
+        if catalog::file(store, dataset, file, LogIndex::MAX)?.is_some_and(|it| it.is_compacted()) {
+            let outcome =
+                AttestOutcome::Abandoned { reason: "only one table is restored".to_owned() };
+            let attest = Attest { dataset, file, outcome };
+            let command = match catalog::kept(store, dataset)?.bucket {
+                Some(_) => {
+                    Command::AttestIn(AttestIn { bucket: DEFAULT_BUCKET.to_owned(), attest })
+                }
+                None => Command::Attest(attest),
+            };
+            apply(store, command)?;
+        }
+    }
     for job in
         [Job::Seal, Job::Compact, Job::Expire, Job::Scrub, Job::Lance, Job::Index, Job::Autotune]
     {

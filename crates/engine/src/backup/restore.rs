@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use alluvium_materialize::{FileContext, file_key};
+use alluvium_materialize::{FileContext, SortCache, file_key};
 use alluvium_state_machine::record::{FileState, Properties};
 use alluvium_state_machine::{MetaStore as _, View, catalog};
 use alluvium_storage::Bucket;
@@ -40,6 +40,7 @@ struct Plan {
 struct Files<'a> {
     repository: &'a Repository,
     bucket: Bucket,
+    sorted: SortCache,
     written: BTreeSet<Path>,
 }
 
@@ -105,7 +106,12 @@ async fn build(
     let node = Claim::take(&staging.node())?.open(None, identity, config.machine.as_ref())?;
     let mut state = State::load(repository, &plan.base, &staging.scratch()).await?;
     let bucket = claim_bucket(&node).await?;
-    let mut files = Files { repository, bucket, written: BTreeSet::new() };
+    let mut files = Files {
+        repository,
+        bucket,
+        written: BTreeSet::new(),
+        sorted: SortCache::new(staging.scratch()),
+    };
     if let Some(next) = &plan.next {
         files.download_all(&data_files(state.store.as_ref())?).await?;
         Box::pin(roll_forward(&mut state, &mut files, next, plan.to)).await?;
@@ -215,7 +221,7 @@ impl Files<'_> {
             view: Arc::clone(store) as _,
             log: Arc::new(Rows { log: Some(state.log.clone()) }),
         };
-        let made = make(&context, &plan, &|| false).await?;
+        let made = make(&context, &plan, &self.sorted, &|| false).await?;
         if matches!(made, AttestOutcome::Written(made) if made.digest == file.digest) {
             return Ok(());
         }

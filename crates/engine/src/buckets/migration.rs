@@ -55,7 +55,7 @@ impl Migrator {
         let mut tries = 0;
         loop {
             // Before the copies are looked at: it may take long, and they grow old.
-            self.inventory.await_files(self.cx.applied(), false).await?;
+            self.inventory.await_all_files(self.cx.applied(), false).await?;
             let copied =
                 moves.begin((dataset, bucket), self.cx.clock.wall_ms(), self.cx.draw_number());
             let Some(mut copied) = copied else {

@@ -24,7 +24,7 @@ impl Eraser {
         let matches = |key: &[u8]| hashes.contains(&open.record.hash(key));
         let at = self.cx.applied();
         let _lease = self.inventory.leases.take(at);
-        self.inventory.await_files(at, false).await?;
+        self.inventory.await_all_files(at, false).await?;
         let mut problems = self.find_leftovers(open, &matches).await?;
         problems.extend(self.check_log(open)?);
         let mut read = BTreeSet::new();

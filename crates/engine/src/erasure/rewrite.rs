@@ -39,7 +39,7 @@ impl Eraser {
                 self.inventory.await_file(dataset, planned.file).await?;
                 return Ok(false);
             }
-            self.inventory.await_files(self.cx.applied(), false).await?;
+            self.inventory.await_all_files(self.cx.applied(), false).await?;
             for (nth, file) in (1..).zip(&files) {
                 let object = (id, file_key(dataset, file));
                 if clean.contains(&object) {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use alluvium_materialize::{DeltaLakeFormat, DeltaLakeTable, DeltaLakeWriter, delta_lake_versions};
 use alluvium_state_machine::catalog;
-use alluvium_state_machine::record::{DatasetRecord, FileContent, FileRecord, FileState};
+use alluvium_state_machine::record::{DatasetRecord, FileRecord, FileState};
 use alluvium_storage::layout::outside::OutsideKey;
 use alluvium_types::{Command, Compact, DatasetName, FileId, LogIndex, SchemaVersion};
 
@@ -195,5 +195,5 @@ impl DeltaExporter {
 }
 
 fn is_planned_compaction(file: &FileRecord) -> bool {
-    file.state == FileState::Planned && matches!(file.content, FileContent::Compaction { .. })
+    file.state == FileState::Planned && file.is_compacted()
 }

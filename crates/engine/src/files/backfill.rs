@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use alluvium_materialize::{FileContext, file_key, storage_digest};
+use alluvium_materialize::{FileContext, SortCache, file_key, storage_digest};
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::{FileContent, FileRecord};
 use alluvium_storage::BucketKind;
@@ -64,14 +64,10 @@ impl Round {
     fn may_begin(&self, wanted: &MissingFile) -> bool {
         let bytes = self.begun.values().sum::<u64>().saturating_add(wanted.bytes());
         let has_room = self.begun.len() < AT_ONCE && bytes <= AT_ONCE_BYTES;
-        let needs = |(dataset, file): &FileKey| match &wanted.record.content {
-            FileContent::Seal { .. }
-            | FileContent::Load { .. }
-            | FileContent::Shared { .. }
-            | FileContent::Erasure { .. } => false,
-            FileContent::Compaction { inputs, .. } => {
-                *dataset == wanted.dataset && inputs.contains(file)
-            }
+        let inputs = wanted.record.compaction_inputs().unwrap_or_default();
+        let needs = |(dataset, file): &FileKey| {
+            *dataset == wanted.dataset
+                && (inputs.contains(file) || wanted.record.earlier_slices().contains(file))
         };
         // A bucket that does not answer is asked once a round: others wait behind it.
         let is_known = wanted.shared.as_ref().is_none_or(|bucket| !self.asked.contains(bucket));
@@ -259,7 +255,7 @@ impl Materializer {
         plan: &FileRecord,
     ) -> Result<AttestOutcome, alluvium_materialize::Error> {
         let is_stopping = || self.cx.is_stopping();
-        let made = make(context, plan, &is_stopping).await;
+        let made = make(context, plan, &self.sorted, &is_stopping).await;
         let cause = made.as_ref().err().and_then(alluvium_materialize::Error::of_bucket);
         let is_own = self.cx.is_clustered() && context.bucket.kind() == BucketKind::PerNode;
         if !is_own || !matches!(cause, Some(alluvium_storage::Error::Conflict { .. })) {
@@ -273,7 +269,7 @@ impl Materializer {
             self.store_candidate(&context.bucket, &object, bytes).await?;
         }
         context.bucket.set_aside(&object).await?;
-        let made = make(context, plan, &is_stopping).await?;
+        let made = make(context, plan, &self.sorted, &is_stopping).await?;
         context.bucket.forget_aside(&object).await?;
         Ok(made)
     }
@@ -292,20 +288,37 @@ impl Materializer {
             tracing::error!(%dataset, table, %file, "data file is corrupt, moving it aside and rebuilding it");
             context.bucket.set_aside(&object).await?;
         }
-        match make(context, record, &|| false).await {
-            Ok(made) => self.ensure_attested_bytes(context, record, made).await?,
-            Err(source) => {
-                let table = self.cx.name_of(dataset);
-                tracing::debug!(%dataset, table, %file, %source, "could not rebuild a data file, fetching it from a peer");
-                let bytes = self.fetch_attested(context, record, source).await?;
-                context.bucket.put_new(&object, bytes).await?;
-            }
+        // A copy of a slice is cheaper than a sort of all its inputs.
+        if matches!(record.content, FileContent::Slice(_))
+            && !self.sorted.has(dataset, record)
+            && let Some(digest) = record.attested().map(|it| storage_digest(&it.digest))
+            && let PeerFile::Found(bytes) =
+                self.inventory.read_from_peers(context.bucket.name(), &object, &digest).await
+        {
+            context.bucket.put_new(&object, bytes).await?;
+        } else {
+            self.rebuild(context, record).await?;
         }
         // Also what an earlier try set aside, which ended before this one.
         context.bucket.forget_aside(&object).await?;
         if is_damaged {
             let table = self.cx.name_of(dataset);
             tracing::warn!(%dataset, table, %file, "repaired a corrupt data file");
+        }
+        Ok(())
+    }
+
+    /// Writes an attested file from its plan, or else fetches it.
+    async fn rebuild(&self, context: &FileContext, record: &FileRecord) -> Result<(), Error> {
+        let (dataset, file) = (context.dataset.dataset, record.file);
+        match make(context, record, &self.sorted, &|| self.cx.is_stopping()).await {
+            Ok(made) => self.ensure_attested_bytes(context, record, made).await?,
+            Err(source) => {
+                let table = self.cx.name_of(dataset);
+                tracing::debug!(%dataset, table, %file, %source, "could not rebuild a data file, fetching it from a peer");
+                let bytes = self.fetch_attested(context, record, source).await?;
+                context.bucket.put_new(&file_key(dataset, record), bytes).await?;
+            }
         }
         Ok(())
     }
@@ -367,6 +380,7 @@ impl Materializer {
 pub(crate) async fn make(
     context: &FileContext,
     record: &FileRecord,
+    sorted: &SortCache,
     is_stopping: &(dyn Fn() -> bool + Send + Sync),
 ) -> Result<AttestOutcome, alluvium_materialize::Error> {
     match &record.content {
@@ -378,6 +392,9 @@ pub(crate) async fn make(
         // A shared file has no plan: this fails, and the caller fetches it.
         FileContent::Seal { .. } | FileContent::Load { .. } | FileContent::Shared { .. } => {
             alluvium_materialize::seal(context, record).await
+        }
+        FileContent::Slice(_) => {
+            Box::pin(alluvium_materialize::write_slice(context, record, sorted, is_stopping)).await
         }
         FileContent::Compaction { .. } => {
             alluvium_materialize::compact(context, record, is_stopping).await

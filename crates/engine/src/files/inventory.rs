@@ -47,17 +47,38 @@ impl FileInventory {
     /// # Errors
     /// When the metadata cannot be read, or the task that makes files has died.
     pub(crate) async fn await_files(&self, at: LogIndex, is_local: bool) -> Result<(), Error> {
+        self.await_some(at, is_local, |it| {
+            !(it.is_compacted() && matches!(it.state, FileState::Staged(_)))
+        })
+        .await
+    }
+
+    /// As [`Self::await_files`], and also for the slices of unfinished sorts, which no query reads.
+    pub(crate) async fn await_all_files(&self, at: LogIndex, is_local: bool) -> Result<(), Error> {
+        self.await_some(at, is_local, |_| true).await
+    }
+
+    async fn await_some(
+        &self,
+        at: LogIndex,
+        is_local: bool,
+        is_needed: fn(&FileRecord) -> bool,
+    ) -> Result<(), Error> {
         if self.cx.is_single_node() {
             return Ok(());
         }
+        let needed = || {
+            self.missing(at)
+                .map(|all| Vec::from_iter(all.into_iter().filter(|it| is_needed(&it.1))))
+        };
         // What lies here needs nobody: a member that has lost the others answers local reads from it.
-        for (dataset, record) in self.missing(at)? {
+        for (dataset, record) in needed()? {
             if let Err(error) = self.find(dataset, &record).await {
                 // The task that makes files meets it too, and a query that needs the file says so.
                 tracing::debug!(error = error_chain(&error), "could not check for a data file");
             }
         }
-        if self.missing(at)?.is_empty() || (is_local && !self.cx.lifecycle.has_caught_up()) {
+        if needed()?.is_empty() || (is_local && !self.cx.lifecycle.has_caught_up()) {
             return Ok(());
         }
         self.cx.lifecycle.until_caught_up().await;
@@ -65,7 +86,7 @@ impl FileInventory {
         while !self.cx.is_stopping() {
             let failed: BTreeSet<FileKey> =
                 self.jobs.failures().into_iter().map(|(key, _)| key).collect();
-            let mut missing = self.missing(at)?.into_iter();
+            let mut missing = needed()?.into_iter();
             if missing.all(|(dataset, record)| failed.contains(&(dataset, record.file))) {
                 return Ok(());
             }
@@ -142,6 +163,7 @@ impl FileInventory {
             FileContent::Seal { first, .. } => Some(first),
             FileContent::Load { entries, .. } => entries.first().map(|entry| entry.index),
             FileContent::Compaction { .. }
+            | FileContent::Slice(_)
             | FileContent::Shared { .. }
             | FileContent::Erasure { .. } => None,
         });
@@ -216,11 +238,29 @@ impl FileInventory {
         }
     }
 
-    /// Waits until no file of the dataset is planned.
+    /// Waits until a compaction has ended. Returns the index and its files.
+    pub(crate) async fn await_outputs(
+        &self,
+        dataset: DatasetKey,
+        first: FileId,
+    ) -> Result<(LogIndex, Vec<FileRecord>), Error> {
+        loop {
+            let index = self.cx.applied();
+            let outputs = catalog::compaction_outputs(self.cx.view(), dataset, first, index)?;
+            match outputs.last().filter(|last| last.state == FileState::Planned) {
+                Some(last) => self.await_file(dataset, last.file).await?,
+                None => return Ok((index, outputs)),
+            };
+        }
+    }
+
+    /// Waits for the planned files of a dataset, and for the slices that follow them.
     pub(crate) async fn await_planned(&self, dataset: DatasetKey) -> Result<(), Error> {
         for (key, file) in catalog::planned(self.cx.view())? {
-            if key == dataset {
-                self.await_file(dataset, file).await?;
+            if key == dataset
+                && let (_, Some(made)) = self.await_file(dataset, file).await?
+            {
+                self.await_outputs(dataset, made.first_output()).await?;
             }
         }
         Ok(())

@@ -5,9 +5,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use alluvium_materialize::FileContext;
+use alluvium_materialize::{FileContext, SortCache};
 use alluvium_state_machine::catalog;
-use alluvium_state_machine::record::{FileContent, FileRecord};
+use alluvium_state_machine::record::{FileContent, FileRecord, Slice};
 use alluvium_storage::{BucketKind, DataFileName};
 use alluvium_types::{Attest, AttestIn, AttestOutcome, Command, DatasetKey, FileId, LogIndex};
 use tokio::sync::Notify;
@@ -34,6 +34,7 @@ pub(super) struct Due {
 #[derive(Debug)]
 pub(crate) struct Materializer {
     pub(crate) planned: PlannedFiles,
+    pub(crate) sorted: SortCache,
     pub(crate) proposer: Proposer,
     pub(crate) inventory: Arc<FileInventory>,
     pub(crate) cx: Arc<Context>,
@@ -79,6 +80,7 @@ impl Materializer {
                 // A plan that cannot be read fails when its file is written, and is reported there.
                 Some(
                     FileContent::Compaction { .. }
+                    | FileContent::Slice(_)
                     | FileContent::Shared { .. }
                     | FileContent::Erasure { .. },
                 )
@@ -212,14 +214,18 @@ impl Materializer {
         match (made, &plan.content) {
             (Ok(outcome), _) => Ok(outcome),
             // Only the one who decides gives it up: another node may be able to make it.
-            (Err(error), FileContent::Compaction { .. } | FileContent::Erasure { .. })
-                if damaged.is_none()
-                    && !error.is_transient()
-                    && (self.cx.is_single_node() || self.cx.leads()) =>
+            (
+                Err(error),
+                FileContent::Compaction { .. }
+                | FileContent::Slice(_)
+                | FileContent::Erasure { .. },
+            ) if damaged.is_none()
+                && !error.is_transient()
+                && (self.cx.is_single_node() || self.cx.leads()) =>
             {
                 // Inputs that do not add up must not stay reserved: the compaction is given up, loudly.
                 let error = Error::from(error);
-                self.inventory.jobs.abandon(dataset, plan.file, &error);
+                self.inventory.jobs.abandon(dataset, plan.first_output(), &error);
                 Ok(AttestOutcome::Abandoned { reason: error_chain(&error) })
             }
             (Err(error), _) => Err(error.into()),
@@ -234,7 +240,9 @@ impl Materializer {
         error: &alluvium_materialize::Error,
     ) -> Option<FileId> {
         let inputs = match &plan.content {
-            FileContent::Compaction { inputs, .. } => inputs.as_slice(),
+            FileContent::Compaction { inputs, .. } | FileContent::Slice(Slice { inputs, .. }) => {
+                inputs.as_slice()
+            }
             FileContent::Erasure { input, .. } => std::slice::from_ref(input),
             FileContent::Seal { .. } | FileContent::Load { .. } | FileContent::Shared { .. } => &[],
         };

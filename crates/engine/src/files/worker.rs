@@ -99,6 +99,9 @@ impl FileWorker {
             error
         })?;
         failed |= !incomplete.is_empty();
+        if compactions.is_empty() {
+            self.materializer.sorted.clear();
+        }
         let is_whole = |(dataset, _): &(DatasetKey, FileId)| !incomplete.contains(dataset);
         let (compactions, waiting): (Planned, Planned) =
             compactions.into_iter().partition(is_whole);

@@ -4,9 +4,8 @@ use std::ops::RangeInclusive;
 
 use alluvium_materialize::{LogError, LogSource};
 use alluvium_raft::RaftNode;
-use alluvium_state_machine::record::ResultRecord;
-use alluvium_state_machine::{Key, Table, record_at};
-use alluvium_types::{Entry, LogIndex, Outcome, Role, Sequence, SessionId};
+use alluvium_state_machine::catalog;
+use alluvium_types::{Entry, LogIndex, Outcome, Role, Sequence, SessionId, SessionRef};
 
 use crate::api::LogRecord;
 use crate::error::{Error, raft_kind};
@@ -90,9 +89,8 @@ impl Proposer {
     /// Marks an entry that was a retry or was rejected. Only a session remembers that.
     pub(super) fn mark_ineffective(&self, record: &mut LogRecord) -> Result<(), Error> {
         let Some((session, sequence)) = record.session else { return Ok(()) };
-        let key = Key::session_result(SessionId(session), Sequence(sequence));
-        let found: Option<ResultRecord> =
-            record_at(self.cx.view(), Table::SessionResult, &key, LogIndex::MAX)?;
+        let session = SessionRef { id: SessionId(session), sequence: Sequence(sequence) };
+        let found = catalog::session_result(self.cx.view(), session)?;
         let Some(first) = found.map(|found| found.response) else { return Ok(()) };
         if first.index != record.index {
             record.detail = format!("repeats {}", first.index);

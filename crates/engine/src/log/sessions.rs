@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use alluvium_state_machine::record::{ResultRecord, SessionRecord};
-use alluvium_state_machine::{Key, Table, catalog, record_at};
+use alluvium_state_machine::catalog;
+use alluvium_state_machine::record::ResultRecord;
 use alluvium_types::{
-    Command, LogIndex, OpenSession, OpenSessionOf, Outcome, Rejection, Response, SessionId, limits,
+    Command, OpenSession, OpenSessionOf, Outcome, Rejection, Response, SessionId, SessionRef,
+    limits,
 };
 
 use crate::api::Caller;
@@ -68,17 +69,10 @@ impl Proposer {
     /// Returns what is remembered of a session's number in what is applied here: after a linearizable index was asked for.
     pub(crate) fn recorded_here(&self, caller: &Caller) -> Result<Option<ResultRecord>, Error> {
         let Some((session, sequence)) = caller.session else { return Ok(None) };
-        let (table, key) = (Table::Session, Key::session(session));
         if !catalog::is_session_of(self.cx.view(), session, &self.actor(caller))? {
             return Ok(None);
         }
-        let known: Option<SessionRecord> = record_at(self.cx.view(), table, &key, LogIndex::MAX)?;
-        // No number above the highest was ever answered.
-        if known.is_none_or(|known| known.sequence_max < sequence) {
-            return Ok(None);
-        }
-        let key = Key::session_result(session, sequence);
-        Ok(record_at(self.cx.view(), Table::SessionResult, &key, LogIndex::MAX)?)
+        Ok(catalog::session_result(self.cx.view(), SessionRef { id: session, sequence })?)
     }
 }
 

@@ -1,11 +1,11 @@
 //! The `compact` job: plans one compaction at a time, taking the tables in turn.
 //!
-//! Its state only saves reads of the metadata; `tiers` decides.
+//! Its state only saves reads of the metadata; `tiers` and `clustering` decide.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use alluvium_state_machine::record::{FileContent, FileRecord, FileState};
+use alluvium_state_machine::record::{FileRecord, FileState};
 use alluvium_state_machine::{View, catalog};
 use alluvium_types::{Command, Compact, DatasetKey, FileId, LogIndex, Outcome};
 
@@ -13,6 +13,7 @@ use crate::config::Config;
 use crate::error::Error;
 use crate::files::jobs::Failure;
 use crate::job_runner::{Job, Periodic};
+use crate::maintenance::clustering::Clustered;
 use crate::maintenance::scheduler::Scheduler;
 use crate::maintenance::tiers;
 use crate::maintenance::tiers::{Candidate, Usage};
@@ -35,13 +36,15 @@ pub(crate) struct CompactJob {
 
 #[derive(Debug, Default)]
 struct Table {
-    /// The last change, and the live files, with which it had nothing to compact.
-    settled: Option<(LogIndex, Vec<FileId>)>,
+    /// The last change, the live files and the clustering with which it had nothing to compact.
+    settled: Option<(LogIndex, Vec<FileId>, Vec<String>)>,
     /// The keys of the tombstones above each live file, counted up to `counted_to`.
     keys_above: BTreeMap<FileId, u64>,
     counted_to: LogIndex,
     /// Its last compaction, and when that was planned.
     last: Option<(FileId, u64)>,
+    /// The inputs of that compaction.
+    last_inputs: Vec<FileId>,
 }
 
 impl Periodic for CompactJob {
@@ -74,6 +77,7 @@ impl Periodic for CompactJob {
             match table.choose(scheduler, dataset, (at, now_ns)) {
                 Ok(None) => {}
                 Ok(Some(group)) => {
+                    table.last_inputs = group.iter().map(|file| file.file).collect();
                     table.last = scheduler
                         .plan_compaction((&name, dataset), &group, at)
                         .await?
@@ -116,11 +120,16 @@ impl Table {
         }
         files.retain(FileRecord::is_live);
         let changed_at = catalog::counters(view, dataset)?.changed_at.min(at);
-        let state = Some((changed_at, files.iter().map(|file| file.file).collect()));
+        let cluster_by = catalog::layout(view, dataset)?.cluster_by;
+        let state = Some((changed_at, files.iter().map(|file| file.file).collect(), cluster_by));
         if self.settled == state {
             return Ok(None);
         }
-        let groups = tiers::groups(&self.candidates(scheduler, dataset, &files, at)?);
+        let candidates = self.candidates(scheduler, dataset, &files, at)?;
+        let groups = match Clustered::read(view, dataset, &files, &candidates)? {
+            Some(clustered) => clustered.due().into_iter().map(|it| self.after_abort(it)).collect(),
+            None => tiers::groups(&candidates),
+        };
         let usage = if groups.is_empty() { Usage::default() } else { usage(view, dataset)? };
         let Some(group) = groups.into_iter().find(|group| usage.allows(group)) else {
             self.settled = state;
@@ -128,6 +137,14 @@ impl Table {
         };
         scheduler.proposer.backpressure().check_room_for(tiers::bytes_of(&group))?;
         Ok(Some(group))
+    }
+
+    /// Halves a sort that did not finish, so that it comes to fit between the writes that abort it.
+    fn after_abort(&self, mut group: Vec<Candidate>) -> Vec<Candidate> {
+        if group.iter().any(|it| self.last_inputs.contains(&it.file)) {
+            group.truncate((self.last_inputs.len() / 2).max(2));
+        }
+        group
     }
 
     /// Returns whether the table was compacted just now, or the error if that was abandoned.
@@ -171,11 +188,9 @@ impl Table {
             totals.push((index, total));
         }
         let candidate = |file: &FileRecord| {
-            let (attested, (keys, counted_to)) = (file.attested()?, known(file));
+            let (keys, counted_to) = known(file);
             let above = &totals[..totals.partition_point(|(index, _)| counted_to < *index)];
-            let keys_above = keys + above.last().map_or(0, |(_, total)| *total);
-            let (rows, bytes) = (attested.rows, attested.digest.len_bytes);
-            Some(Candidate { file: file.file, rows, bytes, keys_above })
+            Candidate::of(file, keys + above.last().map_or(0, |(_, total)| *total))
         };
         let candidates: Vec<_> = files.iter().filter_map(candidate).collect();
         self.keys_above = candidates.iter().map(|it| (it.file, it.keys_above)).collect();
@@ -190,7 +205,7 @@ impl Scheduler {
         let failing = self.inventory.jobs.failures();
         for (dataset, file) in catalog::planned(self.cx.view())? {
             let plan = catalog::file(self.cx.view(), dataset, file, LogIndex::MAX)?;
-            if plan.is_some_and(|plan| matches!(plan.content, FileContent::Compaction { .. }))
+            if plan.is_some_and(|plan| plan.is_compacted())
                 && !failing.iter().any(|(key, _)| *key == (dataset, file))
             {
                 return Ok(true);
@@ -218,13 +233,8 @@ impl Scheduler {
 
 /// Returns the next files of a clone to replace with one of its own.
 fn shared_group(files: &[FileRecord]) -> Vec<Candidate> {
-    let candidate = |file: &FileRecord| {
-        let attested =
-            file.attested().filter(|_| file.is_shared() && file.reserved_by.is_none())?;
-        let (rows, bytes) = (attested.rows, attested.digest.len_bytes);
-        Some(Candidate { file: file.file, rows, bytes, keys_above: 0 })
-    };
-    tiers::first_group(files.iter().filter_map(candidate))
+    let shared = files.iter().filter(|file| file.is_shared() && file.reserved_by.is_none());
+    tiers::first_group(shared.filter_map(|file| Candidate::of(file, 0)))
 }
 
 fn usage(view: &dyn View, dataset: DatasetKey) -> Result<Usage, Error> {
@@ -236,7 +246,7 @@ fn usage(view: &dyn View, dataset: DatasetKey) -> Result<Usage, Error> {
             FileState::Planned | FileState::Staged(_) => continue,
         };
         *total += attested.digest.len_bytes;
-        if !matches!(file.content, FileContent::Compaction { .. }) {
+        if !file.is_compacted() {
             usage.original_bytes += attested.digest.len_bytes;
         }
     }

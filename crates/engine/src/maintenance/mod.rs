@@ -1,5 +1,6 @@
 //! The periodic jobs that seal, compact, expire, and keep the log short.
 
+pub(crate) mod clustering;
 pub(crate) mod compaction;
 pub(crate) mod format;
 pub(crate) mod log_truncation;

@@ -3,6 +3,7 @@
 //! After a compaction that is chosen here, the table's files, replaced ones included, take at most
 //! [`RETAINED_FACTOR`] times the bytes that were written to it.
 
+use alluvium_state_machine::record::FileRecord;
 use alluvium_types::FileId;
 use alluvium_types::limits::{COMPACT_INPUTS_MAX, COMPACT_ROWS_MAX};
 
@@ -31,6 +32,19 @@ pub struct Candidate {
     pub bytes: u64,
     /// Keys of the tombstones that are not folded into it: an upper bound of its hidden rows.
     pub keys_above: u64,
+}
+
+impl Candidate {
+    /// Describes an attested file.
+    pub(crate) fn of(file: &FileRecord, keys_above: u64) -> Option<Self> {
+        let attested = file.attested()?;
+        Some(Self {
+            file: file.file,
+            rows: attested.rows,
+            bytes: attested.digest.len_bytes,
+            keys_above,
+        })
+    }
 }
 
 /// Returns as many of the first files as one compaction takes.
@@ -65,6 +79,14 @@ impl Usage {
 
 /// Returns the groups that are worth compacting, the most useful first, each by ascending id.
 pub fn groups(files: &[Candidate]) -> Vec<Vec<Candidate>> {
+    groups_merging(files, |_| true)
+}
+
+/// As [`groups`], and merges only some of the files for their size.
+pub(super) fn groups_merging(
+    files: &[Candidate],
+    is_small: impl Fn(&Candidate) -> bool,
+) -> Vec<Vec<Candidate>> {
     let rows: u64 = files.iter().map(|file| file.rows).sum();
     let keys_min = HIDDEN_KEYS_MIN.max(rows / HIDDEN_SHARE);
     let stale = bounded(files.iter().copied().filter(|file| keys_min <= file.keys_above));
@@ -72,7 +94,7 @@ pub fn groups(files: &[Candidate]) -> Vec<Vec<Candidate>> {
     let tiers = floors.zip(TIERS).map(|(from, below)| {
         let is_in_tier =
             |file: &Candidate| (from..below).contains(&file.bytes) && file.rows < MERGED_ROWS_MAX;
-        similar(bounded(files.iter().copied().filter(is_in_tier)))
+        similar(bounded(files.iter().copied().filter(is_in_tier).filter(&is_small)))
     });
     let mut groups: Vec<_> = std::iter::once(stale).chain(tiers).collect();
     groups.retain(|group| !group.is_empty());
@@ -94,11 +116,17 @@ fn bounded(files: impl Iterator<Item = Candidate>) -> Vec<Candidate> {
 }
 
 /// Leaves out files that outweigh all the others, so that each rewrite at least doubles a file.
-fn similar(mut group: Vec<Candidate>) -> Vec<Candidate> {
+pub(super) fn balanced(mut group: Vec<Candidate>) -> Vec<Candidate> {
     group.sort_by_key(|file| file.bytes);
     while group.split_last().is_some_and(|(largest, rest)| bytes_of(rest) < largest.bytes) {
         group.pop();
     }
+    group
+}
+
+/// Returns the files of a tier that are merged, if they are enough.
+fn similar(group: Vec<Candidate>) -> Vec<Candidate> {
+    let group = balanced(group);
     let is_full = GROUP_BYTES_MAX <= bytes_of(&group);
     if FAN_IN <= group.len() || is_full { group } else { Vec::new() }
 }

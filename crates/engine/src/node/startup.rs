@@ -45,6 +45,7 @@ use crate::runtime::startup_progress::Opening;
 use crate::runtime::tasks::Tasks;
 use crate::sql::cache_eviction::EvictionJob;
 use crate::sql::sources::open_query;
+use crate::sql::ttl::TtlJob;
 use crate::store::bucket_registry::{BucketRegistry, attested_in_shared};
 use crate::store::data_dir::{Claim, DataDir, unusable};
 use crate::store::disk_usage::DirectoryProbe;
@@ -171,6 +172,7 @@ impl Node {
         tasks.extend([
             replica.periodic(Arc::clone(&self.parts.query), EvictionJob),
             replica.periodic(Arc::new(own.importer()), ImportJob::new(replica.runner.clone())),
+            replica.periodic(Arc::new(own.executor()), TtlJob::new(replica.runner.clone())),
             replica.periodic(Arc::new(own.eraser()), EraseJob::default()).on_thread(),
             replica.until_stopped("peer-health", async move { health.poll_members().await }),
             replica.until_stopped("probes", async move { prober.probe().await }),

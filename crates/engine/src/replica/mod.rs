@@ -165,6 +165,7 @@ impl Replica {
         let Self { proposer, runner, inventory, cx, .. } = self;
         let materializer = Materializer {
             planned: PlannedFiles::default(),
+            sorted: alluvium_materialize::SortCache::new(cx.dir.spill()),
             proposer: proposer.clone(),
             inventory: Arc::clone(inventory),
             cx: Arc::clone(cx),

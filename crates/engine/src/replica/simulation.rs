@@ -197,7 +197,7 @@ impl SimulatedReplica {
     /// # Errors
     /// If the metadata cannot be read.
     pub async fn prepare(&self, at: LogIndex) -> Result<(), Error> {
-        self.replica.inventory.await_files(at, true).await
+        self.replica.inventory.await_all_files(at, true).await
     }
 
     /// Returns where a table's files and unsealed rows are read from.

@@ -14,4 +14,5 @@ pub(crate) mod session;
 pub(crate) mod sources;
 pub(crate) mod stream;
 pub(crate) mod transaction;
+pub(crate) mod ttl;
 pub(crate) mod users;

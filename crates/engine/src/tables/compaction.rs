@@ -1,7 +1,7 @@
 //! Manual seals and compactions. The caller waits until the files are written.
 
 use alluvium_state_machine::catalog;
-use alluvium_state_machine::record::{FileContent, FileRecord, FileState};
+use alluvium_state_machine::record::FileRecord;
 use alluvium_stdx::memory::scaled;
 use alluvium_types::limits::{COMPACT_INPUTS_MAX, COMPACT_ROWS_MAX};
 use alluvium_types::{
@@ -12,6 +12,8 @@ use alluvium_types::{
 use crate::api::{Caller, CompactReport, SealReport};
 use crate::error::Error;
 use crate::files::jobs::Failure;
+use crate::maintenance::clustering::Clustered;
+use crate::maintenance::tiers::{Candidate, bytes_of};
 use crate::tables::ddl::Tables;
 
 /// How often a manual compaction chooses its inputs.
@@ -112,20 +114,14 @@ impl Tables {
         file: FileId,
         report: &mut CompactReport,
     ) -> Result<(), Error> {
-        let Some(made) = catalog::file(self.cx.view(), dataset, file, LogIndex::MAX)? else {
-            return Ok(());
-        };
-        let (FileContent::Compaction { inputs, .. }, Some(attested)) =
-            (&made.content, made.attested())
-        else {
-            return Ok(());
-        };
+        let outputs = catalog::compaction_outputs(self.cx.view(), dataset, file, LogIndex::MAX)?;
+        let first = outputs.first().filter(|it| it.attested().is_some());
+        let Some(inputs) = first.and_then(FileRecord::compaction_inputs) else { return Ok(()) };
         report.files_in += inputs.len() as u64;
-        report.files_out += 1;
-        report.rows_in += attested.rows + attested.rows_hidden;
-        report.rows_hidden += attested.rows_hidden;
-        report.rows_out += attested.rows;
-        report.bytes_out += attested.digest.len_bytes;
+        let rows_out = add_outputs(&outputs, report);
+        let hidden = first.and_then(FileRecord::attested).map_or(0, |it| it.rows_hidden);
+        report.rows_in += rows_out + hidden;
+        report.rows_hidden += hidden;
         for input in inputs {
             let input = catalog::file(self.cx.view(), dataset, *input, LogIndex::MAX)?;
             let attested = input.as_ref().and_then(FileRecord::attested);
@@ -138,7 +134,7 @@ impl Tables {
         &self,
         caller: &Caller,
         dataset: DatasetKey,
-        inputs: &[FileRecord],
+        inputs: &[Candidate],
         report: &mut CompactReport,
     ) -> Result<(), Error> {
         let cutoff = self.proposer.linearizable().await?;
@@ -148,22 +144,17 @@ impl Tables {
         let Outcome::CompactionPlanned { file } = response.outcome else {
             unreachable!("compact returned {:?}", response.outcome)
         };
-        let (index, made) = self.inventory.await_file(dataset, file).await?;
-        if made.is_none() {
+        let (index, outputs) = self.inventory.await_outputs(dataset, file).await?;
+        if outputs.is_empty() {
             self.check_replaced(dataset, file, inputs)?;
         }
-        let attested = || inputs.iter().filter_map(FileRecord::attested);
-        let rows_in: u64 = attested().map(|input| input.rows).sum();
-        let output = made.as_ref().and_then(FileRecord::attested);
-        let rows_out = output.map_or(0, |output| output.rows);
+        let rows_in: u64 = inputs.iter().map(|input| input.rows).sum();
+        let rows_out = add_outputs(&outputs, report);
         report.index = index;
         report.files_in += inputs.len() as u64;
-        report.files_out += u64::from(output.is_some());
         report.rows_in += rows_in;
-        report.rows_out += rows_out;
         report.rows_hidden += rows_in - rows_out;
-        report.bytes_in += attested().map(|input| input.digest.len_bytes).sum::<u64>();
-        report.bytes_out += output.map_or(0, |output| output.digest.len_bytes);
+        report.bytes_in += bytes_of(inputs);
         Ok(())
     }
 
@@ -172,7 +163,7 @@ impl Tables {
         &self,
         dataset: DatasetKey,
         file: FileId,
-        inputs: &[FileRecord],
+        inputs: &[Candidate],
     ) -> Result<(), Error> {
         if let Some(Failure { reason, kind, .. }) = self.inventory.jobs.abandoned(dataset, file) {
             return Err(Error::CompactionAbandoned { file, reason, kind });
@@ -180,7 +171,7 @@ impl Tables {
         for input in inputs {
             let record = catalog::file(self.cx.view(), dataset, input.file, LogIndex::MAX)?;
             if record.is_some_and(|record| record.is_live()) {
-                let reason = "its input files were not replaced".to_owned();
+                let reason = "a concurrent write or erasure needed its files, or the leader could not write it; compact again".to_owned();
                 let kind = ErrorKind::Unavailable;
                 return Err(Error::CompactionAbandoned { file, reason, kind });
             }
@@ -194,15 +185,21 @@ impl Tables {
         &self,
         dataset: DatasetKey,
         at: LogIndex,
-    ) -> Result<Vec<Vec<FileRecord>>, Error> {
+    ) -> Result<Vec<Vec<Candidate>>, Error> {
         let newest =
             catalog::tombstones(self.cx.view(), dataset, at)?.last().map(|(index, _)| *index);
-        let mut groups: Vec<Vec<FileRecord>> = Vec::new();
+        let mut groups: Vec<Vec<Candidate>> = Vec::new();
         let mut room = (0_u64, 0_u64);
-        let files = catalog::current_files(self.cx.view(), dataset, at)?;
-        for file in files.into_iter().filter(|file| file.reserved_by.is_none()) {
-            let FileState::Live(attested) = &file.state else { continue };
-            let (rows, bytes) = (attested.rows, attested.digest.len_bytes);
+        let mut files = catalog::current_files(self.cx.view(), dataset, at)?;
+        files.retain(|file| file.is_live() && file.reserved_by.is_none());
+        // Here it matters only whether a file has any tombstone above it.
+        let candidate =
+            |file: &FileRecord| Candidate::of(file, u64::from(Some(file.folded_to) < newest));
+        let candidates = Vec::from_iter(files.iter().filter_map(candidate));
+        if let Some(clustered) = Clustered::read(self.cx.view(), dataset, &files, &candidates)? {
+            return Ok(clustered.complete());
+        }
+        for file @ Candidate { rows, bytes, .. } in candidates {
             match groups.last_mut() {
                 Some(group)
                     if rows <= room.0 && bytes <= room.1 && group.len() < COMPACT_INPUTS_MAX =>
@@ -220,13 +217,20 @@ impl Tables {
             }
         }
         groups.retain(|group| match group.as_slice() {
-            [only] => has_foldable(only, newest),
+            [only] => 0 < only.keys_above,
             _ => true,
         });
         Ok(groups)
     }
 }
 
-fn has_foldable(file: &FileRecord, newest_tombstone: Option<LogIndex>) -> bool {
-    newest_tombstone.is_some_and(|newest| newest > file.folded_to)
+/// Counts the files of one compaction, and returns their rows.
+fn add_outputs(outputs: &[FileRecord], report: &mut CompactReport) -> u64 {
+    let before = report.rows_out;
+    for attested in outputs.iter().filter_map(FileRecord::attested) {
+        report.files_out += 1;
+        report.rows_out += attested.rows;
+        report.bytes_out += attested.digest.len_bytes;
+    }
+    report.rows_out - before
 }

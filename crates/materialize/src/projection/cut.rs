@@ -3,6 +3,8 @@
 //! Files are read as of one applied index, and the cost does not depend on retained history.
 //! Invariant: every row up to `last` that no tombstone hides is in the files, and no later row is.
 
+use std::collections::BTreeSet;
+
 use alluvium_state_machine::record::{DatasetRecord, FileContent, FileRecord, FileState};
 use alluvium_state_machine::{View, catalog};
 use alluvium_types::{DatasetKey, FileId, LogIndex};
@@ -102,19 +104,24 @@ fn was_emptied(
     // A hold seals rows after later ones have been written.
     let mut later = catalog::files_from(view, key, (first.0 + 1, usize::MAX), applied)?;
     later.retain(|it| matches!(it.content, FileContent::Seal { first, .. } if first <= last));
+    let mut followed = BTreeSet::new();
     for record in catalog::current_files(view, key, last.next())?.into_iter().chain(later) {
         let is_seal = matches!(record.content, FileContent::Seal { .. });
         if record.is_truncated_plan() || (!record.is_live() && !is_seal) {
             continue;
         }
-        let mut next = Some(record.file);
-        while let Some(file) = next {
+        let mut next = vec![record.file];
+        while let Some(file) = next.pop() {
             let Some(found) = catalog::file(view, key, file, applied)? else { return Ok(true) };
-            // An entry that removes files may plan a seal, too.
-            if file != record.file && !matches!(found.content, FileContent::Compaction { .. }) {
-                return Ok(true);
+            if file != record.file {
+                // An entry that removes files may plan a seal, too.
+                if !found.is_compacted() {
+                    return Ok(true);
+                }
+                next.extend(found.earlier_slices().iter().filter(|it| followed.insert(**it)));
             }
-            next = found.reserved_by.filter(|_| matches!(found.state, FileState::Replaced { .. }));
+            let output = found.reserved_by.filter(|_| replaced_since(&found).is_some());
+            next.extend(output.filter(|it| followed.insert(*it)));
         }
     }
     Ok(false)

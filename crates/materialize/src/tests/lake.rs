@@ -5,16 +5,17 @@ use std::sync::{Arc, Mutex};
 
 use alluvium_parquet::Projection;
 use alluvium_rows::{INDEX_COLUMN, KeyEncoder, adapt, conform, split};
-use alluvium_state_machine::record::{AppliedEntry, FileRecord, FileState};
+use alluvium_state_machine::record::{AppliedEntry, FileContent, FileRecord, FileState};
 use alluvium_state_machine::{
     BatchEntry, BatchResult, EntryContent, MemoryStore, MetaStore, apply_batch, catalog,
     payload_hash,
 };
 use alluvium_storage::{Bucket, BucketKind};
 use alluvium_types::{
-    Append, Attest, AttestOutcome, Command, Compact, DataType, DatasetKey, DatasetOptions, Entry,
-    Envelope, Field, FieldId, FileId, KeyBlock, LogIndex, NodeId, Outcome, Register, RowSource,
-    Schema, SchemaVersion, Seal, Tombstone, TombstoneSource, Upsert,
+    Append, Attest, AttestOutcome, Command, Compact, DataType, DatasetKey, DatasetOptions,
+    Definition, Entry, Envelope, Field, FieldId, FileId, KeyBlock, LogIndex, NodeId, Object,
+    Outcome, Property, Register, RowSource, Schema, SchemaVersion, Seal, Step, Tombstone,
+    TombstoneSource, Transaction, Upsert,
 };
 use arrow::array::{Array, ArrayRef, AsArray, BinaryArray, RecordBatch, StringArray};
 use arrow::datatypes::UInt64Type;
@@ -56,6 +57,22 @@ pub(crate) fn row(key: &[u8], value: &str) -> (Vec<u8>, Option<String>) {
 impl Lake {
     pub(crate) fn new() -> Self {
         Self::with(DatasetOptions::standard())
+    }
+
+    /// Returns one whose compactions sort by value and key, into slices of three rows.
+    pub(crate) fn clustered() -> Self {
+        let mut lake = Self::with(DatasetOptions { seal_rows: 12, ..DatasetOptions::standard() });
+        let property = Property::ClusterBy(vec!["v".to_owned(), "k".to_owned()]);
+        let steps =
+            vec![Step::Define(Definition::SetProperty(Object::Dataset(lake.dataset), property))];
+        let outcome = lake.send(Command::Transaction(Transaction { steps }), &Bytes::new());
+        assert!(!matches!(outcome, Outcome::Rejected(_)), "{outcome:?}");
+        lake
+    }
+
+    /// Returns the slice that the last entry has planned.
+    pub(crate) fn next_slice(&self) -> Option<FileRecord> {
+        self.file(FileId(self.last().0))
     }
 
     pub(crate) fn with(options: DatasetOptions) -> Self {
@@ -201,6 +218,12 @@ impl Lake {
         let context = self.context();
         match plan.generation {
             0 => block_on(seal(&context, plan)),
+            _ if matches!(plan.content, FileContent::Slice(_)) => block_on(write_slice(
+                &context,
+                plan,
+                &SortCache::new(std::env::temp_dir()),
+                &|| false,
+            )),
             _ => block_on(compact(&context, plan, &|| false)),
         }
     }

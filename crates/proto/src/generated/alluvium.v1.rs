@@ -1737,6 +1737,8 @@ pub struct TableProperties {
     /// The columns in the encoding of the log. They replace `columns`, which has no uuid or json.
     #[prost(bytes = "bytes", tag = "6")]
     pub fields: ::prost::bytes::Bytes,
+    #[prost(string, repeated, tag = "7")]
+    pub cluster_by: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ColumnText {

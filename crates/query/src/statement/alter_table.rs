@@ -183,7 +183,7 @@ impl Planner {
             .columns(vec![column])
             .build();
         let TableDefinition { table, properties, .. } =
-            self.create(create, Vec::new(), (scope, memory_bytes)).await?;
+            self.create(create, (scope, memory_bytes)).await?;
         if !table.key_columns.is_empty() {
             return Err(unsupported("changing the primary key of a table"));
         }

@@ -1,4 +1,4 @@
-//! `CREATE TABLE`: columns, defaults, one primary key and the settings of `WITH`; or a query.
+//! `CREATE TABLE`: columns, defaults, and one primary key; or a query.
 
 use crate::mode::SqlMode;
 use crate::parse::writes::NOTHING;
@@ -13,21 +13,18 @@ use datafusion::error::Result as PlanResult;
 use datafusion::sql::sqlparser::ast::helpers::stmt_create_table::CreateTableBuilder;
 use datafusion::sql::sqlparser::ast::{
     ArrayElemTypeDef, ColumnOption, CreateTable, DataType as SqlType, Expr, Ident, OnCommit,
-    PrimaryKeyConstraint, Query, SelectItem, SetExpr, Statement as SqlStatement, TableConstraint,
+    PrimaryKeyConstraint, Query, SelectItem, SetExpr, TableConstraint,
 };
-use datafusion::sql::sqlparser::tokenizer::Token;
 
 use alluvium_rows::formatted::{format_of, marked};
 use alluvium_sql::format_named;
 use alluvium_types::limits::VECTOR_DIMENSIONS_MAX;
-use alluvium_types::{Error as SchemaError, PolicySetting, Property, TEMPORARY_SCHEMA, TextFormat};
+use alluvium_types::{Error as SchemaError, Property, TEMPORARY_SCHEMA, TextFormat};
 
 use super::ddl::TableDefinition;
-use super::{NewTable, defaults, maintenance, relation_of};
+use super::{NewTable, defaults, relation_of};
 use crate::error::{Error, invalid, unsupported};
 use crate::exec::error_mapping::from_datafusion;
-use crate::parse::cursor::{Cursor, words};
-use crate::parse::{offsets, parse_change};
 use crate::plan::Planner;
 use crate::schemas::{is_temporary, new_name};
 use crate::scope::QueryScope;
@@ -36,52 +33,6 @@ const SERIAL: [&str; 6] = ["serial", "smallserial", "bigserial", "serial2", "ser
 const SEQUENCE: &str = "a sequence (a SERIAL or identity column); generate ids in the client, \
                         or use DEFAULT gen_random_uuid()";
 const UNIQUE: &str = "a UNIQUE constraint; use PRIMARY KEY (..) ENFORCED";
-
-/// `CREATE TABLE .. (..) WITH (..)`. The settings have the grammar of `ALTER TABLE .. SET`.
-pub(crate) struct ParsedCreateWith {
-    /// The statement without its `WITH` clause.
-    pub(super) statement: Box<SqlStatement>,
-    pub(super) settings: Vec<PolicySetting>,
-}
-
-impl ParsedCreateWith {
-    /// Parses a statement if it is one of these.
-    pub(super) fn read(sql: &str) -> Result<Option<Self>, Error> {
-        let tokens = words(sql)?;
-        let mut words = Cursor::new(&tokens);
-        let is_create = words.take("CREATE") && words.take("TABLE");
-        if !is_create || !skip_columns(&mut words) {
-            return Ok(None);
-        }
-        let with = words.at;
-        if !(words.take("WITH") && words.sign(&Token::LParen)) {
-            return Ok(None);
-        }
-        let cut = offsets(sql, std::iter::once(tokens[with].span.start))[0];
-        let statement = parse_change(sql.get(..cut).expect("a token begins at a character"))?;
-        let settings = words.list(maintenance::assignment)?;
-        words.end()?;
-        Ok(Some(Self { statement: Box::new(statement), settings }))
-    }
-}
-
-/// Moves past the first list in parentheses, and returns whether there is one.
-fn skip_columns(words: &mut Cursor<'_>) -> bool {
-    let mut depth = 0_usize;
-    while words.next().is_some() {
-        if words.sign(&Token::LParen) {
-            depth += 1;
-        } else if words.sign(&Token::RParen) {
-            if depth <= 1 {
-                return depth == 1;
-            }
-            depth -= 1;
-        } else {
-            words.at += 1;
-        }
-    }
-    false
-}
 
 /// Checks the type of a column if it is a vector, so that the error names the column.
 pub(super) fn check_vector(column: &str, data_type: &SqlType) -> Result<(), Error> {
@@ -118,7 +69,6 @@ impl Planner {
     pub(super) async fn create(
         &self,
         mut create: CreateTable,
-        settings: Vec<PolicySetting>,
         (scope, memory_bytes): (&Arc<QueryScope>, usize),
     ) -> Result<TableDefinition, Error> {
         if create.or_replace {
@@ -145,19 +95,14 @@ impl Planner {
             let schema =
                 storable(&super::create_as::columns(&planned, &create.columns, &scope.mode)?);
             let table = NewTable { name, schema, key_columns: Vec::new(), if_absent };
-            return Ok(TableDefinition {
-                table,
-                settings,
-                properties: Vec::new(),
-                rows: Some(rows),
-            });
+            return Ok(TableDefinition { rows: Some(rows), ..table.into() });
         }
         let properties = take_properties(&mut create, &scope.mode)?;
         check_clauses(&create)?;
         let (schema, key_columns) = columns(create, scope.mode.dialect)
             .map_err(|error| from_datafusion(error, &scope.stats, 0))?;
         let table = NewTable { name, schema, key_columns, if_absent };
-        Ok(TableDefinition { table, settings, properties, rows: None })
+        Ok(TableDefinition { properties, ..table.into() })
     }
 }
 

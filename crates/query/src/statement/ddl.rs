@@ -2,7 +2,6 @@
 //! renames, comments, `TRUNCATE`, and upkeep that Alluvium does by itself.
 
 use crate::parse::statement::Statement;
-use std::sync::Arc;
 
 use datafusion::sql::sqlparser::ast::{Ident, ObjectName};
 
@@ -11,6 +10,7 @@ use alluvium_types::{
     DatasetKey, DatasetName, Definition, Object, PolicySetting, Property, SchemaChange,
 };
 
+use super::create_clauses::check_permanent;
 use super::{Change, NewTable, column, drop};
 use crate::error::{Error, invalid, unsupported};
 use crate::name_lookup::{TableOrView, object, query_view};
@@ -91,11 +91,7 @@ impl TableDefinition {
 }
 
 impl Planner {
-    pub(super) async fn ddl(
-        &self,
-        parsed: ParsedDdl,
-        (scope, memory_bytes): (&Arc<QueryScope>, usize),
-    ) -> Result<Ddl, Error> {
+    pub(super) fn ddl(&self, parsed: ParsedDdl, scope: &QueryScope) -> Result<Ddl, Error> {
         let table =
             |parts| self.dataset(&ObjectName::from(parts), scope).map(|it| it.name().to_owned());
         let defining =
@@ -138,10 +134,17 @@ impl Planner {
             ParsedDdl::EnforceKeys(is_on) => {
                 ("ALTER SYSTEM", defining(Some(Definition::EnforceKeysByDefault(is_on))))
             }
-            ParsedDdl::CreateAs { statement, has_rows } => {
-                let mut table = self.create(*statement, Vec::new(), (scope, memory_bytes)).await?;
-                table.rows = table.rows.filter(|_| has_rows);
-                ("CREATE TABLE AS", vec![DdlAction::CreateTable(table)])
+            ParsedDdl::Layout { name, if_exists, clause } => {
+                match self.dataset(&name.into(), scope) {
+                    Err(Error::TableNotFound { .. }) if if_exists => ("ALTER TABLE", Vec::new()),
+                    table => {
+                        let table = table?;
+                        check_permanent(table.name())?;
+                        let (object, property) =
+                            (Object::Dataset(table.key()), clause.resolve(&table.arrow)?);
+                        ("ALTER TABLE", defining(Some(Definition::SetProperty(object, property))))
+                    }
+                }
             }
         };
         Ok(Ddl { statement, actions })

@@ -7,7 +7,10 @@ use datafusion::sql::sqlparser::ast::{
 };
 use std::sync::Arc;
 
+use alluvium_state_machine::catalog;
+
 use super::Change;
+use super::layout::is_range_of;
 use super::modify::{ActionKind, Modification, Target};
 use super::target::{Unqualified, one_table};
 use crate::error::{Error, unsupported};
@@ -42,6 +45,12 @@ impl Planner {
             && with.is_none()
             && others.is_empty()
             && !has_subquery(&which);
+        let layout = catalog::layout(scope.sources.view.as_ref(), target.dataset.key())?;
+        change.is_range = layout
+            .cluster_by
+            .first()
+            .zip(which.as_ref())
+            .is_some_and(|(column, which)| is_range_of(column, which));
         if change.is_plain {
             let mut condition = which.clone().unwrap_or(Expr::value(Value::Boolean(true)));
             condition.walk_all(&mut Unqualified {

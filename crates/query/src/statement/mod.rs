@@ -7,7 +7,7 @@ use crate::parse::cursor::Cursor;
 use crate::parse::statement::Statement;
 use std::sync::Arc;
 
-use datafusion::arrow::datatypes::SchemaRef;
+use datafusion::arrow::datatypes::{Schema, SchemaRef};
 use datafusion::sql::sqlparser::ast::{Ident, ObjectName, ObjectType, Statement as SqlStatement};
 
 use alluvium_types::{Footing, Object, PolicySetting, SchemaChange, ViewDefinition};
@@ -19,7 +19,7 @@ use crate::plan::Planner;
 use crate::scope::QueryScope;
 use crate::snapshot::DatasetAt;
 use clones::{CatalogStatement, ParsedCatalog};
-use create_table::ParsedCreateWith;
+use create_clauses::ParsedCreate;
 use create_view::ParsedView;
 use ddl::{Ddl, ParsedDdl};
 use grants::{AccessStatement, ParsedAccess};
@@ -33,6 +33,7 @@ mod alter_table;
 mod capture;
 pub(crate) mod clones;
 mod create_as;
+mod create_clauses;
 pub(crate) mod create_table;
 pub(crate) mod create_view;
 pub(crate) mod ddl;
@@ -48,6 +49,7 @@ pub(crate) mod index;
 mod insert;
 pub(crate) mod key_filter;
 pub(crate) mod key_update;
+mod layout;
 pub(crate) mod literal_insert;
 pub(crate) mod maintenance;
 mod merge;
@@ -185,7 +187,7 @@ pub(crate) enum ParsedChange {
     History(ParsedHistory),
     Catalog(ParsedCatalog),
     Maintenance(ParsedMaintenance),
-    CreateWith(ParsedCreateWith),
+    CreateWith(ParsedCreate),
     CreateExtension,
     Ddl(ParsedDdl),
 }
@@ -222,7 +224,7 @@ impl ParsedChange {
         if let Some(parsed) = ParsedCatalog::read(sql)? {
             return Ok(Some(Self::Catalog(parsed)));
         }
-        if let Some(create) = ParsedCreateWith::read(sql)? {
+        if let Some(create) = ParsedCreate::read(sql)? {
             return Ok(Some(Self::CreateWith(create)));
         }
         if let Some(index) = ParsedIndex::read(sql)? {
@@ -249,13 +251,13 @@ impl Planner {
         let within = (scope, memory_bytes);
         let change = match text {
             ParsedChange::Statement(statement) => {
-                Box::pin(self.standard((*statement, Vec::new()), within)).await?
+                Box::pin(self.standard(*statement, within)).await?
             }
             ParsedChange::CreateWith(create) => {
-                Box::pin(self.standard((*create.statement, create.settings), within)).await?
+                Box::pin(self.create_with_clauses(create, within)).await?
             }
             ParsedChange::CreateExtension => Change::CreateExtension,
-            ParsedChange::Ddl(ddl) => Change::Define(Box::pin(self.ddl(ddl, within)).await?),
+            ParsedChange::Ddl(ddl) => Change::Define(self.ddl(ddl, scope)?),
             ParsedChange::View(view) => {
                 Box::pin(self.view_change(view, scope, memory_bytes)).await?
             }
@@ -274,8 +276,7 @@ impl Planner {
     #[expect(clippy::wildcard_enum_match_arm, reason = "whatever else there is, is not done")]
     async fn standard(
         &self,
-        (statement, settings): (SqlStatement, Vec<PolicySetting>),
-
+        statement: SqlStatement,
         (scope, memory_bytes): (&Arc<QueryScope>, usize),
     ) -> Result<Change, Error> {
         if let Some(steps) = with_writes::steps(&statement, scope)? {
@@ -289,7 +290,7 @@ impl Planner {
             SqlStatement::Update(update) => self.update(update, with, (scope, memory_bytes)).await,
             SqlStatement::Merge(merge) => self.merge(merge, with, (scope, memory_bytes)).await,
             SqlStatement::CreateTable(create) => {
-                Ok(self.create(create, settings, (scope, memory_bytes)).await?.into_change())
+                Ok(self.create(create, (scope, memory_bytes)).await?.into_change())
             }
             SqlStatement::AlterTable(alter) => {
                 Box::pin(self.alter(alter, scope, memory_bytes)).await
@@ -336,7 +337,12 @@ fn column(dataset: &DatasetAt, name: &ObjectName) -> Result<String, Error> {
     let Some([word]) = parts.as_deref() else {
         return Err(unsupported(format!("qualified column name {name}")));
     };
-    let names = || dataset.schema.fields.iter().map(|field| field.name.as_str());
+    spelled(&dataset.arrow, word)
+}
+
+/// Spells a column as a schema does.
+fn spelled(columns: &Schema, word: &Ident) -> Result<String, Error> {
+    let names = || columns.fields().iter().map(|field| field.name().as_str());
     if let Some(exact) = names().find(|name| *name == word.value) {
         return Ok(exact.to_owned());
     }

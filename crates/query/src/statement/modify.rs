@@ -55,6 +55,8 @@ pub struct Modification {
     /// Whether it is an `UPDATE` or `DELETE` of a table with a key that joins no other table and
     /// sets no key column.
     pub is_plain: bool,
+    /// Whether it deletes a range of the first column by which the table is clustered.
+    pub is_range: bool,
     /// The condition of a plain `DELETE`, which the log records.
     pub predicate: Option<String>,
     /// The `RETURNING` query, over the deleted, updated and inserted rows.
@@ -161,6 +163,7 @@ impl Target {
             refuses_repeats: false,
             is_row_by_row: false,
             is_plain: false,
+            is_range: false,
             predicate: None,
             returning: returning_query(returning, &self.from)?
                 .map(|it| Statement::of_query(&self.text, it)),

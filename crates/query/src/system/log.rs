@@ -9,8 +9,7 @@ use datafusion::error::{DataFusionError, Result as PlanResult};
 use datafusion::logical_expr::{BinaryExpr, Expr, Operator};
 
 use alluvium_materialize::LogError;
-use alluvium_state_machine::record::ResultRecord;
-use alluvium_state_machine::{Key, Table, catalog, record_at};
+use alluvium_state_machine::catalog;
 use alluvium_types::{Command, Entry, EntryKind, Envelope, LogIndex, Outcome, RegisterWith, Term};
 
 use super::tables;
@@ -223,9 +222,7 @@ fn outcome_of(
     envelope: &Envelope,
 ) -> Result<Option<String>, Error> {
     let Some(session) = envelope.session else { return Ok(None) };
-    let key = Key::session_result(session.id, session.sequence);
-    let view = scope.sources.view.as_ref();
-    let found = record_at::<ResultRecord>(view, Table::SessionResult, &key, LogIndex::MAX)?;
+    let found = catalog::session_result(scope.sources.view.as_ref(), session)?;
     Ok(found.map(|record| match record.response.index {
         first if first == index => describe(&record.response.outcome),
         first => format!("repeats {first}"),

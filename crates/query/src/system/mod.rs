@@ -26,6 +26,7 @@ use crate::scope::QueryScope;
 mod bucket_requests;
 mod buckets;
 mod clones;
+mod clustering;
 mod connectors;
 mod erasures;
 mod indexes;
@@ -55,7 +56,7 @@ enum Rows {
 }
 
 /// A table's position gives its OID, so a new one goes last.
-const TABLES: [Definition; 24] = [
+const TABLES: [Definition; 25] = [
     ("log", log::schema, Rows::Log),
     ("datasets", tables::datasets_schema, Rows::At(tables::datasets)),
     ("files", tables::files_schema, Rows::At(tables::files)),
@@ -84,6 +85,7 @@ const TABLES: [Definition; 24] = [
         statistics::schema,
         Rows::Now(|scope| statistics::rows(&scope.queries.statistics)),
     ),
+    ("clustering", clustering::schema, Rows::Now(clustering::rows)),
 ];
 
 pub(crate) fn names() -> impl Iterator<Item = &'static str> {

@@ -169,7 +169,7 @@ pub(super) fn files(scope: &QueryScope, at: LogIndex) -> Result<RecordBatch, Err
 fn kind(file: &FileRecord) -> &'static str {
     match file.content {
         FileContent::Seal { .. } => "seal",
-        FileContent::Compaction { .. } => "compaction",
+        FileContent::Compaction { .. } | FileContent::Slice(_) => "compaction",
         FileContent::Load { .. } => "load",
         FileContent::Shared { .. } => "shared",
         FileContent::Erasure { .. } => "erasure",

@@ -324,7 +324,9 @@ impl Lake {
             | FileContent::Load { .. }
             | FileContent::Shared { .. }
             | FileContent::Erasure { .. } => seal(&context, &plan).await,
-            FileContent::Compaction { .. } => compact(&context, &plan, &|| false).await,
+            FileContent::Compaction { .. } | FileContent::Slice(_) => {
+                compact(&context, &plan, &|| false).await
+            }
         };
         let outcome = outcome.expect("the file is made");
         let attest = Command::Attest(Attest { dataset, file, outcome });

@@ -66,8 +66,10 @@ test("a table is cloned and undropped, a branch is merged, and a key is erased",
   await ui.ask(ui.row("Dropped tables", "trial"), "Undrop");
   await expect(ui.row("Clones", "trial")).toContainText("stock");
 
+  await cluster.write("ALTER TABLE trial CLUSTER BY (item)");
   await ui.ask(page, "Create branch", { Name: "dev" });
   await ui.expectDone("Created branch dev.");
+  await expect(ui.row("Clustering and TTL", "trial")).toContainText("item");
   await cluster.run(1, "sql", "UPDATE stock SET n = 7", "--branch", "dev");
   await cluster.write("UPDATE stock SET n = 0 WHERE item = 'tea'");
   await ui.row("Branches", "dev").getByRole("button", { name: "Diff" }).click();

@@ -8,7 +8,7 @@ use alluvium_types::{
     Attest, AttestOutcome, Attested, DatasetKey, FileFault, FileId, LogIndex, Outcome, Rejection,
 };
 
-use crate::record::{DatasetRecord, FileContent, FileRecord, FileState, SweepRecord};
+use crate::record::{DatasetRecord, FileContent, FileRecord, FileState, Slice, SweepRecord};
 use crate::view::{Effect, ViewError};
 use crate::{Key, Table, catalog};
 
@@ -47,19 +47,28 @@ pub(super) fn apply(
         (FileContent::Seal { .. } | FileContent::Load { .. }, AttestOutcome::Abandoned { .. }) => {
             return Err(Rejection::File { file, reason: FileFault::SealAbandoned }.into());
         }
-        (FileContent::Compaction { inputs, .. }, AttestOutcome::Written(attested)) => {
-            compacted(draft, &record, &planned, attested, inputs)?;
+        (
+            FileContent::Compaction { .. } | FileContent::Slice(_),
+            AttestOutcome::Written(attested),
+        ) => {
+            compacted(draft, &record, &planned, attested)?;
         }
-        (FileContent::Compaction { inputs, .. }, AttestOutcome::Empty { rows_hidden }) => {
-            if *rows_hidden != planned.rows_planned {
+        (
+            FileContent::Compaction { .. } | FileContent::Slice(_),
+            AttestOutcome::Empty { rows_hidden },
+        ) => {
+            if *rows_hidden != planned.rows_planned || planned.first_output() != file {
                 return Err(conservation(planned.rows_planned, *rows_hidden, 0));
             }
-            replace(draft, dataset, file, inputs)?;
+            replace(draft, dataset, &planned)?;
             draft.delete(Table::File, Key::file(dataset, file));
             remove_tombstones(draft, dataset)?;
         }
-        (FileContent::Compaction { inputs, .. }, AttestOutcome::Abandoned { .. }) => {
-            abandon(draft, &record, &planned, inputs)?;
+        (
+            FileContent::Compaction { .. } | FileContent::Slice(_),
+            AttestOutcome::Abandoned { .. },
+        ) => {
+            abandon(draft, &record, &planned)?;
         }
         (FileContent::Erasure { .. }, outcome) => {
             super::erasure::rewrite::attested(draft, &record, &planned, outcome)?;
@@ -105,24 +114,48 @@ fn sealed(
     make_live(draft, record.dataset, planned, attested)
 }
 
+/// The files of a compaction become live together, with the last one.
 fn compacted(
     draft: &mut Draft<'_>,
     record: &DatasetRecord,
     planned: &FileRecord,
     attested: &Attested,
-    inputs: &[FileId],
 ) -> Result<(), Stop> {
     if attested.rows == 0 {
         return Err(Rejection::NoRows.into());
     }
-    let accounted = attested.rows.checked_add(attested.rows_hidden);
-    if accounted != Some(planned.rows_planned) {
+    let (dataset, left) =
+        (record.dataset, planned.rows_planned.saturating_sub(attested.rows_hidden));
+    let slice = if let FileContent::Slice(slice) = &planned.content { Some(slice) } else { None };
+    let hides_late = 0 < attested.rows_hidden && planned.first_output() != planned.file;
+    if attested.rows != slice.map_or(left, |it| it.rows_of(left)) || hides_late {
         return Err(conservation(planned.rows_planned, attested.rows_hidden, attested.rows));
     }
-    let (first, last) = replace(draft, record.dataset, planned.file, inputs)?;
+    let (mut first, mut last) = (LogIndex::MAX, LogIndex(0));
+    for input in reserved(draft, dataset, planned)?.iter().filter_map(FileRecord::attested) {
+        (first, last) = (first.min(input.first_index), last.max(input.last_index));
+    }
     check_indexes(attested, first, last)?;
-    make_live(draft, record.dataset, planned, attested)?;
-    remove_tombstones(draft, record.dataset)
+    if let Some(slice) = slice.filter(|_| attested.rows < left) {
+        let staged =
+            FileRecord { state: FileState::Staged(Box::new(attested.clone())), ..planned.clone() };
+        draft.put(Table::File, Key::file(dataset, planned.file), &staged)?;
+        let earlier = [&slice.earlier[..], &[planned.file]].concat();
+        let next = FileRecord {
+            file: FileId(draft.index.0),
+            content: FileContent::Slice(Slice { earlier, ..slice.clone() }),
+            rows_planned: left - attested.rows,
+            ..planned.clone()
+        };
+        return super::seal::plan_file(draft, record, &next);
+    }
+    replace(draft, dataset, planned)?;
+    for staged in records(draft, dataset, planned.earlier_slices())? {
+        let attested = staged.attested().ok_or(ViewError::Dangling { table: Table::File })?;
+        make_live(draft, dataset, &staged, attested)?;
+    }
+    make_live(draft, dataset, planned, attested)?;
+    remove_tombstones(draft, dataset)
 }
 
 fn make_live(
@@ -140,25 +173,17 @@ fn make_live(
     draft.put(Table::File, key, &FileRecord { state, ..planned.clone() })
 }
 
-/// Makes the inputs of a compaction replaced. Returns the lowest and highest index of their rows.
-fn replace(
-    draft: &mut Draft<'_>,
-    dataset: DatasetKey,
-    output: FileId,
-    inputs: &[FileId],
-) -> Result<(LogIndex, LogIndex), Stop> {
-    let (mut first, mut last) = (LogIndex::MAX, LogIndex(0));
-    for &input in inputs {
-        let record = reserved(draft, dataset, output, input)?;
+/// Makes the inputs of a compaction replaced. They then name its last file, which names the others.
+fn replace(draft: &mut Draft<'_>, dataset: DatasetKey, last: &FileRecord) -> Result<(), Stop> {
+    for record in reserved(draft, dataset, last)? {
         let FileState::Live(attested) = record.state else {
             return Err(ViewError::Dangling { table: Table::File }.into());
         };
-        first = first.min(attested.first_index);
-        last = last.max(attested.last_index);
         let state = FileState::Replaced { attested, since: draft.index };
-        draft.put(Table::File, Key::file(dataset, input), &FileRecord { state, ..record })?;
+        let replaced = FileRecord { state, reserved_by: Some(last.file), ..record };
+        draft.put(Table::File, Key::file(dataset, replaced.file), &replaced)?;
     }
-    Ok((first, last))
+    Ok(())
 }
 
 /// Abandons every planned compaction of a dataset.
@@ -167,10 +192,8 @@ pub(super) fn abandon_compactions(
     record: &DatasetRecord,
 ) -> Result<(), Stop> {
     for file in catalog::current_files(draft.view(), record.dataset, LogIndex::MAX)? {
-        if let (FileState::Planned, FileContent::Compaction { inputs, .. }) =
-            (&file.state, &file.content)
-        {
-            abandon(draft, record, &file, inputs)?;
+        if file.state == FileState::Planned && file.is_compacted() {
+            abandon(draft, record, &file)?;
             draft.delete(Table::Planned, Key::file(record.dataset, file.file));
         }
     }
@@ -181,16 +204,16 @@ fn abandon(
     draft: &mut Draft<'_>,
     record: &DatasetRecord,
     planned: &FileRecord,
-    inputs: &[FileId],
 ) -> Result<(), Stop> {
     let dataset = record.dataset;
-    for &input in inputs {
-        let released =
-            FileRecord { reserved_by: None, ..reserved(draft, dataset, planned.file, input)? };
-        draft.put(Table::File, Key::file(dataset, input), &released)?;
+    for input in reserved(draft, dataset, planned)? {
+        let released = FileRecord { reserved_by: None, ..input };
+        draft.put(Table::File, Key::file(dataset, released.file), &released)?;
     }
-    draft.delete(Table::File, Key::file(dataset, planned.file));
-    schedule_sweep(draft, record, planned)?;
+    for output in records(draft, dataset, planned.earlier_slices())?.iter().chain([planned]) {
+        draft.delete(Table::File, Key::file(dataset, output.file));
+        schedule_sweep(draft, record, output)?;
+    }
     draft.effect(Effect::Sweep { dataset });
     Ok(())
 }
@@ -229,16 +252,32 @@ pub(super) fn schedule_sweep(
     draft.put(Table::Sweep, Key::file(file.owner(record.dataset), file.file), &sweep)
 }
 
+fn records(
+    draft: &Draft<'_>,
+    dataset: DatasetKey,
+    files: &[FileId],
+) -> Result<Vec<FileRecord>, ViewError> {
+    let record = |file: &FileId| {
+        let found = catalog::file(draft.view(), dataset, *file, LogIndex::MAX)?;
+        found.ok_or(ViewError::Dangling { table: Table::File })
+    };
+    files.iter().map(record).collect()
+}
+
+/// Returns the inputs of a planned compaction.
 fn reserved(
     draft: &Draft<'_>,
     dataset: DatasetKey,
-    output: FileId,
-    input: FileId,
-) -> Result<FileRecord, ViewError> {
-    let found = catalog::file(draft.view(), dataset, input, LogIndex::MAX)?;
-    let record = found.ok_or(ViewError::Dangling { table: Table::File })?;
-    assert!(record.reserved_by == Some(output), "file {input} is not reserved by {output}");
-    Ok(record)
+    planned: &FileRecord,
+) -> Result<Vec<FileRecord>, ViewError> {
+    let (inputs, output) = (
+        records(draft, dataset, planned.compaction_inputs().unwrap_or_default())?,
+        planned.first_output(),
+    );
+    for FileRecord { file, reserved_by, .. } in &inputs {
+        assert!(*reserved_by == Some(output), "file {file} is not reserved by {output}");
+    }
+    Ok(inputs)
 }
 
 pub(super) fn check_indexes(

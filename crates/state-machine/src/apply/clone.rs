@@ -12,7 +12,8 @@ use alluvium_types::{
 use super::draft::{Draft, Stop};
 use super::{history, properties, views};
 use crate::record::{
-    CloneRecord, DatasetCounters, DatasetRecord, FileContent, FileRecord, KeepRecord, PolicyRecord,
+    CloneRecord, DatasetCounters, DatasetRecord, FileContent, FileRecord, KeepRecord, Layout,
+    PolicyRecord,
 };
 use crate::view::ViewError;
 use crate::{Key, Table, catalog};
@@ -51,6 +52,11 @@ pub(super) fn create(
     let own = catalog::schema(draft.view(), dataset, then.schema_version, LogIndex::MAX)?;
     let (from, to) = (Object::Dataset(source), Object::Dataset(dataset));
     properties::copy(draft, (&from, &now.fields), (&to, &own.fields))?;
+    // A clone may be meant to keep the rows. The tables of a new branch need the TTL for a merge.
+    if branch.is_none() || *name != newest.name {
+        let layout = Layout { ttl: None, ..catalog::layout(draft.view(), dataset)? };
+        properties::put_unless_default(draft, Table::Layout, Key::object(&to), &layout)?;
+    }
     let (name, registered_at_ms, floor) = (name.clone(), draft.now_ms, draft.index);
     let record = DatasetRecord { dataset, name, registered_at_ms, floor, ..then };
     draft.put_dataset(branch, &record)?;

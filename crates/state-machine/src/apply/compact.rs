@@ -1,10 +1,11 @@
-//! Compact: exact inputs and a tombstone cutoff become one planned file.
+//! Compact: exact inputs and a tombstone cutoff become one planned file. In a clustered table,
+//! that is the first slice, whose attestation plans the next.
 //!
 //! Invariant: a file is an input of at most one planned compaction.
 
 use alluvium_types::{Compact, FileFault, FileId, LogIndex, Outcome, Rejection, limits};
 
-use crate::record::{FileContent, FileRecord, FileState};
+use crate::record::{FileContent, FileRecord, FileState, Slice};
 use crate::{Key, Table, catalog};
 
 use super::draft::{Draft, Stop};
@@ -25,11 +26,27 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Compact) -> Result<Outcome,
     }
     let file = FileId(draft.index.0);
     let generation = inputs.iter().map(FileRecord::rewrites).max().unwrap_or_default();
+    let (columns, cutoff) = (catalog::cluster_columns(draft.view(), &record)?, command.cutoff);
+    let content = if columns.is_empty() {
+        FileContent::Compaction { inputs: command.inputs.clone(), cutoff }
+    } else {
+        let sizes = inputs.iter().filter_map(FileRecord::attested).map(|it| it.digest.len_bytes);
+        let rows_max =
+            Slice::full_rows(&record.options, rows_planned, sizes.fold(0, u64::saturating_add))
+                .max(rows_planned.div_ceil(limits::SLICES_MAX));
+        FileContent::Slice(Slice {
+            inputs: command.inputs.clone(),
+            cutoff,
+            columns,
+            rows_max,
+            earlier: Vec::new(),
+        })
+    };
     let output = FileRecord {
         file,
         generation: generation.saturating_add(1),
         schema_version: record.schema_version,
-        content: FileContent::Compaction { inputs: command.inputs.clone(), cutoff: command.cutoff },
+        content,
         rows_planned,
         folded_to: command.cutoff,
         state: FileState::Planned,

@@ -1,9 +1,12 @@
-//! The comments of tables and views, the defaults and declared types of columns, and whether a
-//! key is enforced.
+//! The comments of tables and views, the defaults and declared types of columns, whether a key is
+//! enforced, clustering and the TTL.
 
 use std::collections::BTreeMap;
 
-use alluvium_types::{Field, LogIndex, Object, Property, Rejection, declared_length};
+use alluvium_types::limits::CLUSTER_COLUMNS_MAX;
+use alluvium_types::{
+    DataType, Field, LogIndex, Object, Property, Rejection, TablePolicy, Ttl, declared_length,
+};
 
 use super::draft::{Draft, Stop};
 use super::query_views;
@@ -55,8 +58,61 @@ pub(super) fn set(draft: &mut Draft<'_>, object: &Object, property: &Property) -
         Property::EnforcedKey(_) => {
             return Err(draft.illegal("only a new table with a key can choose to enforce it"));
         }
+        Property::ClusterBy(_) | Property::Ttl(_) if matches!(object, Object::View(_)) => {
+            return Err(draft.illegal("only a table can be clustered or have a TTL"));
+        }
+        Property::ClusterBy(columns) => {
+            check_clustering(draft, &fields, columns)?;
+            record.layout.cluster_by.clone_from(columns);
+        }
+        Property::Ttl(ttl) => {
+            ttl.iter().try_for_each(|ttl| check_ttl(draft, &fields, ttl))?;
+            record.layout.ttl.clone_from(ttl);
+        }
     }
     put(draft, object, &record)
+}
+
+fn type_of<'a>(fields: &'a [Field], column: &str) -> Result<&'a DataType, Rejection> {
+    let field = fields.iter().find(|field| field.name == column);
+    Ok(&field.ok_or_else(|| Rejection::ColumnNotFound { column: column.to_owned() })?.data_type)
+}
+
+fn check_clustering(draft: &Draft<'_>, fields: &[Field], columns: &[String]) -> Result<(), Stop> {
+    if CLUSTER_COLUMNS_MAX < columns.len() {
+        return Err(
+            draft.illegal(&format!("CLUSTER BY takes at most {CLUSTER_COLUMNS_MAX} columns"))
+        );
+    }
+    for (nth, column) in columns.iter().enumerate() {
+        if columns[..nth].contains(column) {
+            return Err(draft.illegal(&format!("CLUSTER BY names column \"{column}\" twice")));
+        }
+        if let DataType::List(_) | DataType::Struct(_) | DataType::Vector(_) =
+            type_of(fields, column)?
+        {
+            return Err(draft.illegal(&format!(
+                "cannot cluster by column \"{column}\", which is an array, a struct or a vector"
+            )));
+        }
+    }
+    Ok(())
+}
+
+fn check_ttl(
+    draft: &Draft<'_>,
+    fields: &[Field],
+    Ttl { column, age_ms }: &Ttl,
+) -> Result<(), Stop> {
+    if !matches!(type_of(fields, column)?, DataType::Date32 | DataType::Timestamp(..)) {
+        return Err(
+            draft.illegal(&format!("TTL column \"{column}\" must be a date or a timestamp"))
+        );
+    }
+    match (TablePolicy::DURATION_MS_MIN..=Ttl::AGE_MS_MAX).contains(age_ms) {
+        true => Ok(()),
+        false => Err(draft.illegal("a TTL must be between 1 second and 250 years")),
+    }
 }
 
 /// Gives a table the properties of another, or its own under new column names. Columns are matched
@@ -67,22 +123,30 @@ pub(super) fn copy(
     (to, after): (&Object, &[Field]),
 ) -> Result<(), Stop> {
     let mut record = catalog::properties(draft.view(), from)?;
-    let renamed = |(column, text): (String, String)| {
-        let id = before.iter().find(|field| field.name == column)?.id;
-        Some((after.iter().find(|field| field.id == id)?.name.clone(), text))
+    let renamed = |column: &String| {
+        let id = before.iter().find(|field| field.name == *column)?.id;
+        Some(after.iter().find(|field| field.id == id)?.name.clone())
     };
     for texts in [&mut record.comments, &mut record.defaults, &mut record.declared_types] {
-        *texts = std::mem::take(texts).into_iter().filter_map(renamed).collect();
+        *texts = std::mem::take(texts)
+            .into_iter()
+            .filter_map(|(column, text)| Some((renamed(&column)?, text)))
+            .collect();
     }
+    let layout = &mut record.layout;
+    layout.cluster_by = layout.cluster_by.iter().filter_map(renamed).collect();
+    layout.ttl =
+        layout.ttl.take().and_then(|ttl| Some(Ttl { column: renamed(&ttl.column)?, ..ttl }));
     put(draft, to, &record)
 }
 
 /// Stores properties; those that are all unset take no record.
 pub(super) fn put(draft: &mut Draft<'_>, object: &Object, record: &Properties) -> Result<(), Stop> {
-    let Properties { comment, comments, defaults, is_key_enforced, declared_types } =
+    let Properties { comment, comments, defaults, is_key_enforced, declared_types, layout } =
         record.clone();
     let record: PropertiesRecord = (comment, comments, defaults, is_key_enforced);
     put_unless_default(draft, Table::Properties, Key::object(object), &record)?;
+    put_unless_default(draft, Table::Layout, Key::object(object), &layout)?;
     put_unless_default(draft, Table::DeclaredTypes, Key::object(object), &declared_types)
 }
 

@@ -4,12 +4,13 @@
 //! Invariant: a session's results are those of the last `SESSION_WINDOW` numbers up to its highest.
 
 use alluvium_stdx::plant::{self, is_awake};
+use alluvium_types::codec::IDENTITY_FORMAT;
 use alluvium_types::{
     LogIndex, Outcome, Rejection, Response, Sequence, SessionId, SessionRef, Share, UserName,
     limits,
 };
 
-use crate::record::{ResultRecord, SessionRecord};
+use crate::record::{PAGE_RESULTS, ResultPage, ResultRecord, SessionRecord};
 use crate::view::{ScanRange, ViewError};
 use crate::{Key, Table, catalog};
 
@@ -47,7 +48,7 @@ pub(super) fn answer_share(
     match admit_number(draft, session, actor, payload_hash)? {
         Admission::Execute(Some(record)) => {
             let response = Response { index: draft.index, outcome };
-            Ok(store_result(draft, session, record, &ResultRecord { payload_hash, response })?)
+            Ok(store_result(draft, session, record, ResultRecord { payload_hash, response })?)
         }
         Admission::Refuse(rejection) => Err(rejection.into()),
         Admission::Replay(_) | Admission::Execute(None) => {
@@ -81,8 +82,7 @@ fn admit_number(
     if record.sequence_max < sequence {
         return Ok(Admission::Execute(Some(record)));
     }
-    let result = Key::session_result(id, sequence);
-    Ok(match draft.record::<ResultRecord>(Table::SessionResult, &result)? {
+    Ok(match catalog::session_result(draft.view(), SessionRef { id, sequence })? {
         Some(first)
             if first.payload_hash == payload_hash || is_awake("dedup-accepts-other-payload") =>
         {
@@ -106,20 +106,24 @@ pub(super) fn remember(
         return Ok(());
     }
     let result = ResultRecord { payload_hash: entry.payload_hash, response: response.clone() };
-    store_result(draft, session, record, &result)
+    store_result(draft, session, record, result)
 }
 
 fn store_result(
     draft: &mut Draft<'_>,
     SessionRef { id, sequence }: SessionRef,
     mut record: SessionRecord,
-    result: &ResultRecord,
+    result: ResultRecord,
 ) -> Result<(), ViewError> {
-    draft.put_small(Table::SessionResult, Key::session_result(id, sequence), result);
-    if sequence > record.sequence_max {
-        forget_results(draft, id, record.sequence_max, sequence)?;
-        record.sequence_max = sequence;
+    if IDENTITY_FORMAT <= catalog::format(draft.view())? {
+        add_to_page(draft, SessionRef { id, sequence }, record.sequence_max, result)?;
+    } else {
+        draft.put_small(Table::SessionResult, Key::session_result(id, sequence), &result);
+        if sequence > record.sequence_max {
+            forget_results(draft, id, record.sequence_max, sequence)?;
+        }
     }
+    record.sequence_max = record.sequence_max.max(sequence);
     // Most commands of a busy session leave its place among the others as it is.
     let (before, after) = (activity(record.active_at_ms, id), activity(draft.now_ms, id));
     if before != after {
@@ -131,12 +135,32 @@ fn store_result(
     Ok(())
 }
 
+/// Stores a result, and removes the pages that leave the window. So the appends of a session in one
+/// entry write one record for each page, and few of them delete one. Results of an earlier format
+/// stay until the session ends.
+fn add_to_page(
+    draft: &mut Draft<'_>,
+    SessionRef { id, sequence }: SessionRef,
+    highest: Sequence,
+    result: ResultRecord,
+) -> Result<(), ViewError> {
+    let key = Key::result_page(id, sequence.0 / PAGE_RESULTS);
+    let mut page: ResultPage = draft.record(Table::ResultPage, &key)?.unwrap_or_default();
+    page.push((sequence, result));
+    draft.put_small(Table::ResultPage, key, &page);
+    let oldest = |end: Sequence| end.0.saturating_sub(limits::SESSION_WINDOW - 1) / PAGE_RESULTS;
+    for page in oldest(highest)..oldest(sequence).min(highest.0 / PAGE_RESULTS + 1) {
+        draft.delete(Table::ResultPage, Key::result_page(id, page));
+    }
+    Ok(())
+}
+
 /// Returns where a session stands among those that may be closed: by the second of its last command.
 fn activity(active_at_ms: u64, id: SessionId) -> Key {
     Key::session_activity(active_at_ms - active_at_ms % limits::SESSION_ACTIVITY_STEP_MS, id)
 }
 
-/// Removes the results that leave the window when its end moves.
+/// Removes the results that leave the window when its end moves, before format 14.
 fn forget_results(
     draft: &mut Draft<'_>,
     id: SessionId,
@@ -240,8 +264,10 @@ pub(super) fn close_owned(draft: &mut Draft<'_>, owner: &UserName) -> Result<(),
 }
 
 fn close(draft: &mut Draft<'_>, id: SessionId, record: &SessionRecord) -> Result<(), ViewError> {
-    for key in catalog::keys(draft.view(), Table::SessionResult, &Key::session(id))? {
-        draft.delete(Table::SessionResult, key);
+    for table in [Table::SessionResult, Table::ResultPage] {
+        for key in catalog::keys(draft.view(), table, &Key::session(id))? {
+            draft.delete(table, key);
+        }
     }
     draft.delete(Table::SessionByActivity, activity(record.active_at_ms, id));
     draft.delete(Table::Session, Key::session(id));

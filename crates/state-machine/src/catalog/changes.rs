@@ -209,9 +209,8 @@ fn file_changes(
     let mut truncations = BTreeSet::new();
     for by in reservations {
         let index = LogIndex(by.0);
-        let is_compaction =
-            |plan: FileRecord| matches!(plan.content, FileContent::Compaction { .. });
-        if is_within(index) && !file(view, key, by, index)?.is_some_and(is_compaction) {
+        if is_within(index) && !file(view, key, by, index)?.is_some_and(|plan| plan.is_compacted())
+        {
             truncations.insert(index);
         }
     }

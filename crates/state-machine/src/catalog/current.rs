@@ -104,6 +104,7 @@ fn first_sealed_by(record: &FileRecord) -> Option<LogIndex> {
     match record.content {
         FileContent::Seal { first, .. } => Some(first),
         FileContent::Compaction { .. }
+        | FileContent::Slice(_)
         | FileContent::Load { .. }
         | FileContent::Shared { .. }
         | FileContent::Erasure { .. } => None,

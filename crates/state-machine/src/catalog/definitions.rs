@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use alluvium_types::{DatasetName, Dialect, LogIndex, Object};
 
 use super::{by_name, view_named, views};
-use crate::record::{BranchNamespace, Properties, PropertiesRecord, QueryViewRecord};
+use crate::record::{BranchNamespace, Layout, Properties, PropertiesRecord, QueryViewRecord};
 use crate::view::{View, ViewError, decode_record, record_at};
 use crate::{Key, Table};
 
@@ -128,7 +128,11 @@ pub fn properties(view: &dyn View, object: &Object) -> Result<Properties, ViewEr
     let (comment, comments, defaults, is_key_enforced): PropertiesRecord =
         record.unwrap_or_default();
     let declared_types = declared_types(view, object)?;
-    Ok(Properties { comment, comments, defaults, is_key_enforced, declared_types })
+    let layout = match object {
+        Object::Dataset(dataset) => super::layout(view, *dataset)?,
+        Object::View(_) => Layout::default(),
+    };
+    Ok(Properties { comment, comments, defaults, is_key_enforced, declared_types, layout })
 }
 
 /// Returns [`Properties::declared_types`].

@@ -30,8 +30,10 @@ pub struct Properties {
     pub is_key_enforced: bool,
     /// See [`alluvium_types::Property::DeclaredType`].
     pub declared_types: BTreeMap<String, String>,
+    /// Its clustering and TTL.
+    pub layout: super::Layout,
 }
 
-/// The fields of [`Properties`] that format 13 has. The declared types are a record of their own.
+/// The fields of [`Properties`] that format 13 has. Each later one is a record of its own.
 pub(crate) type PropertiesRecord =
     (Option<String>, BTreeMap<String, String>, BTreeMap<String, String>, bool);

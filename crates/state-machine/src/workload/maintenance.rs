@@ -2,12 +2,30 @@
 
 use alluvium_types::codec::{HISTORY_FORMAT, IDENTITY_FORMAT};
 use alluvium_types::{
-    Command, DatasetKey, HoldKind, LogIndex, Maintenance, PolicySetting, UploadId,
+    Command, DatasetKey, Definition, HoldKind, LogIndex, Maintenance, Object, PolicySetting,
+    Property, Step, Transaction, UploadId,
 };
 
 use super::Workload;
+use crate::record::DatasetRecord;
+use crate::{View, ViewError, catalog};
 
 impl Workload {
+    /// Sometimes returns a command that clusters a table by its last column.
+    pub(super) fn clustering(
+        &mut self,
+        view: &dyn View,
+        table: &DatasetRecord,
+    ) -> Result<Option<Command>, ViewError> {
+        if self.format < IDENTITY_FORMAT || table.dropped || !self.prng.one_in(4) {
+            return Ok(None);
+        }
+        let mut schema = catalog::schema(view, table.dataset, table.schema_version, LogIndex::MAX)?;
+        let property = Property::ClusterBy(Vec::from_iter(schema.fields.pop().map(|it| it.name)));
+        let set = Definition::SetProperty(Object::Dataset(table.dataset), property);
+        Ok(Some(Command::Transaction(Transaction { steps: vec![Step::Define(set)] })))
+    }
+
     /// Returns a command about the newest upload, the policy of a dataset, or the cluster.
     pub(super) fn maintenance(&mut self, dataset: DatasetKey) -> Command {
         let upload = UploadId(self.upload.0);

@@ -1,5 +1,6 @@
 //! Clones, branches, dropped tables and the change feed, through the library.
 
+mod clustering;
 mod erasure;
 mod feed;
 mod identity;

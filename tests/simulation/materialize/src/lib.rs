@@ -31,6 +31,8 @@ mod publish;
 mod scrub;
 #[path = "../../../../crates/materialize/src/seal.rs"]
 mod seal;
+#[path = "../../../../crates/materialize/src/slice.rs"]
+mod slice;
 #[path = "../../../../crates/materialize/src/sweep.rs"]
 mod sweep;
 #[path = "../../../../crates/materialize/src/tombstones.rs"]
@@ -45,6 +47,7 @@ pub use deltas::read_delta;
 pub use error::{Error, LogError, Sums};
 pub use scrub::{ScrubReport, check_file, scrub};
 pub use seal::seal;
+pub use slice::{SortCache, write_slice};
 pub use sweep::{leave, sweep};
 pub use tombstones::TombstoneIndex;
 pub use verify::{Damage, DatasetReport, verify_dataset};

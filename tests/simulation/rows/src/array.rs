@@ -10,7 +10,7 @@ use crate::Error;
 use crate::datatypes::{DataType, SchemaRef};
 
 /// A column.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Column {
     /// Numbers.
     Numbers(Vec<u64>),

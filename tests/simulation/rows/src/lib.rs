@@ -18,6 +18,7 @@ pub mod datatypes;
 mod error;
 mod file;
 mod row;
+mod sort;
 pub mod vector;
 
 pub use error::Error;
@@ -29,3 +30,4 @@ pub use row::{
     INDEX_COLUMN, KeyEncoder, Row, adapt, decode_body, row_hash, row_hashes, rows_in, rows_part,
     to_arrow, with_index,
 };
+pub use sort::{SortedRows, Sorter};

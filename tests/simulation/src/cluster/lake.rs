@@ -388,6 +388,9 @@ impl Cluster {
             .counts
             .extend(lake.has_large_writes.then_some(("lake: large writes", model.transactions)));
         self.trace.counts.extend(lake.has_large_writes.then_some(("lake: combined", model.shares)));
+        self.trace
+            .counts
+            .extend(lake.has_large_writes.then_some(("lake: later slices", model.later_slices)));
         let injected = [
             ("bucket: call without effect", faults.without_effect),
             ("bucket: lost reply", faults.lost_replies),

@@ -6,14 +6,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use alluvium_simulated_rows::Row;
-use alluvium_state_machine::record::{AppliedEntry, FileContent, FileRecord, FileState};
+use alluvium_state_machine::record::{AppliedEntry, FileContent, FileRecord, FileState, Slice};
 use alluvium_state_machine::{
     BatchEntry, EntryContent, MemoryStore, MetaStore as _, apply_batch, catalog, payload_hash,
 };
 use alluvium_types::{
-    CatalogChange, Command, DatasetId, DatasetKey, DatasetName, Drop, Entry, EntryKind, Envelope,
-    ErasureChange, FileId, Incarnation, Keep, KeepChange, KeyBlock, KeySet, LogIndex, Maintenance,
-    NodeId, Outcome, RowSource, Stage, UploadId,
+    AttestIn, CatalogChange, Command, DatasetId, DatasetKey, DatasetName, Drop, Entry, EntryKind,
+    Envelope, ErasureChange, FileId, Incarnation, Keep, KeepChange, KeyBlock, KeySet, LogIndex,
+    Maintenance, NodeId, Outcome, RowSource, Stage, UploadId,
 };
 use bytes::Bytes;
 
@@ -58,6 +58,8 @@ pub(crate) struct Model {
     pub(crate) clones: u64,
     /// Transactions that were accepted.
     pub(crate) transactions: u64,
+    /// Slices that the attestation of another one planned.
+    pub(crate) later_slices: u64,
     /// Files that an erasure has replaced.
     pub(crate) rewritten: u64,
     /// The keys of each erasure.
@@ -212,6 +214,7 @@ impl Model {
                 Maintenance::SealUpload { dataset, .. } | Maintenance::Hold { dataset, .. },
             ) => *dataset,
             Command::Compact(compact) => compact.dataset,
+            Command::Attest(attest) | Command::AttestIn(AttestIn { attest, .. }) => attest.dataset,
             Command::Catalog(CatalogChange::Trash { dataset, .. })
             | Command::Erasure(ErasureChange::Rewrite { dataset, .. }) => *dataset,
             _ => return,
@@ -236,11 +239,23 @@ impl Model {
                     self.staged[&(dataset, *upload)].range(first_part..).take(entries.len());
                 parts.map(|(_, row)| (index, row.clone())).collect()
             }
-            FileContent::Compaction { inputs, cutoff } => {
+            FileContent::Compaction { inputs, cutoff }
+            | FileContent::Slice(Slice { inputs, cutoff, .. }) => {
                 let inputs = inputs.iter().filter_map(|input| self.files.get(&(dataset, *input)));
                 let rows = inputs.flatten().filter(|row| !self.is_hidden(dataset, row, cutoff.0));
                 let mut rows: Vec<(u64, Bytes)> = rows.cloned().collect();
                 rows.sort();
+                if let FileContent::Slice(slice) = &record.content {
+                    self.later_slices += u64::from(!slice.earlier.is_empty());
+                    rows.drain(
+                        ..slice
+                            .earlier
+                            .iter()
+                            .map(|it| self.files[&(dataset, *it)].len())
+                            .sum::<usize>(),
+                    );
+                    rows.truncate(usize::try_from(slice.rows_of(rows.len() as u64)).expect("few"));
+                }
                 rows
             }
         };

@@ -30,6 +30,8 @@ const CASCADE_RETRIES_MAX: u32 = 3;
 
 pub(crate) type Accepts<'a> = &'a (dyn Fn(&Returned) -> Result<(), Error> + Send + Sync);
 
+type IsWanted<'a> = &'a (dyn Fn(LogIndex) -> Result<bool, Error> + Send + Sync);
+
 /// The state of a transaction that runs one statement.
 #[derive(Debug, Default)]
 pub(super) struct Autocommit {
@@ -92,6 +94,8 @@ pub(crate) struct Request<'a> {
     accepts: Accepts<'a>,
     /// For a first attempt that was analyzed earlier.
     pub(crate) analyzed: Option<Box<Analyzed>>,
+    /// Gets the index at which an attempt has resolved its names, and can make it do nothing.
+    pub(crate) is_wanted: Option<IsWanted<'a>>,
     /// The table that the last attempt has tried to change.
     table: Option<DatasetKey>,
     /// See [`Transaction::hold`].
@@ -112,6 +116,7 @@ impl<'a> Request<'a> {
             sql,
             accepts,
             analyzed: None,
+            is_wanted: None,
             table: None,
             held: Vec::new(),
             turn: None,
@@ -168,6 +173,9 @@ impl<'a> Request<'a> {
             Some(analyzed) => *analyzed,
             None => executor.analyze(sql).await?,
         };
+        if !self.is_wanted.map_or(Ok(true), |is_wanted| is_wanted(analyzed.at))? {
+            return Ok(Executed::of("", &Written { index: analyzed.at, count: 0 }));
+        }
         match analyzed.needs_transaction(caller) {
             true => Box::pin(self.run_as_transaction(analyzed, reads)).await,
             false => Box::pin(executor.execute_change((caller, reads), analyzed)).await,

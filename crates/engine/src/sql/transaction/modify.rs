@@ -67,7 +67,7 @@ impl Transaction {
         let mut run = Run {
             target,
             change,
-            key_budget: self.key_budget(target)?,
+            key_budget: self.key_budget(target, change.is_range)?,
             is_final,
             count: 0,
             shown: Spool::default(),

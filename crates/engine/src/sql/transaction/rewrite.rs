@@ -87,8 +87,9 @@ impl Matching {
 
 impl Transaction {
     /// Returns the [`KeyList::set_bytes`] of the keys that the next statement may delete by a
-    /// tombstone. A tombstone conflicts with fewer writes, so a busy table gets more.
-    pub(super) fn key_budget(&self, target: &Target) -> Result<usize, Error> {
+    /// tombstone. A tombstone conflicts with fewer writes, so a busy table gets more. A range of a
+    /// clustered table gets less, because few of its files have other rows.
+    pub(super) fn key_budget(&self, target: &Target, is_range: bool) -> Result<usize, Error> {
         if !self.executor.proposer.can_reserve()? {
             return Ok(usize::MAX);
         }
@@ -104,7 +105,8 @@ impl Transaction {
             None => self.at < catalog::counters(self.executor.cx.view(), dataset)?.changed_at,
         };
         let most = (BUSY_FACTOR * usual).saturating_sub(used);
-        Ok(threshold(if is_busy { most } else { usual.saturating_sub(used).max(low).min(most) }))
+        let calm = if is_range { low } else { usual.saturating_sub(used).max(low) };
+        Ok(threshold(if is_busy { most } else { calm.min(most) }))
     }
 
     /// Seals the rows that are unsealed in the snapshot, and keeps new compactions off the table. A
@@ -126,7 +128,7 @@ impl Transaction {
         target: &Target,
         keys: &KeyList,
     ) -> Result<(), Error> {
-        if keys.set_bytes <= self.key_budget(target)? {
+        if keys.set_bytes <= self.key_budget(target, false)? {
             return self.hide(target, keys, None).await;
         }
         self.depend_on_keys(target.record.dataset, keys).await?;

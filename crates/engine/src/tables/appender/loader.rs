@@ -182,7 +182,7 @@ impl Loader {
         {
             return Err(alluvium_query::Error::SchemaNotFound { name: schema.to_owned() }.into());
         }
-        let Properties { comment, comments, defaults, is_key_enforced, declared_types } =
+        let Properties { comment, comments, defaults, is_key_enforced, declared_types, layout } =
             properties;
         let mut all = vec![Property::Comment(comment)];
         all.extend(options.key_columns.first().map(|_| Property::EnforcedKey(is_key_enforced)));
@@ -193,6 +193,8 @@ impl Loader {
         all.extend(
             declared_types.into_iter().map(|(column, it)| Property::DeclaredType(column, Some(it))),
         );
+        // Not the TTL, which would delete what is being restored.
+        all.extend(Some(layout.cluster_by).filter(|it| !it.is_empty()).map(Property::ClusterBy));
         self.create(schema, options, all).await
     }
 

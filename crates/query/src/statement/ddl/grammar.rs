@@ -1,12 +1,12 @@
 //! The grammar of the DDL that the SQL parser lacks, and the refusal of objects that Alluvium lacks.
 
 use alluvium_types::Dialect;
-use datafusion::sql::sqlparser::ast::{CreateTable, Ident, Statement};
+use datafusion::sql::sqlparser::ast::Ident;
 use datafusion::sql::sqlparser::tokenizer::Token;
 
 use crate::error::{Error, unsupported};
 use crate::parse::cursor::{Cursor, words};
-use crate::parse::{offsets, parse_change};
+use crate::statement::layout::LayoutClause;
 
 /// Objects that cannot be created, altered or dropped, and what to use instead.
 const REFUSED: [(&str, &str); 7] = [
@@ -44,7 +44,7 @@ pub(crate) enum ParsedDdl {
     Upkeep { statement: &'static str, tables: Vec<Vec<Ident>> },
     EnforceKeys(bool),
     Dialect(Dialect),
-    CreateAs { statement: Box<CreateTable>, has_rows: bool },
+    Layout { name: Vec<Ident>, if_exists: bool, clause: LayoutClause },
 }
 
 impl ParsedDdl {
@@ -69,7 +69,6 @@ impl ParsedDdl {
                         let if_absent = words.take_all(&["IF", "NOT", "EXISTS"]);
                         Some(Self::CreateSchema { name: words.ident()?, if_absent })
                     }
-                    "CREATE" => return create_as(sql, words),
                     "DROP" if words.take("SCHEMA") => Some(drop_schemas(words)?),
                     "ALTER" => alter(words)?,
                     _ => None,
@@ -82,21 +81,6 @@ impl ParsedDdl {
 
 fn is_modifier(words: &Cursor<'_>, at: usize) -> bool {
     ["OR", "REPLACE", "TEMP", "TEMPORARY", "CONSTRAINT"].iter().any(|word| words.is(at, word))
-}
-
-/// Reads `CREATE TABLE AS` if it ends in `WITH DATA` or `WITH NO DATA`.
-fn create_as(sql: &str, words: &Cursor<'_>) -> Result<Option<ParsedDdl>, Error> {
-    let end = words.tokens.len();
-    let has_rows = !words.is(end.saturating_sub(2), "NO");
-    let with = end.saturating_sub(if has_rows { 2 } else { 3 });
-    if !(words.is(with, "WITH") && words.is(end - 1, "DATA")) {
-        return Ok(None);
-    }
-    let cut = offsets(sql, std::iter::once(words.tokens[with].span.start))[0];
-    let Statement::CreateTable(create) = parse_change(sql.get(..cut).unwrap_or(sql))? else {
-        return Ok(None);
-    };
-    Ok(Some(ParsedDdl::CreateAs { statement: Box::new(create), has_rows }))
 }
 
 fn separated<T>(
@@ -160,6 +144,11 @@ fn alter(words: &mut Cursor<'_>) -> Result<Option<ParsedDdl>, Error> {
     };
     let if_exists = words.take_all(&["IF", "EXISTS"]);
     let Ok(name) = words.name() else { return Ok(None) };
+    if kind == Kind::Table
+        && let Some(clause) = LayoutClause::read_action(words)?
+    {
+        return Ok(Some(ParsedDdl::Layout { name, if_exists, clause }));
+    }
     let to = if words.take_all(&["RENAME", "TO"]) {
         (None, Some(words.ident()?))
     } else if words.take_all(&["SET", "SCHEMA"]) {

@@ -85,7 +85,7 @@ pub(in crate::apply) fn attested(
         // Their counts of rows no longer hold.
         attest::abandon_compactions(draft, &user)?;
         let key = Key::file(dataset, *input);
-        if written.is_none() && matches!(file.content, FileContent::Compaction { .. }) {
+        if written.is_none() && file.is_compacted() {
             leave_plan(draft, key)?;
         } else {
             draft.rewrite_record(Table::File, key, |old| {

@@ -97,6 +97,49 @@ fn results_leave_with_the_window() {
 }
 
 #[test]
+fn pages_keep_every_result_of_the_window_also_across_an_upgrade() {
+    let mut machine = Machine::new();
+    let (id, mut firsts) = (machine.open_session(100), Vec::new());
+    let pages = |machine: &Machine| {
+        catalog::keys(&machine.store, Table::ResultPage, &Key::empty()).expect("reads").len()
+    };
+    let steps = [
+        (2, 0),
+        (1, 1),
+        (15, 1),
+        (16, 2),
+        (1_025, 3),
+        (1_038, 3),
+        (1_039, 2),
+        (17, 2),
+        (90_000, 1),
+    ];
+    for (sequence, count) in steps {
+        firsts.push((sequence, machine.in_session(id, sequence, Command::Register(register("a")))));
+        machine.run(Command::Maintenance(alluvium_types::Maintenance::RaiseFormat { format: 14 }));
+        assert_eq!(pages(&machine), count, "after {sequence}");
+        let highest = firsts.iter().map(|it| it.0).max().expect("one");
+        for (sequence, first) in &firsts {
+            let again = machine.in_session(id, *sequence, Command::Register(register("a")));
+            match highest - sequence < 1_024 {
+                true => assert_eq!(again, *first),
+                false => assert!(matches!(
+                    again.outcome,
+                    Outcome::Rejected(Rejection::SequenceTooOld { .. })
+                )),
+            }
+        }
+    }
+    machine.now_ms += 101;
+    machine.open_session(0);
+    assert_eq!(pages(&machine), 0);
+    assert_eq!(
+        catalog::keys(&machine.store, Table::SessionResult, &Key::empty()).expect("reads"),
+        []
+    );
+}
+
+#[test]
 fn a_session_ends_by_log_time_and_each_command_keeps_it() {
     let mut machine = Machine::new();
     let session = machine.open_session(100);

@@ -159,6 +159,14 @@ const SETTINGS: &[Case] = &[
     ),
     ("COMMENT ON COLUMN t.b IS 'x'", "ALTER TABLE t DROP COLUMN b", "t(): a column was dropped"),
     (
+        "ALTER TABLE t CLUSTER BY (a); CREATE TABLE u (d DATE) CLUSTER BY (d) TTL '1 day' ON d",
+        "ALTER TABLE t RENAME COLUMN a TO c",
+        "SELECT dataset, cluster_by, ttl_seconds FROM system.clustering => t,c, u,d,86400",
+    ),
+    ("ALTER TABLE t CLUSTER BY (a)", "ALTER TABLE t CLUSTER BY (b)", "t(): clustering differs"),
+    ("ALTER TABLE t CLUSTER BY (b)", "ALTER TABLE t DROP COLUMN b", "t(): a column was dropped"),
+    ("ALTER TABLE t DROP COLUMN b", "ALTER TABLE t CLUSTER BY (b)", "t(): a column was dropped"),
+    (
         "ALTER TABLE t SET (retention = '1 hour')",
         "ALTER TABLE log SET (retention = '2 hours')",
         "SELECT retention_seconds FROM system.policies => 3600 7200",

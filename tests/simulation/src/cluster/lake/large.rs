@@ -101,11 +101,12 @@ impl Write {
         else {
             unreachable!("a reservation names its table")
         };
-        let comment = Definition::SetProperty(
+        let clustering = Definition::SetProperty(
             Object::Dataset(dataset),
-            Property::Comment(Some("built".to_owned())),
+            Property::ClusterBy(vec!["id".to_owned()]),
         );
-        self.fill((dataset, schema_version), vec![Step::Create(table), Step::Define(comment)]).await
+        self.fill((dataset, schema_version), vec![Step::Create(table), Step::Define(clustering)])
+            .await
     }
 
     async fn rewrite(

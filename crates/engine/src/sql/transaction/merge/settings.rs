@@ -1,10 +1,10 @@
-//! The three-way merge of a table's defaults, comments and policy, and its new indexes.
+//! The three-way merge of a table's properties and policy, and its new indexes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use alluvium_state_machine::catalog::TableState;
 use alluvium_state_machine::record::{BaseRecord, IndexRecord, Properties};
-use alluvium_types::{FieldId, NewIndex, PolicySetting, Property, Schema, TablePolicy};
+use alluvium_types::{FieldId, NewIndex, PolicySetting, Property, Schema, TablePolicy, Ttl};
 
 use super::columns::{Columns, field_of};
 use super::diff::Report;
@@ -106,7 +106,13 @@ impl Settings {
     pub(super) fn of_new_table(table: &TableState, schema: &Schema) -> Self {
         let name = |id: &FieldId| field_of(schema, *id).map(|field| field.name.clone());
         let copy = |index: &IndexRecord| copy_of(index, index.columns.iter().filter_map(name));
-        Self { indexes: table.indexes.iter().map(copy).collect(), ..Self::uncloned(table) }
+        let properties =
+            Vec::from_iter(table.properties.layout.ttl.clone().map(|it| Property::Ttl(Some(it))));
+        Self {
+            properties,
+            indexes: table.indexes.iter().map(copy).collect(),
+            ..Self::uncloned(table)
+        }
     }
 
     pub(super) fn merged(versions: &Versions<'_>, report: &mut Report) -> Self {
@@ -121,6 +127,7 @@ impl Settings {
         for property in &COLUMN_PROPERTIES {
             settings.merge_columns(versions, property, report);
         }
+        settings.merge_layout(versions, report);
         let (old, theirs) = (base.map(|it| settings_of(it.policy)), settings_of(main.policy));
         for (nth, (name, setting)) in settings_of(branch.policy).into_iter().enumerate() {
             let resolution = resolve(old.as_ref().map(|it| &it[nth].1), &setting, &theirs[nth].1);
@@ -143,6 +150,55 @@ impl Settings {
             report.conflict(reason, detail.map(str::to_owned));
         }
         resolution == Resolution::Take
+    }
+
+    fn merge_layout(
+        &mut self,
+        Versions { base, branch, main, columns }: &Versions<'_>,
+        report: &mut Report,
+    ) {
+        // Under the merged names. As in `ALTER TABLE`, a dropped column leaves both settings.
+        let of = |schema: &Schema, Properties { layout, .. }: &Properties| {
+            let name =
+                |it: &String| Some(field_of(&columns.merged, schema.field(it)?.id)?.name.clone());
+            let ttl =
+                layout.ttl.as_ref().and_then(|it| Some(Ttl { column: name(&it.column)?, ..*it }));
+            [
+                Property::ClusterBy(layout.cluster_by.iter().filter_map(name).collect()),
+                Property::Ttl(ttl),
+            ]
+        };
+        // A branch without a base is older than these settings.
+        let unset = Properties::default();
+        let base = base.map_or(&unset, |it| &it.properties);
+        let ids = |schema: &Schema, Properties { layout, .. }: &Properties| {
+            let id = |name: &String| schema.field(name).map(|field| field.id);
+            [
+                Vec::from_iter(layout.cluster_by.iter().filter_map(id)),
+                Vec::from_iter(layout.ttl.iter().filter_map(|it| id(&it.column))),
+            ]
+        };
+        for side in [ids(&columns.branch, &branch.properties), ids(&columns.main, &main.properties)]
+        {
+            let changed =
+                side.into_iter().zip(ids(&columns.base, base)).filter(|(new, old)| new != old);
+            if changed.flat_map(|(new, _)| new).any(|id| field_of(&columns.merged, id).is_none()) {
+                let reason = "a column was dropped on one side, and the other's new clustering or TTL uses it";
+                self.takes(Resolution::Conflict, report, (reason, None));
+            }
+        }
+        let old = of(&columns.base, base);
+        let (ours, theirs) =
+            (of(&columns.branch, &branch.properties), of(&columns.main, &main.properties));
+        for (nth, reason) in ["clustering differs", "TTLs differ"].into_iter().enumerate() {
+            if self.takes(
+                resolve(Some(&old[nth]), &ours[nth], &theirs[nth]),
+                report,
+                (reason, None),
+            ) {
+                self.properties.push(ours[nth].clone());
+            }
+        }
     }
 
     fn merge_columns(

@@ -15,7 +15,7 @@
     columns: string[];
     empty: string;
     controls?: Snippet;
-    buttons: Snippet<[string]>;
+    buttons?: Snippet<[string]>;
   }
 
   const REFRESH_MS = 5_000;
@@ -31,11 +31,11 @@
 <Panel {title} {controls}>
   <Loaded resource={rows}>
     {#snippet children(items)}
-      <Grid label={title} columns={[...columns, "Actions"]} {items} {empty}>
+      <Grid label={title} columns={buttons ? [...columns, "Actions"] : columns} {items} {empty}>
         {#snippet row([name = "", ...values])}
           <th scope="row">{name}</th>
           {#each values as value, at (at)}<td class={{ number: columns[at + 1]?.startsWith("#") }}>{value}</td>{/each}
-          <td><div class="controls">{@render buttons(name)}</div></td>
+          {#if buttons}<td><div class="controls">{@render buttons(name)}</div></td>{/if}
         {/snippet}
       </Grid>
     {/snippet}
