@@ -14,6 +14,7 @@ FILL = f"INSERT INTO accounts SELECT n, 0, 'account ' || n FROM generate_series(
 ANY_ID = f"\\set id random(1, {ROWS})\n"
 SCRIPTS = {
     "select": ANY_ID + "SELECT balance FROM accounts WHERE id = :id;",
+    "select-expression": ANY_ID + "SELECT balance + 1, upper(note) FROM accounts WHERE id = :id;",
     "update": ANY_ID + "UPDATE accounts SET balance = balance + 1 WHERE id = :id;",
     "insert": f"\\set id random(1, {2**62})\nINSERT INTO accounts VALUES (:id, 0, '{'x' * 240}');",
 }
@@ -61,7 +62,7 @@ def main() -> None:
             settle()
         warm_up, _, _ = pgbench(url, "1")
         done, failed, rate = pgbench(url, GIVEN["seconds"])
-        if script != "select":
+        if not script.startswith("select"):
             total = "count(*)" if script == "insert" else "sum(balance)"
             stored = int(sql(url, f"SELECT {total} FROM accounts"))
             if stored != warm_up + done:

@@ -28,6 +28,8 @@ usage: cargo xtask bench [<name>..] [options]
 These take many minutes and run only when named; with `all` they write the whole page:
 
   tpch-1       tpch at scale 1
+  tpch-10      tpch at scale 10
+  large        random keys and a clustered table, against small tables
   tpcds        the 99 queries of TPC-DS at scale 1 against DuckDB
   search       vector search, fetch by id and index builds against pylance
   pgbench      SELECT, UPDATE and INSERT of one row against PostgreSQL

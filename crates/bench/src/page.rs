@@ -20,8 +20,10 @@ const FIRST_SHARED_COLUMN: usize = 4;
 /// The soak test ignores `--rounds`.
 const SOAK: &str = "bench-cluster soak";
 /// The long benchmarks, which have a part each. The others share the part of their suite.
-const OWN_PARTS: [&str; 9] = [
+const OWN_PARTS: [&str; 11] = [
+    "bench tpch-10",
     "bench tpcds",
+    "bench large",
     "bench search",
     "bench pgbench",
     "bench ingest",

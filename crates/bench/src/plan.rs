@@ -26,8 +26,8 @@ pub(crate) struct Plan {
     pub(crate) compact_files: u64,
     /// Megabytes of unsealed rows in the logs that a node is opened with.
     pub(crate) restart_megabytes: &'static [u64],
-    /// Scales of TPC-H: of `tpch` and of `tpch-1`.
-    pub(crate) tpch_scales: [&'static str; 2],
+    /// The scales of `tpch`, `tpch-1`, `tpch-10` and `tpcds`.
+    pub(crate) tpch_scales: [&'static str; 4],
     /// Times that each query of TPC-H is repeated warm.
     pub(crate) tpch_repeats: u64,
     /// Times that all rows of a dataset are read.
@@ -67,7 +67,7 @@ impl Plan {
             sql_repeats: 15,
             compact_files: 20,
             restart_megabytes: &[10, 100, 1_000],
-            tpch_scales: ["0.1", "1"],
+            tpch_scales: ["0.1", "1", "10", "1"],
             tpch_repeats: 2,
             scan_repeats: 5,
             planning_datasets: 10_000,
@@ -90,7 +90,8 @@ impl Plan {
             sql_repeats: 3,
             compact_files: 3,
             restart_megabytes: &[1, 5],
-            tpch_scales: ["0.01", "0.01"],
+            // Below scale 0.1, query 12 of TPC-DS divides by zero.
+            tpch_scales: ["0.01", "0.01", "0.01", "0.1"],
             tpch_repeats: 1,
             scan_repeats: 1,
             planning_datasets: 200,

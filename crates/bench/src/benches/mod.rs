@@ -8,6 +8,7 @@ mod compact;
 mod connections;
 mod history;
 mod ingest;
+mod large;
 mod pgbench;
 mod planning;
 mod points;
@@ -57,7 +58,9 @@ pub(crate) enum Benchmark {
     Connections,
     /// TPC-H at scale 1.
     TpchOne,
+    TpchTen,
     Tpcds,
+    Large,
     Search,
     Pgbench,
     Ingest,
@@ -100,7 +103,9 @@ impl Benchmark {
             Self::Rescue => "rescue",
             Self::Connections => "connections",
             Self::TpchOne => "tpch-1",
+            Self::TpchTen => "tpch-10",
             Self::Tpcds => "tpcds",
+            Self::Large => "large",
             Self::Search => "search",
             Self::Pgbench => "pgbench",
             Self::Ingest => "ingest",
@@ -113,7 +118,9 @@ impl Benchmark {
     pub(crate) fn named(name: &str) -> Option<Self> {
         let long = [
             Self::TpchOne,
+            Self::TpchTen,
             Self::Tpcds,
+            Self::Large,
             Self::Search,
             Self::Pgbench,
             Self::Ingest,
@@ -141,6 +148,8 @@ impl Benchmark {
             Self::Connections => Ok(connections::run(harness)),
             Self::TpchOne => tpch::run(harness, tpch::Workload::TpchOne),
             Self::Tpcds => tpch::run(harness, tpch::Workload::Tpcds),
+            Self::TpchTen => tpch::run(harness, tpch::Workload::TpchTen),
+            Self::Large => large::run(harness),
             Self::Search => search::run(harness),
             Self::Pgbench => pgbench::run(harness),
             Self::Ingest => ingest::run(harness),

@@ -12,11 +12,12 @@ use crate::subprocess::beside;
 const PEER: &str = "pgbench.py";
 
 /// The script, the nodes, the clients and the goal of each case.
-const CASES: [(&str, u64, u64, Option<f64>); 7] = [
+const CASES: [(&str, u64, u64, Option<f64>); 8] = [
     ("select", 1, 1, None),
-    ("select", 1, 16, Some(0.5)),
+    ("select", 1, 16, Some(0.8)),
+    ("select-expression", 1, 16, None),
     ("update", 1, 1, None),
-    ("update", 1, 16, Some(0.3)),
+    ("update", 1, 16, Some(0.6)),
     ("insert", 1, 1, None),
     ("insert", 1, 64, Some(1.0)),
     ("insert", 3, 64, Some(1.5)),
@@ -26,7 +27,7 @@ pub(super) fn run(harness: &Harness) -> Result<Section> {
     let (binary, rows) = (beside("alluvium")?, harness.plan.sql_rows);
     let seconds = harness.plan.millis.div_ceil(1_000);
     let contender = |name, work, (script, nodes, clients): (&str, u64, u64), rows: u64| {
-        let durability = if script == "select" { READS } else { SYNCED };
+        let durability = if script.starts_with("select") { READS } else { SYNCED };
         let params = Params::new(work).with("script", script).path("binary", &binary);
         let params = params.with("nodes", nodes).with("clients", clients).with("rows", rows);
         Contender::python(name, durability, PEER, params.with("seconds", seconds))

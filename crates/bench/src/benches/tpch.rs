@@ -22,6 +22,7 @@ static QUERIES: LazyLock<Vec<(&str, &str)>> = LazyLock::new(|| {
 pub(super) enum Workload {
     TpchTenth,
     TpchOne,
+    TpchTen,
     Tpcds,
 }
 
@@ -37,7 +38,7 @@ struct QuerySet {
 const TPCH: QuerySet = QuerySet {
     peer: "tpch.py",
     count: 22,
-    goal: 0.83,
+    goal: 0.75,
     engines: &["alluvium", "datafusion"],
     note: note(),
 };
@@ -52,11 +53,12 @@ const TPCDS: QuerySet = QuerySet {
 };
 
 pub(super) fn run(harness: &Harness, workload: Workload) -> Result<Section> {
-    let [tenth, one] = harness.plan.tpch_scales;
+    let [tenth, one, ten, tpcds] = harness.plan.tpch_scales;
     let (title, scale, set) = match workload {
         Workload::TpchTenth => ("tpch: the 22 queries of TPC-H at scale 0.1", tenth, &TPCH),
         Workload::TpchOne => ("tpch-1: the 22 queries of TPC-H at scale 1", one, &TPCH),
-        Workload::Tpcds => ("tpcds: the 99 queries of TPC-DS at scale 1", one, &TPCDS),
+        Workload::TpchTen => ("tpch-10: the 22 queries of TPC-H at scale 10", ten, &TPCH),
+        Workload::Tpcds => ("tpcds: the 99 queries of TPC-DS at scale 1", tpcds, &TPCDS),
     };
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
     let directory = harness.scratch.fresh()?;

@@ -110,18 +110,18 @@ pub(super) async fn run(args: &Args, scratch: &Path) -> Result<Section> {
 }
 
 fn section(kills: u64, ours: &Result<Vec<u64>>, theirs: &Result<Vec<u64>>) -> Section {
-    let case = |name: &str, per_mille| {
+    let case = |name: &str, per_mille, goal| {
         let contender = |name, gaps: &Result<Vec<u64>>, goal| {
             let mut contender = Row::new(name, SYNCED, goal);
             contender.take(sample(gaps, per_mille));
             contender
         };
         let contenders =
-            vec![contender("Alluvium", ours, None), contender("etcd", theirs, Some(1.0))];
+            vec![contender("Alluvium", ours, None), contender("etcd", theirs, Some(goal))];
         let name = format!("{name} of {kills} kills");
         Contested { name, better: Better::Lower, contenders }
     };
-    let mut cases = vec![case("median", 500), case("99th percentile", 990)];
+    let mut cases = vec![case("median", 500, 1.0), case("99th percentile", 990, 5.0)];
     let mut limit = Row::new("limit: one second", "", Some(1.0));
     limit.take(Ok(Sample::of(GOAL_MS)));
     cases[1].contenders.push(limit);

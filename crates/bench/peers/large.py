@@ -1,0 +1,83 @@
+"""Times statements on a few rows of a large table, or of a small one."""
+
+import sys
+import time
+from collections.abc import Callable
+from hashlib import md5
+from uuid import UUID
+
+from exchange import absent, answer, median, peak_bytes
+from servers import GIVEN, Servers
+
+try:
+    import psycopg
+except ModuleNotFoundError as error:
+    absent(error)
+
+ROWS, STATEMENTS = int(GIVEN["rows"]), int(GIVEN["statements"])
+IS_SMALL = GIVEN["table"] == "small"
+KEYS = ROWS // 100 if IS_SMALL else ROWS
+# A prime, which scatters consecutive numbers.
+SCATTER = 2654435761
+DAY_SECONDS = 86400
+YEAR_SECONDS = 365 * DAY_SECONDS
+IN_DAY = "ts >= '1970-07-20' AND ts < '1970-07-21'"
+
+# Runs the statement with a number, and returns whether its result is right.
+Statement = Callable[[int], bool]
+
+
+def key_of(number: int) -> UUID:
+    return UUID(bytes=md5(str(number).encode(), usedforsecurity=False).digest())
+
+
+def fill_keys(db: psycopg.Connection) -> None:
+    db.execute("CREATE TABLE t (id UUID PRIMARY KEY ENFORCED, n BIGINT)")
+    db.execute(f"INSERT INTO t SELECT md5(i::text), i FROM generate_series(1, {KEYS}) AS g (i)")
+
+
+def lookup(db: psycopg.Connection) -> Statement:
+    fill_keys(db)
+
+    def statement(nth: int) -> bool:
+        number = 1 + nth * SCATTER % KEYS
+        found = db.execute("SELECT n FROM t WHERE id = %s", [key_of(number)])
+        return found.fetchall() == [(number,)]
+
+    return statement
+
+
+def insert(db: psycopg.Connection) -> Statement:
+    fill_keys(db)
+    return lambda nth: db.execute("INSERT INTO t VALUES (%s, 0)", [key_of(-nth)]).rowcount == 1
+
+
+def day(db: psycopg.Connection) -> Statement:
+    db.execute("CREATE TABLE t (ts TIMESTAMPTZ, device INT, n BIGINT) CLUSTER BY (ts)")
+    rows = f"SELECT to_timestamp(i * {SCATTER} % {YEAR_SECONDS}) AS ts, i % 1000 AS device, i"
+    rows += f" FROM generate_series(1, {ROWS}) AS g (i)"
+    db.execute(f"INSERT INTO t SELECT * FROM ({rows}) AS r WHERE {IN_DAY if IS_SMALL else True}")
+    own = [i for i in range(1, ROWS + 1) if i * SCATTER % YEAR_SECONDS // DAY_SECONDS == 200]
+    expected = [(len(own), max(i % 1000 for i in own), sum(own))]
+    query = f"SELECT count(*), max(device), sum(n) FROM t WHERE {IN_DAY}"
+    return lambda _: db.execute(query).fetchall() == expected
+
+
+def main() -> None:
+    with Servers() as servers:
+        url, command = servers.alluvium(1)
+        with psycopg.connect(url, autocommit=True, prepare_threshold=0) as db:
+            statement = {"lookup": lookup, "insert": insert, "day": day}[sys.argv[1]](db)
+            start = time.monotonic()
+            command("compact", "t")
+            compact, times = time.monotonic() - start, []
+            for nth in range(2 * STATEMENTS):
+                start = time.monotonic()
+                if not statement(nth):
+                    raise SystemExit(f"statement {nth} has a wrong result")
+                times.append((time.monotonic() - start) * 1000)
+        peak = peak_bytes(servers.pids[0])
+    answer(median(times[STATEMENTS:]), None, peak, first=times[0], compact=compact)
+
+
+main()
