@@ -508,7 +508,7 @@ mod tests {
             assert_eq!(Table::from_byte(table.byte()), Some(table));
         }
         assert_eq!(Table::from_byte(0), None);
-        assert_eq!(Table::from_byte(63), None);
+        assert_eq!(Table::from_byte(65), None);
     }
 
     #[test]

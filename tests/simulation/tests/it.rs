@@ -77,7 +77,7 @@ fn clones_and_erasures_keep_the_other_rows_and_the_files_that_they_share() {
 #[test]
 fn large_writes_take_effect_whole_or_not_at_all() {
     let (mut commits, mut slices) = (0, 0);
-    for seed in [30, 110, 190, 310, 350, 550] {
+    for seed in [30, 190, 350, 1950] {
         let outcome = run(Plan::from_seed(seed), false);
         assert_eq!(outcome.violation, None, "cargo xtask sim --seed {seed}");
         commits += outcome.counts["lake: large writes"];

@@ -298,7 +298,7 @@ fn tombstone(dataset: DatasetKey, prng: &mut Prng) -> (Command, Vec<u8>) {
 }
 
 /// Returns a compaction of some live files, if there is one.
-fn compact(
+pub(super) fn compact(
     store: &MemoryStore,
     dataset: DatasetKey,
     cutoff: LogIndex,

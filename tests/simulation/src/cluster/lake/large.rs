@@ -16,12 +16,14 @@ use alluvium_types::{
 };
 
 use super::clones::NO_FAULT;
-use super::errands::{WRITER, dataset_of, table};
+use super::errands::{WRITER, compact, dataset_of, table};
 use crate::cluster::Cluster;
 
 const TABLES: u64 = 4;
 /// Parts of one row each. All but the last are sealed.
 const PARTS: u32 = 4;
+/// A slice then has two rows, so that every sort writes several.
+const SEAL_ROWS: u64 = 8;
 
 struct Write {
     node: SimulatedReplica,
@@ -57,7 +59,8 @@ impl Cluster {
         }
         let name = format!("built{}", lake.prng.below(TABLES));
         let Some(dataset) = dataset_of(&store, &name).map(|it| it.dataset) else {
-            let table = table(&name, &mut lake.prng);
+            let mut table = table(&name, &mut lake.prng);
+            table.options.seal_rows = SEAL_ROWS;
             self.world.spawn(process, async move { drop(Box::pin(write.create(table)).await) });
             return;
         };
@@ -69,6 +72,11 @@ impl Cluster {
             Step::RemoveFiles(dataset, files.iter().map(|it| it.file).collect()),
         ];
         let applied = store.applied().map_or(0, |applied| applied.index.0);
+        if lake.prng.one_in(3)
+            && let Some(sort) = compact(&store, dataset, LogIndex(applied), &mut lake.prng)
+        {
+            return self.have_done(sort, Vec::new());
+        }
         let snapshot = LogIndex(applied.saturating_sub(lake.prng.below(64)));
         self.world.spawn(process, async move {
             drop(Box::pin(write.rewrite((dataset, snapshot), steps)).await)
