@@ -6,7 +6,7 @@ use datafusion::logical_expr::type_coercion::binary::BinaryTypeCoercer;
 use datafusion::logical_expr::{Expr, ExprSchemable as _, Operator, cast};
 
 use super::expressions::Exprs;
-use crate::semantics::decimal_literal;
+use crate::semantics::{decimal_literal, provisional_date};
 
 pub(super) const INTERVAL: DataType = DataType::Interval(IntervalUnit::MonthDayNano);
 
@@ -19,6 +19,7 @@ pub(super) fn literal_as(expr: Expr, to: DataType) -> Expr {
     match to {
         _ if !is_text_literal(&expr) => expr,
         DataType::Timestamp(_, zone) => cast(expr, DataType::Timestamp(TimeUnit::Nanosecond, zone)),
+        DataType::Date32 => provisional_date(expr),
         _ if to.is_decimal() => decimal_literal(&expr).unwrap_or_else(|| cast(expr, to)),
         _ => cast(expr, to),
     }

@@ -7,13 +7,13 @@ use std::sync::Arc;
 
 use datafusion::arrow::array::{ArrayRef, AsArray as _};
 use datafusion::arrow::datatypes::{
-    DataType, Decimal128Type, Int64Type, IntervalMonthDayNanoType, TimeUnit,
+    DataType, Decimal128Type, Field, Int64Type, IntervalMonthDayNanoType, TimeUnit,
 };
 use datafusion::common::ScalarValue;
 use datafusion::error::Result as PlanResult;
 use datafusion::functions::datetime::expr_fn::to_local_time;
 use datafusion::logical_expr::expr::ScalarFunction;
-use datafusion::logical_expr::{Expr, Operator, cast, lit};
+use datafusion::logical_expr::{Cast, Expr, Operator, cast, lit};
 
 use alluvium_rows::cast::{cast as cast_values, nanos_per};
 
@@ -186,10 +186,27 @@ fn unify_units(operands: &mut [Operand<'_>]) -> bool {
     is_changed
 }
 
+/// The name of the field in a cast of [`provisional_date`].
+const PROVISIONAL: &str = "provisional";
+
+/// Reads a string literal as a date, unless one of its alternatives turns out to be a timestamp.
+pub(crate) fn provisional_date(literal: Expr) -> Expr {
+    let field = Field::new(PROVISIONAL, DataType::Date32, true);
+    Expr::Cast(Cast::new_from_field(Box::new(literal), Arc::new(field)))
+}
+
 /// Gives alternatives for one value their common type: the finest unit that any of them needs.
 pub(super) fn unify_times(operands: &mut [Operand<'_>]) -> bool {
     if !are_mixed(operands) {
         return unify_units(operands);
+    }
+    for operand in operands.iter_mut() {
+        if let Expr::Cast(date) = operand.expr
+            && date.field.name() == PROVISIONAL
+        {
+            *operand.expr = std::mem::take(&mut date.expr);
+            (operand.kind, operand.data_type) = (Kind::Text, DataType::Utf8);
+        }
     }
     let zone = operands.iter().find_map(zone_of);
     for text in operands.iter_mut().filter(|operand| operand.kind == Kind::Text) {
