@@ -43,10 +43,10 @@ impl SortCache {
         Self { spill_directory, kept: Mutex::default() }
     }
 
-    /// Returns whether it has the sorted rows of a slice's compaction.
-    pub fn has(&self, dataset: DatasetKey, slice: &FileRecord) -> bool {
+    /// Returns the table and the first slice of the compaction whose rows it has.
+    pub fn compaction(&self) -> Option<(DatasetKey, FileId)> {
         let kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
-        kept.as_ref().is_some_and(|it| it.compaction == (dataset, slice.first_output()))
+        kept.as_ref().map(|it| it.compaction)
     }
 
     /// Frees its memory and its file.

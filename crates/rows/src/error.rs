@@ -1,5 +1,7 @@
 //! What is wrong with rows. Never holds row content, except the text of a key that the caller typed.
 
+use std::io::ErrorKind::{FileTooLarge, StorageFull};
+
 use alluvium_types::ErrorKind;
 use arrow::datatypes::DataType;
 use arrow::error::ArrowError;
@@ -140,6 +142,12 @@ impl Error {
         match self {
             Self::Body { .. } | Self::KeyBytes => ErrorKind::Corrupt,
             Self::ColumnTooLarge { .. } | Self::RowTooLarge { .. } | Self::Budget { .. } => {
+                ErrorKind::ResourceExhausted
+            }
+            Self::Arrow { source: ArrowError::IoError(_, io), .. } if io.kind() == StorageFull => {
+                ErrorKind::StorageFull
+            }
+            Self::Arrow { source: ArrowError::IoError(_, io), .. } if io.kind() == FileTooLarge => {
                 ErrorKind::ResourceExhausted
             }
             Self::Adapt { .. } | Self::Arrow { .. } => ErrorKind::Internal,

@@ -254,6 +254,25 @@ mod tests {
     use super::{Arc, FieldId, RecordBatch, Sorter};
 
     #[test]
+    fn too_many_runs_exhaust_a_resource() {
+        let row = RecordBatch::try_from_iter([(
+            "key",
+            Arc::new(Int32Array::from(vec![1; 8])) as ArrayRef,
+        )])
+        .expect("a batch");
+        let schema = crate::from_arrow(&row.schema(), &[]).expect("a schema");
+        let sorter =
+            Sorter::new(&schema, &[schema.fields[0].id], &std::env::temp_dir()).expect("a sorter");
+        let mut sorter = Sorter { run_bytes: super::BLOCKS_PER_RUN, ..sorter };
+        sorter.runs.blocks.resize(super::RUNS_MAX - 1, super::VecDeque::new());
+        sorter.push(&row).expect("the last run");
+        assert_eq!(
+            sorter.push(&row).map_err(|it| it.kind()),
+            Err(alluvium_types::ErrorKind::ResourceExhausted)
+        );
+    }
+
+    #[test]
     fn the_order_is_stable_and_does_not_depend_on_the_size_of_runs() {
         let key = |row: i32| (row % 11 != 0).then_some(row * 7_919 % 13);
         let keys: ArrayRef = Arc::new(Int32Array::from_iter((0..3_000).map(key)));

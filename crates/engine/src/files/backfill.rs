@@ -254,7 +254,8 @@ impl Materializer {
         context: &FileContext,
         plan: &FileRecord,
     ) -> Result<AttestOutcome, alluvium_materialize::Error> {
-        let is_stopping = || self.cx.is_stopping();
+        let is_stopping =
+            || self.cx.is_stopping() || self.is_of_ended_sort(context.dataset.dataset, plan);
         let made = make(context, plan, &self.sorted, &is_stopping).await;
         let cause = made.as_ref().err().and_then(alluvium_materialize::Error::of_bucket);
         let is_own = self.cx.is_clustered() && context.bucket.kind() == BucketKind::PerNode;
@@ -290,7 +291,7 @@ impl Materializer {
         }
         // A copy of a slice is cheaper than a sort of all its inputs.
         if matches!(record.content, FileContent::Slice(_))
-            && !self.sorted.has(dataset, record)
+            && self.sorted.compaction() != Some((dataset, record.first_output()))
             && let Some(digest) = record.attested().map(|it| storage_digest(&it.digest))
             && let PeerFile::Found(bytes) =
                 self.inventory.read_from_peers(context.bucket.name(), &object, &digest).await

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use alluvium_materialize::{FileContext, SortCache};
 use alluvium_state_machine::catalog;
-use alluvium_state_machine::record::{FileContent, FileRecord, Slice};
+use alluvium_state_machine::record::{FileContent, FileRecord, FileState, Slice};
 use alluvium_storage::{BucketKind, DataFileName};
 use alluvium_types::{Attest, AttestIn, AttestOutcome, Command, DatasetKey, FileId, LogIndex};
 use tokio::sync::Notify;
@@ -155,6 +155,20 @@ impl Materializer {
         (fresh, is_only)
     }
 
+    /// Returns whether a compaction was aborted or is complete. `first` is its first file.
+    pub(super) fn has_ended(&self, dataset: DatasetKey, first: FileId) -> bool {
+        let is_final =
+            |it: FileRecord| !matches!(it.state, FileState::Planned | FileState::Staged(_));
+        catalog::file(self.cx.view(), dataset, first, LogIndex::MAX)
+            .is_ok_and(|it| it.is_none_or(is_final))
+    }
+
+    /// Such a sort would only hold up other files, and the queries that wait for them.
+    pub(super) fn is_of_ended_sort(&self, dataset: DatasetKey, plan: &FileRecord) -> bool {
+        matches!(plan.content, FileContent::Slice(_))
+            && self.has_ended(dataset, plan.first_output())
+    }
+
     /// Makes a planned file. In a cluster every node does, and the leader says what it should have become.
     async fn make_file(&self, dataset: DatasetKey, file: FileId) -> Result<(), Error> {
         let Some(plan) = catalog::file(self.cx.view(), dataset, file, LogIndex::MAX)? else {
@@ -169,13 +183,16 @@ impl Materializer {
             return Ok(());
         }
         let key = (dataset, file);
-        let mut outcome = match self.still_made(dataset, &home, &plan).await? {
-            Some(outcome) => outcome,
-            None if is_in_shared => {
-                self.cx.unless_stopping(self.write_file(dataset, &plan)).await?
-            }
-            None => self.write_file(dataset, &plan).await?,
+        let made = match self.still_made(dataset, &home, &plan).await? {
+            Some(outcome) => Ok(outcome),
+            None if is_in_shared => self.cx.unless_stopping(self.write_file(dataset, &plan)).await,
+            None => self.write_file(dataset, &plan).await,
         };
+        // If the slice is live, the backfill copies it.
+        if made.is_err() && self.is_of_ended_sort(dataset, &plan) {
+            return Ok(());
+        }
+        let mut outcome = made?;
         if self.cx.is_clustered() {
             let is_written = matches!(outcome, AttestOutcome::Written(_));
             if is_written {

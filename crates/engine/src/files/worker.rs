@@ -65,8 +65,18 @@ impl FileWorker {
         }
     }
 
+    /// Drops the rows of a sort that has ended. An erasure may have aborted it.
+    fn release_sort(&self) {
+        let files = &self.materializer;
+        if files.sorted.compaction().is_some_and(|(dataset, first)| files.has_ended(dataset, first))
+        {
+            files.sorted.clear();
+        }
+    }
+
     /// Does every job that the state lists. Returns whether one must be retried.
     async fn round(&self, cleanup: &mut MoveCleanup) -> Result<bool, String> {
+        self.release_sort();
         if self.cx.raft.is_quarantined() {
             // Nothing is made or deleted by a state that is known to be wrong.
             return Ok(false);
@@ -99,9 +109,7 @@ impl FileWorker {
             error
         })?;
         failed |= !incomplete.is_empty();
-        if compactions.is_empty() {
-            self.materializer.sorted.clear();
-        }
+        self.release_sort();
         let is_whole = |(dataset, _): &(DatasetKey, FileId)| !incomplete.contains(dataset);
         let (compactions, waiting): (Planned, Planned) =
             compactions.into_iter().partition(is_whole);

@@ -71,7 +71,7 @@ impl Clustered {
     /// Returns the groups that are worth compacting, the most useful first.
     pub(crate) fn due(mut self) -> Vec<Vec<Candidate>> {
         let all = Vec::from_iter(self.files.iter().map(|(_, file)| *file));
-        // An idle clone must not become a copy.
+        // A clone does not copy shared files only for their order.
         self.files.retain(|(range, _)| !range.is_shared);
         let unsorted =
             Vec::from_iter(self.files.iter().filter(|it| !it.0.is_sorted).map(|it| it.1));

@@ -66,6 +66,7 @@ impl Periodic for TtlJob {
                 Some(recent) => recent,
                 None => {
                     let deleted = cx.unless_stopping(delete_expired(executor, dataset)).await;
+                    let Some(deleted) = deleted.transpose() else { continue };
                     if let Ok(rows @ 1..) = deleted {
                         self.runner.note_progress(
                             Job::Ttl,
@@ -93,16 +94,18 @@ impl Periodic for TtlJob {
     }
 }
 
-async fn delete_expired(executor: &SqlExecutor, dataset: DatasetKey) -> Result<u64, Error> {
+/// Returns `None` if a concurrent change of the table may have made it do nothing.
+async fn delete_expired(executor: &SqlExecutor, dataset: DatasetKey) -> Result<Option<u64>, Error> {
     let (cx, caller) = (&executor.cx, Caller::named(Job::Ttl.name()));
     let now_ms = cx.clock.wall_ms();
-    let Some(text) = statement(cx.view(), dataset, cx.applied(), now_ms)? else { return Ok(0) };
+    let Some(text) = statement(cx.view(), dataset, cx.applied(), now_ms)? else { return Ok(None) };
     // After a rename, the text could mean another table or column.
     let is_wanted = |at| Ok(statement(cx.view(), dataset, at, now_ms)?.as_ref() == Some(&text));
     let sql = Statement::from(&text);
     let mut request = Request::new(executor, &caller, &sql, &|_| Ok(()));
     request.is_wanted = Some(&is_wanted);
-    Ok(request.execute().await?.count)
+    let executed = request.execute().await?;
+    Ok((0 < executed.count || is_wanted(executed.index)?).then_some(executed.count))
 }
 
 /// Returns the `DELETE` with the names that hold at an index, if the table has a TTL.

@@ -174,15 +174,19 @@ impl Settings {
         let ids = |schema: &Schema, Properties { layout, .. }: &Properties| {
             let id = |name: &String| schema.field(name).map(|field| field.id);
             [
-                Vec::from_iter(layout.cluster_by.iter().filter_map(id)),
-                Vec::from_iter(layout.ttl.iter().filter_map(|it| id(&it.column))),
+                (Vec::from_iter(layout.cluster_by.iter().filter_map(id)), None),
+                (
+                    Vec::from_iter(layout.ttl.iter().filter_map(|it| id(&it.column))),
+                    layout.ttl.as_ref().map(|it| it.age_ms),
+                ),
             ]
         };
         for side in [ids(&columns.branch, &branch.properties), ids(&columns.main, &main.properties)]
         {
             let changed =
                 side.into_iter().zip(ids(&columns.base, base)).filter(|(new, old)| new != old);
-            if changed.flat_map(|(new, _)| new).any(|id| field_of(&columns.merged, id).is_none()) {
+            if changed.flat_map(|(new, _)| new.0).any(|id| field_of(&columns.merged, id).is_none())
+            {
                 let reason = "a column was dropped on one side, and the other's new clustering or TTL uses it";
                 self.takes(Resolution::Conflict, report, (reason, None));
             }
