@@ -9,7 +9,9 @@ use alluvium_materialize::{FileContext, SortCache};
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::{FileContent, FileRecord, FileState, Slice};
 use alluvium_storage::{BucketKind, DataFileName};
-use alluvium_types::{Attest, AttestIn, AttestOutcome, Command, DatasetKey, FileId, LogIndex};
+use alluvium_types::{
+    Attest, AttestIn, AttestOutcome, Command, DatasetKey, ErrorKind, FileId, LogIndex,
+};
 use tokio::sync::Notify;
 
 use crate::context::Context;
@@ -163,7 +165,7 @@ impl Materializer {
             .is_ok_and(|it| it.is_none_or(is_final))
     }
 
-    /// Such a sort would only hold up other files, and the queries that wait for them.
+    /// Returns whether a plan is a slice of such a compaction. Writing it would delay other files.
     pub(super) fn is_of_ended_sort(&self, dataset: DatasetKey, plan: &FileRecord) -> bool {
         matches!(plan.content, FileContent::Slice(_))
             && self.has_ended(dataset, plan.first_output())
@@ -188,8 +190,10 @@ impl Materializer {
             None if is_in_shared => self.cx.unless_stopping(self.write_file(dataset, &plan)).await,
             None => self.write_file(dataset, &plan).await,
         };
-        // If the slice is live, the backfill copies it.
-        if made.is_err() && self.is_of_ended_sort(dataset, &plan) {
+        // A stopped sort is not a failure: if the slice is live, the backfill copies it.
+        if made.as_ref().is_err_and(|it| it.kind() == ErrorKind::Unavailable)
+            && self.is_of_ended_sort(dataset, &plan)
+        {
             return Ok(());
         }
         let mut outcome = made?;

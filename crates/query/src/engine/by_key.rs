@@ -58,7 +58,7 @@ impl QueryEngine {
         Some(Box::pin(RecordBatchStreamAdapter::new(schema, batches)))
     }
 
-    /// Compiles a query without its key, and keeps the plan or that it has none.
+    /// Compiles a query without its key, and caches the plan or its absence.
     async fn compile(
         &self,
         (sql, conditions): (&Statement, &[Range<usize>]),
@@ -75,8 +75,8 @@ impl QueryEngine {
             (without(sql, conditions), (query.rights.clone(), query.user.clone()));
         let scope = self.scope(query.at, &query.pending, requester).ok()?;
         let scope = Arc::new(QueryScope { mode: query.mode.clone(), ..scope });
-        // The plan keeps this flag. So a function that is costly enough to check it fails, and its
-        // query is planned with a flag of its own.
+        // The cached plan holds this cancellation flag, which is set below. An expensive function
+        // checks it and fails, so its query falls back to a full plan that can be cancelled.
         let stop = CancelOnDrop(scope.stop.clone());
         let (planner, key, memory_bytes) =
             (Arc::clone(&self.planner), table.key(), self.config.memory_bytes);
@@ -92,7 +92,7 @@ impl QueryEngine {
         plan
     }
 
-    /// Returns whether a table has one of some encoded keys, or `None` if only a scan can tell.
+    /// Returns whether a table has any of the encoded keys, or `None` if that needs a scan.
     pub async fn has_any_key(
         &self,
         table: &str,
@@ -149,7 +149,7 @@ impl QueryEngine {
     }
 }
 
-/// Returns all that the description of a query depends on, if it reads one table.
+/// Returns the cache key for the description of a query, if it reads one table.
 pub(super) fn shape_of(sql: &Statement, scope: &QueryScope) -> Option<Shape> {
     let filter = KeyFilter::of_query(sql)?;
     let table = table_of(&filter, scope)?;
