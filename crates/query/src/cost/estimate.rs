@@ -7,6 +7,7 @@ use datafusion::logical_expr::utils::grouping_set_to_exprlist;
 use datafusion::logical_expr::{Aggregate, Expr, FetchType, LogicalPlan};
 
 use super::selectivity::{UNKNOWN, apply_filter};
+use super::tables::Tables;
 
 /// The rows that `unnest` and recursion are assumed to make of each input row.
 const EXPANSION: f64 = 10.0;
@@ -40,6 +41,17 @@ pub(super) struct Estimate {
 impl Estimate {
     pub(super) fn unknown(rows: f64) -> Self {
         Self { rows: rows.max(1.0), columns: BTreeMap::new() }
+    }
+
+    pub(super) fn of_tree(plan: &LogicalPlan, tables: &Tables) -> Self {
+        let inputs = Vec::from_iter(plan.inputs().into_iter().map(|it| Self::of_tree(it, tables)));
+        match plan {
+            LogicalPlan::TableScan(scan) => tables.scan(scan),
+            LogicalPlan::Join(it) => {
+                Self::joined([&inputs[0], &inputs[1]], it.join_type, &it.on, it.filter.is_some())
+            }
+            _ => Self::of(plan, inputs),
+        }
     }
 
     /// Estimates any operator but a scan or a join.

@@ -8,10 +8,11 @@ use datafusion::common::tree_node::TreeNode as _;
 use datafusion::common::{Column, DFSchema, JoinConstraint, JoinType, NullEquality};
 use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::utils::{conjunction, split_conjunction};
-use datafusion::logical_expr::{Expr, ExprSchemable as _, Join, LogicalPlan, Operator, Projection};
+use datafusion::logical_expr::{Expr, Join, LogicalPlan, Projection};
 
 use super::Estimated;
 use super::estimate::Estimate;
+use super::failures::may_fail;
 
 /// A set of leaves, with one bit for each.
 type Leaves = u32;
@@ -20,23 +21,6 @@ type Order = Vec<[Leaves; 2]>;
 
 /// What a row of a build side costs beside its values, in columns.
 const ROW_COLUMNS: f64 = 4.0;
-/// Functions that fail for no value, or only by overflow.
-const TOTAL_FUNCTIONS: [&str; 14] = [
-    "as_double",
-    "btrim",
-    "checked_add",
-    "checked_multiply",
-    "checked_subtract",
-    "coalesce",
-    "instant",
-    "interval_length",
-    "lower",
-    "normalized",
-    "nullable",
-    "row_key",
-    "upper",
-    "within_precision",
-];
 
 pub(super) struct JoinGraph<'a> {
     pub(super) leaves: Vec<&'a LogicalPlan>,
@@ -220,25 +204,6 @@ fn movable(plan: &LogicalPlan) -> Option<&Join> {
             is_movable.then_some(join)
         }
         _ => None,
-    }
-}
-
-/// A query may rely on an earlier join to remove the rows on which a division or a cast fails.
-fn may_fail(expr: &Expr, schema: &DFSchema) -> bool {
-    match expr {
-        Expr::BinaryExpr(it) => match it.op {
-            Operator::Plus | Operator::Minus | Operator::Multiply => false,
-            op if op.is_logic_operator() || crate::semantics::is_comparison(op) => false,
-            _ => it.right.as_literal().is_none(),
-        },
-        Expr::Cast(cast) => {
-            let width = |it: &Expr| it.get_type(schema).ok()?.primitive_width();
-            width(&cast.expr).zip(width(expr)).is_none_or(|(from, to)| to < from)
-        }
-        Expr::ScalarFunction(call) => !TOTAL_FUNCTIONS.contains(&call.name()),
-        // Its own joins are ordered only where the condition stays in place.
-        Expr::ScalarSubquery(_) => true,
-        _ => false,
     }
 }
 

@@ -1,4 +1,4 @@
-//! Cost-based planning: the order of joins, and the build side of each (ADR 0073).
+//! Cost-based planning: the order of joins, their build sides, and early aggregation (ADR 0073).
 //!
 //! Estimates never decide a result. They stay out of DataFusion's statistics, from which its rules
 //! draw conclusions.
@@ -15,7 +15,7 @@ use datafusion::common::config::ConfigOptions;
 use datafusion::common::tree_node::{Transformed, TreeNode as _, TreeNodeRecursion};
 use datafusion::error::Result as PlanResult;
 use datafusion::execution::context::{QueryPlanner, SessionState};
-use datafusion::logical_expr::LogicalPlan;
+use datafusion::logical_expr::{Expr, LogicalPlan};
 use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_planner::PhysicalPlanner as _;
 
@@ -26,9 +26,12 @@ use join_order::JoinGraph;
 use tables::Tables;
 
 mod distinct;
+mod early_aggregation;
 mod estimate;
+mod failures;
 mod join_order;
 mod selectivity;
+mod stages;
 mod tables;
 
 struct Estimated {
@@ -47,23 +50,24 @@ impl QueryPlanner for CostPlanner {
         plan: &LogicalPlan,
         state: &SessionState,
     ) -> PlanResult<Arc<dyn ExecutionPlan>> {
-        let plan = order_joins(plan.clone(), state.config_options()).await?;
+        let plan = by_cost(plan.clone(), state.config_options()).await?;
         physical_planner().create_physical_plan(&plan, state).await
     }
 }
 
-/// Reorders the joins of an optimized plan, and puts the smaller input of each on the left.
-async fn order_joins(plan: LogicalPlan, config: &ConfigOptions) -> PlanResult<LogicalPlan> {
-    let mut joins = 0;
+/// Rewrites an optimized plan. Each join gets its smaller input on the left.
+async fn by_cost(plan: LogicalPlan, config: &ConfigOptions) -> PlanResult<LogicalPlan> {
+    let (mut joins, mut has_sets) = (0, false);
     plan.apply_with_subqueries(|node| {
         joins += usize::from(matches!(node, LogicalPlan::Join(_)));
+        has_sets |= matches!(node, LogicalPlan::Aggregate(it) if matches!(it.group_expr[..], [Expr::GroupingSet(_)]));
         Ok(TreeNodeRecursion::Continue)
     })?;
-    if joins == 0 {
+    if joins == 0 && !has_sets {
         return Ok(plan);
     }
     // Choosing the build side of a single join is not worth reading files.
-    let tables = Tables::of(&plan, 1 < joins, config).await?;
+    let tables = Tables::of(&plan, 1 < joins || has_sets, config).await?;
     Ok(rewrite(plan, &tables, config)?.plan)
 }
 
@@ -87,6 +91,13 @@ fn rewrite(plan: LogicalPlan, tables: &Tables, config: &ConfigOptions) -> PlanRe
         LogicalPlan::Join(join) => {
             let output = join.schema.columns();
             join_order::with_smaller_build(join, [&inputs[0], &inputs[1]], output)
+        }
+        LogicalPlan::Aggregate(ref top) => {
+            let estimate = Estimate::of(&plan, inputs);
+            Ok(Estimated {
+                estimate,
+                plan: early_aggregation::rewrite(top, tables).unwrap_or(plan),
+            })
         }
         _ => Ok(Estimated { estimate: Estimate::of(&plan, inputs), plan }),
     }

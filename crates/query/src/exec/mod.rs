@@ -4,6 +4,7 @@
 pub(crate) mod admission;
 pub(crate) mod context;
 pub(crate) mod error_mapping;
+pub(crate) mod feed;
 pub(crate) mod pacing;
 pub(crate) mod planning_thread;
 pub(crate) mod query_class;

@@ -15,8 +15,8 @@ use datafusion::physical_plan::metrics::SpillMetrics;
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::feed::rows_of;
 use super::spec::build_bytes;
+use crate::exec::feed::rows_of;
 use crate::spill::threshold;
 
 /// The buckets of one pass. Each holds a file open.

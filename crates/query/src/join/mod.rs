@@ -16,7 +16,6 @@ use spec::JoinSpec;
 
 mod buckets;
 mod exec;
-mod feed;
 mod filter_placement;
 mod runtime_filter;
 mod spec;

@@ -34,6 +34,7 @@ use alluvium_rows::slice_bytes;
 use super::long_values::windows::Results;
 use super::long_values::{LongValues, longest_row, may_be_long};
 use super::output_size::to_unnest;
+use super::window_chunks::ChunkedWindowExec;
 
 /// Rows of a batch between operators.
 pub(crate) const BATCH_ROWS: usize = 8_192;
@@ -41,6 +42,9 @@ pub(crate) const BATCH_ROWS: usize = 8_192;
 const COPIES_SHARE: usize = 16;
 /// A window has its rows and results as they came, and then as one batch.
 const COPIES_OF_WINDOW: usize = 2;
+/// Chunks of windows may exceed a query's memory by this fraction of it. A sort above them takes
+/// what the previous chunk has freed, and spills only when it gets more rows.
+const OVERDRAFT_SHARE: usize = 4;
 
 /// Returns rows in batches that have memory of their own.
 ///
@@ -68,12 +72,11 @@ pub(crate) fn split_batches(
 ) -> PlanResult<Arc<dyn ExecutionPlan>> {
     let is_few = repeats.rows_max < BATCH_ROWS;
     let done = plan.transform_up(|node| {
-        // These make batches of any size.
+        // These make batches of any size, a join for the rows that it has kept until the end.
         let is_wide = node.downcast_ref::<WindowAggExec>().is_some()
             || node.downcast_ref::<BoundedWindowAggExec>().is_some()
             || node.downcast_ref::<UnnestExec>().is_some()
-            // It returns the rows that it has kept for the end as one batch.
-|| node.downcast_ref::<HashJoinExec>().is_some_and(|it| !it.maintains_input_order()[1])
+            || node.downcast_ref::<HashJoinExec>().is_some_and(|it| !it.maintains_input_order()[1])
             || (is_few && node.children().is_empty());
         let mut inputs = Vec::new();
         for (nth, input) in node.children().into_iter().enumerate() {
@@ -81,7 +84,12 @@ pub(crate) fn split_batches(
             let portions = portions.chain(below(&node, repeats.memory_bytes)?);
             inputs.push(portions.fold(Arc::clone(input), PortionsExec::of));
         }
-        let node = with_new_children_if_necessary(node, inputs)?;
+        let mut node = with_new_children_if_necessary(node, inputs)?;
+        if let Some(window) = node.downcast_ref::<WindowAggExec>()
+            && let keys @ [_, ..] = window.window_expr()[0].partition_by()
+        {
+            node = ChunkedWindowExec::of(Arc::clone(&node), keys.to_vec());
+        }
         Ok(Transformed::yes(match is_wide {
             true => PortionsExec::of(node, Split::Rows(repeats.rows_max)),
             false => node,
@@ -133,7 +141,9 @@ fn below(node: &Arc<dyn ExecutionPlan>, memory_bytes: usize) -> PlanResult<Optio
         let results = functions.iter().filter_map(|it| Results::of(it, are_kept).transpose());
         let results: Vec<Results> = results.collect::<PlanResult<_>>()?;
         let counts = are_kept || !results.is_empty();
-        return Ok(counts.then_some(Split::Window { are_kept, results }));
+        let is_chunked = are_kept && !functions[0].partition_by().is_empty();
+        let overdraft = if is_chunked { memory_bytes / OVERDRAFT_SHARE } else { 0 };
+        return Ok(counts.then_some(Split::Window { are_kept, results, overdraft }));
     }
     let (lists, bytes_max) = (lists_of(node), copies_bytes_max(memory_bytes));
     Ok((!lists.is_empty()).then_some(Split::Unnested { lists, bytes_max }))
@@ -155,7 +165,7 @@ enum Split {
         repeats: Arc<LongValues>,
     },
     /// As they come. What a window makes of them counts as memory of the query, and so do they if they are kept.
-    Window { are_kept: bool, results: Vec<Results> },
+    Window { are_kept: bool, results: Vec<Results>, overdraft: usize },
 }
 
 /// Hands on the rows of an operator.
@@ -235,7 +245,7 @@ impl ExecutionPlan for PortionsExec {
                     Ok(if is_whole { vec![batch] } else { cut(&batch, repeats.rows_max)? })
                 })
             }
-            Split::Window { are_kept, mut results } => {
+            Split::Window { are_kept, mut results, overdraft } => {
                 // Given back when the operator above lets go of its input, at its end.
                 let held = MemoryConsumer::new("WindowInput").register(context.memory_pool());
                 let mut kept = 0;
@@ -246,7 +256,17 @@ impl ExecutionPlan for PortionsExec {
                         bytes = bytes.saturating_add(results.bytes_with(&batch)?);
                     }
                     // The pool adds to what it is asked for.
-                    held.try_resize(bytes.saturating_mul(COPIES_OF_WINDOW).min(usize::MAX / 2))?;
+                    let bytes = bytes.saturating_mul(COPIES_OF_WINDOW).min(usize::MAX / 2);
+                    let total = || context.memory_pool().reserved() - held.size() + bytes;
+                    match held.try_resize(bytes) {
+                        Err(_)
+                            if bytes <= overdraft
+                                && total() / (OVERDRAFT_SHARE + 1) <= overdraft =>
+                        {
+                            held.resize(bytes)
+                        }
+                        reserved => reserved?,
+                    }
                     Ok(vec![batch])
                 })
             }

@@ -11,6 +11,7 @@ pub(crate) mod batch_split;
 mod budget;
 pub(crate) mod long_values;
 pub(crate) mod output_size;
+mod window_chunks;
 
 /// The consumers that a memory error names.
 const CONSUMERS_NAMED: usize = 3;

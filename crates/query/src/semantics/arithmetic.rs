@@ -83,10 +83,19 @@ impl Function for Quotient {
                 alluvium_rows::schema::type_name(&self.to)
             ))
         };
+        let narrow_factor = factor.to_i128().map(i128::unsigned_abs);
+        let narrow = |left: u128, right: u128| {
+            left.checked_mul(narrow_factor?)?.checked_add(right / 2)?.checked_div(right)
+        };
         let quotients: Decimal128Array = try_binary(left, right, |left, right| {
-            let dividend = i256::from_i128(left).wrapping_abs().mul_checked(factor)?;
-            let divisor = i256::from_i128(right).wrapping_abs();
-            let size = dividend.add_checked(divisor >> 1)?.div_checked(divisor)?.to_i128();
+            let size = match narrow(left.unsigned_abs(), right.unsigned_abs()) {
+                Some(size) => i128::try_from(size).ok(),
+                None => {
+                    let dividend = i256::from_i128(left).wrapping_abs().mul_checked(factor)?;
+                    let divisor = i256::from_i128(right).wrapping_abs();
+                    dividend.add_checked(divisor >> 1)?.div_checked(divisor)?.to_i128()
+                }
+            };
             let size = size.filter(|size| Decimal128Type::is_valid_decimal_precision(*size, 38));
             Ok(size.ok_or_else(overflow)? * left.signum() * right.signum())
         })?;

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use arrow::array::{RecordBatch, RecordBatchOptions};
-use arrow::datatypes::{FieldRef, Schema as ArrowSchema, SchemaRef};
+use arrow::datatypes::{Field, FieldRef, Schema as ArrowSchema, SchemaRef};
 use arrow::error::ArrowError;
 
 use alluvium_rows as rows;
@@ -155,7 +155,8 @@ impl DatasetAt {
 
 /// Returns columns without the ids that they have in files: two columns that differ in nothing else can be one of a `UNION`.
 fn without_ids(schema: &SchemaRef) -> SchemaRef {
-    let plain = |field: &FieldRef| field.as_ref().clone().with_metadata(Default::default());
+    let plain =
+        |field: &FieldRef| Field::new(field.name(), field.data_type().clone(), field.is_nullable());
     Arc::new(ArrowSchema::new(schema.fields().iter().map(plain).collect::<Vec<_>>()))
 }
 

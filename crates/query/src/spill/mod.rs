@@ -24,9 +24,14 @@ const RESERVE_BYTES: u64 = 256 * 1024 * 1024;
 /// Returns the size from which a write or a join counts as large. A debug build lowers it if
 /// `ALLUVIUM_TINY_WRITES` is set, so that generated tests reach that code with a few rows.
 pub fn threshold<T: From<u8>>(usual: T) -> T {
+    if is_forced() { 2.into() } else { usual }
+}
+
+/// Returns whether a few rows take the paths for large inputs: see [`threshold`].
+pub(crate) fn is_forced() -> bool {
     static IS_TINY: LazyLock<bool> =
         LazyLock::new(|| std::env::var_os("ALLUVIUM_TINY_WRITES").is_some());
-    if cfg!(debug_assertions) && *IS_TINY { 2.into() } else { usual }
+    cfg!(debug_assertions) && *IS_TINY
 }
 
 /// A collection that can spill. It grows in memory until its owner calls [`Spill::spill`], which

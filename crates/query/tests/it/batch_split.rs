@@ -81,6 +81,19 @@ async fn a_window_over_all_rows_counts_them_as_memory() {
 }
 
 #[tokio::test]
+async fn a_window_keeps_only_a_few_of_its_partitions_in_memory() {
+    let lake = small_memory();
+    // Partitions end inside batches, and exactly between them.
+    for size in [1_000, 16_384] {
+        let sql = format!(
+            "SELECT count(*), min(n), max(n), sum(value) FROM (SELECT value, count(*) OVER \
+             (PARTITION BY nullif(value / {size}, 3)) AS n FROM generate_series(0, 2047999))"
+        );
+        assert_eq!(lake.sql(&sql).await, [format!("2048000|{size}|{size}|2097150976000")]);
+    }
+}
+
+#[tokio::test]
 async fn what_stands_beside_a_list_is_copied_for_few_rows_at_once() {
     let lake = small_memory();
     let lists = |values: usize, rows: usize| {

@@ -11,6 +11,7 @@ mod checked_sum;
 mod column_names;
 mod control;
 mod corrections;
+mod early_aggregation;
 mod error_kinds;
 mod errors;
 mod expire;

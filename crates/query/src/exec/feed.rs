@@ -15,9 +15,9 @@ use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties};
 use futures::{Stream, stream};
 
-use super::Plan;
+type Plan = Arc<dyn ExecutionPlan>;
 
-pub(super) fn rows_of(
+pub(crate) fn rows_of(
     schema: SchemaRef,
     batches: impl Stream<Item = PlanResult<RecordBatch>> + Send + 'static,
 ) -> Rows {
@@ -25,37 +25,42 @@ pub(super) fn rows_of(
 }
 
 /// Returns the context for a join whose memory is already reserved.
-pub(super) fn prepaid(context: &TaskContext) -> Arc<TaskContext> {
+pub(crate) fn prepaid(context: &TaskContext) -> Arc<TaskContext> {
     let memory_pool = Arc::new(UnboundedMemoryPool::default());
     let runtime = RuntimeEnv { memory_pool, ..RuntimeEnv::clone(&context.runtime_env()) };
     crate::memory::context_of(context.session_id(), context.session_config().clone(), runtime)
 }
 
-pub(super) struct Feed {
+pub(crate) struct Feed {
     properties: Arc<PlanProperties>,
     open: Box<dyn Fn(usize) -> PlanResult<Rows> + Send + Sync>,
 }
 
 impl Feed {
     /// Runs a plan in its own context, instead of that of the operator above.
-    pub(super) fn plan(plan: Plan, context: Arc<TaskContext>) -> Plan {
+    pub(crate) fn plan(plan: Plan, context: Arc<TaskContext>) -> Plan {
         let properties = Arc::clone(plan.properties());
         let open = Box::new(move |partition| plan.execute(partition, Arc::clone(&context)));
         Arc::new(Self { properties, open })
     }
 
     /// Returns a plan that can run once.
-    pub(super) fn stream(rows: Rows) -> Plan {
-        let properties = Arc::clone(EmptyExec::new(rows.schema()).properties());
+    pub(crate) fn stream(rows: Rows) -> Plan {
+        Self::stream_of(&EmptyExec::new(rows.schema()), rows)
+    }
+
+    /// The same for rows of one partition of a plan, in its order.
+    pub(crate) fn stream_of(plan: &dyn ExecutionPlan, rows: Rows) -> Plan {
+        let properties = Arc::clone(plan.properties());
         let rows = Mutex::new(Some(rows));
         let open = Box::new(move |_| {
             let rows = rows.lock().unwrap_or_else(PoisonError::into_inner).take();
-            rows.ok_or_else(|| internal_datafusion_err!("the input of a join was read twice"))
+            rows.ok_or_else(|| internal_datafusion_err!("the input of an operator was read twice"))
         });
         Arc::new(Self { properties, open })
     }
 
-    pub(super) fn batches(schema: SchemaRef, batches: Vec<RecordBatch>) -> Plan {
+    pub(crate) fn batches(schema: SchemaRef, batches: Vec<RecordBatch>) -> Plan {
         Self::stream(rows_of(schema, stream::iter(batches.into_iter().map(Ok))))
     }
 }
