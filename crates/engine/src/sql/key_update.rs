@@ -10,17 +10,15 @@ use crate::log::targets::Target;
 
 use crate::sql::intake::placed;
 use crate::sql::query::SqlExecutor;
-use crate::tables::write::activity::Activity;
-use crate::tables::write::key_list::KeyList;
+use crate::tables::appender::KeyRead;
 use crate::tables::write::read_set::ReadSet;
-use crate::tables::write::table_write::TableWrite;
 
 impl SqlExecutor {
     /// Returns `None`, with nothing changed, if the statement has to be planned. The planner then
     /// also reports what is wrong with it.
     pub(super) async fn update_by_key(
         &self,
-        (caller, reads): (&Caller, &mut ReadSet),
+        (caller, reads): (&Caller, &ReadSet),
         update: &KeyUpdate,
     ) -> Result<Option<Written>, Error> {
         if caller.session.is_some() || caller.expected_index.is_some() {
@@ -31,10 +29,7 @@ impl SqlExecutor {
         };
         let _turn = self.tables.key_locks.lock(target.record.dataset, &key).await;
         match self.try_update_by_key((caller, reads), update).await {
-            Err(error) if error.kind() == ErrorKind::InvalidArgument => {
-                reads.keys.clear();
-                Ok(None)
-            }
+            Err(error) if error.kind() == ErrorKind::InvalidArgument => Ok(None),
             done => done,
         }
     }
@@ -51,12 +46,11 @@ impl SqlExecutor {
 
     async fn try_update_by_key(
         &self,
-        (caller, reads): (&Caller, &mut ReadSet),
+        (caller, reads): (&Caller, &ReadSet),
         update: &KeyUpdate,
     ) -> Result<Option<Written>, Error> {
         let at = self.proposer.linearizable().await?;
-        let Some((target, key)) = self.key_to_update(update, at) else { return Ok(None) };
-        let dataset = target.record.dataset;
+        let Some((target, _)) = self.key_to_update(update, at) else { return Ok(None) };
         let _lease = self.inventory.leases.take(at);
         let request = QueryRequest {
             rights: self.proposer.who.rights.clone(),
@@ -72,16 +66,12 @@ impl SqlExecutor {
         let schema = alluvium_rows::to_arrow(&target.schema);
         let columns: Vec<String> = schema.fields().iter().map(|it| it.name().clone()).collect();
         let Ok(rows) = placed(&rows, &columns, &schema, &self.mode()?) else { return Ok(None) };
-        let rows = target.fit(self.cx.view(), alluvium_rows::conform(&rows, &target.schema)?)?;
-        let (count, mut table) =
-            (rows.num_rows() as u64, TableWrite::new(&self.tables, caller, target));
-        if count == 0 {
+        if rows.num_rows() == 0 {
             return Ok(None);
         }
-        (table.is_upsert, table.changes.rows, reads.at) = (true, rows.into(), at);
-        reads.add_keys(&self.tables, dataset, &KeyList::of([&key])).await?;
-        let index =
-            self.tables.commit(caller, &mut table.into(), reads, &mut Activity::default()).await?;
-        Ok(Some(Written { index, count }))
+        let read = KeyRead { at, can_restart: reads.can_restart };
+        let mut updater = self.tables.updater(caller, target, read);
+        updater.push(rows).await?;
+        updater.finish_combined().await.map(Some)
     }
 }

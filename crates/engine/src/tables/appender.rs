@@ -4,12 +4,13 @@
 use alluvium_rows::slice_bytes;
 use alluvium_stdx::plant::is_awake;
 use alluvium_types::limits::BODY_BYTES_MAX;
-use alluvium_types::{Rejection, Schema, Share};
+use alluvium_types::{LogIndex, Rejection, Schema, Share};
 use arrow::record_batch::RecordBatch;
 
 use crate::api::{Caller, Written};
 use crate::error::Error;
 use crate::log::targets::Target;
+use crate::tables::conflicts::keys_of;
 use crate::tables::ddl::Tables;
 use crate::tables::write::WriteSet;
 use crate::tables::write::activity::Activity;
@@ -37,6 +38,16 @@ pub struct Appender {
     table: Option<TableWrite>,
     waiting: Vec<RecordBatch>,
     waiting_bytes: u64,
+    /// Set if the rows were computed from those with their keys.
+    read: Option<KeyRead>,
+}
+
+/// The read of an update. Its commit fails if one of its keys has changed since.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct KeyRead {
+    pub(crate) at: LogIndex,
+    /// As [`ReadSet::can_restart`].
+    pub(crate) can_restart: bool,
 }
 
 impl Appender {
@@ -112,8 +123,13 @@ impl Appender {
         if self.upsert && is_awake("upsert-in-two-batches") {
             Box::pin(self.upsert_first_row()).await?;
         }
-        let mut write = WriteSet { shares, ..self.take_table()?.into() };
         let (mut reads, mut activity) = (ReadSet::default(), Activity::named("(an append)"));
+        if let (Some(KeyRead { at, can_restart }), Some(table)) = (self.read, &self.table) {
+            (reads.at, reads.can_restart) = (at, can_restart);
+            let keys = KeyList::of(&keys_of(&table.target.schema, &self.waiting)?);
+            reads.add_keys(&self.tables, table.dataset(), &keys).await?;
+        }
+        let mut write = WriteSet { shares, ..self.take_table()?.into() };
         reads.add_expected(&self.caller, write.tables[0].dataset());
         let committed = match count {
             _ if self.upsert && write.tables[0].target.schema.key_columns.is_empty() => {
@@ -216,6 +232,15 @@ impl Tables {
             table: None,
             waiting: Vec::new(),
             waiting_bytes: 0,
+            read: None,
         }
+    }
+
+    /// Returns the upsert of an update by key. The caller holds a lease on its read.
+    pub(crate) fn updater(&self, caller: &Caller, target: Target, read: KeyRead) -> Appender {
+        let plain = self.appender(caller.clone(), target.record.name.as_str(), true);
+        let mut table = TableWrite::new(self, caller, target);
+        table.is_upsert = true;
+        Appender { table: Some(table), read: Some(read), ..plain }
     }
 }

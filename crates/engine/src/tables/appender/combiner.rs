@@ -1,8 +1,8 @@
-//! Combines small appends that wait for the same table into one log entry.
+//! Combines small appends, or updates by key, that wait for the same table into one log entry.
 //!
 //! No append waits for a timer: it waits only while earlier entries of its group are in flight.
-//! An append with a condition is never combined. If a combined entry is rejected, each caller
-//! proposes its own, and gets its own result (ADR 0053).
+//! An append with an expected index is never combined. If a combined entry is rejected, each
+//! caller proposes its own, and gets its own result (ADR 0053).
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -28,9 +28,9 @@ const BYTES_MAX: u64 = 256 * 1024;
 /// Arrow bytes of one append. Above this, copying it again costs more than its own entry does.
 const SHARE_BYTES_MAX: u64 = 16 * 1024;
 
-/// Appends that can share an entry: the table and its schema, whether they are upserts, and the
-/// actor that the log records.
-type Group = (DatasetKey, SchemaVersion, bool, String);
+/// Appends that can share an entry: the table and its schema, whether they are upserts and whether
+/// updates, and the actor that the log records.
+type Group = (DatasetKey, SchemaVersion, [bool; 2], String);
 
 /// The groups of a node that have an entry in flight.
 #[derive(Debug, Default)]
@@ -108,7 +108,8 @@ impl Appender {
         let is_small =
             (1..WRITTEN_KEYS_MAX).contains(&self.rows()) && self.waiting_bytes < SHARE_BYTES_MAX;
         let actor = self.tables.proposer.actor(&self.caller);
-        let group = (table.dataset(), table.target.record.schema_version, self.upsert, actor);
+        let kind = [self.upsert, self.read.is_some()];
+        let group = (table.dataset(), table.target.record.schema_version, kind, actor);
         Ok((is_plain && is_small).then_some(group))
     }
 
@@ -134,6 +135,7 @@ impl Appender {
             table,
             waiting: self.waiting.clone(),
             waiting_bytes: self.waiting_bytes,
+            read: self.read,
             ..self.tables.appender(self.caller.clone(), &self.name, self.upsert)
         }
     }
@@ -211,9 +213,11 @@ async fn commit(waiting: Vec<Waiting>) {
             reply_all([reply], None);
             continue;
         };
-        let rows = std::mem::take(&mut appender.waiting);
+        let (rows, read) = (std::mem::take(&mut appender.waiting), appender.read);
         let all = combined.get_or_insert(appender);
         all.waiting.extend(rows);
+        // All keys are checked from the oldest read on.
+        all.read = all.read.min(read);
         shares.extend(share);
         replies.push(reply);
     }

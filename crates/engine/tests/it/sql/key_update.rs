@@ -1,6 +1,6 @@
 //! Compares statements by key with their planned and scanning forms, and runs them concurrently.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use alluvium_engine::{Caller, Error, Isolation, Node, SqlOptions};
@@ -168,6 +168,32 @@ async fn concurrent_statements_on_other_keys_or_the_same_one_all_commit() {
     assert!(entries.len() < 12, "the inserts share entries: {entries:?}");
     let totals = shown(node, "SELECT count(*) || ' rows, ' || sum(v) FROM t").await;
     assert!(totals.contains("25 rows, 48"), "{totals}");
+    node.clone().shutdown().await.expect("stops");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn concurrent_updates_share_entries_and_lose_no_other_write() {
+    let root = tempfile::tempdir().expect("temporary directory");
+    let node = &open(&root).await;
+    run(node, "CREATE TABLE t (k int PRIMARY KEY, v int)").await;
+    run(node, "INSERT INTO t SELECT n, 0 FROM generate_series(1, 24) AS s(n)").await;
+    let updates = |condition: String| async move {
+        let mut indexes = Vec::new();
+        for _ in 0..10 {
+            let done = run(node, &format!("UPDATE t SET v = v + 1 WHERE {condition}")).await;
+            assert_eq!(done.count, 1);
+            indexes.push(done.index);
+        }
+        indexes
+    };
+    let by_key = (1..=24).map(|key| format!("k = {key}"));
+    let entries = BTreeSet::from_iter(join_all(by_key.clone().map(updates)).await.concat());
+    assert!(entries.len() < 240, "the updates share entries");
+    // A planned statement does not take the key's lock, so only the log can keep these apart.
+    let planned = (1..=6).map(|key| format!("(k = {key})"));
+    join_all(by_key.chain(planned).map(updates)).await;
+    let total = shown(node, "SELECT sum(v) || ' updates' FROM t").await;
+    assert!(total.contains("540 updates"), "{total}");
     node.clone().shutdown().await.expect("stops");
 }
 
