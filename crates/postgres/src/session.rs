@@ -298,12 +298,13 @@ impl Session {
 
     async fn converse(&mut self, mut ending: watch::Receiver<bool>) -> Result<(), PgWireError> {
         let (mut request, client) = (None, self.socket.get_ref().clone());
+        let mut shutdown = std::pin::pin!(ended(&mut ending));
         loop {
             let idle_max = self.idle_max();
             let message = tokio::select! {
                 message = self.socket.next() => message.transpose()?,
                 // The server is shutting down, or has already stopped.
-                () = ended(&mut ending) => {
+                () = &mut shutdown => {
                     let message = "the server is shutting down";
                     return self.end(Failure::new(state::SHUTDOWN, message)).await;
                 }

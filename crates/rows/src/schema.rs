@@ -8,7 +8,8 @@
     reason = "Arrow has forty types; those without a place in a dataset share one arm"
 )]
 
-use std::sync::Arc;
+use std::cell::RefCell;
+use std::sync::{Arc, LazyLock};
 
 use alluvium_types as types;
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef, TimeUnit};
@@ -30,16 +31,33 @@ pub(crate) const ELEMENT: &str = "item";
 /// Returns the Arrow schema of a dataset's rows. Field ids that were given out become metadata.
 #[must_use]
 pub fn to_arrow(schema: &types::Schema) -> SchemaRef {
-    Arc::new(Schema::new(schema.fields.iter().map(arrow_field).collect::<Vec<_>>()))
+    /// A statement on one row converts the same few schemas many times.
+    const RECENT_MAX: usize = 8;
+    thread_local! {
+        static RECENT: RefCell<Vec<(Vec<types::Field>, SchemaRef)>> = const { RefCell::new(Vec::new()) };
+    }
+    RECENT.with_borrow_mut(|recent| {
+        if let Some((_, known)) = recent.iter().find(|(fields, _)| *fields == schema.fields) {
+            return Arc::clone(known);
+        }
+        let new = Arc::new(Schema::new(schema.fields.iter().map(arrow_field).collect::<Vec<_>>()));
+        recent.truncate(RECENT_MAX - 1);
+        recent.insert(0, (schema.fields.clone(), Arc::clone(&new)));
+        new
+    })
 }
 
 /// Returns the schema with the hidden index column behind its own.
 #[must_use]
 pub fn with_index(schema: &SchemaRef) -> SchemaRef {
+    static INDEX: LazyLock<Arc<Field>> = LazyLock::new(|| {
+        Arc::new(
+            Field::new(INDEX_COLUMN, DataType::UInt64, false)
+                .with_metadata(field_id(INDEX_FIELD_ID)),
+        )
+    });
     debug_assert!(schema.column_with_name(INDEX_COLUMN).is_none(), "the index column is there");
-    let index = Field::new(INDEX_COLUMN, DataType::UInt64, false);
-    let index = index.with_metadata(field_id(INDEX_FIELD_ID));
-    let fields = schema.fields().iter().cloned().chain([Arc::new(index)]);
+    let fields = schema.fields().iter().cloned().chain([Arc::clone(&INDEX)]);
     Arc::new(Schema::new(fields.collect::<Vec<_>>()))
 }
 
