@@ -43,7 +43,7 @@ These take many minutes and run only when named; with `all` they write the whole
   --rounds N     number of rounds; the median is reported
   --dir PATH     data directory (default: next to the target directory)
   --write        write docs/internals/benchmarks.md with the benchmarks that ran;
-                 `search` and those below it replace only their own section
+                 sql, tpch, points and the long ones replace only their own section
 ";
 
 /// What the process is for.

@@ -34,6 +34,10 @@ use crate::machine::Machine;
 use crate::page::Conditions;
 use crate::report::Suite;
 
+/// The allocator of the `alluvium` binary.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> ExitCode {
     let words: Vec<String> = std::env::args().skip(1).collect();
     let outcome = match Command::parse(&words) {

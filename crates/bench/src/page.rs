@@ -19,8 +19,14 @@ const MACHINES_HEAD: &str = "\
 const FIRST_SHARED_COLUMN: usize = 4;
 /// The soak test ignores `--rounds`.
 const SOAK: &str = "bench-cluster soak";
-/// The long benchmarks, which have a part each. The others share the part of their suite.
-const OWN_PARTS: [&str; 11] = [
+/// The benchmarks that have a part each. The others share the part of their suite.
+const OWN_PARTS: [&str; 17] = [
+    "bench sql",
+    "bench tpch",
+    "bench tpch-1",
+    "bench points",
+    "bench-cluster commits",
+    "bench-cluster failover",
     "bench tpch-10",
     "bench tpcds",
     "bench large",
@@ -80,7 +86,7 @@ fn updated(mut page: String, run: &Conditions, sections: &[Section]) -> Result<S
 
 fn shared_part(suite: Suite) -> &'static str {
     match suite {
-        Suite::Node => "bench all tpch-1",
+        Suite::Node => "bench all",
         Suite::Cluster => "bench-cluster",
     }
 }
@@ -186,10 +192,11 @@ mod tests {
     fn a_run_replaces_only_its_own_part_of_the_page() {
         let before = committed();
         for (suite, title, own) in [
-            (Suite::Node, "wal: a title", "bench all tpch-1"),
+            (Suite::Node, "wal: a title", "bench all"),
             (Suite::Node, "search: a title", "bench search"),
             (Suite::Node, "history: a title", "bench history"),
-            (Suite::Cluster, "commits: a title", "bench-cluster"),
+            (Suite::Cluster, "rows: a title", "bench-cluster"),
+            (Suite::Cluster, "commits: a title", "bench-cluster commits"),
             (Suite::Cluster, "history: a title", "bench-cluster history"),
             (Suite::Cluster, "soak: a title", SOAK),
         ] {

@@ -22,8 +22,7 @@ pub(super) fn run(harness: &Harness) -> Section {
         title: "connections: memory of idle PostgreSQL connections",
         note: "Resident memory of a new server after one query, with the connections open. The \
                goal is at most 1.5 times the memory without them. The clients run in a separate \
-               process. The benchmark uses the system allocator and `alluvium` uses mimalloc, so \
-               the binary's figures differ."
+               process."
             .to_owned(),
         figure: "MiB resident",
         extras: &[("each", "KiB per connection")],
