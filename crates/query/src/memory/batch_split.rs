@@ -31,6 +31,7 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 
 use alluvium_rows::slice_bytes;
 
+use super::budget::fits_all;
 use super::long_values::windows::Results;
 use super::long_values::{LongValues, longest_row, may_be_long};
 use super::output_size::to_unnest;
@@ -257,15 +258,13 @@ impl ExecutionPlan for PortionsExec {
                     }
                     // The pool adds to what it is asked for.
                     let bytes = bytes.saturating_mul(COPIES_OF_WINDOW).min(usize::MAX / 2);
-                    let total = || context.memory_pool().reserved() - held.size() + bytes;
-                    match held.try_resize(bytes) {
-                        Err(_)
-                            if bytes <= overdraft
-                                && total() / (OVERDRAFT_SHARE + 1) <= overdraft =>
-                        {
-                            held.resize(bytes)
+                    if let Err(refusal) = held.try_resize(bytes) {
+                        let more = bytes - held.size();
+                        let total = context.memory_pool().reserved() + more;
+                        if overdraft < bytes.max(total / (OVERDRAFT_SHARE + 1)) || !fits_all(more) {
+                            return Err(refusal);
                         }
-                        reserved => reserved?,
+                        held.resize(bytes);
                     }
                     Ok(vec![batch])
                 })

@@ -14,6 +14,12 @@ const GUARANTEED_SHARE: usize = 16;
 
 static RESERVED_BY_ALL: AtomicUsize = AtomicUsize::new(0);
 
+/// Returns whether the budget of all queries allows so many more bytes.
+pub(super) fn fits_all(bytes: usize) -> bool {
+    let all = RESERVED_BY_ALL.load(Ordering::Relaxed) + bytes;
+    alluvium_stdx::memory::for_queries().is_none_or(|limit| all <= limit)
+}
+
 #[derive(Debug)]
 pub(super) struct BudgetedPool {
     own: FairSpillPool,
