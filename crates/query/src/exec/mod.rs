@@ -4,7 +4,6 @@
 pub(crate) mod admission;
 pub(crate) mod context;
 pub(crate) mod error_mapping;
-pub(crate) mod feed;
 pub(crate) mod pacing;
 pub(crate) mod planning_thread;
 pub(crate) mod query_class;

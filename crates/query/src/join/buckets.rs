@@ -16,7 +16,7 @@ use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::spec::build_bytes;
-use crate::exec::feed::rows_of;
+use crate::memory::feed::rows_of;
 use crate::spill::threshold;
 
 /// The buckets of one pass. Each holds a file open.

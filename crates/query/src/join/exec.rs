@@ -19,7 +19,7 @@ use super::runtime_filter::RuntimeFilter;
 use super::spec::{JoinSpec, build_bytes};
 use super::spilled::SpilledJoin;
 use super::{BUILD_BYTES_MAX, Plan};
-use crate::exec::feed::{Feed, prepaid, rows_of};
+use crate::memory::feed::{Feed, prepaid, rows_of};
 
 /// A build side below this fraction of the quota may exceed it: spilling would save no memory.
 const SMALL_SHARE: usize = 8;

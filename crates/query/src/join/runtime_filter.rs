@@ -20,7 +20,7 @@ use datafusion_functions_aggregate_common::min_max::{MaxAccumulator, MinAccumula
 use futures::{StreamExt as _, TryStreamExt as _, future};
 
 use super::Plan;
-use crate::exec::feed::rows_of;
+use crate::memory::feed::rows_of;
 
 /// With one hash function, at most 6% of the other keys pass.
 const BITS_PER_KEY: usize = 16;

@@ -25,7 +25,7 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use super::buckets::{Bucket, groups, partition};
 use super::spec::{JoinSpec, build_bytes};
 use super::{BUILD_BYTES_MAX, Plan};
-use crate::exec::feed::{Feed, prepaid, rows_of};
+use crate::memory::feed::{Feed, prepaid, rows_of};
 use crate::spill::threshold;
 
 /// The blocks of all partitions of a join take this fraction of the query's memory.

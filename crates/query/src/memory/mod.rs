@@ -9,6 +9,7 @@ use datafusion::prelude::SessionConfig;
 
 pub(crate) mod batch_split;
 mod budget;
+pub(crate) mod feed;
 pub(crate) mod long_values;
 pub(crate) mod output_size;
 mod window_chunks;

@@ -14,7 +14,7 @@ use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, Pla
 use futures::lock::Mutex;
 use futures::{TryStreamExt as _, stream};
 
-use crate::exec::feed::{Feed, rows_of};
+use super::feed::{Feed, rows_of};
 
 type Plan = Arc<dyn ExecutionPlan>;
 
