@@ -4,7 +4,8 @@
 //! is no object, whoever put it there.
 
 use std::fs::{self, File, Metadata};
-use std::os::unix::fs::{FileExt, MetadataExt};
+use std::io::{self, Read as _, Seek as _, SeekFrom};
+use std::os::unix::fs::MetadataExt;
 use std::path::Path as FsPath;
 
 use bytes::Bytes;
@@ -34,10 +35,8 @@ pub(crate) fn read(root: &Root, found: GetResult) -> object_store::Result<GetRes
     else {
         return Ok(found);
     };
-    let len = usize::try_from(range.end - range.start).expect("a range fits in memory");
-    let mut buffer = vec![0; len];
-    root.step(Step::Read, &path, || file.read_exact_at(&mut buffer, range.start))?;
-    let bytes = futures::future::ready(Ok(Bytes::from(buffer)));
+    let bytes = root.step(Step::Read, &path, || read_range(&file, &range))?;
+    let bytes = futures::future::ready(Ok(bytes));
     let payload = GetResultPayload::Stream(stream::once(bytes).boxed());
     Ok(GetResult { payload, meta, range, attributes })
 }
@@ -50,12 +49,20 @@ pub(crate) fn get_ranges(
     let (file, path, meta) = open(root, key)?;
     let read_one = |range: &std::ops::Range<u64>| {
         let range = GetRange::Bounded(range.clone()).as_range(meta.size).map_err(invalid_range)?;
-        let len = usize::try_from(range.end - range.start).expect("a range fits in memory");
-        let mut buffer = vec![0; len];
-        root.step(Step::Read, &path, || file.read_exact_at(&mut buffer, range.start))?;
-        Ok(Bytes::from(buffer))
+        Ok(root.step(Step::Read, &path, || read_range(&file, &range))?)
     };
     ranges.iter().map(read_one).collect()
+}
+
+/// Unlike `read_exact_at`, this needs no zeroed buffer, which would cost as much as the read.
+fn read_range(mut file: &File, range: &std::ops::Range<u64>) -> io::Result<Bytes> {
+    let len = usize::try_from(range.end - range.start).expect("a range fits in memory");
+    let mut buffer = Vec::with_capacity(len);
+    file.seek(SeekFrom::Start(range.start))?;
+    match file.take(range.end - range.start).read_to_end(&mut buffer)? == len {
+        true => Ok(buffer.into()),
+        false => Err(io::ErrorKind::UnexpectedEof.into()),
+    }
 }
 
 pub(crate) fn e_tag(metadata: &Metadata) -> String {
@@ -126,13 +133,13 @@ fn list_dir(root: &Root, dir: &Path) -> Result<(Vec<Path>, Vec<ObjectMeta>)> {
 fn object_meta(location: Path, metadata: &Metadata, path: &FsPath) -> Result<ObjectMeta> {
     let nanos = u32::try_from(metadata.mtime_nsec()).unwrap_or(0);
     let last_modified: DateTime<Utc> = DateTime::from_timestamp(metadata.mtime(), nanos)
-        .ok_or_else(|| failed(Step::Read, path, std::io::ErrorKind::InvalidData.into()))?;
+        .ok_or_else(|| failed(Step::Read, path, io::ErrorKind::InvalidData.into()))?;
     let e_tag = Some(e_tag(metadata));
     Ok(ObjectMeta { location, last_modified, size: metadata.size(), e_tag, version: None })
 }
 
 pub(crate) fn absent(key: &Path) -> object_store::Error {
-    let source = Box::new(std::io::Error::from(std::io::ErrorKind::NotFound));
+    let source = Box::new(io::Error::from(io::ErrorKind::NotFound));
     object_store::Error::NotFound { path: key.to_string(), source }
 }
 
