@@ -83,7 +83,7 @@ impl Session {
     #[expect(clippy::wildcard_enum_match_arm, reason = "few messages have a place here")]
     pub(crate) async fn extended(&mut self, message: PgWireFrontendMessage) -> Result<(), Stop> {
         match message {
-            PgWireFrontendMessage::Parse(parse) => self.parse(parse).await,
+            PgWireFrontendMessage::Parse(parse) => Box::pin(self.parse(parse)).await,
             PgWireFrontendMessage::Bind(bind) => self.bind(&bind).await,
             PgWireFrontendMessage::Describe(describe) => self.describe(&describe).await,
             PgWireFrontendMessage::Execute(execute) => self.execute(&execute).await,
@@ -297,7 +297,7 @@ impl Session {
                 && !self.is_synced()
                 && is_transactional(portal.statement.text())
             {
-                self.begin(&Modes::default(), true).await?;
+                Box::pin(self.begin(&Modes::default(), true)).await?;
             }
             let told = (portal.prepared.columns.as_ref(), &portal.format);
             portal.progress = match Box::pin(self.run(&portal.statement, &what, told)).await? {

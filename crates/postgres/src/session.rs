@@ -338,6 +338,7 @@ impl Session {
         }
     }
 
+    /// Its future is moved for each message, so the large ones that it may await are boxed.
     async fn hear(&mut self, message: PgWireFrontendMessage) -> Result<(), Stop> {
         if let PgWireFrontendMessage::Sync(_) = message {
             self.skips = false;
@@ -354,7 +355,7 @@ impl Session {
             return Ok(());
         }
         if let PgWireFrontendMessage::Query(query) = message {
-            let asked = self.simple(&query.query).await;
+            let asked = Box::pin(self.simple(&query.query)).await;
             if let Err(Stop::Failed(failure)) = asked {
                 self.fail(failure).await?;
                 return Ok(self.ready().await?);

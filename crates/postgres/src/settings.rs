@@ -51,7 +51,7 @@ const DEFAULT_READ_ONLY: &str = "default_transaction_read_only";
 const REPEATABLE_READ: &str = "repeatable read";
 const SERIALIZABLE: &str = "serializable";
 
-/// The name, default and accepted values of each setting.
+/// The name, default and accepted values of each setting, by name.
 const KNOWN: [(&str, &str, Accepts); 40] = [
     (BRANCH, "main", Accepts::Nothing),
     ("application_name", "", Accepts::Any),
@@ -117,7 +117,8 @@ pub(crate) const REPORTED: [&str; 13] = [
 ];
 
 fn known(name: &str) -> Result<&'static (&'static str, &'static str, Accepts), Failure> {
-    let found = KNOWN.iter().find(|(known, ..)| known.eq_ignore_ascii_case(name));
+    let exact = KNOWN.binary_search_by_key(&name, |it| it.0).ok().map(|nth| &KNOWN[nth]);
+    let found = exact.or_else(|| KNOWN.iter().find(|it| it.0.eq_ignore_ascii_case(name)));
     found.ok_or_else(|| {
         Failure::new(state::NO_SETTING, format!("unrecognized configuration parameter {name:?}"))
     })

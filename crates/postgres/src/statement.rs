@@ -50,18 +50,18 @@ impl Session {
                 Ok(Outcome::Rows { rows: self.ask(sql, format).await?, tag: "SELECT" })
             }
             Control::Change => {
-                let changed = self.change(sql, (told, format)).await;
+                let changed = Box::pin(self.change(sql, (told, format))).await;
                 self.send_notices(changed.is_ok()).await?;
                 self.answer_of(changed?, format)
             }
-            Control::Begin(modes) => self.begin_block(modes).await,
-            Control::Commit => self.commit().await,
+            Control::Begin(modes) => Box::pin(self.begin_block(modes)).await,
+            Control::Commit => Box::pin(self.commit()).await,
             Control::Rollback => self.roll_back(),
             Control::Savepoint(_) | Control::Release(_) | Control::RollbackTo(_) => {
                 self.savepoint(what)
             }
             Control::Declare { name, question, is_binary } => {
-                self.declare(name, question, *is_binary).await
+                Box::pin(self.declare(name, question, *is_binary)).await
             }
             Control::Fetch { name, count } => self.fetch(name, *count).await,
             Control::Close(name) => {
@@ -82,7 +82,7 @@ impl Session {
                 let rows = Rows::text(&name, &value, format, self.cancel_key.statement())?;
                 Ok(Outcome::Rows { rows, tag: "SHOW" })
             }
-            Control::Copy(copy) => self.copy(copy).await,
+            Control::Copy(copy) => Box::pin(self.copy(copy)).await,
             Control::Deallocate(Some(name)) => {
                 self.prepared.remove(name);
                 done("DEALLOCATE")
@@ -121,7 +121,7 @@ impl Session {
             match &mut self.block {
                 Block::Open(open) => {
                     open.is_fresh = false;
-                    open.transaction.query(sql, options).await
+                    Box::pin(open.transaction.query(sql, options)).await
                 }
                 Block::None | Block::Failed(_) => self.node.query(sql, options).await,
             }
@@ -234,7 +234,7 @@ impl Session {
     /// Commits the implicit transaction, if there is one.
     pub(crate) async fn commit_together(&mut self) -> Result<(), Stop> {
         match std::mem::replace(&mut self.block, Block::None) {
-            Block::Open(open) if open.is_implicit => self.end_transaction(*open).await?,
+            Block::Open(open) if open.is_implicit => Box::pin(self.end_transaction(*open)).await?,
             block @ (Block::None | Block::Open(_) | Block::Failed(_)) => self.block = block,
         }
         Ok(())
