@@ -48,25 +48,24 @@ fn answer_shares(
     command: &KeyedWrite,
     entry: &EntryRef<'_>,
 ) -> Result<(), Stop> {
-    for share in &command.shares {
-        let is_valid =
-            entry.envelope.session.is_none() && command.shares.len() <= limits::WRITTEN_KEYS_MAX;
-        let rows = u64::from(share.rows);
-        let outcome = match &command.write {
-            RowWrite::Append(_) if is_valid => Outcome::Appended { rows },
-            RowWrite::Upsert(_) if is_valid => Outcome::Upserted { rows },
-            RowWrite::Append(_)
-            | RowWrite::Upsert(_)
-            | RowWrite::Tombstone(_)
-            | RowWrite::Transaction(_) => {
-                return Err(draft.illegal(
-                    "only an append or upsert without a session has shares, at most 256",
-                ));
-            }
-        };
-        session::answer_share(draft, (share, &entry.envelope.actor), outcome)?;
+    if command.shares.is_empty() {
+        return Ok(());
     }
-    Ok(())
+    let is_valid =
+        entry.envelope.session.is_none() && command.shares.len() <= limits::WRITTEN_KEYS_MAX;
+    let outcome: fn(u64) -> Outcome = match &command.write {
+        RowWrite::Append(_) if is_valid => |rows| Outcome::Appended { rows },
+        RowWrite::Upsert(_) if is_valid => |rows| Outcome::Upserted { rows },
+        RowWrite::Append(_)
+        | RowWrite::Upsert(_)
+        | RowWrite::Tombstone(_)
+        | RowWrite::Transaction(_) => {
+            return Err(
+                draft.illegal("only an append or upsert without a session has shares, at most 256")
+            );
+        }
+    };
+    session::answer_shares(draft, (&command.shares, &entry.envelope.actor), outcome)
 }
 
 fn check_sets<'a>(

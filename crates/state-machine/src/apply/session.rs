@@ -37,22 +37,36 @@ pub(super) fn admit(draft: &Draft<'_>, entry: &EntryRef<'_>) -> Result<Admission
     }
 }
 
-/// Records the response of one share of a combined write. Apply cannot take a share's rows out of
-/// the body, so one that must not run rejects the whole write.
-pub(super) fn answer_share(
+/// Records the responses of a combined write. Apply cannot take a share's rows out of the body, so
+/// one that must not run rejects the whole write.
+pub(super) fn answer_shares(
     draft: &mut Draft<'_>,
-    (share, actor): (&Share, &str),
-    outcome: Outcome,
+    (shares, actor): (&[Share], &str),
+    outcome: fn(u64) -> Outcome,
 ) -> Result<(), Stop> {
-    let Share { session, payload_hash, .. } = *share;
-    match admit_number(draft, session, actor, payload_hash)? {
-        Admission::Execute(Some(record)) => {
-            let response = Response { index: draft.index, outcome };
-            Ok(store_result(draft, session, record, ResultRecord { payload_hash, response })?)
+    let page = |it: &Share| (it.session.id, it.session.sequence.0 / PAGE_RESULTS);
+    // In an ascending run, no result changes whether a later share is admitted.
+    for run in shares.chunk_by(|a, b| page(a) == page(b) && a.session.sequence < b.session.sequence)
+    {
+        let record = admit_share(draft, &run[0], actor)?;
+        for share in run[1..].iter().filter(|it| it.session.sequence <= record.sequence_max) {
+            admit_share(draft, share, actor)?;
         }
+        let results = Vec::from_iter(run.iter().map(|&Share { session, payload_hash, rows }| {
+            let response = Response { index: draft.index, outcome: outcome(rows.into()) };
+            (session.sequence, ResultRecord { payload_hash, response })
+        }));
+        store_results(draft, run[0].session.id, record, results)?;
+    }
+    Ok(())
+}
+
+fn admit_share(draft: &Draft<'_>, share: &Share, actor: &str) -> Result<SessionRecord, Stop> {
+    match admit_number(draft, share.session, actor, share.payload_hash)? {
+        Admission::Execute(Some(record)) => Ok(record),
         Admission::Refuse(rejection) => Err(rejection.into()),
         Admission::Replay(_) | Admission::Execute(None) => {
-            let SessionRef { id, sequence } = session;
+            let SessionRef { id, sequence } = share.session;
             Err(Rejection::SequenceConflict { session: id, sequence }.into())
         }
     }
@@ -106,24 +120,29 @@ pub(super) fn remember(
         return Ok(());
     }
     let result = ResultRecord { payload_hash: entry.payload_hash, response: response.clone() };
-    store_result(draft, session, record, result)
+    store_results(draft, session.id, record, vec![(session.sequence, result)])
 }
 
-fn store_result(
+/// Stores ascending results of one page.
+fn store_results(
     draft: &mut Draft<'_>,
-    SessionRef { id, sequence }: SessionRef,
+    id: SessionId,
     mut record: SessionRecord,
-    result: ResultRecord,
+    results: ResultPage,
 ) -> Result<(), ViewError> {
+    let Some(&(sequence, _)) = results.last() else { return Ok(()) };
     if IDENTITY_FORMAT <= catalog::format(draft.view())? {
-        add_to_page(draft, SessionRef { id, sequence }, record.sequence_max, result)?;
+        add_to_page(draft, SessionRef { id, sequence }, record.sequence_max, results)?;
+        record.sequence_max = record.sequence_max.max(sequence);
     } else {
-        draft.put_small(Table::SessionResult, Key::session_result(id, sequence), &result);
-        if sequence > record.sequence_max {
-            forget_results(draft, id, record.sequence_max, sequence)?;
+        for (sequence, result) in results {
+            draft.put_small(Table::SessionResult, Key::session_result(id, sequence), &result);
+            if sequence > record.sequence_max {
+                forget_results(draft, id, record.sequence_max, sequence)?;
+                record.sequence_max = sequence;
+            }
         }
     }
-    record.sequence_max = record.sequence_max.max(sequence);
     // Most commands of a busy session leave its place among the others as it is.
     let (before, after) = (activity(record.active_at_ms, id), activity(draft.now_ms, id));
     if before != after {
@@ -135,18 +154,18 @@ fn store_result(
     Ok(())
 }
 
-/// Stores a result, and removes the pages that leave the window. So the appends of a session in one
+/// Stores results, and removes the pages that leave the window. So the appends of a session in one
 /// entry write one record for each page, and few of them delete one. Results of an earlier format
 /// stay until the session ends.
 fn add_to_page(
     draft: &mut Draft<'_>,
     SessionRef { id, sequence }: SessionRef,
     highest: Sequence,
-    result: ResultRecord,
+    results: ResultPage,
 ) -> Result<(), ViewError> {
     let key = Key::result_page(id, sequence.0 / PAGE_RESULTS);
     let mut page: ResultPage = draft.record(Table::ResultPage, &key)?.unwrap_or_default();
-    page.push((sequence, result));
+    page.extend(results);
     draft.put_small(Table::ResultPage, key, &page);
     let oldest = |end: Sequence| end.0.saturating_sub(limits::SESSION_WINDOW - 1) / PAGE_RESULTS;
     for page in oldest(highest)..oldest(sequence).min(highest.0 / PAGE_RESULTS + 1) {
