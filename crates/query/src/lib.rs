@@ -139,6 +139,7 @@ pub use error::{Error, PredicateFault, SharedError};
 pub use exec::statistics::StatementTimer;
 pub use exec::stream::QueryStream;
 pub use identity::table_reference;
+pub use key_lookup::LOOKUP_UNSEALED_ROWS_MAX;
 pub use metrics::{CacheBytes, CacheReads, Seconds, Timings, seconds};
 pub use mode::SqlMode;
 pub use parse::parameters::{Literal, ParameterPlaces, bind, list_of, parameters};

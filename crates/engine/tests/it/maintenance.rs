@@ -164,3 +164,12 @@ async fn a_node_without_a_lance_backend_says_so_and_reports_no_location() {
     assert!(alarm.message.contains("\"t\"") && alarm.message.contains("Lance backend"), "{alarm}");
     lake.close().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_load_that_is_too_large_for_key_lookups_is_sealed_when_it_ends() {
+    let lake = Lake::open().await;
+    lake.execute("ALTER TABLE t SET (seal_after = '1 hour')").await;
+    lake.node.append(&caller(), "t", vec![rows(0..140_000, 1)]).await.expect("appends");
+    lake.until(LIVE, 1).await;
+    lake.close().await;
+}

@@ -16,7 +16,7 @@ pub struct Cache<K, V> {
     used_bytes: usize,
     ticks: u64,
     entries: BTreeMap<K, Slot<V>>,
-    /// Keys by last use.
+    /// Keys by `queued_at`. A hit does not move its key; an eviction that reaches the key does.
     uses: BTreeMap<u64, K>,
     /// The value of `ticks` at the last calls of `evict_unused`, oldest first.
     marks: VecDeque<u64>,
@@ -26,6 +26,7 @@ struct Slot<V> {
     value: Arc<V>,
     bytes: usize,
     used_at: u64,
+    queued_at: u64,
 }
 
 impl<K: Ord + Clone, V> Cache<K, V> {
@@ -45,8 +46,6 @@ impl<K: Ord + Clone, V> Cache<K, V> {
     pub fn get(&mut self, key: &K) -> Option<Arc<V>> {
         let slot = self.entries.get_mut(key)?;
         self.ticks += 1;
-        self.uses.remove(&slot.used_at);
-        self.uses.insert(self.ticks, key.clone());
         slot.used_at = self.ticks;
         Some(Arc::clone(&slot.value))
     }
@@ -65,10 +64,9 @@ impl<K: Ord + Clone, V> Cache<K, V> {
         self.ticks += 1;
         self.used_bytes += bytes;
         self.uses.insert(self.ticks, key.clone());
-        self.entries.insert(key, Slot { value, bytes, used_at: self.ticks });
+        self.entries.insert(key, Slot { value, bytes, used_at: self.ticks, queued_at: self.ticks });
         while self.limit_bytes < self.used_bytes || self.entries_max < self.entries.len() {
-            let (_, oldest) = self.uses.pop_first().expect("a limit is passed by an entry");
-            self.remove(&oldest);
+            self.evict_or_requeue();
         }
     }
 
@@ -82,9 +80,20 @@ impl<K: Ord + Clone, V> Cache<K, V> {
             return;
         }
         let mark = self.marks.pop_front().expect("one was just added");
-        while let Some(oldest) = self.uses.first_entry().filter(|it| *it.key() <= mark) {
-            let key = oldest.remove();
+        while self.uses.first_key_value().is_some_and(|(queued_at, _)| *queued_at <= mark) {
+            self.evict_or_requeue();
+        }
+    }
+
+    /// Evicts the first value of the queue, or moves it to the place of its last use.
+    fn evict_or_requeue(&mut self) {
+        let (_, key) = self.uses.pop_first().expect("the cache is not empty");
+        let slot = self.entries.get_mut(&key).expect("a queued key has a value");
+        if slot.queued_at == slot.used_at {
             self.remove(&key);
+        } else {
+            slot.queued_at = slot.used_at;
+            self.uses.insert(slot.used_at, key);
         }
     }
 
@@ -113,7 +122,7 @@ impl<K: Ord + Clone, V> Cache<K, V> {
 
     fn remove(&mut self, key: &K) {
         if let Some(slot) = self.entries.remove(key) {
-            self.uses.remove(&slot.used_at);
+            self.uses.remove(&slot.queued_at);
             self.used_bytes -= slot.bytes;
         }
     }

@@ -29,6 +29,8 @@ use crate::cache::footers::FOOTER_HINT_BYTES;
 const INDEX_ROW_BYTES: usize = 13;
 /// In a large table, a file is searched by hash if its statistics leave more rows than this.
 const ORDERED_ROWS_MAX: usize = OVERLAP_MAX * alluvium_parquet::limits::PAGE_ROWS;
+/// The columns that are decoded at once. Each holds a page and a dictionary meanwhile.
+const DECODED_COLUMNS_MAX: usize = 8;
 
 /// A file that a lookup reads.
 pub(super) struct OpenFile<'a> {
@@ -127,44 +129,61 @@ impl OpenFile<'_> {
 
     /// Returns the index of the entry that added a row.
     async fn written_at(&self, group: usize, row: usize) -> Result<LogIndex, Miss> {
-        let value = self.value(group, self.layout.schema.fields.len(), row).await?;
+        let (_, value) =
+            self.values(group, &[self.layout.schema.fields.len()], row).await?.remove(0);
         Ok(LogIndex(value.as_primitive_opt::<UInt64Type>().ok_or(Miss::NeedsScan)?.value(0)))
     }
 
     async fn row(&self, group: usize, row: usize) -> Result<RecordBatch, Miss> {
         let (lookup, own) = (self.lookup, &self.layout.schema);
-        let mut values = Vec::with_capacity(lookup.columns.len());
-        for wanted in lookup.columns.iter().map(|at| &lookup.dataset.schema.fields[*at]) {
-            if let Some(column) = own.fields.iter().position(|field| field.id == wanted.id) {
-                values.push((&own.fields[column].name, self.value(group, column, row).await?));
-            }
-        }
-        if values.is_empty() {
+        let wanted = lookup.columns.iter().map(|at| lookup.dataset.schema.fields[*at].id);
+        let mut columns =
+            Vec::from_iter(wanted.filter_map(|id| own.fields.iter().position(|it| it.id == id)));
+        if columns.is_empty() {
             // All were added after this file was written, but a batch needs a column.
-            values.push((&own.fields[0].name, self.value(group, 0, row).await?));
+            columns.push(0);
         }
-        lookup.as_result(&RecordBatch::try_from_iter(values)?, own)
+        let values = self.values(group, &columns, row).await?;
+        let named = values.into_iter().map(|(column, value)| (&own.fields[column].name, value));
+        lookup.as_result(&RecordBatch::try_from_iter(named)?, own)
     }
 
-    /// Returns one value, as a slice of its chunk.
-    pub(super) async fn value(
+    /// Returns each column with its value in a row, as a slice of its chunk, by ascending column.
+    async fn values(
         &self,
         group: usize,
-        column: usize,
+        columns: &[usize],
         row: usize,
-    ) -> Result<ArrayRef, Miss> {
-        let layout = &self.layout.groups[group];
-        let start = row - row % layout.chunk_rows[column];
-        let (cache, id) = (&self.lookup.caches.columns, (self.key, group, column, start));
-        let cached = lock(cache).get(&id);
-        if let Some(chunk) = cached {
-            return Ok(chunk.slice(row - start, 1));
+    ) -> Result<Vec<(usize, ArrayRef)>, Miss> {
+        let (layout, cache) = (&self.layout.groups[group], &self.lookup.caches.columns);
+        let (mut values, mut missing) = (Vec::with_capacity(columns.len()), Vec::new());
+        for &column in columns {
+            let offset = row % layout.chunk_rows[column];
+            match lock(cache).get(&(self.key, group, column, row - offset)) {
+                Some(chunk) => values.push((column, chunk.slice(offset, 1))),
+                None => missing.push(column),
+            }
         }
-        let rows = start..layout.rows.min(start + layout.chunk_rows[column]);
-        let chunk = Arc::clone(Box::pin(self.decode(group, &[column], rows)).await?.column(0));
-        let (value, bytes) = (chunk.slice(row - start, 1), chunk.get_array_memory_size());
-        lock(cache).put(id, Arc::new(chunk), ENTRY_BYTES + bytes);
-        Ok(value)
+        // Chunks of equal length take one request together.
+        missing.sort_by_key(|column| (layout.chunk_rows[*column], *column));
+        while let Some(count) = missing.first().map(|column| layout.chunk_rows[*column]) {
+            let alike = missing.partition_point(|column| layout.chunk_rows[*column] == count);
+            let columns = Vec::from_iter(missing.drain(..alike.min(DECODED_COLUMNS_MAX)));
+            let start = row - row % count;
+            let rows = start..layout.rows.min(start + count);
+            let chunks = Box::pin(self.decode(group, &columns, rows)).await?;
+            for (column, chunk) in columns.into_iter().zip(chunks.columns()) {
+                values.push((column, chunk.slice(row - start, 1)));
+                let bytes = ENTRY_BYTES + chunk.get_array_memory_size();
+                lock(cache).put(
+                    (self.key, group, column, start),
+                    Arc::new(Arc::clone(chunk)),
+                    bytes,
+                );
+            }
+        }
+        values.sort_by_key(|(column, _)| *column);
+        Ok(values)
     }
 
     /// Reads ascending columns of some rows of a group, in the types of the file's schema.

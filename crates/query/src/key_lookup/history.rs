@@ -13,15 +13,15 @@ use alluvium_stdx::memory::scaled;
 use alluvium_types::LogIndex;
 
 use super::parts::Parts;
-use super::{ENTRY_BYTES, HISTORY_CACHE_BYTES, INLINE_LOG_BYTES, Lookup, Miss, ROWS_MAX, lock};
+use super::{
+    ENTRY_BYTES, HISTORY_CACHE_BYTES, INLINE_LOG_BYTES, LOOKUP_UNSEALED_ROWS_MAX, Lookup, Miss,
+    ROWS_MAX, lock,
+};
 
 /// What a fact takes beside its key.
 const FACT_BYTES: usize = 72;
 /// One table may use this much; with more, its lookups scan until a seal or a compaction.
 const BYTES_MAX: usize = HISTORY_CACHE_BYTES * 3 / 4;
-/// The most unsealed rows that are indexed in one step. A bulk load is sealed soon, and until then
-/// the statistics of its entries prune a scan.
-const NEW_ROWS_MAX: u64 = 128 * 1024;
 /// The most log entries and tombstone keys that a lookup catches up with on a client's thread.
 const INLINE_GAP_MAX: u64 = 512;
 
@@ -174,7 +174,7 @@ impl Lookup<'_> {
     }
 
     fn add_rows(&self, deltas: &[(LogIndex, DeltaRecord)], facts: &mut Facts) -> Result<(), Miss> {
-        if NEW_ROWS_MAX < deltas.iter().map(|(_, delta)| delta.rows).sum() {
+        if LOOKUP_UNSEALED_ROWS_MAX < deltas.iter().map(|(_, delta)| delta.rows).sum() {
             return Err(Miss::NeedsScan);
         }
         if INLINE_LOG_BYTES < deltas.iter().map(|(_, delta)| delta.bytes).sum() {

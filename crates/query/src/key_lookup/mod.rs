@@ -37,6 +37,8 @@ mod unordered;
 
 /// The most keys of one lookup.
 pub(crate) const KEYS_MAX: usize = crate::snapshot::uncommitted::Part::KEYS_MAX;
+/// The most unsealed rows that a key lookup indexes in one step. With more, it scans.
+pub const LOOKUP_UNSEALED_ROWS_MAX: u64 = 128 * 1024;
 /// The most rows and bytes that one lookup returns: no memory pool accounts for them.
 const ROWS_MAX: usize = 1_024;
 const BYTES_MAX: u64 = 8 * MIB as u64;

@@ -4,8 +4,6 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
-use arrow::array::RecordBatch;
-
 use alluvium_rows::KeyEncoder;
 use alluvium_stdx::memory::scaled;
 
@@ -52,24 +50,10 @@ impl OpenFile<'_> {
             for row in candidates {
                 let row = segment * SEGMENT_ROWS + row;
                 let group = starts.partition_point(|start| *start <= row) - 1;
-                if self.has_key(group, row - starts[group], key).await? {
-                    rows.push((group, row - starts[group]));
-                }
+                rows.push((group, row - starts[group]));
             }
         }
         Ok(rows)
-    }
-
-    async fn has_key(&self, group: usize, row: usize, key: &[u8]) -> Result<bool, Miss> {
-        let (schema, mut values, mut is_equal) = (&self.layout.schema, Vec::new(), false);
-        for column in self.layout.key_columns() {
-            values.push((&schema.fields[column].name, self.value(group, column, row).await?));
-        }
-        KeyEncoder::new(schema)?.encode_rows(&RecordBatch::try_from_iter(values)?, |_, own| {
-            is_equal = own == key;
-            Ok(())
-        })?;
-        Ok(is_equal)
     }
 
     async fn index_segment(
@@ -82,7 +66,7 @@ impl OpenFile<'_> {
         if INDEXED_ROWS_MAX <= found.indexed_rows {
             return Err(Miss::NeedsScan);
         }
-        caches.spill.check_space(SEGMENT_ROWS * size_of::<u64>())?;
+        caches.spill.check_space(SEGMENT_ROWS * size_of::<u128>())?;
         let _only_builder = caches.building.lock().await;
         if let Some(index) = lock(&caches.hashes).get(&(self.key, segment)) {
             return Ok(index);
