@@ -16,7 +16,7 @@ use super::context::{runtime_of, task_context};
 use super::planning_thread::on_planning_thread;
 use crate::cancellation::CancelFlag;
 use crate::exec::slot::PoolCell;
-use crate::memory::batch_split::{BATCH_ROWS, copies_bytes_max, split_batches};
+use crate::memory::batch_split::{BATCH_ROWS, batch_rows, copies_bytes_max, split_batches};
 use crate::memory::long_values::LongValues;
 use crate::memory::memory_pool;
 use crate::memory::output_size::rows_beside_constants;
@@ -35,7 +35,7 @@ impl Execution {
     /// Starts the plan; no row is read before the answer is polled.
     pub(crate) async fn start(mut self) -> PlanResult<SendableRecordBatchStream> {
         let rows_max = rows_beside_constants(&self.plan, copies_bytes_max(self.memory_bytes))?;
-        let rows_max = vector::batch_rows(&self.plan, rows_max.min(BATCH_ROWS))?;
+        let rows_max = vector::batch_rows(&self.plan, rows_max.min(batch_rows(self.memory_bytes)))?;
         let (mut rows, mut repeats) = self.begin(rows_max).await?;
         let schema = rows.schema();
         let answer = async move {

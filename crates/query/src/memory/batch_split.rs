@@ -39,6 +39,8 @@ use super::window_chunks::ChunkedWindowExec;
 
 /// Rows of a batch between operators.
 pub(crate) const BATCH_ROWS: usize = 8_192;
+/// Batches are smaller below 16 MiB.
+const MEMORY_PER_BATCH_ROW: usize = 2_048;
 /// The part of a query's memory that copies for one batch take.
 const COPIES_SHARE: usize = 16;
 /// A window has its rows and results as they came, and then as one batch.
@@ -59,6 +61,11 @@ pub(crate) fn cut(rows: &RecordBatch, rows_max: usize) -> Result<Vec<RecordBatch
         concat_batches(part.schema_ref(), [&part, &part.slice(0, 0)])
     };
     starts.map(part).collect()
+}
+
+/// Returns the rows of a batch for a memory limit. A merge of spill files needs several batches.
+pub(crate) fn batch_rows(memory_bytes: usize) -> usize {
+    (memory_bytes / MEMORY_PER_BATCH_ROW).clamp(BATCH_ROWS / 64, BATCH_ROWS)
 }
 
 /// Returns what copies for one batch may take.

@@ -193,3 +193,28 @@ async fn rows_of_the_log_count_once_as_memory() {
         assert_eq!(lake.sql(joined).await, ["200000"], "{delta_cache_bytes}");
     }
 }
+
+#[tokio::test]
+async fn a_sort_by_all_its_columns_leaves_room_for_its_merge() {
+    for mib in [2, 4, 12, 16] {
+        let mut lake = Lake::with(|config| config.memory_bytes = mib << 20, |view| view);
+        let texts = Vec::from_iter((0..150_000).map(|id| format!("{:033}", id * 97 % 150_000)));
+        let t = lake.register("t", keyed_schema());
+        for (first, texts) in (0..).step_by(30_000).zip(texts.chunks(30_000)) {
+            let many = (first..).zip(texts).map(|(id, text)| (id, None, Some(text.as_str())));
+            lake.append(t, &rows(&Vec::from_iter(many)));
+        }
+        let last = lake.sql("SELECT v::bigint FROM t ORDER BY t.v, id OFFSET 149998").await;
+        assert_eq!(last, ["149998", "149999"], "{mib} MiB");
+    }
+}
+
+#[tokio::test]
+async fn a_grouping_does_not_spill_for_the_sake_of_idle_operators() {
+    let lake = Lake::with(|config| config.memory_bytes = 16 << 20, |view| view);
+    let mut sql = "SELECT value * 97 % 50000 AS n FROM generate_series(1, 50000)".to_owned();
+    for _ in 0..12 {
+        sql = format!("SELECT count(*) AS n FROM ({sql}) GROUP BY n");
+    }
+    assert_eq!(lake.metric(&sql, "AggregateExec", "spill_count").await, [0.0; 12]);
+}
