@@ -8,6 +8,7 @@ from exchange import answer, peak_bytes
 from servers import GIVEN, SCRATCH, Servers, postgres_programs, run, sql, wait_until
 
 ROWS, NODES = int(GIVEN["rows"]), int(GIVEN["nodes"])
+ROWS_PER_WARM_UP = 400
 
 TABLE = "CREATE TABLE accounts (id bigint PRIMARY KEY, balance bigint, note text)"
 FILL = f"INSERT INTO accounts SELECT n, 0, 'account ' || n FROM generate_series(1, {ROWS}) AS s(n)"
@@ -37,9 +38,9 @@ def start_postgres(servers: Servers) -> tuple[str, Callable[[], object]]:
     return url, lambda: [sql(url, step) for step in ("VACUUM ANALYZE accounts", "CHECKPOINT")]
 
 
-def pgbench(url: str, seconds: str) -> tuple[int, int, float]:
-    """Returns the transactions that succeeded, those that failed, and the rate of the former."""
-    line = ["-n", "-M", "prepared", "-c", GIVEN["clients"], "-T", seconds]
+def pgbench(url: str, *length: str) -> tuple[int, int, float, float]:
+    """Returns the transactions that succeeded and failed, the rate, and the seconds to connect."""
+    line = ["-n", "-M", "prepared", "-c", GIVEN["clients"], *length]
     report = run(postgres_programs() / "pgbench", *line, "-f", SCRATCH / "script.sql", url)
 
     def figure(label: str) -> str:
@@ -48,7 +49,7 @@ def pgbench(url: str, seconds: str) -> tuple[int, int, float]:
         return found[1]
 
     done, failed = figure("actually processed"), figure("failed transactions")
-    return int(done), int(failed), float(figure("tps"))
+    return int(done), int(failed), float(figure("tps")), float(figure("connection time")) / 1000
 
 
 def main() -> None:
@@ -60,8 +61,11 @@ def main() -> None:
         if script != "insert":
             sql(url, FILL)
             settle()
-        warm_up, _, _ = pgbench(url, "1")
-        done, failed, rate = pgbench(url, GIVEN["seconds"])
+        # A number of statements, so that the caches of a large table fill on any machine.
+        each = ROWS // ROWS_PER_WARM_UP // int(GIVEN["clients"]) + 1
+        warm_up, _, _, connecting = pgbench(url, "-t", str(each))
+        # pgbench's time limit includes connecting, and its rate does not.
+        done, failed, rate, _ = pgbench(url, "-T", str(int(GIVEN["seconds"]) + round(connecting)))
         if not script.startswith("select"):
             total = "count(*)" if script == "insert" else "sum(balance)"
             stored = int(sql(url, f"SELECT {total} FROM accounts"))

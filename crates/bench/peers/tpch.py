@@ -72,7 +72,7 @@ def compare(given):
     wrong = []
     for number, question in tests.questions(given["scale"]):
         expected = connection.execute(question).fetchall()
-        for engine in ["alluvium", "datafusion"]:
+        for engine in given["engines"].split(","):
             differs = tests.difference(answered_by(given, engine, number), expected)
             if differs:
                 wrong.append(f"question {number} of {engine}: {differs}")

@@ -64,7 +64,8 @@ pub(super) fn run(harness: &Harness) -> Result<Section> {
         title: "pgbench: single-row statements against PostgreSQL",
         note: format!(
             "pgbench sends prepared statements over loopback for {seconds} s, after a warm-up of \
-             1 s. Each run has new servers with default settings, except that Alluvium's result \
+             one for each 400 rows. \
+             Each run has new servers with default settings, except that Alluvium's result \
              cache is off. SELECT and UPDATE name a random key of {rows} rows, which were compacted \
              or vacuumed first. INSERT adds a row of 256 bytes to an empty table; PostgreSQL \
              enforces its primary key, and Alluvium does not. With three nodes, PostgreSQL waits \

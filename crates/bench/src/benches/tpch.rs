@@ -30,7 +30,8 @@ struct QuerySet {
     peer: &'static str,
     count: usize,
     /// Against DuckDB.
-    goal: f64,
+    goal: Option<f64>,
+    repeats_max: u64,
     engines: &'static [&'static str],
     note: &'static str,
 }
@@ -38,14 +39,24 @@ struct QuerySet {
 const TPCH: QuerySet = QuerySet {
     peer: "tpch.py",
     count: 22,
-    goal: 0.75,
+    goal: Some(0.75),
+    repeats_max: u64::MAX,
     engines: &["alluvium", "datafusion"],
     note: note(),
+};
+const TPCH_LARGE: QuerySet = QuerySet {
+    engines: &["alluvium"],
+    repeats_max: 1,
+    note: "The method is that of `tpch`, with one warm run of each query. Alluvium has its default \
+           of 1 GiB for a query, and DuckDB most of the machine's memory.",
+    goal: None,
+    ..TPCH
 };
 const TPCDS: QuerySet = QuerySet {
     peer: "tpcds.py",
     count: 99,
-    goal: 0.7,
+    goal: Some(0.7),
+    repeats_max: u64::MAX,
     engines: &["alluvium"],
     note: "The method is that of `tpch`, with tables that have no keys. `tpcgen-cli` generates the \
            rows, and the queries are those of DuckDB's `tpcds` extension. Results are compared in \
@@ -57,7 +68,7 @@ pub(super) fn run(harness: &Harness, workload: Workload) -> Result<Section> {
     let (title, scale, set) = match workload {
         Workload::TpchTenth => ("tpch: the 22 queries of TPC-H at scale 0.1", tenth, &TPCH),
         Workload::TpchOne => ("tpch-1: the 22 queries of TPC-H at scale 1", one, &TPCH),
-        Workload::TpchTen => ("tpch-10: the 22 queries of TPC-H at scale 10", ten, &TPCH),
+        Workload::TpchTen => ("tpch-10: the 22 queries of TPC-H at scale 10", ten, &TPCH_LARGE),
         Workload::Tpcds => ("tpcds: the 99 queries of TPC-DS at scale 1", tpcds, &TPCDS),
     };
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
@@ -67,7 +78,8 @@ pub(super) fn run(harness: &Harness, workload: Workload) -> Result<Section> {
             .path("dir", &directory)
             .with("scale", scale)
             .with("threads", threads)
-            .with("repeats", harness.plan.tpch_repeats)
+            .with("repeats", harness.plan.tpch_repeats.min(set.repeats_max))
+            .with("engines", set.engines.join(","))
     };
     let case = case(set, scale, &params);
     Ok(Section {
@@ -97,7 +109,10 @@ fn case(set: &QuerySet, scale: &str, params: &impl Fn(&str) -> Params) -> Case {
     let ask = |engine: &str| params("tpch-ask").with("engine", engine);
     let mut contenders = vec![
         Contender::own("Alluvium", READS, ask("alluvium")),
-        Contender::python("DuckDB", READS, set.peer, params("tpch-ask")).goal(set.goal),
+        Contender {
+            goal: set.goal,
+            ..Contender::python("DuckDB", READS, set.peer, params("tpch-ask"))
+        },
     ];
     if set.engines.contains(&"datafusion") {
         contenders
