@@ -29,5 +29,5 @@ pub use error::Error;
 pub use expr::{
     Call, Exclusion, Expr, Internal, Kind, Literal, Order, SortKey, SubqueryKind, Unary,
 };
-pub use rel::{Aggregate, Computed, JoinKind, Op, Rel};
+pub use rel::{Aggregate, Computed, JoinKind, Op, Rel, Sharing};
 pub use types::{UNSIZED_NUMERIC, declared_type, field_of, format_named};

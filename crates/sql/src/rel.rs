@@ -75,7 +75,16 @@ pub enum Op {
         columns: Vec<ColumnId>,
     },
     /// All operators with this id return the same rows: only one of their inputs is evaluated.
-    Shared(usize),
+    Shared(usize, Sharing),
+}
+
+/// Why rows are computed once.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Hash)]
+pub enum Sharing {
+    /// The result may depend on it, or the query asks for it.
+    Required,
+    /// It may save work. The planner can still evaluate each copy.
+    Optional,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -119,7 +128,7 @@ macro_rules! expressions {
             | Op::Except { .. }
             | Op::Recursive { .. }
             | Op::WorkTable { .. }
-            | Op::Shared(_) => Vec::new(),
+            | Op::Shared(..) => Vec::new(),
         }
     };
 }
@@ -185,9 +194,9 @@ impl Rel {
         Op::Aggregate(Aggregate { keys, sets, calls, is_total: true }).over([self])
     }
 
-    pub(crate) fn shared(self, id: usize) -> Self {
+    pub(crate) fn shared(self, id: usize, sharing: Sharing) -> Self {
         let columns = self.columns();
-        Op::Shared(id).over([self.keep(columns)])
+        Op::Shared(id, sharing).over([self.keep(columns)])
     }
 
     /// Keeps the rows for which a ranking function is within an `OFFSET` and a `LIMIT`.
@@ -241,7 +250,7 @@ impl Rel {
             | Op::Window(_)
             | Op::Sort(_)
             | Op::Limit { .. }
-            | Op::Shared(_) => self.inputs[0].group_key(),
+            | Op::Shared(..) => self.inputs[0].group_key(),
             _ => None,
         }
     }
@@ -303,7 +312,7 @@ impl Rel {
     /// Returns whether two copies are certain to return the same rows. Ties, and sums of floats,
     /// depend on the order in which rows arrive.
     pub(crate) fn is_repeatable(&self) -> bool {
-        matches!(self.op, Op::Shared(_))
+        matches!(self.op, Op::Shared(_, Sharing::Required))
             || !self.any(&mut |rel| match rel.op {
                 Op::Scan { is_repeatable, .. } => !is_repeatable,
                 Op::Limit { .. } | Op::Window(_) | Op::Aggregate(_) | Op::Distinct => true,

@@ -6,7 +6,7 @@ use datafusion::common::{Column, JoinType};
 use datafusion::logical_expr::utils::grouping_set_to_exprlist;
 use datafusion::logical_expr::{Aggregate, Expr, FetchType, LogicalPlan};
 
-use super::selectivity::{UNKNOWN, apply_filter};
+use super::selectivity::{RARE, UNKNOWN, apply_filter};
 use super::tables::Tables;
 
 /// The rows that `unnest` and recursion are assumed to make of each input row.
@@ -163,6 +163,13 @@ impl Estimate {
         };
         let mut columns = right.columns.clone();
         columns.extend(left.columns.clone());
+        for (padded, by) in [(right, JoinType::Left), (left, JoinType::Right)] {
+            let is_padded = kind == by || kind == JoinType::Full;
+            for (name, column) in padded.columns.iter().filter(|_| is_padded) {
+                let nulls = (1.0 - matches / rows).max(column.nulls.unwrap_or(0.0)).max(RARE);
+                columns.insert(name.clone(), ColumnEstimate { nulls: Some(nulls), ..*column });
+            }
+        }
         for (own, other) in on.iter().filter(|_| kind == JoinType::Inner) {
             let both = left.value(own).distinct.zip(right.value(other).distinct);
             for key in [own, other].into_iter().filter_map(Expr::try_as_col) {

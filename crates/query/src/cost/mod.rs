@@ -20,6 +20,7 @@ use datafusion::physical_plan::ExecutionPlan;
 use datafusion::physical_planner::PhysicalPlanner as _;
 
 use crate::cancellation::check_cancelled;
+use crate::lower::inlining::optional;
 use crate::lower::shared::physical_planner;
 use estimate::Estimate;
 use join_order::JoinGraph;
@@ -33,6 +34,9 @@ mod join_order;
 mod selectivity;
 mod stages;
 mod tables;
+
+/// More rows are streamed to each reader, whose joins can then filter the scans below.
+const SHARED_ROWS_MAX: f64 = 1e6;
 
 struct Estimated {
     plan: LogicalPlan,
@@ -51,6 +55,7 @@ impl QueryPlanner for CostPlanner {
         state: &SessionState,
     ) -> PlanResult<Arc<dyn ExecutionPlan>> {
         let plan = by_cost(plan.clone(), state.config_options()).await?;
+        let plan = crate::semantics::with_kernels(plan)?;
         physical_planner().create_physical_plan(&plan, state).await
     }
 }
@@ -86,6 +91,9 @@ fn rewrite(plan: LogicalPlan, tables: &Tables, config: &ConfigOptions) -> PlanRe
         Ok(Transformed::yes(plan))
     });
     let plan = plan?.data;
+    if let Some(shared) = optional(&plan).filter(|_| SHARED_ROWS_MAX < inputs[0].rows) {
+        return Ok(Estimated { plan: shared.input.clone(), estimate: inputs.remove(0) });
+    }
     match plan {
         LogicalPlan::TableScan(ref scan) => Ok(Estimated { estimate: tables.scan(scan), plan }),
         LogicalPlan::Join(join) => {

@@ -11,7 +11,7 @@ use crate::semantics::without_key;
 /// Of a condition about which nothing is known.
 pub(super) const UNKNOWN: f64 = 1.0 / 3.0;
 /// Of a pattern, and of an equality or a test for NULL without statistics.
-const RARE: f64 = 0.1;
+pub(super) const RARE: f64 = 0.1;
 
 /// Lowers the estimate of the rows, and of the values of the columns that the condition compares.
 pub(super) fn apply_filter(estimate: &mut Estimate, condition: &Expr) {

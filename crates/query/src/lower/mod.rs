@@ -29,6 +29,7 @@ use relations::Relations;
 mod calls;
 mod catalog;
 mod expressions;
+pub(crate) mod inlining;
 mod literals;
 mod operators;
 mod relations;

@@ -234,12 +234,12 @@ impl<'a> Relations<'a> {
                 Builder::from(input).limit_by_expr(offset?, count?)?.build()
             }
             // The step of a recursive query runs many times.
-            Op::Shared(id)
+            Op::Shared(id, _)
                 if self.usage.copies[id] == 1 && self.work_tables.borrow().is_empty() =>
             {
                 Ok(input)
             }
-            Op::Shared(id) => Ok(Shared::over((self.query, *id), input)),
+            Op::Shared(id, sharing) => Ok(Shared::over((self.query, *id), *sharing, input)),
             _ => unreachable!("the other operators do not have one input"),
         }
     }

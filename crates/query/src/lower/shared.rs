@@ -31,6 +31,8 @@ use datafusion::physical_planner::{DefaultPhysicalPlanner, ExtensionPlanner, Phy
 use futures::future::{self, BoxFuture};
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 
+use alluvium_sql::Sharing;
+
 /// Rows are spilled once they take this fraction of a query's memory.
 const MEMORY_SHARE: usize = 4;
 
@@ -43,6 +45,7 @@ type Cell = Arc<OnceLock<future::Shared<BoxFuture<'static, SharedResult<Arc<Rows
 #[derive(Debug, PartialEq, Eq, PartialOrd, Hash)]
 pub(crate) struct Shared {
     pub(crate) id: Id,
+    pub(crate) sharing: Sharing,
     pub(crate) input: LogicalPlan,
 }
 
@@ -52,8 +55,8 @@ impl Shared {
         extension.node.as_any().downcast_ref()
     }
 
-    pub(crate) fn over(id: Id, input: LogicalPlan) -> LogicalPlan {
-        LogicalPlan::Extension(Extension { node: Arc::new(Self { id, input }) })
+    pub(crate) fn over(id: Id, sharing: Sharing, input: LogicalPlan) -> LogicalPlan {
+        LogicalPlan::Extension(Extension { node: Arc::new(Self { id, sharing, input }) })
     }
 }
 
@@ -83,7 +86,7 @@ impl UserDefinedLogicalNodeCore for Shared {
         _exprs: Vec<Expr>,
         mut inputs: Vec<LogicalPlan>,
     ) -> PlanResult<Self> {
-        Ok(Self { id: self.id, input: inputs.remove(0) })
+        Ok(Self { input: inputs.remove(0), ..*self })
     }
 
     /// All copies must keep the same columns.

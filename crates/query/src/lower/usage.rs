@@ -32,7 +32,7 @@ impl Usage {
             | Op::Recursive { .. } => {
                 pending.extend(rel.inputs.iter().flat_map(Rel::columns));
             }
-            Op::Shared(id) => *usage.copies.entry(*id).or_default() += 1,
+            Op::Shared(id, _) => *usage.copies.entry(*id).or_default() += 1,
             op => op.exprs().into_iter().for_each(|expr| add_columns(expr, &mut pending)),
         });
         while let Some(id) = pending.pop() {

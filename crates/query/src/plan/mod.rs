@@ -204,7 +204,7 @@ fn optimized(
         plan = crate::view::query::inline(plan)?;
     }
     // The optimizer computes what is constant.
-    Ok((state.optimize(&plan)?, formats))
+    Ok((lower::inlining::optimize(plan, state)?, formats))
 }
 
 /// Prepares a statement for the binder.

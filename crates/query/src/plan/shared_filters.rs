@@ -13,6 +13,7 @@ use datafusion::execution::context::SessionState;
 use datafusion::logical_expr::utils::{conjunction, disjunction, split_conjunction};
 use datafusion::logical_expr::{Expr, Filter, LogicalPlan};
 
+use crate::lower::inlining::inline;
 use crate::lower::shared::{Id, Shared};
 use crate::semantics::is_comparison;
 
@@ -44,14 +45,17 @@ pub(crate) fn push_down(plan: LogicalPlan, state: &SessionState) -> PlanResult<L
     }
     let rewritten = plan.transform_up_with_subqueries(|node| {
         let found = Shared::of(&node).and_then(|it| Some((it, all.get_mut(&it.id)?)));
-        let Some((Shared { id, input }, readers)) = found else { return Ok(Transformed::no(node)) };
+        let Some((Shared { id, sharing, input }, readers)) = found else {
+            return Ok(Transformed::no(node));
+        };
         let filters = std::mem::take(&mut readers.filters);
         let implied = input.schema().columns().into_iter().filter_map(|it| implied(&filters, &it));
         if let Some(condition) = conjunction(implied) {
-            let filter = LogicalPlan::Filter(Filter::try_new(condition, Arc::new(input.clone()))?);
+            let input = inline(input.clone(), |_| true)?;
+            let filter = LogicalPlan::Filter(Filter::try_new(condition, Arc::new(input))?);
             readers.filtered = Some(state.optimizer().optimize(filter, state, |_, _| {})?);
         }
-        let filtered = readers.filtered.clone().map(|input| Shared::over(*id, input));
+        let filtered = readers.filtered.clone().map(|input| Shared::over(*id, *sharing, input));
         Ok(filtered.map_or(Transformed::no(node), Transformed::yes))
     });
     Ok(rewritten?.data)

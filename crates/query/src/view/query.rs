@@ -92,7 +92,10 @@ impl QueryViewTable {
             plan = plan.filter(unnormalize_col(filter.clone()))?;
         }
         let column = |place: &usize| Expr::Column(Column::from_name(schema.field(*place).name()));
-        let plan = state.optimize(&plan.project(wanted.iter().map(column))?.build()?)?;
+        let plan = crate::lower::inlining::optimize(
+            plan.project(wanted.iter().map(column))?.build()?,
+            state,
+        )?;
         let input = state.query_planner().create_physical_plan(&plan, state).await?;
         let shown = (0..wanted.len()).map(|source| Shown { source, redaction: None }).collect();
         let schema = Arc::new(schema.project(&wanted)?);

@@ -85,3 +85,42 @@ async fn a_view_that_is_planned_apart_can_sort_by_the_build_side() {
     let rows = lake.engine.run("SELECT * FROM ranks WHERE id = 10", request).await.expect("plans");
     assert_eq!(lines(&rows.collect().await.expect("runs")), ["10|101"]);
 }
+
+#[tokio::test]
+async fn the_rows_that_an_outer_join_pads_are_not_taken_for_few() {
+    let sql = "SELECT count(*) FROM sales LEFT JOIN shops a ON a.id = sales.id \
+               JOIN shops b ON b.id = sales.n WHERE a.id IS NULL";
+    assert_eq!(shop().await.metric(sql, "JoinExec", "build_input_rows").await, [100.0, 100.0]);
+}
+
+#[tokio::test]
+async fn a_with_query_is_joined_once_unless_a_reader_needs_only_some_rows() {
+    let lake = shop().await;
+    for (hint, filter, joined, sum) in [
+        ("", "", 5000.0, "247500"),
+        ("NOT MATERIALIZED", "", 10_000.0, "247500"),
+        ("", "WHERE id = 7", 5001.0, "7"),
+    ] {
+        let sql = format!(
+            "WITH j AS {hint} (SELECT a.id, b.n FROM sales a JOIN shops b ON a.n = b.id) \
+             SELECT (SELECT max(id) FROM j), sum(n) FROM j {filter}"
+        );
+        assert_eq!(lake.sql(&sql).await, [format!("4999|{sum}")]);
+        let rows: f64 = lake.metric(&sql, "JoinExec", "output_rows").await.iter().sum();
+        assert_eq!(rows.to_string(), f64::to_string(&joined), "{sql}");
+    }
+}
+
+#[tokio::test]
+async fn a_shared_join_is_no_barrier_to_a_filter_or_a_limit_further_up() {
+    let lake = shop().await;
+    let with = "WITH j AS (SELECT a.id, 100 / b.n AS r FROM sales a JOIN orders b USING (id))";
+    let sql = format!(
+        "{with}, g AS (SELECT id, sum(r)::int FROM j GROUP BY id) \
+         SELECT * FROM g WHERE id = 1 UNION ALL SELECT * FROM g WHERE id = 2 ORDER BY 1"
+    );
+    assert_eq!(lake.sql(&sql).await, ["1|100", "2|50"]);
+    let plan =
+        lake.sql(&format!("EXPLAIN {with} SELECT id FROM j JOIN j k USING (id) LIMIT 1")).await;
+    assert!(!plan.concat().contains("SharedExec"), "{plan:?}");
+}

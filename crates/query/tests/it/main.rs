@@ -20,6 +20,7 @@ mod fuzz;
 mod generate_series;
 mod identity;
 mod join_order;
+mod kernels;
 mod key_lookup;
 mod lake;
 mod long_values;

@@ -8,7 +8,7 @@ use super::query::Output;
 use super::search::{self, Search};
 use crate::columns::ColumnId;
 use crate::error::{Result, invalid, refuse};
-use crate::rel::{Op, Rel};
+use crate::rel::{Op, Rel, Sharing};
 
 pub(super) struct Cte {
     name: String,
@@ -47,10 +47,8 @@ impl Binder<'_> {
                 false => self.query(query)?,
             };
             let mut output = self.named(output, alias)?;
-            if (*materialized == Some(CteAsMaterialized::Materialized) || picks_rows(&output.rel))
-                && !output.rel.reads_work_table()
-            {
-                output.rel = output.rel.shared(self.copies.new_id());
+            if let Some(sharing) = sharing(&output.rel, materialized.as_ref()) {
+                output.rel = output.rel.shared(self.copies.new_id(), sharing);
             }
             self.ctes.push(Cte { name, output, is_used: false, added: Vec::new() });
         }
@@ -143,8 +141,24 @@ impl Binder<'_> {
     }
 }
 
-/// Returns whether chance, ties or the order of a sum may decide what a query returns. Other queries
-/// are evaluated for each use, so that each reads only the rows and columns that it needs.
+/// Returns why a `WITH` query is computed once, if it is. Otherwise each use reads only the rows and
+/// columns that it needs.
+fn sharing(rel: &Rel, asked: Option<&CteAsMaterialized>) -> Option<Sharing> {
+    if rel.reads_work_table() {
+        return None;
+    }
+    if asked == Some(&CteAsMaterialized::Materialized) || picks_rows(rel) {
+        return Some(Sharing::Required);
+    }
+    let is_costly =
+        rel.any(&mut |it| matches!(it.op, Op::Join(..) | Op::Intersect { .. } | Op::Except { .. }));
+    // Shared rows lose their order, and a recursion may rely on a reader that stops early.
+    let must_stream = rel.any(&mut |it| matches!(it.op, Op::Sort(_) | Op::Recursive { .. }));
+    (asked.is_none() && is_costly && !must_stream && rel.outer_columns().is_empty())
+        .then_some(Sharing::Optional)
+}
+
+/// Returns whether chance, ties or the order of a sum may decide what a query returns.
 fn picks_rows(rel: &Rel) -> bool {
     rel.any(&mut |part| {
         matches!(part.op, Op::Limit { .. } | Op::Window(_) | Op::Aggregate(_))

@@ -14,7 +14,7 @@ use super::Decorrelator;
 use crate::columns::{ColumnId, ColumnSet};
 use crate::error::Result;
 use crate::expr::{Expr, Internal, Kind, Unary};
-use crate::rel::{Aggregate, JoinKind, Op, Rel, pass_on};
+use crate::rel::{Aggregate, JoinKind, Op, Rel, Sharing, pass_on};
 
 /// The most operators that are copied to make a domain exact. Beyond it, a domain is taken before
 /// filters and joins: a chain of subqueries would otherwise double in size with each.
@@ -100,7 +100,7 @@ impl Decorrelator<'_> {
         }));
         let source = source(left, &(&outer | &guard.iter().flat_map(Expr::columns).collect()));
         if !source.is_repeatable() {
-            *source = source.take().shared(self.copies.new_id());
+            *source = source.take().shared(self.copies.new_id(), Sharing::Required);
         }
         let rows = self.copies.of(source)?.filter(guard).keep(outer.iter().copied());
         let has_exact_equality = outer
@@ -185,11 +185,11 @@ impl Decorrelator<'_> {
             | Op::Intersect { .. }
             | Op::Except { .. }
             | Op::Recursive { .. }
-            | Op::Shared(_) => {
+            | Op::Shared(..) => {
                 if let Op::Recursive { id, .. } = op {
                     domain.recursions.push(id);
                 }
-                if let Op::Shared(id) = &mut op {
+                if let Op::Shared(id, _) = &mut op {
                     *id = *domain.shared.entry(*id).or_insert_with(|| self.copies.new_id());
                 }
                 let pushed = inputs.into_iter().map(|input| self.push_exactly(input, domain));

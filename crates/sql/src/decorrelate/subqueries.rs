@@ -11,7 +11,7 @@ use sqlparser::ast::BinaryOperator;
 use super::{Decorrelator, has_one_row, take_order};
 use crate::error::{Result, invalid};
 use crate::expr::{Expr, Internal, Kind, Literal, SubqueryKind, Unary};
-use crate::rel::{JoinKind, Op, Rel, pass_on};
+use crate::rel::{JoinKind, Op, Rel, Sharing, pass_on};
 
 /// A test of the rows of a subquery.
 struct Search {
@@ -193,7 +193,7 @@ impl Decorrelator<'_> {
             && subquery.outer_columns().is_empty()
             && !subquery.reads_work_table()
         {
-            return (subquery.shared(self.copies.new_id()), values);
+            return (subquery.shared(self.copies.new_id(), Sharing::Required), values);
         }
         match subquery.op.is_volatile() || subquery.op.exprs().into_iter().any(Expr::has_subquery) {
             true => (subquery, values),
