@@ -12,10 +12,11 @@ use datafusion::error::Result as PlanResult;
 use datafusion::execution::{SendableRecordBatchStream, TaskContext};
 use datafusion::physical_expr::EquivalenceProperties;
 use datafusion::physical_expr::expressions::Column;
-use datafusion::physical_plan::aggregates::AggregateExec;
+use datafusion::physical_plan::aggregates::{AggregateExec, AggregateMode};
 use datafusion::physical_plan::joins::{HashJoinExec, NestedLoopJoinExec, SortMergeJoinExec};
 use datafusion::physical_plan::{
-    DisplayAs, DisplayFormatType, ExecutionPlan, ExecutionPlanProperties as _, PlanProperties,
+    DisplayAs, DisplayFormatType, ExecutionPlan, ExecutionPlanProperties as _, InputOrderMode,
+    PlanProperties,
 };
 
 type Plan = Arc<dyn ExecutionPlan>;
@@ -60,6 +61,18 @@ pub(super) fn forget_build_order(plan: &Plan) -> PlanResult<Option<Plan>> {
     }
     let build = Arc::new(PaddedExec::new(Arc::clone(join.left())));
     Arc::clone(plan).with_new_children(vec![build, Arc::clone(join.right())]).map(Some)
+}
+
+/// Returns a grouping that does not rely on the order of only some keys. DataFusion's first stage
+/// frees memory only when those change, which a constant never does.
+pub(super) fn forget_partial_order(plan: &Plan) -> PlanResult<Option<Plan>> {
+    let grouping = plan.downcast_ref::<AggregateExec>().filter(|it| {
+        *it.mode() == AggregateMode::Partial
+            && matches!(it.input_order_mode(), InputOrderMode::PartiallySorted(_))
+    });
+    let Some(grouping) = grouping else { return Ok(None) };
+    let input = Arc::new(PaddedExec::new(Arc::clone(grouping.input())));
+    Arc::clone(plan).with_new_children(vec![input]).map(Some)
 }
 
 /// Two columns that are equal stay so when both become NULL. Other expressions need not.

@@ -55,7 +55,9 @@ pub(super) fn rules() -> Vec<Rule> {
     let padded: Rule = Arc::new(Guard {
         name: "PaddedSides",
         optimize: |plan, _| {
-            replace_each(replace_each(plan, separate_join)?, super::outer_joins::forget_constants)
+            let plan = replace_each(plan, separate_join)?;
+            let plan = replace_each(plan, super::outer_joins::forget_constants)?;
+            replace_each(plan, super::outer_joins::forget_partial_order)
         },
     });
     let rules = PhysicalOptimizer::new().rules.into_iter().flat_map(guarded);

@@ -196,9 +196,10 @@ async fn rows_of_the_log_count_once_as_memory() {
 
 #[tokio::test]
 async fn a_sort_by_all_its_columns_leaves_room_for_its_merge() {
+    let texts: &[String] =
+        Vec::from_iter((0..150_000).map(|id| format!("{:033}", id * 97 % 150_000))).leak();
     for mib in [2, 4, 12, 16] {
         let mut lake = Lake::with(|config| config.memory_bytes = mib << 20, |view| view);
-        let texts = Vec::from_iter((0..150_000).map(|id| format!("{:033}", id * 97 % 150_000)));
         let t = lake.register("t", keyed_schema());
         for (first, texts) in (0..).step_by(30_000).zip(texts.chunks(30_000)) {
             let many = (first..).zip(texts).map(|(id, text)| (id, None, Some(text.as_str())));
@@ -217,4 +218,13 @@ async fn a_grouping_does_not_spill_for_the_sake_of_idle_operators() {
         sql = format!("SELECT count(*) AS n FROM ({sql}) GROUP BY n");
     }
     assert_eq!(lake.metric(&sql, "AggregateExec", "spill_count").await, [0.0; 12]);
+}
+
+#[tokio::test]
+async fn a_grouping_with_a_constant_key_spills_on_several_threads() {
+    let lake = Lake::with(|config| config.memory_bytes = 128 << 20, |view| view);
+    let sql = "SELECT count(*), sum(n), max(k) FROM (SELECT k, count(*) AS n FROM \
+               (SELECT unnest(ARRAY[1, 2]) AS k, value FROM generate_series(1, 400000)) \
+               WHERE k = 1 GROUP BY k, value || repeat('x', 300))";
+    assert_eq!(lake.sql(sql).await, ["400000|400000|1"]);
 }
