@@ -233,7 +233,8 @@ async fn sql_that_is_wrong_or_asks_too_much_is_a_typed_error() {
         assert_eq!(error.kind(), kind, "{text}: {error}");
     }
     let options = SqlOptions { memory_bytes: Some(256 * 1024), ..SqlOptions::default() };
-    let hungry = "SELECT a.value, count(*) FROM generate_series(1, 2000000) AS a(value) GROUP BY a.value ORDER BY 2";
+    // A single group cannot spill.
+    let hungry = "SELECT array_agg(a.value) FROM generate_series(1, 2000000) AS a(value)";
     let outcome = match lake.node.sql(hungry, options).await {
         Ok(stream) => stream.collect().await.map(drop),
         Err(error) => Err(error),

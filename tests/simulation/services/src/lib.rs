@@ -12,3 +12,6 @@ pub use host::{FileParts, Host, NotAdmitted};
 pub use peers::{Change, Hosts, PeerCalls, Security};
 pub use query::{Error, JobReport};
 pub use store::{Changed, RocksStore};
+
+/// Far fewer than on a real node, as simulated loads are small.
+pub const LOOKUP_UNSEALED_ROWS_MAX: u64 = 1_024;
