@@ -18,9 +18,9 @@ use crate::maintenance::scheduler::Scheduler;
 const EVERY: Duration = Duration::from_millis(500);
 /// Unsealed writes of a table at which it is sealed whatever their age.
 const DELTAS_MAX: u64 = 1_024;
-/// So many new rows between two runs are a bulk load.
+/// The number of new rows between two runs that counts as a bulk load.
 const LOADED_ROWS_MIN: u64 = 8_192;
-/// A load has ended after so many runs without one.
+/// A load has ended after this many consecutive runs with fewer new rows.
 const QUIET_RUNS: u32 = 6;
 /// Seals of one run: many tables that become due together are spread over several.
 const SEALS_PER_RUN: usize = 16;
