@@ -49,7 +49,6 @@ impl Usage {
     fn add(&mut self, reservation: &MemoryReservation, bytes: usize) {
         self.bytes += bytes;
         self.fixed += if reservation.consumer().can_spill() { 0 } else { bytes };
-        RESERVED_BY_ALL.fetch_add(bytes, Ordering::Relaxed);
     }
 
     fn has_room(&self, limit: usize, reservation: &MemoryReservation, bytes: usize) -> bool {
@@ -106,6 +105,7 @@ impl MemoryPool for BudgetedPool {
     }
 
     fn grow(&self, reservation: &MemoryReservation, bytes: usize) {
+        RESERVED_BY_ALL.fetch_add(bytes, Ordering::Relaxed);
         self.usage().add(reservation, bytes);
     }
 
@@ -124,8 +124,12 @@ impl MemoryPool for BudgetedPool {
                 "an operator that holds {held} of the query's {total} bytes needs {bytes} more"
             )));
         }
-        if self.limit / GUARANTEED_SHARE < usage.bytes + bytes && !fits_all(bytes) {
-            let limit = alluvium_stdx::memory::for_queries().unwrap_or_default();
+        let is_guaranteed = usage.bytes + bytes <= self.limit / GUARANTEED_SHARE;
+        let budget = alluvium_stdx::memory::for_queries().filter(|_| !is_guaranteed);
+        let limit = budget.unwrap_or(usize::MAX);
+        // The lock covers only this query, so the check and the addition must be one operation.
+        let within = |all: usize| all.checked_add(bytes).filter(|all| *all <= limit);
+        if RESERVED_BY_ALL.fetch_update(Ordering::Relaxed, Ordering::Relaxed, within).is_err() {
             return Err(DataFusionError::ResourcesExhausted(format!(
                 "the running queries have used their {limit} bytes of --memory"
             )));
