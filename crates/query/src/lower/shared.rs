@@ -1,10 +1,11 @@
 //! Rows that several parts of a plan read, and that are computed once.
 //!
 //! Each reader has a copy of the plan below it. The first to start runs its copy, and keeps the
-//! rows in the query's memory, or in a spill file once they take a quarter of that.
+//! rows in the query's memory, or in a spill file once all shared rows take a quarter of that.
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use async_trait::async_trait;
@@ -33,14 +34,21 @@ use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 
 use alluvium_sql::Sharing;
 
-/// Rows are spilled once they take this fraction of a query's memory.
+/// Rows are spilled once those of a plan together take this fraction of a query's memory.
 const MEMORY_SHARE: usize = 4;
 
 type Plan = Arc<dyn ExecutionPlan>;
 /// The number of a query, and of the operator in it.
 pub(crate) type Id = (usize, usize);
-/// Any reader advances the future, so none waits for another that is no longer polled.
-type Cell = Arc<OnceLock<future::Shared<BoxFuture<'static, SharedResult<Arc<Rows>>>>>>;
+
+/// What the readers of the same rows have in common.
+#[derive(Debug)]
+struct Cell {
+    /// Any reader advances the future, so none waits for another that is no longer polled.
+    rows: OnceLock<future::Shared<BoxFuture<'static, SharedResult<Arc<Rows>>>>>,
+    /// The bytes that all cells of the plan keep in memory.
+    kept: Arc<AtomicUsize>,
+}
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Hash)]
 pub(crate) struct Shared {
@@ -101,7 +109,10 @@ pub(crate) fn physical_planner() -> DefaultPhysicalPlanner {
 }
 
 #[derive(Default)]
-struct Cells(Mutex<BTreeMap<Id, Cell>>);
+struct Cells {
+    by_id: Mutex<BTreeMap<Id, Arc<Cell>>>,
+    kept: Arc<AtomicUsize>,
+}
 
 #[async_trait]
 impl ExtensionPlanner for Cells {
@@ -113,22 +124,28 @@ impl ExtensionPlanner for Cells {
         inputs: &[Plan],
         _state: &SessionState,
     ) -> PlanResult<Option<Plan>> {
-        let mut cells = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cells = self.by_id.lock().unwrap_or_else(PoisonError::into_inner);
         let shared = node.as_any().downcast_ref::<Shared>();
-        Ok(shared.map(|it| SharedExec::over(&inputs[0], cells.entry(it.id).or_default())))
+        let empty = || Arc::new(Cell { rows: OnceLock::new(), kept: Arc::clone(&self.kept) });
+        Ok(shared.map(|it| SharedExec::over(&inputs[0], cells.entry(it.id).or_insert_with(empty))))
     }
 }
 
 struct Rows {
     batches: Vec<RecordBatch>,
-    _memory: MemoryReservation,
+    memory: MemoryReservation,
+    kept: Arc<AtomicUsize>,
     spills: SpillManager,
     /// The rows after `batches`.
     file: Option<RefCountedTempFile>,
 }
 
 impl Rows {
-    async fn collect(input: Plan, context: Arc<TaskContext>) -> PlanResult<Self> {
+    async fn collect(
+        input: Plan,
+        kept: Arc<AtomicUsize>,
+        context: Arc<TaskContext>,
+    ) -> PlanResult<Self> {
         let memory = MemoryConsumer::new("SharedRows").register(context.memory_pool());
         let (runtime, metrics) =
             (context.runtime_env(), SpillMetrics::new(&ExecutionPlanMetricsSet::new(), 0));
@@ -143,8 +160,10 @@ impl Rows {
         while let Some(batch) = rows.try_next().await? {
             let bytes = get_record_batch_memory_size(&batch);
             if file.is_none()
-                && (bytes_max < memory.size() + bytes || memory.try_grow(bytes).is_err())
+                && (bytes_max < kept.fetch_add(bytes, Ordering::Relaxed) + bytes
+                    || memory.try_grow(bytes).is_err())
             {
+                kept.fetch_sub(bytes, Ordering::Relaxed);
                 file = Some(spills.create_in_progress_file("shared rows")?);
             }
             match &mut file {
@@ -153,7 +172,7 @@ impl Rows {
             }
         }
         let file = file.map_or(Ok(None), |mut it| it.finish())?;
-        Ok(Self { batches, _memory: memory, spills, file })
+        Ok(Self { batches, memory, kept, spills, file })
     }
 
     fn read(self: Arc<Self>) -> PlanResult<stream::BoxStream<'static, PlanResult<RecordBatch>>> {
@@ -165,15 +184,21 @@ impl Rows {
     }
 }
 
+impl Drop for Rows {
+    fn drop(&mut self) {
+        self.kept.fetch_sub(self.memory.size(), Ordering::Relaxed);
+    }
+}
+
 #[derive(Debug)]
 struct SharedExec {
     input: Plan,
-    cell: Cell,
+    cell: Arc<Cell>,
     properties: Arc<PlanProperties>,
 }
 
 impl SharedExec {
-    fn over(input: &Plan, cell: &Cell) -> Plan {
+    fn over(input: &Plan, cell: &Arc<Cell>) -> Plan {
         let (known, parts) =
             (EquivalenceProperties::new(input.schema()), Partitioning::UnknownPartitioning(1));
         let properties =
@@ -214,8 +239,9 @@ impl ExecutionPlan for SharedExec {
         _partition: usize,
         context: Arc<TaskContext>,
     ) -> PlanResult<SendableRecordBatchStream> {
-        let rows = self.cell.get_or_init(|| {
-            let collected = Rows::collect(Arc::clone(&self.input), context);
+        let rows = self.cell.rows.get_or_init(|| {
+            let collected =
+                Rows::collect(Arc::clone(&self.input), Arc::clone(&self.cell.kept), context);
             collected.map(|it| it.map(Arc::new).map_err(Arc::new)).boxed().shared()
         });
         let batches =

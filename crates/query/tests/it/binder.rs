@@ -52,3 +52,19 @@ async fn shared_rows_that_exceed_the_memory_of_a_query_are_spilled() {
     let rows = lake.engine.run(sql, request).await.expect("starts");
     assert_eq!(lines(&rows.try_collect::<Vec<_>>().await.expect("spills")), ["true|true"]);
 }
+
+#[tokio::test]
+async fn several_shared_queries_leave_memory_for_the_rest_of_the_plan() {
+    let lake = Lake::new();
+    let each = |text: &str| ["a", "b", "c", "d", "e", "f"].map(|name| text.replace('@', name));
+    let sql = format!(
+        "WITH {} SELECT count(*) FROM ({}) u WHERE n < \
+         (SELECT cardinality(array_agg(value)) FROM generate_series(1, 500000) WHERE value < {})",
+        each("@ AS (SELECT random() + 1 AS n FROM generate_series(1, 600000))").join(", "),
+        each("SELECT n FROM @").join(" UNION ALL "),
+        each("(SELECT sum(n) FROM @)").join(" + "),
+    );
+    let request = QueryRequest { memory_bytes: Some(16 << 20), ..QueryRequest::at(lake.at) };
+    let rows = lake.engine.run(&sql, request).await.expect("starts");
+    assert_eq!(lines(&rows.try_collect::<Vec<_>>().await.expect("spills")), ["3600000"]);
+}
