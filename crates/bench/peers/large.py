@@ -4,10 +4,11 @@ import sys
 import time
 from collections.abc import Callable
 from hashlib import md5
-from uuid import UUID
+from pathlib import Path
+from uuid import UUID, uuid4
 
 from exchange import absent, answer, median, peak_bytes
-from servers import GIVEN, Servers
+from servers import GIVEN, SCRATCH, Servers
 
 try:
     import psycopg
@@ -37,8 +38,6 @@ def fill_keys(db: psycopg.Connection) -> None:
 
 
 def lookup(db: psycopg.Connection) -> Statement:
-    fill_keys(db)
-
     def statement(nth: int) -> bool:
         number = 1 + nth * SCATTER % KEYS
         found = db.execute("SELECT n FROM t WHERE id = %s", [key_of(number)])
@@ -48,29 +47,47 @@ def lookup(db: psycopg.Connection) -> Statement:
 
 
 def insert(db: psycopg.Connection) -> Statement:
-    fill_keys(db)
-    return lambda nth: db.execute("INSERT INTO t VALUES (%s, 0)", [key_of(-nth)]).rowcount == 1
+    return lambda _: db.execute("INSERT INTO t VALUES (%s, 0)", [uuid4()]).rowcount == 1
 
 
-def day(db: psycopg.Connection) -> Statement:
+def fill_year(db: psycopg.Connection) -> None:
     db.execute("CREATE TABLE t (ts TIMESTAMPTZ, device INT, n BIGINT) CLUSTER BY (ts)")
     rows = f"SELECT to_timestamp(i * {SCATTER} % {YEAR_SECONDS}) AS ts, i % 1000 AS device, i"
     rows += f" FROM generate_series(1, {ROWS}) AS g (i)"
     db.execute(f"INSERT INTO t SELECT * FROM ({rows}) AS r WHERE {IN_DAY if IS_SMALL else True}")
+
+
+def day(db: psycopg.Connection) -> Statement:
     own = [i for i in range(1, ROWS + 1) if i * SCATTER % YEAR_SECONDS // DAY_SECONDS == 200]
     expected = [(len(own), max(i % 1000 for i in own), sum(own))]
     query = f"SELECT count(*), max(device), sum(n) FROM t WHERE {IN_DAY}"
     return lambda _: db.execute(query).fetchall() == expected
 
 
-def main() -> None:
-    with Servers() as servers:
-        url, command = servers.alluvium(1)
-        with psycopg.connect(url, autocommit=True, prepare_threshold=0) as db:
-            statement = {"lookup": lookup, "insert": insert, "day": day}[sys.argv[1]](db)
+def load(fill: Callable[[psycopg.Connection], None]) -> tuple[Path, float]:
+    """Loads a table once for all rounds. Returns its directory and the time of its compaction."""
+    directory = SCRATCH.with_name(f"{fill.__name__}-{GIVEN['table']}")
+    seconds = directory / "compaction-seconds"
+    if not seconds.exists():
+        directory.mkdir()
+        with Servers() as servers:
+            url, command = servers.alluvium(1, directory)
+            with psycopg.connect(url, autocommit=True) as db:
+                fill(db)
             start = time.monotonic()
             command("compact", "t")
-            compact, times = time.monotonic() - start, []
+            seconds.write_text(str(time.monotonic() - start))
+    return directory, float(seconds.read_text())
+
+
+def main() -> None:
+    works = {"lookup": (fill_keys, lookup), "insert": (fill_keys, insert), "day": (fill_year, day)}
+    fill, prepare = works[sys.argv[1]]
+    directory, compact = load(fill)
+    with Servers() as servers:
+        url, _ = servers.alluvium(1, directory)
+        with psycopg.connect(url, autocommit=True, prepare_threshold=0) as db:
+            statement, times = prepare(db), []
             for nth in range(2 * STATEMENTS):
                 start = time.monotonic()
                 if not statement(nth):

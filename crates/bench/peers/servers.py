@@ -81,7 +81,7 @@ class Servers(ExitStack):
         self.pids.append(server.pid)
         return server
 
-    def alluvium(self, nodes: int) -> tuple[str, Callable[..., str]]:
+    def alluvium(self, nodes: int, parent: Path = SCRATCH) -> tuple[str, Callable[..., str]]:
         """Returns the PostgreSQL URL of the leader, and what runs a command against it."""
         first: dict[str, str] = {}
 
@@ -89,7 +89,7 @@ class Servers(ExitStack):
             return run(GIVEN["binary"], *words, "--connect", first["listening"])
 
         for node in range(1, nodes + 1):
-            line = ["serve", "--data-dir", str(SCRATCH / f"node-{node}"), "--answer-cache", "0"]
+            line = ["serve", "--data-dir", str(parent / f"node-{node}"), "--answer-cache", "0"]
             line += ["--listen", "127.0.0.1:0", "--postgres", "127.0.0.1:0", "--log-level", "error"]
             line += ["--peer", "127.0.0.1:0"] if nodes > 1 else []
             line += ["--join", first["peer"]] if first else []

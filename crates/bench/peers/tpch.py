@@ -4,6 +4,7 @@ The questions, the generator and what counts as the same are those of tests/inte
 """
 
 import importlib.util
+import itertools
 import json
 import os
 import sys
@@ -67,13 +68,24 @@ def answered_by(given, engine, number):
     return list(zip(*(column.to_pylist() for column in columns)))
 
 
+def with_sorted_ties(rows: list[tuple], query: str, columns: list[str]) -> list[tuple]:
+    """Sorts each run of rows whose order the query's ORDER BY leaves open."""
+    _, found, keys = query.lower().rpartition("order by")
+    positions = [columns.index(key.split()[0]) for key in keys.split(",")] if found else []
+    runs = itertools.groupby(rows, lambda row: [row[position] for position in positions])
+    return [row for _, ties in runs for row in sorted(ties)]
+
+
 def compare(given):
     connection = connect(given)
     wrong = []
     for number, question in tests.questions(given["scale"]):
         expected = connection.execute(question).fetchall()
+        columns = [column[0] for column in connection.description]
+        expected = with_sorted_ties(expected, question, columns)
         for engine in given["engines"].split(","):
-            differs = tests.difference(answered_by(given, engine, number), expected)
+            found = with_sorted_ties(answered_by(given, engine, number), question, columns)
+            differs = tests.difference(found, expected)
             if differs:
                 wrong.append(f"question {number} of {engine}: {differs}")
     if wrong:
