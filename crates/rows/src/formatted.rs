@@ -33,6 +33,10 @@ pub fn marked(mut field: Field, format: TextFormat) -> Field {
 /// # Errors
 /// The first row that does not have the format, and why.
 pub fn canonical(texts: &StringArray, format: TextFormat) -> Result<StringArray, (usize, String)> {
+    // Stored keys pass through here whenever they are encoded.
+    if format == TextFormat::Uuid && texts.iter().flatten().all(is_canonical_uuid) {
+        return Ok(texts.clone());
+    }
     let one = |(row, text): (usize, Option<&str>)| {
         text.map(|text| canonical_text(text, format).map_err(|reason| (row, reason))).transpose()
     };
@@ -57,6 +61,13 @@ pub fn canonical_text(text: &str, format: TextFormat) -> Result<String, String> 
             Ok(out)
         }
     }
+}
+
+fn is_canonical_uuid(text: &str) -> bool {
+    let is_digit = |byte: &u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f');
+    text.len() == 36
+        && [8, 13, 18, 23].iter().all(|at| text.as_bytes()[*at] == b'-')
+        && text.bytes().filter(is_digit).count() == 32
 }
 
 /// Reads 32 hexadecimal digits, optionally in braces and with hyphens after groups of four.
@@ -159,4 +170,30 @@ fn plain_number(text: &str) -> Result<String, String> {
     let whole = Some(whole.trim_start_matches('0')).filter(|it| !it.is_empty()).unwrap_or("0");
     let sign = if text.starts_with('-') && digits.contains(|it| it != '0') { "-" } else { "" };
     Ok([sign, whole, if fraction.is_empty() { "" } else { "." }, fraction].concat())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{StringArray, TextFormat, canonical, uuid};
+
+    const UUID: &str = "01234567-89ab-cdef-0123-456789abcdef";
+
+    #[test]
+    fn canonical_uuids_are_not_copied() {
+        let texts = StringArray::from(vec![Some(UUID), None]);
+        let found = canonical(&texts, TextFormat::Uuid).expect("valid");
+        assert!(found.values().ptr_eq(texts.values()));
+    }
+
+    #[test]
+    fn any_other_text_among_them_is_rewritten_or_refused() {
+        for at in 0..UUID.len() {
+            for other in ["", "-", "0", "00", "A", "g", "/", ":", "`", "é"] {
+                let text = [&UUID[..at], other, &UUID[at + 1..]].concat();
+                let texts = StringArray::from(vec![UUID, text.as_str()]);
+                let found = canonical(&texts, TextFormat::Uuid).ok();
+                assert_eq!(found.map(|it| it.value(1).to_owned()), uuid(&text), "{text}");
+            }
+        }
+    }
 }

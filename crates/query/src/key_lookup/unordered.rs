@@ -11,8 +11,8 @@ use super::files::OpenFile;
 use super::hash_index::{FILTER_KEY_BYTES, HashIndex, SEGMENT_ROWS, hash_of};
 use super::{Found, HASH_CACHE_BYTES, MIB, Miss, ROWS_MAX, lock};
 
-/// A lookup that has indexed so many rows scans, and the next one goes on. So a single lookup in a
-/// table of any size costs little more than its scan.
+/// A lookup that has indexed so many rows scans, and the next one goes on. That bounds what a
+/// single lookup costs beyond its scan, in a table of any size.
 const INDEXED_ROWS_MAX: usize = 4 * SEGMENT_ROWS;
 /// The keys that are decoded at a time.
 const DECODED_BYTES: usize = 4 * MIB;
