@@ -50,6 +50,14 @@ def insert(db: psycopg.Connection) -> Statement:
     return lambda _: db.execute("INSERT INTO t VALUES (%s, 0)", [uuid4()]).rowcount == 1
 
 
+def check_enforcement(db: psycopg.Connection) -> None:
+    try:
+        db.execute("INSERT INTO t VALUES (%s, 0)", [key_of(KEYS // 2)])
+    except psycopg.errors.UniqueViolation:
+        return
+    raise SystemExit("a duplicate key was accepted")
+
+
 def fill_year(db: psycopg.Connection) -> None:
     db.execute("CREATE TABLE t (ts TIMESTAMPTZ, device INT, n BIGINT) CLUSTER BY (ts)")
     rows = f"SELECT to_timestamp(i * {SCATTER} % {YEAR_SECONDS}) AS ts, i % 1000 AS device, i"
@@ -93,6 +101,8 @@ def main() -> None:
                 if not statement(nth):
                     raise SystemExit(f"statement {nth} has a wrong result")
                 times.append((time.monotonic() - start) * 1000)
+            if prepare is insert:
+                check_enforcement(db)
         peak = peak_bytes(servers.pids[0])
     answer(median(times[STATEMENTS:]), None, peak, first=times[0], compact=compact)
 
