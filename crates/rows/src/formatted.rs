@@ -33,8 +33,9 @@ pub fn marked(mut field: Field, format: TextFormat) -> Field {
 /// # Errors
 /// The first row that does not have the format, and why.
 pub fn canonical(texts: &StringArray, format: TextFormat) -> Result<StringArray, (usize, String)> {
-    // Stored keys pass through here whenever they are encoded.
-    if format == TextFormat::Uuid && texts.iter().flatten().all(is_canonical_uuid) {
+    // Stored keys pass through here whenever they are encoded. An array with NULLs is still
+    // copied, which drops any bytes under them.
+    if format == TextFormat::Uuid && texts.iter().all(|it| it.is_some_and(is_canonical_uuid)) {
         return Ok(texts.clone());
     }
     let one = |(row, text): (usize, Option<&str>)| {
@@ -180,13 +181,21 @@ mod tests {
 
     #[test]
     fn canonical_uuids_are_not_copied() {
-        let texts = StringArray::from(vec![Some(UUID), None]);
+        let texts = StringArray::from(vec![UUID, UUID]);
         let found = canonical(&texts, TextFormat::Uuid).expect("valid");
         assert!(found.values().ptr_eq(texts.values()));
     }
 
     #[test]
-    fn any_other_text_among_them_is_rewritten_or_refused() {
+    fn the_bytes_under_a_null_are_dropped() {
+        let (offsets, bytes, _) = StringArray::from(vec![UUID, UUID]).into_parts();
+        let texts = StringArray::new(offsets, bytes, Some(vec![true, false].into()));
+        let found = canonical(&texts, TextFormat::Uuid).expect("valid");
+        assert_eq!(found.value_data(), UUID.as_bytes());
+    }
+
+    #[test]
+    fn a_uuid_in_any_other_form_is_rewritten_or_refused() {
         for at in 0..UUID.len() {
             for other in ["", "-", "0", "00", "A", "g", "/", ":", "`", "é"] {
                 let text = [&UUID[..at], other, &UUID[at + 1..]].concat();
