@@ -397,7 +397,7 @@ pub(crate) fn parse_bytes(text: &str) -> Result<usize, Failure> {
 }
 
 /// Parses the size of a cache, which may be 0: then it keeps nothing.
-fn parse_limit(text: &str) -> Result<usize, Failure> {
+pub(crate) fn parse_limit(text: &str) -> Result<usize, Failure> {
     if text.trim() == "0" { Ok(0) } else { parse_bytes(text) }
 }
 

@@ -32,7 +32,7 @@ pub use crate::files::pending_moves::{Copied, PendingMoves, RESUMED_MS_MAX};
 pub use crate::files::quorum_wait::Holders;
 pub use crate::integrity::scrub::pauses;
 use crate::log::reader::NodeLog;
-pub use crate::maintenance::tiers::{Candidate, TIERS, Usage, bytes_of, groups};
+pub use crate::maintenance::tiers::{Candidate, TIERS, Usage, bytes_of, groups, large_group};
 use crate::node::Node;
 pub use crate::replica::peer_host::parts_of;
 pub use crate::runtime::machine::settings_of;

@@ -62,6 +62,8 @@ impl Identity {
             Maintenance::SealUpload { dataset, .. }
             | Maintenance::AbortUpload { dataset, .. }
             | Maintenance::Hold { dataset, .. } => self.check_writer(*dataset),
+            Maintenance::PlanFile(plan) => self.check_writer(plan.dataset),
+            Maintenance::StageFile { written, .. } => self.check_writer(written.attest.dataset),
             // A retention gives up history, as an expire does.
             Maintenance::SetPolicy { .. } => self.check_role(Role::Writer),
             Maintenance::AlterIndex {

@@ -19,6 +19,7 @@ use rocksdb::{Cache, DB, DBRawIterator, ErrorKind, WriteBatch, WriteOptions};
 use crate::OpenOptions;
 use crate::database::Database;
 use crate::file_hints::FileHints;
+use crate::file_lists::FileLists;
 use crate::recent::Recent;
 use crate::tuning::{block_cache, database_options, read_options};
 use crate::{layout, recent};
@@ -46,6 +47,7 @@ pub(crate) struct Generation {
     state: Mutex<State>,
     recent: Recent,
     pub(crate) file_hints: FileHints,
+    pub(crate) file_lists: FileLists,
     /// Dropped when the database is closed: the last field, for fields are dropped in their order.
     open: Option<Sender<Infallible>>,
 }
@@ -112,6 +114,7 @@ impl Generation {
             state,
             recent,
             file_hints: FileHints::default(),
+            file_lists: FileLists::default(),
             open: None,
         };
         match mode {

@@ -16,6 +16,7 @@
 mod changes;
 mod database;
 mod file_hints;
+mod file_lists;
 mod generation;
 mod layout;
 mod pointer;

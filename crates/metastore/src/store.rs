@@ -219,6 +219,7 @@ impl RocksStore {
         let current = self.current()?;
         pointer::remove_others(&self.root, Some(current.number))?;
         drop(pointing);
+        current.generation.file_lists.clear();
         self.poison_on_error(current.generation.compact())
     }
 
@@ -426,7 +427,9 @@ impl MetaStore for RocksStore {
         let raft = batch.raft().clone();
         let resolved = resolve(generation.as_ref(), digest, applied, batch)?;
         let changed = changed_by(resolved.writes.keys());
+        generation.file_lists.begin(LogIndex(index_of(raft.applied)), resolved.writes.keys());
         let written = generation.commit(resolved.writes, raft, resolved.digest);
+        generation.file_lists.end();
         self.poison_on_error(written)?;
         // Behind the write: whoever takes it looks at what was written.
         generation.file_hints.note(&changed);

@@ -18,6 +18,7 @@ use alluvium_stdx::Spawner;
 use alluvium_stdx::memory::scaled;
 use alluvium_types::{LogIndex, Rights, UserName};
 
+use crate::cache::file_statistics::FileStatistics;
 use crate::cache::footers::Footers;
 use crate::cache::log_rows::DeltaRows;
 use crate::cache::pinned_files::Pins;
@@ -119,6 +120,7 @@ pub struct QueryEngine {
     footers: Arc<Footers>,
     delta_rows: Arc<DeltaRows>,
     key_caches: Arc<KeyCaches>,
+    file_statistics: Arc<FileStatistics>,
     sketches: Arc<Sketches>,
     /// `None` for a lookup that needs a whole plan.
     row_plans: Arc<ByShape<Option<Arc<RowPlan>>>>,
@@ -214,6 +216,7 @@ impl QueryEngine {
             resolver,
             footers,
             delta_rows,
+            file_statistics: Arc::new(FileStatistics::new()),
             sketches: Arc::new(Sketches::new()),
             row_plans: Arc::default(),
             descriptions: Arc::default(),
@@ -448,6 +451,7 @@ impl QueryEngine {
             footers: Arc::clone(&self.footers),
             delta_rows: Arc::clone(&self.delta_rows),
             key_caches: Arc::clone(&self.key_caches),
+            file_statistics: Arc::clone(&self.file_statistics),
             sketches: Arc::clone(&self.sketches),
             pins: Arc::clone(&self.pins),
             results: Arc::clone(&self.results),

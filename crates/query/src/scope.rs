@@ -1,5 +1,6 @@
 //! The state of one query: its log index, its user, and its handles to what all queries share.
 
+use crate::cache::file_statistics::FileStatistics;
 use crate::mode::SqlMode;
 use crate::parse::statement::Statement;
 use alluvium_types::Schema;
@@ -69,6 +70,7 @@ pub(crate) struct QueryScope {
     pub(crate) delta_rows: Arc<DeltaRows>,
     /// What key lookups have read before.
     pub(crate) key_caches: Arc<KeyCaches>,
+    pub(crate) file_statistics: Arc<FileStatistics>,
     pub(crate) sketches: Arc<Sketches>,
     /// Files of pinned datasets.
     pub(crate) pins: Arc<Pins>,

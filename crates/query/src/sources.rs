@@ -8,7 +8,7 @@ use alluvium_materialize::lance::index::{IndexedVersion, Tokenizer};
 use alluvium_state_machine::View;
 use alluvium_state_machine::record::DatasetRecord;
 use alluvium_stdx::Clock;
-use alluvium_storage::{Bucket, Copies, Journal, Rescue};
+use alluvium_storage::{Bucket, Copies, DiskCache, Journal, Rescue};
 use alluvium_types::{DatasetKey, LogIndex, Term};
 
 use crate::error::SharedError;
@@ -17,6 +17,11 @@ use crate::error::SharedError;
 pub trait BucketSource: Send + Sync {
     /// Returns the bucket, or nothing when this node does not have it.
     fn bucket(&self, name: &str) -> Option<Arc<Bucket>>;
+
+    /// Returns the disk cache of the shared ones, if there is one.
+    fn cache(&self) -> Option<Arc<DiskCache>> {
+        None
+    }
 
     /// Returns what became of requests to them, where somebody takes note of that.
     fn journal(&self) -> Option<&Journal> {

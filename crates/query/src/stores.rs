@@ -91,7 +91,8 @@ impl QueryStores {
         let rescue =
             self.buckets.rescue().filter(|rescue| rescue.bucket().name() != bucket_of(bucket));
         let verified = VerifiedStore::new(found.as_ref().clone(), registry.clone());
-        let store = Arc::new(PinnedStore::new(verified.rescued_by(rescue)));
+        let store =
+            Arc::new(PinnedStore::new(verified.rescued_by(rescue).cached_in(self.buckets.cache())));
         let open = OpenBucket { store, registry };
         stores.insert(url.as_str().to_owned(), open.clone());
         Ok((url, open))

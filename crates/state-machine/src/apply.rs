@@ -10,6 +10,7 @@ mod attest;
 mod blobs;
 mod branches;
 mod buckets;
+mod by_reference;
 mod catalog_change;
 mod clone;
 mod compact;

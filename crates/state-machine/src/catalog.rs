@@ -27,6 +27,7 @@ mod current;
 mod definitions;
 mod erasure;
 mod erasure_scope;
+mod file_list;
 mod history;
 mod identity;
 mod lineage;
@@ -58,6 +59,7 @@ pub use erasure::{
     erasure_queue, erasures, families, rewritten_at, unpruned,
 };
 pub use erasure_scope::{ErasureScope, erasure_roots};
+pub use file_list::{FileList, file_list};
 pub use history::{change_times, holding_tag, index_at_time, tag, tags};
 pub(crate) use identity::bearers_at;
 pub use identity::{

@@ -1,9 +1,11 @@
 //! The metadata as a client of a branch sees it. Only the names of tables differ.
 
 use std::ops::Deref;
+use std::sync::Arc;
 
 use alluvium_types::{DatasetKey, LogIndex};
 
+use crate::catalog::FileList;
 use crate::view::{FileHint, ScanRange, Version, View, ViewError};
 use crate::{Key, Table};
 
@@ -53,6 +55,14 @@ impl<P: Deref<Target: View>> View for OnBranch<P> {
 
     fn file_hint(&self, dataset: DatasetKey, at: LogIndex) -> Result<FileHint, ViewError> {
         self.base.file_hint(dataset, at)
+    }
+
+    fn cached_files(
+        &self,
+        dataset: DatasetKey,
+        at: LogIndex,
+    ) -> Result<Option<Arc<FileList>>, ViewError> {
+        self.base.cached_files(dataset, at)
     }
 
     fn branch(&self) -> Option<&str> {

@@ -5,9 +5,11 @@
 //! would after the same changes were committed one by one.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use alluvium_types::{DatasetKey, LogIndex};
+use alluvium_types::{DatasetKey, FileId, LogIndex};
 
+use crate::catalog::FileList;
 use crate::view::{
     FileHint, Mutation, Operation, ScanRange, Version, View, ViewError, unreachable_versions,
 };
@@ -154,6 +156,22 @@ impl View for Overlay<'_> {
     /// The hint of the base holds: changes retire files, and add only higher ids.
     fn file_hint(&self, dataset: DatasetKey, at: LogIndex) -> Result<FileHint, ViewError> {
         self.base.file_hint(dataset, at)
+    }
+
+    fn cached_files(
+        &self,
+        dataset: DatasetKey,
+        at: LogIndex,
+    ) -> Result<Option<Arc<FileList>>, ViewError> {
+        let Some(list) = self.base.cached_files(dataset, at)? else { return Ok(None) };
+        let range = ScanRange {
+            table: Table::File,
+            prefix: &Key::dataset(dataset),
+            from: None,
+            limit: usize::MAX,
+        };
+        let changed = self.changed_in(&range).filter_map(|(key, _)| key.number_after_dataset());
+        list.updated(self, (dataset, at), &changed.map(FileId).collect()).map(Some)
     }
 
     fn versions(&self, table: Table, key: &Key) -> Result<Vec<Version>, ViewError> {

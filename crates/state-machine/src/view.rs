@@ -1,7 +1,10 @@
 //! How apply reads state, and what it answers.
 
+use std::sync::Arc;
+
 use alluvium_types::{DatasetKey, ErrorKind, FileId, LogIndex, Response};
 
+use crate::catalog::FileList;
 use crate::{Key, Table};
 
 /// A fault of this node while reading its state. It poisons the node: the log is right, the copy is
@@ -115,6 +118,18 @@ pub trait View {
     /// A local fault.
     fn file_hint(&self, _dataset: DatasetKey, _at: LogIndex) -> Result<FileHint, ViewError> {
         Ok(FileHint::default())
+    }
+
+    /// Returns a dataset's [`FileList`] at `at`, if the view caches it. A view may always return `None`.
+    ///
+    /// # Errors
+    /// A local fault.
+    fn cached_files(
+        &self,
+        _dataset: DatasetKey,
+        _at: LogIndex,
+    ) -> Result<Option<Arc<FileList>>, ViewError> {
+        Ok(None)
     }
 
     /// Returns the branch in which table names are resolved; `None` for the main branch.

@@ -13,6 +13,7 @@
 //! | [`layout`], [`bucket`] | object keys; puts and reads |
 //! | [`durable_local`], [`s3`] | the backends |
 //! | [`blocks`], [`verified`] | block hashes and verified reads |
+//! | [`disk_cache`] | blocks of shared files on the local disk |
 //! | [`rescue`] | fallback reads from the rescue bucket |
 //! | [`retry`], [`journal`] | the retry policy; request counts and recent failures |
 //! | [`fault_store`], [`suite`], [`fuzz`] | fault injection, conformance tests, fuzz entry points |
@@ -23,6 +24,7 @@ extern crate plain_object_store as object_store;
 
 pub mod blocks;
 pub mod bucket;
+pub mod disk_cache;
 pub mod durable_local;
 pub mod error;
 pub mod fault_store;
@@ -52,6 +54,7 @@ mod watched;
 
 pub use blocks::{BlockHasher, FileDigest};
 pub use bucket::{Bucket, BucketConfig, BucketKind, Opening, Put};
+pub use disk_cache::{CacheUsage, DiskCache};
 pub use durable_local::DurableLocal;
 pub use error::{Error, KeyFault, Operation, Result};
 pub use fault_store::{FaultCounts, FaultRates, FaultStore};

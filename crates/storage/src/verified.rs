@@ -18,7 +18,8 @@ use object_store::{
 };
 
 use crate::blocks::FileDigest;
-use crate::bucket::{Bucket, without_token};
+use crate::bucket::{Bucket, BucketKind, without_token};
+use crate::disk_cache::DiskCache;
 use crate::error::{Error, Operation, Result};
 use crate::limits::{BLOCK_BYTES, STREAM_BLOCKS};
 use crate::local_read::invalid_range;
@@ -61,6 +62,7 @@ pub struct VerifiedFile {
     key: Path,
     digest: Arc<FileDigest>,
     rescue: Option<Rescue>,
+    cache: Option<Arc<DiskCache>>,
 }
 
 impl VerifiedFile {
@@ -70,7 +72,7 @@ impl VerifiedFile {
     /// `Error::DigestShape` when the digest contradicts itself.
     pub fn new(bucket: Bucket, key: Path, digest: Arc<FileDigest>) -> Result<Self> {
         digest.validate()?;
-        Ok(Self { bucket, key, digest, rescue: None })
+        Ok(Self { bucket, key, digest, rescue: None, cache: None })
     }
 
     /// Reads the file's copy when the file cannot be had.
@@ -82,7 +84,7 @@ impl VerifiedFile {
     /// Returns the copy of the file in another bucket.
     pub(crate) fn copy_in(&self, bucket: &Bucket) -> Self {
         let (bucket, digest) = (bucket.clone(), Arc::clone(&self.digest));
-        Self { bucket, key: copy_key(&self.key), digest, rescue: None }
+        Self { bucket, key: copy_key(&self.key), digest, rescue: None, cache: None }
     }
 
     pub(crate) fn bucket_name(&self) -> &str {
@@ -191,6 +193,12 @@ impl VerifiedFile {
     }
 
     async fn fetch(&self, ranges: &[Range<u64>]) -> Result<Vec<Bytes>> {
+        let Some(cache) = &self.cache else { return self.fetch_uncached(ranges).await };
+        let fetch = |missing: Vec<_>| async move { self.fetch_uncached(&missing).await };
+        Box::pin(cache.read((&self.key, &self.digest), ranges, fetch)).await
+    }
+
+    async fn fetch_uncached(&self, ranges: &[Range<u64>]) -> Result<Vec<Bytes>> {
         match &self.rescue {
             // Most reads need no copy, and none should be larger for it.
             Some(rescue) => Box::pin(rescue.fetch(self, ranges)).await,
@@ -280,19 +288,27 @@ pub struct VerifiedStore {
     bucket: Bucket,
     registry: Registry,
     rescue: Option<Rescue>,
+    cache: Option<Arc<DiskCache>>,
 }
 
 impl VerifiedStore {
     /// Returns a store over `bucket` that believes the digests in `registry`.
     #[must_use]
     pub fn new(bucket: Bucket, registry: Registry) -> Self {
-        Self { bucket, registry, rescue: None }
+        Self { bucket, registry, rescue: None, cache: None }
     }
 
     /// Reads copies of files that cannot be had.
     #[must_use]
     pub fn rescued_by(self, rescue: Option<Rescue>) -> Self {
         Self { rescue, ..self }
+    }
+
+    /// Reads through a disk cache, if the bucket is shared.
+    #[must_use]
+    pub fn cached_in(self, cache: Option<Arc<DiskCache>>) -> Self {
+        let cache = cache.filter(|it| self.bucket.kind() == BucketKind::Shared && it.is_on());
+        Self { cache, ..self }
     }
 
     /// Returns the registered file `key`.
@@ -305,7 +321,7 @@ impl VerifiedStore {
             key: key.to_string(),
         })?;
         let file = VerifiedFile::new(self.bucket.clone(), key.clone(), digest)?;
-        Ok(file.rescued_by(self.rescue.clone()))
+        Ok(VerifiedFile { rescue: self.rescue.clone(), cache: self.cache.clone(), ..file })
     }
 
     /// Checks a registered file against its digest, whole: for seals and the scrubber.

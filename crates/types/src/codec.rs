@@ -277,32 +277,10 @@ impl EntryKind {
 /// Returns the first format that has a command.
 pub(crate) fn version_of(command: &Command) -> u16 {
     match command {
-        Command::Maintenance(Maintenance::RaiseFormat { format }) => {
-            (*format).clamp(BASE_FORMAT + 1, FORMAT_VERSION)
-        }
-        Command::Maintenance(Maintenance::SetPolicy { settings, .. }) => {
-            settings.iter().copied().map(version_of_setting).fold(8, u16::max)
-        }
-        Command::Maintenance(
-            Maintenance::SealUpload { .. }
-            | Maintenance::AbortUpload { .. }
-            | Maintenance::EnforceRetention { .. }
-            | Maintenance::PauseJob { .. },
-        ) => 8,
-        Command::Maintenance(Maintenance::Reserve { .. } | Maintenance::Hold { .. }) => {
-            IDENTITY_FORMAT
-        }
+        Command::Maintenance(change) => version_of_maintenance(change),
         Command::Stage(stage) if UPLOAD_PARTS_MAX <= stage.part => 8,
         Command::Register(register) => version_of_register(register),
         Command::RegisterWith(with) => version_of_register(&with.register).max(9),
-        Command::Maintenance(
-            Maintenance::CreateIndex { .. }
-            | Maintenance::AlterIndex { .. }
-            | Maintenance::Profile(_),
-        ) => 9,
-        Command::Maintenance(Maintenance::CreateTag { .. } | Maintenance::DropTag { .. }) => {
-            HISTORY_FORMAT
-        }
         Command::Evolve(evolve) => evolve.changes.iter().map(version_of_change).fold(1, u16::max),
         // A program that knows no transactions would refuse the part, and go on with another state.
         Command::Stage(stage) if stage.dataset.incarnation == Incarnation::UNMADE => 3,
@@ -341,6 +319,27 @@ pub(crate) fn version_of(command: &Command) -> u16 {
         Command::Transaction(transaction) => {
             transaction.steps.iter().map(version_of_step).fold(3, u16::max)
         }
+    }
+}
+
+fn version_of_maintenance(change: &Maintenance) -> u16 {
+    match change {
+        Maintenance::RaiseFormat { format } => (*format).clamp(BASE_FORMAT + 1, FORMAT_VERSION),
+        Maintenance::SetPolicy { settings, .. } => {
+            settings.iter().copied().map(version_of_setting).fold(8, u16::max)
+        }
+        Maintenance::SealUpload { .. }
+        | Maintenance::AbortUpload { .. }
+        | Maintenance::EnforceRetention { .. }
+        | Maintenance::PauseJob { .. } => 8,
+        Maintenance::CreateIndex { .. }
+        | Maintenance::AlterIndex { .. }
+        | Maintenance::Profile(_) => 9,
+        Maintenance::CreateTag { .. } | Maintenance::DropTag { .. } => HISTORY_FORMAT,
+        Maintenance::Reserve { .. }
+        | Maintenance::Hold { .. }
+        | Maintenance::PlanFile(_)
+        | Maintenance::StageFile { .. } => IDENTITY_FORMAT,
     }
 }
 

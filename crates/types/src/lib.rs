@@ -81,7 +81,7 @@ pub use keys::{KeyBlock, KeyBlockBuilder, KeyValue, encode_key};
 pub use kind::ErrorKind;
 pub use lineage::{Origin, OriginKind, PersonalKind};
 pub use maintenance::{
-    HoldKind, Maintenance, PolicySetting, Reservation, TablePolicy, is_tag_name,
+    FilePart, HoldKind, Maintenance, PlanFile, PolicySetting, Reservation, TablePolicy, is_tag_name,
 };
 pub use name::{BucketName, DatasetName, SecretName, UserName};
 pub use profile::{Profile, ProfileChange, ProfileFault};

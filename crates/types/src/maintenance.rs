@@ -1,12 +1,14 @@
 //! Maintenance commands: the cluster format, large uploads, table settings, paused jobs, indexes,
 //! profiles and tags.
 //!
-//! They need entry format 8, the Lance setting, indexes and profiles 9, tags 11, and reservations
-//! and holds 14. The order of variants and fields is part of the format.
+//! They need entry format 8, the Lance setting, indexes and profiles 9, tags 11, and reservations,
+//! holds and files by reference 14. The order of variants and fields is part of the format.
 
 use bincode::{Decode, Encode};
 
-use crate::{DatasetKey, IndexChange, LogIndex, NewIndex, ProfileChange, UploadId};
+use crate::{
+    AttestIn, DatasetKey, IndexChange, LogIndex, NewIndex, ProfileChange, SchemaVersion, UploadId,
+};
 
 /// A command that changes how data is stored or maintained, and never which rows a table has.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -104,6 +106,39 @@ pub enum Maintenance {
         /// What it does.
         kind: HoldKind,
     },
+    /// Plans a data file that the proposer writes itself, from parts that are not in the log.
+    PlanFile(PlanFile),
+    /// Attests such a file, and adds its parts to its upload.
+    StageFile {
+        /// The file, and where it was written.
+        written: AttestIn,
+        /// The parts that it holds, in order.
+        parts: Vec<FilePart>,
+    },
+}
+
+/// The arguments of [`Maintenance::PlanFile`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub struct PlanFile {
+    /// The dataset.
+    pub dataset: DatasetKey,
+    /// The upload. The file with part zero opens it.
+    pub upload: UploadId,
+    /// The schema of the rows.
+    pub schema_version: SchemaVersion,
+    /// The number of the file's first part.
+    pub first_part: u32,
+    /// The number of rows.
+    pub rows: u64,
+}
+
+/// A part of an upload that a file holds in place of a [`crate::Stage`] entry.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
+pub struct FilePart {
+    /// The number of rows.
+    pub rows: u32,
+    /// The payload hash of that entry, so that a retry may take either way.
+    pub payload_hash: u128,
 }
 
 /// What a [`Maintenance::Hold`] does.
@@ -146,7 +181,9 @@ impl Maintenance {
             | Self::CreateTag { .. }
             | Self::Reserve { table: Reservation::New { .. }, .. }
             | Self::DropTag { .. } => None,
+            Self::StageFile { written, .. } => Some(written.attest.dataset),
             Self::SealUpload { dataset, .. }
+            | Self::PlanFile(PlanFile { dataset, .. })
             | Self::AbortUpload { dataset, .. }
             | Self::Reserve { table: Reservation::Existing(dataset), .. }
             | Self::Hold { dataset, .. }

@@ -85,6 +85,9 @@ pub(crate) struct Serve {
     /// at once [default: 24h]
     #[arg(long, value_name = "TIME", help_heading = STORAGE, verbatim_doc_comment)]
     pub(crate) drop_grace: Option<String>,
+    /// Size of the cache of shared buckets in the data directory; 0 disables it
+    #[arg(long, value_name = "BYTES", default_value = "10GiB", help_heading = STORAGE)]
+    pub(crate) disk_cache: String,
 
     #[command(flatten)]
     pub(crate) peer: Peer,
@@ -93,6 +96,9 @@ pub(crate) struct Serve {
     #[arg(long, value_name = "TIME", default_value = "100ms")]
     #[arg(help_heading = CLUSTER, verbatim_doc_comment)]
     pub(crate) heartbeat: String,
+    /// How long garbage collection waits for a silent learner while this node leads
+    #[arg(long, value_name = "TIME", default_value = "10m", help_heading = CLUSTER)]
+    pub(crate) learner_timeout: String,
 
     /// Maximum interval between comparisons of the replicas' state digests
     #[arg(long, value_name = "TIME", default_value = "10s", help_heading = INTEGRITY)]

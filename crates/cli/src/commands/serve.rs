@@ -32,7 +32,7 @@ pub(super) async fn run(arguments: &Serve, settings: &Settings) -> Result<(), Fa
     })?;
     let config = config_of(arguments, directory, settings)?;
     let backups = super::backup::schedule_of(arguments)?;
-    let (drop_grace, oidc) = (drop_grace_of(arguments)?, oidc_of(arguments)?);
+    let (storage, oidc) = (Storage::of(arguments)?, oidc_of(arguments)?);
     let mut collector = Collector::of(settings)?;
     let encryption = encryption_of(arguments)?;
     let scheme = if encryption.is_some() { "https" } else { "http" };
@@ -66,7 +66,7 @@ pub(super) async fn run(arguments: &Serve, settings: &Settings) -> Result<(), Fa
             node.serves_clients_at(url);
         }
         oidc.iter().for_each(|oidc| node.trust_issuer(Arc::clone(oidc)));
-        drop_grace.into_iter().for_each(|grace| node.set_drop_grace(grace));
+        storage.apply(&node).await?;
         if let Some((place, every, keep)) = backups.clone() {
             node.schedule_backups_keeping(place, every, keep)?;
         }
@@ -133,9 +133,28 @@ fn oidc_of(arguments: &Serve) -> Result<Option<Arc<Oidc>>, Failure> {
     )))
 }
 
-fn drop_grace_of(arguments: &Serve) -> Result<Option<Duration>, Failure> {
-    let parse = |text| if text == "0" { Ok(Duration::ZERO) } else { parse_duration(text) };
-    arguments.drop_grace.as_deref().map(parse).transpose()
+/// The storage settings that a node gets once it is open.
+struct Storage {
+    drop_grace: Option<Duration>,
+    learner_timeout: Duration,
+    disk_cache_bytes: u64,
+}
+
+impl Storage {
+    fn of(arguments: &Serve) -> Result<Self, Failure> {
+        let parse = |text| if text == "0" { Ok(Duration::ZERO) } else { parse_duration(text) };
+        Ok(Self {
+            drop_grace: arguments.drop_grace.as_deref().map(parse).transpose()?,
+            learner_timeout: parse_duration(&arguments.learner_timeout)?,
+            disk_cache_bytes: crate::config::parse_limit(&arguments.disk_cache)? as u64,
+        })
+    }
+
+    async fn apply(&self, node: &Node) -> Result<(), Failure> {
+        self.drop_grace.into_iter().for_each(|grace| node.set_drop_grace(grace));
+        node.set_learner_timeout(self.learner_timeout);
+        Ok(node.set_disk_cache(self.disk_cache_bytes).await?)
+    }
 }
 
 /// Reads what connections are encrypted with, if they are to be.

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use alluvium_materialize::{FileContext, SortCache, file_key};
-use alluvium_state_machine::record::{FileState, Properties};
+use alluvium_state_machine::record::{FileContent, FileState, Properties};
 use alluvium_state_machine::{MetaStore as _, View, catalog};
 use alluvium_storage::Bucket;
-use alluvium_types::{Attest, AttestOutcome, BucketPlace, ErrorKind, LogIndex};
+use alluvium_types::{Attest, AttestOutcome, BucketPlace, ErrorKind, FileId, LogIndex};
 use futures::FutureExt as _;
 use object_store::path::Path;
 
@@ -42,6 +42,8 @@ struct Files<'a> {
     bucket: Bucket,
     sorted: SortCache,
     written: BTreeSet<Path>,
+    /// Files by reference that no backup has, and those that were made from them.
+    lost: BTreeSet<FileId>,
 }
 
 pub(super) async fn run(
@@ -110,6 +112,7 @@ async fn build(
         repository,
         bucket,
         written: BTreeSet::new(),
+        lost: BTreeSet::new(),
         sorted: SortCache::new(staging.scratch()),
     };
     if let Some(next) = &plan.next {
@@ -211,10 +214,20 @@ impl Files<'_> {
             key: file_key(dataset, &plan),
             digest: attested.digest.clone(),
         };
-        self.written.insert(file.key.clone());
+        // An erasure writes another version of its input.
+        let id =
+            if let FileContent::Erasure { input, .. } = plan.content { input } else { plan.file };
         if self.repository.has(&file.object()).await? {
+            self.lost.remove(&id);
+            self.written.insert(file.key.clone());
             return self.download(&file).await.map(drop);
         }
+        let inputs = plan.compaction_inputs().unwrap_or(std::slice::from_ref(&id));
+        if plan.is_by_reference() || inputs.iter().any(|input| self.lost.contains(input)) {
+            self.lost.insert(id);
+            return Ok(());
+        }
+        self.written.insert(file.key.clone());
         let context = FileContext {
             dataset: table,
             bucket: self.bucket.clone(),
@@ -232,8 +245,15 @@ impl Files<'_> {
     /// Deletes the files that were needed only on the way.
     async fn retain(&mut self, needed: &[DataFile]) -> Result<(), Error> {
         let mut unneeded = std::mem::take(&mut self.written);
-        for file in needed {
-            assert!(unneeded.remove(&file.key), "every attested file was provided");
+        if let Some(file) = needed.iter().find(|file| !unneeded.remove(&file.key)) {
+            assert!(!self.lost.is_empty(), "every other attested file was provided");
+            let message = format!(
+                "the restore point needs {} that no backup has: its rows were written by reference, and it was deleted before the next backup",
+                file.description()
+            );
+            let hint =
+                "restore to a point before that write, to the next backup, or only another table";
+            return Err(fault_with_hint(ErrorKind::OutOfRange, message, hint));
         }
         for key in unneeded {
             self.bucket.delete(&key).await?;

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use alluvium_metastore::{OpenOptions, RocksStore};
 use alluvium_raft::OfflineLog;
 use alluvium_state_machine::MetaStore as _;
-use alluvium_types::{Attest, AttestIn, Command, Entry, EntryKind, ErrorKind, LogIndex};
+use alluvium_types::{Attest, Entry, EntryKind, ErrorKind, LogIndex};
 use alluvium_wal::limits::{MIB, SEGMENT_BYTES_MIN};
 use alluvium_wal::{
     FsStorage, Operation, Options, Owner, Position, Record, StreamId, Wal, WalHandle, WalService,
@@ -161,11 +161,7 @@ impl Landmarks {
         if self.times.last().is_none_or(|(_, time_ms)| *time_ms < envelope.proposed_at_ms) {
             self.times.push((index, envelope.proposed_at_ms));
         }
-        if let Command::Attest(attest) | Command::AttestIn(AttestIn { attest, .. }) =
-            envelope.command
-        {
-            self.attests.push((index, attest));
-        }
+        self.attests.extend(envelope.command.attestation().map(|it| (index, it.clone())));
         Ok(())
     }
 }

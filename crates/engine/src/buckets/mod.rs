@@ -10,6 +10,7 @@ mod dropped_tables;
 pub(crate) mod force_remove;
 pub(crate) mod migration;
 pub(crate) mod mirror;
+pub(crate) mod orphan_files;
 pub(crate) mod orphans;
 #[cfg(not(simulation))]
 pub(crate) mod request_log;

@@ -1,5 +1,5 @@
 //! The hourly deletion of objects in shared buckets that nothing refers to: abandoned user objects,
-//! and the copies of failed moves.
+//! the copies of failed moves, and data files.
 //!
 //! An object is deleted only after two runs have found it unreferenced and it is a day old, so a
 //! wrong clock alone deletes nothing.
@@ -20,13 +20,14 @@ pub(crate) struct OrphanSweeper {
     from_ns: u64,
     blobs: BTreeSet<(String, u128)>,
     homes: BTreeSet<String>,
+    files: BTreeSet<(String, object_store::path::Path)>,
 }
 
 impl OrphanSweeper {
     /// Begins in a while: a new leader knows what is named when it has led for that long.
     pub(crate) fn after(now_ns: u64) -> Self {
         let from_ns = now_ns.saturating_add(SWEEP_EVERY_NS);
-        Self { from_ns, blobs: BTreeSet::new(), homes: BTreeSet::new() }
+        Self { from_ns, blobs: BTreeSet::new(), homes: BTreeSet::new(), files: BTreeSet::new() }
     }
 
     /// Deletes what nothing names, if it is time.
@@ -38,6 +39,9 @@ impl OrphanSweeper {
         self.from_ns = now_ns.saturating_add(SWEEP_EVERY_NS);
         if let Err(error) = mirror.cx.unless_stopping(mirror.sweep_blobs(&mut self.blobs)).await {
             tracing::info!(error = error_chain(&error), "could not delete unreferenced objects");
+        }
+        if let Err(error) = mirror.cx.unless_stopping(mirror.sweep_files(&mut self.files)).await {
+            tracing::info!(error = error_chain(&error), "could not delete unreferenced data files");
         }
         if let Err(error) = mirror.cx.unless_stopping(mirror.sweep_homes(&mut self.homes)).await {
             tracing::info!(

@@ -6,18 +6,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use alluvium_materialize::{file_key, object_key};
 use alluvium_state_machine::catalog;
 use alluvium_storage::Bucket;
 use alluvium_storage::layout::table_object::{ObjectKind, TableObject, table_roots};
 use alluvium_types::{DatasetKey, LogIndex, bucket_of};
 use object_store::ObjectMeta;
-use object_store::path::Path;
 
 use super::Eraser;
 use super::job::Open;
+use crate::buckets::orphan_files::{referenced, table_of};
 use crate::error::{Error, error_chain};
-use crate::export::delta_cleanup::table_of;
 
 /// How long a bucket that the erasure does not depend on may take to be listed.
 const OTHER_BUCKET_MAX: Duration = Duration::from_secs(10);
@@ -99,32 +97,11 @@ impl Eraser {
         if !found.is_empty() {
             // The state must be at least as new as the listing.
             self.proposer.linearizable().await?;
-            let referenced = self.referenced()?;
+            let referenced = referenced(self.cx.view())?;
             found.retain(|it| {
                 !matches!(it.object.kind, ObjectKind::DataFile(name) if referenced.contains(&name.key()))
             });
         }
         Ok(found)
-    }
-
-    /// Returns the data files that a table has, or that garbage collection is responsible for.
-    fn referenced(&self) -> Result<BTreeSet<Path>, Error> {
-        let (view, mut keys) = (self.cx.view(), BTreeSet::new());
-        let mut read = BTreeSet::new();
-        // A clone may be created, and its source purged, between two of these reads.
-        loop {
-            let mut tables = catalog::stored(view)?;
-            tables.retain(|table| read.insert(table.dataset));
-            if tables.is_empty() {
-                break;
-            }
-            for dataset in tables.iter().map(|table| table.dataset) {
-                let files = catalog::files(view, dataset, LogIndex::MAX)?;
-                keys.extend(files.iter().map(|file| file_key(dataset, file)));
-            }
-        }
-        let released = catalog::sweepable(view)?.into_iter();
-        keys.extend(released.map(|(owner, file, it)| object_key(owner, file, it.generation)));
-        Ok(keys)
     }
 }

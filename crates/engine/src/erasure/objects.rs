@@ -8,6 +8,7 @@ use alluvium_materialize::lance::LanceWriter;
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::DatasetRecord;
 use alluvium_stdx::durable;
+use alluvium_storage::DiskCache;
 use alluvium_storage::layout::lance::lance_directory;
 use alluvium_storage::layout::table_object::ObjectKind;
 use alluvium_storage::place::temporary_directory;
@@ -43,6 +44,7 @@ impl Eraser {
             self.wait_for("the queries, transactions and backups that began earlier").await;
         }
         self.query.clear_caches()?;
+        self.inventory.on_cache(DiskCache::clear).await?;
         for table in open.tables.iter().filter(|table| is_meant(&table.bucket)) {
             self.refresh_delta_lake(open.id, table).await?;
             while !self.purge_lance(table).await? {

@@ -13,9 +13,10 @@ use alluvium_storage::layout::outside::{
     OutsideKey, incarnation_manifest_key, listed_manifest, manifest_key, manifests,
 };
 use alluvium_storage::layout::table_object::{ObjectKind, TableObject, data_root};
-use alluvium_types::{DatasetId, DatasetKey, ErrorKind, Incarnation};
+use alluvium_types::{DatasetId, DatasetKey, ErrorKind};
 
 use crate::api::DEFAULT_BUCKET;
+use crate::buckets::orphan_files::table_of;
 use crate::error::{Error, error_chain};
 use crate::export::delta_lake::{DeltaExporter, is_without_tables};
 use crate::export::pacing::nanos;
@@ -179,11 +180,4 @@ async fn tables_with_logs(bucket: &Bucket) -> Result<BTreeSet<DatasetKey>, Error
     let listed = bucket.list_outside(&data_root()).await?;
     let objects = listed.iter().filter_map(TableObject::parse);
     Ok(objects.filter(|it| it.kind == ObjectKind::DeltaLake).map(|it| table_of(&it)).collect())
-}
-
-/// Returns the table in whose directory an object is.
-pub(crate) fn table_of(object: &TableObject) -> DatasetKey {
-    let (id, incarnation) =
-        (DatasetId(*object.dataset.as_bytes()), Incarnation(object.incarnation));
-    DatasetKey { id, incarnation }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use alluvium_materialize::{DeltaLakeFormat, DeltaLakeTable, DeltaLakeWriter, delta_lake_versions};
 use alluvium_state_machine::catalog;
-use alluvium_state_machine::record::{DatasetRecord, FileRecord, FileState};
+use alluvium_state_machine::record::{DatasetRecord, FileRecord};
 use alluvium_storage::layout::outside::OutsideKey;
 use alluvium_types::{Command, Compact, DatasetName, FileId, LogIndex, SchemaVersion};
 
@@ -99,13 +99,13 @@ impl DeltaExporter {
             // The metadata is ahead of the applied index, so a version would lack what is counted.
             return Ok(false);
         }
-        let files = catalog::current_files(self.cx.view(), key, applied)?;
+        let files = catalog::file_list(self.cx.view(), key, applied)?;
         let is_sealed = counters.unsealed_deltas == 0;
         let shown_keys = table.shows.as_ref().map_or(0, |shows| shows.keys_hidden);
         let shows = Contents {
             name: dataset.name.clone(),
             schema_version: dataset.schema_version,
-            files: files.iter().filter(|file| file.is_live()).map(|file| file.file).collect(),
+            files: files.live.iter().map(|file| file.file).collect(),
             keys_hidden: if is_sealed { counters.keys_hidden } else { shown_keys },
             rewritten_at: catalog::rewritten_at(self.cx.view(), key)?.min(applied),
         };
@@ -121,7 +121,9 @@ impl DeltaExporter {
         };
         let versions = self.cx.unless_stopping(delta_lake_versions(&bucket, key)).await?;
         let newest = versions.last().copied().max(table.writer.published());
-        let was_emptied = files.is_empty() && counters.unsealed_rows < counters.rows_added;
+        let was_emptied = files.live.is_empty()
+            && files.pending.is_empty()
+            && counters.unsealed_rows < counters.rows_added;
         if newest.is_none() && shows.files.is_empty() && !was_emptied {
             self.holds.note_listed(key, BTreeSet::new());
             table.shows = Some(shows);
@@ -145,7 +147,7 @@ impl DeltaExporter {
                 }
             }
             DeltaLakeTable::NeedsCompaction { file, cutoff } => {
-                if !files.iter().any(is_planned_compaction) {
+                if !files.planned().iter().any(FileRecord::is_compacted) {
                     let compact = Compact { dataset: key, inputs: vec![file], cutoff };
                     self.request_compaction(compact, table, shows.files).await?;
                 }
@@ -192,8 +194,4 @@ impl DeltaExporter {
         table.asked = (live, times);
         propose_if_leading(&self.proposer, Command::Compact(compact)).await
     }
-}
-
-fn is_planned_compaction(file: &FileRecord) -> bool {
-    file.state == FileState::Planned && file.is_compacted()
 }

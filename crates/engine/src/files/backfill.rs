@@ -10,7 +10,7 @@ use alluvium_materialize::{FileContext, SortCache, file_key, storage_digest};
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::{FileContent, FileRecord};
 use alluvium_storage::BucketKind;
-use alluvium_types::{AttestOutcome, Attested, DatasetKey, ErrorKind, LogIndex, bucket_of};
+use alluvium_types::{AttestOutcome, Attested, DatasetKey, ErrorKind, LogIndex};
 use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
@@ -30,8 +30,6 @@ const AT_ONCE_BYTES: u64 = 64 * 1024 * 1024;
 struct MissingFile {
     dataset: DatasetKey,
     record: FileRecord,
-    /// The bucket, when all members see it.
-    shared: Option<String>,
 }
 
 impl MissingFile {
@@ -51,10 +49,6 @@ struct Round {
     waiting: VecDeque<MissingFile>,
     /// Files that are begun, with their bytes.
     begun: BTreeMap<FileKey, u64>,
-    /// Shared buckets that are asked for the first time in this round, that answered, and that did not.
-    asked: BTreeSet<String>,
-    answered: BTreeSet<String>,
-    away: BTreeMap<String, Error>,
     /// Datasets that lack a file.
     incomplete: BTreeSet<DatasetKey>,
 }
@@ -69,11 +63,9 @@ impl Round {
             *dataset == wanted.dataset
                 && (inputs.contains(file) || wanted.record.earlier_slices().contains(file))
         };
-        // A bucket that does not answer is asked once a round: others wait behind it.
-        let is_known = wanted.shared.as_ref().is_none_or(|bucket| !self.asked.contains(bucket));
         // Files of one id may be one object, which a clone shares.
         let must_wait = |begun: &FileKey| needs(begun) || begun.1 == wanted.record.file;
-        self.begun.is_empty() || (has_room && is_known && !self.begun.keys().any(must_wait))
+        self.begun.is_empty() || (has_room && !self.begun.keys().any(must_wait))
     }
 
     /// Takes the next file, if it may be begun now.
@@ -85,35 +77,10 @@ impl Round {
         }
         Some(wanted)
     }
-
-    fn begin(&mut self, wanted: &MissingFile) {
-        self.begun.insert(wanted.key(), wanted.bytes());
-        if let Some(bucket) = wanted.shared.as_ref().filter(|name| !self.answered.contains(*name)) {
-            self.asked.insert(bucket.clone());
-        }
-    }
-
-    /// Takes note of how a file ended.
-    fn end(&mut self, wanted: &MissingFile, done: Result<(), Error>) {
-        self.begun.remove(&wanted.key());
-        let failure = done.err();
-        if failure.is_some() {
-            self.incomplete.insert(wanted.dataset);
-        }
-        let Some(bucket) = &wanted.shared else { return };
-        self.asked.remove(bucket);
-        match failure {
-            Some(error) if error.kind() == ErrorKind::Unavailable => {
-                self.away.insert(bucket.clone(), error);
-            }
-            Some(_) | None => drop(self.answered.insert(bucket.clone())),
-        }
-    }
 }
 
 impl Materializer {
-    /// Puts every attested file into this node's buckets, or checks it where another one put it. Returns the datasets that
-    /// lack one.
+    /// Puts every attested file into this node's buckets. Returns the datasets that lack one.
     pub(super) async fn backfill(&self) -> Result<BTreeSet<DatasetKey>, Error> {
         if self.cx.is_single_node() {
             return Ok(BTreeSet::new());
@@ -128,12 +95,7 @@ impl Materializer {
                     round.incomplete.insert(wanted.dataset);
                     continue;
                 }
-                if let Some(error) = wanted.shared.as_ref().and_then(|name| round.away.get(name)) {
-                    self.note_failure(wanted.dataset, wanted.record.file, error);
-                    round.incomplete.insert(wanted.dataset);
-                    continue;
-                }
-                round.begin(&wanted);
+                round.begun.insert(wanted.key(), wanted.bytes());
                 running.push(async move {
                     let done = self.make_ready(wanted.dataset, &wanted.record).await;
                     (wanted, done)
@@ -141,7 +103,8 @@ impl Materializer {
             }
             let Some((wanted, done)) = running.next().await else { return Ok(round.incomplete) };
             self.note_supplied(wanted.key(), &done);
-            round.end(&wanted, done);
+            round.begun.remove(&wanted.key());
+            round.incomplete.extend(done.is_err().then_some(wanted.dataset));
         }
     }
 
@@ -166,13 +129,11 @@ impl Materializer {
     /// Lists what is missing, and forgets what the state does not know any more.
     async fn missing_now(&self) -> Result<Round, Error> {
         let planned: BTreeSet<FileKey> = catalog::planned(self.cx.view())?.into_iter().collect();
-        let (mut known, mut shared) = (BTreeSet::new(), BTreeMap::new());
-        for dataset in catalog::stored(self.cx.view())? {
-            let key = dataset.dataset;
-            let files = catalog::files(self.cx.view(), key, LogIndex::MAX)?;
-            known.extend(files.iter().map(|record| (key, record.file)));
-            if is_shared(self.cx.view(), &dataset.bucket) {
-                shared.insert(key, bucket_of(&dataset.bucket).to_owned());
+        let mut known = BTreeSet::new();
+        for table in catalog::stored(self.cx.view())? {
+            if !is_shared(self.cx.view(), &table.bucket) {
+                let files = catalog::files(self.cx.view(), table.dataset, LogIndex::MAX)?;
+                known.extend(files.iter().map(|record| (table.dataset, record.file)));
             }
         }
         self.inventory.local.keep(&known, &planned);
@@ -185,10 +146,7 @@ impl Materializer {
             missing.iter().map(|(dataset, record)| (*dataset, record.file)).collect();
         // What could not be made, and was replaced by another file since, is no failure any more.
         self.inventory.jobs.keep_failures(|key| wanted.contains(key) || planned.contains(key));
-        let waiting = missing.into_iter().map(|(dataset, record)| {
-            let shared = shared.get(&dataset).cloned();
-            MissingFile { dataset, record, shared }
-        });
+        let waiting = missing.into_iter().map(|(dataset, record)| MissingFile { dataset, record });
         Ok(Round { waiting: waiting.collect(), ..Round::default() })
     }
 
@@ -214,20 +172,15 @@ impl Materializer {
         let ready =
             || self.inventory.local.note_ready(key, record.generation, context.bucket.name());
         let object = file_key(dataset, record);
-        let is_shared = context.bucket.kind() == BucketKind::Shared;
-        // The file may have been lost since it was made, or in a replacement that failed halfway.
-        if let Some(made) = self.inventory.local.made(key, record.generation, context.bucket.name())
-            && (is_shared || context.bucket.head(&object).await?.is_some())
-        {
-            self.ensure_attested_bytes(&context, record, made).await?;
-            ready();
+        if context.bucket.kind() == BucketKind::Shared {
+            // Its table was moved since the file was listed.
             return Ok(());
         }
-        if is_shared {
-            // Another one wrote it, and nobody writes it again.
-            self.inventory.buckets.bucket_in_use(context.bucket.name()).await?;
-            let check = alluvium_materialize::check_file(&context, record);
-            self.cx.unless_stopping(check).await?;
+        // The file may have been lost since it was made, or in a replacement that failed halfway.
+        if let Some(made) = self.inventory.local.made(key, record.generation, context.bucket.name())
+            && context.bucket.head(&object).await?.is_some()
+        {
+            self.ensure_attested_bytes(&context, record, made).await?;
             ready();
             return Ok(());
         }
@@ -339,7 +292,7 @@ impl Materializer {
         if has_same_rows && written.digest == attested.digest {
             return Ok(());
         }
-        if !has_same_rows || bucket.kind() == BucketKind::Shared {
+        if !has_same_rows {
             return Err(Error::Diverged { file });
         }
         // A retry does not write the file again, and no query reads it meanwhile.

@@ -2,11 +2,12 @@
 //!
 //! A file is kept while a read lease or an external hold needs it. Only the leader deletes from a
 //! shared bucket, and only after every member has released the file. A member that has not reported
-//! counts as needing everything.
+//! counts as needing everything, unless it is a learner that has timed out.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use alluvium_materialize::object_key;
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::SweepRecord;
 use alluvium_types::{Command, DatasetKey, FileId, LogIndex, Swept, limits};
@@ -16,6 +17,7 @@ use crate::error::{Error, error_chain};
 use crate::files::external_holds::ExternalHolds;
 use crate::files::inventory::FileInventory;
 use crate::files::jobs::{Failure, FileKey, wait_round};
+use crate::files::learner_timeout::LearnerTimeout;
 use crate::files::move_cleanup::MoveCleanup;
 use crate::files::pending_moves::PendingMoves;
 use crate::log::proposer::Proposer;
@@ -44,6 +46,7 @@ pub(crate) struct GarbageCollector {
     // Files that were deleted here and that the state still lists, because another member may have them.
     pub(crate) gone: Mutex<BTreeSet<FileKey>>,
     pub(crate) reports: Arc<SweepReports>,
+    pub(crate) learners: LearnerTimeout,
     pub(crate) holds: Arc<ExternalHolds>,
     pub(crate) moves: Arc<PendingMoves>,
     pub(crate) proposer: Proposer,
@@ -99,7 +102,11 @@ impl GarbageCollector {
             let swept = if deletes { deletion.await } else { Ok(()) };
             match swept {
                 Ok(()) => {
-                    self.gone().insert((dataset, file));
+                    if self.gone().insert((dataset, file)) && is_in_shared {
+                        let key = object_key(dataset, file, record.generation);
+                        let evicted = self.inventory.on_cache(move |it| it.remove(&key)).await;
+                        failed = evicted.err().or(failed);
+                    }
                     // The state forgets an object when no member has it any more.
                     if is_given_up && (deletes || !is_in_shared) {
                         done.entry(dataset).or_default().push(file);
@@ -113,15 +120,23 @@ impl GarbageCollector {
             }
         }
         let waits = self.leave(cleanup, (incomplete, seen), everywhere).await?;
-        let left = kept.into_iter().chain(waits).min();
-        if self.cx.is_clustered() && !self.cx.leads() {
-            let swept =
-                left.map_or(applied, |left| applied.min(LogIndex(left.0.saturating_sub(1))));
-            self.report_swept(swept).await;
-        } else {
-            self.propose_swept(done).await?;
-        }
+        self.record(done, kept.into_iter().chain(waits).min(), applied).await?;
         failed.map_or(Ok(()), Err)
+    }
+
+    /// Reports or proposes the result of a run. `left` is the lowest release index that it has kept.
+    async fn record(
+        &self,
+        done: BTreeMap<DatasetKey, Vec<FileId>>,
+        left: Option<LogIndex>,
+        applied: LogIndex,
+    ) -> Result<(), Error> {
+        if !self.cx.is_clustered() || self.cx.leads() {
+            return self.propose_swept(done).await;
+        }
+        let swept = left.map_or(applied, |left| applied.min(LogIndex(left.0.saturating_sub(1))));
+        self.report_swept(swept).await;
+        Ok(())
     }
 
     /// Proposes to remove the records of files that every member has deleted.
@@ -157,7 +172,9 @@ impl GarbageCollector {
     /// Returns the index up to which every other member has deleted what the state gave up; none while one has not
     /// told.
     pub(crate) fn swept_everywhere(&self) -> Option<LogIndex> {
-        self.cx.other_members().iter().try_fold(LogIndex::MAX, |lowest, other| {
+        let mut others = self.cx.other_members();
+        self.learners.retain_awaited(&mut others, self.cx.leads(), self.cx.clock.monotonic_ns());
+        others.iter().try_fold(LogIndex::MAX, |lowest, other| {
             self.reports.of(other.node).map(|told| lowest.min(told))
         })
     }

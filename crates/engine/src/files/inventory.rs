@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use alluvium_materialize::{FileContext, file_key};
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::{FileContent, FileRecord, FileState};
-use alluvium_storage::BucketKind;
+use alluvium_storage::DiskCache;
 use alluvium_types::{AttestOutcome, DatasetKey, ErrorKind, FileId, LogIndex, Rejection};
 
 use crate::context::Context;
@@ -16,7 +16,9 @@ use crate::files::leases::Leases;
 use crate::files::local_files::LocalFiles;
 use crate::files::missing::MissingFiles;
 use crate::log::reader::NodeLog;
-use crate::store::bucket_registry::{BucketRegistry, is_shared};
+use crate::runtime::blocking::blocking;
+use crate::store::bucket_registry::BucketRegistry;
+use crate::store::data_dir::unusable;
 
 /// How long a member that does not lead waits for a file that the leader makes in a shared bucket, in nanoseconds.
 const MADE_MAX_NS: u64 = 120_000_000_000;
@@ -34,10 +36,10 @@ pub(crate) struct FileInventory {
 }
 
 impl FileInventory {
-    pub(crate) fn new(cx: Arc<Context>, buckets: BucketRegistry, local: LocalFiles) -> Self {
+    pub(crate) fn new(cx: Arc<Context>, buckets: BucketRegistry) -> Self {
         let jobs = Arc::default();
         let leases = Leases::new(Arc::clone(&jobs));
-        Self { local, missing: Mutex::default(), jobs, leases, buckets, cx }
+        Self { local: LocalFiles::default(), missing: Mutex::default(), jobs, leases, buckets, cx }
     }
 
     /// Waits until every file that a read at an index may need is in this node's buckets, but for those that cannot be
@@ -113,8 +115,7 @@ impl FileInventory {
         let now = self.cx.clock.monotonic_ns();
         let is_excused = |(dataset, record): &(DatasetKey, FileRecord)| {
             let key = (*dataset, record.file);
-            let is_shared = || self.cx.is_shared(*dataset).unwrap_or(false);
-            failed.contains(&key) && (is_shared() || self.local.is_given_up(key, now))
+            failed.contains(&key) && self.local.is_given_up(key, now)
         };
         let missing = self.missing(LogIndex::MAX);
         self.cx.lifecycle.has_caught_up()
@@ -123,7 +124,6 @@ impl FileInventory {
 
     /// Looks for a file in its bucket, and takes it as ready when it has the attested length: it was written and read
     /// back before a restart, and every read verifies its blocks. Returns the length of another one.
-    /// In a shared bucket that is never enough.
     pub(crate) async fn find(
         &self,
         dataset: DatasetKey,
@@ -134,9 +134,6 @@ impl FileInventory {
             return Ok(None);
         }
         let bucket = self.file_context(dataset)?.bucket;
-        if bucket.kind() == BucketKind::Shared {
-            return Ok(None);
-        }
         if let Some(AttestOutcome::Written(made)) =
             self.local.made((dataset, record.file), record.generation, bucket.name())
             && made.digest != attested.digest
@@ -170,6 +167,17 @@ impl FileInventory {
         Ok(firsts.min())
     }
 
+    /// Changes the disk cache, off the async threads.
+    pub(crate) async fn on_cache(
+        &self,
+        change: impl FnOnce(&DiskCache) -> std::io::Result<()> + Send + 'static,
+    ) -> Result<(), Error> {
+        let cache = Arc::clone(&self.buckets.cache);
+        blocking(move || change(&cache))
+            .await
+            .map_err(|error| unusable(&self.cx.dir.cache(), error))
+    }
+
     /// Returns what a job needs to know of a dataset.
     pub(crate) fn file_context(&self, dataset: DatasetKey) -> Result<FileContext, Error> {
         let record = catalog::dataset(self.cx.view(), dataset, LogIndex::MAX)?;
@@ -188,7 +196,7 @@ impl FileInventory {
     pub(crate) fn home_of(&self, dataset: DatasetKey) -> Result<String, Error> {
         let record = catalog::dataset(self.cx.view(), dataset, LogIndex::MAX)?;
         let record = record.ok_or(Error::Rejected(Rejection::DatasetNotFound { dataset }))?;
-        self.local.settle(dataset, &record.bucket, is_shared(self.cx.view(), &record.bucket));
+        self.local.settle(dataset, &record.bucket);
         Ok(record.bucket)
     }
 

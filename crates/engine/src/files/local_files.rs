@@ -43,12 +43,6 @@ impl State {
 }
 
 impl LocalFiles {
-    /// Starts with the attested files in shared buckets. They are trusted until they are read,
-    /// because every read verifies its blocks.
-    pub(crate) fn opened(ready: BTreeSet<FileKey>) -> Self {
-        Self(Mutex::new(State { ready, ..State::default() }))
-    }
-
     fn state(&self) -> MutexGuard<'_, State> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -72,16 +66,14 @@ impl LocalFiles {
     }
 
     /// Records the bucket of a table. After a move, its files are looked up again.
-    pub fn settle(&self, dataset: DatasetKey, bucket: &str, is_shared: bool) {
+    pub fn settle(&self, dataset: DatasetKey, bucket: &str) {
         let mut state = self.state();
         if state.homes.get(&dataset).is_some_and(|home| home == bucket) {
             return;
         }
         state.homes.insert(dataset, bucket.to_owned());
         state.made.retain(|(key, _), _| *key != dataset);
-        if !is_shared {
-            state.forget(|(key, _)| *key == dataset);
-        }
+        state.forget(|(key, _)| *key == dataset);
     }
 
     /// Records the generation of a file that an erasure rewrote. A new one is looked up again.

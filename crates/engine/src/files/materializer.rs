@@ -1,9 +1,9 @@
-//! The materializer: writes planned data files, and on the leader proposes their attestation.
+//! The materializer: writes planned data files, and proposes their attestation.
 //!
 //! A job that runs twice writes the same bytes. A file is attested only after it was read back.
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
 
 use alluvium_materialize::{FileContext, SortCache};
 use alluvium_state_machine::catalog;
@@ -14,6 +14,7 @@ use alluvium_types::{
 };
 use tokio::sync::Notify;
 
+use crate::api::Caller;
 use crate::context::Context;
 use crate::error::{Error, error_chain};
 use crate::files::inventory::FileInventory;
@@ -36,6 +37,8 @@ pub(super) struct Due {
 #[derive(Debug)]
 pub(crate) struct Materializer {
     pub(crate) planned: PlannedFiles,
+    /// When each assigned compaction was first seen, in nanoseconds.
+    pub(crate) assignments: Mutex<BTreeMap<(DatasetKey, FileId), u64>>,
     pub(crate) sorted: SortCache,
     pub(crate) proposer: Proposer,
     pub(crate) inventory: Arc<FileInventory>,
@@ -180,11 +183,13 @@ impl Materializer {
         };
         let home = self.inventory.home_of(dataset)?;
         let is_in_shared = is_shared(self.cx.view(), &home);
-        // Into a shared bucket one writes: whoever decides.
-        if !self.cx.leads() && is_in_shared {
+        let key = (dataset, file);
+        let is_assigned = is_in_shared
+            && self.assignee(key)?.is_some_and(|(member, _)| member.node == self.cx.node_id());
+        let decides = || is_assigned || self.cx.leads();
+        if is_in_shared && !decides() {
             return Ok(());
         }
-        let key = (dataset, file);
         let made = match self.still_made(dataset, &home, &plan).await? {
             Some(outcome) => Ok(outcome),
             None if is_in_shared => self.cx.unless_stopping(self.write_file(dataset, &plan)).await,
@@ -204,7 +209,7 @@ impl Materializer {
             }
             let copies =
                 |made| Box::pin(self.cx.unless_stopping(self.await_copies(dataset, &plan, made)));
-            if !self.cx.leads() || (!is_in_shared && !copies(&mut outcome).await?) {
+            if !decides() || (!is_in_shared && !copies(&mut outcome).await?) {
                 return Ok(());
             }
         }
@@ -214,8 +219,13 @@ impl Materializer {
             Some(_) => Command::AttestIn(AttestIn { bucket: home, attest }),
             None => Command::Attest(attest),
         };
-        self.proposer.propose_leading(command).await?;
-        Ok(())
+        if is_assigned {
+            let caller = Caller::system();
+            return Box::pin(self.cx.unless_stopping(self.proposer.propose(&caller, command, &[])))
+                .await
+                .map(drop);
+        }
+        self.proposer.propose_leading(command).await.map(drop)
     }
 
     async fn write_file(

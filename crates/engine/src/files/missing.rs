@@ -88,11 +88,14 @@ impl FileInventory {
         let record = catalog::dataset(self.cx.view(), dataset, LogIndex::MAX)?;
         // A purged dataset has no files.
         let Some(record) = record else { return Ok(Vec::new()) };
-        let is_shared = is_shared(self.cx.view(), &record.bucket);
-        self.local.settle(dataset, &record.bucket, is_shared);
+        self.local.settle(dataset, &record.bucket);
+        if is_shared(self.cx.view(), &record.bucket) {
+            // Its writer has read it back, and every read verifies its blocks.
+            return Ok(Vec::new());
+        }
         let mut files = catalog::files(self.cx.view(), dataset, LogIndex::MAX)?;
         files.retain(|file| file.attested().is_some());
-        for file in files.iter().filter(|file| file.is_rewritten() && !is_shared) {
+        for file in files.iter().filter(|file| file.is_rewritten()) {
             self.local.settle_generation((dataset, file.file), file.generation);
         }
         let attested = files.iter().map(|file| file.file);

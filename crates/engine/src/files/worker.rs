@@ -4,13 +4,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use alluvium_types::{DatasetKey, FileId};
-
 use crate::context::Context;
-use crate::error::{Error, error_chain};
+use crate::error::error_chain;
 use crate::files::garbage_collector::GarbageCollector;
 use crate::files::inventory::FileInventory;
-use crate::files::materializer::{Due, Materializer, Planned};
+use crate::files::materializer::{Due, Materializer};
 use crate::files::move_cleanup::MoveCleanup;
 use crate::job_runner::{Job, JobRunner};
 
@@ -81,7 +79,7 @@ impl FileWorker {
             // Nothing is made or deleted by a state that is known to be wrong.
             return Ok(false);
         }
-        let Due { seals, loads, compactions } = self.materializer.due().map_err(|error| {
+        let Due { seals, loads, mut compactions } = self.materializer.due().map_err(|error| {
             let error = error_chain(&error);
             tracing::error!(error, "could not list the planned data files, will retry");
             error
@@ -110,15 +108,8 @@ impl FileWorker {
         })?;
         failed |= !incomplete.is_empty();
         self.release_sort();
-        let is_whole = |(dataset, _): &(DatasetKey, FileId)| !incomplete.contains(dataset);
-        let (compactions, waiting): (Planned, Planned) =
-            compactions.into_iter().partition(is_whole);
-        for (dataset, file) in waiting {
-            // A file of a member's own is made or fetched in a while; one that all see is put back by nobody here.
-            if self.cx.is_shared(dataset).unwrap_or(true) {
-                self.materializer.note_failure(dataset, file, &Error::InputsMissing { file });
-            }
-        }
+        compactions.retain(|(dataset, _)| !incomplete.contains(dataset));
+        self.materializer.retain_assigned(&mut compactions);
         let (compactions, are_all) = match self.cx.leads() {
             true => self.materializer.next_of(compactions),
             false => self.materializer.next_to_copy(compactions),

@@ -244,6 +244,12 @@ fn maintenance(command: &Maintenance) -> String {
         Maintenance::SealUpload { upload, .. } => format!("seal upload {upload}"),
         Maintenance::AbortUpload { upload, .. } => format!("abort upload {upload}"),
         Maintenance::Reserve { upload, .. } => format!("reserve a table for upload {upload}"),
+        Maintenance::PlanFile(plan) => {
+            format!("plan a file of {} rows for upload {}", plan.rows, plan.upload)
+        }
+        Maintenance::StageFile { written, .. } => {
+            format!("stage file {} by reference", written.attest.file)
+        }
         Maintenance::Hold { upload, .. } => format!("hold for upload {upload}"),
         Maintenance::SetPolicy { settings, .. } => format!("set {}", listed(settings)),
         Maintenance::EnforceRetention { .. } => "enforce retention".to_owned(),

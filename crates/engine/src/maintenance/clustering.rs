@@ -51,10 +51,10 @@ fn pack(files: impl IntoIterator<Item = Candidate>) -> Vec<Vec<Candidate>> {
 
 impl Clustered {
     /// Returns `None` unless the table is clustered. `candidates` describes `files`.
-    pub(crate) fn read(
+    pub(crate) fn read<'a>(
         view: &dyn View,
         dataset: DatasetKey,
-        files: &[FileRecord],
+        files: impl IntoIterator<Item = &'a FileRecord>,
         candidates: &[Candidate],
     ) -> Result<Option<Self>, Error> {
         let Some(table) = catalog::dataset(view, dataset, LogIndex::MAX)? else { return Ok(None) };
@@ -63,7 +63,9 @@ impl Clustered {
             return Ok(None);
         }
         let by_id = BTreeMap::from_iter(candidates.iter().map(|it| (it.file, *it)));
-        let ranges = catalog::file_ranges(view, files, &columns)?.into_iter();
+        let ranges =
+            catalog::file_ranges(view, &Vec::from_iter(files.into_iter().cloned()), &columns)?
+                .into_iter();
         let files = ranges.filter_map(|range| Some((range, *by_id.get(&range.file)?))).collect();
         Ok(Some(Self { options: table.options, files }))
     }

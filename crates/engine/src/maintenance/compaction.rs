@@ -1,8 +1,10 @@
-//! The `compact` job: plans one compaction at a time, taking the tables in turn.
+//! The `compact` job: takes the tables in turn, and plans one compaction at a time; in shared
+//! buckets, one for each member.
 //!
 //! Its state only saves reads of the metadata; `tiers` and `clustering` decide.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use alluvium_state_machine::record::{FileRecord, FileState};
@@ -114,22 +116,34 @@ impl Table {
         {
             return Ok(None);
         }
-        let mut files = catalog::current_files(view, dataset, at)?;
-        if files.iter().any(|file| file.reserved_by.is_some()) {
+        let list = catalog::file_list(view, dataset, at)?;
+        let files = &list.live;
+        if files.iter().chain(&list.pending).any(|file| file.reserved_by.is_some()) {
             return Ok(None);
         }
-        files.retain(FileRecord::is_live);
         let changed_at = catalog::counters(view, dataset)?.changed_at.min(at);
         let cluster_by = catalog::layout(view, dataset)?.cluster_by;
         let state = Some((changed_at, files.iter().map(|file| file.file).collect(), cluster_by));
         if self.settled == state {
             return Ok(None);
         }
-        let candidates = self.candidates(scheduler, dataset, &files, at)?;
-        let groups = match Clustered::read(view, dataset, &files, &candidates)? {
-            Some(clustered) => clustered.due().into_iter().map(|it| self.after_abort(it)).collect(),
-            None => tiers::groups(&candidates),
-        };
+        let candidates = self.candidates(scheduler, dataset, files, at)?;
+        let groups =
+            match Clustered::read(view, dataset, files.iter().map(AsRef::as_ref), &candidates)? {
+                Some(clustered) => {
+                    clustered.due().into_iter().map(|it| self.after_abort(it)).collect()
+                }
+                None if scheduler.cx.is_shared(dataset)? => {
+                    // A clone does not copy its source's files only for their size.
+                    let own =
+                        candidates.iter().zip(files).filter(|it| !it.1.is_shared()).map(|it| *it.0);
+                    tiers::groups(&candidates)
+                        .into_iter()
+                        .chain(tiers::large_group(&Vec::from_iter(own)))
+                        .collect()
+                }
+                None => tiers::groups(&candidates),
+            };
         let usage = if groups.is_empty() { Usage::default() } else { usage(view, dataset)? };
         let Some(group) = groups.into_iter().find(|group| usage.allows(group)) else {
             self.settled = state;
@@ -169,7 +183,7 @@ impl Table {
         &mut self,
         scheduler: &Scheduler,
         dataset: DatasetKey,
-        files: &[FileRecord],
+        files: &[Arc<FileRecord>],
         at: LogIndex,
     ) -> Result<Vec<Candidate>, Error> {
         let known = |file: &FileRecord| match self.keys_above.get(&file.file) {
@@ -192,7 +206,7 @@ impl Table {
             let above = &totals[..totals.partition_point(|(index, _)| counted_to < *index)];
             Candidate::of(file, keys + above.last().map_or(0, |(_, total)| *total))
         };
-        let candidates: Vec<_> = files.iter().filter_map(candidate).collect();
+        let candidates: Vec<_> = files.iter().map(AsRef::as_ref).filter_map(candidate).collect();
         self.keys_above = candidates.iter().map(|it| (it.file, it.keys_above)).collect();
         self.counted_to = at;
         Ok(candidates)
@@ -200,18 +214,18 @@ impl Table {
 }
 
 impl Scheduler {
-    /// Returns whether a compaction is under way. One that keeps failing does not count.
+    /// Returns whether every member has a compaction. One that keeps failing does not count.
     fn is_compacting(&self) -> Result<bool, Error> {
-        let failing = self.inventory.jobs.failures();
+        let (failing, mut idle) = (self.inventory.jobs.failures(), self.cx.members().len().max(1));
         for (dataset, file) in catalog::planned(self.cx.view())? {
             let plan = catalog::file(self.cx.view(), dataset, file, LogIndex::MAX)?;
             if plan.is_some_and(|plan| plan.is_compacted())
                 && !failing.iter().any(|(key, _)| *key == (dataset, file))
             {
-                return Ok(true);
+                idle = if self.cx.is_shared(dataset)? { idle.saturating_sub(1) } else { 0 };
             }
         }
-        Ok(false)
+        Ok(idle == 0)
     }
 
     async fn plan_compaction(

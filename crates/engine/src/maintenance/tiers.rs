@@ -4,18 +4,21 @@
 //! [`RETAINED_FACTOR`] times the bytes that were written to it.
 
 use alluvium_state_machine::record::FileRecord;
+use alluvium_stdx::memory::scaled;
 use alluvium_types::FileId;
 use alluvium_types::limits::{COMPACT_INPUTS_MAX, COMPACT_ROWS_MAX};
 
 const RETAINED_FACTOR: u64 = 4;
 /// Files of one tier that are merged.
 const FAN_IN: usize = 10;
-/// The upper bounds of the tiers, in bytes. A larger file is rewritten only for its hidden rows.
+/// The upper bounds of the tiers, in bytes. Only [`large_group`] merges larger files.
 pub const TIERS: [u64; 3] = [320 * 1024, 3_200 * 1024, 8 * 1024 * 1024];
 /// Nor is a file with this many rows merged, however well it compresses: scans would gain nothing.
 const MERGED_ROWS_MAX: u64 = 1024 * 1024;
 /// Input bytes of one compaction, unless a single file is larger. Its output is built in memory.
 const GROUP_BYTES_MAX: u64 = 64 * 1024 * 1024;
+/// Input bytes of a large file, which then has 128 MiB even if its rows compress better together.
+const LARGE_BYTES: usize = 144 * 1024 * 1024;
 /// A file is rewritten once the tombstones above it name this many keys, and at least one key for
 /// every [`HIDDEN_SHARE`] rows of the table.
 const HIDDEN_KEYS_MIN: u64 = 1_000;
@@ -80,6 +83,21 @@ impl Usage {
 /// Returns the groups that are worth compacting, the most useful first, each by ascending id.
 pub fn groups(files: &[Candidate]) -> Vec<Vec<Candidate>> {
     groups_merging(files, |_| true)
+}
+
+/// Returns files of a shared bucket that together fill a large one, if there are enough. In a
+/// member's own bucket, large files would save no requests, and cost every member the rewrite.
+pub fn large_group(files: &[Candidate]) -> Option<Vec<Candidate>> {
+    let (full, mut rows, mut bytes) = (scaled(LARGE_BYTES) as u64, 0, 0);
+    let mut group = Vec::new();
+    for file in files.iter().filter(|it| it.bytes < full / 2 && it.rows < COMPACT_ROWS_MAX / 2) {
+        (rows, bytes) = (rows + file.rows, bytes + file.bytes);
+        group.extend((rows <= COMPACT_ROWS_MAX).then_some(*file));
+        if full <= bytes || COMPACT_ROWS_MAX <= rows || group.len() == COMPACT_INPUTS_MAX {
+            return Some(group);
+        }
+    }
+    None
 }
 
 /// As [`groups`], and merges only some of the files for their size.

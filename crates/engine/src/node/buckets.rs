@@ -21,6 +21,21 @@ use crate::replica::Task;
 const TASK: &str = "bucket-errors-now";
 
 impl Node {
+    /// Sets the size of the disk cache of shared buckets, which is in the data directory and is kept
+    /// across restarts. It is off until this is called; zero also empties it.
+    ///
+    /// # Errors
+    /// If the cache's directory cannot be used.
+    pub async fn set_disk_cache(&self, bytes: u64) -> Result<(), Error> {
+        self.replica().inventory.on_cache(move |cache| cache.set_limit(bytes)).await
+    }
+
+    /// Sets how long garbage collection waits for a silent learner while this node leads. The
+    /// default is ten minutes.
+    pub fn set_learner_timeout(&self, timeout: std::time::Duration) {
+        self.replica().collector.learners.set(timeout);
+    }
+
     fn bucket_admin(&self) -> BucketAdmin {
         let (proposer, inventory, cx) = self.handles();
         BucketAdmin { proposer, inventory, cx }

@@ -75,9 +75,9 @@ impl Node {
         let running = i64::try_from(query.running()).unwrap_or(i64::MAX);
         let help = "Queries in progress on this node";
         registry.register("queries_running", help, ConstGauge::new(running));
-        let help = "Lookups in the pinned-file and query result caches, by hit or miss";
+        let help = "Lookups in the pinned-file, query result and disk caches, by hit or miss";
         registry.register("cache_reads", help, query.cache_reads());
-        let help = "Bytes in the pinned-file and query result caches";
+        let help = "Bytes in the pinned-file, query result and disk caches";
         registry.register("cache_bytes", help, query.cache_bytes());
         if let Ok(free) = i64::try_from(self.proposer.backpressure().disk_free()) {
             let help = "Free bytes on the disk of the data directory at the last check";

@@ -28,7 +28,6 @@ use crate::export::delta_lake::DeltaExporter;
 use crate::export::lance::directory::LanceDirectory;
 use crate::export::lance::exporter::{LanceExporter, LanceJob};
 use crate::export::lance::indexer::Indexer;
-use crate::files::local_files::LocalFiles;
 use crate::import::job::ImportJob;
 use crate::integrity::findings::{Findings, Integrity};
 use crate::integrity::log_repair::open_log;
@@ -46,7 +45,7 @@ use crate::runtime::tasks::Tasks;
 use crate::sql::cache_eviction::EvictionJob;
 use crate::sql::sources::open_query;
 use crate::sql::ttl::TtlJob;
-use crate::store::bucket_registry::{BucketRegistry, attested_in_shared};
+use crate::store::bucket_registry::BucketRegistry;
 use crate::store::data_dir::{Claim, DataDir, unusable};
 use crate::store::disk_usage::DirectoryProbe;
 use crate::store::metadata::open_store;
@@ -88,7 +87,6 @@ impl Node {
         let lifecycle = Lifecycle::default();
         let watchers = (request_log.journal().clone(), lifecycle.clone());
         let buckets = BucketRegistry::open(&config, &dir, &store, watchers, is_fresh).await?;
-        let local = LocalFiles::opened(attested_in_shared(store.as_ref())?);
         let (effects, effects_receiver) = mpsc::channel(EFFECTS_MAX);
         let start = Start {
             config: raft_config(&config, &dir, port.as_ref(), quarantine.is_some()),
@@ -108,12 +106,8 @@ impl Node {
         let clock = Arc::new(SteadyClock::over(config.machine.clock()));
         let (ids, wal) = (Mutex::new(config.machine.prng()), Mutex::new(Some(log.service)));
         let cx = Arc::new(Context { config, raft, peers, store, clock, lifecycle, ids, wal, dir });
-        let parts = Parts::new(
-            &cx,
-            (buckets, local, request_log),
-            log.handle.reader().clone(),
-            quarantine,
-        )?;
+        let parts =
+            Parts::new(&cx, (buckets, request_log), log.handle.reader().clone(), quarantine)?;
         let node = Self {
             proposer: parts.replica.proposer.keeping_open(),
             parts: Arc::new(parts),
@@ -170,7 +164,10 @@ impl Node {
         let mut tasks = replica.storage_tasks(effects);
         tasks.extend(replica.control_tasks());
         tasks.extend([
-            replica.periodic(Arc::clone(&self.parts.query), EvictionJob),
+            replica.periodic(
+                Arc::clone(&self.parts.query),
+                EvictionJob(Arc::clone(&replica.inventory)),
+            ),
             replica.periodic(Arc::new(own.importer()), ImportJob::new(replica.runner.clone())),
             replica.periodic(Arc::new(own.executor()), TtlJob::new(replica.runner.clone())),
             replica.periodic(Arc::new(own.eraser()), EraseJob::default()).on_thread(),
@@ -213,15 +210,14 @@ impl Node {
 impl Parts {
     fn new(
         cx: &Arc<Context>,
-        (buckets, local, request_log): (BucketRegistry, LocalFiles, RequestLog),
+        (buckets, request_log): (BucketRegistry, RequestLog),
         log_reader: Reader,
         quarantine: Option<String>,
     ) -> Result<Self, Error> {
         let disk = Arc::new(DirectoryProbe::new(&cx.config, &cx.dir));
         let metrics = Arc::new(CommandMetrics::new());
         let observer = Some(Arc::clone(&metrics) as _);
-        let replica =
-            Replica::open(cx, Dependencies { buckets, local, disk, observer, quarantine })?;
+        let replica = Replica::open(cx, Dependencies { buckets, disk, observer, quarantine })?;
         let Replica { proposer, runner, inventory, .. } = &replica;
         let exporter = Arc::new(DeltaExporter {
             logs: Mutex::default(),

@@ -20,7 +20,7 @@ use crate::error::Error;
 use crate::files::external_holds::ExternalHolds;
 use crate::files::garbage_collector::GarbageCollector;
 use crate::files::inventory::FileInventory;
-use crate::files::local_files::LocalFiles;
+use crate::files::learner_timeout::LearnerTimeout;
 use crate::files::materializer::Materializer;
 use crate::files::quorum_wait::PlannedFiles;
 use crate::files::worker::FileWorker;
@@ -65,8 +65,6 @@ impl Task {
 /// What a replica needs besides its context.
 pub(crate) struct Dependencies {
     pub(crate) buckets: BucketRegistry,
-    /// The files that were attested before Raft started.
-    pub(crate) local: LocalFiles,
     pub(crate) disk: Arc<dyn DiskProbe>,
     pub(crate) observer: Option<Arc<dyn ProposalObserver>>,
     /// Why the node is quarantined, if it starts in quarantine.
@@ -89,13 +87,14 @@ pub(crate) struct Replica {
 
 impl Replica {
     pub(crate) fn open(cx: &Arc<Context>, dependencies: Dependencies) -> Result<Self, Error> {
-        let Dependencies { buckets, local, disk, observer, quarantine } = dependencies;
+        let Dependencies { buckets, disk, observer, quarantine } = dependencies;
         let proposer = Proposer::new(Arc::clone(cx), observer);
         let runner = JobRunner { board: Arc::default(), cx: Arc::clone(cx) };
-        let inventory = Arc::new(FileInventory::new(Arc::clone(cx), buckets, local));
+        let inventory = Arc::new(FileInventory::new(Arc::clone(cx), buckets));
         let collector = Arc::new(GarbageCollector {
             gone: Mutex::default(),
             reports: Arc::default(),
+            learners: LearnerTimeout::default(),
             holds: Arc::new(ExternalHolds::new(Arc::clone(cx), Arc::clone(&inventory.jobs))),
             moves: Arc::default(),
             proposer: proposer.clone(),
@@ -165,6 +164,7 @@ impl Replica {
         let Self { proposer, runner, inventory, cx, .. } = self;
         let materializer = Materializer {
             planned: PlannedFiles::default(),
+            assignments: Mutex::default(),
             sorted: alluvium_materialize::SortCache::new(cx.dir.spill()),
             proposer: proposer.clone(),
             inventory: Arc::clone(inventory),

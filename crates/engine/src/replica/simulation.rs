@@ -21,11 +21,10 @@ use crate::config::Config;
 use crate::context::Context;
 use crate::error::Error;
 use crate::files::leases::Lease;
-use crate::files::local_files::LocalFiles;
 use crate::log::backpressure::carries_rows;
 use crate::replica::{Dependencies, Replica};
 use crate::runtime::lifecycle::Lifecycle;
-use crate::store::bucket_registry::{BucketRegistry, attested_in_shared};
+use crate::store::bucket_registry::BucketRegistry;
 use crate::store::data_dir::{DataDir, NodeIdentity};
 use crate::store::disk_usage::{DiskProbe, DiskUsage};
 
@@ -108,7 +107,6 @@ impl SimulatedReplica {
             (Arc::new(store), config.machine.clock(), Lifecycle::default());
         let watchers = (Journal::new(Arc::clone(&clock), Vec::new()), lifecycle.clone());
         let buckets = BucketRegistry::open(&config, &dir, &store, watchers, is_fresh).await?;
-        let local = LocalFiles::opened(attested_in_shared(store.as_ref())?);
         let disk =
             Arc::new(Disk { log_limit: config.log_bytes_max, fullness: Mutex::new(Fullness::Low) });
         let (ids, wal) = (Mutex::new(config.machine.prng()), Mutex::default());
@@ -125,7 +123,6 @@ impl SimulatedReplica {
         };
         let dependencies = Dependencies {
             buckets,
-            local,
             disk: Arc::clone(&disk) as _,
             observer: None,
             quarantine: None,

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use alluvium_stdx::spawn::StandBack;
@@ -24,6 +24,7 @@ pub(crate) struct Tasks {
     running: Arc<Mutex<JoinSet<()>>>,
     lifecycle: Lifecycle,
     request_panics: Arc<RequestPanics>,
+    writers: Arc<OnceLock<QueryThreads>>,
 }
 
 /// Panics that ended a single request. They raise an alarm but do not fail the node: a client must
@@ -65,6 +66,7 @@ impl Tasks {
             running: Arc::new(Mutex::new(JoinSet::new())),
             lifecycle: lifecycle.clone(),
             request_panics: Arc::new(request_panics),
+            writers: Arc::default(),
         }
     }
 
@@ -116,6 +118,19 @@ impl Tasks {
         let mut pool = Builder::new_multi_thread();
         pool.thread_name(name).on_thread_start(|| stand_back(StandBack::Some));
         self.thread(name, StandBack::Some, pool, future);
+    }
+
+    /// Runs a task on the threads that write the files of clients, which start with the first one.
+    pub(crate) fn on_writers(&self, name: &'static str, future: BoxFuture<'static, ()>) {
+        let writers = self.writers.get_or_init(|| {
+            let threads = std::thread::available_parallelism().map_or(1, usize::from);
+            // One more, so that a transfer continues while each core encodes a file.
+            QueryThreads::start(threads + 1, self)
+                .expect("a node that cannot start a thread cannot serve")
+        });
+        let (running, end) = tokio::sync::oneshot::channel::<()>();
+        writers.task(name, future.map(move |()| drop(running)).boxed());
+        self.task(name, end.map(drop).boxed());
     }
 
     fn thread(

@@ -1,19 +1,22 @@
-//! The `caches` job: evicts what queries keep in memory once it is stale or unused.
+//! The `caches` job: evicts what queries have cached once it is stale, unused or in the way.
 //!
 //! No result depends on it: a query checks by itself that what is cached is still current.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use alluvium_query::QueryEngine;
+use alluvium_storage::DiskCache;
 
 use crate::config::Config;
 use crate::error::Error;
+use crate::files::inventory::FileInventory;
 use crate::job_runner::{Job, Periodic};
 
 const EVERY: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
-pub(crate) struct EvictionJob;
+pub(crate) struct EvictionJob(pub(crate) Arc<FileInventory>);
 
 impl Periodic for EvictionJob {
     const JOB: Job = Job::Caches;
@@ -24,6 +27,7 @@ impl Periodic for EvictionJob {
     }
 
     async fn run(&mut self, query: &QueryEngine) -> Result<(), Error> {
-        Ok(query.release()?)
+        query.release()?;
+        self.0.on_cache(DiskCache::trim).await
     }
 }

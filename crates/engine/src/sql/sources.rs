@@ -11,7 +11,7 @@ use alluvium_query::{
 use alluvium_raft::RaftNode;
 use alluvium_state_machine::record::DatasetRecord;
 use alluvium_stdx::memory::scaled;
-use alluvium_storage::{Bucket, Copies, Journal, Rescue};
+use alluvium_storage::{Bucket, Copies, DiskCache, Journal, Rescue};
 use alluvium_types::{DatasetKey, LogIndex, Term};
 
 use crate::context::Context;
@@ -117,6 +117,10 @@ impl SystemSource for NodeFacts {
 impl BucketSource for BucketRegistry {
     fn bucket(&self, name: &str) -> Option<Arc<Bucket>> {
         self.get(name).ok().map(Arc::new)
+    }
+
+    fn cache(&self) -> Option<Arc<DiskCache>> {
+        Some(Arc::clone(&self.cache))
     }
 
     fn journal(&self) -> Option<&Journal> {

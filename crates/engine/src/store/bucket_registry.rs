@@ -11,9 +11,9 @@ use alluvium_state_machine::record::FileRecord;
 use alluvium_state_machine::{View, catalog};
 use alluvium_stdx::durable;
 use alluvium_storage::{
-    Bucket, BucketIdentity, BucketKind, Copies, Journal, Opening, Outages, Rescue,
+    Bucket, BucketIdentity, BucketKind, Copies, DiskCache, Journal, Opening, Outages, Rescue,
 };
-use alluvium_types::{BucketName, BucketPlace, DatasetKey, ErrorKind, FileId, LogIndex, bucket_of};
+use alluvium_types::{BucketName, BucketPlace, ErrorKind, LogIndex, bucket_of};
 use uuid::Uuid;
 
 use crate::api::DEFAULT_BUCKET;
@@ -25,6 +25,8 @@ use crate::store::data_dir::DataDir;
 
 /// How long the start of a node waits for a bucket that others serve.
 const REACH_MAX: Duration = Duration::from_secs(5);
+/// The free space that the disk cache leaves, beside the limit of the log.
+const CACHE_RESERVE_BYTES: u64 = 1024 * 1024 * 1024;
 
 /// The buckets of this node by name.
 #[derive(Debug, Clone)]
@@ -40,6 +42,7 @@ pub(crate) struct BucketRegistry {
     marked: Arc<Mutex<BTreeSet<(String, LogIndex)>>>,
     /// What became of requests to them.
     journal: Journal,
+    pub(crate) cache: Arc<DiskCache>,
     lifecycle: Lifecycle,
     /// Which of them are away, and how often their copies were read.
     outages: Outages,
@@ -83,6 +86,10 @@ impl BucketRegistry {
             opened: Arc::default(),
             marked: Arc::default(),
             journal,
+            cache: Arc::new(DiskCache::new(
+                dir.cache(),
+                config.log_bytes_max.saturating_add(CACHE_RESERVE_BYTES),
+            )),
             lifecycle,
             outages: Outages::new(config.machine.clock()),
             copies: Arc::default(),
@@ -303,21 +310,6 @@ impl BucketRegistry {
     }
 }
 
-/// Returns the files in shared buckets that the state attests.
-pub(crate) fn attested_in_shared(view: &dyn View) -> Result<BTreeSet<(DatasetKey, FileId)>, Error> {
-    let mut found = BTreeSet::new();
-    for dataset in catalog::stored(view)? {
-        if !is_shared(view, &dataset.bucket) {
-            continue;
-        }
-        let key = dataset.dataset;
-        let files = catalog::files(view, key, LogIndex::MAX)?.into_iter();
-        let attested = files.filter(|file| file.attested().is_some());
-        found.extend(attested.map(|file| (key, file.file)));
-    }
-    Ok(found)
-}
-
 /// Returns a bucket, or the home within it that a name stands for.
 pub(crate) fn within(bucket: Bucket, name: &str) -> Result<Bucket, Error> {
     let Some((_, drawn)) = name.split_once('/') else { return Ok(bucket) };
@@ -388,8 +380,10 @@ pub(crate) fn opening_of(view: &dyn View, name: &str) -> Result<Opening, Error> 
         if bucket_of(&dataset.bucket) != name {
             continue;
         }
-        let files = catalog::files(view, dataset.dataset, LogIndex::MAX)?;
-        if files.iter().any(|file| file.attested().is_some()) {
+        let (key, at) = (dataset.dataset, LogIndex::MAX);
+        if !catalog::file_list(view, key, at)?.live.is_empty()
+            || catalog::files(view, key, at)?.iter().any(|file| file.attested().is_some())
+        {
             return Ok(Opening::Existing);
         }
     }

@@ -317,6 +317,10 @@ impl DataDir {
         self.root.join("bucket-errors")
     }
 
+    pub(crate) fn cache(&self) -> PathBuf {
+        self.root.join("cache")
+    }
+
     pub(crate) fn spill(&self) -> PathBuf {
         self.root.join("spill")
     }

@@ -9,9 +9,10 @@ use std::sync::Arc;
 use alluvium_stdx::Spawner as _;
 use alluvium_types::limits::{LOAD_PARTS_MAX, UPLOAD_PARTS_MAX};
 use alluvium_types::{
-    Command, DatasetKey, FileId, HoldKind, LogIndex, Maintenance, Outcome, Rejection, Reservation,
-    Schema, SchemaVersion, Stage, StageContent, UploadFault, UploadId,
+    Command, DatasetKey, FileId, HoldKind, LogIndex, Maintenance, Outcome, PlanFile, Rejection,
+    Reservation, Schema, SchemaVersion, Stage, StageContent, UploadFault, UploadId,
 };
+use bytes::Bytes;
 use futures::FutureExt as _;
 use xxhash_rust::xxh3::Xxh3;
 
@@ -22,6 +23,9 @@ use crate::log::priority::priority_id;
 use crate::log::proposer::Proposer;
 use crate::runtime::tasks::Tasks;
 use crate::tables::ddl::Tables;
+use by_reference::Unstaged;
+
+mod by_reference;
 
 /// Files of one upload that may wait to be written before the writer waits for them.
 const PLANNED_FILES_MAX: usize = 2;
@@ -51,6 +55,8 @@ pub(crate) struct Upload {
     /// Parts and bytes since the last seal.
     unsealed: (u32, u64),
     planned: VecDeque<FileId>,
+    /// Set while its parts are written by reference.
+    unstaged: Option<Unstaged>,
     /// The monotonic time of its last command.
     active_ns: u64,
 }
@@ -84,6 +90,7 @@ impl Upload {
             begun: None,
             unsealed: (0, 0),
             planned: VecDeque::new(),
+            unstaged: None,
             active_ns: 0,
         }
     }
@@ -140,7 +147,7 @@ impl Upload {
         &mut self,
         dataset: DatasetKey,
         content: StageContent,
-        body: &[u8],
+        body: &Bytes,
     ) -> Result<(), Error> {
         let part = self.parts;
         for (count, limit) in [(self.unsealed.0, UPLOAD_PARTS_MAX), (part, LOAD_PARTS_MAX)] {
@@ -151,6 +158,27 @@ impl Upload {
         }
         self.parts += 1;
         self.content.update(body);
+        if let (StageContent::Rows { schema_version, rows }, false) = (content, self.is_replay) {
+            if part == 0 && self.proposer.cx.is_shared(dataset)? && self.proposer.can_reserve()? {
+                self.unstaged = Some(Unstaged::default());
+            }
+            if let Some(unstaged) = &mut self.unstaged {
+                let plan = PlanFile {
+                    dataset,
+                    upload: self.id,
+                    schema_version,
+                    first_part: part,
+                    rows: 0,
+                };
+                unstaged.push(plan, rows, body.clone());
+                return Ok(());
+            }
+        }
+        self.send_part(Stage { dataset, upload: self.id, part, content }, body).await
+    }
+
+    async fn send_part(&mut self, stage: Stage, body: &[u8]) -> Result<(), Error> {
+        let dataset = stage.dataset;
         if self.is_replay {
             return Ok(());
         }
@@ -158,8 +186,7 @@ impl Upload {
         if self.owner.session.is_none() {
             self.begun = Some((dataset, LogIndex::MAX));
         }
-        let stage = Command::Stage(Stage { dataset, upload: self.id, part, content });
-        if let Some((index, _)) = self.send_unless_consumed(stage, body).await? {
+        if let Some((index, _)) = self.send_unless_consumed(Command::Stage(stage), body).await? {
             self.begun.get_or_insert((dataset, index));
         }
         Ok(())
@@ -172,6 +199,21 @@ impl Upload {
         dataset: DatasetKey,
         file_bytes: u64,
     ) -> Result<(), Error> {
+        match self.unstaged {
+            Some(_) => Box::pin(self.write_if_due(file_bytes)).await,
+            None => self.seal_in_log(dataset, file_bytes).await,
+        }
+    }
+
+    /// Sends the remaining parts, and waits for their files.
+    pub(crate) async fn finish(&mut self, dataset: DatasetKey) -> Result<(), Error> {
+        if self.unstaged.is_some() {
+            Box::pin(self.flush()).await?;
+        }
+        self.await_files(dataset, 0).await
+    }
+
+    async fn seal_in_log(&mut self, dataset: DatasetKey, file_bytes: u64) -> Result<(), Error> {
         let (parts, bytes) = self.unsealed;
         let is_due = file_bytes.min(self.proposer.backpressure().log_limit() / LOG_SHARE) <= bytes;
         if (is_due || UPLOAD_PARTS_MAX <= parts) && 0 < parts && self.proposer.can_seal_uploads()? {
@@ -188,11 +230,7 @@ impl Upload {
     }
 
     /// Waits until at most `left` files of the upload are still to be written.
-    pub(crate) async fn await_files(
-        &mut self,
-        dataset: DatasetKey,
-        left: usize,
-    ) -> Result<(), Error> {
+    async fn await_files(&mut self, dataset: DatasetKey, left: usize) -> Result<(), Error> {
         while left < self.planned.len()
             && let Some(file) = self.planned.pop_front()
         {
@@ -229,13 +267,20 @@ impl Upload {
     ) -> Result<Option<(LogIndex, Outcome)>, Error> {
         match self.send(command, body).await {
             Err(Error::Rejected(Rejection::Upload { .. }) | Error::UploadAborted)
-                if Box::pin(self.proposer.recorded(&self.owner)).await?.is_some() =>
+                if self.is_consumed().await? =>
             {
-                (self.is_replay, self.unsealed, self.begun) = (true, (0, 0), None);
                 Ok(None)
             }
             sent => sent.map(Some),
         }
+    }
+
+    /// Returns whether an earlier attempt has committed. From then on, parts are only counted.
+    async fn is_consumed(&mut self) -> Result<bool, Error> {
+        if Box::pin(self.proposer.recorded(&self.owner)).await?.is_some() {
+            (self.is_replay, self.unsealed, self.begun, self.unstaged) = (true, (0, 0), None, None);
+        }
+        Ok(self.is_replay)
     }
 
     async fn send(&mut self, command: Command, body: &[u8]) -> Result<(LogIndex, Outcome), Error> {

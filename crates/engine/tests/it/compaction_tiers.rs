@@ -1,6 +1,6 @@
 //! Which files size-tiered compaction merges.
 
-use alluvium_engine::internals::{Candidate, TIERS, Usage, bytes_of, groups};
+use alluvium_engine::internals::{Candidate, TIERS, Usage, bytes_of, groups, large_group};
 use alluvium_types::FileId;
 
 fn file(id: u64, bytes: u64, keys_above: u64) -> Candidate {
@@ -53,5 +53,20 @@ fn a_long_stream_of_seals_leaves_few_files_within_four_times_the_written_bytes()
         }
         let small = files.iter().filter(|file| file.bytes < TIERS[2]).count();
         assert!(small <= 150, "{small} small files after 10,000 seals of {seal_bytes} bytes");
+    }
+}
+
+#[test]
+fn the_files_of_a_load_in_a_shared_bucket_are_merged_once_into_at_least_128_mib() {
+    for mib in [1, 16, 70] {
+        let mut files = Vec::from_iter((0..500).map(|id| file(id, mib << 20, 0)));
+        while let Some(group) = large_group(&files) {
+            assert!(group.iter().all(|it| it.file.0 < 500));
+            assert!((128..256).contains(&(bytes_of(&group) >> 20)));
+            files.retain(|file| !group.contains(file));
+            files.push(file(500 + group[0].file.0, bytes_of(&group), 0));
+        }
+        files.retain(|it| it.file.0 < 500);
+        assert!(bytes_of(&files) < 144 << 20);
     }
 }

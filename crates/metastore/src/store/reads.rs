@@ -1,7 +1,8 @@
 //! Reads of the store, which go to its current generation.
 
-use std::sync::PoisonError;
+use std::sync::{Arc, PoisonError};
 
+use alluvium_state_machine::catalog::FileList;
 use alluvium_state_machine::{FileHint, Key, ScanRange, Table, Version, View, ViewError};
 use alluvium_types::{DatasetKey, LogIndex};
 
@@ -31,6 +32,16 @@ impl View for RocksStore {
             let _writing = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
             LogIndex(index_of(generation.state().raft.applied))
         })
+    }
+
+    fn cached_files(
+        &self,
+        dataset: DatasetKey,
+        at: LogIndex,
+    ) -> Result<Option<Arc<FileList>>, ViewError> {
+        let generation = self.view(Table::File)?;
+        let applied = LogIndex(index_of(generation.state().raft.applied));
+        generation.file_lists.get(generation.as_ref(), (dataset, at), applied)
     }
 
     fn versions(&self, table: Table, key: &Key) -> Result<Vec<Version>, ViewError> {

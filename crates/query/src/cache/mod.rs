@@ -1,5 +1,6 @@
 //! Caches that all queries of a node share. Each is bounded in bytes.
 
+pub(crate) mod file_statistics;
 pub(crate) mod footers;
 pub(crate) mod log_rows;
 pub(crate) mod lru;

@@ -137,7 +137,7 @@ impl Rewrite {
                 is_pinned: false,
                 views: None,
             };
-            plans.extend(scan.plan(vec![file.clone()])?);
+            plans.extend(scan.plan(std::slice::from_ref(file), 0)?);
         }
         if is_all {
             let scan = DeltaScan { dataset, scope, projection, predicate: None, partitions: 1 };

@@ -29,11 +29,11 @@ const COLUMN_BYTES_MAX: i64 = 32 * 1024 * 1024;
 /// grow with the same power of the row count as in its second half.
 pub(super) async fn distinct_values(
     table: &DatasetTable,
-    files: &[FileRecord],
+    files: &[&FileRecord],
     field: &Field,
     rows: f64,
 ) -> PlanResult<Option<f64>> {
-    let (mut files, mut merged) = (Vec::from_iter(files), Sample::default());
+    let (mut files, mut merged) = (files.to_vec(), Sample::default());
     files.sort_by_key(|file| Reverse(file.attested().map(|it| it.rows)));
     files.truncate(FILES_MAX);
     let cache = &table.scope().sketches;
@@ -57,6 +57,9 @@ pub(super) async fn distinct_values(
 
 async fn read(table: &DatasetTable, file: &FileRecord, field: &Field) -> PlanResult<Sample> {
     let (dataset, scope) = (table.dataset(), table.scope());
+    let Some(file) = &dataset.records(&scope.sources.view, [file.file])?.pop() else {
+        return Ok(Sample::default());
+    };
     let schema = dataset.schema_version(&scope.sources.view, file.schema_version)?;
     let column = schema.fields.iter().position(|it| it.id == field.id);
     let (Some(column), Some(attested)) = (column, file.attested()) else {

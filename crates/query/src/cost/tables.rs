@@ -22,6 +22,8 @@ use crate::view::query::QueryViewTable;
 
 /// The rows of a system table, a table function or the work table of a recursion.
 const OTHER_ROWS: f64 = 1_000.0;
+/// The files of a table whose statistics are read.
+const SAMPLED_FILES_MAX: usize = 2_048;
 
 type TableId = (DatasetKey, LogIndex);
 
@@ -42,10 +44,13 @@ impl Tables {
         wanted.add(plan)?;
         for (id, table) in &wanted.tables {
             let (files, rows) = table.files_and_rows()?;
+            let step = files.live.len().div_ceil(SAMPLED_FILES_MAX).max(1);
+            let files =
+                Vec::from_iter(files.live.iter().rev().step_by(step).rev().map(AsRef::as_ref));
             let (rows, mut columns) = (rows.max(1) as f64, BTreeMap::new());
             let fields = table.dataset().schema.fields.iter();
             for field in Vec::from_iter(fields.filter(|it| wanted.names.contains(&it.name))) {
-                let mut column = attested(field, &files, rows);
+                let mut column = attested(field, (&files, step), rows);
                 if table.key_columns() == std::slice::from_ref(&field.name) {
                     column.distinct = Some(column.domain);
                 } else if may_read && column.nulls.is_some() {
@@ -123,11 +128,11 @@ fn series_rows(series: &GenerateSeriesTable) -> Option<f64> {
     Some((*series.end() as f64 - *series.start() as f64) / *series.step() as f64 + 1.0)
 }
 
-/// Returns what the statistics of files tell about a column of a table with so many rows.
-fn attested(field: &Field, files: &[FileRecord], rows: f64) -> ColumnEstimate {
+/// Returns what the statistics of every `step`th file tell about a column of so many rows.
+fn attested(field: &Field, (files, step): (&[&FileRecord], usize), rows: f64) -> ColumnEstimate {
     let (mut column, mut covered, mut nulls) = (ColumnEstimate::unknown(rows), 0.0, 0.0);
     let mut is_discrete = false;
-    for file in files.iter().filter_map(FileRecord::attested) {
+    for file in files.iter().filter_map(|it| it.attested()) {
         let Some(stats) = file.stats.iter().find(|it| it.field == field.id) else { continue };
         covered += file.rows as f64;
         nulls += stats.null_count as f64;
@@ -144,7 +149,7 @@ fn attested(field: &Field, files: &[FileRecord], rows: f64) -> ColumnEstimate {
             column.range = Some((low.min(value), high.max(value)));
         }
     }
-    if covered < rows / 2.0 {
+    if covered * (step as f64) < rows / 2.0 {
         return ColumnEstimate::unknown(rows);
     }
     if let Some((low, high)) = column.range.filter(|_| is_discrete) {

@@ -1,22 +1,39 @@
 //! The engine's caches: their metrics, eviction and clearing.
 
+use std::sync::atomic::Ordering;
+
+use alluvium_storage::CacheUsage;
+
 use super::QueryEngine;
 use crate::error::Error;
 use crate::metrics::{CacheBytes, CacheReads};
 
 impl QueryEngine {
-    /// Returns how often files of pinned datasets and answers were in memory, and how often not.
+    /// Returns the hits and misses of pinned files, results and the disk cache.
     #[must_use]
     pub fn cache_reads(&self) -> CacheReads {
+        let disk = self.disk_cache();
+        for (outcome, count) in [("hit", disk.hits), ("miss", disk.misses)] {
+            let counter =
+                self.cache_reads.get_or_create(&[("cache", "disk"), ("outcome", outcome)]);
+            counter.inner().fetch_max(count, Ordering::Relaxed);
+        }
         self.cache_reads.clone()
     }
 
-    /// Returns how many bytes of each are in memory now.
+    fn disk_cache(&self) -> CacheUsage {
+        self.planner.sources.buckets.cache().map(|it| it.usage()).unwrap_or_default()
+    }
+
+    /// Returns the size of each of those caches.
     #[must_use]
     pub fn cache_bytes(&self) -> CacheBytes {
         let bytes = CacheBytes::default();
-        let held =
-            [("pins", self.pins.held_bytes()), ("answers", self.results.held_bytes() as u64)];
+        let held = [
+            ("pins", self.pins.held_bytes()),
+            ("answers", self.results.held_bytes() as u64),
+            ("disk", self.disk_cache().bytes),
+        ];
         for (cache, held) in held {
             let held = i64::try_from(held).unwrap_or(i64::MAX);
             bytes.get_or_create(&[("cache", cache)]).set(held);
@@ -32,6 +49,7 @@ impl QueryEngine {
     pub fn release(&self) -> Result<(), Error> {
         let view = self.planner.sources.view.as_ref();
         self.delta_rows.evict_unused();
+        self.file_statistics.evict_unused();
         self.footers.evict_unused();
         self.key_caches.evict_unused();
         self.row_plans.evict_unused();
@@ -47,6 +65,7 @@ impl QueryEngine {
     /// If the metadata cannot be read.
     pub fn clear_caches(&self) -> Result<(), Error> {
         self.delta_rows.clear();
+        self.file_statistics.clear();
         self.footers.clear();
         self.key_caches.clear();
         self.sketches.clear();

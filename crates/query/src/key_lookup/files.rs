@@ -91,9 +91,11 @@ impl Lookup<'_> {
 
     fn reader(&self, file: &LiveFile) -> Result<ParquetObjectReader, Miss> {
         self.allow_blocking()?;
-        let (dataset, attested) = (self.dataset, file.record.attested().ok_or(Miss::NeedsScan)?);
-        let open =
-            self.stores.admit(&dataset.record.bucket, dataset.key(), &file.record, attested)?;
+        let record = self.dataset.records(&self.sources.view, [file.record.file])?.pop();
+        let record =
+            record.filter(|it| it.generation == file.record.generation).ok_or(Miss::NeedsScan)?;
+        let (dataset, attested) = (self.dataset, record.attested().ok_or(Miss::NeedsScan)?);
+        let open = self.stores.admit(&dataset.record.bucket, dataset.key(), &record, attested)?;
         let reader = ParquetObjectReader::new(open.store, open.path);
         Ok(reader.with_file_size(open.len_bytes).with_footer_size_hint(FOOTER_HINT_BYTES))
     }

@@ -44,7 +44,7 @@ const ROWS_MAX: usize = 1_024;
 const BYTES_MAX: u64 = 8 * MIB as u64;
 
 const MIB: usize = 1024 * 1024;
-const PARTS_CACHE_BYTES: usize = 16 * MIB;
+const PARTS_CACHE_BYTES: usize = 64 * MIB;
 const HISTORY_CACHE_BYTES: usize = 64 * MIB;
 const DELTA_CACHE_BYTES: usize = 32 * MIB;
 const LAYOUT_CACHE_BYTES: usize = 32 * MIB;

@@ -10,10 +10,13 @@ use super::{Bounds, ENTRY_BYTES, Lookup, Miss, lock};
 
 /// The most files whose records a lookup reads on a client's thread.
 const INLINE_FILES_MAX: usize = 64;
+/// About what the encoded bounds of a file take.
+const BOUNDS_BYTES: usize = 64;
 
 pub(super) struct Parts {
     at: LogIndex,
-    pub(super) files: Vec<LiveFile>,
+    first_key: FieldId,
+    pub(super) files: Vec<Arc<LiveFile>>,
     /// Of all files, with the deleted ones.
     pub(super) rows: usize,
     /// No delta is at or below this index.
@@ -23,7 +26,9 @@ pub(super) struct Parts {
 }
 
 pub(super) struct LiveFile {
-    pub(super) record: FileRecord,
+    /// Without block hashes.
+    pub(super) record: Arc<FileRecord>,
+    rows: u64,
     /// No tombstone at or below this index hides one of its rows.
     pub(super) visible_after: LogIndex,
     /// A tombstone above this index hides all its rows that have the key.
@@ -32,22 +37,17 @@ pub(super) struct LiveFile {
 }
 
 impl LiveFile {
-    fn new(record: FileRecord, first_key: FieldId) -> Option<Self> {
+    fn new(record: Arc<FileRecord>, first_key: FieldId) -> Option<Self> {
         let attested = record.attested().filter(|_| record.is_live())?;
         let visible_after = record.folded_to.max(attested.first_index);
         let hidden_after = record.folded_to.max(attested.last_index);
         let bounds = Bounds::of(attested, first_key);
-        Some(Self { record, visible_after, hidden_after, bounds })
+        Some(Self { rows: attested.rows, record, visible_after, hidden_after, bounds })
     }
 
     /// Returns whether it may have a visible row of a key whose last tombstone is `deleted_at`.
     pub(super) fn may_have(&self, key: &[u8], deleted_at: LogIndex) -> bool {
         deleted_at <= self.hidden_after && self.bounds.as_ref().is_none_or(|it| it.may_have(key))
-    }
-
-    fn bytes(&self) -> usize {
-        let attested = self.record.attested();
-        ENTRY_BYTES + attested.map_or(0, |it| 128 * it.stats.len() + 32 * it.digest.blocks.len())
     }
 }
 
@@ -60,21 +60,31 @@ impl Lookup<'_> {
             Some(parts) if parts.files.len() <= INLINE_FILES_MAX => {}
             Some(_) | None => self.allow_blocking()?,
         }
-        let (records, first_delta) = self.dataset.guard(&self.sources.view, |view| {
-            let records = catalog::current_files(view, dataset, at)?;
-            let first_delta = catalog::first_delta(view, dataset, &records, at)?;
-            Ok((records, first_delta))
+        let (list, first_delta) = self.dataset.guard(&self.sources.view, |view| {
+            let list = catalog::file_list(view, dataset, at)?;
+            let first_delta = catalog::first_delta(view, dataset, &list.planned(), at)?;
+            Ok((list, first_delta))
         })?;
         let first_key = self.dataset.schema.key_fields().first().ok_or(Miss::NeedsScan)?.id;
-        let files: Vec<LiveFile> =
-            records.into_iter().filter_map(|record| LiveFile::new(record, first_key)).collect();
+        let known =
+            cached.as_ref().filter(|it| it.first_key == first_key).map_or(&[][..], |it| &it.files);
+        let mut known = known.iter().peekable();
+        let file = |record: &Arc<FileRecord>| {
+            let is_same = |it: &&Arc<LiveFile>| Arc::ptr_eq(&it.record, record);
+            while known.next_if(|it| !is_same(it) && it.record.file <= record.file).is_some() {}
+            known
+                .next_if(is_same)
+                .cloned()
+                .or_else(|| LiveFile::new(Arc::clone(record), first_key).map(Arc::new))
+        };
+        let files = Vec::from_iter(list.live.iter().filter_map(file));
         let deltas_after = LogIndex(first_delta.0.saturating_sub(1)).min(at);
         let tombstones_after =
             files.iter().map(|file| file.visible_after).fold(first_delta.min(at), LogIndex::min);
-        let bytes = ENTRY_BYTES + files.iter().map(LiveFile::bytes).sum::<usize>();
-        let rows = files.iter().filter_map(|file| file.record.attested()).map(|it| it.rows);
+        let bytes = ENTRY_BYTES + files.len() * (size_of::<LiveFile>() + BOUNDS_BYTES);
+        let rows = files.iter().map(|it| it.rows);
         let rows = usize::try_from(rows.sum::<u64>())?;
-        let parts = Arc::new(Parts { at, files, rows, deltas_after, tombstones_after });
+        let parts = Arc::new(Parts { at, first_key, files, rows, deltas_after, tombstones_after });
         if cached.is_none_or(|cached| cached.at < at) {
             lock(&self.caches.parts).put(dataset, Arc::clone(&parts), bytes);
         }

@@ -22,8 +22,8 @@ use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::union::UnionExec;
 use datafusion::physical_plan::{ExecutionPlan, PhysicalExpr};
 
-use alluvium_state_machine::catalog;
-use alluvium_state_machine::record::{FileRecord, IndexRecord};
+use alluvium_state_machine::catalog::{self, FileList};
+use alluvium_state_machine::record::IndexRecord;
 use alluvium_types::Incarnation;
 
 use crate::error::Error;
@@ -93,13 +93,13 @@ impl DatasetTable {
     }
 
     /// Returns the files that a scan reads, and its rows including the deleted ones.
-    pub(crate) fn files_and_rows(&self) -> Result<(Vec<FileRecord>, u64), Error> {
+    pub(crate) fn files_and_rows(&self) -> Result<(Arc<FileList>, u64), Error> {
         let uncommitted = self.changes().map_or(0, |it| it.rows.len() as u64);
         if self.is_uncommitted() {
-            return Ok((Vec::new(), uncommitted));
+            return Ok((Arc::default(), uncommitted));
         }
         let Contents { files, deltas } = self.contents()?;
-        let sealed = files.iter().filter_map(FileRecord::attested).map(|it| it.rows);
+        let sealed = files.live.iter().filter_map(|it| it.attested()).map(|it| it.rows);
         let rows: u64 = sealed.chain(deltas.iter().map(|it| it.1.rows)).sum();
         Ok((files, rows + uncommitted))
     }
@@ -182,8 +182,10 @@ impl DatasetTable {
         let (dataset, scope) = (&self.dataset, &self.scope);
         let Contents { mut files, mut deltas } = dataset.contents(&scope.sources.view)?;
         let part = scope.pending.part_of(dataset.key());
-        if dataset.at == scope.at || part.is_some() {
-            files.retain(|file| scope.pending.shows_file(dataset.key(), file.file));
+        if self.changes().is_some_and(ChangedRows::loses_files) || part.is_some() {
+            Arc::make_mut(&mut files)
+                .live
+                .retain(|file| scope.pending.shows_file(dataset.key(), file.file));
         }
         if matches!(part, Some(Part::File(_) | Part::Uncommitted))
             || self.changes().is_some_and(|it| it.loses_unsealed)
@@ -203,7 +205,10 @@ impl DatasetTable {
             return Ok(vec![rows.plan(&projection)?]);
         }
         let (dataset, scope) = (&self.dataset, &self.scope);
-        let Contents { mut files, deltas } = self.contents()?;
+        let Contents { files, deltas } = self.contents()?;
+        let (total, matching) =
+            (files.live.len(), scope.file_statistics.matching(dataset, &files.live, predicate));
+        let mut files = dataset.records(&scope.sources.view, matching)?;
         // For the error of a read, which knows a file only by its key.
         let owners = BTreeSet::from_iter(files.iter().map(|file| file.owner(dataset.key())));
         scope.stats.note_owners(owners, dataset.name());
@@ -222,12 +227,12 @@ impl DatasetTable {
             is_pinned,
             views: views.map(|schema| (schema, self.view_predicate.as_ref())),
         };
-        let total = files.len();
+        let pruned = total - files.len();
         let mut parts = match &self.search {
             Some(search) => index::plan(&scan, search, &mut files)?,
             None => Vec::new(),
         };
-        parts.extend(scan.plan(files)?);
+        parts.extend(scan.plan(&files, pruned)?);
         let columns = projection.clone();
         let scan = DeltaScan { dataset, scope, projection: columns, predicate, partitions };
         parts.extend(scan.plan(deltas)?);

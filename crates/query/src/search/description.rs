@@ -134,7 +134,8 @@ pub(crate) fn definition(
 pub(crate) fn indexes(sources: &Sources, dataset: &DatasetAt) -> Result<Vec<IndexInfo>, Error> {
     let indexes = catalog::indexes(sources.view.as_ref(), dataset.key())?;
     let Contents { files, deltas } = dataset.contents(&sources.view)?;
-    let rows_of = |file: &FileRecord| file.attested().map_or(0, |attested| attested.rows);
+    let files = &files.live;
+    let rows_of = |file: &Arc<FileRecord>| file.attested().map_or(0, |attested| attested.rows);
     let rows = files.iter().map(rows_of).chain(deltas.iter().map(|(_, delta)| delta.rows)).sum();
     let version = sources.system.indexed_version(&dataset.record);
     let version = version.filter(|it| it.version().schema_version == dataset.record.schema_version);

@@ -9,10 +9,11 @@ use arrow::datatypes::{Field, FieldRef, Schema as ArrowSchema, SchemaRef};
 use arrow::error::ArrowError;
 
 use alluvium_rows as rows;
+use alluvium_state_machine::catalog::FileList;
 use alluvium_state_machine::record::{DatasetRecord, DeltaRecord, FileRecord};
 use alluvium_state_machine::{Table, View, ViewError, catalog};
 use alluvium_types::{
-    DataType, DatasetKey, DatasetName, Footing, LogIndex, Schema, SchemaVersion, TextFormat,
+    DataType, DatasetKey, DatasetName, FileId, Footing, LogIndex, Schema, SchemaVersion, TextFormat,
 };
 
 use crate::error::Error;
@@ -41,7 +42,7 @@ pub(crate) struct DatasetAt {
 
 /// Where the rows of a dataset are at an index.
 pub(crate) struct Contents {
-    pub(crate) files: Vec<FileRecord>,
+    pub(crate) files: Arc<FileList>,
     pub(crate) deltas: Vec<(LogIndex, DeltaRecord)>,
 }
 
@@ -120,10 +121,22 @@ impl DatasetAt {
     /// Returns the files and the deltas that readers at the index use.
     pub(crate) fn contents(&self, view: &SharedView) -> Result<Contents, Error> {
         self.guard(view, |view| {
-            let mut files = catalog::current_files(view, self.key(), self.at)?;
-            let deltas = catalog::deltas_beside(view, self.key(), &files, self.at)?;
-            files.retain(FileRecord::is_live);
+            let files = catalog::file_list(view, self.key(), self.at)?;
+            let deltas = catalog::deltas_beside(view, self.key(), &files.planned(), self.at)?;
             Ok(Contents { files, deltas })
+        })
+    }
+
+    /// Returns the whole records of some of its files, with which they can be read.
+    pub(crate) fn records(
+        &self,
+        view: &SharedView,
+        files: impl IntoIterator<Item = FileId>,
+    ) -> Result<Vec<FileRecord>, Error> {
+        self.guard(view, |view| {
+            // An erasure removes a file that had only erased rows, also from the past.
+            let read = |file| catalog::file(view, self.key(), file, self.at).transpose();
+            Ok(files.into_iter().filter_map(read).collect::<Result<_, _>>()?)
         })
     }
 

@@ -42,15 +42,7 @@ impl<'a> PartStatistics<'a> {
 
     /// Returns for each part whether it may hold a row that matches.
     pub(crate) fn keep(&self, predicate: &Arc<dyn PhysicalExpr>) -> Vec<bool> {
-        let everything = || vec![true; self.parts.len()];
-        // A predicate that statistics say nothing about rules nothing out.
-        let pruning = for_statistics(predicate)
-            .and_then(|predicate| PruningPredicate::try_new(predicate, Arc::clone(self.arrow)));
-        let kept = pruning.and_then(|pruning| pruning.prune(self));
-        kept.unwrap_or_else(|error| {
-            tracing::debug!(%error, "could not prune by statistics; scanning everything");
-            everything()
-        })
+        keep(self, self.arrow, predicate)
     }
 
     fn column(&self, part: &Part<'a>, column: &Column) -> Option<&'a ColumnStats> {
@@ -72,6 +64,20 @@ impl<'a> PartStatistics<'a> {
         let values: Vec<ScalarValue> = self.parts.iter().map(value).collect::<Option<_>>()?;
         ScalarValue::iter_to_array(values).ok()
     }
+}
+
+/// Returns for each container whether it may hold a row that matches.
+pub(crate) fn keep(
+    statistics: &dyn PruningStatistics,
+    schema: &SchemaRef,
+    predicate: &Arc<dyn PhysicalExpr>,
+) -> Vec<bool> {
+    let pruning = for_statistics(predicate)
+        .and_then(|predicate| PruningPredicate::try_new(predicate, Arc::clone(schema)));
+    pruning.and_then(|pruning| pruning.prune(statistics)).unwrap_or_else(|error| {
+        tracing::debug!(%error, "could not prune by statistics; scanning everything");
+        vec![true; statistics.num_containers()]
+    })
 }
 
 impl PruningStatistics for PartStatistics<'_> {
@@ -126,6 +132,9 @@ fn scalar(value: &StatValue, data_type: &DataType) -> Option<ScalarValue> {
                 TimeUnit::Nanosecond => ScalarValue::TimestampNanosecond(value, zone),
             })
         }
+        (StatValue::Int(value), DataType::Int64) => Some((*value).into()),
+        (StatValue::Int(value), DataType::Int32) => i32::try_from(*value).ok().map(Into::into),
+        (StatValue::Float(bits), DataType::Float64) => Some(f64::from_bits(*bits).into()),
         (StatValue::Int(value), _) => ScalarValue::Int64(Some(*value)).cast_to(data_type).ok(),
         (StatValue::UInt(value), _) => ScalarValue::UInt64(Some(*value)).cast_to(data_type).ok(),
         (StatValue::Float(bits), _) => {

@@ -27,6 +27,9 @@ pub(super) fn apply(
     if planned.attested().is_some() {
         return repeated(&planned, &command.outcome);
     }
+    if planned.is_by_reference() {
+        return Err(Rejection::File { file, reason: FileFault::NotPlanned }.into());
+    }
     let was_moved = catalog::kept(draft.view(), dataset)?.bucket.is_some();
     if (was_moved || bucket.is_some()) && bucket != Some(record.bucket.as_str()) {
         return Err(Rejection::File { file, reason: FileFault::Elsewhere }.into());
@@ -80,7 +83,7 @@ pub(super) fn apply(
 }
 
 /// Accepts an attestation that is there already, if it names the same bytes.
-fn repeated(record: &FileRecord, outcome: &AttestOutcome) -> Result<Outcome, Stop> {
+pub(super) fn repeated(record: &FileRecord, outcome: &AttestOutcome) -> Result<Outcome, Stop> {
     let file = record.file;
     let refuse = |reason| Err(Rejection::File { file, reason }.into());
     match outcome {
@@ -191,9 +194,9 @@ pub(super) fn abandon_compactions(
     draft: &mut Draft<'_>,
     record: &DatasetRecord,
 ) -> Result<(), Stop> {
-    for file in catalog::current_files(draft.view(), record.dataset, LogIndex::MAX)? {
+    for file in &catalog::file_list(draft.view(), record.dataset, LogIndex::MAX)?.pending {
         if file.state == FileState::Planned && file.is_compacted() {
-            abandon(draft, record, &file)?;
+            abandon(draft, record, file)?;
             draft.delete(Table::Planned, Key::file(record.dataset, file.file));
         }
     }
@@ -304,7 +307,7 @@ fn conservation(rows_in: u64, rows_hidden: u64, rows_out: u64) -> Stop {
 pub(super) fn remove_tombstones(draft: &mut Draft<'_>, dataset: DatasetKey) -> Result<(), Stop> {
     // A tombstone is needed while it is above this bound of some file or delta.
     let mut safe = LogIndex::MAX;
-    for file in catalog::current_files(draft.view(), dataset, LogIndex::MAX)? {
+    for file in &catalog::file_list(draft.view(), dataset, LogIndex::MAX)?.live {
         if let FileState::Live(attested) = &file.state {
             safe = safe.min(file.folded_to.max(attested.first_index));
         }

@@ -58,6 +58,16 @@ pub(super) fn seal(
     Ok(Outcome::Sealed { file: Some(file), rows })
 }
 
+/// Refuses a file that does not have the planned rows.
+pub(super) fn check_written(planned: &FileRecord, attested: &Attested) -> Result<(), Stop> {
+    if attested.rows != planned.rows_planned || attested.rows_hidden != 0 {
+        let (rows_hidden, rows_out) = (attested.rows_hidden, attested.rows);
+        let rows_in = planned.rows_planned;
+        return Err(Rejection::Conservation { rows_in, rows_hidden, rows_out }.into());
+    }
+    attest::check_indexes(attested, LogIndex(planned.file.0), LogIndex(planned.file.0))
+}
+
 /// Makes a planned file staged, and releases its parts from the log.
 pub(super) fn attested(
     draft: &mut Draft<'_>,
@@ -68,12 +78,7 @@ pub(super) fn attested(
     let FileContent::Load { upload: id, first_part, entries } = &planned.content else {
         unreachable!("the caller matched a load");
     };
-    if attested.rows != planned.rows_planned || attested.rows_hidden != 0 {
-        let (rows_hidden, rows_out) = (attested.rows_hidden, attested.rows);
-        let rows_in = planned.rows_planned;
-        return Err(Rejection::Conservation { rows_in, rows_hidden, rows_out }.into());
-    }
-    attest::check_indexes(attested, LogIndex(planned.file.0), LogIndex(planned.file.0))?;
+    check_written(planned, attested)?;
     let dangling = || ViewError::Dangling { table: Table::File };
     for number in (*first_part..).take(entries.len()) {
         let key = Key::upload_part(*id, number);
@@ -176,13 +181,15 @@ fn files_of(
     dataset: DatasetKey,
     id: UploadId,
 ) -> Result<Vec<FileRecord>, ViewError> {
-    if catalog::load(draft.view(), id)?.sealed_parts == 0 {
-        return Ok(Vec::new());
+    let (view, mut files) = (draft.view(), Vec::new());
+    if view.get(Table::Load, &Key::upload(id))?.is_none() {
+        return Ok(files);
     }
-    let mut files = catalog::current_files(draft.view(), dataset, LogIndex::MAX)?;
-    files.retain(|file| {
-        !file.is_live() && matches!(file.content, FileContent::Load { upload, .. } if upload == id)
-    });
+    for file in &catalog::file_list(view, dataset, LogIndex::MAX)?.pending {
+        if matches!(file.content, FileContent::Load { upload, .. } if upload == id) {
+            files.extend(catalog::file(view, dataset, file.file, LogIndex::MAX)?);
+        }
+    }
     Ok(files)
 }
 

@@ -8,7 +8,7 @@ use crate::record::{DatasetRecord, KeepRecord, LanceRecord, PolicyRecord};
 use crate::{Key, Table, catalog};
 
 use super::draft::{Draft, Stop};
-use super::{expire, history, indexes, load, profiles, reservation};
+use super::{by_reference, expire, history, indexes, load, profiles, reservation};
 
 /// Marks of one table. Only a retention that is raised again and again reaches the limit.
 const MARKS_MAX: usize = 64;
@@ -27,6 +27,8 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Maintenance) -> Result<Outc
         Maintenance::Hold { dataset, upload, kind } => {
             reservation::hold(draft, *dataset, *upload, *kind)
         }
+        Maintenance::PlanFile(plan) => by_reference::plan(draft, *plan),
+        Maintenance::StageFile { written, parts } => by_reference::stage(draft, written, parts),
         Maintenance::SetPolicy { dataset, settings } => set_policy(draft, *dataset, settings),
         Maintenance::EnforceRetention { dataset } => enforce_retention(draft, *dataset),
         Maintenance::PauseJob { job, is_paused } => pause(draft, job, *is_paused),

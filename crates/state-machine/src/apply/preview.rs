@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Deref;
+use std::sync::Arc;
 
 use alluvium_types::{CatalogChange, DatasetKey, Drop, LogIndex, NewIndex, Rejection, Step, codec};
 
@@ -12,6 +13,7 @@ use super::draft::{Draft, Stop};
 use super::{
     catalog_change, clone, define, drop_dataset, evolve, indexes, namespaces, register, transaction,
 };
+use crate::catalog::FileList;
 use crate::record::DatasetRecord;
 use crate::view::{
     FileHint, Mutation, Operation, ScanRange, Version, View, ViewError, decode_record,
@@ -205,6 +207,20 @@ impl<B: Deref<Target: View>, P: Deref<Target = Preview>> View for Previewed<B, P
 
     fn file_hint(&self, dataset: DatasetKey, at: LogIndex) -> Result<FileHint, ViewError> {
         self.base.file_hint(dataset, at)
+    }
+
+    fn cached_files(
+        &self,
+        dataset: DatasetKey,
+        at: LogIndex,
+    ) -> Result<Option<Arc<FileList>>, ViewError> {
+        let is_file = |(table, key): &(Table, Key)| {
+            *table == Table::File && key.dataset_of() == Some(dataset)
+        };
+        match self.preview.changes.keys().any(is_file) {
+            true => Ok(None),
+            false => self.base.cached_files(dataset, self.clamped(Table::File, at)),
+        }
     }
 
     fn branch(&self) -> Option<&str> {

@@ -5,13 +5,15 @@
 
 use alluvium_types::{DatasetKey, FileId, KeyBlock, LogIndex};
 
-use super::{counters, deltas_in, file, number};
+use super::{counters, deltas_in, file, file_list, number};
 use crate::record::{DeltaRecord, FileContent, FileRecord, FileState};
 use crate::view::{ScanRange, View, ViewError, decode_record};
 use crate::{Key, Table};
 
 /// Files that are read at a time in the search for a later seal.
 const PAGE_FILES: usize = 16;
+/// Files that are read at a time in a scan of all.
+const SCAN_FILES: usize = 4_096;
 
 /// Returns the files of a dataset that are planned, staged or live at `at`, by id.
 ///
@@ -22,14 +24,30 @@ pub fn current_files(
     key: DatasetKey,
     at: LogIndex,
 ) -> Result<Vec<FileRecord>, ViewError> {
-    let hint = view.file_hint(key, at)?;
     let mut found = Vec::new();
-    for id in hint.candidates {
-        found.extend(file(view, key, id, at)?);
-    }
-    found.extend(files_from(view, key, (hint.scan_from, usize::MAX), at)?);
-    found.retain(|record| !matches!(record.state, FileState::Replaced { .. }));
+    visit_current_files(view, key, at, &mut |record| found.push(record))?;
     Ok(found)
+}
+
+/// Passes the [`current_files`] to `visit`, and holds only a page of them at a time.
+pub(super) fn visit_current_files(
+    view: &dyn View,
+    key: DatasetKey,
+    at: LogIndex,
+    visit: &mut dyn FnMut(FileRecord),
+) -> Result<(), ViewError> {
+    let is_current = |record: &FileRecord| !matches!(record.state, FileState::Replaced { .. });
+    let hint = view.file_hint(key, at)?;
+    for id in hint.candidates {
+        file(view, key, id, at)?.into_iter().filter(is_current).for_each(&mut *visit);
+    }
+    let mut next = Some(hint.scan_from);
+    while let Some(from) = next {
+        let page = files_from(view, key, (from, SCAN_FILES), at)?;
+        next = page.get(SCAN_FILES - 1).map(|last| last.file.0 + 1);
+        page.into_iter().filter(is_current).for_each(&mut *visit);
+    }
+    Ok(())
 }
 
 /// Returns the deltas of a dataset that no attested file covers, by visible index. Those of
@@ -44,7 +62,7 @@ pub fn deltas(
 ) -> Result<Vec<(LogIndex, DeltaRecord)>, ViewError> {
     // In this order: a seal that is planned between the two reads is seen by the second.
     let unsealed = first_unsealed(view, key, at)?;
-    let planned = first_planned(current_files(view, key, at)?.iter());
+    let planned = first_planned(file_list(view, key, at)?.pending.iter().map(AsRef::as_ref));
     deltas_in(view, key, unsealed.min(planned), LogIndex::MAX, at)
 }
 

@@ -53,7 +53,7 @@ pub enum FileContent {
         upload: UploadId,
         /// The number of the first part.
         first_part: u32,
-        /// The entries of the parts, in order.
+        /// The entries of the parts, in order. A file by reference has none.
         entries: Vec<DeltaEntry>,
     },
     /// A file that a clone has from its source. It cannot be rebuilt from the clone's own records.
@@ -136,6 +136,12 @@ impl FileRecord {
     #[must_use]
     pub fn owner(&self, dataset: DatasetKey) -> DatasetKey {
         if let FileContent::Shared { owner } = self.content { owner } else { dataset }
+    }
+
+    /// Returns whether its rows were never in the log, so that it cannot be rebuilt.
+    #[must_use]
+    pub fn is_by_reference(&self) -> bool {
+        matches!(&self.content, FileContent::Load { entries, .. } if entries.is_empty())
     }
 
     /// Returns whether another dataset wrote it.

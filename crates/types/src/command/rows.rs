@@ -1,10 +1,22 @@
-//! Which rows and keys a command carries.
+//! Which rows, keys and files a command carries.
 
-use super::{Append, Command, RowSource, StageContent, Step, TombstoneSource, Upsert};
-use crate::DatasetKey;
+use super::{Append, Attest, Command, RowSource, StageContent, Step, TombstoneSource, Upsert};
+use crate::{DatasetKey, Maintenance};
 
 #[expect(clippy::wildcard_enum_match_arm, reason = "few commands carry rows or keys")]
 impl Command {
+    /// Returns the attestation of a file that the command carries.
+    #[must_use]
+    pub fn attestation(&self) -> Option<&Attest> {
+        match self {
+            Self::Attest(attest) => Some(attest),
+            Self::AttestIn(written) | Self::Maintenance(Maintenance::StageFile { written, .. }) => {
+                Some(&written.attest)
+            }
+            _ => None,
+        }
+    }
+
     /// Returns where the rows of an append or upsert are.
     #[must_use]
     pub fn row_source(&self) -> Option<RowSource> {

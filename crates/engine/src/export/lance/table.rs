@@ -148,8 +148,8 @@ impl LanceExporter {
         if applied < horizon.max(since) {
             return Ok(None);
         }
-        let files = catalog::current_files(self.cx.view(), dataset.dataset, applied)?;
-        let files = files.iter().filter(|file| file.is_live()).map(|file| file.file).collect();
+        let files = catalog::file_list(self.cx.view(), dataset.dataset, applied)?;
+        let files = files.live.iter().map(|file| file.file).collect();
         let (schema_version, floor) = (dataset.schema_version, dataset.floor);
         let rewritten_at = catalog::rewritten_at(self.cx.view(), dataset.dataset)?.min(applied);
         Ok(Some(Inputs {

@@ -83,7 +83,7 @@ impl TableWrite {
         self.target.record.dataset
     }
 
-    /// Sends rows to the log, where they stay invisible until the commit.
+    /// Sends rows to the upload, where they stay invisible until the commit.
     pub(crate) async fn stage(
         &mut self,
         tables: &Tables,
@@ -143,7 +143,7 @@ impl TableWrite {
     /// discarded and written again.
     pub(super) async fn await_files(&mut self) -> Result<(), Error> {
         let Some((dataset, _)) = self.staged_as else { return Ok(()) };
-        self.upload.await_files(dataset, 0).await
+        self.upload.finish(dataset).await
     }
 
     /// Stages the deleted keys, if there are any left.

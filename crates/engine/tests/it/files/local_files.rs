@@ -8,10 +8,10 @@ use alluvium_types::{AttestOutcome, DatasetId, DatasetKey, FileId, Incarnation};
 fn a_file_that_was_found_where_its_dataset_no_longer_is_does_not_count() {
     let dataset = DatasetKey { id: DatasetId([1; 16]), incarnation: Incarnation(1) };
     let (replica, key) = (LocalFiles::default(), (dataset, FileId(7)));
-    replica.settle(dataset, "lake", true);
+    replica.settle(dataset, "lake");
     replica.note_ready(key, 0, "lake");
     assert!(replica.is_ready(key));
-    replica.settle(dataset, DEFAULT_BUCKET, false);
+    replica.settle(dataset, DEFAULT_BUCKET);
     assert!(!replica.is_ready(key));
     // Whoever looked for it began before the move.
     replica.note_ready(key, 0, "lake");

@@ -144,9 +144,7 @@ fn take_indexed(
     };
     let records: Vec<FileRecord> =
         files.extract_if(.., |record| segment_of(record).is_some()).collect();
-    let total = records.len();
-    let records = scan.prune(records);
-    scope.stats.note_files(records.len(), total - records.len());
+    scope.stats.note_files(records.len(), 0);
     let (hidden_by, mut indexed) = (scan.tombstones(&records)?, Vec::new());
     for record in records {
         let segment = segment_of(&record).expect("it was just found").clone();
@@ -202,7 +200,7 @@ impl IndexScan {
             is_pinned: false,
             views: None,
         };
-        let plans = scan.plan(vec![file.record.clone()])?.into_iter();
+        let plans = scan.plan(std::slice::from_ref(&file.record), 0)?.into_iter();
         let streams: Vec<_> = plans.map(|plan| execute_stream(plan, Arc::clone(context))).collect();
         Ok(stream::iter(streams).try_flatten().boxed())
     }

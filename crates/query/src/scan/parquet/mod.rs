@@ -1,4 +1,4 @@
-//! The scan of data files: pruning, one plan for each schema version, and deleted rows.
+//! The scan of data files: one plan for each schema version, and deleted rows.
 //!
 //! Every file is read through the store that verifies it.
 
@@ -25,7 +25,6 @@ use crate::cache::footers;
 use crate::error::Error;
 use crate::scope::QueryScope;
 use crate::snapshot::DatasetAt;
-use crate::snapshot::pruning::{Part, PartStatistics};
 use crate::stores::OpenFile;
 use crate::tombstones::{FileTarget, ScanTombstones};
 use schema_adapter::FieldIdAdapters;
@@ -57,17 +56,15 @@ struct Version {
 }
 
 impl FileScan<'_> {
-    /// Returns one scan for each schema version that live files have.
+    /// Returns one scan for each schema version that the files have. `pruned` counts the others.
     pub(crate) fn plan(
         &self,
-        records: Vec<FileRecord>,
+        kept: &[FileRecord],
+        pruned: usize,
     ) -> Result<Vec<Arc<dyn ExecutionPlan>>, Error> {
-        let total = records.len();
-        let kept = self.prune(records);
-        let pruned = total - kept.len();
-        let hidden_by = self.tombstones(&kept)?;
+        let hidden_by = self.tombstones(kept)?;
         let mut versions: BTreeMap<SchemaVersion, Version> = BTreeMap::new();
-        for record in &kept {
+        for record in kept {
             let version = versions.entry(record.schema_version).or_default();
             self.add(version, record, hidden_by.as_ref())?;
         }
@@ -77,16 +74,6 @@ impl FileScan<'_> {
         }
         self.scope.stats.note_files(kept.len(), pruned);
         Ok(plans)
-    }
-
-    pub(super) fn prune(&self, records: Vec<FileRecord>) -> Vec<FileRecord> {
-        let Some(predicate) = self.predicate else { return records };
-        let attested = records.iter().filter_map(FileRecord::attested);
-        let parts: Vec<Part<'_>> = attested.map(Part::of_file).collect();
-        assert!(parts.len() == records.len(), "a live file is attested");
-        let keep = PartStatistics::new(parts, self.dataset).keep(predicate);
-        assert!(keep.len() == records.len(), "one verdict for each file");
-        records.into_iter().zip(keep).filter_map(|(record, keep)| keep.then_some(record)).collect()
     }
 
     /// Returns the tombstones that may hide rows of these files, if there are any: one look instead of one for each.
