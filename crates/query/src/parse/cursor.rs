@@ -104,7 +104,7 @@ impl<'a> Cursor<'a> {
     /// Reads what is between parentheses, behind the first of them.
     pub(crate) fn list<T>(
         &mut self,
-        one: fn(&mut Self) -> Result<T, Error>,
+        mut one: impl FnMut(&mut Self) -> Result<T, Error>,
     ) -> Result<Vec<T>, Error> {
         let mut all = vec![one(self)?];
         while self.sign(&Token::Comma) {

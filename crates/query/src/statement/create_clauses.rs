@@ -24,6 +24,7 @@ pub(crate) struct ParsedCreate {
     /// The statement without them.
     statement: Box<CreateTable>,
     settings: Vec<PolicySetting>,
+    bucket: Option<String>,
     layout: Vec<LayoutClause>,
     has_rows: bool,
 }
@@ -35,6 +36,7 @@ impl ParsedCreate {
         let (words, count) = (&mut Cursor::new(&tokens), tokens.len());
         let Some(first) = skip_head(words) else { return Ok(None) };
         let (mut settings, mut layout) = (Vec::new(), Vec::<LayoutClause>::new());
+        let mut bucket = None;
         loop {
             if let Some(clause) = LayoutClause::read(words)? {
                 if layout.iter().any(|it| discriminant(it) == discriminant(&clause)) {
@@ -46,7 +48,7 @@ impl ParsedCreate {
                 && words.take("WITH")
             {
                 words.at += 1;
-                settings = words.list(maintenance::assignment)?;
+                settings = words.list(|words| setting(words, &mut bucket))?;
             } else {
                 break;
             }
@@ -71,11 +73,31 @@ impl ParsedCreate {
         let SqlStatement::CreateTable(create) = parse_change(&rest)? else { return Ok(None) };
         Ok(Some(Self {
             statement: Box::new(create),
-            settings,
+            settings: settings.into_iter().flatten().collect(),
+            bucket,
             layout,
             has_rows: no_data.is_none(),
         }))
     }
+}
+
+/// Reads an item of `WITH (..)`: a setting, or the bucket.
+fn setting(
+    words: &mut Cursor<'_>,
+    bucket: &mut Option<String>,
+) -> Result<Option<PolicySetting>, Error> {
+    if !words.take("bucket") {
+        return maintenance::assignment(words).map(Some);
+    }
+    words.expect_sign(&Token::Eq, "=")?;
+    let Some(Token::SingleQuotedString(name)) = words.next() else {
+        return Err(words.expected("the name of a bucket, in single quotes"));
+    };
+    if bucket.replace(name.clone()).is_some() {
+        return Err(invalid("bucket is specified more than once"));
+    }
+    words.at += 1;
+    Ok(None)
 }
 
 /// Moves past `CREATE TABLE`, the name and the columns. Returns the position after them.
@@ -98,11 +120,14 @@ fn skip_head(words: &mut Cursor<'_>) -> Option<usize> {
 impl Planner {
     pub(super) async fn create_with_clauses(
         &self,
-        ParsedCreate { statement, settings, layout, has_rows }: ParsedCreate,
+        ParsedCreate { statement, settings, bucket, layout, has_rows }: ParsedCreate,
         within: (&Arc<QueryScope>, usize),
     ) -> Result<Change, Error> {
         let mut definition = self.create(*statement, within).await?;
-        definition.settings = settings;
+        if bucket.is_some() && is_temporary(&definition.table.name) {
+            return Err(unsupported("a bucket for a temporary table"));
+        }
+        (definition.settings, definition.bucket) = (settings, bucket);
         for clause in layout {
             check_permanent(&definition.table.name)?;
             definition.properties.push(clause.resolve(&definition.table.schema)?);

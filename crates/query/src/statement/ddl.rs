@@ -64,6 +64,8 @@ pub struct TableDefinition {
     pub table: NewTable,
     /// The settings of its `WITH` clause.
     pub settings: Vec<PolicySetting>,
+    /// The bucket for its data files, unless that is the default.
+    pub bucket: Option<String>,
     /// Its defaults, and whether its key is enforced.
     pub properties: Vec<Property>,
     /// The query for its first rows.
@@ -72,14 +74,14 @@ pub struct TableDefinition {
 
 impl From<NewTable> for TableDefinition {
     fn from(table: NewTable) -> Self {
-        Self { table, settings: Vec::new(), properties: Vec::new(), rows: None }
+        Self { table, settings: Vec::new(), bucket: None, properties: Vec::new(), rows: None }
     }
 }
 
 impl TableDefinition {
     /// Returns the simplest change that creates it.
     pub(super) fn into_change(self) -> Change {
-        if self.rows.is_some() || !self.properties.is_empty() {
+        if self.rows.is_some() || self.bucket.is_some() || !self.properties.is_empty() {
             let statement = if self.rows.is_some() { "CREATE TABLE AS" } else { "CREATE TABLE" };
             return Change::Define(Ddl { statement, actions: vec![DdlAction::CreateTable(self)] });
         }

@@ -236,7 +236,7 @@ impl Transaction {
 
     /// Returns the new table, unless `IF NOT EXISTS` has found one.
     pub(super) fn create(&mut self, definition: TableDefinition) -> Result<Option<Target>, Error> {
-        let TableDefinition { table, mut settings, properties, .. } = definition;
+        let TableDefinition { table, mut settings, bucket, properties, .. } = definition;
         let NewTable { name, schema, key_columns, if_absent } = table;
         if is_temporary(&name) {
             self.check_may_have_temporary()?;
@@ -257,7 +257,8 @@ impl Transaction {
             first = format!("{schema}.t{:x}", self.executor.cx.draw_id()).parse()?;
         }
         let key_columns: Vec<&str> = key_columns.iter().map(String::as_str).collect();
-        let options = RegisterOptions::keyed(&key_columns);
+        let mut options = RegisterOptions::keyed(&key_columns);
+        options.bucket = bucket.unwrap_or(options.bucket);
         let register = self.executor.tables.register_of(first.as_str(), &schema, options)?;
         // The oldest format that can.
         self.push(match settings.is_empty() {
