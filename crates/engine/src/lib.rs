@@ -136,7 +136,8 @@ pub use {
     alluvium_query::Error as QueryError,
     alluvium_query::vector,
     alluvium_query::{
-        CHANGE_COLUMN, CHANGE_INDEX_COLUMN, FeedCursor, JobReport, QueryReport, Timings,
+        CHANGE_COLUMN, CHANGE_INDEX_COLUMN, Distribution, FeedCursor, JobReport, QueryReport,
+        Timings,
     },
     alluvium_query::{
         Control, Copy, CopyFormat, CopyRows, Described, IndexInfo, Literal, Modes, NewView,

@@ -6,7 +6,7 @@
 //! - Authentication: `identity`, `security` (mutual TLS), `certs` (a development CA).
 //! - Client side: `network`, `send`, `leader_client`, `fetch`, `repair`.
 //! - Server side: `server`, `service`, `receive`, `serve_salvaged`, `host` (the engine's part).
-//! - Both sides: `convert` (protobuf conversion), `join`, `leader_watch`.
+//! - Both sides: `convert` (protobuf conversion), `join`, `leader_watch`, `queries`.
 //! - Entry points for fuzzing: [`fuzz`].
 
 #![forbid(unsafe_code)]
@@ -30,6 +30,7 @@ mod network;
 mod pipeline;
 #[cfg(any(feature = "planted", debug_assertions))]
 mod planted;
+mod queries;
 mod receive;
 mod repair;
 mod security;
@@ -47,5 +48,6 @@ pub use join::join;
 pub use leader_client::{Change, Greeting, PeerCalls};
 pub use member_report::MemberReport;
 pub use network::Peers;
+pub use queries::{QueryConnection, QueryHandler, QueryRequest, QueryResponse};
 pub use security::Security;
 pub use server::PeerServer;

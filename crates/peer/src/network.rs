@@ -74,14 +74,27 @@ impl Peers {
     }
 
     pub(crate) fn connect_at(&self, target: u64, address: &str) -> Result<Wire, String> {
+        let (channel, stamp) = self.channel(target, address, [limits::WINDOW_BYTES; 2])?;
+        Ok(PeerClient::with_interceptor(channel, stamp)
+            .max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
+            .max_encoding_message_size(limits::MESSAGE_BYTES_MAX))
+    }
+
+    /// Returns a channel with the given windows of a stream and of the connection.
+    pub(crate) fn channel(
+        &self,
+        target: u64,
+        address: &str,
+        [stream, connection]: [u32; 2],
+    ) -> Result<(Channel, Stamp), String> {
         let scheme = if self.security.is_mutual() { "https" } else { "http" };
         let endpoint = Endpoint::from_shared(format!("{scheme}://{address}"));
         let mut endpoint = endpoint
             .map_err(|error| format!("invalid peer address {address:?}: {error}"))?
             .connect_timeout(limits::CONNECT_MAX)
             .tcp_nodelay(true)
-            .initial_stream_window_size(limits::WINDOW_BYTES)
-            .initial_connection_window_size(limits::WINDOW_BYTES)
+            .initial_stream_window_size(stream)
+            .initial_connection_window_size(connection)
             .http2_keep_alive_interval(limits::KEEPALIVE)
             .keep_alive_timeout(limits::KEEPALIVE)
             .keep_alive_while_idle(true);
@@ -89,11 +102,7 @@ impl Peers {
             let illegal = |error| format!("invalid TLS configuration: {error}");
             endpoint = endpoint.tls_config(tls).map_err(illegal)?;
         }
-        let stamp = Stamp::new(self.own, self.run, target);
-        let client = PeerClient::with_interceptor(endpoint.connect_lazy(), stamp);
-        Ok(client
-            .max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
-            .max_encoding_message_size(limits::MESSAGE_BYTES_MAX))
+        Ok((endpoint.connect_lazy(), Stamp::new(self.own, self.run, target)))
     }
 }
 

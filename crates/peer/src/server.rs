@@ -21,6 +21,7 @@ use crate::error::with_causes;
 use crate::identity::{Gate, Identity};
 use crate::join::JoinService;
 use crate::leader_watch::LeaderWatch;
+use crate::queries::{QueryHandler, QueryService};
 use crate::security::Security;
 use crate::serve_salvaged::SalvageService;
 use crate::service::Service;
@@ -31,6 +32,7 @@ use crate::{Error, Host, Peers, limits};
 pub struct PeerServer {
     port: Port,
     security: Security,
+    queries: QueryService,
 }
 
 impl PeerServer {
@@ -50,7 +52,17 @@ impl PeerServer {
             opening: Opening::Call,
             opening_max: limits::OPENING_MAX,
         };
-        Ok(Self { port: Port::bind(listen, terms).map_err(failed)?, security })
+        Ok(Self {
+            port: Port::bind(listen, terms).map_err(failed)?,
+            security,
+            queries: QueryService::default(),
+        })
+    }
+
+    /// Also serves distributed queries.
+    #[must_use]
+    pub fn with_queries(self, handler: QueryHandler) -> Self {
+        Self { queries: QueryService(Some(handler)), ..self }
     }
 
     /// Returns the bound address, with the actual port.
@@ -151,9 +163,11 @@ impl PeerServer {
         let service = Generated::new(service)
             .max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
             .max_encoding_message_size(limits::MESSAGE_BYTES_MAX);
-        let service = InterceptedService::new(service, Gate::new(own, is_certified));
+        let gate = Gate::new(own, is_certified);
+        let service = InterceptedService::new(service, gate.clone());
         let serving = transport(&self.security)?
             .add_service(Counted::of(service))
+            .add_service(Counted::of(InterceptedService::new(self.queries, gate)))
             .add_service(Counted::of(door))
             .serve_with_incoming_shutdown(self.port, shutdown.clone());
         let grace = shutdown.then(|()| tokio::time::sleep(limits::SHUTDOWN_GRACE));

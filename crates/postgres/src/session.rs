@@ -233,7 +233,7 @@ impl Session {
             socket,
             cancel_key: sessions.enter(draw_number()),
             caller: Caller::named(user),
-            settings: Settings::default(),
+            settings: Settings::of(&node),
             block: Block::None,
             prepared: BTreeMap::new(),
             portals: BTreeMap::new(),

@@ -54,8 +54,9 @@ impl Session {
         crate::time_zone::name(self.settings.get("timezone").expect("it is a setting"))
     }
 
-    /// Passes the session's time zone and search path to the node.
+    /// Passes the session's time zone, search path and `distributed` to the node.
     pub(crate) fn sync_names(&mut self) {
+        self.node.set_sql_distribution(self.settings.distribution());
         self.node.set_sql_time_zone(self.zone().as_deref());
         let path = self.settings.get("search_path").expect("it is a setting");
         if self.search_path.as_deref() != Some(path) {

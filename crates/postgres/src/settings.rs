@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use alluvium_engine::Modes;
+use alluvium_engine::{Distribution, Modes, Node};
 
 use crate::failure::{Failure, state};
 
@@ -33,6 +33,8 @@ enum Accepts {
     Zone,
     /// `on` or `off`.
     Switch,
+    /// `on`, `off` or `auto`.
+    SwitchOrAuto,
     /// A transaction isolation level.
     Isolation,
     /// An integer from zero to this maximum.
@@ -44,6 +46,7 @@ enum Accepts {
 /// The setting that names the branch of a session.
 pub(crate) const BRANCH: &str = "alluvium.branch";
 
+const DISTRIBUTED: &str = "distributed";
 const DEFAULT_ISOLATION: &str = "default_transaction_isolation";
 const DEFAULT_READ_ONLY: &str = "default_transaction_read_only";
 
@@ -52,7 +55,7 @@ const REPEATABLE_READ: &str = "repeatable read";
 const SERIALIZABLE: &str = "serializable";
 
 /// The name, default and accepted values of each setting, by name.
-const KNOWN: [(&str, &str, Accepts); 40] = [
+const KNOWN: [(&str, &str, Accepts); 41] = [
     (BRANCH, "main", Accepts::Nothing),
     ("application_name", "", Accepts::Any),
     ("bytea_output", "hex", Accepts::One(&["hex"])),
@@ -64,6 +67,7 @@ const KNOWN: [(&str, &str, Accepts); 40] = [
     (DEFAULT_ISOLATION, REPEATABLE_READ, Accepts::Isolation),
     (DEFAULT_READ_ONLY, "off", Accepts::Switch),
     ("dialect", "alluvium", Accepts::Nothing),
+    (DISTRIBUTED, "auto", Accepts::SwitchOrAuto),
     ("enable_indexscan", "on", Accepts::Switch),
     ("enable_seqscan", "on", Accepts::Switch),
     ("extra_float_digits", "1", Accepts::Any),
@@ -145,13 +149,14 @@ fn checked(name: &str, value: &str) -> Result<String, Failure> {
             zone.as_deref()
         }
         (Accepts::Time, _) => time(value).map(|_| value),
-        (Accepts::Switch, "on" | "true") => Some("on"),
-        (Accepts::Switch, "off" | "false") => Some("off"),
+        (Accepts::SwitchOrAuto, "auto") => Some("auto"),
+        (Accepts::Switch | Accepts::SwitchOrAuto, "on" | "true") => Some("on"),
+        (Accepts::Switch | Accepts::SwitchOrAuto, "off" | "false") => Some("off"),
         (Accepts::Isolation, SERIALIZABLE) => Some(SERIALIZABLE),
         (Accepts::Isolation, REPEATABLE_READ | "read committed" | "read uncommitted") => {
             Some(REPEATABLE_READ)
         }
-        (Accepts::Switch | Accepts::Isolation, _) => None,
+        (Accepts::Switch | Accepts::SwitchOrAuto | Accepts::Isolation, _) => None,
         (Accepts::Number(limit), _) => {
             value.parse().is_ok_and(|number: u32| number <= *limit).then_some(value)
         }
@@ -162,6 +167,7 @@ fn checked(name: &str, value: &str) -> Result<String, Failure> {
             Accepts::Time => "a duration such as 500ms, 5s or 2min".to_owned(),
             Accepts::Zone => "a zone such as Europe/Berlin, or a number of hours".to_owned(),
             Accepts::Switch => "on or off".to_owned(),
+            Accepts::SwitchOrAuto => "auto, on or off".to_owned(),
             Accepts::Isolation => "an isolation level".to_owned(),
             Accepts::Number(limit) => format!("a whole number up to {limit}"),
             Accepts::Any | Accepts::One(_) | Accepts::Nothing => format!("{default:?}"),
@@ -173,6 +179,17 @@ fn checked(name: &str, value: &str) -> Result<String, Failure> {
 }
 
 impl Settings {
+    /// Returns the settings of a new session on a node.
+    pub(crate) fn of(node: &Node) -> Self {
+        let changed =
+            BTreeMap::from([(DISTRIBUTED.to_owned(), node.distribution().name().to_owned())]);
+        Self { changed, ..Self::default() }
+    }
+
+    pub(crate) fn distribution(&self) -> Option<Distribution> {
+        Distribution::named(self.get(DISTRIBUTED).ok()?)
+    }
+
     /// Returns the value of a setting.
     pub(crate) fn get(&self, name: &str) -> Result<&str, Failure> {
         let (name, default, _) = known(name)?;

@@ -26,6 +26,7 @@ use crate::cache::results::ResultCache;
 use crate::cache::shapes::ByShape;
 use crate::cache::sketches::Sketches;
 use crate::cancellation::CancelFlag;
+use crate::distributed::cluster::Hub;
 use crate::error::Error;
 use crate::exec::admission::AdmissionQueue;
 use crate::exec::planning_thread::on_planning_thread;
@@ -59,6 +60,7 @@ mod history;
 mod predicate;
 pub(crate) mod probes;
 mod statements;
+mod worker;
 
 /// Bytes of Parquet footers that are kept decoded.
 const FOOTER_CACHE_BYTES: usize = 64 * 1024 * 1024;
@@ -200,7 +202,7 @@ impl QueryEngine {
             [MONITORING_QUERIES, waiting],
         );
         let monitoring = Lane { time_max: MONITORING_TIME_MAX, ..monitoring };
-        let planner = Arc::new(Planner { sources, session });
+        let planner = Arc::new(Planner { sources, session, hub: Arc::new(Hub::new(full)) });
         let queries = Arc::new(RunningQueries::new(Arc::clone(&planner.sources.clock)));
         Ok(Self {
             view: Arc::clone(&planner.sources.view),

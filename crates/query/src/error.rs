@@ -204,6 +204,14 @@ pub enum Error {
         #[source]
         source: SharedError,
     },
+    /// A member failed while it ran a part of a distributed query.
+    #[error("node {node} failed during a distributed query: {reason}; run the query again")]
+    Worker {
+        /// The member.
+        node: u64,
+        /// Why.
+        reason: String,
+    },
     /// A dataset names a bucket that this node does not have.
     #[error("bucket {bucket:?} is not configured on this node")]
     BucketUnknown {

@@ -27,6 +27,9 @@ mod control;
 // From the text of a query to a running plan.
 mod plan;
 
+// Queries across nodes.
+mod distributed;
+
 // Cardinality estimates and the order of joins.
 mod cost;
 
@@ -74,6 +77,9 @@ mod exec;
 
 // Joins that spill, and their runtime filters.
 mod join;
+
+// The operator that moves rows between nodes.
+mod exchange;
 
 // The rows of a key, without a scan.
 mod key_lookup;
@@ -133,6 +139,9 @@ pub use control::{
     Control, Copy, CopyFormat, CopyRows, Modes, Setting, Spoken, discarded, is_transactional,
     settings_within, statements,
 };
+pub use distributed::cluster::{
+    Cluster, Connection, Request as PeerRequest, Response as PeerResponse,
+};
 pub use engine::activity::{QueryReport, WriteProgress};
 pub use engine::{QueryConfig, QueryEngine};
 pub use error::{Error, PredicateFault, SharedError};
@@ -140,8 +149,8 @@ pub use exec::statistics::StatementTimer;
 pub use exec::stream::QueryStream;
 pub use identity::table_reference;
 pub use key_lookup::LOOKUP_UNSEALED_ROWS_MAX;
-pub use metrics::{CacheBytes, CacheReads, Seconds, Timings, seconds};
-pub use mode::SqlMode;
+pub use metrics::{CacheBytes, CacheReads, Events, Seconds, Timings, seconds};
+pub use mode::{Distribution, SqlMode};
 pub use parse::parameters::{Literal, ParameterPlaces, bind, list_of, parameters};
 pub use parse::statement::Statement;
 pub use parse::{check_condition, is_change};

@@ -15,6 +15,8 @@ pub type Seconds = Family<[(&'static str, &'static str); 1], Histogram, fn() -> 
 /// Reads by the cache that was asked, and by whether it had what was wanted.
 pub type CacheReads = Family<[(&'static str, &'static str); 2], Counter>;
 
+/// Counts by one label.
+pub type Events = Family<[(&'static str, &'static str); 1], Counter>;
 /// Bytes in memory by cache.
 pub type CacheBytes = Family<[(&'static str, &'static str); 1], Gauge>;
 

@@ -20,6 +20,37 @@ pub struct SqlMode {
     pub zone: Option<Arc<str>>,
 }
 
+/// Which queries are spread over the members of a cluster. It changes no result.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Distribution {
+    /// Those that read enough rows to gain by it.
+    #[default]
+    Auto,
+    /// All that can be.
+    On,
+    /// None.
+    Off,
+}
+
+impl Distribution {
+    /// Returns its name as a value of the setting `distributed`.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Auto => "auto",
+            Self::On => "on",
+            Self::Off => "off",
+        }
+    }
+
+    /// Returns the value of a name.
+    #[must_use]
+    pub fn named(name: &str) -> Option<Self> {
+        [Self::Auto, Self::On, Self::Off].into_iter().find(|it| it.name() == name)
+    }
+}
+
 /// Returns the zone that a type of instants, or of lists of them, names.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the others hold no instants")]
 pub(crate) fn zone_named_by(data_type: &DataType) -> Option<&str> {

@@ -1,7 +1,8 @@
 //! What a query has read and returned so far.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use alluvium_types::{DatasetKey, LogIndex};
 
@@ -22,6 +23,19 @@ pub struct QueryStats {
     scans: Mutex<Vec<ScanKeys>>,
     /// Written by planning, and read once when the answer begins.
     names: Mutex<Vec<String>>,
+    /// Hashes of the definitions of its views, which have no versions.
+    views: Mutex<BTreeSet<u128>>,
+    /// By node, if it is distributed.
+    shares: Mutex<BTreeMap<u64, Share>>,
+}
+
+/// What one node has done for a distributed query.
+#[derive(Debug, Clone, Default, bincode::Encode, bincode::Decode)]
+pub(crate) struct Share {
+    pub(crate) rows_scanned: u64,
+    pub(crate) bytes_spilled: u64,
+    /// The rows that it has produced in each stage.
+    pub(crate) stage_rows: Vec<u64>,
 }
 
 /// A position in `datasets`, and the keys to which one scan of that table is limited, if it is.
@@ -84,6 +98,43 @@ impl QueryStats {
     #[must_use]
     pub fn is_repeated(&self) -> bool {
         self.is_repeated.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn shares(&self) -> MutexGuard<'_, BTreeMap<u64, Share>> {
+        self.shares.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the number of its stages: one, unless it is distributed.
+    pub(crate) fn stages(&self) -> u64 {
+        self.shares().values().next().map_or(1, |it| it.stage_rows.len() as u64)
+    }
+
+    /// Describes each node's share, if it is distributed.
+    pub(crate) fn nodes(&self) -> Option<String> {
+        let describe = |(node, it): (&u64, &Share)| {
+            format!(
+                "node {node}: {} rows scanned, {} bytes spilled",
+                it.rows_scanned, it.bytes_spilled
+            )
+        };
+        Some(Vec::from_iter(self.shares().iter().map(describe)).join("; "))
+            .filter(|it| !it.is_empty())
+    }
+
+    pub(crate) fn views(&self) -> MutexGuard<'_, BTreeSet<u128>> {
+        self.views.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn note_view(&self, record: &impl bincode::Encode) {
+        let bytes = bincode::encode_to_vec(record, bincode::config::standard())
+            .expect("a vector has no limit");
+        self.views().insert(xxhash_rust::xxh3::xxh3_128(&bytes));
+    }
+
+    /// Forgets the files of a physical plan that another one replaces.
+    pub(crate) fn forget_files(&self) {
+        self.files_read.store(0, Ordering::Relaxed);
+        self.files_pruned.store(0, Ordering::Relaxed);
     }
 
     pub(crate) fn note_repeated(&self, read: &ReadNames) {

@@ -8,10 +8,10 @@ use alluvium_types::{
     AccessChange, Append, Attest, AttestIn, AttestOutcome, Blob, BlobChange, BucketChange,
     BucketName, BucketPlace, Checkpoint, Command, Compact, Credentials, DataType, DatasetKey,
     DatasetName, DatasetOptions, Drop, DropView, Envelope, Evolve, Expire, Field, FieldId, FileId,
-    Keep, KeepChange, KeyBlockBuilder, KeyValue, LogIndex, Object, OpenSession, OpenSessionOf,
-    Outcome, PutView, Redaction, Register, Response, Role, RowFilter, RowSource, Schema,
-    SchemaChange, Seal, Secret, SecretName, SessionRef, Stage, StageContent, Step, Swept,
-    Tombstone, TombstoneSource, Transaction, UploadId, Upsert, UserName, ViewColumn,
+    FilePart, Keep, KeepChange, KeyBlockBuilder, KeyValue, LogIndex, Maintenance, Object,
+    OpenSession, OpenSessionOf, Outcome, PutView, Redaction, Register, Response, Role, RowFilter,
+    RowSource, Schema, SchemaChange, Seal, Secret, SecretName, SessionRef, Stage, StageContent,
+    Step, Swept, Tombstone, TombstoneSource, Transaction, UploadId, Upsert, UserName, ViewColumn,
     ViewDefinition, codec::ALIGNMENT, codec::FORMAT_VERSION, encode_key,
 };
 use alluvium_types::{SchemaVersion, Sequence, SessionId};
@@ -406,7 +406,9 @@ impl Workload {
 
     fn attest(&mut self, view: &dyn View, dataset: DatasetKey) -> Result<Command, ViewError> {
         let files = catalog::files(view, dataset, LogIndex::MAX)?;
-        let waiting = files.iter().find(|file| file.attested().is_none());
+        // A file by reference may never be staged, and must not hold up the others.
+        let waiting =
+            files.iter().filter(|it| it.attested().is_none()).min_by_key(|it| it.is_by_reference());
         let Some(file) = waiting.or_else(|| files.last()) else {
             return Ok(Command::Seal(Seal { dataset }));
         };
@@ -429,9 +431,16 @@ impl Workload {
             _ => AttestOutcome::Written(Box::new(written(view, dataset, file, rows_hidden)?)),
         };
         let attest = Attest { dataset, file: file.file, outcome };
+        let record = catalog::dataset(view, dataset, LogIndex::MAX)?;
+        let bucket = record.map_or_else(String::new, |record| record.bucket);
+        if file.is_by_reference() {
+            let parts = vec![FilePart { rows: 1, payload_hash: 0 }];
+            return Ok(Command::Maintenance(Maintenance::StageFile {
+                written: AttestIn { bucket, attest },
+                parts,
+            }));
+        }
         if KEPT <= self.format && catalog::kept(view, dataset)?.bucket.is_some() {
-            let record = catalog::dataset(view, dataset, LogIndex::MAX)?;
-            let bucket = record.map_or_else(String::new, |record| record.bucket);
             return Ok(Command::AttestIn(AttestIn { bucket, attest }));
         }
         Ok(Command::Attest(attest))

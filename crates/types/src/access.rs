@@ -154,7 +154,7 @@ impl AccessChange {
 ///
 /// The default is everything: whoever has a node in their own program can do what they like with it. A server says what those who
 /// call it may do.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
 pub struct Rights {
     everywhere: Option<Role>,
     grants: Arc<[Grant]>,

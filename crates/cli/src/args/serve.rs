@@ -99,6 +99,10 @@ pub(crate) struct Serve {
     /// How long garbage collection waits for a silent learner while this node leads
     #[arg(long, value_name = "TIME", default_value = "10m", help_heading = CLUSTER)]
     pub(crate) learner_timeout: String,
+    /// Which queries this node spreads over the members, unless their session sets `distributed`
+    #[arg(long, value_name = "MODE", value_parser = ["auto", "on", "off"], default_value = "auto")]
+    #[arg(env = "ALLUVIUM_DISTRIBUTED", hide_env_values = true, help_heading = CLUSTER)]
+    pub(crate) distributed: String,
 
     /// Maximum interval between comparisons of the replicas' state digests
     #[arg(long, value_name = "TIME", default_value = "10s", help_heading = INTEGRITY)]

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use alluvium_engine::{Config, DeltaLake, Node, Oidc, Reinstall};
+use alluvium_engine::{Config, DeltaLake, Distribution, Node, Oidc, Reinstall};
 use alluvium_postgres::Server as Postgres;
 use alluvium_server::{Encryption, ServeOptions, Server, failures};
 use alluvium_stdx::memory::scaled;
@@ -67,6 +67,7 @@ pub(super) async fn run(arguments: &Serve, settings: &Settings) -> Result<(), Fa
         }
         oidc.iter().for_each(|oidc| node.trust_issuer(Arc::clone(oidc)));
         storage.apply(&node).await?;
+        node.set_distribution(Distribution::named(&arguments.distributed).unwrap_or_default());
         if let Some((place, every, keep)) = backups.clone() {
             node.schedule_backups_keeping(place, every, keep)?;
         }

@@ -68,6 +68,11 @@ pub struct MemberState {
 }
 
 impl PeerStatus {
+    /// Returns whether a member responded to the last poll.
+    pub(crate) fn responds(&self, node: u64) -> bool {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).reports.contains_key(&node)
+    }
+
     pub(super) fn reports(&self) -> BTreeMap<u64, MemberReport> {
         self.last().reports
     }

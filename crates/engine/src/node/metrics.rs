@@ -75,6 +75,8 @@ impl Node {
         let running = i64::try_from(query.running()).unwrap_or(i64::MAX);
         let help = "Queries in progress on this node";
         registry.register("queries_running", help, ConstGauge::new(running));
+        let help = "Distributed queries that this node coordinated, retried or worked on, and members that declined one";
+        registry.register("distributed_queries", help, query.distribution_events());
         let help = "Lookups in the pinned-file, query result and disk caches, by hit or miss";
         registry.register("cache_reads", help, query.cache_reads());
         let help = "Bytes in the pinned-file, query result and disk caches";

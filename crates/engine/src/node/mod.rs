@@ -33,6 +33,7 @@ pub(crate) mod inspection;
 pub(crate) mod lance;
 mod log;
 mod metrics;
+mod query_cluster;
 mod search;
 mod shutdown;
 mod sql;

@@ -134,8 +134,8 @@ impl Node {
                 peers.announce_moves(&raft, &seeds).await
             }),
         );
-        let serving =
-            port.server.run(peer_identity(own), cx.raft.clone(), host, transport, stopped);
+        let server = port.server.with_queries(self.distribute_queries(transport.clone()));
+        let serving = server.run(peer_identity(own), cx.raft.clone(), host, transport, stopped);
         let served = async move {
             if let Err(error) = serving.await {
                 tracing::error!(error = error_chain(&error), "the peer listener stopped");

@@ -12,7 +12,7 @@ use alluvium_peer::{Host, PeerCalls};
 use alluvium_raft::RaftNode;
 use alluvium_state_machine::Effect;
 use alluvium_storage::Journal;
-use alluvium_types::{Command, DatasetKey, FileId, LogIndex, Response};
+use alluvium_types::{Command, DatasetKey, FileId, LogIndex, Maintenance, PlanFile, Response};
 use futures::future::BoxFuture;
 use tokio::sync::mpsc;
 
@@ -20,6 +20,7 @@ use crate::api::{Caller, Written};
 use crate::config::Config;
 use crate::context::Context;
 use crate::error::Error;
+use crate::files::by_reference::FileParts;
 use crate::files::leases::Lease;
 use crate::log::backpressure::carries_rows;
 use crate::replica::{Dependencies, Replica};
@@ -154,6 +155,25 @@ impl SimulatedReplica {
             proposer.backpressure().await_backlog(|| inventory.jobs.has_failures()).await?;
         }
         proposer.propose(caller, command, body).await
+    }
+
+    /// Plans and writes a file by reference from parts of one row each. Returns the command that
+    /// stages it.
+    ///
+    /// # Errors
+    /// If the plan is refused, or the file cannot be written.
+    pub async fn write_by_reference(
+        &self,
+        caller: &Caller,
+        plan: PlanFile,
+        rows: Vec<Vec<u8>>,
+    ) -> Result<Command, Error> {
+        let mut parts = FileParts::new(plan);
+        rows.into_iter().for_each(|row| parts.push(1, row.into()));
+        let planned = self
+            .propose(caller, Command::Maintenance(Maintenance::PlanFile(parts.plan)), &[])
+            .await?;
+        parts.write(&self.replica.inventory, FileId(planned.index.0)).await
     }
 
     /// Moves a table to another bucket.

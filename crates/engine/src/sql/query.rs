@@ -79,6 +79,7 @@ impl SqlExecutor {
         if let Some(session) = &self.session {
             pending = Pending::clone(&session.temporary().pending);
             (pending.names, pending.zone) = (session.names(), session.zone());
+            pending.distribution = session.distribution();
         }
         pending.now_ms = Some(self.cx.clock.wall_ms());
         Arc::new(pending)
@@ -140,7 +141,11 @@ impl SqlExecutor {
             ..QueryRequest::at(at)
         };
         let cancel = request.cancel.clone();
-        let explain = self.error_mapper(options.as_of.is_none().then_some(at));
+        let explain = error_mapper(
+            &self.inventory,
+            &self.failed_reads,
+            options.as_of.is_none().then_some(at),
+        );
         let engine = self.tables.engine_as_of(options.as_of, newest);
         let planned = engine.run(query, request).instrument(alluvium_trace::part("plan"));
         let batches = planned.await.map_err(|error| explain(error))?;
@@ -153,42 +158,6 @@ impl SqlExecutor {
             self.tables.tasks.task("query-guard", guard.watch().boxed());
         }
         Ok(stream)
-    }
-
-    /// Returns what makes an error of a query one of this node's. A file that is damaged or not there is damage on a node that
-    /// is alone; a member makes it anew, or asks the others for it.
-    ///
-    /// `current` is the index of a statement that asked for the current state.
-    fn error_mapper(&self, current: Option<LogIndex>) -> ErrorMapper {
-        let member = self.cx.is_clustered().then(|| Arc::clone(&self.inventory));
-        let failed_reads = Arc::clone(&self.failed_reads);
-        Arc::new(move |error| {
-            // A member repairs a file of its own bucket below.
-            if let Some(damaged) = CorruptFile::in_error(&error)
-                && member.as_ref().is_none_or(|member| is_shared(member.cx.view(), &damaged.bucket))
-            {
-                failed_reads.record(damaged.file);
-            }
-            let (Some(member), Some(damaged)) = (&member, CorruptFile::in_error(&error)) else {
-                return match current {
-                    Some(at) => Error::from(error).overtaken_at(at),
-                    None => error.into(),
-                };
-            };
-            let CorruptFile { dataset, file, bucket, is_missing } = damaged;
-            let is_shared = is_shared(member.cx.view(), &bucket);
-            match is_missing {
-                // It is no damage on a node that has not made it yet.
-                true => member.schedule_lookup(file),
-                false if !is_shared => member.schedule_repair(file),
-                false => {}
-            }
-            match is_shared {
-                // There is no other copy to wait for.
-                true => error.into(),
-                false => Error::FileNotHere { dataset, file: file.0 },
-            }
-        })
     }
 
     async fn await_files_for(&self, at: LogIndex, options: &SqlOptions) -> Result<(), Error> {
@@ -213,4 +182,44 @@ impl SqlExecutor {
             false => Ok(self.proposer.linearizable().await?),
         }
     }
+}
+
+/// Returns what makes an error of a query one of this node's. A file that is damaged or not there is damage on a node that
+/// is alone; a member makes it anew, or asks the others for it.
+///
+/// `current` is the index of a statement that asked for the current state.
+pub(crate) fn error_mapper(
+    inventory: &Arc<FileInventory>,
+    failed_reads: &Arc<FailedReads>,
+    current: Option<LogIndex>,
+) -> ErrorMapper {
+    let member = inventory.cx.is_clustered().then(|| Arc::clone(inventory));
+    let failed_reads = Arc::clone(failed_reads);
+    Arc::new(move |error| {
+        // A member repairs a file of its own bucket below.
+        if let Some(damaged) = CorruptFile::in_error(&error)
+            && member.as_ref().is_none_or(|member| is_shared(member.cx.view(), &damaged.bucket))
+        {
+            failed_reads.record(damaged.file);
+        }
+        let (Some(member), Some(damaged)) = (&member, CorruptFile::in_error(&error)) else {
+            return match current {
+                Some(at) => Error::from(error).overtaken_at(at),
+                None => error.into(),
+            };
+        };
+        let CorruptFile { dataset, file, bucket, is_missing } = damaged;
+        let is_shared = is_shared(member.cx.view(), &bucket);
+        match is_missing {
+            // It is no damage on a node that has not made it yet.
+            true => member.schedule_lookup(file),
+            false if !is_shared => member.schedule_repair(file),
+            false => {}
+        }
+        match is_shared {
+            // There is no other copy to wait for.
+            true => error.into(),
+            false => Error::FileNotHere { dataset, file: file.0 },
+        }
+    })
 }

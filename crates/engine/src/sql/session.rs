@@ -5,7 +5,7 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use alluvium_query::{Pending, SessionNames};
+use alluvium_query::{Distribution, Pending, SessionNames};
 use alluvium_types::Step;
 
 /// Notices that wait for a client. One that never asks for them gets only the first.
@@ -19,6 +19,7 @@ struct State {
     temporary: Temporary,
     names: Arc<SessionNames>,
     zone: Option<Arc<str>>,
+    distribution: Option<Distribution>,
     notices: Vec<String>,
 }
 
@@ -50,6 +51,14 @@ impl SqlSession {
 
     pub(crate) fn set_zone(&self, zone: Option<Arc<str>>) {
         self.state().zone = zone;
+    }
+
+    pub(crate) fn distribution(&self) -> Option<Distribution> {
+        self.state().distribution
+    }
+
+    pub(crate) fn set_distribution(&self, setting: Option<Distribution>) {
+        self.state().distribution = setting;
     }
 
     pub(crate) fn temporary(&self) -> Temporary {

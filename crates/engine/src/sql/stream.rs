@@ -36,7 +36,7 @@ pub struct QueryStream {
 }
 
 /// Makes an error of a query one of the node's.
-pub(super) type ErrorMapper = Arc<dyn Fn(alluvium_query::Error) -> Error + Send + Sync>;
+pub(crate) type ErrorMapper = Arc<dyn Fn(alluvium_query::Error) -> Error + Send + Sync>;
 
 /// What a query holds while it runs: its plan, its memory, and the files that it may yet read.
 struct Running {

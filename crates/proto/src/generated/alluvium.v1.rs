@@ -6528,6 +6528,11 @@ pub struct RunningQuery {
     pub files_read: u64,
     #[prost(string, tag = "7")]
     pub sql: ::prost::alloc::string::String,
+    /// The stages of its plan, and each node's share if it is distributed.
+    #[prost(uint64, tag = "8")]
+    pub stages: u64,
+    #[prost(string, optional, tag = "9")]
+    pub nodes: ::core::option::Option<::prost::alloc::string::String>,
 }
 /// The node's activity in the interval since the previous sample.
 #[derive(Clone, Copy, PartialEq, ::prost::Message)]

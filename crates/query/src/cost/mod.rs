@@ -31,6 +31,7 @@ mod early_aggregation;
 mod estimate;
 mod failures;
 mod join_order;
+pub(crate) mod join_sizes;
 mod selectivity;
 mod stages;
 mod tables;
@@ -54,14 +55,19 @@ impl QueryPlanner for CostPlanner {
         plan: &LogicalPlan,
         state: &SessionState,
     ) -> PlanResult<Arc<dyn ExecutionPlan>> {
-        let plan = by_cost(plan.clone(), state.config_options()).await?;
+        let plan =
+            by_cost(plan.clone(), state.config_options(), state.config().get_extension()).await?;
         let plan = crate::semantics::with_kernels(plan)?;
         physical_planner().create_physical_plan(&plan, state).await
     }
 }
 
 /// Rewrites an optimized plan. Each join gets its smaller input on the left.
-async fn by_cost(plan: LogicalPlan, config: &ConfigOptions) -> PlanResult<LogicalPlan> {
+async fn by_cost(
+    plan: LogicalPlan,
+    config: &ConfigOptions,
+    sizes: Option<Arc<join_sizes::JoinSizes>>,
+) -> PlanResult<LogicalPlan> {
     let (mut joins, mut has_sets) = (0, false);
     plan.apply_with_subqueries(|node| {
         joins += usize::from(matches!(node, LogicalPlan::Join(_)));
@@ -73,7 +79,9 @@ async fn by_cost(plan: LogicalPlan, config: &ConfigOptions) -> PlanResult<Logica
     }
     // Choosing the build side of a single join is not worth reading files.
     let tables = Tables::of(&plan, 1 < joins || has_sets, config).await?;
-    Ok(rewrite(plan, &tables, config)?.plan)
+    let plan = rewrite(plan, &tables, config)?.plan;
+    sizes.iter().try_for_each(|it| it.add(&plan, &tables))?;
+    Ok(plan)
 }
 
 fn rewrite(plan: LogicalPlan, tables: &Tables, config: &ConfigOptions) -> PlanResult<Estimated> {

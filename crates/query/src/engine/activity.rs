@@ -31,6 +31,10 @@ pub struct QueryReport {
     pub rows: u64,
     /// Data files opened so far.
     pub files_read: u64,
+    /// The stages of its plan: one, unless it is distributed.
+    pub stages: u64,
+    /// Each node's share, if it is distributed.
+    pub nodes: Option<String>,
     /// The beginning of its text.
     pub sql: String,
 }
@@ -88,6 +92,8 @@ impl QueryEngine {
             elapsed: Duration::from_nanos(now_ns.saturating_sub(query.begun_at_ns)),
             rows: query.stats.rows(),
             files_read: query.stats.files_read(),
+            stages: query.stats.stages(),
+            nodes: query.stats.nodes(),
             sql: query.sql,
         };
         queries.into_iter().map(report).collect()

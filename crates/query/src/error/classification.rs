@@ -42,6 +42,7 @@ impl Error {
             | Self::BelowFloor { .. }
             | Self::DataFile { .. }
             | Self::Storage { .. }
+            | Self::Worker { .. }
             | Self::BucketUnknown { .. }
             | Self::Delta { .. }
             | Self::DeltaGone { .. }
@@ -93,7 +94,9 @@ impl Error {
             Self::TagNotFound { .. } | Self::SchemaNotFound { .. } => ErrorKind::NotFound,
             Self::DataFile { .. } | Self::DeltaGone { .. } => ErrorKind::Corrupt,
             Self::SchemaMissing { .. } => ErrorKind::Corrupt,
-            Self::Storage { .. } | Self::BucketUnknown { .. } => ErrorKind::Unavailable,
+            Self::Storage { .. } | Self::Worker { .. } | Self::BucketUnknown { .. } => {
+                ErrorKind::Unavailable
+            }
             Self::Delta { source, .. } | Self::Tombstones { source, .. } => kind_below(source),
             Self::Metadata { source } => source.kind(),
             Self::Rows { .. } => ErrorKind::Corrupt,

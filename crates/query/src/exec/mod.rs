@@ -1,4 +1,4 @@
-//! Query execution: admission, the task that runs a plan, retries, cancellation and the result
+//! Query execution: admission, the task that runs a plan, cancellation and the result
 //! stream.
 
 pub(crate) mod admission;
@@ -8,7 +8,6 @@ pub(crate) mod pacing;
 pub(crate) mod planning_thread;
 pub(crate) mod query_class;
 pub(crate) mod registry;
-pub(crate) mod retry;
 pub(crate) mod runner;
 pub(crate) mod slot;
 pub(crate) mod statistics;

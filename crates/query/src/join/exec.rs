@@ -19,6 +19,7 @@ use super::runtime_filter::RuntimeFilter;
 use super::spec::{JoinSpec, build_bytes};
 use super::spilled::SpilledJoin;
 use super::{BUILD_BYTES_MAX, Plan};
+use crate::exchange::Link;
 use crate::memory::feed::{Feed, prepaid, rows_of};
 
 /// A build side below this fraction of the quota may exceed it: spilling would save no memory.
@@ -95,6 +96,11 @@ impl JoinExec {
         let [memory, quota] = [context.memory_pool(), &self.quota]
             .map(|pool| MemoryConsumer::new("JoinInput").register(pool));
         let has_disk = context.runtime_env().disk_manager.tmp_files_enabled();
+        let link = Link::of_build(&self.join).cloned();
+        let trim = move |batch| match &link {
+            Some(link) => link.trim(batch),
+            None => Ok(batch),
+        };
         let (mut rows, mut batches) = (build.execute(0, Arc::clone(&context))?, Vec::new());
         while let Some(batch) = rows.try_next().await? {
             let bytes = build_bytes(&batch, &self.spec.build_keys);
@@ -105,13 +111,17 @@ impl JoinExec {
                 drop((memory, quota));
                 // A recursive query has set them in its previous step.
                 self.filters.iter().try_for_each(|filter| filter.clear())?;
-                let rows = rows_of(build.schema(), stream::iter(batches).map(Ok).chain(rows));
+                let rows = rows_of(
+                    build.schema(),
+                    stream::iter(batches).map(Ok).chain(rows).map(move |it| trim(it?)),
+                );
                 let spilled =
                     SpilledJoin::new(self.join, self.spec, rows, context, self.spill_metrics);
                 return Box::pin(spilled).await.map(Box::new).map(Built::Spilled);
             }
         }
         self.filters.iter().try_for_each(|filter| filter.fill(&batches))?;
+        let batches = batches.into_iter().map(trim).collect::<PlanResult<_>>()?;
         let inputs = vec![Feed::batches(build.schema(), batches), Feed::plan(probe, context)];
         let join = self.join.with_new_children(inputs)?.reset_state()?;
         Ok(Built::InMemory { join, _memory: [memory, quota] })

@@ -2,7 +2,7 @@
 //!
 //! A filter follows its column down the probe side, through the operators for which dropping an
 //! input row only drops output rows with the same value. Scans prune by it. Rows are checked only
-//! before an aggregation or another build side: the join itself is as fast as the check.
+//! before an aggregation, an exchange or another build side: the join itself is as fast.
 
 use std::sync::Arc;
 
@@ -22,11 +22,13 @@ use super::Plan;
 use super::exec::JoinExec;
 use super::runtime_filter::{RuntimeFilter, RuntimeFilterExec};
 use super::spec::JoinSpec;
+use crate::exchange::{ExchangeExec, Link, Routing};
 
 /// The operators that return the rows of all their inputs unchanged.
-const TRANSPARENT: [&str; 8] = [
+const TRANSPARENT: [&str; 9] = [
     "CoalescePartitionsExec",
     "CooperativeExec",
+    "ExchangeExec",
     "InterleaveExec",
     "PaddedExec",
     "PortionsExec",
@@ -43,7 +45,10 @@ pub(super) fn place(
 ) -> PlanResult<(Plan, Vec<Arc<RuntimeFilter>>)> {
     let keeps_unmatched =
         matches!(spec.kind, JoinType::Right | JoinType::RightAnti | JoinType::Full);
-    if keeps_unmatched || spec.nulls == NullEquality::NullEqualsNull {
+    // This node then knows only some keys, and scans for all nodes.
+    let is_shuffled =
+        Link::of_build(&join).is_some_and(|it| matches!(it.routing, Routing::Shuffle(_)));
+    if keeps_unmatched || is_shuffled || spec.nulls == NullEquality::NullEqualsNull {
         return Ok((join, Vec::new()));
     }
     let [build, mut probe] = [0, 1].map(|side| Arc::clone(join.children()[side]));
@@ -83,7 +88,10 @@ impl Placement<'_> {
         let mut are_checked = !sources.is_empty();
         for (nth, column) in sources {
             let (mut input, mut is_checked) = self.push(Arc::clone(&inputs[nth]), column)?;
-            let is_kept = nth == 0 && (plan.is::<JoinExec>() || plan.is::<AggregateExec>());
+            let is_kept = nth == 0
+                && (plan.is::<JoinExec>()
+                    || plan.is::<AggregateExec>()
+                    || plan.is::<ExchangeExec>());
             if is_kept && !is_checked && self.fits(&input, column) {
                 let keys = self.filter.keys.get_or_insert_default();
                 (input, is_checked) = (RuntimeFilterExec::over(input, column, keys), true);

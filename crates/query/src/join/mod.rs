@@ -12,7 +12,7 @@ use datafusion::physical_plan::ExecutionPlan;
 
 use crate::spill::threshold;
 use exec::JoinExec;
-use spec::JoinSpec;
+pub(crate) use spec::{JoinSpec, TABLE_ROW_BYTES};
 
 mod buckets;
 mod exec;

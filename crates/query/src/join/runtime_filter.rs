@@ -138,8 +138,7 @@ impl ExecutionPlan for RuntimeFilterExec {
 
     fn execute(&self, partition: usize, context: Arc<TaskContext>) -> PlanResult<Rows> {
         let rows = self.input.execute(partition, context)?;
-        let bits = self.keys.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let Some(bits) = bits else { return Ok(rows) };
+        let keys = Arc::clone(&self.keys);
         let dropped = MetricBuilder::new(&self.metrics).counter("rows_dropped", partition);
         let (column, mut paused) = (self.column, 0);
         let filter = move |batch: PlanResult<RecordBatch>| {
@@ -147,6 +146,9 @@ impl ExecutionPlan for RuntimeFilterExec {
                 paused -= 1;
                 return batch;
             }
+            // Another node may have started this stage before the filter was filled here.
+            let bits = keys.lock().unwrap_or_else(PoisonError::into_inner).clone();
+            let Some(bits) = bits else { return batch };
             let batch = batch?;
             let slots = slots(batch.column(column), bits.len())?;
             let passes = BooleanBuffer::from_iter(slots.map(|slot| bits.value(slot)));

@@ -14,13 +14,13 @@ use datafusion::physical_plan::joins::{
 use super::Plan;
 
 /// The most that DataFusion's hash table takes for each row.
-const TABLE_ROW_BYTES: usize = 44;
+pub(crate) const TABLE_ROW_BYTES: usize = 44;
 
 #[derive(Debug, Clone)]
-pub(super) struct JoinSpec {
-    pub(super) kind: JoinType,
-    pub(super) build_keys: Vec<PhysicalExprRef>,
-    pub(super) probe_keys: Vec<PhysicalExprRef>,
+pub(crate) struct JoinSpec {
+    pub(crate) kind: JoinType,
+    pub(crate) build_keys: Vec<PhysicalExprRef>,
+    pub(crate) probe_keys: Vec<PhysicalExprRef>,
     pub(super) nulls: NullEquality,
     pub(super) filter: Option<JoinFilter>,
     /// The source of each output column.
@@ -29,7 +29,7 @@ pub(super) struct JoinSpec {
 
 impl JoinSpec {
     /// Returns `None` for other operators, and for kinds of joins that the binder does not produce.
-    pub(super) fn of(plan: &Plan) -> Option<Self> {
+    pub(crate) fn of(plan: &Plan) -> Option<Self> {
         let (mut on, mut nulls) = (&[][..], NullEquality::NullEqualsNothing);
         let (kind, filter, projection) = if let Some(join) = plan.downcast_ref::<HashJoinExec>() {
             if join.null_aware || join.mode != PartitionMode::CollectLeft {
@@ -67,7 +67,7 @@ impl JoinSpec {
 
     /// Returns whether the output for a row of `side` depends on whether it has any match. The
     /// other side then cannot be joined in arbitrary parts.
-    pub(super) fn tracks_matches(&self, side: JoinSide) -> bool {
+    pub(crate) fn tracks_matches(&self, side: JoinSide) -> bool {
         let kind = if side == JoinSide::Left { self.kind } else { self.kind.swap() };
         matches!(kind, JoinType::Left | JoinType::LeftSemi | JoinType::LeftAnti | JoinType::Full)
     }

@@ -108,6 +108,11 @@ pub(crate) fn physical_planner() -> DefaultPhysicalPlanner {
     DefaultPhysicalPlanner::with_extension_planners(vec![Arc::new(Cells::default())])
 }
 
+/// Returns a plan that computes its input once, however often it runs. `kept` is as in [`Cell`].
+pub(crate) fn once(input: &Plan, kept: &Arc<AtomicUsize>) -> Plan {
+    SharedExec::over(input, &Arc::new(Cell { rows: OnceLock::new(), kept: Arc::clone(kept) }))
+}
+
 #[derive(Default)]
 struct Cells {
     by_id: Mutex<BTreeMap<Id, Arc<Cell>>>,

@@ -15,7 +15,7 @@ use crate::error::Error;
 pub const PARAMETERS_MAX: usize = 65_535;
 
 /// A value, as SQL can write it.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, bincode::Encode, bincode::Decode)]
 pub enum Literal {
     /// NULL.
     Null,

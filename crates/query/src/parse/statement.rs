@@ -190,6 +190,16 @@ impl Statement {
         Ok(tree)
     }
 
+    /// Returns a text and values from which another node gets the same tree, if there are any.
+    pub(crate) fn portable(&self) -> Option<(String, Vec<Option<Literal>>)> {
+        if self.source.derived.is_none() {
+            return Some((self.text().to_owned(), self.values.to_vec()));
+        }
+        let tree = self.tree().ok()?;
+        let text = super::printing::printed(sql_statement(&tree).ok()?);
+        (Self::from(&text).tree().ok()? == tree).then_some((text, Vec::new()))
+    }
+
     /// Returns the tree of a query that was derived.
     pub(crate) fn query(&self) -> Result<Query, Error> {
         super::query_of_view(&mut self.tree()?).cloned()

@@ -21,10 +21,11 @@ use crate::catalog::QueryCatalog;
 use crate::catalog::postgres::{
     definitions, object_functions, privileges, scans_only_catalog, settings, user_functions,
 };
+use crate::distributed::cluster::Hub;
+use crate::distributed::coordinator::Coordinator;
 use crate::error::Error;
 use crate::exec::error_mapping::from_datafusion;
 use crate::exec::registry::{Requester, cancel_function};
-use crate::exec::retry::Execution;
 use crate::exec::slot::PoolCell;
 use crate::lower::{self, result::restore_columns};
 use crate::name_lookup::names_in;
@@ -34,11 +35,13 @@ use crate::search::{self, top_k::use_indexes};
 use crate::semantics::{Typing, typed_plan};
 use crate::sources::Sources;
 use cacheability::is_repeatable;
+use execution::Execution;
 use point_lookup::is_point_lookup;
 use session::SharedSession;
 
 pub(crate) mod assignment;
 mod cacheability;
+pub(crate) mod execution;
 pub(crate) mod formats;
 mod point_lookup;
 pub(crate) mod row_plan;
@@ -52,6 +55,7 @@ pub(crate) mod views;
 pub(crate) struct Planner {
     pub(crate) sources: Sources,
     pub(crate) session: SharedSession,
+    pub(crate) hub: Arc<Hub>,
 }
 
 impl Planner {
@@ -105,12 +109,12 @@ impl Planner {
         memory_bytes: usize,
         pool: &PoolCell,
     ) -> Result<SendableRecordBatchStream, Error> {
-        let (statement, typing, names) = self.resolve(sql, scope)?;
-        if is_explained(&statement) {
+        let resolved = self.resolve(sql, scope)?;
+        if is_explained(&resolved.0) {
             // It shows what is below a view.
             scope.require_read_all("EXPLAIN")?;
         }
-        let lookup = sql.cache_key(&scope.mode).and_then(|key| {
+        let mut lookup = sql.cache_key(&scope.mode).and_then(|key| {
             ResultLookup::of(&key, &scope.dependencies, scope.user.as_ref(), &scope.rights)
         });
         if let Some(answer) =
@@ -118,43 +122,56 @@ impl Planner {
         {
             return Ok(answer);
         }
+        let (execution, formats) =
+            self.optimize((sql, resolved), scope, memory_bytes, &mut lookup).await?;
+        let batches = Execution { pool: Arc::clone(pool), ..execution }.start().await;
+        let batches =
+            batches.map_err(|error| from_datafusion(error, &scope.stats, memory_bytes))?;
+        let batches = restore_columns(batches, &formats);
+        Ok(match lookup {
+            Some(lookup) => scope.results.keep(lookup, batches, &scope.stats),
+            None => batches,
+        })
+    }
+
+    /// Returns the optimized plan of a statement, and its columns with their text formats. Takes
+    /// `lookup` if the result must not be cached.
+    pub(crate) async fn optimize(
+        &self,
+        (sql, (statement, typing, names)): (&Statement, (Tree, Typing, Names)),
+        scope: &Arc<QueryScope>,
+        memory_bytes: usize,
+        lookup: &mut Option<ResultLookup>,
+    ) -> Result<(Execution, SchemaRef), Error> {
         Box::pin(self.bind_views(&names, scope, memory_bytes)).await?;
         let mut state = self.state(scope, memory_bytes)?;
         let recovered = |error| from_datafusion(error, &scope.stats, memory_bytes);
         let plan = lower::statement(&statement, &state).map_err(recovered)?;
         // One partition keeps changes in log order.
-        if is_point_lookup(&plan).map_err(recovered)?
+        let is_serial = is_point_lookup(&plan).map_err(recovered)?
             || scans_only_catalog(&plan).map_err(recovered)?
-            || crate::changes::is_read_by(&plan).map_err(recovered)?
-        {
+            || crate::changes::is_read_by(&plan).map_err(recovered)?;
+        if is_serial {
             state.config_mut().options_mut().execution.target_partitions = 1;
         }
-        let lookup = lookup.filter(|lookup| {
+        *lookup = lookup.take().filter(|lookup| {
             lookup.matches_plan(&scope.dependencies) && matches!(is_repeatable(&plan), Ok(true))
         });
         let (plan, formats) = optimized(plan, &typing, scope, &state).map_err(recovered)?;
         let plan = shared_filters::push_down(plan, &state).map_err(recovered)?;
         let plan = use_indexes(plan).map_err(recovered)?;
         // An approximate result depends on the index files and on the session's settings.
-        let lookup = lookup.filter(|_| !plan.transformed);
+        lookup.take_if(|_| plan.transformed);
+        let coordinator =
+            Coordinator::of(&self.hub, sql, scope).filter(|_| !is_serial && !plan.transformed);
         if plan.transformed {
             // The candidates are too few to be worth a second thread.
             state.config_mut().options_mut().optimizer.enable_round_robin_repartition = false;
         }
         let plan = text_keys::read_as_views(plan.data).map_err(recovered)?;
         let plan = text_filters::read_as_views(plan).map_err(recovered)?;
-        let attempts = Execution {
-            state,
-            plan,
-            memory_bytes,
-            stop: scope.stop.clone(),
-            pool: Arc::clone(pool),
-        };
-        let batches = restore_columns(attempts.start().await.map_err(recovered)?, &formats);
-        Ok(match lookup {
-            Some(lookup) => scope.results.keep(lookup, batches, &scope.stats),
-            None => batches,
-        })
+        let (scope, pool) = (Arc::clone(scope), PoolCell::default());
+        Ok((Execution { state, plan, memory_bytes, scope, coordinator, pool }, formats))
     }
 
     /// Returns the tree of a query, with its names as the catalog spells them.

@@ -97,6 +97,7 @@ impl Planner {
         if plan.schema().fields().len() != record.view.columns.len() {
             return Err(broken("its query returns different columns; recreate it".to_owned()));
         }
+        scope.stats.note_view(&record);
         scope.stats.note_name(name.as_str(), at, scope.at);
         let named = plan.schema().columns().into_iter().zip(&record.view.columns);
         let named: Vec<_> =

@@ -99,7 +99,7 @@ pub(crate) fn empty_scan(
 type Deltas = Arc<[(LogIndex, DeltaRecord)]>;
 
 /// Cuts deltas into at most `parts` runs of about as many rows each.
-fn split(deltas: Vec<(LogIndex, DeltaRecord)>, parts: usize) -> Vec<Deltas> {
+pub(super) fn split(deltas: Vec<(LogIndex, DeltaRecord)>, parts: usize) -> Vec<Deltas> {
     let rows: u64 = deltas.iter().map(|(_, delta)| delta.rows).sum();
     let share = rows.div_ceil(parts.max(1) as u64).max(BATCH_ROWS as u64);
     let mut runs = Vec::new();
@@ -119,11 +119,11 @@ fn split(deltas: Vec<(LogIndex, DeltaRecord)>, parts: usize) -> Vec<Deltas> {
 }
 
 /// Reads deltas lazily, one after the other.
-struct DeltaScanExec {
+pub(super) struct DeltaScanExec {
     dataset: Arc<DatasetAt>,
     scope: Arc<QueryScope>,
     columns: Vec<usize>,
-    parts: Vec<Deltas>,
+    pub(super) parts: Vec<Deltas>,
     /// Nothing when no tombstone hides a row.
     tombstones: Option<Arc<ScanTombstones>>,
     /// Whether what is read is kept for other queries.
@@ -133,6 +133,11 @@ struct DeltaScanExec {
 }
 
 impl DeltaScanExec {
+    pub(super) fn with_parts(&self, parts: Vec<Deltas>) -> PlanResult<Self> {
+        let scan = Self::new(&self.dataset, &self.scope, self.columns.clone(), parts)?;
+        Ok(Self { tombstones: self.tombstones.clone(), keep: self.keep, ..scan })
+    }
+
     fn new(
         dataset: &Arc<DatasetAt>,
         scope: &Arc<QueryScope>,

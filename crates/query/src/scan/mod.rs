@@ -44,6 +44,7 @@ mod lookup;
 mod parquet;
 pub(crate) mod provider;
 pub(crate) mod search_exec;
+pub(crate) mod shares;
 mod spooled;
 pub(crate) mod views;
 pub(crate) mod whole_file;
@@ -102,6 +103,13 @@ impl DatasetTable {
         let sealed = files.live.iter().filter_map(|it| it.attested()).map(|it| it.rows);
         let rows: u64 = sealed.chain(deltas.iter().map(|it| it.1.rows)).sum();
         Ok((files, rows + uncommitted))
+    }
+
+    /// Returns whether other nodes would see the same rows.
+    pub(crate) fn is_committed(&self) -> bool {
+        !self.is_uncommitted()
+            && self.changes().is_none_or(ChangedRows::is_empty)
+            && self.scope.pending.part_of(self.dataset.key()).is_none()
     }
 
     /// Returns whether a transaction has created the table or replaced all its rows.
@@ -234,8 +242,17 @@ impl DatasetTable {
         };
         parts.extend(scan.plan(&files, pruned)?);
         let columns = projection.clone();
+        // Deltas are pruned by what this node has cached, and all nodes must get the same plan.
+        let is_divisible = state.config().get_extension::<shares::Divisible>().is_some();
+        let predicate = predicate.filter(|_| !is_divisible);
         let scan = DeltaScan { dataset, scope, projection: columns, predicate, partitions };
         parts.extend(scan.plan(deltas)?);
+        if is_divisible {
+            parts = parts
+                .into_iter()
+                .map(|it| shares::padded(it, partitions))
+                .collect::<PlanResult<_>>()?;
+        }
         if parts.is_empty() {
             // So that EXPLAIN says at which index there is nothing, and of how many files.
             parts.push(empty_scan(dataset, scope, projection, total)?);

@@ -2,7 +2,7 @@
 //!
 //! They never reach a cache that queries share.
 
-use crate::mode::SqlMode;
+use crate::mode::{Distribution, SqlMode};
 use alluvium_state_machine::{Previewed, View};
 use alluvium_types::DatasetOptions;
 use std::collections::{BTreeMap, BTreeSet};
@@ -41,6 +41,8 @@ pub struct Pending {
     pub now_ms: Option<u64>,
     /// The session's time zone, as [`SqlMode::zone`].
     pub zone: Option<Arc<str>>,
+    /// The session's setting `distributed`; by default the node's.
+    pub distribution: Option<Distribution>,
 }
 
 /// The settings of a session that decide what a table's name means.

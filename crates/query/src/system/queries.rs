@@ -29,6 +29,8 @@ pub(super) fn schema() -> SchemaRef {
         ("files_pruned", DataType::UInt64, false),
         ("is_repeated", DataType::Boolean, false),
         ("sql", DataType::Utf8, false),
+        ("stages", DataType::UInt64, false),
+        ("nodes", DataType::Utf8, true),
     ])
 }
 
@@ -65,6 +67,8 @@ pub(super) fn rows(scope: &QueryScope) -> Result<RecordBatch, Error> {
         number(&|query| query.stats.files_pruned()),
         Arc::new(repeated),
         text(&|query| Some(query.sql.clone())),
+        number(&|query| query.stats.stages()),
+        text(&|query| query.stats.nodes()),
     ];
     batch(schema(), columns)
 }

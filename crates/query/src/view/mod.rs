@@ -85,6 +85,7 @@ impl ViewAt {
         at: LogIndex,
     ) -> Result<Self, Error> {
         let broken = |reason: String| Error::ViewBroken { view: name.to_string(), reason };
+        scope.stats.note_view(&record);
         let over = record.definition.base.as_str();
         // The log refuses piles of views that are high, and circles.
         let base = match Self::find(scope, over, at)? {

@@ -181,6 +181,8 @@ fn query(report: QueryReport) -> v1::RunningQuery {
         elapsed_ms: u64::try_from(report.elapsed.as_millis()).unwrap_or(u64::MAX),
         rows: report.rows,
         files_read: report.files_read,
+        stages: report.stages,
+        nodes: report.nodes,
         sql: report.sql,
     }
 }

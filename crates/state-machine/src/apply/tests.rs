@@ -5,6 +5,7 @@
 mod access;
 mod branches;
 mod buckets;
+mod by_reference;
 mod catalog_commands;
 mod connectors;
 mod files;

@@ -2,8 +2,8 @@
 
 use alluvium_types::codec::{HISTORY_FORMAT, IDENTITY_FORMAT};
 use alluvium_types::{
-    Command, DatasetKey, Definition, HoldKind, LogIndex, Maintenance, Object, PolicySetting,
-    Property, Step, Transaction, UploadId,
+    Command, DatasetKey, Definition, HoldKind, LogIndex, Maintenance, Object, PlanFile,
+    PolicySetting, Property, SchemaVersion, Step, Transaction, UploadId,
 };
 
 use super::Workload;
@@ -45,6 +45,16 @@ impl Workload {
                 upload: UploadId(!upload.0),
                 kind,
             });
+        }
+        if IDENTITY_FORMAT <= self.format && self.prng.one_in(6) {
+            let (first_part, schema_version) = (u32::from(self.prng.one_in(2)), SchemaVersion(1));
+            return Command::Maintenance(Maintenance::PlanFile(PlanFile {
+                dataset,
+                upload,
+                schema_version,
+                first_part,
+                rows: 1,
+            }));
         }
         Command::Maintenance(match self.prng.below(12) {
             0 => Maintenance::RaiseFormat { format: self.format },

@@ -203,6 +203,8 @@ const OWNERS: &[(&str, &[&str])] = &[
             "jepsen",
             "bench",
             "turmoil-tonic",
+            // The protocol of datafusion-distributed.
+            "query",
         ],
     ),
     (
@@ -225,7 +227,7 @@ const OWNERS: &[(&str, &[&str])] = &[
     ("fuser", &["world"]),
     ("parquet", &["parquet", "ingest", "cli"]),
     // The state machine derives the encoding of its records; only `types::codec` frames and decodes.
-    ("bincode", &["types", "state-machine"]),
+    ("bincode", &["types", "state-machine", "query"]),
 ];
 
 /// Crates that never see a column: they move bytes, or decide. Nor do those that the simulator is made of.

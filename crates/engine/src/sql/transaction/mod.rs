@@ -303,13 +303,16 @@ impl Transaction {
     /// Returns the changes, with the settings that the session has now.
     fn seen(&self) -> Arc<Pending> {
         let mut pending = Arc::clone(&self.pending);
-        let settings =
-            self.executor.session.as_ref().map(|session| (session.names(), session.zone()));
-        if let Some((names, zone)) =
-            settings.filter(|it| it.0 != pending.names || it.1 != pending.zone)
-        {
+        let settings = self
+            .executor
+            .session
+            .as_ref()
+            .map(|session| (session.names(), session.zone(), session.distribution()));
+        if let Some(settings) = settings.filter(|it| {
+            it.0 != pending.names || it.1 != pending.zone || it.2 != pending.distribution
+        }) {
             let pending = Arc::make_mut(&mut pending);
-            (pending.names, pending.zone) = (names, zone);
+            (pending.names, pending.zone, pending.distribution) = settings;
         }
         pending
     }

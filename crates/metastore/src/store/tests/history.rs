@@ -26,6 +26,9 @@ fn check(store: &RocksStore, at: LogIndex) {
         let mut files = catalog::files(store, dataset, at).expect("reads");
         files.retain(|file| !matches!(file.state, FileState::Replaced { .. }));
         assert_eq!(catalog::current_files(store, dataset, at).expect("reads"), files, "at {at}");
+        let list = catalog::FileList::read(store, dataset, at).expect("reads");
+        assert_eq!(list.live.len() + list.pending.len(), files.len());
+        assert_eq!(*catalog::file_list(store, dataset, at).expect("reads"), list, "at {at}");
         let deltas = catalog::deltas(store, dataset, at).expect("reads").into_iter();
         let deltas: Vec<u64> = deltas.map(|(index, _)| index.0).collect();
         assert_eq!(deltas, scanned(store, Table::Delta, dataset, at), "at {at}");

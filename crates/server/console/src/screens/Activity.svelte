@@ -48,7 +48,7 @@
     {/snippet}
     <Grid
       label="Queries"
-      columns={["#ID", "User", "State", "#Time", "#Rows", "#Files read", "SQL", "Actions"]}
+      columns={["#ID", "User", "State", "#Time", "#Rows", "#Files read", "Distribution", "SQL", "Actions"]}
       items={queries}
       key={(it) => it.id}
       empty="No query is running."
@@ -60,6 +60,10 @@
         <td class="number">{duration(query.elapsedMs)}</td>
         <td class="number">{count(query.rows)}</td>
         <td class="number">{count(query.filesRead)}</td>
+        <td>
+          {query.nodes ? `${count(query.stages)} stages` : "local"}
+          {#each query.nodes?.split("; ") ?? [] as share (share)}<div class="muted">{share}</div>{/each}
+        </td>
         <td class="detail"><code><LongText text={query.sql} /></code></td>
         <td class="actions">
           {#if live.can(Role.ADMIN) || query.user === user}<Ask text="Cancel" action={cancel(query)} local />{/if}

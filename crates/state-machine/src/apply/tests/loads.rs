@@ -5,9 +5,9 @@ use alluvium_types::{Maintenance, Stage, StageContent, UploadFault, UploadId};
 use super::*;
 use crate::record::FileState;
 
-const UPLOAD: UploadId = UploadId(5);
+pub(super) const UPLOAD: UploadId = UploadId(5);
 
-fn stage(machine: &mut Machine, dataset: DatasetKey, part: u32) -> Outcome {
+pub(super) fn stage(machine: &mut Machine, dataset: DatasetKey, part: u32) -> Outcome {
     let content = StageContent::Rows { schema_version: SchemaVersion(1), rows: 10 };
     let command = Command::Stage(Stage { dataset, upload: UPLOAD, part, content });
     machine.run_with(command, &Bytes::from(part.to_le_bytes().to_vec()))
@@ -19,17 +19,17 @@ fn seal(machine: &mut Machine, dataset: DatasetKey) -> FileId {
     file
 }
 
-fn commit(machine: &mut Machine, dataset: DatasetKey, parts: u32) -> Outcome {
+pub(super) fn commit(machine: &mut Machine, dataset: DatasetKey, parts: u32) -> Outcome {
     let source = RowSource::Staged { upload: UPLOAD, parts, content_hash: 0 };
     machine.run(Command::Append(Append { dataset, schema_version: SchemaVersion(1), source }))
 }
 
-fn abort(machine: &mut Machine, dataset: DatasetKey, begun_at: LogIndex) {
+pub(super) fn abort(machine: &mut Machine, dataset: DatasetKey, begun_at: LogIndex) {
     let command = Maintenance::AbortUpload { dataset, upload: UPLOAD, begun_at };
     assert_eq!(machine.run(Command::Maintenance(command)), Outcome::Maintained);
 }
 
-fn retained(machine: &Machine) -> Option<LogIndex> {
+pub(super) fn retained(machine: &Machine) -> Option<LogIndex> {
     let mut snapshot = Vec::new();
     machine.store.export(&mut snapshot).expect("exports");
     let (_, carried) = crate::references(&mut snapshot.as_slice()).expect("reads");

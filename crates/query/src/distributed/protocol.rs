@@ -1,0 +1,103 @@
+//! The call by which a coordinator enlists a member. Only nodes of one build exchange its messages.
+//!
+//! | coordinator | member |
+//! |---|---|
+//! | an [`Offer`] | the fingerprint of its plan |
+//! | the nodes of the query | its [`Share`](crate::stats::Share): at once, and then periodically |
+//! | the end of the request | its final share |
+//!
+//! The member works on the query for as long as the call is open.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bincode::{Decode, Encode};
+use futures::channel::mpsc;
+use tonic::{Status, Streaming};
+
+use alluvium_types::{LogIndex, Rights, UserName, codec};
+
+use super::cluster::Cluster;
+use super::transport::channel;
+use crate::parse::parameters::Literal;
+
+/// Beside the methods of the library's service.
+pub(crate) const ENLIST_PATH: &str = "/worker.WorkerService/Enlist";
+/// The header of that call with the coordinator's build.
+pub(crate) const BUILD_HEADER: &str = "alluvium-build";
+/// The header of every call with the id of its query.
+pub(crate) const QUERY_HEADER: &str = "alluvium-query";
+pub(crate) const REPORT_EVERY: Duration = Duration::from_millis(250);
+
+pub(crate) type Codec = tonic_prost::ProstCodec<Vec<u8>, Vec<u8>>;
+
+/// All that the plan of a query depends on, beside the replicated state.
+#[derive(Encode, Decode)]
+pub(crate) struct Offer {
+    pub(crate) coordinator: u64,
+    pub(crate) text: String,
+    pub(crate) values: Vec<Option<Literal>>,
+    pub(crate) at: LogIndex,
+    pub(crate) names_at: LogIndex,
+    pub(crate) branch: Option<String>,
+    pub(crate) user: Option<UserName>,
+    pub(crate) rights: Rights,
+    pub(crate) settings: Option<BTreeMap<String, String>>,
+    pub(crate) search_path: Option<Vec<String>>,
+    pub(crate) database: Option<String>,
+    pub(crate) zone: Option<String>,
+    pub(crate) now_ms: Option<u64>,
+    pub(crate) terms: Terms,
+}
+
+/// The coordinator's limits, which apply on each node.
+#[derive(Debug, Clone, Copy, Encode, Decode)]
+pub(crate) struct Terms {
+    pub(crate) threads: usize,
+    pub(crate) memory_bytes: usize,
+    pub(crate) batch_rows: usize,
+}
+
+pub(crate) fn encode(message: &impl Encode) -> Result<Vec<u8>, Status> {
+    codec::encode(message).map_err(|error| Status::invalid_argument(error.to_string()))
+}
+
+pub(crate) async fn receive<T: Decode<()>>(messages: &mut Streaming<Vec<u8>>) -> Result<T, Status> {
+    let bytes = messages.message().await?.ok_or_else(|| Status::cancelled("the call has ended"))?;
+    codec::decode(&bytes).map_err(|error| Status::invalid_argument(error.to_string()))
+}
+
+/// The coordinator's side of the call.
+pub(super) struct Enlisted {
+    pub(super) node: u64,
+    pub(super) fingerprint: [u8; 32],
+    pub(super) requests: mpsc::Sender<Vec<u8>>,
+    pub(super) responses: Streaming<Vec<u8>>,
+}
+
+impl Enlisted {
+    pub(super) async fn call(
+        cluster: &dyn Cluster,
+        (node, query): (u64, u128),
+        offer: Vec<u8>,
+    ) -> Result<Self, Status> {
+        let channel =
+            channel(cluster, node, query).ok_or_else(|| Status::unavailable("it is no member"))?;
+        let (mut client, (mut requests, sent)) =
+            (tonic::client::Grpc::new(channel), mpsc::channel(2));
+        requests.try_send(offer).expect("the channel is empty");
+        client.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
+        let path = http::uri::PathAndQuery::from_static(ENLIST_PATH);
+        let mut responses =
+            client.streaming(tonic::Request::new(sent), path, Codec::default()).await?.into_inner();
+        Ok(Self { node, fingerprint: receive(&mut responses).await?, requests, responses })
+    }
+
+    /// Returns once the member accepts the stages of the query.
+    pub(super) async fn start(&mut self, nodes: &[u64]) -> Result<(), Status> {
+        self.requests
+            .try_send(encode(&nodes)?)
+            .map_err(|error| Status::unavailable(error.to_string()))?;
+        receive::<crate::stats::Share>(&mut self.responses).await.map(drop)
+    }
+}
