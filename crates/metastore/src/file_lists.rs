@@ -13,6 +13,8 @@ use alluvium_types::{DatasetKey, FileId, LogIndex};
 
 /// Writes in a table's journal. A list with more stale files is dropped.
 const CHANGES_MAX: usize = 16_384;
+/// So is one whose files are all stale, from this many on.
+const STALE_MIN: usize = 32;
 /// Tables with a list; dropped ones are forgotten by reaching either limit.
 const TABLES_MAX: usize = 16_384;
 
@@ -43,6 +45,8 @@ struct Changes {
     /// Each file with the last index of its batch, ascending.
     journal: VecDeque<(LogIndex, FileId)>,
     stale: BTreeSet<FileId>,
+    /// The length of the list when it was last used.
+    files: usize,
     /// Whether commits no longer update it.
     is_dropped: bool,
 }
@@ -79,7 +83,8 @@ impl FileLists {
             let Some(cached) = state.tables.get(&dataset).cloned() else { continue };
             let mut changes = lock(&cached.changes);
             changes.stale.insert(file);
-            if CHANGES_MAX < changes.stale.len() {
+            // As after a purge, which no read follows.
+            if changes.files.clamp(STALE_MIN, CHANGES_MAX) <= changes.stale.len() {
                 changes.is_dropped = true;
                 state.tables.remove(&dataset);
             }
@@ -124,7 +129,11 @@ impl State {
         if TABLES_MAX < self.tables.len() {
             self.clear();
         }
-        let changes = Mutex::new(Changes { since: self.begun.max(applied), ..Changes::default() });
+        let changes = Mutex::new(Changes {
+            since: self.begun.max(applied),
+            files: CHANGES_MAX,
+            ..Changes::default()
+        });
         let new = || Arc::new(Cached { list: Mutex::default(), changes });
         Arc::clone(self.tables.entry(dataset).or_insert_with(new))
     }
@@ -145,6 +154,7 @@ impl Cached {
             Some(old) => old.updated(view, (dataset, LogIndex::MAX), &stale)?,
             None => Arc::new(FileList::read(view, dataset, LogIndex::MAX)?),
         };
+        lock(&self.changes).files = latest.live.len() + latest.pending.len();
         Ok(Arc::clone(list.insert(latest)))
     }
 }

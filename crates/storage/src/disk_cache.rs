@@ -162,7 +162,9 @@ impl DiskCache {
     pub fn clear(&self) -> io::Result<()> {
         let mut epoch = self.epoch.write().unwrap_or_else(PoisonError::into_inner);
         *epoch += 1;
-        self.shrink(&mut self.index(), 0)?;
+        let mut index = self.index();
+        (index.blocks, index.by_use, index.usage.bytes) = Default::default();
+        drop(index);
         let Some(entries) = unless_missing(fs::read_dir(&self.directory))? else { return Ok(()) };
         for entry in entries {
             let entry = entry?;

@@ -3,14 +3,16 @@
 //!
 //! Each change is an ordinary command, applied after the restored index.
 
+use std::collections::BTreeSet;
+
 use alluvium_metastore::RocksStore;
-use alluvium_state_machine::record::AppliedEntry;
+use alluvium_state_machine::record::{AppliedEntry, UploadRecord};
 use alluvium_state_machine::{BatchEntry, EntryContent, MetaStore as _, apply_batch, catalog};
 use alluvium_types::codec::CLONE_FORMAT;
 use alluvium_types::{
     Attest, AttestIn, AttestOutcome, BlobChange, BucketChange, Command, ConnectorChange,
-    DatasetKey, Envelope, FollowChange, Keep, KeepChange, LogIndex, Maintenance, Outcome, Progress,
-    Step, Swept, Transaction,
+    DatasetKey, Envelope, FileId, FollowChange, Keep, KeepChange, LogIndex, Maintenance, Outcome,
+    Progress, Step, Swept, Transaction,
 };
 use bytes::Bytes;
 
@@ -71,6 +73,21 @@ pub(super) fn pause_jobs(store: &RocksStore) -> Result<(), Error> {
         });
         if command.format() <= catalog::format(store)? {
             apply(store, command)?;
+        }
+    }
+    Ok(())
+}
+
+/// Aborts the uploads of tables that have staged one of these files.
+pub(super) fn abort_uploads(store: &RocksStore, lost: &BTreeSet<FileId>) -> Result<(), Error> {
+    for (upload, UploadRecord { dataset, .. }) in catalog::uploads(store)? {
+        if catalog::file_list(store, dataset, LogIndex::MAX)?
+            .pending
+            .iter()
+            .any(|it| lost.contains(&it.file))
+        {
+            let abort = Maintenance::AbortUpload { dataset, upload, begun_at: LogIndex::MAX };
+            apply(store, Command::Maintenance(abort))?;
         }
     }
     Ok(())

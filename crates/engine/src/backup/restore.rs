@@ -11,14 +11,13 @@ use alluvium_types::{Attest, AttestOutcome, BucketPlace, ErrorKind, FileId, LogI
 use futures::FutureExt as _;
 use object_store::path::Path;
 
-use super::detach::detach;
+use super::detach::{abort_uploads, detach, pause_jobs};
 use super::files::{DataFile, data_files, files_of, run_transfers};
 use super::manifest::Manifest;
 use super::repository::Repository;
 use super::staging::Staging;
 use super::state::State;
 use super::{RestorePoint, Restored, fault, fault_with_hint};
-use crate::backup::detach::pause_jobs;
 use crate::config::Config;
 use crate::error::Error;
 use crate::files::backfill::make;
@@ -119,14 +118,15 @@ async fn build(
         files.download_all(&data_files(state.store.as_ref())?).await?;
         Box::pin(roll_forward(&mut state, &mut files, next, plan.to)).await?;
     }
+    let store = Arc::clone(&state.store);
+    let index = store.raft().applied.map_or(LogIndex(0), |applied| applied.index);
+    let digest = store.digest().to_string();
+    abort_uploads(&store, &files.lost)?;
     let (needed, properties) = selected(state.store.as_ref(), only)?;
     if plan.next.is_none() {
         files.download_all(&needed).await?;
     }
     files.retain(&needed).await?;
-    let store = Arc::clone(&state.store);
-    let index = store.raft().applied.map_or(LogIndex(0), |applied| applied.index);
-    let digest = store.digest().to_string();
     let tables = catalog::list(store.as_ref(), LogIndex::MAX)?.len() as u64;
     let notices = blocking(move || detach(&store)).await?;
     if only.is_some() {

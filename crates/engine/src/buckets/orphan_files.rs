@@ -50,9 +50,13 @@ impl Mirror {
             // Queries may still read the files that it has replaced.
             return Ok(());
         }
+        // As in garbage collection, a state that may have diverged deletes nothing.
+        let agreed =
+            if self.cx.members().len() < 2 { Some(applied) } else { self.cx.raft.agreed_at() };
+        let Some(agreed) = agreed.filter(|_| !self.cx.raft.is_quarantined()) else { return Ok(()) };
         for meta in listed.into_iter().filter(|it| !referenced.contains(&it.location)) {
             let Some(object) = TableObject::parse(&meta.location) else { continue };
-            if !matches!(object.kind, ObjectKind::DataFile(it) if it.file <= applied.0)
+            if !matches!(object.kind, ObjectKind::DataFile(it) if it.file <= applied.min(agreed).0)
                 || catalog::dataset(self.cx.view(), table_of(&object), LogIndex::MAX)?.is_none()
             {
                 continue;

@@ -26,24 +26,24 @@ impl Materializer {
     pub(super) fn retain_assigned(&self, planned: &mut Planned) {
         let now_ns = self.cx.clock.monotonic_ns();
         let mut first_seen = self.assignments.lock().unwrap_or_else(PoisonError::into_inner);
-        first_seen.retain(|key, _| planned.contains(key));
+        let before = std::mem::take(&mut *first_seen);
         planned.retain(|key| {
             // A plan that cannot be read fails when its file is written, and is reported there.
-            let Ok(Some((member, time))) = self.assignee(*key) else { return true };
-            let waited = Duration::from_nanos(
-                now_ns.saturating_sub(*first_seen.entry(*key).or_insert(now_ns)),
-            );
+            let Ok(Some((member, time, sort))) = self.assignee(*key) else { return true };
+            let since_ns = before.get(&sort).copied().unwrap_or(now_ns);
+            first_seen.insert(sort, since_ns);
+            let waited = Duration::from_nanos(now_ns.saturating_sub(since_ns));
             let is_silent =
                 member.silent_for.is_none_or(|it| self.cx.heartbeats(SILENT_HEARTBEATS) < it);
             member.node == self.cx.node_id() || (self.cx.leads() && (is_silent || time < waited))
         });
     }
 
-    /// Returns the member that writes a file and the time that it has, unless the file is not assigned.
+    /// Returns the member that writes an assigned file, its time for all slices, and the first slice.
     pub(super) fn assignee(
         &self,
         (dataset, file): FileKey,
-    ) -> Result<Option<(Member, Duration)>, Error> {
+    ) -> Result<Option<(Member, Duration, FileKey)>, Error> {
         let (view, at) = (self.cx.view(), LogIndex::MAX);
         // A member of an earlier format takes none.
         if !self.cx.is_shared(dataset)? || !self.proposer.can_reserve()? {
@@ -72,6 +72,11 @@ impl Materializer {
                 .as_bytes()
         };
         let time = GRACE + Duration::from_secs(bytes / BYTES_PER_SECOND);
-        Ok(self.cx.members().into_iter().max_by_key(weight).map(|member| (member, time)))
+        Ok(self
+            .cx
+            .members()
+            .into_iter()
+            .max_by_key(weight)
+            .map(|member| (member, time, (dataset, plan.first_output()))))
     }
 }

@@ -185,7 +185,7 @@ impl Materializer {
         let is_in_shared = is_shared(self.cx.view(), &home);
         let key = (dataset, file);
         let is_assigned = is_in_shared
-            && self.assignee(key)?.is_some_and(|(member, _)| member.node == self.cx.node_id());
+            && self.assignee(key)?.is_some_and(|(member, ..)| member.node == self.cx.node_id());
         let decides = || is_assigned || self.cx.leads();
         if is_in_shared && !decides() {
             return Ok(());

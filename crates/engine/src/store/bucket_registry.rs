@@ -381,7 +381,8 @@ pub(crate) fn opening_of(view: &dyn View, name: &str) -> Result<Opening, Error> 
             continue;
         }
         let (key, at) = (dataset.dataset, LogIndex::MAX);
-        if !catalog::file_list(view, key, at)?.live.is_empty()
+        let current = catalog::file_list(view, key, at)?;
+        if current.live.iter().chain(&current.pending).any(|file| file.attested().is_some())
             || catalog::files(view, key, at)?.iter().any(|file| file.attested().is_some())
         {
             return Ok(Opening::Existing);

@@ -57,6 +57,10 @@ pub(crate) struct Upload {
     planned: VecDeque<FileId>,
     /// Set while its parts are written by reference.
     unstaged: Option<Unstaged>,
+    /// The applied index when it first kept a part out of the log.
+    buffered_at: Option<LogIndex>,
+    /// How often a write by reference has failed, and the part from which it is tried again.
+    backoff: (u32, u32),
     /// The monotonic time of its last command.
     active_ns: u64,
 }
@@ -91,6 +95,8 @@ impl Upload {
             unsealed: (0, 0),
             planned: VecDeque::new(),
             unstaged: None,
+            buffered_at: None,
+            backoff: (0, 0),
             active_ns: 0,
         }
     }
@@ -159,7 +165,10 @@ impl Upload {
         self.parts += 1;
         self.content.update(body);
         if let (StageContent::Rows { schema_version, rows }, false) = (content, self.is_replay) {
-            if part == 0 && self.proposer.cx.is_shared(dataset)? && self.proposer.can_reserve()? {
+            let may_begin =
+                self.unstaged.is_none() && self.unsealed.0 == 0 && self.backoff.1 <= part;
+            if may_begin && self.proposer.cx.is_shared(dataset)? && self.proposer.can_reserve()? {
+                self.buffered_at.get_or_insert(self.proposer.cx.applied());
                 self.unstaged = Some(Unstaged::default());
             }
             if let Some(unstaged) = &mut self.unstaged {
@@ -199,6 +208,9 @@ impl Upload {
         dataset: DatasetKey,
         file_bytes: u64,
     ) -> Result<(), Error> {
+        if file_bytes == 0 && self.unstaged.is_some() {
+            Box::pin(self.flush()).await?;
+        }
         match self.unstaged {
             Some(_) => Box::pin(self.write_if_due(file_bytes)).await,
             None => self.seal_in_log(dataset, file_bytes).await,
@@ -210,6 +222,7 @@ impl Upload {
         if self.unstaged.is_some() {
             Box::pin(self.flush()).await?;
         }
+        self.check_erasures(dataset)?;
         self.await_files(dataset, 0).await
     }
 
@@ -221,7 +234,8 @@ impl Upload {
             if let Some((_, Outcome::Sealed { file, .. })) =
                 self.send_unless_consumed(seal, &[]).await?
             {
-                self.planned.extend(file);
+                // A follower would wait for minutes to learn that the store fails for the leader too.
+                self.planned.extend(file.filter(|_| self.backoff.0 == 0));
             }
             self.unsealed = (0, 0);
             self.await_files(dataset, PLANNED_FILES_MAX - 1).await?;

@@ -15,7 +15,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use alluvium_state_machine::record::FileRecord;
 use alluvium_stdx::memory::scaled;
-use alluvium_types::{DatasetKey, FileId, Schema};
+use alluvium_types::{DatasetKey, FileId, LogIndex, Schema};
 
 use super::lru::{Cache, FILE_PASSES};
 use crate::snapshot::DatasetAt;
@@ -28,6 +28,7 @@ const SEGMENT_FILES: u64 = 512;
 pub(crate) struct FileStatistics(Mutex<Cache<DatasetKey, Table>>);
 
 struct Table {
+    at: LogIndex,
     schema: Schema,
     segments: Vec<Arc<Segment>>,
 }
@@ -100,11 +101,13 @@ impl FileStatistics {
             keep(&Arrays { segments: &segments, dataset }, &dataset.arrow_with_index, predicate);
         assert!(kept.len() == files.len(), "one verdict for each file");
         let bytes = segments.iter().map(|it| it.bytes()).sum();
-        lock(&self.0).put(
-            dataset.key(),
-            Arc::new(Table { schema: dataset.schema.clone(), segments }),
-            bytes,
-        );
+        if cached.is_none_or(|it| it.at <= dataset.at) {
+            lock(&self.0).put(
+                dataset.key(),
+                Arc::new(Table { at: dataset.at, schema: dataset.schema.clone(), segments }),
+                bytes,
+            );
+        }
         files.iter().zip(kept).filter(|(_, is_kept)| *is_kept).map(|(it, _)| it.file).collect()
     }
 }

@@ -7,9 +7,12 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use alluvium_state_machine::catalog;
 use alluvium_stdx::memory::scaled;
 use alluvium_types::limits::UPLOAD_PARTS_MAX;
-use alluvium_types::{Command, FileFault, LogIndex, Maintenance, Outcome, PlanFile, Rejection};
+use alluvium_types::{
+    Command, DatasetKey, FileFault, LogIndex, Maintenance, Outcome, PlanFile, Rejection,
+};
 use bytes::Bytes;
 use futures::FutureExt as _;
 use tokio::sync::oneshot;
@@ -20,11 +23,16 @@ use crate::files::by_reference::FileParts;
 
 /// The bytes of parts that all uploads of a process hold. Beyond it they write smaller files.
 const MEMORY_BYTES: usize = 768 * 1024 * 1024;
+/// Those have at least this share of a full file, as a divisor.
+const SMALLEST_SHARE: u64 = 8;
+/// Each failure in a row doubles the parts that go through the log before the next attempt.
+const DOUBLINGS_MAX: u32 = 10;
 static HELD_BYTES: AtomicU64 = AtomicU64::new(0);
 
 /// The files of an upload that are not staged yet.
 #[derive(Default)]
 pub(super) struct Unstaged {
+    has_file: bool,
     filling: Option<Buffer>,
     writing: VecDeque<(Buffer, oneshot::Receiver<Result<Command, Error>>)>,
 }
@@ -64,6 +72,7 @@ impl Upload {
             self.stage_files(std::thread::available_parallelism().map_or(1, usize::from)).await?;
         } else if lacks_memory {
             match self.unstaged.as_ref().map_or(0, |it| it.writing.len()) {
+                0 if buffer.bytes < file_bytes / SMALLEST_SHARE => {}
                 0 => self.start_file().await?,
                 writing => self.stage_files(writing - 1).await?,
             }
@@ -73,12 +82,23 @@ impl Upload {
 
     /// Stages all parts. Those of a write that has not filled one file go through the log.
     pub(super) async fn flush(&mut self) -> Result<(), Error> {
-        let filling = self.unstaged.as_ref().and_then(|it| it.filling.as_ref());
-        if filling.is_some_and(|it| it.parts.plan.first_part == 0) {
-            return self.continue_in_log().await;
+        if self.unstaged.as_ref().is_some_and(|it| it.has_file) {
+            self.start_file().await?;
+            self.stage_files(0).await?;
         }
-        self.start_file().await?;
-        self.stage_files(0).await
+        self.continue_in_log().await
+    }
+
+    /// An erasure aborts the uploads that are open, which this one may not have been yet.
+    pub(super) fn check_erasures(&self, dataset: DatasetKey) -> Result<(), Error> {
+        let Some(since) = self.buffered_at.filter(|_| !self.is_replay) else { return Ok(()) };
+        let view = self.proposer.cx.view();
+        for (_, erasure) in catalog::erasures(view, since)? {
+            if catalog::families(view, &erasure.roots)?.iter().any(|it| it.dataset == dataset) {
+                return Err(Error::UploadAborted);
+            }
+        }
+        Ok(())
     }
 
     async fn start_file(&mut self) -> Result<(), Error> {
@@ -97,10 +117,13 @@ impl Upload {
             unreachable!("a plan returned {outcome:?}")
         };
         self.begun.get_or_insert((plan.dataset, index));
+        self.check_erasures(plan.dataset)?;
         let ((sender, written), inventory) = (oneshot::channel(), Arc::clone(&self.inventory));
         let write = async move { drop(sender.send(parts.write(&inventory, file).await)) };
         self.tasks.on_writers("write-file", write.boxed());
-        self.unstaged.get_or_insert_default().writing.push_back((buffer, written));
+        let unstaged = self.unstaged.get_or_insert_default();
+        unstaged.has_file = true;
+        unstaged.writing.push_back((buffer, written));
         Ok(())
     }
 
@@ -116,7 +139,10 @@ impl Upload {
                 Err(error) => Err(error),
             };
             match staged {
-                Ok(()) => drop(self.unstaged.as_mut().and_then(|it| it.writing.pop_front())),
+                Ok(()) => {
+                    self.backoff.0 = 0;
+                    drop(self.unstaged.as_mut().and_then(|it| it.writing.pop_front()));
+                }
                 Err(
                     Error::UploadAborted
                     | Error::Rejected(Rejection::File { reason: FileFault::NotFound, .. }),
@@ -132,6 +158,8 @@ impl Upload {
                         error = error_chain(&error),
                         "could not write a data file by reference; the write continues through the log"
                     );
+                    let failures = (self.backoff.0 + 1).min(DOUBLINGS_MAX);
+                    self.backoff = (failures, self.parts + (1 << failures));
                     return self.continue_in_log().await;
                 }
             }
@@ -140,11 +168,12 @@ impl Upload {
     }
 
     async fn continue_in_log(&mut self) -> Result<(), Error> {
-        let Some(Unstaged { filling, writing }) = self.unstaged.take() else { return Ok(()) };
+        let Some(Unstaged { filling, writing, .. }) = self.unstaged.take() else { return Ok(()) };
         let mut buffers = Vec::from_iter(writing.into_iter().map(|(buffer, _)| (buffer, 0)));
         buffers.extend(filling.map(|buffer| (buffer, u64::MAX)));
         for (buffer, file_bytes) in buffers {
             let dataset = buffer.parts.plan.dataset;
+            self.check_erasures(dataset)?;
             for (stage, body) in Vec::from_iter(buffer.parts.stages()) {
                 self.proposer
                     .backpressure()
