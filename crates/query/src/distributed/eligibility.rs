@@ -1,7 +1,6 @@
 //! Which queries can be distributed, and which gain by it.
 
 use datafusion::catalog::TableProvider;
-use datafusion::catalog::cte_worktable::CteWorkTable;
 use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
 use datafusion::datasource::source_as_provider;
 use datafusion::error::Result as PlanResult;
@@ -58,7 +57,7 @@ fn add_table(table: &dyn TableProvider, tables: &mut Vec<String>) -> PlanResult<
     } else if let Some(view) = table.downcast_ref::<QueryViewTable>() {
         add_plan(&view.plan, tables)
     } else {
-        Ok(table.is::<GenerateSeriesTable>() || table.is::<CteWorkTable>())
+        Ok(table.is::<GenerateSeriesTable>())
     }
 }
 

@@ -17,6 +17,7 @@ use datafusion::physical_plan::aggregates::AggregateExec;
 use datafusion::physical_plan::coalesce_partitions::CoalescePartitionsExec;
 use datafusion::physical_plan::repartition::RepartitionExec;
 use datafusion::physical_plan::union::UnionExec;
+use datafusion::physical_plan::windows::{BoundedWindowAggExec, WindowAggExec};
 use datafusion::physical_plan::{
     ExecutionPlanProperties as _, Partitioning, displayable, with_new_children_if_necessary,
 };
@@ -101,18 +102,15 @@ fn hash_keys(plan: &Plan) -> Option<&[PhysicalExprRef]> {
 }
 
 /// Only the coordinator has the values of scalar subqueries. DataFusion cannot list the expressions
-/// of an operator. A use that this misses fails on the worker, and the query runs again locally.
+/// of an operator, and shows only the names of aggregate and window functions.
 fn reads_subquery(plan: &Plan) -> bool {
-    let mut text = displayable(plan.as_ref()).one_line().to_string();
-    if let Some(aggregate) = plan.downcast_ref::<AggregateExec>() {
-        let arguments = aggregate.aggr_expr().iter().flat_map(|it| it.expressions());
-        text.extend(
-            arguments
-                .chain(aggregate.filter_expr().iter().flatten().cloned())
-                .map(|it| it.to_string()),
-        );
-    }
-    text.contains("scalar_subquery(")
+    let calls = (
+        plan.downcast_ref::<AggregateExec>().map(|it| (it.aggr_expr(), it.filter_expr())),
+        plan.downcast_ref().map(WindowAggExec::window_expr),
+        plan.downcast_ref().map(BoundedWindowAggExec::window_expr),
+    );
+    displayable(plan.as_ref()).one_line().to_string().contains("scalar_subquery(")
+        || format!("{calls:?}").contains("ScalarSubqueryExpr")
 }
 
 impl Placement<'_> {

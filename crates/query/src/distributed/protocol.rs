@@ -19,6 +19,7 @@ use alluvium_types::{LogIndex, Rights, UserName, codec};
 
 use super::cluster::Cluster;
 use super::transport::channel;
+use crate::memory::batch_split::{PARTITION_BYTES, batch_rows};
 use crate::parse::parameters::Literal;
 
 /// Beside the methods of the library's service.
@@ -56,6 +57,15 @@ pub(crate) struct Terms {
     pub(crate) threads: usize,
     pub(crate) memory_bytes: usize,
     pub(crate) batch_rows: usize,
+}
+
+impl Terms {
+    /// Returns the memory of the query on a node with this limit, if its threads and batches fit.
+    pub(crate) fn memory_within(self, limit_bytes: usize) -> Option<usize> {
+        let bytes = self.memory_bytes.min(limit_bytes);
+        (self.threads <= (bytes / PARTITION_BYTES).max(1) && self.batch_rows <= batch_rows(bytes))
+            .then_some(bytes)
+    }
 }
 
 pub(crate) fn encode(message: &impl Encode) -> Result<Vec<u8>, Status> {

@@ -163,8 +163,9 @@ impl QueryEngine {
             &request,
             &scope,
         );
-        let (planner, memory_bytes) =
-            (Arc::clone(&self.planner), terms.memory_bytes.min(self.config.memory_bytes));
+        let (planner, memory) =
+            (Arc::clone(&self.planner), terms.memory_within(self.config.memory_bytes));
+        let memory_bytes = memory.ok_or_else(|| refused("it has too little memory"))?;
         let plan = move || async move {
             let resolved = planner.resolve(&sql, &scope)?;
             let (mut execution, _) =

@@ -68,6 +68,10 @@ pub(crate) fn batch_rows(memory_bytes: usize) -> usize {
     (memory_bytes / MEMORY_PER_BATCH_ROW).clamp(BATCH_ROWS / 64, BATCH_ROWS)
 }
 
+/// A query's memory for each partition. With less, the partitions hold what their merge needs, and the
+/// query fails where fewer would have spilled.
+pub(crate) const PARTITION_BYTES: usize = 64 * 1024 * 1024;
+
 /// Returns what copies for one batch may take.
 pub(crate) fn copies_bytes_max(memory_bytes: usize) -> usize {
     memory_bytes / COPIES_SHARE

@@ -22,7 +22,7 @@ use crate::cost::CostPlanner;
 use crate::error::{Error, is_full};
 use crate::exec::pacing::paced;
 use crate::exec::pacing::patterns::PacePatterns;
-use crate::memory::batch_split::BATCH_ROWS;
+use crate::memory::batch_split::{BATCH_ROWS, PARTITION_BYTES};
 use crate::memory::memory_pool;
 use crate::memory::output_size::{BoundConcat, BoundFunctions, bounded, bounded_string_agg};
 use crate::semantics;
@@ -37,9 +37,6 @@ use crate::vector;
 const MERGE_SHARE: usize = 16;
 /// The most that a sort sets aside for its merge.
 const MERGE_BYTES_MAX: usize = 10 * 1024 * 1024;
-/// Memory of a query for each part of its plan that runs at once: with less, the parts together hold what the
-/// operator that joins them needs, and the query fails where fewer parts would have spilled.
-const PARTITION_BYTES: usize = 64 * 1024 * 1024;
 /// A join looks up integer keys within so narrow a range in an array of 1 MiB, without hashing.
 const ARRAY_KEY_RANGE: usize = 256 * 1024;
 /// Files above this are read by several parts of a plan.
