@@ -13,6 +13,7 @@ from itertools import islice
 from pathlib import Path
 
 from cases import STATEMENTS_PER_CASE, Case, generate_case, scan
+from cluster import Cluster
 from layouts import LAYOUTS
 from report import Summary, reproduction
 from servers import SERVER_ENV, Alluvium, Postgres
@@ -35,6 +36,7 @@ def parse_options() -> argparse.Namespace:
     add("--keep-going", action="store_true", help="report every failure, not only the first")
     add("--shrink-tries", type=int, default=600, help="budget for each failure; 0 is off (600)")
     add("--show-skipped", action="store_true", help="also list what PostgreSQL refused")
+    add("--scale-out", action="store_true", help="three nodes, with distribution forced")
     parser.add_argument("--tiny-writes", action="store_true", help="treat every write as large")
     options = parser.parse_args()
     if options.tiny_writes:
@@ -106,12 +108,16 @@ def main() -> int:
     options, summary = parse_options(), Summary()
     for number in STOP_SIGNALS:
         signal.signal(number, exit_on_signal)
-    with Postgres() as postgres, Alluvium(options.binary) as alluvium:
+    kind = Cluster if options.scale_out else Alluvium
+    with Postgres() as postgres, kind(options.binary) as alluvium:
         alluvium.execute(f"ALTER SYSTEM SET dialect = '{options.dialect}'")
         for server in (postgres, alluvium):
             server.set_time_zone(options.time_zone)
         try:
             run((postgres, alluvium), options, summary)
+            if options.scale_out:
+                print(events := alluvium.events())
+                assert events["coordinated"] > 4 * events["retried"], "too few were distributed"
         finally:
             if options.show_skipped:
                 print(summary.refusals_of(Verdict.SKIPPED))

@@ -142,6 +142,8 @@ class Postgres(Server):
 
 
 class Alluvium(Server):
+    flags: tuple[str, ...] = ()
+
     def __init__(self, binary: Path):
         super().__init__()
         self.binary = binary.resolve()
@@ -151,7 +153,7 @@ class Alluvium(Server):
         command = [self.binary, "serve", "--data-dir", self.directory / "data", "-o", "json"]
         command += ["--listen", "127.0.0.1:0", "--postgres", "127.0.0.1:0"]
         # The result cache would hide a result that changes with the layout.
-        command += ["--answer-cache", "0", "--segment-bytes", "16MiB"]
+        command += ["--answer-cache", "0", "--segment-bytes", "16MiB", *self.flags]
         with self.log.open("a") as log:
             self.process = subprocess.Popen(
                 command,

@@ -59,6 +59,7 @@ class Node(Process):
         super().__init__()
         self.binary, self.first, self.fill = binary, first, fill
         self.data = self.directory / "data"
+        self.bucket = self.data / "buckets" / "local"
         self.options["env"] |= {"HOME": str(self.directory), "USER": "tester"} | SERVER_ENV
         self.peer, self.log_start = "127.0.0.1:0" if peer else None, 0
         self.http: http.client.HTTPConnection | None = None
@@ -121,6 +122,7 @@ class Lake(ExitStack):
         super().__init__()
         self.binary, self.log = binary, log
         self.nodes: list[Node] = []
+        self.bucket = "shared" if "ALLUVIUM_DISTRIBUTED" in SERVER_ENV else None
 
     def bootstrap(self, size: int) -> None:
         self.node = self.add(peer=size > 1)
@@ -134,6 +136,17 @@ class Lake(ExitStack):
 
         poll("all nodes vote", lambda: voters() == size)
         self.wait_until_ready()
+        if self.bucket:
+            directory = self.node.directory / self.bucket
+            directory.mkdir()
+            place = {"url": directory.as_uri()}
+            self.post("/storage/buckets", {"name": self.bucket, "place": place})
+            for node in self.nodes:
+                node.bucket = directory
+
+    def with_clause(self, *settings: str) -> str:
+        settings += (f"bucket = '{self.bucket}'",) * bool(self.bucket)
+        return f" WITH ({', '.join(settings)})" * bool(settings)
 
     def add(self, **options) -> Node:
         self.nodes.append(self.enter_context(Node(self.binary, **options)))

@@ -122,7 +122,13 @@ def restore_backup(trial: Trial, s: Step):
 
     close_streams(trial)
     lake.check_logs()
-    old_nodes, old_model, restored = list(lake.nodes), trial.model, lake.add(fill=fill)
+    try:
+        old_nodes, old_model, restored = list(lake.nodes), trial.model, lake.add(fill=fill)
+    except Mismatch as mismatch:
+        # The guarantees exclude a point whose file by reference lived only between two backups.
+        if lake.bucket and target and "written by reference" in str(mismatch):
+            return
+        raise
     lake.nodes, trial.model = [restored], model
     lake.wait_until_ready()
     compare_all(trial)

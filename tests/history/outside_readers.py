@@ -13,10 +13,6 @@ from steps import KEY_COLUMNS, Step, need, step
 from trial import Trial
 
 
-def bucket_of(node: Node) -> Path:
-    return node.data / "buckets" / "local"
-
-
 def is_current(reader: str, table: Table, index: int, content) -> bool:
     """Returns whether a version, as an Arrow table, has caught up. It must if its index has."""
     state = table.now
@@ -81,7 +77,7 @@ def read_delta(trial: Trial, s: Step):
     import pyarrow.parquet
 
     trial.lake.post(f"/catalog/datasets/by-name/{table.name}/seal")
-    bucket, directory = bucket_of(trial.lake.node), describe(trial, table, "directory")
+    bucket, directory = trial.lake.node.bucket, describe(trial, table, "directory")
     manifest, seen = bucket / "_catalog" / "manifests" / f"{table.name}.parquet", set()
 
     def has_caught_up() -> bool:
@@ -122,13 +118,13 @@ def stored_cells(node: Node) -> Iterator[tuple[Path, set[tuple]]]:
         rows = content.to_pylist() if key else []
         return {(row[key], row[name]) for row in rows for name in row if not name.startswith("_")}
 
-    for path in bucket_of(node).glob("data/**/*.parquet"):
+    for path in node.bucket.glob("data/**/*.parquet"):
         try:
             if "_delta_log" not in path.parts:
                 yield path, cells(pyarrow.parquet.ParquetFile(path).read())
         except FileNotFoundError:
             continue
-    for manifest in bucket_of(node).glob("**/_versions/*.manifest"):
+    for manifest in node.bucket.glob("**/_versions/*.manifest"):
         import lance
 
         path, number = manifest.parent.parent, int(manifest.stem)

@@ -38,8 +38,13 @@ def parse_options() -> argparse.Namespace:
     add("--replay", type=Path, metavar="FILE", help="run these steps instead of a seed's")
     add("--out", type=Path, default=Path(tempfile.gettempdir()), help="directory for failures")
     add("--verbose", action="store_true", help="print each request")
+    add("--scale-out", action="store_true", help="a shared bucket, and distribution forced")
     parser.add_argument("--tiny-writes", action="store_true", help="treat every write as large")
     options = parser.parse_args()
+    if options.scale_out:
+        if options.nodes == 1:
+            parser.error("--scale-out needs --nodes")
+        SERVER_ENV["ALLUVIUM_DISTRIBUTED"] = "on"
     if options.tiny_writes:
         SERVER_ENV["ALLUVIUM_TINY_WRITES"] = "1"
     return options

@@ -24,7 +24,7 @@ def build(trial: Trial, s: Step, name: str) -> Table:
     key_clause = KEY_CLAUSES[trial.model.dialect].get(key, "").format(key_name)
     text = f"CREATE TABLE {name} ({key_name} INT, p INT, q VARCHAR(200){key_clause})"
     text += f" CLUSTER BY (p, {key_name})" * s.one_in(2, "clustered")
-    trial.execute(s.branch, text + " WITH (lance = 'on')" * has_lance)
+    trial.execute(s.branch, text + trial.lake.with_clause(*["lance = 'on'"] * has_lance))
     rows = new_rows(state, s, sorted({1, *s.keys}))
     trial.execute(s.branch, f"INSERT INTO {name} VALUES {values(state, rows)}")
     table = trial.model.create(s.branch, key, state.with_rows(rows))
@@ -63,7 +63,8 @@ def without_annotations(state: State, name: str) -> State:
 @step(1)
 def create_as(trial: Trial, s: Step):
     source, found = source_of(trial, s)
-    if trial.execute(s.branch, f"CREATE TABLE {s.other} AS SELECT * FROM {source}", allowed(found)):
+    text = f"CREATE TABLE {s.other}{trial.lake.with_clause()} AS SELECT * FROM {source}"
+    if trial.execute(s.branch, text, allowed(found)):
         trial.model.create(s.branch, None, without_annotations(found.state, s.other))
 
 

@@ -4,6 +4,7 @@ import json
 import os
 import subprocess
 import sys
+import time
 import urllib.error
 import urllib.request
 from pathlib import Path
@@ -67,5 +68,19 @@ class Server(Node):
         except urllib.error.HTTPError as error:
             return error.code, error.read().decode()
 
+    def metric(self, series):
+        lines = self.http("/metrics", self.env.get("ALLUVIUM_TOKEN", "").strip())[1].splitlines()
+        return sum(float(it.split()[-1]) for it in lines if it.startswith(f"alluvium_{series}"))
+
     def proc(self, name):
         return Path(f"/proc/{self.process.pid}/{name}").read_text()
+
+    def is_idle(self):
+        def ticks():
+            return sum(map(int, self.proc("stat").split()[13:15]))
+
+        before = ticks()
+        time.sleep(1)
+        # A member also handles heartbeats.
+        is_quiet = ticks() - before < (15 if self.peer else 5)
+        return is_quiet and len(self.rows("SELECT id FROM system.queries")) == 1

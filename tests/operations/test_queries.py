@@ -1,6 +1,5 @@
 """Queries that are abandoned, and the statistics of statements."""
 
-import time
 from functools import reduce
 
 import psycopg
@@ -30,21 +29,12 @@ COSTLY = {
 }
 
 
-def is_idle(node):
-    def ticks():
-        return sum(map(int, node.proc("stat").split()[13:15]))
-
-    before = ticks()
-    time.sleep(1)
-    return ticks() - before < 5 and len(node.rows("SELECT id FROM system.queries")) == 1
-
-
 @pytest.mark.parametrize("name", COSTLY)
 def test_a_query_ends_with_its_timeout(serve, name):
     node = serve()
     with node.connect(options="-c statement_timeout=1s") as client, pytest.raises(psycopg.Error):
         client.execute(COSTLY[name])
-    wait_for(lambda: is_idle(node))
+    wait_for(node.is_idle)
 
 
 def test_bounded_queries_keep_their_results(serve):
@@ -65,7 +55,7 @@ def test_a_disconnect_cancels_its_query(serve):
         client.pgconn.send_query(b"SELECT max(value * 2) FROM range(1000000000000)")
         wait_for(lambda: len(node.rows("SELECT id FROM system.queries")), 2)
         client.close()
-    wait_for(lambda: is_idle(node))
+    wait_for(node.is_idle)
 
 
 # With 16 MiB, there is no memory to park them all.

@@ -24,7 +24,7 @@ mod files;
 mod leaders;
 mod matching;
 mod members;
-mod model;
+pub(crate) mod model;
 mod order;
 mod pointers;
 mod purged;

@@ -76,12 +76,14 @@ fn clones_and_erasures_keep_the_other_rows_and_the_files_that_they_share() {
 
 #[test]
 fn large_writes_take_effect_whole_or_not_at_all() {
-    let (mut commits, mut slices) = (0, 0);
+    let (mut commits, mut slices, mut by_reference) = (0, 0, 0);
     for seed in [30, 190, 350, 1950] {
         let outcome = run(Plan::from_seed(seed), false);
         assert_eq!(outcome.violation, None, "cargo xtask sim --seed {seed}");
         commits += outcome.counts["lake: large writes"];
         slices += outcome.counts["lake: later slices"];
+        by_reference += outcome.counts["lake: by reference"];
     }
+    assert!(0 < by_reference, "no file was written by reference");
     assert!(20 < commits && 0 < slices, "only {commits} commits and {slices} later slices");
 }

@@ -28,6 +28,11 @@ fn the_postgresql_dialect_has_its_names_types_and_values_in_a_time_zone() {
 
 mod slow {
     #[test]
+    fn generated_statements_agree_with_distribution_forced() {
+        super::run("run.py", &["--statements=200", "--scale-out", "--tiny-writes"]);
+    }
+
+    #[test]
     fn generated_statements_agree_when_every_write_is_large() {
         super::run("run.py", &["--statements=150", "--layouts=restarted", "--tiny-writes"]);
     }

@@ -20,6 +20,11 @@ fn a_lake_equals_its_model_after_random_steps() {
 
 mod slow {
     #[test]
+    fn a_lake_equals_its_model_with_files_by_reference_and_distribution_forced() {
+        super::check("--seed 50 --seeds 2 --jobs 2 --nodes 3 --scale-out --tiny-writes");
+    }
+
+    #[test]
     fn a_lake_equals_its_model_with_more_seeds_and_on_three_nodes() {
         super::check("--seed 10 --seeds 14 --jobs 4");
         super::check("--seed 30 --seeds 2 --jobs 2 --nodes 3");

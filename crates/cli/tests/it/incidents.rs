@@ -40,6 +40,16 @@ mod slow {
     }
 
     #[test]
+    fn distributed_queries() {
+        pytest(&["test_distributed.py", "-k", "not quick"]);
+    }
+
+    #[test]
+    fn shared_buckets() {
+        pytest(&["test_shared_buckets.py", "-k", "not quick"]);
+    }
+
+    #[test]
     fn memory() {
         pytest(&["test_memory.py", "-k", "not quick"]);
     }

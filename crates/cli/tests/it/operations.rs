@@ -77,3 +77,11 @@ fn the_backup_page_restores_a_single_node() {
     let out = run("backup-and-upgrade.md");
     assert!(out.contains("Lagos"), "{out}");
 }
+
+mod slow {
+    #[test]
+    fn the_scale_out_page_adds_a_query_node() {
+        let out = super::run("scale-out.md");
+        assert!(out.contains("spilled; node 2: ") && !out.contains(": 0 rows scanned"), "{out}");
+    }
+}

@@ -137,6 +137,9 @@ impl World {
         words.extend(self.store_words());
         if matches!(self.node(place).version, Version::Current) {
             words.extend(self.log_words());
+            // Every other node distributes its reads, so that a history has both kinds.
+            let distribution = if place.0 % 2 == 1 { "on" } else { "auto" };
+            words.extend(["--distributed", distribution].map(str::to_owned));
         }
         self.node_mut(place).starts += 1;
         let log = format!("{:03}", self.node(place).starts);

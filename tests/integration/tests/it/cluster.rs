@@ -102,6 +102,24 @@ impl Three {
         Self { machines, addresses, nodes, tuned }
     }
 
+    pub(crate) fn force_distribution(&self) {
+        self.nodes.iter().for_each(|node| node.set_distribution(alluvium_engine::Distribution::On));
+    }
+
+    /// Returns how often an event of distributed queries has occurred, on all nodes.
+    pub(crate) fn distributed(&self, event: &str) -> u64 {
+        let (series, mut sum) = (format!("distributed_queries_total{{event=\"{event}\"}} "), 0);
+        for node in &self.nodes {
+            let (mut registry, mut text) = (Default::default(), String::new());
+            node.measured(&mut registry);
+            prometheus_client::encoding::text::encode(&mut text, &registry).expect("encodes");
+            let count =
+                text.lines().find_map(|line| line.strip_prefix(&series)?.parse::<u64>().ok());
+            sum += count.expect("the metric exists");
+        }
+        sum
+    }
+
     /// Returns the directory of a node by its place, from zero.
     pub(crate) fn path(&self, place: usize) -> PathBuf {
         self.machines[place].path()

@@ -77,22 +77,37 @@ impl AsyncDB for Session {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_statement_does_what_its_file_says() {
-    run_files("statements", 16, false).await;
+    run_files(Served::start().await, "statements", 16, false).await;
 }
 
 /// The expected values in `results` are those of PostgreSQL.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn results_are_those_of_postgres_with_rows_in_the_log() {
-    run_files("results", 4, false).await;
+    run_files(Served::start().await, "results", 4, false).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn results_are_those_of_postgres_with_a_file_for_each_write() {
-    run_files("results", 4, true).await;
+    run_files(Served::start().await, "results", 4, true).await;
 }
 
-async fn run_files(directory: &str, files_min: usize, seals: bool) {
-    let served = Served::start().await;
+mod slow {
+    use super::{Served, run_files};
+    use crate::cluster::Three;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn every_file_passes_with_distribution_forced() {
+        for (directory, seals) in [("results", false), ("results", true), ("statements", false)] {
+            let three = Three::start().await;
+            three.force_distribution();
+            run_files(Served::of(three.nodes[0].clone(), false), directory, 4, seals).await;
+            assert!(100 < three.distributed("coordinated"));
+            three.stop().await;
+        }
+    }
+}
+
+async fn run_files(served: Served, directory: &str, files_min: usize, seals: bool) {
     let port = served.port();
     let connect = async || {
         let to = format!("host=127.0.0.1 port={port} user=slt dbname=lake");

@@ -17,7 +17,8 @@ pub(crate) struct Served {
     address: SocketAddr,
     /// The server ends with it.
     _stop: oneshot::Sender<()>,
-    lake: Lake,
+    node: alluvium_engine::Node,
+    _lake: Option<Lake>,
 }
 
 impl Served {
@@ -25,20 +26,24 @@ impl Served {
         Self::with(Lake::new().await, false)
     }
 
-    #[expect(clippy::disallowed_methods, reason = "a server of the test")]
     fn with(lake: Lake, auth: bool) -> Self {
+        let served = Self::of(lake.node.clone(), auth);
+        Self { _lake: Some(lake), ..served }
+    }
+
+    #[expect(clippy::disallowed_methods, reason = "a server of the test")]
+    pub(crate) fn of(node: alluvium_engine::Node, auth: bool) -> Self {
         let listen = "127.0.0.1:0".parse().expect("an address");
         let server =
             Server::bind(ServeOptions { auth, ..ServeOptions::local(listen) }).expect("a port");
         let address = server.address();
         let (stop, stopped) = oneshot::channel::<()>();
-        let node = lake.node.clone();
-        tokio::spawn(server.run(node, async { drop(stopped.await) }));
-        Self { address, _stop: stop, lake }
+        tokio::spawn(server.run(node.clone(), async { drop(stopped.await) }));
+        Self { address, _stop: stop, node, _lake: None }
     }
 
     pub(crate) fn node(&self) -> &alluvium_engine::Node {
-        &self.lake.node
+        &self.node
     }
 
     pub(crate) fn port(&self) -> u16 {
@@ -164,7 +169,7 @@ async fn psql_proves_who_its_user_is_and_does_what_that_one_may() {
             while !sign(&format!("asks-{number}")).exists() {
                 tokio::time::sleep(std::time::Duration::from_millis(20)).await;
             }
-            served.lake.node.change_access(&caller(), change).await.expect("it is taken");
+            served.node.change_access(&caller(), change).await.expect("it is taken");
             let done = sign(&format!("done-{number}"));
             alluvium_stdx::durable::write(&done, b"").expect("tells the client");
         }

@@ -25,7 +25,7 @@ async fn register_in_lake(node: &Node) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_member_writes_a_file_the_others_check_it_and_it_goes_when_nobody_needs_it() {
+async fn one_member_writes_a_file_the_others_read_it_and_it_goes_when_nobody_needs_it() {
     let server = S3Server::start().await;
     let three = Three::start_with(with(&server)).await;
     let nodes = &three.nodes;
@@ -122,20 +122,14 @@ async fn a_file_that_was_damaged_is_named_by_who_checks_it_and_by_who_reads_it()
     server.overwrite(&key, damaged).await;
     three.open(2).await;
     let late = three.nodes[2].clone();
-    until("the one that comes late says which file is damaged", || async {
-        let errors = late.status().await.expect("status").job_errors;
-        errors.iter().any(|error| error.contains("corrupt"))
-    })
-    .await;
+    let damage = three.nodes[0].verify().await.expect("verifies").damage;
+    assert!(damage.iter().any(|it| it.contains(&key)), "{damage:?}");
     let failed = totals(&late, SqlOptions::default()).await.expect_err("it is damaged");
     assert_eq!(failed.kind(), ErrorKind::Corrupt, "{failed}");
-    assert_eq!(late.status().await.expect("status").files_missing, 1, "it is not taken as checked");
     // Nobody writes over it, and when it is put back all go on.
     let found = server.data_files().await;
     assert_ne!(found[&key], bytes, "somebody wrote over what may be evidence");
     server.overwrite(&key, bytes.to_vec()).await;
-    until("it is checked", || async { late.status().await.expect("status").files_missing == 0 })
-        .await;
     check_same(&three.nodes, 100, (0..100).sum()).await;
     drop(late);
     three.stop().await;

@@ -6,11 +6,32 @@ use crate::server::with_ports;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_questions_of_tpch_are_answered_by_three_nodes_as_by_duckdb() {
-    let three = Three::start_with(|mut config| {
+    let three = start().await;
+    compare(&three).await;
+    three.stop().await;
+}
+
+mod slow {
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn tpch_gives_the_results_of_duckdb_with_distribution_forced() {
+        let three = super::start().await;
+        three.force_distribution();
+        super::compare(&three).await;
+        assert!(22 <= three.distributed("coordinated"));
+        assert_eq!(three.distributed("retried"), 0);
+        three.stop().await;
+    }
+}
+
+async fn start() -> Three {
+    Three::start_with(|mut config| {
         (config.segment_bytes, config.log_bytes_max) = (64 * 1024 * 1024, 1024 * 1024 * 1024);
         config
     })
-    .await;
+    .await
+}
+
+async fn compare(three: &Three) {
     with_ports(&three.nodes, false, async |addresses| {
         let ports = addresses.iter().map(|address| address.port().to_string());
         let arguments: Vec<String> = [file("tpch.py")].into_iter().chain(ports).collect();
@@ -18,5 +39,4 @@ async fn all_questions_of_tpch_are_answered_by_three_nodes_as_by_duckdb() {
         assert!(told.ends_with("all is well\n"), "{told}");
     })
     .await;
-    three.stop().await;
 }

@@ -388,9 +388,11 @@ impl Cluster {
             .counts
             .extend(lake.has_large_writes.then_some(("lake: large writes", model.transactions)));
         self.trace.counts.extend(lake.has_large_writes.then_some(("lake: combined", model.shares)));
-        self.trace
-            .counts
-            .extend(lake.has_large_writes.then_some(("lake: later slices", model.later_slices)));
+        let files = [
+            ("lake: later slices", model.later_slices),
+            ("lake: by reference", model.by_reference),
+        ];
+        self.trace.counts.extend(files.into_iter().filter(|_| lake.has_large_writes));
         let injected = [
             ("bucket: call without effect", faults.without_effect),
             ("bucket: lost reply", faults.lost_replies),

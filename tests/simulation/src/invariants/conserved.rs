@@ -2,19 +2,16 @@
 //! its inputs that no tombstone up to the cutoff hides.
 
 use alluvium_simulated_rows::row_hash;
-use alluvium_types::{Attest, AttestIn, AttestOutcome, Command};
+use alluvium_types::{Attest, AttestOutcome};
 
 use super::model::Taken;
 use super::{Violation, hold};
 
 /// Judges an attestation that was taken.
-#[expect(clippy::wildcard_enum_match_arm, reason = "the others attest nothing")]
 pub(super) fn check(taken: &Taken<'_>) -> Result<(), Violation> {
-    let attest = match &taken.envelope.command {
-        Command::Attest(attest) | Command::AttestIn(AttestIn { attest, .. }) => attest,
-        _ => return Ok(()),
+    let Some(Attest { dataset, file, outcome }) = taken.envelope.command.attestation() else {
+        return Ok(());
     };
-    let Attest { dataset, file, outcome } = attest;
     let expected = taken.model.rows_of(*dataset, *file).unwrap_or_default();
     let rows = expected.len() as u64;
     let sum = { expected.iter() }

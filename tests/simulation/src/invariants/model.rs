@@ -60,6 +60,8 @@ pub(crate) struct Model {
     pub(crate) transactions: u64,
     /// Slices that the attestation of another one planned.
     pub(crate) later_slices: u64,
+    /// Files that were staged by reference.
+    pub(crate) by_reference: u64,
     /// Files that an erasure has replaced.
     pub(crate) rewritten: u64,
     /// The keys of each erasure.
@@ -70,6 +72,14 @@ pub(crate) struct Model {
 pub(crate) struct Taken<'a> {
     pub(crate) model: &'a Model,
     pub(crate) envelope: &'a Envelope,
+}
+
+/// Returns the row that is a part of a large write. The log may have only its hash.
+pub(crate) fn part_of(upload: UploadId, part: u32) -> Vec<u8> {
+    let [client, first] = [upload.0 >> 64, upload.0 & u128::from(u64::MAX)]
+        .map(|it| u64::try_from(it).expect("a half"));
+    let number = first + u64::from(part);
+    Row { client, number, key: number }.to_bytes(64)
 }
 
 impl Model {
@@ -152,6 +162,18 @@ impl Model {
                 let parts = self.staged.entry((*dataset, *upload)).or_default();
                 parts.insert(*part, body.clone());
             }
+            Command::Maintenance(Maintenance::PlanFile(plan)) => {
+                let parts = (plan.first_part..).take(usize::try_from(plan.rows).expect("few"));
+                let rows = Vec::from_iter(
+                    parts.map(|part| (part, Bytes::from(part_of(plan.upload, part)))),
+                );
+                self.files.insert(
+                    (plan.dataset, FileId(index)),
+                    rows.iter().map(|it| (index, it.1.clone())).collect(),
+                );
+                self.staged.entry((plan.dataset, plan.upload)).or_default().extend(rows);
+            }
+            Command::Maintenance(Maintenance::StageFile { .. }) => self.by_reference += 1,
             Command::Drop(Drop { dataset }) => {
                 self.datasets.entry(*dataset).or_default().ended = Some(index);
             }

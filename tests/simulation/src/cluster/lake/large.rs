@@ -1,27 +1,30 @@
-//! Large writes, in the runs that have them: reserved tables, and rewrites of files (ADR 0069).
+//! Large writes, in the runs that have them: reserved tables, rewrites of files (ADR 0069), and
+//! files by reference (ADR 0075).
 //!
 //! A fault can end one after any of its entries, which leaves its upload behind.
 
 use std::time::Duration;
 
 use alluvium_simulated_engine::{Caller, Error, SimulatedReplica};
-use alluvium_simulated_rows::Row;
 use alluvium_simulated_runtime::time;
 use alluvium_state_machine::catalog;
 use alluvium_types::codec::IDENTITY_FORMAT;
 use alluvium_types::{
     Append, Command, DatasetKey, Definition, FieldId, HoldKind, LogIndex, Maintenance, Object,
-    Outcome, Property, Register, Reservation, RowSource, SchemaVersion, Stage, StageContent, Step,
-    Transaction, UploadId,
+    Outcome, PlanFile, Property, Register, Reservation, RowSource, SchemaVersion, Stage,
+    StageContent, Step, Transaction, UploadId,
 };
 
 use super::clones::NO_FAULT;
 use super::errands::{WRITER, compact, dataset_of, table};
 use crate::cluster::Cluster;
+use crate::invariants::model::part_of;
 
 const TABLES: u64 = 4;
 /// Parts of one row each. All but the last are sealed.
 const PARTS: u32 = 4;
+/// The first parts, which their writer puts into a file itself.
+const BY_REFERENCE: u32 = 2;
 /// A slice then has two rows, so that every sort writes several.
 const SEAL_ROWS: u64 = 8;
 
@@ -131,13 +134,25 @@ impl Write {
             .map(drop)
     }
 
+    /// Fails unless the table is in a shared bucket, and then leaves a planned file behind.
+    async fn by_reference(&self, plan: PlanFile) -> Result<(), Error> {
+        let (caller, rows) =
+            (Caller::named("user"), (0..BY_REFERENCE).map(|part| part_of(plan.upload, part)));
+        let stage = self.node.write_by_reference(&caller, plan, rows.collect()).await?;
+        self.node.propose(&caller, stage, &[]).await.map(drop)
+    }
+
     async fn fill(
         &self,
         (dataset, schema_version): (DatasetKey, SchemaVersion),
         mut steps: Vec<Step>,
     ) -> Result<(), Error> {
         let (caller, upload) = (Caller::named("user"), self.upload());
-        for (part, number) in (0..PARTS).zip(self.number..) {
+        let plan = PlanFile { dataset, upload, schema_version, first_part: 0, rows: 0 };
+        // After a failure, whose outcome may be unknown, the same parts go through the log.
+        let in_file =
+            if Box::pin(self.by_reference(plan)).await.is_ok() { BY_REFERENCE } else { 0 };
+        for part in in_file..PARTS {
             if part + 1 == PARTS {
                 self.maintain(Maintenance::SealUpload { dataset, upload }).await?;
             }
@@ -147,13 +162,7 @@ impl Write {
                 part,
                 content: StageContent::Rows { schema_version, rows: 1 },
             };
-            self.node
-                .propose(
-                    &caller,
-                    Command::Stage(stage),
-                    &Row { client: WRITER, number, key: number }.to_bytes(64),
-                )
-                .await?;
+            self.node.propose(&caller, Command::Stage(stage), &part_of(upload, part)).await?;
         }
         time::sleep(self.pause).await;
         let source = RowSource::Staged { upload, parts: PARTS, content_hash: upload.0 };
