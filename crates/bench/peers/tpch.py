@@ -111,4 +111,5 @@ def ask(given):
 
 WORKS = {"tpch-generate": generate, "tpch-compare": compare, "tpch-ask": ask}
 
-WORKS[sys.argv[1]](params())
+if __name__ == "__main__":
+    WORKS[sys.argv[1]](params())

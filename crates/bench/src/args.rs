@@ -29,6 +29,7 @@ These take many minutes and run only when named; with `all` they write the whole
 
   tpch-1       tpch at scale 1
   tpch-10      tpch at scale 10
+  scale-out    distributed queries, loads by reference, the disk cache, many files
   large        random keys and a clustered table, against small tables
   tpcds        the 99 queries of TPC-DS at scale 1 against DuckDB
   search       vector search, fetch by id and index builds against pylance

@@ -20,7 +20,7 @@ const FIRST_SHARED_COLUMN: usize = 4;
 /// The soak test ignores `--rounds`.
 const SOAK: &str = "bench-cluster soak";
 /// The benchmarks that have a part each. The others share the part of their suite.
-const OWN_PARTS: [&str; 17] = [
+const OWN_PARTS: [&str; 18] = [
     "bench sql",
     "bench tpch",
     "bench tpch-1",
@@ -30,6 +30,7 @@ const OWN_PARTS: [&str; 17] = [
     "bench tpch-10",
     "bench tpcds",
     "bench large",
+    "bench scale-out",
     "bench search",
     "bench pgbench",
     "bench ingest",

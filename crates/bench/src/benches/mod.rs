@@ -15,6 +15,7 @@ mod points;
 mod reopen;
 mod rescue;
 mod restart;
+mod scale_out;
 mod search;
 mod sql;
 mod tombstones;
@@ -61,6 +62,7 @@ pub(crate) enum Benchmark {
     TpchTen,
     Tpcds,
     Large,
+    ScaleOut,
     Search,
     Pgbench,
     Ingest,
@@ -106,6 +108,7 @@ impl Benchmark {
             Self::TpchTen => "tpch-10",
             Self::Tpcds => "tpcds",
             Self::Large => "large",
+            Self::ScaleOut => "scale-out",
             Self::Search => "search",
             Self::Pgbench => "pgbench",
             Self::Ingest => "ingest",
@@ -121,6 +124,7 @@ impl Benchmark {
             Self::TpchTen,
             Self::Tpcds,
             Self::Large,
+            Self::ScaleOut,
             Self::Search,
             Self::Pgbench,
             Self::Ingest,
@@ -150,6 +154,7 @@ impl Benchmark {
             Self::Tpcds => tpch::run(harness, tpch::Workload::Tpcds),
             Self::TpchTen => tpch::run(harness, tpch::Workload::TpchTen),
             Self::Large => large::run(harness),
+            Self::ScaleOut => scale_out::run(harness),
             Self::Search => search::run(harness),
             Self::Pgbench => pgbench::run(harness),
             Self::Ingest => ingest::run(harness),
