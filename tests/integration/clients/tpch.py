@@ -46,7 +46,7 @@ def questions(scale="0.1"):
     assert [int(number) for number, _ in found] == list(range(1, 23)), found
     # The text has the fraction of question 11 for scale 0.1; it is smaller the more rows there are.
     assert found[10][1].count("* 0.001\n") == 1, found[10]
-    fraction = decimal.Decimal("0.0001") / decimal.Decimal(scale)
+    fraction = decimal.Context(6).divide(decimal.Decimal("0.0001"), decimal.Decimal(scale))
     found[10] = ("11", found[10][1].replace("* 0.001\n", f"* {fraction}\n"))
     return found
 

@@ -123,7 +123,8 @@ async fn a_file_that_was_damaged_is_named_by_who_checks_it_and_by_who_reads_it()
     three.open(2).await;
     let late = three.nodes[2].clone();
     let damage = three.nodes[0].verify().await.expect("verifies").damage;
-    assert!(damage.iter().any(|it| it.contains(&key)), "{damage:?}");
+    let name = key.rsplit('/').next().expect("a name");
+    assert!(damage.iter().any(|it| it.contains(name) && it.contains("corrupt")), "{damage:?}");
     let failed = totals(&late, SqlOptions::default()).await.expect_err("it is damaged");
     assert_eq!(failed.kind(), ErrorKind::Corrupt, "{failed}");
     // Nobody writes over it, and when it is put back all go on.
@@ -285,11 +286,8 @@ async fn a_missing_object_or_bucket_holds_up_its_own_datasets_alone() {
     server.remove(&key).await;
     three.open(2).await;
     let late = three.nodes[2].clone();
-    until("the one that comes late says that it is missing", || async {
-        let errors = late.status().await.expect("status").job_errors;
-        errors.iter().any(|error| error.contains("missing"))
-    })
-    .await;
+    let damage = three.nodes[0].verify().await.expect("verifies").damage;
+    assert!(damage.iter().any(|it| it.contains("missing")), "{damage:?}");
     for first in [0, 100] {
         late.append(&caller(), "own", vec![rows(first..first + 100)]).await.expect("acknowledged");
         late.seal(&caller(), "own").await.expect("seals");

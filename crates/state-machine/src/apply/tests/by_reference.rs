@@ -49,7 +49,7 @@ fn files_are_staged_in_order_and_a_failed_one_continues_in_the_log() {
     let dataset = machine.register("a");
     let [first, second] = [0, 2].map(|part| plan(&mut machine, dataset, part));
     assert_eq!(catalog::planned(&machine.store).unwrap(), [], "they are no jobs");
-    let early = machine.run(written(&machine, (dataset, second), 2, "local"));
+    let early = machine.run(written(&machine, (dataset, second), 2, "main"));
     assert_eq!(
         early,
         Outcome::Rejected(Rejection::Upload { upload: UPLOAD, reason: UploadFault::PartOrder })
@@ -60,7 +60,7 @@ fn files_are_staged_in_order_and_a_failed_one_continues_in_the_log() {
         Outcome::Rejected(Rejection::File { file: first, reason: FileFault::Elsewhere })
     );
     assert_eq!(
-        machine.run(written(&machine, (dataset, first), 0, "local")),
+        machine.run(written(&machine, (dataset, first), 0, "main")),
         Outcome::Attested { file: first }
     );
     assert_eq!(retained(&machine), None);
@@ -83,7 +83,7 @@ fn a_retry_adds_its_rows_once() {
     let files = [(); 2].map(|()| {
         let file = plan(&mut machine, dataset, 0);
         assert!(!matches!(
-            machine.run(written(&machine, (dataset, file), 0, "local")),
+            machine.run(written(&machine, (dataset, file), 0, "main")),
             Outcome::Rejected(_)
         ));
         file
@@ -98,7 +98,7 @@ fn an_abort_releases_a_file_that_is_being_written() {
     let mut machine = Machine::new();
     let dataset = machine.register("a");
     let file = plan(&mut machine, dataset, 0);
-    let late = written(&machine, (dataset, file), 0, "local");
+    let late = written(&machine, (dataset, file), 0, "main");
     abort(&mut machine, dataset, LogIndex::MAX);
     assert_eq!(
         machine.run(late),
