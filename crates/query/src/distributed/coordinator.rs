@@ -15,7 +15,7 @@ use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_plan::{DisplayAs, DisplayFormatType, ExecutionPlan, PlanProperties};
 use datafusion_distributed::DistributedExec;
 use futures::future::join_all;
-use futures::{StreamExt as _, TryStreamExt as _, future, stream};
+use futures::{StreamExt as _, future, stream};
 use tokio::time::timeout;
 use tonic::Status;
 
@@ -37,8 +37,6 @@ use crate::scope::QueryScope;
 const PLAN_TIMEOUTS: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(10)];
 /// How long a member may take to accept the stages, and to report at the end.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(10);
-/// How much of a result is held back, and for how long after its first batch.
-const READ_AHEAD: (usize, Duration) = (4 * 1024 * 1024, Duration::from_secs(1));
 
 pub(crate) struct Coordinator {
     hub: Arc<Hub>,
@@ -197,23 +195,6 @@ impl Coordinator {
     }
 }
 
-/// Holds back the start of a result, so that the first rows of a fast node do not rule out a retry.
-async fn read_ahead(rows: Rows) -> PlanResult<Rows> {
-    let (schema, mut rows) = (rows.schema(), rows.fuse());
-    let (mut held, mut bytes) = (Vec::from_iter(rows.try_next().await?), 0);
-    let fill = async {
-        while bytes < READ_AHEAD.0
-            && let Some(batch) = rows.try_next().await?
-        {
-            bytes += batch.get_array_memory_size();
-            held.push(batch);
-        }
-        PlanResult::<()>::Ok(())
-    };
-    timeout(READ_AHEAD.1, fill).await.unwrap_or(Ok(()))?;
-    Ok(rows_of(schema, stream::iter(held).map(Ok).chain(rows)))
-}
-
 /// The root of a distributed plan. Its input is there to be shown; the library runs it.
 struct DistributedQueryExec {
     run: Arc<Run>,
@@ -278,9 +259,6 @@ impl ExecutionPlan for DistributedQueryExec {
             run.report();
             stream::empty()
         };
-        Ok(rows_of(
-            self.schema(),
-            stream::once(read_ahead(rows)).try_flatten().chain(stream::once(end).flatten()),
-        ))
+        Ok(rows_of(self.schema(), rows.chain(stream::once(end).flatten())))
     }
 }

@@ -4,6 +4,7 @@
 //! values (`memory::long_values`), and with fewer nodes if a distributed attempt fails.
 
 use std::sync::{Arc, PoisonError};
+use std::time::Duration;
 
 use datafusion::error::{DataFusionError, Result as PlanResult};
 use datafusion::execution::context::SessionState;
@@ -12,6 +13,7 @@ use datafusion::logical_expr::LogicalPlan;
 use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use datafusion::physical_plan::{ExecutionPlan, execute_stream};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use tokio::time::timeout;
 
 use crate::distributed::coordinator::Coordinator;
 use crate::distributed::protocol::Terms;
@@ -19,6 +21,7 @@ use crate::exec::context::{runtime_of, task_context};
 use crate::exec::planning_thread::on_planning_thread;
 use crate::exec::slot::PoolCell;
 use crate::memory::batch_split::{BATCH_ROWS, batch_rows, copies_bytes_max, split_batches};
+use crate::memory::feed::rows_of;
 use crate::memory::long_values::LongValues;
 use crate::memory::memory_pool;
 use crate::memory::output_size::rows_beside_constants;
@@ -26,6 +29,9 @@ use crate::scope::QueryScope;
 use crate::vector;
 
 type Plan = Arc<dyn ExecutionPlan>;
+
+/// How much of a result is held back, and for how long after its first batch.
+const READ_AHEAD: (usize, Duration) = (4 * 1024 * 1024, Duration::from_secs(1));
 
 /// What each attempt at a query begins with.
 pub(crate) struct Execution {
@@ -44,9 +50,12 @@ impl Execution {
         let rows_max = rows_beside_constants(&self.plan, copies_bytes_max(self.memory_bytes))?;
         let rows_max = vector::batch_rows(&self.plan, rows_max.min(batch_rows(self.memory_bytes)))?;
         let (mut rows, mut repeats) = self.begin(rows_max).await?;
-        let schema = rows.schema();
+        let (schema, is_distributed) = (rows.schema(), self.coordinator.is_some());
         let answer = async move {
             loop {
+                if is_distributed {
+                    rows = rows_of(rows.schema(), stream::once(read_ahead(rows)).try_flatten());
+                }
                 let first = rows.next().await;
                 let Some(first) = first else { return Ok(stream::empty().boxed()) };
                 let failed = first.as_ref().err().and_then(|error| {
@@ -117,4 +126,21 @@ impl Execution {
         let guarded = self.scope.stop.guard(split_batches(plan, repeats)?)?;
         crate::join::prepare(guarded, self.memory_bytes, self.state.config_options())
     }
+}
+
+/// Holds back the start of a result, so that the first rows of a fast node do not rule out a retry.
+async fn read_ahead(rows: SendableRecordBatchStream) -> PlanResult<SendableRecordBatchStream> {
+    let (schema, mut rows) = (rows.schema(), rows.fuse());
+    let (mut held, mut bytes) = (Vec::from_iter(rows.try_next().await?), 0);
+    let fill = async {
+        while bytes < READ_AHEAD.0
+            && let Some(batch) = rows.try_next().await?
+        {
+            bytes += batch.get_array_memory_size();
+            held.push(batch);
+        }
+        PlanResult::<()>::Ok(())
+    };
+    timeout(READ_AHEAD.1, fill).await.unwrap_or(Ok(()))?;
+    Ok(rows_of(schema, stream::iter(held).map(Ok).chain(rows)))
 }
