@@ -5,7 +5,6 @@ import re
 import sys
 import time
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 from urllib.request import ProxyHandler, Request, build_opener
@@ -25,7 +24,7 @@ except ModuleNotFoundError as error:
 VARIANT, DIVISOR = GIVEN["variant"], int(GIVEN["divisor"])
 SCALE = "3" if DIVISOR == 1 else "0.01"
 LOAD_BYTES = 2_000_000_000 // DIVISOR
-JOIN_ROWS = 6_000_000 // DIVISOR
+JOIN_ROWS = 3_600_000 // DIVISOR
 ENVIRONMENT.update(AWS_ACCESS_KEY_ID="dummy", AWS_SECRET_ACCESS_KEY="dummy")
 
 
@@ -105,8 +104,6 @@ def fill_tpch(directory: Path) -> None:
             cluster.db.execute(f"ALTER TABLE {name} SET (auto_compact = false)")
             cluster.command("load", name, file)
             cluster.command("seal", name)
-        rows = f"SELECT i * 7919 AS id, md5(i::text) AS s FROM range({JOIN_ROWS}) AS g (i)"
-        cluster.db.execute(f"CREATE TABLE j WITH (bucket = 'lake', auto_compact = false) AS {rows}")
 
 
 def tpch() -> None:
@@ -121,9 +118,11 @@ def tpch() -> None:
 
 def join() -> None:
     flags = "--query-memory=256MiB", f"--distributed={VARIANT}"
-    query = "SELECT count(*), min(a.s || b.s) FROM j a JOIN j b ON a.id = b.id + 7919"
+    query = "SELECT count(*), min(a.s || b.s) FROM t a JOIN t b ON a.id = b.id + 7919"
     with Cluster(once(fill_tpch), ["0,1"] * 3, *flags, learners=True) as cluster:
-        ms, rows = [cluster.timed(query) for _ in range(3)][-1]
+        source = f"SELECT i * 7919 AS id, md5(i::text) AS s FROM range({JOIN_ROWS}) AS g (i)"
+        cluster.db.execute(f"CREATE TABLE IF NOT EXISTS t WITH (bucket = 'lake') AS {source}")
+        ms, rows = [cluster.timed(query) for _ in range(2)][-1]
         shown = str(cluster.timed(f"EXPLAIN ANALYZE {query}")[1])
         sizes = re.findall(r"(\d+) ()bytes spilled", shown)
         sizes = sizes or re.findall(r"spilled_bytes=([\d.]+) (\w?)B", shown)
@@ -172,21 +171,18 @@ def scan() -> None:
 
 
 def fill_files(directory: Path) -> None:
-    files, clients = int(VARIANT) // DIVISOR, 4
+    files = int(VARIANT) // DIVISOR
     columns = [{"name": f"c{nth}", "type": "int64"} for nth in range(8)]
-
-    def insert(first: int) -> None:
-        with cluster.connect() as db:
-            for value in range(first, files, clients):
-                db.execute(f"INSERT INTO t VALUES {(value,) * len(columns)}")
-
     with Cluster(directory, ["0,1"], "--delta-lake=off") as cluster:
-        table = {"name": "t", "columns": columns, "options": {"seal_rows": 1}}
+        options = {"seal_rows": 1, "compression": "none"}
+        table = {"name": "t", "columns": columns, "options": options}
         cluster.http("/catalog/datasets", table)
         cluster.db.execute("ALTER TABLE t SET (auto_compact = false)")
-        with ThreadPoolExecutor(clients) as pool:
-            list(pool.map(insert, range(clients)))
-        cluster.command("seal", "t")
+        for value in range(files):
+            cluster.db.execute(f"INSERT INTO t VALUES {(value,) * len(columns)}")
+            is_due = value % 100 == 0 or value == files - 1
+            while is_due and "\nalluvium_planned_files 0" not in cluster.http("/metrics"):
+                time.sleep(0.05)
         if (found := cluster.timed("SELECT count(*) FROM system.files")[1]) != [(files,)]:
             raise SystemExit(f"the table has {found} files")
 

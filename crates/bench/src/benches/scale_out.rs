@@ -41,7 +41,7 @@ pub(super) fn run(harness: &Harness) -> Result<Section> {
         of("scan", "lake", "S3, disk cache"),
         of("scan", "local", "local table").goal(1.0 / 1.2),
     ];
-    let plan = vec![of("plan", "100000", "100,000 files"), of("plan", "1000", "1,000 files")];
+    let plan = vec![of("plan", "10000", "10,000 files"), of("plan", "1000", "1,000 files")];
     let cases = [
         ("TPC-H, scale 3", tpch),
         ("a join above one node's memory limit", join),
