@@ -14,7 +14,7 @@ use crate::subprocess::beside;
 const NOTE: &str = "All nodes are on loopback, with the result cache off. TPC-H is the sum of its 22 queries after \
     a warm-up, with each node pinned to its cores; DuckDB checks the results. The join has 256 MiB on each \
     node. The load is one `alluvium load` of Arrow files and a seal, into an S3 mock that keeps its objects \
-    in memory; `ALLUVIUM_BEFORE` names the earlier binary, which is that of commit 373c2055. The scan and the \
+    in memory; `ALLUVIUM_BEFORE` names the earlier binary, one without files by reference. The scan and the \
     plan are medians after a first run, and include the client. Two cores cannot show more than two nodes at \
     full speed, a real network, or a real object store.";
 
@@ -37,10 +37,8 @@ pub(super) fn run(harness: &Harness) -> Result<Section> {
     load.extend(
         before.map(|it| with(&it, "load", "", "earlier binary, through the log").goal(2.0)),
     );
-    let scan = vec![
-        of("scan", "lake", "S3, disk cache"),
-        of("scan", "local", "local table").goal(1.0 / 1.2),
-    ];
+    let scan =
+        vec![of("scan", "lake", "S3, disk cache"), of("scan", "local", "local table").goal(0.833)];
     let plan = vec![of("plan", "10000", "10,000 files"), of("plan", "1000", "1,000 files")];
     let cases = [
         ("TPC-H, scale 3", tpch),
