@@ -69,8 +69,8 @@ pub const FORWARDED_BYTES_MAX: u32 = 64 * 1024 * 1024;
 pub const STREAMS_PER_CONNECTION_MAX: u32 = 16_384;
 /// Bytes in flight on one stream: a few batches of entries.
 pub const WINDOW_BYTES: u32 = 16 * 1024 * 1024;
-/// The windows of a stream and of a connection of queries. Streams that nobody reads for now must not
-/// fill the second, or they would stop the others.
+/// The HTTP/2 flow-control windows of a query stream and of its connection. Stalled streams must
+/// not fill the connection's window, or they would block the others.
 pub const QUERY_WINDOWS_BYTES: [u32; 2] = [1024 * 1024, i32::MAX.unsigned_abs()];
 
 /// The first delay before retrying an unreachable node. Each later one doubles.

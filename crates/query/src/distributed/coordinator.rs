@@ -148,9 +148,9 @@ impl Coordinator {
             )
         }));
         let planned = Planned::new(logical, state, &self.scope, terms).await?;
-        let answers =
-            join_all(calls.into_iter().map(|call| self.answer(call, planned.fingerprint)));
-        let mut workers = Vec::from_iter(answers.await.into_iter().flatten());
+        let replies =
+            join_all(calls.into_iter().map(|call| self.accept(call, planned.fingerprint)));
+        let mut workers = Vec::from_iter(replies.await.into_iter().flatten());
         if workers.is_empty() {
             return not_impl_err!("a distributed query without workers");
         }
@@ -178,18 +178,18 @@ impl Coordinator {
         }
     }
 
-    async fn answer(
+    async fn accept(
         &self,
         (node, call): (u64, SpawnedTask<Result<Enlisted, Status>>),
         fingerprint: [u8; 32],
     ) -> Option<Enlisted> {
         let reason = match timeout(PLAN_TIMEOUTS[usize::from(self.is_forced)], call).await {
             Ok(Ok(Ok(worker))) if worker.fingerprint == fingerprint => return Some(worker),
-            Ok(Ok(Ok(_))) => "it has made another plan".to_owned(),
+            Ok(Ok(Ok(_))) => "its query plan differs".to_owned(),
             Ok(Ok(Err(status))) => status.message().to_owned(),
             Ok(Err(_)) | Err(_) => "it did not respond in time".to_owned(),
         };
-        tracing::debug!(node, reason, "a member takes no part in a query");
+        tracing::debug!(node, reason, "a member is excluded from a query");
         self.hub.count("declined");
         None
     }

@@ -92,7 +92,7 @@ impl Enlisted {
         offer: Vec<u8>,
     ) -> Result<Self, Status> {
         let channel =
-            channel(cluster, node, query).ok_or_else(|| Status::unavailable("it is no member"))?;
+            channel(cluster, node, query).ok_or_else(|| Status::unavailable("not a member"))?;
         let (mut client, (mut requests, sent)) =
             (tonic::client::Grpc::new(channel), mpsc::channel(2));
         requests.try_send(offer).expect("the channel is empty");

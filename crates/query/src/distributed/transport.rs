@@ -63,7 +63,7 @@ impl ChannelResolver for Resolver {
         }
         let channel = channel(self.cluster.as_ref(), node, self.query);
         let channel =
-            channel.ok_or_else(|| Error::Worker { node, reason: "it is no member".to_owned() })?;
+            channel.ok_or_else(|| Error::Worker { node, reason: "not a member".to_owned() })?;
         Ok(Box::new(Client::Remote(node, create_worker_client(channel))))
     }
 }
