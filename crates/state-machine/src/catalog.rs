@@ -231,7 +231,7 @@ pub fn sealed_in(
 ) -> Result<Option<FileRecord>, ViewError> {
     let covers = |record: &FileRecord| matches!(record.content, FileContent::Seal { first, last } if first <= delta && delta <= last);
     // A seal is planned at or after its last delta.
-    let found = files_from(view, key, (delta.0, usize::MAX), at)?.into_iter().find(covers);
+    let found = current::find_file(view, key, delta.0, at, |it| covers(&it).then_some(it))?;
     Ok(found.filter(|record| record.attested().is_some()))
 }
 
@@ -248,8 +248,10 @@ pub fn deltas_in(
 ) -> Result<Vec<(LogIndex, DeltaRecord)>, ViewError> {
     let from = Key::delta(key, first);
     let prefix = Key::dataset(key);
-    let range =
-        ScanRange { table: Table::Delta, prefix: &prefix, from: Some(&from), limit: usize::MAX };
+    // An index has at most one delta.
+    let indexes = last.0.saturating_sub(first.0).saturating_add(1);
+    let limit = usize::try_from(indexes).unwrap_or(usize::MAX);
+    let range = ScanRange { table: Table::Delta, prefix: &prefix, from: Some(&from), limit };
     let mut deltas = Vec::new();
     for (stored, value) in view.scan_at(&range, at)? {
         let index = number(Table::Delta, &stored)?;

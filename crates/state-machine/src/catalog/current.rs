@@ -107,15 +107,28 @@ fn first_unsealed(view: &dyn View, key: DatasetKey, at: LogIndex) -> Result<LogI
         return Ok(LogIndex(0));
     }
     let now = if counters.unsealed_deltas == 0 { LogIndex::MAX } else { counters.unsealed_first };
-    let mut next = at.0.checked_add(1);
+    let Some(later) = at.0.checked_add(1) else { return Ok(now) };
+    let first = find_file(view, key, later, LogIndex::MAX, |it| first_sealed_by(&it))?;
+    Ok(first.map_or(now, |first| first.min(now)))
+}
+
+/// Returns the first value that `select` gives for the files from the id `from` on, in any state.
+pub(super) fn find_file<T>(
+    view: &dyn View,
+    key: DatasetKey,
+    from: u64,
+    at: LogIndex,
+    select: impl Fn(FileRecord) -> Option<T>,
+) -> Result<Option<T>, ViewError> {
+    let mut next = Some(from);
     while let Some(from) = next {
-        let page = files_from(view, key, (from, PAGE_FILES), LogIndex::MAX)?;
-        if let Some(first) = page.iter().find_map(first_sealed_by) {
-            return Ok(first.min(now));
-        }
+        let page = files_from(view, key, (from, PAGE_FILES), at)?;
         next = page.get(PAGE_FILES - 1).map(|last| last.file.0 + 1);
+        if let Some(found) = page.into_iter().find_map(&select) {
+            return Ok(Some(found));
+        }
     }
-    Ok(now)
+    Ok(None)
 }
 
 fn first_sealed_by(record: &FileRecord) -> Option<LogIndex> {

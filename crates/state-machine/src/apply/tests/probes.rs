@@ -15,12 +15,13 @@ use super::*;
 struct Probed<'a> {
     view: &'a dyn View,
     reads: Cell<usize>,
+    scanned_records: Cell<usize>,
     fail_at: usize,
 }
 
 impl<'a> Probed<'a> {
     fn new(view: &'a dyn View, fail_at: usize) -> Self {
-        Self { view, reads: Cell::new(0), fail_at }
+        Self { view, reads: Cell::new(0), scanned_records: Cell::new(0), fail_at }
     }
 
     fn read(&self, table: Table) -> Result<(), ViewError> {
@@ -48,7 +49,9 @@ impl View for Probed<'_> {
         at: LogIndex,
     ) -> Result<Vec<(Key, Vec<u8>)>, ViewError> {
         self.read(range.table)?;
-        self.view.scan_at(range, at)
+        let records = self.view.scan_at(range, at)?;
+        self.scanned_records.set(self.scanned_records.get() + records.len());
+        Ok(records)
     }
 
     fn versions(&self, table: Table, key: &Key) -> Result<Vec<Version>, ViewError> {
@@ -126,4 +129,22 @@ fn museum_m27_no_read_that_fails_is_taken_for_an_absence_by_any_command() {
         }
     }
     assert_eq!(reads_failed.len(), KINDS, "a kind was never sent: {reads_failed:?}");
+}
+
+#[test]
+fn the_reads_of_one_seal_do_not_grow_with_the_backlog_behind_it() {
+    let mut machine = Machine::new();
+    let dataset = machine.register("a");
+    let mut seal = || (machine.append(dataset, 1), machine.seal(dataset));
+    let ((sealed, file), (planned, _)) = (seal(), seal());
+    for _ in 0..200 {
+        seal();
+    }
+    machine.attest(dataset, file, 0);
+    let (view, at) = (Probed::new(&machine.store, usize::MAX), LogIndex::MAX);
+    let deltas = catalog::deltas_in(&view, dataset, planned, planned, at).expect("reads");
+    assert_eq!(Vec::from_iter(deltas.iter().map(|it| it.0)), [planned]);
+    let found = catalog::sealed_in(&view, dataset, sealed, at).expect("reads");
+    assert_eq!(found.map(|it| it.file), Some(file));
+    assert!(view.scanned_records.get() < 20, "{} records", view.scanned_records.get());
 }
