@@ -72,6 +72,10 @@ pub const WINDOW_BYTES: u32 = 16 * 1024 * 1024;
 /// The HTTP/2 flow-control windows of a query stream and of its connection. Stalled streams must
 /// not fill the connection's window, or they would block the others.
 pub const QUERY_WINDOWS_BYTES: [u32; 2] = [1024 * 1024, i32::MAX.unsigned_abs()];
+/// The largest HTTP/2 frame of a response: the protocol's default.
+pub(crate) const FRAME_BYTES: u32 = 16 * 1024;
+/// The same for the rows of a query. Each frame costs the sender a system call.
+pub(crate) const QUERY_FRAME_BYTES: u32 = 256 * 1024;
 
 /// The first delay before retrying an unreachable node. Each later one doubles.
 pub const BACKOFF_MIN: Duration = Duration::from_millis(50);

@@ -74,7 +74,8 @@ impl Peers {
     }
 
     pub(crate) fn connect_at(&self, target: u64, address: &str) -> Result<Wire, String> {
-        let (channel, stamp) = self.channel(target, address, [limits::WINDOW_BYTES; 2])?;
+        let (channel, stamp) =
+            self.channel(target, address, [limits::WINDOW_BYTES; 2], limits::FRAME_BYTES)?;
         Ok(PeerClient::with_interceptor(channel, stamp)
             .max_decoding_message_size(limits::MESSAGE_BYTES_MAX)
             .max_encoding_message_size(limits::MESSAGE_BYTES_MAX))
@@ -86,6 +87,7 @@ impl Peers {
         target: u64,
         address: &str,
         [stream, connection]: [u32; 2],
+        frame_bytes: u32,
     ) -> Result<(Channel, Stamp), String> {
         let scheme = if self.security.is_mutual() { "https" } else { "http" };
         let endpoint = Endpoint::from_shared(format!("{scheme}://{address}"));
@@ -95,6 +97,7 @@ impl Peers {
             .tcp_nodelay(true)
             .initial_stream_window_size(stream)
             .initial_connection_window_size(connection)
+            .max_frame_size(frame_bytes)
             .http2_keep_alive_interval(limits::KEEPALIVE)
             .keep_alive_timeout(limits::KEEPALIVE)
             .keep_alive_while_idle(true);

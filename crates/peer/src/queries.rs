@@ -74,7 +74,8 @@ impl Peers {
     /// # Errors
     /// If the address or the TLS configuration is invalid.
     pub fn connect_queries(&self, node: u64, address: &str) -> Result<QueryConnection, String> {
-        let (channel, stamp) = self.channel(node, address, limits::QUERY_WINDOWS_BYTES)?;
+        let (channel, stamp) =
+            self.channel(node, address, limits::QUERY_WINDOWS_BYTES, limits::QUERY_FRAME_BYTES)?;
         let service = InterceptedService::new(channel, stamp);
         Ok(Arc::new(move |request| {
             let mut service = service.clone();

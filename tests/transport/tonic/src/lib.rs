@@ -28,6 +28,7 @@ pub mod transport {
             tcp_nodelay: bool,
             initial_stream_window_size: u32,
             initial_connection_window_size: u32,
+            max_frame_size: u32,
             http2_keep_alive_interval: Duration,
             keep_alive_timeout: Duration,
             keep_alive_while_idle: bool
