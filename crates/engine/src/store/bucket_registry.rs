@@ -258,7 +258,11 @@ impl BucketRegistry {
 impl BucketRegistry {
     /// Returns a bucket to put a file into. One that the state has no file in is claimed by this: its caller decides.
     pub(crate) async fn bucket_to_fill(&self, name: &str) -> Result<Bucket, Error> {
-        let opening = opening_of(self.store.as_ref(), name)?;
+        // `opening_of` lists the files of tables, and only the first check of a marker needs it.
+        let opening = match self.get(name)?.kind() != BucketKind::Shared || self.is_marked(name) {
+            true => Opening::Existing,
+            false => opening_of(self.store.as_ref(), name)?,
+        };
         self.lifecycle.unless_stopping(self.marked(name, opening)).await
     }
 
