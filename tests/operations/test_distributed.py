@@ -185,6 +185,9 @@ def test_auto_keeps_small_queries_and_another_build_takes_no_part(cluster):
     node.sql("CREATE TABLE small AS SELECT * FROM t LIMIT 1000")
     wait_for(lambda: set(shares(node, TOTAL)), {1, 2, 3})
     assert shares(node, "SELECT sum(id) FROM small") == shares(node, "SELECT * FROM t") == {}
+    # A filter with a scalar subquery runs on the coordinator, but the subquery need not.
+    assert shares(node, "SELECT sum(id) FROM t WHERE g < (SELECT max(id) FROM small)") == {}
+    assert len(shares(node, "SELECT sum(id) FROM small WHERE g < (SELECT avg(id) FROM t)")) == 3
     other.kill()
     other.binary = shutil.copy(other.binary, other.directory)
     with open(other.binary, "ab") as file:

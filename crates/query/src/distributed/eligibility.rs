@@ -8,9 +8,11 @@ use datafusion::functions_table::generate_series::GenerateSeriesTable;
 use datafusion::logical_expr::{Expr, LogicalPlan, Volatility};
 use datafusion::physical_plan::aggregates::AggregateExec;
 use datafusion::physical_plan::filter::FilterExec;
+use datafusion::physical_plan::scalar_subquery::ScalarSubqueryExec;
 use datafusion::physical_plan::sorts::sort::SortExec;
 
 use super::Plan;
+use super::placement::reads_subquery;
 use crate::join::JoinSpec;
 use crate::scan::{DatasetTable, shares};
 use crate::view::ViewTable;
@@ -61,17 +63,30 @@ fn add_table(table: &dyn TableProvider, tables: &mut Vec<String>) -> PlanResult<
     }
 }
 
-/// Returns the rows that a plan scans in order to filter, join, sort or aggregate them. Rows that are
-/// only returned, or of which a limit takes the first, are not worth sending between nodes.
-fn rows_of_work(plan: &Plan, (mut is_work, mut is_limited): (bool, bool)) -> u64 {
+/// What the operators above a part of a plan do with its rows.
+#[derive(Clone, Copy, Default)]
+struct Above {
+    /// One that runs on all nodes filters, joins, sorts or aggregates them.
+    is_work: bool,
+    /// A limit takes only the first.
+    is_limited: bool,
+    has_subquery: bool,
+}
+
+/// Returns the rows that a plan scans for work that the nodes can share. Rows that are only
+/// returned, or of which a limit takes the first, are not worth sending between nodes.
+fn rows_of_work(plan: &Plan, mut above: Above) -> u64 {
     let is_blocking = plan.is::<AggregateExec>() || plan.is::<SortExec>();
-    is_limited = !is_blocking && (is_limited || plan.fetch().is_some());
-    is_work |= is_blocking || plan.is::<FilterExec>() || JoinSpec::of(plan).is_some();
-    let own = shares::rows_of(plan).filter(|_| is_work && !is_limited).unwrap_or(0);
-    own + plan.children().into_iter().map(|it| rows_of_work(it, (is_work, is_limited))).sum::<u64>()
+    above.is_limited = !is_blocking && (above.is_limited || plan.fetch().is_some());
+    above.is_work |= is_blocking || plan.is::<FilterExec>() || JoinSpec::of(plan).is_some();
+    above.has_subquery |= plan.is::<ScalarSubqueryExec>();
+    // Such an operator runs on the coordinator, and so does what it feeds.
+    above.is_work &= !(above.has_subquery && reads_subquery(plan));
+    let own = shares::rows_of(plan).filter(|_| above.is_work && !above.is_limited).unwrap_or(0);
+    own + plan.children().into_iter().map(|it| rows_of_work(it, above)).sum::<u64>()
 }
 
 /// Returns whether a local plan would run faster on several nodes.
 pub(super) fn gains(plan: &Plan, threads: usize) -> bool {
-    ROWS_PER_THREAD_MIN * threads as u64 <= rows_of_work(plan, (false, false))
+    ROWS_PER_THREAD_MIN * threads as u64 <= rows_of_work(plan, Above::default())
 }

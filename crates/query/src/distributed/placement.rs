@@ -103,7 +103,7 @@ fn hash_keys(plan: &Plan) -> Option<&[PhysicalExprRef]> {
 
 /// Only the coordinator has the values of scalar subqueries. DataFusion cannot list the expressions
 /// of an operator, and shows only the names of aggregate and window functions.
-fn reads_subquery(plan: &Plan) -> bool {
+pub(super) fn reads_subquery(plan: &Plan) -> bool {
     let calls = (
         plan.downcast_ref::<AggregateExec>().map(|it| (it.aggr_expr(), it.filter_expr())),
         plan.downcast_ref().map(WindowAggExec::window_expr),
