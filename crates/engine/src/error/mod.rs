@@ -274,7 +274,7 @@ pub enum Error {
         floor: LogIndex,
     },
     /// The upload of a large write expired, or was aborted. Nothing changed.
-    #[error("the upload for this write expired or was aborted; retry the write")]
+    #[error("the write was aborted by an erasure or DROP TABLE, or expired while idle; retry it")]
     UploadAborted,
     /// A command is newer than some member's binary.
     #[error(

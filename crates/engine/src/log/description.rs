@@ -448,6 +448,8 @@ fn definition(change: &Definition, name_of: TableNames<'_>) -> String {
         Definition::CreateSchema(name) => format!("create schema {name}"),
         Definition::DropSchema(name) => format!("drop schema {name}"),
         Definition::CommentSchema(name, _) => format!("comment on schema {name}"),
+        // Only the table's current name is known here.
+        Definition::Rename(Object::Dataset(_), to) => format!("rename a table to {to}"),
         Definition::Rename(object, to) => format!("rename {} to {to}", named(object)),
         Definition::PutView(PutView { name, .. }) | Definition::PutQueryView { name, .. } => {
             format!("define view {name}")

@@ -115,7 +115,7 @@ impl Coordinator {
             names_at: scope.names_at,
             branch: scope.sources.view.branch().map(str::to_owned),
             user: scope.user.clone(),
-            rights: scope.rights.clone(),
+            privileges: scope.rights.clone(),
             settings: scope.settings.as_deref().cloned(),
             search_path: scope.pending.names.search_path.clone(),
             database: scope.pending.names.database.clone(),

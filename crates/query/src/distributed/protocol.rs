@@ -42,7 +42,7 @@ pub(crate) struct Offer {
     pub(crate) names_at: LogIndex,
     pub(crate) branch: Option<String>,
     pub(crate) user: Option<UserName>,
-    pub(crate) rights: Rights,
+    pub(crate) privileges: Rights,
     pub(crate) settings: Option<BTreeMap<String, String>>,
     pub(crate) search_path: Option<Vec<String>>,
     pub(crate) database: Option<String>,

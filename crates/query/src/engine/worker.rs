@@ -155,7 +155,7 @@ impl QueryEngine {
             (Statement::from(&offer.text).with_values(offer.values.clone()), request_of(&offer));
         let engine = self.on_branch(offer.branch.as_deref()).with_names_at(offer.names_at);
         let scope = engine
-            .scope(offer.at, &request.pending, (offer.rights, offer.user))
+            .scope(offer.at, &request.pending, (offer.privileges, offer.user))
             .map_err(refused)?;
         let scope = Arc::new(QueryScope { settings: offer.settings.map(Arc::new), stop, ..scope });
         let mut listed = self.list(

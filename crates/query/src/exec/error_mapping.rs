@@ -2,6 +2,7 @@
 //!
 //! An [`Error`] that has passed through DataFusion comes out unchanged, however it was wrapped.
 
+use std::fmt;
 use std::sync::Arc;
 
 use datafusion::common::SchemaError;
@@ -26,7 +27,7 @@ pub(crate) fn from_datafusion(
     }
     if let Some(storage) = StorageError::find_in(&error) {
         let found = storage_error(storage, stats);
-        return found(Arc::new(error));
+        return found(Arc::new(StorageCause(error)));
     }
     let source = Arc::new(match error {
         // The name of our own rule means nothing to a user.
@@ -53,6 +54,25 @@ pub(crate) fn from_datafusion(
         }
         _ if find::<regex_syntax::Error>(source.as_ref()).is_some() => Error::Evaluation { source },
         _ => Error::Internal { source },
+    }
+}
+
+/// A [`StorageError`], shown without the wrappers of DataFusion and Parquet.
+#[derive(Debug)]
+struct StorageCause(DataFusionError);
+
+impl fmt::Display for StorageCause {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match StorageError::find_in(&self.0) {
+            Some(cause) => cause.fmt(f),
+            None => self.0.fmt(f),
+        }
+    }
+}
+
+impl std::error::Error for StorageCause {
+    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
+        StorageError::find_in(&self.0).map(|cause| cause as _)
     }
 }
 

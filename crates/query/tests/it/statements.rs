@@ -86,7 +86,7 @@ fn a_wrong_setting_or_value_is_named() {
         ("ALTER TABLE t SET (retention = '5 ms')", "an interval"),
         ("ALTER TABLE t SET (auto_compact = 'often')", "true or false"),
         ("ALTER TABLE t SET (retention = '1 day'), ADD c INT", "end of statement"),
-        ("ALTER SYSTEM SET work_mem = 1", "PAUSE JOB"),
+        ("ALTER SYSTEM STOP JOB ttl", "PAUSE JOB"),
     ] {
         let error = ParsedMaintenance::read(sql).expect_err(sql).to_string();
         assert!(error.contains(expected), "{sql}: {error}");

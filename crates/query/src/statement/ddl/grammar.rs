@@ -4,7 +4,7 @@ use alluvium_types::Dialect;
 use datafusion::sql::sqlparser::ast::Ident;
 use datafusion::sql::sqlparser::tokenizer::Token;
 
-use crate::error::{Error, unsupported};
+use crate::error::{Error, invalid, unsupported};
 use crate::parse::cursor::{Cursor, words};
 use crate::statement::layout::LayoutClause;
 
@@ -137,6 +137,13 @@ fn alter(words: &mut Cursor<'_>) -> Result<Option<ParsedDdl>, Error> {
     if words.take_all(&["SYSTEM", "SET", "dialect"]) {
         return setting(words, "'postgresql' or 'alluvium'", Dialect::named)
             .map(|it| Some(ParsedDdl::Dialect(it)));
+    }
+    if words.take_all(&["SYSTEM", "SET"]) || words.take_all(&["SYSTEM", "RESET"]) {
+        return Err(invalid(format!(
+            "ALTER SYSTEM SET supports only dialect and enforce_keys, not {:?}; \
+             use SET for a session, or a flag of `alluvium serve` for a node",
+            words.ident()?.value
+        )));
     }
     let kinds = [("TABLE", Kind::Table), ("VIEW", Kind::View)];
     let Some((_, kind)) = kinds.into_iter().find(|(word, _)| words.take(word)) else {
