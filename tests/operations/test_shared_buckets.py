@@ -118,6 +118,19 @@ def test_a_point_whose_file_lived_only_between_two_backups_is_refused(serve, sto
     assert node.cli(*restore, f"--to={later}")["rows"] == 2
 
 
+def test_without_writes_by_reference_that_point_is_restored(serve, store):
+    node = serve(*FLAGS, "--writes-by-reference=off")
+    create(node, store)
+    node.cli("backup", "create", "b")
+    point = node.sql(LOAD)["index"]
+    node.sql("TRUNCATE t")
+    node.cli("expire", "t")
+    wait_for(store.files, 0)
+    node.cli("backup", "create", "b")
+    restored = node.cli("backup", "restore", "b", "--table=t", "--as=u", f"--to={point}")
+    assert restored["rows"] == ROWS
+
+
 def test_a_write_continues_through_the_log_when_the_store_fails(cluster, store):
     first, node, _ = cluster(*FLAGS)
     create(first, store)
@@ -142,7 +155,7 @@ def test_an_erasure_fails_a_write_that_is_still_in_memory(serve, store):
     node = serve(*FLAGS)
     create(node, store)
     node.sql("CREATE TABLE u (id INT PRIMARY KEY, s TEXT) WITH (bucket = 'lake')")
-    failure = pytest.raises(psycopg.Error, match="aborted")
+    failure = pytest.raises(psycopg.Error, match="aborted by an erasure")
     with node.connect() as client, failure, client.cursor().copy("COPY u FROM STDIN") as copy:
         for key in range(55_000):
             copy.write_row((key, "." * 1000))
@@ -233,6 +246,19 @@ def test_followers_compact_and_the_leader_replaces_a_dead_one(serve, store):
     for _ in range(8):
         compact()
     assert second.rows("SELECT count(*) FROM t") == [(len(list(keys)),)]
+
+
+def test_a_failed_read_names_the_file_without_internal_wrappers(serve, tmp_path):
+    node, lake = serve(*FLAGS), tmp_path / "shared"
+    lake.mkdir()
+    node.cli("bucket", "add", "lake", lake.as_uri())
+    node.sql("CREATE TABLE t WITH (bucket = 'lake') AS SELECT 1 AS id, 'a' AS s")
+    node.cli("seal", "t")
+    (file,) = lake.rglob("*.parquet")
+    file.unlink()
+    error = node.failure("sql", TOTAL)
+    assert file.name in error
+    assert not any(it in error for it in ("Parquet error", "External", "Generic")), error
 
 
 def test_the_bucket_of_create_table_is_checked(serve):

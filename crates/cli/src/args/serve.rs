@@ -88,6 +88,10 @@ pub(crate) struct Serve {
     /// Size of the cache of shared buckets in the data directory; 0 disables it
     #[arg(long, value_name = "BYTES", default_value = "10GiB", help_heading = STORAGE)]
     pub(crate) disk_cache: String,
+    /// Whether large writes through this node to shared buckets bypass the log
+    #[arg(long, value_name = "MODE", value_parser = ["on", "off"], default_value = "on")]
+    #[arg(help_heading = STORAGE)]
+    pub(crate) writes_by_reference: String,
 
     #[command(flatten)]
     pub(crate) peer: Peer,

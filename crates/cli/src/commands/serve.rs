@@ -139,6 +139,7 @@ struct Storage {
     drop_grace: Option<Duration>,
     learner_timeout: Duration,
     disk_cache_bytes: u64,
+    writes_by_reference: bool,
 }
 
 impl Storage {
@@ -148,12 +149,14 @@ impl Storage {
             drop_grace: arguments.drop_grace.as_deref().map(parse).transpose()?,
             learner_timeout: parse_duration(&arguments.learner_timeout)?,
             disk_cache_bytes: crate::config::parse_limit(&arguments.disk_cache)? as u64,
+            writes_by_reference: arguments.writes_by_reference == "on",
         })
     }
 
     async fn apply(&self, node: &Node) -> Result<(), Failure> {
         self.drop_grace.into_iter().for_each(|grace| node.set_drop_grace(grace));
         node.set_learner_timeout(self.learner_timeout);
+        node.set_writes_by_reference(self.writes_by_reference);
         Ok(node.set_disk_cache(self.disk_cache_bytes).await?)
     }
 }

@@ -1,6 +1,7 @@
 //! The file inventory: which data files this node has, and waiting for those that it lacks.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 
 use alluvium_materialize::{FileContext, file_key};
@@ -32,6 +33,8 @@ pub(crate) struct FileInventory {
     pub(crate) jobs: Arc<FileJobs>,
     pub(crate) leases: Leases,
     pub(crate) buckets: BucketRegistry,
+    /// Whether this node's large writes to shared buckets bypass the log.
+    pub(crate) writes_by_reference: AtomicBool,
     pub(crate) cx: Arc<Context>,
 }
 
@@ -39,7 +42,15 @@ impl FileInventory {
     pub(crate) fn new(cx: Arc<Context>, buckets: BucketRegistry) -> Self {
         let jobs = Arc::default();
         let leases = Leases::new(Arc::clone(&jobs));
-        Self { local: LocalFiles::default(), missing: Mutex::default(), jobs, leases, buckets, cx }
+        Self {
+            local: LocalFiles::default(),
+            missing: Mutex::default(),
+            jobs,
+            leases,
+            buckets,
+            writes_by_reference: AtomicBool::new(true),
+            cx,
+        }
     }
 
     /// Waits until every file that a read at an index may need is in this node's buckets, but for those that cannot be

@@ -30,6 +30,13 @@ impl Node {
         self.replica().inventory.on_cache(move |cache| cache.set_limit(bytes)).await
     }
 
+    /// Sets whether the large writes that this node receives for shared buckets bypass the log,
+    /// as they do by default. Rows in the log can be restored to any point between two backups.
+    pub fn set_writes_by_reference(&self, is_on: bool) {
+        let setting = &self.replica().inventory.writes_by_reference;
+        setting.store(is_on, std::sync::atomic::Ordering::Relaxed);
+    }
+
     /// Sets how long garbage collection waits for a silent learner while this node leads. The
     /// default is ten minutes.
     pub fn set_learner_timeout(&self, timeout: std::time::Duration) {

@@ -5,6 +5,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use alluvium_stdx::Spawner as _;
 use alluvium_types::limits::{LOAD_PARTS_MAX, UPLOAD_PARTS_MAX};
@@ -165,8 +166,10 @@ impl Upload {
         self.parts += 1;
         self.content.update(body);
         if let (StageContent::Rows { schema_version, rows }, false) = (content, self.is_replay) {
-            let may_begin =
-                self.unstaged.is_none() && self.unsealed.0 == 0 && self.backoff.1 <= part;
+            let may_begin = self.unstaged.is_none()
+                && self.unsealed.0 == 0
+                && self.backoff.1 <= part
+                && self.inventory.writes_by_reference.load(Ordering::Relaxed);
             if may_begin && self.proposer.cx.is_shared(dataset)? && self.proposer.can_reserve()? {
                 self.buffered_at.get_or_insert(self.proposer.cx.applied());
                 self.unstaged = Some(Unstaged::default());
