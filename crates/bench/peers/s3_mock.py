@@ -21,7 +21,7 @@ class S3Mock(ThreadingHTTPServer):
         super().__init__(("127.0.0.1", 0), Handler)
         self.objects: dict[str, bytes] = {}
         self.uploads: dict[str, dict[int, bytes]] = {}
-        self.delay_seconds, self.requests = 0.0, 0
+        self.delay_seconds, self.data_requests = 0.0, 0
         self.url = f"http://127.0.0.1:{self.server_port}"
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
@@ -35,10 +35,10 @@ class Handler(BaseHTTPRequestHandler):
     disable_nagle_algorithm = True
 
     def respond(self) -> None:
-        self.server.requests += 1
         time.sleep(self.server.delay_seconds)
         path, _, text = self.path.partition("?")
         key, query = unquote(path[1:].partition("/")[2]), dict(parse_qsl(text, True))
+        self.server.data_requests += key.endswith(".parquet")
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         self.sent = {"ETag": '"0"', "Last-Modified": self.date_time_string()}
         status, content = self.on_object(key, query, body) if key else self.on_bucket(query, body)

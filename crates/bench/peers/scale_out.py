@@ -2,10 +2,12 @@
 
 import json
 import re
+import shutil
 import sys
 import time
 from collections.abc import Callable
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Any
 from urllib.request import ProxyHandler, Request, build_opener
 
@@ -25,6 +27,7 @@ VARIANT, DIVISOR = GIVEN["variant"], int(GIVEN["divisor"])
 SCALE = "3" if DIVISOR == 1 else "0.01"
 LOAD_BYTES = 2_000_000_000 // DIVISOR
 JOIN_ROWS = 3_600_000 // DIVISOR
+PLANNED_FILES_MAX = 1000
 ENVIRONMENT.update(AWS_ACCESS_KEY_ID="dummy", AWS_SECRET_ACCESS_KEY="dummy")
 
 
@@ -121,7 +124,8 @@ def join() -> None:
     query = "SELECT count(*), min(a.s || b.s) FROM t a JOIN t b ON a.id = b.id + 7919"
     with Cluster(once(fill_tpch), ["0,1"] * 3, *flags, learners=True) as cluster:
         source = f"SELECT i * 7919 AS id, md5(i::text) AS s FROM range({JOIN_ROWS}) AS g (i)"
-        cluster.db.execute(f"CREATE TABLE IF NOT EXISTS t WITH (bucket = 'lake') AS {source}")
+        settings = "bucket = 'lake', auto_compact = false"
+        cluster.db.execute(f"CREATE TABLE IF NOT EXISTS t WITH ({settings}) AS {source}")
         ms, rows = [cluster.timed(query) for _ in range(2)][-1]
         shown = str(cluster.timed(f"EXPLAIN ANALYZE {query}")[1])
         sizes = re.findall(r"(\d+) ()bytes spilled", shown)
@@ -137,22 +141,20 @@ def write_arrow(directory: Path) -> None:
             to.write(batches.read_next_batch())
 
 
-def written_bytes(pid: int) -> int:
-    return int(re.findall(r"write_bytes: (\d+)", Path(f"/proc/{pid}/io").read_text())[0])
-
-
 def load() -> None:
     file = once(write_arrow) / "rows.arrow"
-    with Cluster(SCRATCH, ["0,1"] * 3) as cluster:
+    with Cluster(SCRATCH, ["0,1"] * 3, f"--writes-by-reference={VARIANT}") as cluster:
         cluster.create(S3Mock(), "lake", file)
         cluster.db.execute("ALTER TABLE t SET (auto_compact = false)")
-        start, before = time.monotonic(), written_bytes(cluster.pids[1])
+        start = time.monotonic()
         cluster.command("load", "t", file)
         cluster.command("seal", "t")
         ms = (time.monotonic() - start) * 1000
-        logged = (written_bytes(cluster.pids[1]) - before) / 1e6
+        ((first, size),) = cluster.timed("SELECT min(index), sum(bytes) FROM system.log")[1]
+        # A log that was purged no longer has all entries of the load.
+        logged = {"logged": float(size) / 1e6} if first <= 1 else {}
         check = cluster.timed("SELECT count(*), sum(l_extendedprice) FROM t")[1]
-        cluster.report(ms, check, logged=logged)
+        cluster.report(ms, check, **logged)
 
 
 def scan() -> None:
@@ -165,26 +167,38 @@ def scan() -> None:
         cluster.command("seal", "t")
         store.delay_seconds = 0.03
         first, rows = cluster.timed(query)
-        store.requests = 0
+        store.data_requests = 0
         ms = median([cluster.timed(query)[0] for _ in range(9)])
-        cluster.report(ms, rows, first=first, requests=store.requests)
+        cluster.report(ms, rows, first=first, requests=store.data_requests)
+
+
+def write_files(cluster: Cluster, files: int) -> None:
+    """Fills a table in which each INSERT becomes a file."""
+
+    def await_backlog(planned_max: int) -> None:
+        pattern = r"\nalluvium_planned_files (\d+)"
+        while int(re.findall(pattern, cluster.http("/metrics"))[0]) > planned_max:
+            time.sleep(0.2)
+
+    columns = [{"name": f"c{nth}", "type": "int64"} for nth in range(8)]
+    options = {"seal_rows": 1, "compression": "none"}
+    cluster.http("/catalog/datasets", {"name": "t", "columns": columns, "options": options})
+    cluster.db.execute("ALTER TABLE t SET (auto_compact = false)")
+    for value in range(files):
+        cluster.db.execute(f"INSERT INTO t VALUES {(value,) * len(columns)}")
+        if value % PLANNED_FILES_MAX == 0:
+            await_backlog(PLANNED_FILES_MAX)
+    await_backlog(0)
+    if (found := cluster.timed("SELECT count(*) FROM system.files")[1]) != [(files,)]:
+        raise SystemExit(f"the table has {found} files")
 
 
 def fill_files(directory: Path) -> None:
-    files = int(VARIANT) // DIVISOR
-    columns = [{"name": f"c{nth}", "type": "int64"} for nth in range(8)]
-    with Cluster(directory, ["0,1"], "--delta-lake=off") as cluster:
-        options = {"seal_rows": 1, "compression": "none"}
-        table = {"name": "t", "columns": columns, "options": options}
-        cluster.http("/catalog/datasets", table)
-        cluster.db.execute("ALTER TABLE t SET (auto_compact = false)")
-        for value in range(files):
-            cluster.db.execute(f"INSERT INTO t VALUES {(value,) * len(columns)}")
-            is_due = value % 100 == 0 or value == files - 1
-            while is_due and "\nalluvium_planned_files 0" not in cluster.http("/metrics"):
-                time.sleep(0.05)
-        if (found := cluster.timed("SELECT count(*) FROM system.files")[1]) != [(files,)]:
-            raise SystemExit(f"the table has {found} files")
+    # In memory at first, because each file takes four syncs.
+    with TemporaryDirectory(dir="/dev/shm") as memory:
+        with Cluster(Path(memory), ["0,1"], "--delta-lake=off") as cluster:
+            write_files(cluster, int(VARIANT) // DIVISOR)
+        shutil.copytree(memory, directory, dirs_exist_ok=True)
 
 
 def plan() -> None:

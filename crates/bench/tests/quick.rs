@@ -76,6 +76,13 @@ mod slow {
     }
 
     #[test]
+    fn scale_out_has_a_verdict_for_each_goal_or_says_what_is_not_installed() {
+        let text = quick("scale-out");
+        let verdicts = text.matches("x, reached |").count() + text.matches("x, missed |").count();
+        assert_eq!(verdicts, if text.contains("not installed: ") { 0 } else { 3 }, "{text}");
+    }
+
+    #[test]
     fn rows_come_over_both_ports() {
         // By key with two numbers of connections, and all of them, over two protocols.
         check("points", 6, &["Alluvium", "limit: embedded node"]);
