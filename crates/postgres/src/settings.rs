@@ -1,7 +1,7 @@
 //! The run-time parameters (settings) of a session that drivers and tools read and set.
 //!
-//! A value that the session would not honor is rejected. Invariant: `SHOW` reports how the session
-//! actually behaves.
+//! A value that would change a result is implemented or rejected. Settings that only tune
+//! PostgreSQL's planner or memory are validated and have no effect.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -29,6 +29,10 @@ enum Accepts {
     One(&'static [&'static str]),
     /// A duration. A number without a unit is in milliseconds.
     Time,
+    /// A timeout that is not implemented, so only a duration of zero.
+    Disabled,
+    /// An amount of memory. A number without a unit is in kilobytes.
+    Size,
     /// A time zone.
     Zone,
     /// `on` or `off`.
@@ -37,8 +41,8 @@ enum Accepts {
     SwitchOrAuto,
     /// A transaction isolation level.
     Isolation,
-    /// An integer from zero to this maximum.
-    Number(u32),
+    /// An integer from a minimum to a maximum.
+    Number(u32, u32),
     /// Only the default: the setting is read-only.
     Nothing,
 }
@@ -55,35 +59,44 @@ const REPEATABLE_READ: &str = "repeatable read";
 const SERIALIZABLE: &str = "serializable";
 
 /// The name, default and accepted values of each setting, by name.
-const KNOWN: [(&str, &str, Accepts); 41] = [
+const KNOWN: [(&str, &str, Accepts); 53] = [
     (BRANCH, "main", Accepts::Nothing),
     ("application_name", "", Accepts::Any),
     ("bytea_output", "hex", Accepts::One(&["hex"])),
     ("check_function_bodies", "on", Accepts::Switch),
-    ("client_encoding", "UTF8", Accepts::One(&["utf8", "utf-8", "unicode"])),
+    ("client_encoding", "UTF8", Accepts::One(&["utf8", "utf-8", "unicode", "sql_ascii"])),
     ("client_min_messages", "notice", Accepts::Any),
     ("datestyle", "ISO, MDY", Accepts::One(&["iso", "iso, mdy", "iso, ymd", "iso, dmy"])),
-    ("default_tablespace", "", Accepts::Nothing),
+    ("default_table_access_method", "heap", Accepts::One(&["heap"])),
+    ("default_tablespace", "", Accepts::One(&["pg_default"])),
+    ("default_toast_compression", "pglz", Accepts::One(&["lz4"])),
     (DEFAULT_ISOLATION, REPEATABLE_READ, Accepts::Isolation),
     (DEFAULT_READ_ONLY, "off", Accepts::Switch),
+    ("default_with_oids", "off", Accepts::One(&["false"])),
     ("dialect", "alluvium", Accepts::Nothing),
     (DISTRIBUTED, "auto", Accepts::SwitchOrAuto),
+    ("effective_cache_size", "4GB", Accepts::Size),
     ("enable_indexscan", "on", Accepts::Switch),
     ("enable_seqscan", "on", Accepts::Switch),
-    ("extra_float_digits", "1", Accepts::Any),
-    ("hnsw.ef_search", "0", Accepts::Number(10_000)),
+    ("escape_string_warning", "on", Accepts::Switch),
+    // Every positive value selects the shortest exact text. The others would round.
+    ("extra_float_digits", "1", Accepts::Number(1, 3)),
+    ("hnsw.ef_search", "0", Accepts::Number(0, 10_000)),
     ("idle_in_transaction_session_timeout", "1h", Accepts::Time),
+    ("idle_session_timeout", "0", Accepts::Disabled),
     ("in_hot_standby", "off", Accepts::Nothing),
     ("integer_datetimes", "on", Accepts::Nothing),
     ("intervalstyle", "postgres", Accepts::One(&["postgres"])),
     ("is_superuser", "on", Accepts::Nothing),
-    ("ivfpq.probes", "0", Accepts::Number(32_768)),
+    ("ivfpq.probes", "0", Accepts::Number(0, 32_768)),
     ("jit", "off", Accepts::Any),
     ("lc_collate", "C", Accepts::Nothing),
     ("lc_ctype", "C", Accepts::Nothing),
-    // No statement waits for a lock.
     ("lock_timeout", "0", Accepts::Time),
+    ("maintenance_work_mem", "64MB", Accepts::Size),
     ("max_identifier_length", "128", Accepts::Nothing),
+    ("max_parallel_maintenance_workers", "2", Accepts::Number(0, 1_024)),
+    ("max_parallel_workers_per_gather", "2", Accepts::Number(0, 1_024)),
     ("row_security", "off", Accepts::One(&["off"])),
     ("search_path", "public", Accepts::Any),
     ("server_encoding", "UTF8", Accepts::Nothing),
@@ -93,11 +106,15 @@ const KNOWN: [(&str, &str, Accepts); 41] = [
     ("standard_conforming_strings", "on", Accepts::One(&["on", "true"])),
     ("statement_timeout", "0", Accepts::Time),
     ("synchronize_seqscans", "off", Accepts::Switch),
-    ("synchronous_commit", "on", Accepts::One(&["on"])),
+    // Every commit is durable on a majority, which is more than the weaker levels promise.
+    ("synchronous_commit", "on", Accepts::One(&["true", "off", "false", "local", "remote_write"])),
+    ("temp_buffers", "8MB", Accepts::Size),
     ("timezone", "UTC", Accepts::Zone),
     ("transaction_isolation", "repeatable read", Accepts::Nothing),
     ("transaction_read_only", "off", Accepts::Nothing),
-    ("xmloption", "content", Accepts::Nothing),
+    ("transaction_timeout", "0", Accepts::Disabled),
+    ("work_mem", "4MB", Accepts::Size),
+    ("xmloption", "content", Accepts::One(&["content"])),
 ];
 
 /// Settings that the planner reads.
@@ -119,6 +136,9 @@ pub(crate) const REPORTED: [&str; 13] = [
     "standard_conforming_strings",
     "TimeZone",
 ];
+
+/// Those of [`REPORTED`] that a session can change. Each change is reported too.
+pub(crate) const REPORTED_CHANGES: [&str; 3] = ["application_name", DEFAULT_READ_ONLY, "TimeZone"];
 
 fn known(name: &str) -> Result<&'static (&'static str, &'static str, Accepts), Failure> {
     let exact = KNOWN.binary_search_by_key(&name, |it| it.0).ok().map(|nth| &KNOWN[nth]);
@@ -149,16 +169,18 @@ fn checked(name: &str, value: &str) -> Result<String, Failure> {
             zone.as_deref()
         }
         (Accepts::Time, _) => time(value).map(|_| value),
+        (Accepts::Disabled, _) => time(value).filter(Duration::is_zero).map(|_| *default),
+        (Accepts::Size, _) => is_size(value).then_some(value),
         (Accepts::SwitchOrAuto, "auto") => Some("auto"),
-        (Accepts::Switch | Accepts::SwitchOrAuto, "on" | "true") => Some("on"),
-        (Accepts::Switch | Accepts::SwitchOrAuto, "off" | "false") => Some("off"),
+        (Accepts::Switch | Accepts::SwitchOrAuto, "on" | "true" | "yes" | "1") => Some("on"),
+        (Accepts::Switch | Accepts::SwitchOrAuto, "off" | "false" | "no" | "0") => Some("off"),
         (Accepts::Isolation, SERIALIZABLE) => Some(SERIALIZABLE),
         (Accepts::Isolation, REPEATABLE_READ | "read committed" | "read uncommitted") => {
             Some(REPEATABLE_READ)
         }
         (Accepts::Switch | Accepts::SwitchOrAuto | Accepts::Isolation, _) => None,
-        (Accepts::Number(limit), _) => {
-            value.parse().is_ok_and(|number: u32| number <= *limit).then_some(value)
+        (Accepts::Number(min, max), _) => {
+            value.parse().is_ok_and(|number: u32| (*min..=*max).contains(&number)).then_some(value)
         }
         (Accepts::Nothing, _) => is_default.then_some(*default),
     };
@@ -169,7 +191,9 @@ fn checked(name: &str, value: &str) -> Result<String, Failure> {
             Accepts::Switch => "on or off".to_owned(),
             Accepts::SwitchOrAuto => "auto, on or off".to_owned(),
             Accepts::Isolation => "an isolation level".to_owned(),
-            Accepts::Number(limit) => format!("a whole number up to {limit}"),
+            Accepts::Number(min, max) => format!("a whole number from {min} to {max}"),
+            Accepts::Disabled => "0, because this timeout is not supported".to_owned(),
+            Accepts::Size => "a size such as 512kB, 64MB or 1GB".to_owned(),
             Accepts::Any | Accepts::One(_) | Accepts::Nothing => format!("{default:?}"),
         };
         let message =
@@ -269,6 +293,12 @@ impl Settings {
         self.limit("idle_in_transaction_session_timeout")
     }
 
+    /// Returns the session's `lock_timeout`, unless it is disabled.
+    #[cfg_attr(not(test), expect(dead_code, reason = "no statement waits for a lock"))]
+    pub(crate) fn lock_timeout(&self) -> Option<Duration> {
+        self.limit("lock_timeout")
+    }
+
     fn limit(&self, name: &str) -> Option<Duration> {
         let value = self.get(name).expect("it is a setting");
         time(value).filter(|time| !time.is_zero())
@@ -308,21 +338,32 @@ fn words(text: &str) -> Vec<String> {
     words
 }
 
-/// Parses a duration in PostgreSQL's syntax: a number with the unit `ms` (the default), `s`, `min`,
-/// `h` or `d`.
-fn time(value: &str) -> Option<Duration> {
+/// Splits a value into a number that is not negative and a unit.
+fn quantity(value: &str) -> Option<(f64, &str)> {
     let value = value.trim();
-    let digits = value.find(|letter: char| !letter.is_ascii_digit()).unwrap_or(value.len());
+    let digits = value.find(|it: char| !it.is_ascii_digit() && it != '.').unwrap_or(value.len());
     let (number, unit) = value.split_at(digits);
-    let unit_ms = match unit.trim() {
-        "" | "ms" => 1,
-        "s" => 1_000,
-        "min" => 60 * 1_000,
-        "h" => 60 * 60 * 1_000,
-        "d" => 24 * 60 * 60 * 1_000,
+    Some((number.parse().ok()?, unit.trim()))
+}
+
+fn is_size(value: &str) -> bool {
+    quantity(value).is_some_and(|(_, unit)| ["", "B", "kB", "MB", "GB", "TB"].contains(&unit))
+}
+
+/// Parses a duration in PostgreSQL's syntax: a number with the unit `us`, `ms` (the default), `s`,
+/// `min`, `h` or `d`.
+fn time(value: &str) -> Option<Duration> {
+    let (number, unit) = quantity(value)?;
+    let unit_seconds = match unit {
+        "us" => 0.000_001,
+        "" | "ms" => 0.001,
+        "s" => 1.0,
+        "min" => 60.0,
+        "h" => 3_600.0,
+        "d" => 86_400.0,
         _ => return None,
     };
-    Some(Duration::from_millis(number.parse::<u64>().ok()?.checked_mul(unit_ms)?))
+    Duration::try_from_secs_f64(number * unit_seconds).ok()
 }
 
 #[cfg(test)]
@@ -364,7 +405,9 @@ mod tests {
         );
         let mut settings = Settings::default();
         settings.set("statement_timeout", Some("0")).expect("a time");
-        assert_eq!(settings.timeout(), None);
+        assert_eq!((settings.timeout(), settings.lock_timeout()), (None, None));
+        settings.set("lock_timeout", Some("1.5s")).expect("a time");
+        assert_eq!(settings.lock_timeout(), Some(Duration::from_millis(1_500)));
         assert_eq!(settings.idle_timeout(), Some(Duration::from_secs(3_600)));
     }
 
