@@ -99,6 +99,10 @@ impl Session {
 
     async fn parse(&mut self, parse: Parse) -> Result<(), Stop> {
         let (name, text) = (parse.name.unwrap_or_default(), parse.query);
+        if !name.is_empty() && self.prepared.contains_key(&name) {
+            let message = format!("prepared statement {name:?} already exists");
+            return Err(Failure::new(state::DUPLICATE_STATEMENT, message).into());
+        }
         if self.prepared.len() >= NAMES_MAX && !self.prepared.contains_key(&name) {
             let message =
                 format!("too many prepared statements in this session (limit {NAMES_MAX})");

@@ -31,7 +31,7 @@ use crate::disconnect::Watched;
 use crate::extended::{Portal, Prepared};
 use crate::failure::{Failure, Stop, state};
 use crate::rows::Rows;
-use crate::settings::{BRANCH, REPORTED, Settings, settings_in};
+use crate::settings::{BRANCH, REPORTED, REPORTED_CHANGES, Settings, settings_in};
 
 /// The number of buffered output bytes that triggers a flush.
 const SEND_BYTES: usize = 64 * 1024;
@@ -50,8 +50,8 @@ pub(crate) struct Session {
     pub(crate) database: Option<String>,
     /// The value of `search_path` that was last passed to the node.
     pub(crate) search_path: Option<String>,
-    /// The value of `TimeZone` that was last reported to the client.
-    reported_zone: String,
+    /// The values of [`REPORTED_CHANGES`] that were last reported to the client.
+    reported: [String; REPORTED_CHANGES.len()],
     /// The credentials that the client authenticated with, if authentication is on.
     pub(crate) proved: Option<Proved>,
     pub(crate) socket: Framed<Watched, Codec>,
@@ -228,7 +228,7 @@ impl Session {
             node: node.with_sql_session(),
             database: startup.parameters.get("database").cloned(),
             search_path: None,
-            reported_zone: String::new(),
+            reported: Default::default(),
             proved: None,
             socket,
             cancel_key: sessions.enter(draw_number()),
@@ -284,7 +284,8 @@ impl Session {
             }
         }
         self.settings.end_startup();
-        self.reported_zone = self.shown("timezone")?.1;
+        // The loop below reports all of them.
+        self.take_changes();
         for name in REPORTED {
             let (_, value) = self.shown(name)?;
             let status = ParameterStatus::new(name.to_owned(), value);
@@ -440,11 +441,21 @@ impl Session {
         }
     }
 
+    /// Returns a `ParameterStatus` for each setting that has changed since the last call.
+    fn take_changes(&mut self) -> Vec<ParameterStatus> {
+        let mut changes = Vec::new();
+        for (name, reported) in REPORTED_CHANGES.into_iter().zip(&mut self.reported) {
+            let value = self.settings.get(name).expect("it is a setting");
+            if value != reported {
+                value.clone_into(reported);
+                changes.push(ParameterStatus::new(name.to_owned(), value.to_owned()));
+            }
+        }
+        changes
+    }
+
     async fn ready(&mut self) -> Result<(), PgWireError> {
-        let zone = self.settings.get("timezone").expect("it is a setting");
-        if zone != self.reported_zone {
-            zone.clone_into(&mut self.reported_zone);
-            let status = ParameterStatus::new("TimeZone".to_owned(), zone.to_owned());
+        for status in self.take_changes() {
             self.feed(PgWireBackendMessage::ParameterStatus(status)).await?;
         }
         let status = match self.block {

@@ -193,6 +193,13 @@ async fn parameters_and_results_keep_their_types_in_asyncpg_and_psycopg() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn psycopg_gets_the_session_behavior_of_postgresql() {
+    let served = Served::start().await;
+    let said = served.client(&python(), &[&file("postgres_session.py"), "PORT"]).await;
+    assert_eq!(said, "all is well\n");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_pgvector_package_finds_the_neighbors_that_numpy_finds() {
     let served = Served::start().await;
     let said = served.client(&python(), &[&file("pgvector_drivers.py"), "PORT"]).await;
