@@ -83,8 +83,9 @@ impl Session {
         let who = self.node.identity_of(proved)?.ok_or_else(gone)?;
         if who != *self.node.who() {
             if !who.rights.includes(&self.node.who().rights) {
-                // Running portals were planned with the previous privileges.
+                // Running portals and cursors were planned with the previous privileges.
                 self.portals.retain(|_, portal| !portal.is_running());
+                self.cursors.close_all();
             }
             self.node = self.node.acting_for(who);
             if let Block::Open(open) | Block::Failed(open) = &mut self.block {

@@ -17,15 +17,16 @@ use pgwire::messages::extendedquery::{
 use pgwire::messages::response::{CommandComplete, EmptyQueryResponse};
 use pgwire::messages::{PgWireBackendMessage, PgWireFrontendMessage};
 
+use crate::cursor::duplicate_cursor;
 use crate::failure::{Failure, Stop, state};
 use crate::parameters::{self, typed_parameter};
 use crate::rows::{Rows, description, fields, text_schema};
 use crate::session::{Block, Session};
-use crate::statement::{Outcome, failed_transaction, no_transaction};
+use crate::statement::{Outcome, failed_transaction};
 use crate::types;
 
-/// The maximum number of prepared statements in a session, and likewise of portals.
-const NAMES_MAX: usize = 4_096;
+/// The maximum number of prepared statements in a session, and likewise of portals and cursors.
+pub(crate) const NAMES_MAX: usize = 4_096;
 /// The maximum total size of their SQL text, including bound parameter values.
 const TEXT_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// The total size of the texts whose syntax trees are kept. A tree is some hundred times larger.
@@ -69,6 +70,12 @@ impl Portal {
     /// Returns whether execution has started and rows can still be fetched.
     pub(crate) fn is_running(&self) -> bool {
         matches!(self.progress, Progress::Running { .. })
+    }
+
+    /// Returns the rows that have not been sent, if it is running.
+    pub(crate) fn rows(&mut self) -> Option<&mut Rows> {
+        let Progress::Running { rows, .. } = &mut self.progress else { return None };
+        Some(rows)
     }
 }
 
@@ -143,30 +150,31 @@ impl Session {
             columns,
             ..Prepared::default()
         };
-        match what {
-            Control::Question | Control::Change => {}
+        let count = || statement.open_parameters().map_err(|it| Failure::of_text(&it.into(), text));
+        let planned = match what {
+            Control::Question | Control::Change => statement.clone(),
+            Control::Declare { question, .. } if 0 < count()? => question.into(),
             Control::Show { name } => {
                 let (name, _) = self.shown(name)?;
                 return Ok(prepared(Vec::new(), Some(text_schema(&name))));
             }
             Control::Fetch { name, .. } => {
-                let portal = self.portals.get(name).ok_or_else(|| no_portal(name))?;
-                return Ok(prepared(Vec::new(), portal.prepared.columns.clone()));
+                return Ok(prepared(Vec::new(), self.result_of(name)?.0));
             }
             _ => return Ok(prepared(Vec::new(), None)),
-        }
+        };
         let told =
             |(index, declared): (usize, &Option<Type>)| typed_parameter(index, declared.as_ref()?);
-        let count = statement.open_parameters().map_err(alluvium_engine::Error::from)?;
+        let count = count()?;
         let mut casts: Vec<Option<Literal>> = declared.iter().enumerate().map(told).collect();
         casts.resize(count.max(casts.len()), None);
-        let typed = statement.with_values(casts);
+        let typed = planned.with_values(casts);
         let described = match &self.block {
             Block::Open(open) => open.transaction.describe_prepared(&typed).await,
             Block::None => self.node.describe_prepared(&typed).await,
             Block::Failed(_) => return Err(failed_transaction().into()),
         };
-        let described = described.map_err(|error| Failure::of_text(&error, text))?;
+        let described = described.map_err(|error| Failure::of_text(&error, planned.text()))?;
         let inferred = |place: usize| {
             let found = described.parameters.get(place)?.as_ref()?;
             types::parameter_type(found)
@@ -176,7 +184,7 @@ impl Session {
             declared.filter(|declared| *declared != Type::UNKNOWN).or_else(|| inferred(place))
         };
         let parameters = (0..count).map(|place| parameter(place).unwrap_or(Type::TEXT)).collect();
-        Ok(prepared(parameters, described.columns))
+        Ok(prepared(parameters, described.columns.filter(|_| !matches!(what, Control::Declare { .. }))))
     }
 
     async fn bind(&mut self, bound: &Bind) -> Result<(), Stop> {
@@ -198,6 +206,9 @@ impl Session {
         let statement = parameters::bound(&prepared.for_portal(), &portal, &prepared.parameters)?;
         let (format, progress) = (portal.result_column_format.clone(), Progress::Bound);
         let name = bound.portal_name.clone().unwrap_or_default();
+        if self.cursors.get(&name).is_some() {
+            return Err(duplicate_cursor(&name).into());
+        }
         if self.portals.len() >= NAMES_MAX && !self.portals.contains_key(&name) {
             let message = format!("too many portals in this session (limit {NAMES_MAX})");
             return Err(Failure::new("53000", message).into());
@@ -209,11 +220,11 @@ impl Session {
     }
 
     /// Returns the size of the prepared statements and portals with `bytes` more, within the limit.
-    fn check_room(&self, bytes: usize) -> Result<usize, Failure> {
+    pub(crate) fn check_room(&self, bytes: usize) -> Result<usize, Failure> {
         let prepared = self.prepared.values().map(|prepared| prepared.statement.text().len());
         let portals = self.portals.values();
         let portals = portals.map(|portal| portal.statement.text().len() + portal.value_bytes);
-        let kept: usize = prepared.chain(portals).sum();
+        let kept: usize = prepared.chain(portals).chain([self.cursors.text_bytes()]).sum();
         match kept + bytes <= TEXT_BYTES_MAX {
             true => Ok(kept + bytes),
             false => {
@@ -226,42 +237,18 @@ impl Session {
         }
     }
 
-    /// Runs `DECLARE`. A cursor is a portal that is read with SQL statements.
-    pub(crate) async fn declare(
-        &mut self,
-        name: &str,
-        question: &str,
-        is_binary: bool,
-    ) -> Result<Outcome, Stop> {
-        if !matches!(self.block, Block::Open(_)) {
-            return Err(no_transaction().into());
+    /// Returns the columns and the format of a portal or a cursor.
+    fn result_of(&self, name: &str) -> Result<(Option<SchemaRef>, Format), Failure> {
+        if let Some(cursor) = self.cursors.get(name) {
+            return Ok((Some(SchemaRef::clone(&cursor.schema)), cursor.format()));
         }
-        let format = if is_binary { Format::UnifiedBinary } else { Format::UnifiedText };
-        let rows = self.ask(&question.into(), &format).await?;
-        let what = Some(Control::Question);
-        let (parameters, columns) = (Vec::new(), Some(rows.schema()));
-        let prepared = Prepared { what, parameters, columns, ..Prepared::default() };
-        let progress = Progress::Running { rows, tag: "FETCH" };
-        self.portals.insert(
-            name.to_owned(),
-            Portal { prepared, statement: question.into(), value_bytes: 0, format, progress },
-        );
-        Ok(Outcome::Done("DECLARE CURSOR".to_owned()))
-    }
-
-    /// Runs `FETCH`: returns the next `count` rows of a cursor, or all that remain.
-    pub(crate) async fn fetch(&mut self, name: &str, count: Option<u64>) -> Result<Outcome, Stop> {
-        let portal = self.portals.get_mut(name).ok_or_else(|| no_portal(name))?;
-        let Progress::Running { rows, tag } = &mut portal.progress else {
-            return Err(no_portal(name).into());
-        };
-        let rows = rows.part(count.unwrap_or(u64::MAX)).await?;
-        Ok(Outcome::Rows { rows, tag })
+        let portal = self.portals.get(name).ok_or_else(|| no_portal(name))?;
+        Ok((portal.prepared.columns.clone(), portal.format.clone()))
     }
 
     async fn describe(&mut self, describe: &Describe) -> Result<(), Stop> {
         let name = describe.name.clone().unwrap_or_default();
-        let (prepared, format) = match describe.target_type {
+        let (columns, format) = match describe.target_type {
             STATEMENT => {
                 let prepared = self.prepared.get(&name).cloned().ok_or_else(|| {
                     let message = format!("prepared statement {name:?} does not exist");
@@ -270,14 +257,11 @@ impl Session {
                 let types = prepared.parameters.iter().map(Type::oid).collect();
                 let types = ParameterDescription::new(types);
                 self.feed(PgWireBackendMessage::ParameterDescription(types)).await?;
-                (prepared, Format::UnifiedText)
+                (prepared.columns, Format::UnifiedText)
             }
-            _ => {
-                let portal = self.portals.get(&name).ok_or_else(|| no_portal(&name))?;
-                (portal.prepared.clone(), portal.format.clone())
-            }
+            _ => self.result_of(&name)?,
         };
-        let told = match &prepared.columns {
+        let told = match &columns {
             Some(columns) => {
                 let fields = fields(columns, &format)?;
                 PgWireBackendMessage::RowDescription(description(&fields))
@@ -289,8 +273,10 @@ impl Session {
 
     async fn execute(&mut self, execute: &Execute) -> Result<(), Stop> {
         let name = execute.name.clone().unwrap_or_default();
-        let mut portal = self.portals.remove(&name).ok_or_else(|| no_portal(&name))?;
         let most = u64::try_from(execute.max_rows).ok().filter(|most| 0 < *most);
+        let Some(mut portal) = self.portals.remove(&name) else {
+            return Box::pin(self.execute_cursor(&name, most)).await;
+        };
         if let Progress::Bound = portal.progress {
             let Some(what) = portal.prepared.what.clone() else {
                 let empty = PgWireBackendMessage::EmptyQueryResponse(EmptyQueryResponse::new());
@@ -344,6 +330,18 @@ impl Session {
         Ok(())
     }
 
+    /// Handles an `Execute` of a cursor, which the protocol treats as a portal.
+    async fn execute_cursor(&mut self, name: &str, most: Option<u64>) -> Result<(), Stop> {
+        if matches!(self.block, Block::Failed(_)) && self.cursors.get(name).is_some() {
+            return Err(failed_transaction().into());
+        }
+        let mut rows = self.fetch(name, most, None).await?;
+        match self.send(&mut rows, most).await? {
+            true => Ok(self.feed(PgWireBackendMessage::PortalSuspended(PortalSuspended::new())).await?),
+            false => self.complete(format!("SELECT {}", rows.sent)).await,
+        }
+    }
+
     /// Returns whether the next buffered message is `Sync`, in which case a write needs no implicit
     /// transaction. If the `Sync` has not arrived yet, an unnecessary transaction is started.
     fn is_synced(&self) -> bool {
@@ -358,12 +356,15 @@ impl Session {
         let name = close.name.clone().unwrap_or_default();
         match close.target_type {
             STATEMENT => drop(self.prepared.remove(&name)),
-            _ => drop(self.portals.remove(&name)),
+            _ => {
+                self.cursors.close(&name);
+                self.portals.remove(&name);
+            }
         }
         Ok(self.feed(PgWireBackendMessage::CloseComplete(CloseComplete::new())).await?)
     }
 }
 
-fn no_portal(name: &str) -> Failure {
+pub(crate) fn no_portal(name: &str) -> Failure {
     Failure::new(state::NO_PORTAL, format!("portal {name:?} does not exist"))
 }

@@ -23,6 +23,7 @@ pub(crate) mod state {
     pub(crate) const NOT_ENCRYPTED: &str = "28000";
     pub(crate) const BAD_SECRET: &str = "28P01";
     pub(crate) const SYNTAX: &str = "42601";
+    pub(crate) const DUPLICATE_CURSOR: &str = "42P03";
     pub(crate) const DUPLICATE_STATEMENT: &str = "42P05";
     pub(crate) const NO_SETTING: &str = "42704";
     pub(crate) const BAD_VALUE: &str = "22023";
@@ -33,6 +34,7 @@ pub(crate) mod state {
     pub(crate) const BAD_TIME: &str = "22008";
     pub(crate) const BAD_BYTES: &str = "22P03";
     pub(crate) const BAD_COPY: &str = "22P04";
+    pub(crate) const WRONG_STATE: &str = "55000";
     pub(crate) const CANCELLED: &str = "57014";
     pub(crate) const SHUTDOWN: &str = "57P01";
     pub(crate) const INTERNAL: &str = "XX000";

@@ -13,6 +13,7 @@ mod auth;
 mod cancel;
 mod codec;
 mod copy;
+mod cursor;
 mod datetime_range;
 mod disconnect;
 mod encode;

@@ -27,7 +27,7 @@ use crate::failure::{Failure, state};
 use crate::types::{as_described, canonical, column_type, is_convertible};
 use crate::{datetime_range, encode};
 
-type Batches = Pin<Box<dyn Stream<Item = Result<RecordBatch, Error>> + Send>>;
+pub(crate) type Batches = Pin<Box<dyn Stream<Item = Result<RecordBatch, Error>> + Send>>;
 
 /// Rows that have been read and not sent.
 struct Unsent {
@@ -113,7 +113,7 @@ impl Rows {
         Ok(Self::new((schema, fields), stream::iter([Ok(batch)]).boxed(), cancelled))
     }
 
-    fn new(
+    pub(crate) fn new(
         (schema, fields): (SchemaRef, Vec<FieldInfo>),
         batches: Batches,
         cancelled: Cancelled,
@@ -176,9 +176,12 @@ impl Rows {
         description(&self.fields)
     }
 
-    /// Returns the Arrow schema of the result.
-    pub(crate) fn schema(&self) -> SchemaRef {
-        Arc::clone(&self.schema)
+    /// Discards the remaining rows, and returns the total number of rows.
+    pub(crate) async fn skip_all(mut self) -> Result<u64, Failure> {
+        while self.has_more().await? {
+            self.take(usize::MAX);
+        }
+        Ok(self.sent)
     }
 
     /// Returns the number of columns.

@@ -27,6 +27,7 @@ use tracing::{Instrument as _, Span};
 use crate::auth::user_of;
 use crate::cancel::{CancelKey, Sessions};
 use crate::codec::Codec;
+use crate::cursor::Cursors;
 use crate::disconnect::Watched;
 use crate::extended::{Portal, Prepared};
 use crate::failure::{Failure, Stop, state};
@@ -61,6 +62,7 @@ pub(crate) struct Session {
     pub(crate) block: Block,
     pub(crate) prepared: BTreeMap<String, Prepared>,
     pub(crate) portals: BTreeMap<String, Portal>,
+    pub(crate) cursors: Cursors,
     /// Whether messages are discarded until the next `Sync`, after an extended-query error.
     pub(crate) skips: bool,
 }
@@ -237,6 +239,7 @@ impl Session {
             block: Block::None,
             prepared: BTreeMap::new(),
             portals: BTreeMap::new(),
+            cursors: Cursors::default(),
             skips: false,
         }
     }
@@ -377,7 +380,7 @@ impl Session {
         self.block = match std::mem::replace(&mut self.block, Block::None) {
             Block::None => Block::None,
             Block::Open(open) if open.is_implicit => {
-                self.settings = open.settings;
+                self.revert(open.settings);
                 Block::None
             }
             Block::Open(open) | Block::Failed(open) => Block::Failed(open),

@@ -16,8 +16,8 @@ use crate::statement::{Outcome, done};
 
 /// The server version reported to `pg_dump`, which refuses a server that is newer than itself.
 const PG_DUMP_VERSION: &str = "14.0";
-/// The functions and the view through which a query accesses settings.
-const WITHIN: [&str; 3] = ["current_setting", "pg_settings", "set_config"];
+/// The functions and views through which a query accesses the session.
+const WITHIN: [&str; 4] = ["current_setting", "pg_cursors", "pg_settings", "set_config"];
 
 impl Session {
     /// Changes a setting. `name` must be lowercase.
@@ -96,6 +96,7 @@ impl Session {
         }
         self.node.drop_temporary_tables();
         if target == "ALL" {
+            self.cursors.close_all();
             self.prepared.clear();
             self.settings.reset();
         }
@@ -156,7 +157,10 @@ impl Session {
         if !self.settings.affect_plans() && !WITHIN.iter().any(|name| query.mentions(name)) {
             return Ok(None);
         }
-        let found = names().map(|name| self.shown(name)).collect::<Result<BTreeMap<_, _>, _>>()?;
+        let mut found = names().map(|name| self.shown(name)).collect::<Result<BTreeMap<_, _>, _>>()?;
+        if query.mentions("pg_cursors") {
+            self.cursors.add_to(&mut found);
+        }
         let calls =
             query.mentions("set_config").then(|| settings_within(&query.text_with_values()?));
         for Setting { name, value, is_local } in

@@ -4,7 +4,7 @@
 //! accepts only `COMMIT`, `ROLLBACK` and `ROLLBACK TO SAVEPOINT`.
 
 use alluvium_engine::Statement;
-use alluvium_engine::{Control, Error, Executed, Modes, Returned, SqlOptions};
+use alluvium_engine::{Control, Error, Executed, Modes, QueryStream, Returned, SqlOptions};
 use arrow::datatypes::SchemaRef;
 use pgwire::api::portal::Format;
 
@@ -12,6 +12,7 @@ use crate::cancel::Cancelled;
 use crate::failure::{Failure, Stop, state};
 use crate::rows::{Rows, cancelled, check_returned};
 use crate::session::{Block, Open, Session, idle};
+use crate::settings::Settings;
 
 /// The result of a statement.
 pub(crate) enum Outcome {
@@ -60,17 +61,16 @@ impl Session {
             Control::Savepoint(_) | Control::Release(_) | Control::RollbackTo(_) => {
                 self.savepoint(what)
             }
-            Control::Declare { name, question, is_binary } => {
-                Box::pin(self.declare(name, question, *is_binary)).await
+            Control::Declare { name, question, is_binary, is_holdable } => {
+                Box::pin(self.declare((sql, question), name, (*is_binary, *is_holdable))).await
             }
-            Control::Fetch { name, count } => self.fetch(name, *count).await,
-            Control::Close(name) => {
-                match name {
-                    Some(name) => drop(self.portals.remove(name)),
-                    None => self.portals.clear(),
-                }
-                done("CLOSE CURSOR")
+            Control::Fetch { name, count } => {
+                // Only a prepared `FETCH` was described. The format of its `Bind` takes precedence.
+                let rows = self.fetch(name, *count, told.map(|_| format)).await?;
+                Ok(Outcome::Rows { rows, tag: "FETCH" })
             }
+            Control::Move { name, count } => Box::pin(self.skip(name, *count)).await,
+            Control::Close(name) => self.close_cursor(name.as_deref()),
             Control::SetTransaction { modes, is_for_all } => self.set_modes(modes, *is_for_all),
             Control::Set { name, value, is_local } => {
                 self.set(name, value.as_deref(), *is_local)?;
@@ -111,6 +111,12 @@ impl Session {
 
     /// Starts a query. Its rows are read as they are sent.
     pub(crate) async fn ask(&mut self, sql: &Statement, format: &Format) -> Result<Rows, Stop> {
+        let (answer, cancellation) = self.start_query(sql).await?;
+        Ok(Rows::of(answer, format, cancellation)?.in_mode(self.mode()?))
+    }
+
+    /// Plans a query. Returns its result, and the signal that cancels the statement.
+    pub(crate) async fn start_query(&mut self, sql: &Statement) -> Result<(QueryStream, Cancelled), Stop> {
         // A session can lower the node's statement timeout, but not raise it.
         let timeout = self.settings.timeout().map(|own| own.min(self.node.statement_timeout()));
         let settings = self.set_within(sql)?;
@@ -130,7 +136,7 @@ impl Session {
             answer = asked => answer.map_err(|error| Failure::of_text(&error, sql.text()))?,
             () = cancellation.wait() => return Err(cancelled().into()),
         };
-        Ok(Rows::of(answer, format, cancellation)?.in_mode(self.mode()?))
+        Ok((answer, cancellation))
     }
 
     /// Fails if the transaction is read-only.
@@ -253,7 +259,7 @@ impl Session {
                 done("COMMIT")
             }
             Block::Failed(open) => {
-                self.settings = open.settings;
+                self.revert(open.settings);
                 done("ROLLBACK")
             }
         }
@@ -263,10 +269,16 @@ impl Session {
     fn roll_back(&mut self) -> Result<Outcome, Stop> {
         let ended = std::mem::replace(&mut self.block, Block::None);
         if let Block::Open(open) | Block::Failed(open) = ended {
-            self.settings = open.settings;
+            self.revert(open.settings);
         }
         self.portals.clear();
         done("ROLLBACK")
+    }
+
+    /// Restores the settings from before a transaction that did not commit, and closes its cursors.
+    pub(crate) fn revert(&mut self, settings: Settings) {
+        self.settings = settings;
+        self.cursors.roll_back(0);
     }
 
     /// Commits a transaction. Its settings persist, except for those of `SET LOCAL`; a failed
@@ -274,9 +286,12 @@ impl Session {
     async fn end_transaction(&mut self, open: Open) -> Result<(), Failure> {
         let committed = open.transaction.implicit(open.is_implicit).commit().await;
         match committed {
-            Ok(_) => self.settings.end_local(),
+            Ok(_) => {
+                self.settings.end_local();
+                self.cursors.commit();
+            }
             Err(error) => {
-                self.settings = open.settings;
+                self.revert(open.settings);
                 return Err(Failure::of_write(&error));
             }
         }
@@ -287,7 +302,10 @@ impl Session {
     fn savepoint(&mut self, what: &Control) -> Result<Outcome, Stop> {
         let (mut open, has_failed) = match std::mem::replace(&mut self.block, Block::None) {
             Block::None => return Err(no_transaction().into()),
-            Block::Open(open) if open.is_implicit => return Err(no_transaction().into()),
+            Block::Open(open) if open.is_implicit => {
+                self.revert(open.settings);
+                return Err(no_transaction().into());
+            }
             Block::Open(open) => (open, false),
             Block::Failed(open) => (open, true),
         };
@@ -302,6 +320,7 @@ impl Session {
             }
             Control::Release(name) => place(&open, name).map(|place| {
                 open.savepoints.truncate(place);
+                self.cursors.release(place);
                 "RELEASE"
             }),
             Control::RollbackTo(name) => place(&open, name).map(|place| {
@@ -309,6 +328,7 @@ impl Session {
                 let (_, saved, settings) = open.savepoints[place].clone();
                 open.transaction.go_back(saved);
                 self.settings = settings;
+                self.cursors.roll_back(place + 1);
                 "ROLLBACK"
             }),
             _ => unreachable!("only savepoints come here"),

@@ -135,6 +135,7 @@ mod error;
 pub use catalog::postgres::types::sql_type_name;
 pub use changes::cursor::FeedCursor;
 pub use changes::{CHANGE_COLUMN, CHANGE_INDEX_COLUMN};
+pub use catalog::postgres::cursors::CursorInfo;
 pub use control::{
     Control, Copy, CopyFormat, CopyRows, Modes, Setting, Spoken, discarded, is_transactional,
     settings_within, statements,

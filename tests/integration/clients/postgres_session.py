@@ -31,7 +31,17 @@ def a_statement_name_cannot_be_used_twice(db):
     expect(prepare(b"s"), None)
 
 
+def a_held_cursor_takes_parameters_and_spills(db):
+    query = "SELECT value, repeat('x', 500) FROM generate_series(1, 40000) AS g(value)"
+    with db.cursor("held", withhold=True, binary=True) as cursor:
+        cursor.execute(query + " WHERE value > %s ORDER BY value", (10,))
+        expect([row[0] for row in cursor.fetchmany(2)], [11, 12])
+        cursor.scroll(39000)
+        expect([row[0] for row in cursor], list(range(39013, 40001)))
+
+
 with psycopg.connect(DSN, autocommit=True) as opened:
     a_change_of_application_name_is_reported(opened)
     a_statement_name_cannot_be_used_twice(opened)
+    a_held_cursor_takes_parameters_and_spills(opened)
 print("all is well")

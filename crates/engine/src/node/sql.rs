@@ -8,8 +8,12 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use alluvium_query::{Described, NewView};
+use alluvium_query::Spool;
+use futures::TryStreamExt as _;
+use futures::stream::BoxStream;
 use arrow::array::RecordBatch;
 
+use crate::tables::write::spilling::read_batches;
 use crate::api::{Caller, SqlOptions, Written};
 use crate::error::Error;
 use crate::node::Node;
@@ -80,6 +84,31 @@ impl Node {
         texts: &RecordBatch,
     ) -> Result<RecordBatch, Error> {
         self.executor().complete_rows(intake, texts).await
+    }
+
+    /// Reads a result to its end, so that its rows outlive the query's timeout, slot and data
+    /// files. A large result goes to spill files, which are deleted with the returned stream.
+    ///
+    /// # Errors
+    /// The query's first error, or if the disk is full.
+    #[doc(hidden)]
+    pub async fn materialize(
+        &self,
+        mut result: QueryStream,
+    ) -> Result<BoxStream<'static, Result<RecordBatch, Error>>, Error> {
+        let (executor, mut rows) = (self.executor(), Spool::default());
+        while let Some(batch) = result.try_next().await? {
+            rows.push(batch);
+            executor.tables.spill(&mut rows).await?;
+        }
+        Ok(read_batches(rows))
+    }
+
+    /// Returns the time of the node's clock, in milliseconds since the Unix epoch.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn wall_ms(&self) -> u64 {
+        self.cx().clock.wall_ms()
     }
 
     /// Returns the default statement timeout.

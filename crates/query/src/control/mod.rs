@@ -5,7 +5,7 @@
 use std::ops::Range;
 
 use datafusion::sql::sqlparser::ast::{
-    CloseCursor, ContextModifier, Declare, Expr, FetchDirection, Ident, Reset, Set, Statement,
+    CloseCursor, ContextModifier, Declare, Expr, Ident, Reset, Set, Statement,
     TransactionAccessMode, TransactionIsolationLevel, TransactionMode, Value,
 };
 use datafusion::sql::sqlparser::keywords::Keyword;
@@ -15,9 +15,10 @@ use datafusion::sql::sqlparser::tokenizer::{Location, Token, TokenWithSpan};
 use crate::error::Error;
 use crate::parse::backtracking::bounded_dialect;
 use crate::parse::cursor::Cursor;
-use crate::parse::{first_keyword, is_change, offsets, syntax, tokens_of};
+use crate::parse::{first_keyword, is_change, normalized, offsets, syntax, tokens_of};
 
 mod copy;
+mod fetch;
 mod set_config;
 
 pub use copy::{Copy, CopyFormat, CopyRows};
@@ -64,12 +65,21 @@ pub enum Control {
         question: String,
         /// Whether its values come as bytes.
         is_binary: bool,
+        /// Whether it outlives its transaction (`WITH HOLD`).
+        is_holdable: bool,
     },
     /// `FETCH` from a cursor; everything without a number.
     Fetch {
         /// The cursor.
         name: String,
         /// How many rows.
+        count: Option<u64>,
+    },
+    /// `MOVE`, which skips the rows that `FETCH` would return.
+    Move {
+        /// The cursor.
+        name: String,
+        /// How many rows; all without a number.
         count: Option<u64>,
     },
     /// `CLOSE` of a cursor; of all without a name.
@@ -187,13 +197,7 @@ fn control(text: &str, tokens: &[TokenWithSpan]) -> Result<Control, Error> {
             }
         }
         Some(Keyword::CALL | Keyword::DO) => unsupported("a stored procedure or DO block"),
-        // The parser wants to be told which way.
-        Some(Keyword::FETCH) if words(tokens).count() == 2 => match words(tokens).nth(1) {
-            Some(Token::Word(cursor)) => {
-                Ok(Control::Fetch { name: cursor.value.clone(), count: Some(1) })
-            }
-            _ => parsed(text, tokens),
-        },
+        Some(Keyword::FETCH) => fetch::parse(tokens),
         Some(
             Keyword::BEGIN
             | Keyword::START
@@ -209,10 +213,10 @@ fn control(text: &str, tokens: &[TokenWithSpan]) -> Result<Control, Error> {
             | Keyword::SAVEPOINT
             | Keyword::RELEASE
             | Keyword::DECLARE
-            | Keyword::FETCH
             | Keyword::CLOSE
             | Keyword::UNLISTEN,
         ) => parsed(text, tokens),
+        _ if words(tokens).next().is_some_and(fetch::is_move) => fetch::parse(tokens),
         _ if is_change(text) => Ok(Control::Change),
         _ => Ok(Control::Question),
     }
@@ -221,6 +225,12 @@ fn control(text: &str, tokens: &[TokenWithSpan]) -> Result<Control, Error> {
 fn words(tokens: &[TokenWithSpan]) -> impl Iterator<Item = &Token> {
     let words = tokens.iter().map(|token| &token.token);
     words.filter(|token| !matches!(token, Token::Whitespace(_) | Token::SemiColon))
+}
+
+/// Returns the tokens that a [`Cursor`] reads.
+fn without_whitespace(tokens: &[TokenWithSpan]) -> Vec<TokenWithSpan> {
+    let is_word = |it: &&TokenWithSpan| !matches!(it.token, Token::Whitespace(_) | Token::EOF);
+    tokens.iter().filter(is_word).cloned().collect()
 }
 
 fn parsed(text: &str, tokens: &[TokenWithSpan]) -> Result<Control, Error> {
@@ -272,12 +282,9 @@ fn of_statement(text: &str, statement: Statement, query: &str) -> Result<Control
         Statement::Savepoint { name } => Ok(Control::Savepoint(name.value)),
         Statement::ReleaseSavepoint { name } => Ok(Control::Release(name.value)),
         Statement::Declare { stmts } => declare(stmts, query),
-        Statement::Fetch { name, direction, into: None, .. } => {
-            Ok(Control::Fetch { name: name.value, count: count(&direction)? })
-        }
         Statement::Close { cursor: CloseCursor::All } => Ok(Control::Close(None)),
         Statement::Close { cursor: CloseCursor::Specific { name } } => {
-            Ok(Control::Close(Some(name.value)))
+            Ok(Control::Close(Some(normalized(&name))))
         }
         Statement::Set(set) => of_set(set),
         Statement::Reset(reset) => match reset.reset {
@@ -314,25 +321,15 @@ fn declare(mut said: Vec<Declare>, query: &str) -> Result<Control, Error> {
     let Some(Declare { mut names, for_query: Some(_), scroll, hold, binary, .. }) = only else {
         return unsupported("DECLARE of anything other than one cursor");
     };
-    if scroll == Some(true) || hold == Some(true) {
-        return unsupported("a SCROLL or WITH HOLD cursor");
+    if scroll == Some(true) {
+        return unsupported("a SCROLL cursor");
     }
-    let name = names.pop().map(|name| name.value).unwrap_or_default();
-    Ok(Control::Declare { name, question: query.to_owned(), is_binary: binary == Some(true) })
-}
-
-#[expect(clippy::wildcard_enum_match_arm, reason = "cursors go forward")]
-fn count(direction: &FetchDirection) -> Result<Option<u64>, Error> {
-    let number = |limit: &Value| limit.to_string().parse::<u64>().ok();
-    let count = match direction {
-        FetchDirection::Next | FetchDirection::Forward { limit: None } => Some(Some(1)),
-        FetchDirection::All | FetchDirection::ForwardAll => Some(None),
-        FetchDirection::Count { limit } | FetchDirection::Forward { limit: Some(limit) } => {
-            number(&limit.value).map(Some)
-        }
-        _ => None,
-    };
-    count.map_or_else(|| unsupported(format!("FETCH {direction}")), Ok)
+    Ok(Control::Declare {
+        name: names.pop().as_ref().map(normalized).unwrap_or_default(),
+        question: query.to_owned(),
+        is_binary: binary == Some(true),
+        is_holdable: hold == Some(true),
+    })
 }
 
 fn joined(words: &[Ident], between: &str) -> String {

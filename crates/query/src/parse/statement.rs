@@ -75,6 +75,12 @@ impl Statement {
         Self { source: Arc::clone(&self.source), values: values.into() }
     }
 
+    /// Returns another statement with the same parameter values, such as the query of a `DECLARE`.
+    #[must_use]
+    pub fn with_text(&self, text: &str) -> Self {
+        Self { values: Arc::clone(&self.values), ..text.into() }
+    }
+
     /// Returns the statement with other tokens, which its text does not show.
     pub(crate) fn with_tokens(&self, tokens: Vec<TokenWithSpan>) -> Self {
         let source = Source {

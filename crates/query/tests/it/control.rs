@@ -48,12 +48,14 @@ fn cursors_go_forward() {
     let fetch = |count| Control::Fetch { name: "c".to_owned(), count };
     check(
         "DECLARE c CURSOR FOR SELECT 1",
-        &[Control::Declare { name, question, is_binary: false }],
+        &[Control::Declare { name, question, is_binary: false, is_holdable: false }],
     );
     check(
         "FETCH FORWARD 100 FROM \"c\"; FETCH c; FETCH ALL FROM c",
         &[fetch(Some(100)), fetch(Some(1)), fetch(None)],
     );
+    check("FETCH 2 C; FETCH FORWARD IN c", &[fetch(Some(2)), fetch(Some(1))]);
+    check("MOVE FORWARD ALL IN c", &[Control::Move { name: "c".to_owned(), count: None }]);
     check("CLOSE c; CLOSE ALL", &[Control::Close(Some("c".to_owned())), Control::Close(None)]);
     statements("FETCH BACKWARD 1 FROM c").expect_err("a cursor goes forward");
 }

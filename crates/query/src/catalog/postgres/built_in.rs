@@ -47,10 +47,12 @@ pub(super) const TABLES: [(&str, i32); 62] = [
     ("pg_ts_template", 3_764), ("pg_type", 1_247), ("pg_user_mapping", 1_418),
 ];
 
-/// The columns that the library lacks, with the tables that it lacks altogether.
-const ADDED_COLUMNS: [(&str, DataType, &str); 12] = [
+/// The columns that the library lacks, with the tables that it lacks altogether. A table whose rows
+/// are computed needs only its first column here.
+const ADDED_COLUMNS: [(&str, DataType, &str); 13] = [
     ("pg_class", DataType::Utf8, "reloptions"),
     ("pg_collation", DataType::Utf8, "colliculocale"),
+    ("pg_cursors", DataType::Utf8, "name"),
     ("pg_database", DataType::Utf8, "datcollversion"),
     ("pg_indexes", DataType::Utf8, "schemaname tablename indexname tablespace indexdef"),
     ("pg_seclabels", DataType::Int32, "objoid classoid objsubid objnamespace"),

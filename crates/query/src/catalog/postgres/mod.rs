@@ -21,6 +21,7 @@ use crate::scope::QueryScope;
 use crate::semantics::power_and_age;
 
 mod built_in;
+pub(crate) mod cursors;
 pub(crate) mod definitions;
 mod dependent;
 mod extension;

@@ -59,6 +59,7 @@ pub(super) fn rows(values: &Values) -> Columns {
     for (name, value) in values.iter().flat_map(|values| values.iter()) {
         all.insert(name, value);
     }
+    all.retain(|name, _| !name.starts_with(super::cursors::PREFIX));
     vec![("name", texts(all.keys())), ("setting", texts(all.values()))]
 }
 

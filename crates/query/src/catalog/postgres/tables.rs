@@ -56,6 +56,7 @@ pub(super) fn table(name: &str, scope: &QueryScope) -> Result<RecordBatch, Error
 fn computed(name: &str, scope: &QueryScope) -> Result<Option<Columns>, Error> {
     Ok(Some(match name {
         _ if EMPTY.contains(&name) => Vec::new(),
+        "pg_cursors" => super::cursors::rows(scope),
         "pg_database" => server::databases(scope),
         "pg_roles" => server::roles(),
         "pg_stat_gssapi" => server::gssapi(),
