@@ -140,7 +140,7 @@ pub use {
         Timings,
     },
     alluvium_query::{
-        Control, Copy, CopyFormat, CopyRows, CursorInfo, Described, IndexInfo, Literal, Modes, NewView,
+        Control, Copy, CopyColumns, CopyFormat, CopyRows, CursorInfo, Described, IndexInfo, Literal, Modes, NewView,
         ParameterPlaces, Setting, Spoken, SqlMode, Statement, bind, discarded, is_change,
         is_transactional, list_of, parameters, settings_within, sql_type_name, statements,
     },

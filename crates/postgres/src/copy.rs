@@ -22,7 +22,7 @@ mod binary;
 pub(crate) mod fuzz;
 mod text;
 
-use text::{Cells, write_row};
+use text::{Cells, forced, write_row};
 
 /// The number of rows that are converted to one record batch.
 const BATCH_ROWS: usize = 8_192;
@@ -70,7 +70,7 @@ enum Reader {
 impl Reader {
     fn new(format: Option<&CopyFormat>, intake: &Intake) -> Result<Self, Failure> {
         Ok(match format {
-            Some(format) => Self::Text(text::Reader::new(format.clone(), intake.columns().len())),
+            Some(format) => Self::Text(text::Reader::new(format.clone(), intake.columns())?),
             None => Self::Binary(binary::Reader::new(&intake.fields())?),
         })
     }
@@ -117,26 +117,28 @@ impl Session {
     async fn copy_out(&mut self, question: &str, format: Option<&CopyFormat>) -> Result<u64, Stop> {
         let values = if format.is_some() { Format::UnifiedText } else { Format::UnifiedBinary };
         let mut rows = self.ask(&question.into(), &values).await?;
+        let force_quote = format.map(|it| forced("FORCE_QUOTE", &it.force_quote, &rows.names()));
+        let force_quote = force_quote.transpose()?.unwrap_or_default();
         let (is_binary, columns, formats) = told(format, rows.columns());
         let begin = CopyOutResponse::new(is_binary, columns, formats);
         self.feed(PgWireBackendMessage::CopyOutResponse(begin)).await?;
         match format {
-            Some(format) => self.send_lines(&mut rows, format).await?,
+            Some(format) => self.send_lines(&mut rows, format, &force_quote).await?,
             None => self.send_bytes(&mut rows).await?,
         }
         self.feed(PgWireBackendMessage::CopyDone(CopyDone::new())).await?;
         Ok(rows.sent)
     }
 
-    async fn send_lines(&mut self, rows: &mut Rows, format: &CopyFormat) -> Result<(), Stop> {
+    async fn send_lines(&mut self, rows: &mut Rows, format: &CopyFormat, force_quote: &[bool]) -> Result<(), Stop> {
         if format.has_header {
             let names = rows.names();
             let names = names.iter().map(|name| Some(name.as_bytes()));
-            self.feed(PgWireBackendMessage::CopyData(CopyData::new(write_row(names, format))))
+            self.feed(PgWireBackendMessage::CopyData(CopyData::new(write_row(names, format, &[]))))
                 .await?;
         }
         while let Some(row) = rows.next().await? {
-            let line = write_row(Cells::of(&row.data), format);
+            let line = write_row(Cells::of(&row.data), format, force_quote);
             self.feed(PgWireBackendMessage::CopyData(CopyData::new(line))).await?;
         }
         Ok(())
@@ -301,19 +303,12 @@ mod tests {
         let value = vec![b'x'; 1024 * 1024];
         let length = 1024_i32 * 1024;
         let field = Field::new("a", DataType::Utf8, true);
-        let format = CopyFormat {
-            is_csv: true,
-            delimiter: ',',
-            null: String::new(),
-            has_header: false,
-            quote: '"',
-            escape: '"',
-        };
         let mut bytes = binary::Reader::new(&[&field]).expect("text has bytes");
         bytes.read(binary::HEADER).expect("a copy begins like this");
         let framed = [&b"\0\x01"[..], &length.to_be_bytes()[..], &value[..]].concat();
         let line = [&value[..], &b"\n"[..]].concat();
-        let text = Reader::Text(text::Reader::new(format, 1));
+        let text = text::Reader::new(CopyFormat::new(true), &["a".to_owned()]);
+        let text = Reader::Text(text.expect("no option names a column"));
         for (mut reader, row) in [(text, line), (Reader::Binary(bytes), framed)] {
             for count in 1..=16 {
                 reader.read(&row).expect("it is a row");

@@ -25,6 +25,7 @@ pub(crate) mod state {
     pub(crate) const SYNTAX: &str = "42601";
     pub(crate) const DUPLICATE_CURSOR: &str = "42P03";
     pub(crate) const DUPLICATE_STATEMENT: &str = "42P05";
+    pub(crate) const NO_COLUMN: &str = "42703";
     pub(crate) const NO_SETTING: &str = "42704";
     pub(crate) const BAD_VALUE: &str = "22023";
     pub(crate) const UNKNOWN_OUTCOME: &str = "40003";

@@ -137,7 +137,7 @@ pub use changes::cursor::FeedCursor;
 pub use changes::{CHANGE_COLUMN, CHANGE_INDEX_COLUMN};
 pub use catalog::postgres::cursors::CursorInfo;
 pub use control::{
-    Control, Copy, CopyFormat, CopyRows, Modes, Setting, Spoken, discarded, is_transactional,
+    Control, Copy, CopyColumns, CopyFormat, CopyRows, Modes, Setting, Spoken, discarded, is_transactional,
     settings_within, statements,
 };
 pub use distributed::cluster::{

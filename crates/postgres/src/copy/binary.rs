@@ -66,7 +66,8 @@ impl Reader {
     pub(super) fn new(columns: &[&Field]) -> Result<Self, Failure> {
         let typed = |field: &&Field| {
             let data_type = column_type(field)?;
-            match *data_type.kind() == Kind::Simple {
+            let element = if let Kind::Array(it) = data_type.kind() { it } else { &data_type };
+            match *element.kind() == Kind::Simple {
                 true => Ok((field.name().clone(), data_type)),
                 false => {
                     let message = format!(
@@ -222,9 +223,21 @@ fn text_of(value: Literal) -> Option<String> {
             let digits = bytes.iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]);
             Some(['\\', 'x'].into_iter().chain(digits).collect())
         }
-        Literal::List(_) | Literal::Parameter { .. } => {
-            unreachable!("columns of other types were refused")
+        Literal::List(elements) => {
+            let elements: Vec<String> = elements.into_iter().map(element_text).collect();
+            Some(format!("{{{}}}", elements.join(",")))
         }
+        Literal::Parameter { .. } => unreachable!("no value is decoded as a parameter"),
+    }
+}
+
+/// Returns a value as an element of an array literal.
+fn element_text(value: Literal) -> String {
+    let is_array = matches!(value, Literal::List(_));
+    match text_of(value) {
+        None => "NULL".to_owned(),
+        Some(text) if is_array => text,
+        Some(text) => format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\"")),
     }
 }
 
@@ -356,10 +369,10 @@ mod tests {
     }
 
     #[test]
-    fn a_list_is_refused_before_anything_is_sent() {
+    fn a_struct_is_refused_before_anything_is_sent() {
         let items = Field::new("item", DataType::Int32, true);
-        let field = Field::new("a", DataType::List(items.into()), true);
-        let refused = Reader::new(&[&field]).expect_err("text has no lists either");
+        let field = Field::new("a", DataType::Struct(vec![items].into()), true);
+        let refused = Reader::new(&[&field]).expect_err("text has no structs either");
         assert_eq!(refused.into_info().code, state::NOT_SUPPORTED);
     }
 }

@@ -15,15 +15,12 @@ const CHUNK_BYTES: usize = 7;
 pub(crate) fn lines(stream: &[u8]) -> bool {
     let Some((&how, stream)) = stream.split_first() else { return false };
     let (is_csv, columns) = (how & 1 == 1, usize::from(how >> 1 & 3) + 1);
-    let (delimiter, null) = if is_csv { (',', "") } else { ('\t', "\\N") };
-    let null = null.to_owned();
-    let (quote, escape) = ('"', '"');
-    let format = CopyFormat { is_csv, delimiter, null, has_header: false, quote, escape };
-    let reader = || Reader::Text(text::Reader::new(format.clone(), columns));
+    let (format, columns) = (CopyFormat::new(is_csv), vec![String::new(); columns]);
+    let reader = || Reader::Text(text::Reader::new(format.clone(), &columns).expect("no option names a column"));
     let Some(rows) = rows_of(reader, stream) else { return false };
     let cells = |row: &Row| {
         let cells = row.iter().map(|cell| cell.as_ref().map(String::as_bytes));
-        text::write_row(cells, &format)
+        text::write_row(cells, &format, &[])
     };
     let written: Vec<u8> = rows.iter().flat_map(cells).collect();
     assert_eq!(rows_of(reader, &written).as_ref(), Some(&rows), "written again they are others");

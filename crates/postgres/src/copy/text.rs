@@ -2,7 +2,7 @@
 //!
 //! [`Reader`] reads back exactly what `write_row` writes, including text that looks like NULL.
 
-use alluvium_engine::CopyFormat;
+use alluvium_engine::{CopyColumns, CopyFormat};
 use bytes::{Buf as _, Bytes, BytesMut};
 
 use super::{ROW_BYTES_MAX, Row, RowBuffer};
@@ -34,10 +34,19 @@ impl<'a> Iterator for Cells<'a> {
     }
 }
 
-/// Encodes a row as a line of text or CSV.
+/// Returns for each column whether an option applies to it.
+pub(super) fn forced(option: &str, named: &CopyColumns, columns: &[String]) -> Result<Vec<bool>, Failure> {
+    named.flags(columns).map_err(|name| {
+        let message = format!("{option} column {name:?} is not among the columns of the COPY");
+        Failure::new(state::NO_COLUMN, message)
+    })
+}
+
+/// Encodes a row as a line of text or CSV. `force_quote` may have fewer flags than it has columns.
 pub(super) fn write_row<'a>(
     cells: impl Iterator<Item = Option<&'a [u8]>>,
     format: &CopyFormat,
+    force_quote: &[bool],
 ) -> Bytes {
     let mut line = BytesMut::new();
     for (place, cell) in cells.enumerate() {
@@ -46,6 +55,7 @@ pub(super) fn write_row<'a>(
         }
         match cell {
             None => line.extend_from_slice(format.null.as_bytes()),
+            Some(value) if force_quote.get(place) == Some(&true) => write_quoted(value, format, &mut line),
             Some(value) if format.is_csv => write_csv(value, format, &mut line),
             Some(value) => write_escaped(value, format, &mut line),
         }
@@ -59,12 +69,17 @@ fn byte(letter: char) -> u8 {
 }
 
 fn write_csv(value: &[u8], format: &CopyFormat, line: &mut BytesMut) {
-    let (quote, escape) = (byte(format.quote), byte(format.escape));
+    let quote = byte(format.quote);
     let is_special = |letter: &u8| [quote, byte(format.delimiter), b'\n', b'\r'].contains(letter);
     if !value.iter().any(is_special) && value != format.null.as_bytes() && value != b"\\." {
         line.extend_from_slice(value);
         return;
     }
+    write_quoted(value, format, line);
+}
+
+fn write_quoted(value: &[u8], format: &CopyFormat, line: &mut BytesMut) {
+    let (quote, escape) = (byte(format.quote), byte(format.escape));
     line.extend_from_slice(&[quote]);
     for letter in value {
         if [quote, escape].contains(letter) {
@@ -92,7 +107,9 @@ fn write_escaped(value: &[u8], format: &CopyFormat, line: &mut BytesMut) {
 #[derive(Debug)]
 pub(super) struct Reader {
     format: CopyFormat,
-    columns: usize,
+    columns: Vec<String>,
+    /// Whether `FORCE_NULL` and `FORCE_NOT_NULL` apply, for each column.
+    forced: Vec<(bool, bool)>,
     /// Input that has not been parsed into rows yet.
     bytes: BytesMut,
     /// How many of those bytes were scanned. `is_quoted` and `is_escaped` are the state there.
@@ -105,10 +122,13 @@ pub(super) struct Reader {
 }
 
 impl Reader {
-    pub(super) fn new(format: CopyFormat, columns: usize) -> Self {
-        Self {
+    pub(super) fn new(format: CopyFormat, columns: &[String]) -> Result<Self, Failure> {
+        let null = forced("FORCE_NULL", &format.force_null, columns)?;
+        let not_null = forced("FORCE_NOT_NULL", &format.force_not_null, columns)?;
+        Ok(Self {
             format,
-            columns,
+            columns: columns.to_vec(),
+            forced: null.into_iter().zip(not_null).collect(),
             bytes: BytesMut::new(),
             seen: 0,
             is_quoted: false,
@@ -116,7 +136,7 @@ impl Reader {
             rows: RowBuffer::default(),
             lines: 0,
             is_over: false,
-        }
+        })
     }
 
     /// Parses the next chunk of input.
@@ -185,22 +205,34 @@ impl Reader {
         // Older clients send this end-of-data marker.
         self.is_over |= line == b"\\.";
         let is_header = self.format.has_header && self.lines == 1;
-        if self.is_over || is_header {
+        if self.is_over || (is_header && !self.format.matches_header) {
             return Ok(());
         }
         let Ok(text) = std::str::from_utf8(line) else {
             return Err(self.bad("invalid UTF-8"));
         };
         let row = match self.format.is_csv {
-            true => split_csv(text, &self.format),
+            true => split_csv(text, &self.format, if is_header { &[] } else { &self.forced }),
             false => split_escaped(text, &self.format),
         };
-        if row.len() != self.columns {
-            let (found, expected) = (row.len(), self.columns);
+        if row.len() != self.columns.len() {
+            let (found, expected) = (row.len(), self.columns.len());
             return Err(self.bad(&format!("expected {expected} columns, found {found}")));
+        }
+        if is_header {
+            return self.check_header(&row);
         }
         self.rows.add(row);
         Ok(())
+    }
+
+    fn check_header(&self, header: &Row) -> Result<(), Failure> {
+        let mut names = header.iter().zip(&self.columns);
+        let Some((found, expected)) = names.find(|(found, name)| found.as_ref() != Some(name)) else {
+            return Ok(());
+        };
+        let found = found.as_ref().unwrap_or(&self.format.null);
+        Err(self.bad(&format!("expected column {expected:?} in the header, found {found:?}")))
     }
 
     fn bad(&self, why: &str) -> Failure {
@@ -211,8 +243,13 @@ impl Reader {
     }
 }
 
-fn split_csv(line: &str, format: &CopyFormat) -> Row {
+fn split_csv(line: &str, format: &CopyFormat, forced: &[(bool, bool)]) -> Row {
     let CopyFormat { delimiter, quote, escape, null, .. } = format;
+    let push = |row: &mut Row, cell: String, was_quoted: bool| {
+        let (force_null, force_not_null) = forced.get(row.len()).copied().unwrap_or_default();
+        let can_be_null = if was_quoted { force_null } else { !force_not_null };
+        row.push((!can_be_null || cell != *null).then_some(cell));
+    };
     let (mut row, mut value) = (Vec::new(), String::new());
     let (mut was_quoted, mut is_quoted) = (false, false);
     let mut letters = line.chars().peekable();
@@ -225,14 +262,13 @@ fn split_csv(line: &str, format: &CopyFormat) -> Row {
         } else if letter == *quote {
             (was_quoted, is_quoted) = (true, !is_quoted);
         } else if letter == *delimiter && !is_quoted {
-            let cell = std::mem::take(&mut value);
-            row.push((was_quoted || cell != *null).then_some(cell));
+            push(&mut row, std::mem::take(&mut value), was_quoted);
             was_quoted = false;
         } else {
             value.push(letter);
         }
     }
-    row.push((was_quoted || value != *null).then_some(value));
+    push(&mut row, value, was_quoted);
     row
 }
 
@@ -276,21 +312,19 @@ fn unescaped(letter: char) -> char {
 mod tests {
     use super::*;
 
-    fn format(is_csv: bool) -> CopyFormat {
-        let (delimiter, null) = if is_csv { (',', "") } else { ('\t', "\\N") };
-        let null = null.to_owned();
-        CopyFormat { is_csv, delimiter, null, has_header: false, quote: '"', escape: '"' }
+    fn reader(format: CopyFormat, columns: usize) -> Reader {
+        Reader::new(format, &vec![String::new(); columns]).expect("no option names a column")
     }
 
     #[test]
     fn what_is_written_is_read_as_it_was_however_it_is_cut() {
         let cells = ["plain", "", "a\tb", "c\nd", "e\\f", "g\"h,i", "\\N", "\\.", "é", "\r"];
         let row: Row = cells.iter().map(|cell| Some((*cell).to_owned())).chain([None]).collect();
-        for format in [format(true), format(false)] {
+        for format in [true, false].map(CopyFormat::new) {
             let written = row.iter().map(|cell| cell.as_ref().map(String::as_bytes));
-            let line = write_row(written, &format);
+            let line = write_row(written, &format, &[]);
             for size in [1, 3, line.len()] {
-                let mut reader = Reader::new(format.clone(), row.len());
+                let mut reader = reader(format.clone(), row.len());
                 for piece in line.chunks(size) {
                     reader.read(piece).expect("it was written here");
                 }
@@ -302,17 +336,16 @@ mod tests {
 
     #[test]
     fn a_line_that_fits_no_row_is_named() {
-        let mut reader = Reader::new(format(true), 2);
-        let failure = reader.read(b"1,2\n3\n").expect_err("the second has one value");
+        let failure = reader(CopyFormat::new(true), 2).read(b"1,2\n3\n").expect_err("the second has one value");
         assert!(failure.into_info().message.contains("line 2"));
-        let mut reader = Reader::new(format(true), 1);
+        let mut reader = reader(CopyFormat::new(true), 1);
         reader.read(b"\"open\n").expect("it may be closed yet");
         assert!(reader.end().is_err());
     }
 
     #[test]
     fn a_header_and_an_old_end_are_no_rows() {
-        let mut reader = Reader::new(CopyFormat { has_header: true, ..format(true) }, 1);
+        let mut reader = reader(CopyFormat { has_header: true, ..CopyFormat::new(true) }, 1);
         reader.read(b"name\r\nx\r\n\\.\r\n").expect("one row");
         assert_eq!(reader.take(true), Some(vec![vec![Some("x".to_owned())]]));
     }

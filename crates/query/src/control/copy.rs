@@ -1,11 +1,13 @@
 //! `COPY` from `STDIN` and to `STDOUT`: its rows and its format. Unknown options are rejected.
 
-use datafusion::sql::sqlparser::ast::{
-    CopyLegacyCsvOption, CopyLegacyOption, CopyOption, CopySource, CopyTarget, Ident,
-};
+use datafusion::sql::sqlparser::ast::{CopySource, CopyTarget, Ident};
+use datafusion::sql::sqlparser::tokenizer::TokenWithSpan;
 
-use super::{Control, unsupported};
+use super::{Control, unsupported, without_whitespace};
 use crate::error::Error;
+use crate::parse::cursor::Cursor;
+
+mod options;
 
 /// Rows that come or go in bulk.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,10 +44,27 @@ pub struct CopyFormat {
     pub null: String,
     /// Whether the first line has names.
     pub has_header: bool,
+    /// Whether those names must be the ones of the columns (`HEADER match`).
+    pub matches_header: bool,
     /// Around a value.
     pub quote: char,
     /// Before a quote within a value.
     pub escape: char,
+    /// The columns whose values are always written with quotes.
+    pub force_quote: CopyColumns,
+    /// The columns in which the null string is NULL even if it is quoted.
+    pub force_null: CopyColumns,
+    /// The columns in which the null string is a value even if it is not quoted.
+    pub force_not_null: CopyColumns,
+}
+
+/// The columns that an option applies to.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum CopyColumns {
+    /// `*`.
+    All,
+    /// Those with these names, which are lowercase unless they were quoted.
+    Named(Vec<String>),
 }
 
 pub(super) fn copy(
@@ -77,106 +96,53 @@ pub(super) fn copy(
     Ok(Control::Copy(Copy { rows, format }))
 }
 
-pub(super) fn format(
-    options: &[CopyOption],
-    legacy: &[CopyLegacyOption],
-) -> Result<Option<CopyFormat>, Error> {
-    let named = options.iter().find_map(|option| {
-        let CopyOption::Format(name) = option else { return None };
-        Some(name.value.to_lowercase())
-    });
-    let is_csv = match named.as_deref() {
-        Some("csv") => true,
-        Some("text") => false,
-        Some("binary") => return check_binary(options, legacy).map(|()| None),
-        Some(other) => return unsupported(format!("COPY format {other:?}")),
-        None if legacy.contains(&CopyLegacyOption::Binary) => {
-            return check_binary(options, legacy).map(|()| None);
-        }
-        None => legacy.iter().any(|option| matches!(option, CopyLegacyOption::Csv(_))),
-    };
-    let (delimiter, null) = if is_csv { (',', "") } else { ('\t', "\\N") };
-    let null = null.to_owned();
-    let mut format =
-        CopyFormat { is_csv, delimiter, null, has_header: false, quote: '"', escape: '"' };
-    for option in options {
-        format.set(option)?;
-    }
-    for option in legacy {
-        format.set_legacy(option)?;
-    }
-    match [format.delimiter, format.quote, format.escape].iter().all(char::is_ascii) {
-        true => Ok(Some(format)),
-        false => unsupported("a non-ASCII COPY delimiter, quote or escape character"),
-    }
-}
-
-/// Refuses what says how text looks, where values are bytes.
-fn check_binary(options: &[CopyOption], legacy: &[CopyLegacyOption]) -> Result<(), Error> {
-    let is_for_text = |option: &&CopyOption| match option {
-        CopyOption::Encoding(name) => !is_utf8(name),
-        CopyOption::Format(_) | CopyOption::Freeze(false) | CopyOption::Header(false) => false,
-        CopyOption::Freeze(true)
-        | CopyOption::Header(true)
-        | CopyOption::Delimiter(_)
-        | CopyOption::Null(_)
-        | CopyOption::Quote(_)
-        | CopyOption::Escape(_)
-        | CopyOption::ForceQuote(_)
-        | CopyOption::ForceNotNull(_)
-        | CopyOption::ForceNull(_) => true,
-    };
-    let said = options.iter().find(is_for_text).map(ToString::to_string);
-    let legacy = legacy.iter().find(|option| **option != CopyLegacyOption::Binary);
-    match said.or_else(|| legacy.map(ToString::to_string)) {
-        Some(option) => unsupported(format!("binary COPY with {option}")),
-        None => Ok(()),
-    }
-}
-
-fn is_utf8(encoding: &str) -> bool {
-    encoding.eq_ignore_ascii_case("utf8") || encoding.eq_ignore_ascii_case("utf-8")
+/// Removes the options from the tokens of a `COPY`, and parses them. sqlparser lacks some.
+pub(super) fn take_format(tokens: &mut Vec<TokenWithSpan>) -> Result<Option<CopyFormat>, Error> {
+    let all = without_whitespace(tokens);
+    let mut words = Cursor::new(&all);
+    let is_any = |at: usize, names: [&str; 2]| names.iter().any(|name| words.is(at, name));
+    let is_target = |at: &usize| is_any(*at, ["FROM", "TO"]) && is_any(at + 1, ["STDIN", "STDOUT"]);
+    // Any other target is refused once the statement is parsed.
+    let Some(direction) = (0..all.len()).find(is_target) else { return Ok(None) };
+    let is_out = words.is(direction, "TO");
+    words.at = direction + 2;
+    *tokens = all[..words.at].to_vec();
+    options::parse(&mut words, is_out)
 }
 
 impl CopyFormat {
-    fn set(&mut self, option: &CopyOption) -> Result<(), Error> {
-        match option {
-            CopyOption::Format(_) | CopyOption::Freeze(false) => {}
-            CopyOption::Delimiter(delimiter) => self.delimiter = *delimiter,
-            CopyOption::Null(null) => self.null.clone_from(null),
-            CopyOption::Header(has_header) => self.has_header = *has_header,
-            CopyOption::Quote(quote) => (self.quote, self.escape) = (*quote, *quote),
-            CopyOption::Escape(escape) => self.escape = *escape,
-            CopyOption::Encoding(name) if is_utf8(name) => {}
-            CopyOption::Encoding(_)
-            | CopyOption::Freeze(true)
-            | CopyOption::ForceQuote(_)
-            | CopyOption::ForceNotNull(_)
-            | CopyOption::ForceNull(_) => return unsupported(format!("COPY with {option}")),
+    /// Returns the defaults of the CSV or the text format.
+    #[must_use]
+    pub fn new(is_csv: bool) -> Self {
+        let (delimiter, null) = if is_csv { (',', "") } else { ('\t', "\\N") };
+        Self {
+            is_csv,
+            delimiter,
+            null: null.to_owned(),
+            has_header: false,
+            matches_header: false,
+            quote: '"',
+            escape: '"',
+            force_quote: CopyColumns::Named(Vec::new()),
+            force_null: CopyColumns::Named(Vec::new()),
+            force_not_null: CopyColumns::Named(Vec::new()),
         }
-        Ok(())
     }
+}
 
-    #[expect(clippy::wildcard_enum_match_arm, reason = "most are of another database")]
-    fn set_legacy(&mut self, option: &CopyLegacyOption) -> Result<(), Error> {
-        match option {
-            CopyLegacyOption::Delimiter(delimiter) => self.delimiter = *delimiter,
-            CopyLegacyOption::Null(null) => self.null.clone_from(null),
-            CopyLegacyOption::Header => self.has_header = true,
-            CopyLegacyOption::Csv(options) => {
-                for option in options {
-                    match option {
-                        CopyLegacyCsvOption::Header => self.has_header = true,
-                        CopyLegacyCsvOption::Quote(quote) => {
-                            (self.quote, self.escape) = (*quote, *quote);
-                        }
-                        CopyLegacyCsvOption::Escape(escape) => self.escape = *escape,
-                        other => return unsupported(format!("COPY with {other}")),
-                    }
-                }
-            }
-            other => return unsupported(format!("COPY with {other}")),
+impl CopyColumns {
+    /// Returns for each of the copied columns whether it is among these.
+    ///
+    /// # Errors
+    /// The first name that is not a copied column.
+    pub fn flags(&self, columns: &[String]) -> Result<Vec<bool>, &str> {
+        let Self::Named(names) = self else { return Ok(vec![true; columns.len()]) };
+        let mut flags = vec![false; columns.len()];
+        for name in names {
+            let exact = columns.iter().position(|it| it == name);
+            let found = exact.or_else(|| columns.iter().position(|it| it.to_lowercase() == *name));
+            flags[found.ok_or(name.as_str())?] = true;
         }
-        Ok(())
+        Ok(flags)
     }
 }

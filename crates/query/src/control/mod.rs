@@ -21,8 +21,8 @@ mod copy;
 mod fetch;
 mod set_config;
 
-pub use copy::{Copy, CopyFormat, CopyRows};
-use copy::{copy, format};
+pub use copy::{Copy, CopyColumns, CopyFormat, CopyRows};
+use copy::{copy, take_format};
 pub use set_config::{Setting, settings_within};
 
 /// What `SHOW ALL` asks.
@@ -245,10 +245,16 @@ fn parsed(text: &str, tokens: &[TokenWithSpan]) -> Result<Control, Error> {
         query = text.get(bounds[0]..bounds[1]).expect("tokens end between characters").trim();
         tokens.splice(range, tokens_of("SELECT 1")?);
     }
+    let is_copy = first_keyword(&tokens) == Some(Keyword::COPY);
+    let format = if is_copy { take_format(&mut tokens)? } else { None };
     let parsed = Parser::new(bounded_dialect(tokens.len()))
         .with_tokens_with_locations(tokens)
         .parse_statement();
-    of_statement(text, parsed.map_err(|error| syntax(error.into(), end))?, query)
+    let statement = parsed.map_err(|error| syntax(error.into(), end))?;
+    if let Statement::Copy { source, to, target, .. } = statement {
+        return copy(source, query, to, &target, format);
+    }
+    of_statement(text, statement, query)
 }
 
 /// Returns the positions of the query's tokens in `DECLARE .. FOR query` or `COPY (query)`.
@@ -307,9 +313,6 @@ fn of_statement(text: &str, statement: Statement, query: &str) -> Result<Control
         }
         Statement::Discard { .. } => Ok(Control::Discard),
         Statement::UNLISTEN { .. } => Ok(Control::Unlisten),
-        Statement::Copy { source, to, target, options, legacy_options, .. } => {
-            copy(source, query, to, &target, format(&options, &legacy_options)?)
-        }
         // SHOW TABLES and the like have rows.
         other if other.to_string().starts_with("SHOW") => Ok(Control::Question),
         _ => unsupported(text.split_whitespace().take(3).collect::<Vec<_>>().join(" ")),
