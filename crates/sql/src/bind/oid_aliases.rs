@@ -20,6 +20,20 @@ pub(super) fn alias_of(value: &Expr) -> Option<&'static str> {
     ALIASES.into_iter().find(|it| *it == name)
 }
 
+/// Converts the names in an array that is written out and cast to `regtype[]` or the like.
+fn look_up_elements(cast: &mut Expr, is_name: impl Fn(&Expr) -> bool) {
+    if let (Kind::Cast { to, is_try: false }, [array]) = (&cast.kind, &mut cast.args[..])
+        && let DataType::List(element) = to.data_type()
+        && let Some(alias) = oid_alias(element).filter(|it| ALIASES.contains(it))
+        && array.kind == Kind::Array
+        && array.args.iter().any(&is_name)
+    {
+        for value in array.args.iter_mut().filter(|it| it.as_text().is_some() || is_name(it)) {
+            *value = Expr::call(alias, [value.take()]);
+        }
+    }
+}
+
 impl Binder<'_> {
     /// Replaces a value of an alias by the name of its object.
     pub(super) fn write_as_name(&self, value: &mut Expr) {
@@ -40,6 +54,9 @@ impl Binder<'_> {
         let is_text = |value: &Expr| {
             value.as_text().is_none() && self.catalog.type_of(value, &self.columns).is_string()
         };
+        if !self.is_condition {
+            look_up_elements(&mut expr, is_name);
+        }
         let takes_names = match &expr.kind {
             _ if self.is_condition => false,
             Kind::Cast { to, is_try: false } => match (alias_of(&expr), &expr.args[0]) {

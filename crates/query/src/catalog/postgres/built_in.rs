@@ -49,18 +49,21 @@ pub(super) const TABLES: [(&str, i32); 62] = [
 
 /// The columns that the library lacks, with the tables that it lacks altogether. A table whose rows
 /// are computed needs only its first column here.
-const ADDED_COLUMNS: [(&str, DataType, &str); 13] = [
+const ADDED_COLUMNS: [(&str, DataType, &str); 16] = [
     ("pg_class", DataType::Utf8, "reloptions"),
     ("pg_collation", DataType::Utf8, "colliculocale"),
     ("pg_cursors", DataType::Utf8, "name"),
     ("pg_database", DataType::Utf8, "datcollversion"),
     ("pg_indexes", DataType::Utf8, "schemaname tablename indexname tablespace indexdef"),
+    ("pg_policies", DataType::Utf8, "schemaname tablename policyname permissive roles cmd qual with_check"),
     ("pg_seclabels", DataType::Int32, "objoid classoid objsubid objnamespace"),
     ("pg_seclabels", DataType::Utf8, "objtype objname provider label"),
     ("pg_settings", DataType::Utf8, "boot_val"),
+    ("pg_stat_user_indexes", DataType::Int32, "relid"),
     ("pg_tables", DataType::Boolean, "hasindexes"),
     ("pg_transform", DataType::Int32, "oid trftype trflang"),
     ("pg_transform", DataType::Utf8, "trffromsql trftosql"),
+    ("pg_user", DataType::Utf8, "usename"),
     ("pg_user_mappings", DataType::Int32, "umid srvid umuser"),
     ("pg_user_mappings", DataType::Utf8, "srvname usename umoptions"),
 ];
@@ -115,7 +118,7 @@ fn converted(column: &str, values: ArrayRef) -> PlanResult<ArrayRef> {
         | "indcollation" | "partclass" | "partcollation" | "polroles" | "proallargtypes"
         | "proargtypes" | "protrftypes" => DataType::Int32,
         "enumvals" | "evttags" | "extcondition" | "initprivs" | "proargmodes" | "proargnames"
-        | "proconfig" | "setconfig" | "stxkind" | "subpublications" => DataType::Utf8,
+        | "proconfig" | "roles" | "setconfig" | "stxkind" | "subpublications" => DataType::Utf8,
         // It is a parse tree, which `pg_get_expr` cannot print.
         "proargdefaults" => return Ok(new_null_array(&DataType::Utf8, values.len())),
         "pronamespace" | "typnamespace" => {

@@ -34,6 +34,7 @@ pub(crate) mod relations;
 mod server;
 pub(crate) mod settings;
 mod sleep;
+mod system_views;
 mod tables;
 pub(crate) mod types;
 

@@ -59,6 +59,8 @@ fn computed(name: &str, scope: &QueryScope) -> Result<Option<Columns>, Error> {
         "pg_cursors" => super::cursors::rows(scope),
         "pg_database" => server::databases(scope),
         "pg_roles" => server::roles(),
+        "pg_user" => super::system_views::users(),
+        "pg_stat_user_indexes" => super::system_views::index_statistics(&relations(scope)?),
         "pg_stat_gssapi" => server::gssapi(),
         "pg_init_privs" => initial_privileges(&relations(scope)?, scope)?,
         "pg_collation" => collations(),
