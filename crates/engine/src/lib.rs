@@ -140,9 +140,10 @@ pub use {
         Timings,
     },
     alluvium_query::{
-        Control, Copy, CopyColumns, CopyFormat, CopyRows, CursorInfo, Described, IndexInfo, Literal, Modes, NewView,
-        ParameterPlaces, Setting, Spoken, SqlMode, Statement, bind, discarded, is_change,
-        is_transactional, list_of, parameters, settings_within, sql_type_name, statements,
+        Control, Copy, CopyColumns, CopyFormat, CopyRows, CursorInfo, Described, IndexInfo,
+        Literal, Modes, NewView, ParameterPlaces, Setting, Spoken, SqlMode, Statement, bind,
+        discarded, is_change, is_transactional, list_of, parameters, settings_within,
+        sql_type_name, statements,
     },
     alluvium_rows::cast::{ArrayLiteral, Zone, cast, parse_interval, plain_decimal, with_zone},
     alluvium_rows::formatted::canonical_text,

@@ -130,7 +130,12 @@ impl Session {
         Ok(rows.sent)
     }
 
-    async fn send_lines(&mut self, rows: &mut Rows, format: &CopyFormat, force_quote: &[bool]) -> Result<(), Stop> {
+    async fn send_lines(
+        &mut self,
+        rows: &mut Rows,
+        format: &CopyFormat,
+        force_quote: &[bool],
+    ) -> Result<(), Stop> {
         if format.has_header {
             let names = rows.names();
             let names = names.iter().map(|name| Some(name.as_bytes()));

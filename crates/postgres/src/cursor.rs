@@ -12,7 +12,7 @@ use arrow::datatypes::SchemaRef;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use pgwire::api::portal::Format;
 
-use crate::extended::{NAMES_MAX, no_portal};
+use crate::extended::{NAMES_MAX, Portal, no_portal};
 use crate::failure::{Failure, Stop, state};
 use crate::rows::{Batches, Rows, cancelled, fields};
 use crate::session::{Block, Session};
@@ -77,7 +77,7 @@ impl Cursor {
         })?;
         let start = Some((source, count, Arc::clone(&self.source)));
         let batches = stream::try_unfold(start, |fetching| async move {
-            let Some((mut source, count, slot)) = fetching else { return Ok(None) };
+            let Some((mut source, count, slot)) = fetching else { return Ok::<_, Error>(None) };
             let batch = source.next(count).await?;
             let left = batch.as_ref().map_or(0, |batch| count - batch.num_rows() as u64);
             if left == 0 {
@@ -195,7 +195,7 @@ impl Session {
     ) -> Result<Rows, Failure> {
         let count = count.unwrap_or(u64::MAX);
         let Some(cursor) = self.cursors.get(name) else {
-            let rows = self.portals.get_mut(name).and_then(|portal| portal.rows());
+            let rows = self.portals.get_mut(name).and_then(Portal::rows);
             return rows.ok_or_else(|| no_portal(name))?.part(count).await;
         };
         let fields = fields(&cursor.schema, format.unwrap_or(&cursor.format()))?;

@@ -184,7 +184,10 @@ impl Session {
             declared.filter(|declared| *declared != Type::UNKNOWN).or_else(|| inferred(place))
         };
         let parameters = (0..count).map(|place| parameter(place).unwrap_or(Type::TEXT)).collect();
-        Ok(prepared(parameters, described.columns.filter(|_| !matches!(what, Control::Declare { .. }))))
+        Ok(prepared(
+            parameters,
+            described.columns.filter(|_| !matches!(what, Control::Declare { .. })),
+        ))
     }
 
     async fn bind(&mut self, bound: &Bind) -> Result<(), Stop> {
@@ -337,7 +340,9 @@ impl Session {
         }
         let mut rows = self.fetch(name, most, None).await?;
         match self.send(&mut rows, most).await? {
-            true => Ok(self.feed(PgWireBackendMessage::PortalSuspended(PortalSuspended::new())).await?),
+            true => {
+                Ok(self.feed(PgWireBackendMessage::PortalSuspended(PortalSuspended::new())).await?)
+            }
             false => self.complete(format!("SELECT {}", rows.sent)).await,
         }
     }

@@ -157,7 +157,8 @@ impl Session {
         if !self.settings.affect_plans() && !WITHIN.iter().any(|name| query.mentions(name)) {
             return Ok(None);
         }
-        let mut found = names().map(|name| self.shown(name)).collect::<Result<BTreeMap<_, _>, _>>()?;
+        let mut found =
+            names().map(|name| self.shown(name)).collect::<Result<BTreeMap<_, _>, _>>()?;
         if query.mentions("pg_cursors") {
             self.cursors.add_to(&mut found);
         }

@@ -62,7 +62,8 @@ impl Session {
                 self.savepoint(what)
             }
             Control::Declare { name, question, is_binary, is_holdable } => {
-                Box::pin(self.declare((sql, question), name, (*is_binary, *is_holdable))).await
+                Box::pin(self.declare((sql, question.as_str()), name, (*is_binary, *is_holdable)))
+                    .await
             }
             Control::Fetch { name, count } => {
                 // Only a prepared `FETCH` was described. The format of its `Bind` takes precedence.
@@ -116,7 +117,10 @@ impl Session {
     }
 
     /// Plans a query. Returns its result, and the signal that cancels the statement.
-    pub(crate) async fn start_query(&mut self, sql: &Statement) -> Result<(QueryStream, Cancelled), Stop> {
+    pub(crate) async fn start_query(
+        &mut self,
+        sql: &Statement,
+    ) -> Result<(QueryStream, Cancelled), Stop> {
         // A session can lower the node's statement timeout, but not raise it.
         let timeout = self.settings.timeout().map(|own| own.min(self.node.statement_timeout()));
         let settings = self.set_within(sql)?;

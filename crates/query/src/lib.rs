@@ -132,13 +132,13 @@ mod metrics;
 // Errors, their messages and their SQLSTATEs.
 mod error;
 
+pub use catalog::postgres::cursors::CursorInfo;
 pub use catalog::postgres::types::sql_type_name;
 pub use changes::cursor::FeedCursor;
 pub use changes::{CHANGE_COLUMN, CHANGE_INDEX_COLUMN};
-pub use catalog::postgres::cursors::CursorInfo;
 pub use control::{
-    Control, Copy, CopyColumns, CopyFormat, CopyRows, Modes, Setting, Spoken, discarded, is_transactional,
-    settings_within, statements,
+    Control, Copy, CopyColumns, CopyFormat, CopyRows, Modes, Setting, Spoken, discarded,
+    is_transactional, settings_within, statements,
 };
 pub use distributed::cluster::{
     Cluster, Connection, Request as PeerRequest, Response as PeerResponse,

@@ -7,13 +7,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use alluvium_query::{Described, NewView};
 use alluvium_query::Spool;
+use alluvium_query::{Described, NewView};
+use arrow::array::RecordBatch;
 use futures::TryStreamExt as _;
 use futures::stream::BoxStream;
-use arrow::array::RecordBatch;
 
-use crate::tables::write::spilling::read_batches;
 use crate::api::{Caller, SqlOptions, Written};
 use crate::error::Error;
 use crate::node::Node;
@@ -24,6 +23,7 @@ use crate::sql::session::Temporary;
 use crate::sql::stream::QueryStream;
 use crate::sql::transaction::returning::Returned;
 use crate::sql::transaction::{Isolation, Transaction};
+use crate::tables::write::spilling::read_batches;
 
 impl Node {
     pub(crate) fn executor(&self) -> SqlExecutor {

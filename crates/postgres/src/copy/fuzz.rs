@@ -16,7 +16,9 @@ pub(crate) fn lines(stream: &[u8]) -> bool {
     let Some((&how, stream)) = stream.split_first() else { return false };
     let (is_csv, columns) = (how & 1 == 1, usize::from(how >> 1 & 3) + 1);
     let (format, columns) = (CopyFormat::new(is_csv), vec![String::new(); columns]);
-    let reader = || Reader::Text(text::Reader::new(format.clone(), &columns).expect("no option names a column"));
+    let reader = || {
+        Reader::Text(text::Reader::new(format.clone(), &columns).expect("no option names a column"))
+    };
     let Some(rows) = rows_of(reader, stream) else { return false };
     let cells = |row: &Row| {
         let cells = row.iter().map(|cell| cell.as_ref().map(String::as_bytes));

@@ -35,7 +35,11 @@ impl<'a> Iterator for Cells<'a> {
 }
 
 /// Returns for each column whether an option applies to it.
-pub(super) fn forced(option: &str, named: &CopyColumns, columns: &[String]) -> Result<Vec<bool>, Failure> {
+pub(super) fn forced(
+    option: &str,
+    named: &CopyColumns,
+    columns: &[String],
+) -> Result<Vec<bool>, Failure> {
     named.flags(columns).map_err(|name| {
         let message = format!("{option} column {name:?} is not among the columns of the COPY");
         Failure::new(state::NO_COLUMN, message)
@@ -55,7 +59,9 @@ pub(super) fn write_row<'a>(
         }
         match cell {
             None => line.extend_from_slice(format.null.as_bytes()),
-            Some(value) if force_quote.get(place) == Some(&true) => write_quoted(value, format, &mut line),
+            Some(value) if force_quote.get(place) == Some(&true) => {
+                write_quoted(value, format, &mut line)
+            }
             Some(value) if format.is_csv => write_csv(value, format, &mut line),
             Some(value) => write_escaped(value, format, &mut line),
         }
@@ -228,7 +234,8 @@ impl Reader {
 
     fn check_header(&self, header: &Row) -> Result<(), Failure> {
         let mut names = header.iter().zip(&self.columns);
-        let Some((found, expected)) = names.find(|(found, name)| found.as_ref() != Some(name)) else {
+        let Some((found, expected)) = names.find(|(found, name)| found.as_ref() != Some(*name))
+        else {
             return Ok(());
         };
         let found = found.as_ref().unwrap_or(&self.format.null);
@@ -336,7 +343,9 @@ mod tests {
 
     #[test]
     fn a_line_that_fits_no_row_is_named() {
-        let failure = reader(CopyFormat::new(true), 2).read(b"1,2\n3\n").expect_err("the second has one value");
+        let failure = reader(CopyFormat::new(true), 2)
+            .read(b"1,2\n3\n")
+            .expect_err("the second has one value");
         assert!(failure.into_info().message.contains("line 2"));
         let mut reader = reader(CopyFormat::new(true), 1);
         reader.read(b"\"open\n").expect("it may be closed yet");

@@ -55,7 +55,11 @@ const ADDED_COLUMNS: [(&str, DataType, &str); 16] = [
     ("pg_cursors", DataType::Utf8, "name"),
     ("pg_database", DataType::Utf8, "datcollversion"),
     ("pg_indexes", DataType::Utf8, "schemaname tablename indexname tablespace indexdef"),
-    ("pg_policies", DataType::Utf8, "schemaname tablename policyname permissive roles cmd qual with_check"),
+    (
+        "pg_policies",
+        DataType::Utf8,
+        "schemaname tablename policyname permissive roles cmd qual with_check",
+    ),
     ("pg_seclabels", DataType::Int32, "objoid classoid objsubid objnamespace"),
     ("pg_seclabels", DataType::Utf8, "objtype objname provider label"),
     ("pg_settings", DataType::Utf8, "boot_val"),

@@ -28,7 +28,7 @@ pub(super) fn parse(words: &mut Cursor<'_>, is_out: bool) -> Result<Option<CopyF
     let mut kind = "text".to_owned();
     for (nth, (name, value)) in options.iter().enumerate() {
         if options[..nth].iter().any(|(earlier, _)| earlier == name) {
-            return Err(invalid(name, "is specified twice"));
+            return unsupported(format!("COPY with more than one {name}"));
         }
         if name == "FORMAT" {
             kind = text(name, value)?.to_lowercase();
@@ -128,9 +128,7 @@ fn literal(words: &mut Cursor<'_>) -> Result<Value, Error> {
 }
 
 fn set(format: &mut CopyFormat, name: &str, value: &Value) -> Result<(), Error> {
-    let is_any = |names: &[&str]| {
-        matches!(value, Value::Text(text) if names.iter().any(|it| it.eq_ignore_ascii_case(text)))
-    };
+    let is_any = |names: &[&str]| matches!(value, Value::Text(text) if names.iter().any(|it| it.eq_ignore_ascii_case(text)));
     let is_off = is_any(&["false", "off", "0"]);
     let is_on = matches!(value, Value::Absent) || is_any(&["true", "on", "1"]);
     let columns = || match value {
