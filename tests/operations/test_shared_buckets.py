@@ -123,6 +123,8 @@ def test_without_writes_by_reference_that_point_is_restored(serve, store):
     create(node, store)
     node.cli("backup", "create", "b")
     point = node.sql(LOAD)["index"]
+    # A seal that ends after the expiry would leave its file.
+    node.cli("seal", "t")
     node.sql("TRUNCATE t")
     node.cli("expire", "t")
     wait_for(store.files, 0)
