@@ -82,6 +82,9 @@ mod sql;
 mod tables;
 
 #[cfg(not(simulation))]
+mod effects;
+
+#[cfg(not(simulation))]
 mod integrity;
 
 #[cfg(not(simulation))]

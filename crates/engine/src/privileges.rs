@@ -64,6 +64,10 @@ impl Identity {
             | Maintenance::Hold { dataset, .. } => self.check_writer(*dataset),
             Maintenance::PlanFile(plan) => self.check_writer(plan.dataset),
             Maintenance::StageFile { written, .. } => self.check_writer(written.attest.dataset),
+            // The query has checked the role on the sequence.
+            Maintenance::Allocate(_) | Maintenance::Lock(_) => {
+                needs(self.rights.somewhere(Role::Writer), Role::Writer, "something")
+            }
             // A retention gives up history, as an expire does.
             Maintenance::SetPolicy { .. } => self.check_role(Role::Writer),
             Maintenance::AlterIndex {
@@ -130,11 +134,13 @@ impl Identity {
                     | Step::CreateIndex(..)
                     | Step::Catalog(_)
                     | Step::Evolve(_)
+                    | Step::Reshape(_)
                     | Step::Fill(_)
                     | Step::Adopt(_)
                     | Step::Define(_)
                     | Step::Drop(_) => self.check_role(Role::Writer),
                     Step::Tombstone(tombstone) => self.check_writer(tombstone.dataset),
+                    Step::LockRows(locks) => self.check_writer(locks.keys.dataset),
                     Step::Append(append) => self.check_writer(append.dataset),
                     Step::Upsert(upsert) => self.check_writer(upsert.dataset),
                     Step::Truncate(dataset)

@@ -33,8 +33,21 @@ enum Origin {
     Partition(ArrayRef),
 }
 
+/// Returns a schema with only some of its columns.
+pub(crate) fn with_fields(schema: &Schema, fields: Vec<Field>) -> Schema {
+    let mut key_columns = schema.key_columns.clone();
+    key_columns.retain(|name| fields.iter().any(|field| field.name == *name));
+    Schema { fields, key_columns }
+}
+
 impl Alignment {
-    pub(crate) fn new(file: &DataFile, header: &[String], schema: &Schema) -> Result<Self, Error> {
+    /// Its schema lacks those of the `defaulted` columns that have no source.
+    pub(crate) fn new(
+        file: &DataFile,
+        header: &[String],
+        schema: &Schema,
+        defaulted: &[String],
+    ) -> Result<Self, Error> {
         let (positions, mut sources) = (Positions::of(schema), vec![None; schema.fields.len()]);
         let (mut unknown, mut unnamed) = (Vec::new(), Vec::new());
         for (position, (written, name)) in header.iter().zip(names::of_header(header)).enumerate() {
@@ -61,6 +74,10 @@ impl Alignment {
         if !unknown.is_empty() {
             return Err(Error::Unknown { columns: unknown, known: column_names(schema) });
         }
+        let mut pairs = Vec::from_iter(schema.fields.iter().cloned().zip(sources));
+        pairs.retain(|(field, source)| source.is_some() || !defaulted.contains(&field.name));
+        let (fields, sources): (Vec<_>, Vec<_>) = pairs.into_iter().unzip();
+        let schema = &with_fields(schema, fields);
         let lacking = schema.fields.iter().zip(&sources);
         let lacking = lacking.filter(|(field, source)| !field.nullable && source.is_none());
         let columns: Vec<String> = lacking.map(|(field, _)| field.name.clone()).collect();

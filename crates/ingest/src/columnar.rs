@@ -265,15 +265,19 @@ impl ColumnarBatches {
         decoder: Decoder,
         file: &DataFile,
         format: Format,
-        schema: &Schema,
+        (schema, defaulted): (&Schema, &[String]),
     ) -> Result<Self, Error> {
         let names: Vec<String> =
             decoder.schema().fields().iter().map(|field| field.name().clone()).collect();
-        let alignment = Alignment::new(file, &names, schema)?;
+        let alignment = Alignment::new(file, &names, schema, defaulted)?;
         if let Some(position) = alignment.unnamed().first() {
             return Err(alignment.unnamed_error(*position));
         }
         Ok(Self { decoder, name: file.source.name(), format, alignment, rest: None, rows: 0 })
+    }
+
+    pub(crate) fn schema(&self) -> &Schema {
+        self.alignment.schema()
     }
 
     /// Returns the rows read so far, and how many there are when the file says it.

@@ -60,7 +60,7 @@ impl CsvBatches {
         if dialect.header_rows == 0 {
             records.header = by_position(file, &records.header, schema);
         }
-        let alignment = Alignment::new(file, &records.header, schema)?;
+        let alignment = Alignment::new(file, &records.header, schema, &options.defaulted)?;
         let mut start =
             Records::open(&opened.name, &sample.bytes[..], dialect.of_sample(sample.is_whole))?;
         start.header.clone_from(&records.header);
@@ -77,6 +77,10 @@ impl CsvBatches {
             if !is_final && matches!(source.input, Input::Path(_)) { workers() } else { 1 };
         let blocks = Blocks { records, count: 0, blank_line: None };
         Ok(Self { blocks, converter, ready: VecDeque::new(), threads, source, dialect })
+    }
+
+    pub(crate) fn schema(&self) -> &Schema {
+        self.converter.alignment.schema()
     }
 
     /// Describes what differs from plain CSV, as far as the file was read.

@@ -33,11 +33,24 @@ impl JsonBatches {
     pub(crate) fn open(
         file: &DataFile,
         mut opened: Opened,
-        schema: &Schema,
+        (schema, defaulted): (&Schema, &[String]),
     ) -> Result<Self, Error> {
-        let objects = Objects::of(opened.format, &opened.sample()?.bytes);
+        let sample = opened.sample()?;
+        let (objects, mut fields) =
+            (Objects::of(opened.format, &sample.bytes), schema.fields.clone());
+        if !defaulted.is_empty() {
+            // A key that only a later object has is then refused as unknown.
+            let text = String::from_utf8_lossy(&sample.bytes).to_lowercase();
+            let is_given = |name: &str| {
+                let key = format!("\"{}\"", name.to_lowercase());
+                text.split(&key).skip(1).any(|rest| rest.trim_start().starts_with(':'))
+                    || file.partitions.iter().any(|it| it.column.eq_ignore_ascii_case(name))
+            };
+            fields.retain(|field| !defaulted.contains(&field.name) || is_given(&field.name));
+        }
+        let schema = &crate::align::with_fields(schema, fields);
         let (Opened { name, stream, .. }, positions) = (opened, Positions::of(schema));
-        let alignment = Alignment::new(file, &column_names(schema), schema)?;
+        let alignment = Alignment::new(file, &column_names(schema), schema, &[])?;
         let mut defaults = vec![None; schema.fields.len()];
         for partition in &file.partitions {
             if let Some(position) = positions.find(&partition.column) {
@@ -46,6 +59,10 @@ impl JsonBatches {
         }
         let object = Vec::new();
         Ok(Self { name, stream, objects, alignment, positions, defaults, object, number: 0 })
+    }
+
+    pub(crate) fn schema(&self) -> &Schema {
+        self.alignment.schema()
     }
 
     pub(crate) fn next(&mut self, rejects: &mut Rejects) -> Result<Option<RecordBatch>, Error> {

@@ -20,6 +20,8 @@ pub struct Options {
     pub keep_empty_rows: bool,
     /// The unquoted CSV fields that mean NULL, besides the empty one.
     pub nulls: Option<Vec<String>>,
+    /// The columns with a default. The batches lack those of them that the file lacks.
+    pub defaulted: Vec<String>,
     /// The decimal mark of numbers in CSV.
     pub decimal: Option<DecimalMark>,
     /// The order of day and month in CSV dates that end with the year.

@@ -69,20 +69,24 @@ impl Reader {
         let (format, length, note) = (opened.format, opened.length, opened.note.take());
         let (position, encoding) = (Arc::clone(&opened.position), Arc::clone(&opened.encoding));
         let given = target.cloned().map(Ok);
-        let (batches, schema) = match format {
+        let (schema, batches) = match format {
             Format::Csv => {
                 let schema = given.unwrap_or_else(|| own_text_schema(source, &mut opened))?;
-                (Batches::Csv(Box::new(CsvBatches::open(file, opened, &schema, options)?)), schema)
+                let batches = CsvBatches::open(file, opened, &schema, options)?;
+                (batches.schema().clone(), Batches::Csv(Box::new(batches)))
             }
             Format::Ndjson | Format::Json => {
                 let schema = given.unwrap_or_else(|| own_text_schema(source, &mut opened))?;
-                (Batches::Json(JsonBatches::open(file, opened, &schema)?), schema)
+                let batches = JsonBatches::open(file, opened, (&schema, &options.defaulted))?;
+                (batches.schema().clone(), Batches::Json(batches))
             }
             Format::Parquet | Format::ArrowFile | Format::ArrowStream => {
                 let decoder = Decoder::open(source, opened, target)?;
                 let schema =
                     given.unwrap_or_else(|| own_columnar_schema(&source.name(), &decoder))?;
-                (Batches::Columnar(ColumnarBatches::new(decoder, file, format, &schema)?), schema)
+                let batches =
+                    ColumnarBatches::new(decoder, file, format, (&schema, &options.defaulted))?;
+                (batches.schema().clone(), Batches::Columnar(batches))
             }
         };
         let (rejects, is_over, ahead) = (Rejects(options.rejects_rows.then(Vec::new)), false, None);

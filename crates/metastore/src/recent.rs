@@ -18,72 +18,41 @@ const VALUE_BYTES_MAX: usize = 4 * 1_024;
 
 /// Says whether records of a table are small, and read and written again and again.
 pub(crate) fn is_kept(table: Table) -> bool {
-    match table {
+    matches!(
+        table,
         Table::Clock
-        | Table::Session
-        | Table::ResultPage
-        | Table::SessionCount
-        | Table::Name
-        | Table::Dataset
-        | Table::Schema
-        | Table::Counters
-        | Table::View
-        | Table::User
-        | Table::UserExtension
-        | Table::SessionOwner
-        | Table::Bucket
-        | Table::Keep
-        | Table::Rescue
-        | Table::Format
-        | Table::Policy
-        | Table::Lance
-        | Table::RecentWrite
-        | Table::ChangeTime
-        | Table::Clone
-        | Table::BranchName
-        | Table::QueryView
-        | Table::Properties
-        | Table::Dialect
-        | Table::DeclaredTypes
-        | Table::Layout
-        | Table::Namespace
-        | Table::BranchNamespace
-        | Table::Index => true,
-        Table::Trial
-        | Table::Profile
-        | Table::Lineage
-        | Table::Personal
-        | Table::Connector
-        | Table::Follow
-        | Table::SchemaConnector
-        | Table::Tag
-        | Table::Erasure
-        | Table::ErasurePart
-        | Table::ErasureQueue
-        | Table::Rewritten
-        | Table::BackupLocation
-        | Table::EnforceKeys
-        | Table::Trash
-        | Table::Family
-        | Table::Branch
-        | Table::BranchOf
-        | Table::BranchBase
-        | Table::FormerName
-        | Table::CopyOnWrite
-        | Table::SessionResult
-        | Table::SessionByActivity
-        | Table::Upload
-        | Table::UploadPart
-        | Table::UploadKeys
-        | Table::Delta
-        | Table::File
-        | Table::Tombstone
-        | Table::Planned
-        | Table::Sweep
-        | Table::Blob
-        | Table::Load
-        | Table::PausedJob => false,
-    }
+            | Table::Session
+            | Table::ResultPage
+            | Table::SessionCount
+            | Table::Name
+            | Table::Dataset
+            | Table::Schema
+            | Table::Counters
+            | Table::View
+            | Table::User
+            | Table::UserExtension
+            | Table::SessionOwner
+            | Table::Bucket
+            | Table::Keep
+            | Table::Rescue
+            | Table::Format
+            | Table::Policy
+            | Table::Lance
+            | Table::RecentWrite
+            | Table::ChangeTime
+            | Table::Clone
+            | Table::BranchName
+            | Table::QueryView
+            | Table::Properties
+            | Table::Dialect
+            | Table::DeclaredTypes
+            | Table::Layout
+            | Table::Constraints
+            | Table::Sequence
+            | Table::Namespace
+            | Table::BranchNamespace
+            | Table::Index
+    )
 }
 
 /// A stored version. Its version is zero in latest-only tables; no value is a deletion marker, or at

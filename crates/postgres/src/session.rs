@@ -458,6 +458,7 @@ impl Session {
     }
 
     async fn ready(&mut self) -> Result<(), PgWireError> {
+        self.end_transaction_locks().await;
         for status in self.take_changes() {
             self.feed(PgWireBackendMessage::ParameterStatus(status)).await?;
         }

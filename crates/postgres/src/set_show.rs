@@ -57,6 +57,7 @@ impl Session {
     /// Passes the session's time zone, search path and `distributed` to the node.
     pub(crate) fn sync_names(&mut self) {
         self.node.set_sql_distribution(self.settings.distribution());
+        self.node.set_sql_lock_timeout(self.settings.lock_timeout());
         self.node.set_sql_time_zone(self.zone().as_deref());
         let path = self.settings.get("search_path").expect("it is a setting");
         if self.search_path.as_deref() != Some(path) {
@@ -81,12 +82,15 @@ impl Session {
     }
 
     /// Runs `DISCARD`, which with `ALL` returns the session to its state after startup.
-    pub(crate) fn discard(&mut self, text: &str) -> Result<Outcome, Stop> {
+    pub(crate) async fn discard(&mut self, text: &str) -> Result<Outcome, Stop> {
         let target = alluvium_engine::discarded(text);
         let target =
             target.as_deref().map_or("ALL", |it| if it == "TEMPORARY" { "TEMP" } else { it });
         let tag = format!("DISCARD {target}");
-        // A session caches neither plans nor sequences.
+        if matches!(target, "ALL" | "SEQUENCES") {
+            self.node.forget_sequence_values();
+        }
+        // A session caches no plans.
         if !matches!(target, "ALL" | "TEMP") {
             return done(&tag);
         }
@@ -96,6 +100,7 @@ impl Session {
         }
         self.node.drop_temporary_tables();
         if target == "ALL" {
+            self.node.release_advisory_locks(true).await;
             self.cursors.close_all();
             self.prepared.clear();
             self.settings.reset();
@@ -154,7 +159,12 @@ impl Session {
         &mut self,
         query: &Statement,
     ) -> Result<Option<Arc<BTreeMap<String, String>>>, Failure> {
-        if !self.settings.affect_plans() && !WITHIN.iter().any(|name| query.mentions(name)) {
+        let counts =
+            self.is_read_only() && ["nextval", "setval"].iter().any(|it| query.mentions(it));
+        if !counts
+            && !self.settings.affect_plans()
+            && !WITHIN.iter().any(|name| query.mentions(name))
+        {
             return Ok(None);
         }
         let mut found =

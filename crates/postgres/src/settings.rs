@@ -294,7 +294,6 @@ impl Settings {
     }
 
     /// Returns the session's `lock_timeout`, unless it is disabled.
-    #[cfg_attr(not(test), expect(dead_code, reason = "no statement waits for a lock"))]
     pub(crate) fn lock_timeout(&self) -> Option<Duration> {
         self.limit("lock_timeout")
     }

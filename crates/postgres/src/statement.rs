@@ -45,8 +45,13 @@ impl Session {
             return Err(failed_transaction().into());
         }
         self.sync_names();
+        self.end_transaction_locks().await;
+        if !matches!(what, Control::Rollback) {
+            self.node.confirm_advisory_locks().await?;
+        }
         match what {
             Control::LockShared => done("LOCK TABLE"),
+            Control::SetConstraints => done("SET CONSTRAINTS"),
             Control::Question => {
                 Ok(Outcome::Rows { rows: self.ask(sql, format).await?, tag: "SELECT" })
             }
@@ -92,9 +97,16 @@ impl Session {
                 self.prepared.clear();
                 done("DEALLOCATE ALL")
             }
-            Control::Discard => self.discard(sql.text()),
+            Control::Discard => self.discard(sql.text()).await,
             Control::ResetAll => self.reset_all(),
             Control::Unlisten => done("UNLISTEN"),
+        }
+    }
+
+    /// Releases the advisory locks of the last transaction, unless that is still open.
+    pub(crate) async fn end_transaction_locks(&mut self) {
+        if matches!(self.block, Block::None) {
+            self.node.release_advisory_locks(false).await;
         }
     }
 
@@ -106,6 +118,10 @@ impl Session {
         );
         for notice in self.node.take_notices().iter().filter(|_| has_succeeded && !is_quiet) {
             self.notify("NOTICE", "00000", notice).await?;
+        }
+        let is_silent = matches!(self.settings.get("client_min_messages"), Ok("error" | "ERROR"));
+        for warning in self.node.take_warnings().iter().filter(|_| has_succeeded && !is_silent) {
+            self.warn("01000", warning).await?;
         }
         Ok(())
     }

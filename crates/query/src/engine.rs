@@ -4,6 +4,7 @@
 //! statement names with `AS OF`.
 
 use crate::parse::as_of::require_offsets;
+use crate::parse::locking::may_lock;
 use crate::parse::statement::Statement;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -275,7 +276,7 @@ impl QueryEngine {
             require_offsets(sql.words())?;
         }
         // A lookup does not pay for choosing a lane, unless it has to be planned after all.
-        let filter = KeyFilter::of_query(sql).filter(|_| !is_monitoring(sql));
+        let filter = KeyFilter::of_query(sql).filter(|_| !is_monitoring(sql) && !may_lock(sql));
         let chosen = filter.is_none().then(|| self.lane_of(sql));
         let lane = chosen.unwrap_or(&self.streaming);
         let default = Duration::from_millis(self.config.default_timeout_ms);

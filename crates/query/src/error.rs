@@ -5,7 +5,7 @@ use std::sync::Arc;
 use datafusion::error::DataFusionError;
 
 use alluvium_state_machine::ViewError;
-use alluvium_types::{LogIndex, Role};
+use alluvium_types::{ErrorKind, LogIndex, Role};
 
 mod cause;
 mod classification;
@@ -47,6 +47,16 @@ pub enum Error {
     /// [`Self::NotSupported`].
     #[error("{message}")]
     InvalidStatement {
+        /// What is wrong.
+        message: String,
+    },
+    /// A constraint, a sequence or a lock refuses the statement.
+    #[error("{message}")]
+    Refused {
+        /// The kind by which protocols report it.
+        kind: ErrorKind,
+        /// PostgreSQL's SQLSTATE for it, unless the kind says as much.
+        sqlstate: Option<&'static str>,
         /// What is wrong.
         message: String,
     },
@@ -398,6 +408,18 @@ pub(crate) fn invalid(message: impl Into<String>) -> Error {
 }
 
 impl Error {
+    /// Returns an [`Error::Refused`] of the kind that goes with a SQLSTATE.
+    #[must_use]
+    pub fn refused(sqlstate: &'static str, message: String) -> Self {
+        let kind = match sqlstate {
+            "23505" | "42P07" => ErrorKind::Conflict,
+            "42704" | "42P01" => ErrorKind::NotFound,
+            "2BP01" | "2200H" | "55000" | "55P03" => ErrorKind::Precondition,
+            _ => ErrorKind::InvalidArgument,
+        };
+        Self::Refused { kind, sqlstate: Some(sqlstate), message }
+    }
+
     pub(crate) fn rows(source: impl std::error::Error + Send + Sync + 'static) -> Self {
         Self::Rows { source: Arc::new(source) }
     }

@@ -51,6 +51,9 @@ mod view_sources;
 // Names to tables and views, with the privilege check for reads.
 mod name_lookup;
 
+// Sequences by their names.
+mod sequences;
+
 // Schemas and the search path.
 mod schemas;
 
@@ -157,15 +160,17 @@ pub use parse::statement::Statement;
 pub use parse::{check_condition, is_change};
 pub use request::{CancelToken, Cancelled, QueryRequest};
 pub use search::description::{IndexInfo, SearchTarget};
+pub use snapshot::effects::{Counter, Effects, LockCall};
 pub use snapshot::uncommitted::{ChangedRows, Part, Pending, SessionNames};
 pub use sources::{BucketSource, JobReport, Sources, SystemSource};
 pub use spill::hash_join::{HashJoin, Pairing};
 pub use spill::hashes::Hashes;
 pub use spill::spool::Spool;
 pub use spill::{Spill, SpillDirectory, threshold};
+pub use statement::checks::{CHECKED_TABLE, violations};
 pub use statement::clones::{CatalogStatement, NewClone};
 pub use statement::create_table::{storable, table_schema};
-pub use statement::ddl::{Ddl, DdlAction, TableDefinition};
+pub use statement::ddl::{Ddl, DdlAction, NewSequence, Reshaping, TableDefinition};
 pub use statement::defaults::Defaults;
 pub use statement::delete_keys::ResolvedKeys;
 pub use statement::describe::Described;
@@ -181,5 +186,5 @@ pub use statement::scans::Scan;
 pub use statement::view_sql::NewView;
 pub use statement::with_writes::Steps;
 pub use statement::{Change, NewRows, NewTable};
-pub use stats::QueryStats;
+pub use stats::{LockedRows, QueryStats};
 pub use system::{failure_rows, failures_in};

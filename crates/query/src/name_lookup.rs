@@ -22,6 +22,7 @@ use crate::parse::{MAIN, Names, Relation, Version, VersionedName};
 use crate::scan::DatasetTable;
 use crate::schemas;
 use crate::scope::QueryScope;
+use crate::sequences;
 use crate::snapshot::DatasetAt;
 use crate::view::ViewAt;
 
@@ -58,7 +59,16 @@ fn resolve_name(relation: &Relation, scope: &QueryScope, names: &mut Names) -> R
         None => {
             let at = read_index(&versioned, is_quoted, scope)?;
             let Some(found) = TableOrView::named(&versioned.name, is_quoted, at, scope)? else {
-                return Err(table_not_found(&versioned.name, at, scope)?);
+                let Some((_, sequence)) = sequences::find(relation, scope)? else {
+                    return Err(table_not_found(&versioned.name, at, scope)?);
+                };
+                let (schema, name) = schemas::split(sequence.name.as_str(), scope)?;
+                names.add(name);
+                names.add_table(relation, schema, name.to_owned());
+                return scope.dependencies.name(|state| {
+                    state.add_uncacheable();
+                    Ok(())
+                });
             };
             scope.dependencies.name(|state| found.add_to(state, scope.sources.view.as_ref()))?;
             match &found {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use alluvium_types::{DatasetKey, LogIndex};
+use alluvium_types::{DatasetKey, LockMode, LogIndex};
 
 /// What a query did so far. Read it at any time; it is complete when the stream has ended.
 #[derive(Debug, Default)]
@@ -27,6 +27,16 @@ pub struct QueryStats {
     views: Mutex<BTreeSet<u128>>,
     /// By node, if it is distributed.
     shares: Mutex<BTreeMap<u64, Share>>,
+    locked: Mutex<Option<LockedRows>>,
+}
+
+/// What a query with `FOR UPDATE` or `FOR SHARE` has locked so far.
+#[derive(Debug, Clone)]
+pub struct LockedRows {
+    /// The strongest mode that it names.
+    pub mode: LockMode,
+    /// The encoded keys in each table; `None` for all that it reads.
+    pub keys: Option<BTreeMap<DatasetKey, Vec<Vec<u8>>>>,
 }
 
 /// What one node has done for a distributed query.
@@ -98,6 +108,11 @@ impl QueryStats {
     #[must_use]
     pub fn is_repeated(&self) -> bool {
         self.is_repeated.load(Ordering::Relaxed)
+    }
+
+    /// Returns the rows that it has locked, if it locks any.
+    pub fn locked(&self) -> MutexGuard<'_, Option<LockedRows>> {
+        self.locked.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn shares(&self) -> MutexGuard<'_, BTreeMap<u64, Share>> {

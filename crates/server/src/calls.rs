@@ -238,7 +238,9 @@ impl Calls {
     pub async fn get_dataset(&self, request: v1::GetDatasetRequest) -> Result<v1::Dataset, Status> {
         let found = self.node.dataset(&request.name, request.as_of.map(LogIndex)).await;
         let found = found.map_err(|error| self.failed(&error))?;
-        self.described(&found)
+        let defaulted_columns =
+            self.node.defaulted_columns(found.dataset).map_err(|error| self.failed(&error))?;
+        Ok(v1::Dataset { defaulted_columns, ..self.described(&found)? })
     }
 
     fn described(&self, table: &DatasetInfo) -> Result<v1::Dataset, Status> {

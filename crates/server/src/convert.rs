@@ -2,6 +2,7 @@
 //!
 //! It must not guess. Invariant: what is converted and converted back is the same.
 
+use alluvium_engine::backup::Definitions;
 use alluvium_engine::{AccessRequest, Caller, NewSecret, Properties, SearchFault};
 pub use alluvium_messages::{
     Error, change_to, changes_from, field_to, fields_from, options_from, type_to,
@@ -143,9 +144,11 @@ pub(crate) fn expiring(
     Change::Expiring(v1::ExpiringSecret { expires_at_ms, change })
 }
 
-/// Reads the properties of a table.
-#[must_use]
-pub fn properties_from(message: v1::TableProperties) -> Properties {
+/// Reads the definitions of a table.
+///
+/// # Errors
+/// If its constraints or sequences cannot be decoded.
+pub fn properties_from(message: v1::TableProperties) -> Result<Definitions, alluvium_types::Error> {
     let [comments, defaults, declared_types] =
         [message.column_comments, message.defaults, message.declared_types]
             .map(|texts| texts.into_iter().map(|it| (it.column, it.text)).collect());
@@ -158,14 +161,31 @@ pub fn properties_from(message: v1::TableProperties) -> Properties {
         ..Properties::default()
     };
     properties.layout.cluster_by = message.cluster_by;
-    properties
+    if !message.constraints.is_empty() {
+        properties.constraints = codec::decode(&message.constraints)?;
+    }
+    let sequences = (!message.sequences.is_empty()).then(|| codec::decode(&message.sequences));
+    let mut definitions = Definitions::default();
+    definitions.properties = properties;
+    definitions.sequences = sequences.transpose()?.unwrap_or_default();
+    Ok(definitions)
 }
 
 /// Makes the message for the properties of a table.
 #[must_use]
-pub fn properties_to(properties: Properties, fields: &[Field]) -> v1::TableProperties {
-    let Properties { comment, comments, defaults, is_key_enforced, declared_types, layout } =
-        properties;
+pub fn properties_to(
+    Definitions { properties, sequences, .. }: Definitions,
+    fields: &[Field],
+) -> v1::TableProperties {
+    let Properties {
+        comment,
+        comments,
+        defaults,
+        is_key_enforced,
+        declared_types,
+        layout,
+        constraints,
+    } = properties;
     let [column_comments, defaults, declared_types] =
         [comments, defaults, declared_types].map(|texts| {
             texts.into_iter().map(|(column, text)| v1::ColumnText { column, text }).collect()
@@ -175,6 +195,8 @@ pub fn properties_to(properties: Properties, fields: &[Field]) -> v1::TablePrope
         key_enforced: is_key_enforced,
         cluster_by: layout.cluster_by,
         fields: codec::encode(&fields).expect("the columns were in a log entry").into(),
+        constraints: codec::encode(&constraints).expect("they were one record").into(),
+        sequences: codec::encode(&sequences).unwrap_or_default().into(),
         column_comments,
         defaults,
         declared_types,

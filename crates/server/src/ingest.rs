@@ -98,8 +98,9 @@ pub(crate) async fn append_file(
     let caller = caller_from(target.caller);
     let mut appender = node.appender(caller.clone(), &target.name, target.upsert);
     let appended = async {
-        let schema = appender.schema().await?;
-        if let Err(error) = push_file(&mut appender, file, options, &schema).await {
+        let (schema, mut options) = (appender.schema().await?, options.clone());
+        options.defaulted = appender.defaulted_columns().await?;
+        if let Err(error) = push_file(&mut appender, file, &options, &schema).await {
             if let WriteError::Status(_) = error {
                 // The file was judged by these columns.
                 appender.confirm_schema().await?;

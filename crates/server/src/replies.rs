@@ -83,6 +83,7 @@ pub fn dataset(answer: &DatasetInfo) -> Result<v1::Dataset, alluvium_rows::Error
         lance: false,
         lance_location: None,
         lance_index: None,
+        defaulted_columns: Vec::new(),
     })
 }
 

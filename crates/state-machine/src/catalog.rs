@@ -23,6 +23,7 @@ mod changes;
 mod clones;
 mod clustering;
 mod conflicts;
+mod constraints;
 mod current;
 mod definitions;
 mod erasure;
@@ -31,6 +32,7 @@ mod file_list;
 mod history;
 mod identity;
 mod lineage;
+mod locks;
 mod maintenance;
 mod merge;
 mod names;
@@ -47,11 +49,15 @@ pub use clones::{
 pub(crate) use clones::{relatives, uses_object};
 pub use clustering::{FileRange, cluster_columns, compaction_outputs, file_ranges, layout};
 pub use conflicts::{KeyCheck, check_keys};
+pub use constraints::{
+    constraints, find_constraints, references_to, sequence, sequence_named, sequence_users,
+    sequences,
+};
 pub use current::{current_files, deltas, deltas_beside, files_from, first_delta, tombstone_sizes};
 pub(crate) use definitions::{branch_namespace, namespace};
 pub use definitions::{
-    declared_types, dependents, dialect, enforces_keys, has_namespace, namespaces, properties,
-    query_view, query_views, view_changed_at, view_names,
+    declared_types, defaults, dependents, dialect, enforces_keys, has_namespace, namespaces,
+    properties, query_view, query_views, view_changed_at, view_names,
 };
 pub(crate) use erasure::root_of;
 pub use erasure::{
@@ -69,6 +75,7 @@ pub use lineage::{
     connector, connectors, followed, lineage, personal_columns, redacting_view, schema_connector,
     schema_connectors,
 };
+pub use locks::locked_until;
 pub use maintenance::{format, is_paused, lance, lance_tables, load, policies, policy, uploads};
 pub use merge::{MergeState, TableState, base_of, is_written_since_base, merge_state};
 pub(crate) use names::name_key;

@@ -95,7 +95,7 @@ pub fn record(bytes: &[u8]) -> bool {
         Table::SessionByActivity | Table::Planned | Table::PausedJob => value.is_empty(),
         Table::Upload => is_record::<UploadRecord>(table, value),
         Table::UploadPart => is_record::<UploadPartRecord>(table, value),
-        Table::Name => is_record::<NameRecord>(table, value),
+        Table::Name | Table::BranchName => is_record::<NameRecord>(table, value),
         Table::Dataset => is_record::<DatasetRecord>(table, value),
         Table::Schema => is_record::<Schema>(table, value),
         Table::Counters => is_record::<DatasetCounters>(table, value),
@@ -135,13 +135,16 @@ pub fn record(bytes: &[u8]) -> bool {
         Table::QueryView => is_record::<crate::record::QueryViewRecord>(table, value),
         Table::Properties => is_record::<crate::record::PropertiesRecord>(table, value),
         Table::Layout => is_record::<crate::record::Layout>(table, value),
+        Table::Constraints => is_record::<Vec<alluvium_types::Constraint>>(table, value),
+        Table::Sequence => is_record::<crate::record::SequenceRecord>(table, value),
+        Table::AdvisoryLock => is_record::<crate::record::LockHolder>(table, value),
+        Table::RowLock => is_record::<crate::record::RecentLocks>(table, value),
         Table::ResultPage => is_record::<crate::record::ResultPage>(table, value),
         Table::Dialect => is_record::<alluvium_types::Dialect>(table, value),
         Table::DeclaredTypes => {
             is_record::<std::collections::BTreeMap<String, String>>(table, value)
         }
         Table::Branch => is_record::<crate::record::BranchRecord>(table, value),
-        Table::BranchName => is_record::<NameRecord>(table, value),
         Table::BranchNamespace => is_record::<crate::record::BranchNamespace>(table, value),
         Table::BranchBase => is_record::<crate::record::BaseRecord>(table, value),
         Table::BranchOf => is_record::<String>(table, value),

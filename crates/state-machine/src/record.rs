@@ -15,16 +15,18 @@ mod erasure;
 mod files;
 mod follow;
 mod lineage;
+mod locks;
 mod search;
 
 pub use clones::{BaseRecord, BranchNamespace, BranchRecord, CloneRecord, TrashRecord};
 pub use clustering::{Layout, Slice};
 pub(crate) use definitions::PropertiesRecord;
-pub use definitions::{Properties, QueryViewRecord};
+pub use definitions::{Properties, QueryViewRecord, SequenceRecord};
 pub use erasure::{ErasedFile, ErasureCompletion, ErasurePart, ErasureRecord, ErasureStage};
 pub use files::{FileContent, FileRecord, FileState, SweepRecord};
 pub use follow::{FollowPhase, FollowRecord, SchemaConnectorRecord};
 pub use lineage::{ConnectorRecord, LineageRecord, PersonalColumns};
+pub use locks::{LockHolder, RecentLocks};
 pub use search::{IndexRecord, ProfileRecord, TrialRecord};
 
 /// The keys that a recent entry changed.

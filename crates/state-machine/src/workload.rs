@@ -23,6 +23,7 @@ use crate::view::{View, ViewError};
 
 mod attested;
 mod clones;
+mod constraints;
 mod erasure;
 mod keyed;
 mod lance;
@@ -149,6 +150,9 @@ impl Workload {
         }
         if alluvium_types::codec::IDENTITY_FORMAT <= self.format && self.prng.one_in(24) {
             return Ok((self.branch_change(view, dataset)?, Bytes::new()));
+        }
+        if alluvium_types::codec::IDENTITY_FORMAT <= self.format && self.prng.one_in(20) {
+            return Ok((self.constraint_change(view, (dataset, index))?, Bytes::new()));
         }
         if LANCE <= self.format && self.prng.one_in(12) {
             return Ok((self.lance(dataset), Bytes::new()));

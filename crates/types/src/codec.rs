@@ -30,6 +30,8 @@ use crate::{
     Step,
 };
 
+mod spaces;
+
 /// The newest format this program reads. An entry has the oldest format that knows what is in it, so that a program which
 /// does not know it says that, and not that the entry is damaged.
 pub const FORMAT_VERSION: u16 = 14;
@@ -277,6 +279,7 @@ impl EntryKind {
 /// Returns the first format that has a command.
 pub(crate) fn version_of(command: &Command) -> u16 {
     match command {
+        _ if spaces::in_command(command) => IDENTITY_FORMAT,
         Command::Maintenance(change) => version_of_maintenance(change),
         Command::Stage(stage) if UPLOAD_PARTS_MAX <= stage.part => 8,
         Command::Register(register) => version_of_register(register),
@@ -339,6 +342,8 @@ fn version_of_maintenance(change: &Maintenance) -> u16 {
         Maintenance::Reserve { .. }
         | Maintenance::Hold { .. }
         | Maintenance::PlanFile(_)
+        | Maintenance::Allocate(_)
+        | Maintenance::Lock(_)
         | Maintenance::StageFile { .. } => IDENTITY_FORMAT,
     }
 }
@@ -352,13 +357,21 @@ fn version_of_step(step: &Step) -> u16 {
         | Step::CopyOnWrite(_)
         | Step::Follow(_)
         | Step::AllUnchanged(_)
+        | Step::Reshape(_)
+        | Step::LockRows(_)
         | Step::Define(
             Definition::ExpectSchema(_)
             | Definition::DropViewIfExists(_)
             | Definition::SetDialect(_)
+            | Definition::DropIndex(..)
+            | Definition::Sequence(..)
             | Definition::SetProperty(
                 _,
-                Property::DeclaredType(..) | Property::ClusterBy(_) | Property::Ttl(_),
+                Property::DeclaredType(..)
+                | Property::ClusterBy(_)
+                | Property::Ttl(_)
+                | Property::AddConstraint(_)
+                | Property::DropConstraint(_),
             ),
         ) => IDENTITY_FORMAT,
         Step::Lineage(dataset, _) if dataset.incarnation == Incarnation::UNMADE => IDENTITY_FORMAT,

@@ -61,6 +61,10 @@ pub enum Definition {
     ExpectSchema(String),
     /// Drops a view unless it is gone already. It needs entry format 14.
     DropViewIfExists(DatasetName),
+    /// Drops an index of a table. It needs entry format 14.
+    DropIndex(DatasetKey, String),
+    /// Changes a sequence. It needs entry format 14.
+    Sequence(crate::SequenceId, crate::SequenceChange),
 }
 
 impl Definition {
@@ -109,6 +113,11 @@ pub enum Property {
     ClusterBy(Vec<String>),
     /// The time to live of its rows. It needs entry format 14.
     Ttl(Option<crate::Ttl>),
+    /// Adds a constraint. Unless the table is new, one that limits rows must follow a
+    /// [`crate::Reshape`] in its entry. It needs entry format 14.
+    AddConstraint(crate::Constraint),
+    /// Removes the constraint of a name. It needs entry format 14.
+    DropConstraint(String),
 }
 
 /// A view over any query.
@@ -161,6 +170,22 @@ pub enum DefinitionFault {
     SchemaNotEmpty(String, String),
     #[error("cannot create schema {0:?} while schema public has {1:?}; rename that first")]
     SchemaShadows(String, String),
+    #[error("constraint {0:?} of table {1:?} already exists")]
+    ConstraintExists(String, String),
+    #[error("constraint {0:?} of table {1:?} does not exist")]
+    ConstraintNotFound(String, String),
+    #[error("relation {0:?} already exists")]
+    RelationExists(String),
+    #[error("sequence {0:?} does not exist")]
+    SequenceNotFound(String),
+    #[error("sequence {0:?}: {1}")]
+    SequenceRange(String, String),
+    #[error("cannot drop {0}, because {1} depends on it")]
+    Depended(String, String),
+    #[error("the advisory lock is held by another connection")]
+    LockHeld,
+    #[error("the advisory locks of this connection have expired")]
+    LocksExpired,
 }
 
 impl DefinitionFault {
@@ -168,10 +193,17 @@ impl DefinitionFault {
     #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
-            Self::SchemaExists(_) | Self::SchemaShadows(..) => ErrorKind::Conflict,
-            Self::SchemaNotFound(_) => ErrorKind::NotFound,
-            Self::SchemaName(_) => ErrorKind::InvalidArgument,
-            Self::SchemaNotEmpty(..) => ErrorKind::Precondition,
+            Self::SchemaExists(_)
+            | Self::SchemaShadows(..)
+            | Self::ConstraintExists(..)
+            | Self::RelationExists(_) => ErrorKind::Conflict,
+            Self::SchemaNotFound(_) | Self::ConstraintNotFound(..) | Self::SequenceNotFound(_) => {
+                ErrorKind::NotFound
+            }
+            Self::SchemaName(_) | Self::SequenceRange(..) => ErrorKind::InvalidArgument,
+            Self::SchemaNotEmpty(..) | Self::Depended(..) | Self::LockHeld | Self::LocksExpired => {
+                ErrorKind::Precondition
+            }
         }
     }
 }

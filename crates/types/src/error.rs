@@ -21,7 +21,7 @@ pub enum Error {
     },
     /// A character that names do not allow.
     #[error(
-        "invalid character {character:?} at position {position} of a table or view name; use letters, digits and '_', with '-' and single '.' only after the first character and no '.' at the end"
+        "invalid character {character:?} at position {position} of a table or view name; use letters, digits and '_', with '-', single '.' and single spaces only after the first character, and no '.' or space at the end"
     )]
     NameCharacter {
         /// The character.

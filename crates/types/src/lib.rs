@@ -16,6 +16,7 @@ mod catalog;
 pub mod codec;
 mod command;
 mod connector;
+mod constraint;
 mod definition;
 mod dialect;
 mod erasure;
@@ -30,6 +31,7 @@ mod kind;
 mod lance;
 pub mod limits;
 mod lineage;
+mod lock;
 mod maintenance;
 mod name;
 mod profile;
@@ -37,6 +39,7 @@ mod recipe;
 mod response;
 mod schema;
 mod script;
+mod sequence;
 mod stored_text;
 mod text_format;
 mod ttl;
@@ -57,6 +60,7 @@ pub use command::{
 pub use connector::{
     Connector, ConnectorChange, ConnectorFault, PasswordRef, Progress, SourceShape,
 };
+pub use constraint::{ColumnChange, Constraint, ConstraintKind, ForeignKey, Reshape};
 pub use definition::{
     Definition, DefinitionFault, NamespaceChange, Property, QueryView, TEMPORARY_SCHEMA,
     ViewSource, is_schema_name,
@@ -80,6 +84,7 @@ pub use keep::{Blob, BlobChange, Keep, KeepChange, bucket_of, home_in};
 pub use keys::{KeyBlock, KeyBlockBuilder, KeyValue, encode_key};
 pub use kind::ErrorKind;
 pub use lineage::{Origin, OriginKind, PersonalKind};
+pub use lock::{AdvisoryKey, AdvisoryLocks, LockMode, RowLocks};
 pub use maintenance::{
     FilePart, HoldKind, Maintenance, PlanFile, PolicySetting, Reservation, TablePolicy, is_tag_name,
 };
@@ -88,6 +93,10 @@ pub use profile::{Profile, ProfileChange, ProfileFault};
 pub use recipe::{Codec, Recipe};
 pub use response::{FileFault, LanceFault, MoveFault, Outcome, Rejection, Response, UploadFault};
 pub use schema::{DataType, DatasetOptions, Field, Schema, SchemaChange, TimeUnit};
+pub use sequence::{
+    Allocation, Generated, SequenceChange, SequenceDefault, SequenceId, SequenceOptions,
+    SequencePosition,
+};
 pub use text_format::TextFormat;
 pub use ttl::Ttl;
 pub use type_text::TYPE_TEXTS;

@@ -124,6 +124,8 @@ pub const CLUSTER_COLUMNS_MAX: usize = 8;
 pub const EXPIRE_VERSIONS_MAX: usize = 65_536;
 /// Branches of a cluster, besides the main one.
 pub const BRANCHES_MAX: usize = 256;
+/// Advisory locks of one connection.
+pub const ADVISORY_LOCKS_MAX: usize = 1_024;
 /// Files that one swept entry may name.
 pub const SWEPT_FILES_MAX: usize = 4_096;
 /// Bytes of one data-file block that is hashed on its own.

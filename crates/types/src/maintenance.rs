@@ -2,7 +2,7 @@
 //! profiles and tags.
 //!
 //! They need entry format 8, the Lance setting, indexes and profiles 9, tags 11, and reservations,
-//! holds and files by reference 14. The order of variants and fields is part of the format.
+//! holds, files by reference, allocations and locks 14. The order of variants and fields is part of the format.
 
 use bincode::{Decode, Encode};
 
@@ -115,6 +115,10 @@ pub enum Maintenance {
         /// The parts that it holds, in order.
         parts: Vec<FilePart>,
     },
+    /// Allocates values of a sequence.
+    Allocate(crate::Allocation),
+    /// Takes, renews or releases advisory locks.
+    Lock(crate::AdvisoryLocks),
 }
 
 /// The arguments of [`Maintenance::PlanFile`].
@@ -178,6 +182,8 @@ impl Maintenance {
             Self::RaiseFormat { .. }
             | Self::PauseJob { .. }
             | Self::Profile(_)
+            | Self::Allocate(_)
+            | Self::Lock(_)
             | Self::CreateTag { .. }
             | Self::Reserve { table: Reservation::New { .. }, .. }
             | Self::DropTag { .. } => None,

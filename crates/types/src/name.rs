@@ -9,8 +9,9 @@ use crate::Error;
 use crate::limits::{BUCKET_NAME_BYTES_MAX, NAME_CHARS_MAX, WORD_BYTES_MAX};
 use crate::script::{Script, looks_latin};
 
-/// A legal dataset name: letters, digits of ASCII and `_` first, then also `-` and `.`; letters of one script, or
-/// Latin ones beside Chinese, Japanese and Korean; at most 128 characters.
+/// A legal dataset name: letters, digits of ASCII and `_` first, then also `-`, `.` and single
+/// spaces between those; letters of one script, or Latin ones beside Chinese, Japanese and Korean;
+/// at most 128 characters.
 ///
 /// Names keep their case and compare by exact characters. Invariant: the text passed [`FromStr`].
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Encode)]
@@ -99,7 +100,12 @@ impl FromStr for DatasetName {
 fn check_characters(text: &str) -> Result<(), Error> {
     let mut previous = '.';
     for (position, character) in text.chars().enumerate() {
-        let inner = matches!(character, '-' | '.') && position > 0;
+        let inner = match character {
+            // Where a space could be overlooked, two names would look the same.
+            ' ' => !matches!(previous, ' ' | '.'),
+            '.' => position > 0 && previous != ' ',
+            _ => character == '-' && position > 0,
+        };
         // Two dots in a row, or one at the end, would read as a path.
         let double_dot = character == '.' && previous == '.';
         let is_plain = character.is_ascii_digit() || character == '_' || inner;
@@ -111,7 +117,9 @@ fn check_characters(text: &str) -> Result<(), Error> {
         previous = character;
     }
     match previous {
-        '.' => Err(Error::NameCharacter { character: '.', position: text.chars().count() - 1 }),
+        character @ ('.' | ' ') => {
+            Err(Error::NameCharacter { character, position: text.chars().count() - 1 })
+        }
         _ => Ok(()),
     }
 }
@@ -223,7 +231,10 @@ mod tests {
             "a/b",
             "a\\b",
             "a\0b",
-            "a b",
+            "a  b",
+            " a",
+            "a ",
+            "a. b",
             "a\nb",
             "a:b",
             "a;b",

@@ -207,7 +207,8 @@ impl Load<'_> {
         if upsert && schema.key_columns.is_empty() {
             return Err(alluvium_engine::Error::Rejected(Rejection::Keyless).into());
         }
-        let (files, options) = (self.inputs.files.clone(), options.clone());
+        let (files, mut options) = (self.inputs.files.clone(), options.clone());
+        options.defaulted.clone_from(&table.defaulted_columns);
         let files = Files { table: table.name.clone(), schema, files, options };
         let (mode, source) = (self.arguments.mode, &self.inputs.sources.join(", "));
         let rejects = match &self.arguments.rejects {

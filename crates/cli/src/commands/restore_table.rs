@@ -54,9 +54,15 @@ async fn restore(
         segment_bytes: 16 << 20,
         ..Config::single(scratch.join("data"))
     };
-    let (restored, properties) = backup::extract_table(&config, place, to, table)
+    let (restored, mut properties) = backup::extract_table(&config, place, to, table)
         .await
         .map_err(|error| Failure::from(error).of_read())?;
+    // The names of unique constraints are also those of indexes, which a dump must not repeat.
+    let [old, new] = [table, new_name].map(|name| name.rsplit('.').next().unwrap_or(name));
+    for constraint in properties.properties.constraints.iter_mut().filter(|_| old != new) {
+        let own = constraint.name.strip_prefix(&format!("{old}_")).unwrap_or(&constraint.name);
+        constraint.name = format!("{new}_{own}");
+    }
     let node = Node::open(config).await?;
     let load = async {
         let source = Backend::Embedded(node.clone());

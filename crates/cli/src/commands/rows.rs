@@ -49,7 +49,7 @@ pub(super) async fn load(
     settings: &Settings,
 ) -> Result<(), Failure> {
     let source = Source { format: arguments.reading.format(), ..Source::at(&arguments.file) };
-    let options = arguments.reading.options();
+    let mut options = arguments.reading.options();
     let dataset = backend.dataset(&arguments.name, None).await?;
     let schema = schema_of(&dataset)?;
     let spool = match embedding::requested(arguments) {
@@ -66,6 +66,7 @@ pub(super) async fn load(
         }
         None => None,
     };
+    options.defaulted.clone_from(&dataset.defaulted_columns);
     let source = spool.as_ref().map_or(source, embedding::Spool::source);
     let files = Files { table: dataset.name.clone(), schema, files: vec![source.into()], options };
     let how = (Write::Plain { upsert }, arguments.condition);

@@ -85,7 +85,7 @@ fn a_statement_that_means_nothing_or_is_not_known_is_refused_with_its_kind() {
     let cases = [
         ("SELECT * FROM citties", "NOT_FOUND", "did you mean \"cities\"?"),
         ("SELECT nam FROM cities", "NOT_FOUND", "did you mean \"name\"?"),
-        ("CREATE SEQUENCE s", "INVALID_ARGUMENT", "a sequence is not supported"),
+        ("CREATE TYPE e AS ENUM ('a')", "INVALID_ARGUMENT", "user-defined type is not supported"),
         ("BEGIN", "INVALID_ARGUMENT", "has no COMMIT"),
         ("SAVEPOINT s", "INVALID_ARGUMENT", "outside a PostgreSQL session"),
         ("DROP VIEW cities", "INVALID_ARGUMENT", "is not a view"),

@@ -27,12 +27,18 @@ fn dbt_builds_a_project_whose_pg_dump_restores_in_postgresql() {
 }
 
 mod slow {
-    use super::{script, tool};
+    use super::{python, script, tool};
     use crate::support::Ran;
 
     #[test]
     fn the_usual_tools_work_unmodified() {
         Ran::of(script(&tool("python"), "run.py").output().expect("starts")).ok();
+    }
+
+    #[test]
+    fn tools_that_need_constraints_and_sequences_work_unmodified() {
+        let interpreter = python().with_file_name("../schemas/bin/python");
+        Ran::of(script(&interpreter, "schemas/run.py").output().expect("starts")).ok();
     }
 
     #[test]

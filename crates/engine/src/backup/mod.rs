@@ -13,7 +13,7 @@ use futures::future::BoxFuture;
 use crate::config::Config;
 use crate::error::{BackupFault, Error};
 use crate::runtime::machine::{Machine, RealMachine};
-use alluvium_state_machine::record::Properties;
+pub use crate::tables::appender::loader::Definitions;
 use repository::Repository;
 
 pub(crate) mod create;
@@ -176,7 +176,7 @@ pub fn restore<'a>(
 }
 
 /// As [`restore`], for reading one table only: others may lack their files. Also returns the
-/// table's properties.
+/// table's definitions.
 ///
 /// # Errors
 /// As [`restore`], or if the table did not exist at that point.
@@ -186,7 +186,7 @@ pub fn extract_table<'a>(
     place: &'a BucketPlace,
     to: RestorePoint,
     table: &'a str,
-) -> BoxFuture<'a, Result<(Restored, Properties), Error>> {
+) -> BoxFuture<'a, Result<(Restored, Definitions), Error>> {
     restore::run(config, place, to, Some(table)).boxed()
 }
 

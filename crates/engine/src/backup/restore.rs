@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use crate::tables::appender::loader::Definitions;
 use alluvium_materialize::{FileContext, SortCache, file_key};
-use alluvium_state_machine::record::{FileContent, FileState, Properties};
+use alluvium_state_machine::record::{FileContent, FileState};
 use alluvium_state_machine::{MetaStore as _, View, catalog};
 use alluvium_storage::Bucket;
-use alluvium_types::{Attest, AttestOutcome, BucketPlace, ErrorKind, FileId, LogIndex};
+use alluvium_types::{Attest, AttestOutcome, BucketPlace, ErrorKind, FileId, LogIndex, SequenceId};
 use futures::FutureExt as _;
 use object_store::path::Path;
 
@@ -50,7 +51,7 @@ pub(super) async fn run(
     place: &BucketPlace,
     to: RestorePoint,
     only: Option<&str>,
-) -> Result<(Restored, Properties), Error> {
+) -> Result<(Restored, Definitions), Error> {
     check_segment_bytes(config)?;
     let repository = Repository::open(config.machine.as_ref(), place)?;
     let plan = plan(&repository, to).await?;
@@ -101,7 +102,7 @@ async fn build(
     plan: &Plan,
     staging: &Staging,
     only: Option<&str>,
-) -> Result<(Restored, Properties), Error> {
+) -> Result<(Restored, Definitions), Error> {
     let identity =
         NewIdentity { node_id: config.node_id.unwrap_or(1), cluster_id: None, joined: false };
     let node = Claim::take(&staging.node())?.open(None, identity, config.machine.as_ref())?;
@@ -141,14 +142,17 @@ async fn build(
 }
 
 /// Returns the files of all tables, or the files and the properties of one.
-fn selected(view: &dyn View, only: Option<&str>) -> Result<(Vec<DataFile>, Properties), Error> {
-    let Some(name) = only else { return Ok((data_files(view)?, Properties::default())) };
+fn selected(view: &dyn View, only: Option<&str>) -> Result<(Vec<DataFile>, Definitions), Error> {
+    let Some(name) = only else { return Ok((data_files(view)?, Definitions::default())) };
     let table = catalog::find(view, &name.parse()?, LogIndex::MAX)?.ok_or_else(|| {
         let message = format!("the backup has no table {name:?} at the restore point");
         fault_with_hint(ErrorKind::NotFound, message, "name a table, not a view, as `alluvium dataset list` does; for a dropped one, use an earlier --to")
     })?;
     let properties = catalog::properties(view, &alluvium_types::Object::Dataset(table.dataset))?;
-    Ok((files_of(view, vec![table])?, properties))
+    let called = Vec::from_iter(properties.defaults.values().flat_map(|it| SequenceId::all_in(it)));
+    let mut sequences = catalog::sequences(view)?;
+    sequences.retain(|(id, _)| called.contains(id));
+    Ok((files_of(view, vec![table])?, Definitions { properties, sequences }))
 }
 
 /// Applies the log of `next` up to the restore point, and provides the files that it attests.

@@ -107,7 +107,12 @@ impl Error {
                 match fault {
                     Fault::SchemaExists(_) => Some("42P06"),
                     Fault::SchemaNotFound(_) => Some("3F000"),
-                    Fault::SchemaNotEmpty(..) => Some("2BP01"),
+                    Fault::SchemaNotEmpty(..) | Fault::Depended(..) => Some("2BP01"),
+                    Fault::ConstraintExists(..) => Some("42710"),
+                    Fault::ConstraintNotFound(..) => Some("42704"),
+                    Fault::RelationExists(_) => Some("42P07"),
+                    Fault::SequenceRange(..) => Some("22023"),
+                    Fault::LockHeld => Some("55P03"),
                     _ => None,
                 }
             }

@@ -106,6 +106,9 @@ fn main_only_definition(definition: &Definition) -> Option<&'static str> {
         | Definition::DropSchema(_)
         | Definition::ExpectSchema(_)
         | Definition::CommentSchema(..)
+        | Definition::DropIndex(..)
+        // A serial column needs these. SQL refuses the others on a branch.
+        | Definition::Sequence(..)
         | Definition::Rename(Object::Dataset(_), _)
         | Definition::SetProperty(Object::Dataset(_), _) => None,
     }

@@ -14,6 +14,7 @@ use crate::api::LogRecord;
 use crate::error::Error;
 
 mod connectors;
+mod definitions;
 
 /// Returns the name under which a table is shown.
 type TableNames<'a> = &'a dyn Fn(DatasetKey) -> String;
@@ -106,6 +107,8 @@ pub(crate) fn table_names(command: &Command, name_of: TableNames<'_>) -> Vec<Str
         Step::NotErased { dataset, .. } => known(*dataset),
         Step::Append(append) | Step::Fill(append) | Step::Adopt(append) => known(append.dataset),
         Step::Evolve(evolve) => known(evolve.dataset),
+        Step::Reshape(reshape) => known(reshape.dataset),
+        Step::LockRows(locks) => known(locks.keys.dataset),
         Step::Catalog(change) => {
             change.new_table().map(ToString::to_string).or_else(|| known(change.dataset()?))
         }
@@ -250,6 +253,12 @@ fn maintenance(command: &Maintenance) -> String {
         Maintenance::StageFile { written, .. } => {
             format!("stage file {} by reference", written.attest.file)
         }
+        Maintenance::Allocate(asked) => {
+            format!("allocate {} of sequence {}", counted(asked.count, "value"), asked.sequence.0)
+        }
+        Maintenance::Lock(held) => {
+            format!("hold {}", counted(held.locks.len() as u64, "advisory lock"))
+        }
         Maintenance::Hold { upload, .. } => format!("hold for upload {upload}"),
         Maintenance::SetPolicy { settings, .. } => format!("set {}", listed(settings)),
         Maintenance::EnforceRetention { .. } => "enforce retention".to_owned(),
@@ -331,6 +340,8 @@ fn steps(steps: &[Step], name_of: TableNames<'_>) -> String {
         Step::Unchanged { dataset, changed_at } => {
             format!("require {} unchanged since index {changed_at}", name_of(*dataset))
         }
+        Step::Reshape(step) => definitions::reshape(step, name_of),
+        Step::LockRows(locks) => format!("lock rows of {}", name_of(locks.keys.dataset)),
         Step::AllUnchanged(tables) => format!("require {} tables unchanged", tables.len()),
         Step::Create(register) => format!("register {}", register.name),
         Step::CreateWith(RegisterWith { register, settings }) => {
@@ -352,7 +363,7 @@ fn steps(steps: &[Step], name_of: TableNames<'_>) -> String {
         Step::Lineage(_, origin) => format!("{} from {}", origin.kind.name(), origin.source),
         Step::Connector(_, change) => connectors::of_table(change),
         Step::Follow(change) => connectors::of_stream(change, name_of),
-        Step::Define(change) => definition(change, name_of),
+        Step::Define(change) => definitions::definition(change, name_of),
         Step::RemoveFiles(dataset, files) => {
             format!("remove {} files of {}", files.len(), name_of(*dataset))
         }
@@ -434,32 +445,4 @@ fn counted(count: u64, noun: &str) -> String {
 
 pub(crate) fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-fn definition(change: &Definition, name_of: TableNames<'_>) -> String {
-    let named = |object: &Object| match object {
-        Object::Dataset(dataset) => name_of(*dataset),
-        Object::View(name) => format!("view {name}"),
-    };
-    match change {
-        Definition::ExpectTable { name, .. } | Definition::ExpectView { name, .. } => {
-            format!("definition of {name} unchanged")
-        }
-        Definition::CreateSchema(name) => format!("create schema {name}"),
-        Definition::DropSchema(name) => format!("drop schema {name}"),
-        Definition::CommentSchema(name, _) => format!("comment on schema {name}"),
-        // Only the table's current name is known here.
-        Definition::Rename(Object::Dataset(_), to) => format!("rename a table to {to}"),
-        Definition::Rename(object, to) => format!("rename {} to {to}", named(object)),
-        Definition::PutView(PutView { name, .. }) | Definition::PutQueryView { name, .. } => {
-            format!("define view {name}")
-        }
-        Definition::ExpectSchema(name) => format!("require schema {name}"),
-        Definition::DropView(name) | Definition::DropViewIfExists(name) => {
-            format!("drop view {name}")
-        }
-        Definition::SetProperty(object, _) => format!("set a property of {}", named(object)),
-        Definition::SetDialect(dialect) => format!("dialect = {}", dialect.name()),
-        Definition::EnforceKeysByDefault(is_on) => format!("enforce_keys = {is_on}"),
-    }
 }

@@ -10,6 +10,7 @@ use alluvium_query::QueryEngine;
 use crate::authentication::authenticator::Authenticator;
 use crate::buckets::request_log::RequestLog;
 use crate::context::Context;
+use crate::effects::SharedEffects;
 use crate::export::lance::indexer::Indexer;
 use crate::files::inventory::FileInventory;
 use crate::health::members::PeerStatus;
@@ -25,6 +26,7 @@ use crate::tables::key_locks::KeyLocks;
 mod backup;
 mod buckets;
 mod cluster;
+mod connection;
 mod delta_lake;
 mod erasure;
 mod history;
@@ -94,6 +96,7 @@ struct Parts {
     tasks: Tasks,
     combiner: Arc<Combiner>,
     key_locks: Arc<KeyLocks>,
+    effects: Arc<SharedEffects>,
     metrics: Arc<metrics::CommandMetrics>,
     request_log: Arc<RequestLog>,
     peer_status: Arc<PeerStatus>,

@@ -18,6 +18,7 @@ use crate::error::Error;
 use crate::node::Node;
 use crate::sql::execute::Executed;
 use crate::sql::intake::Intake;
+use crate::sql::lock_wait::LockWait;
 use crate::sql::query::SqlExecutor;
 use crate::sql::session::Temporary;
 use crate::sql::stream::QueryStream;
@@ -178,7 +179,15 @@ impl Node {
     /// As [`Node::sql`].
     pub async fn query(&self, sql: &Statement, options: SqlOptions) -> Result<QueryStream, Error> {
         let (executor, timer) = (self.executor(), self.parts.query.time(sql));
-        Ok(executor.sql_over(sql, options, &executor.pending()).await?.timed(timer))
+        let Some(mut wait) = LockWait::of(&executor, sql, &options).await else {
+            return Ok(executor.sql_over(sql, options, &executor.pending()).await?.timed(timer));
+        };
+        loop {
+            let output = executor.sql_over(sql, options.clone(), &executor.pending()).await;
+            if let Some(output) = Box::pin(wait.unless_blocked(output)).await? {
+                return Ok(output.timed(timer));
+            }
+        }
     }
 
     /// As [`Node::execute_if`], for a statement that may have parameter values.

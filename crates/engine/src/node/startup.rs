@@ -254,6 +254,7 @@ impl Parts {
         let query = Arc::new(open_query(&replica, &tasks, directory)?);
         let (request_log, peer_status) = (Arc::new(request_log), Arc::default());
         Ok(Self {
+            effects: Arc::new(crate::effects::SharedEffects::new(&tasks)),
             query,
             tasks,
             metrics,

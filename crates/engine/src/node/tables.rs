@@ -15,6 +15,20 @@ use crate::tables::types::{DatasetInfo, TombstoneKeys};
 use crate::tables::views::ViewInfo;
 
 impl Node {
+    /// Returns the columns of a table that have a default. It checks no privilege.
+    ///
+    /// # Errors
+    /// If the metadata cannot be read.
+    #[doc(hidden)]
+    pub fn defaulted_columns(
+        &self,
+        table: alluvium_types::DatasetKey,
+    ) -> Result<Vec<String>, Error> {
+        Ok(alluvium_state_machine::catalog::defaults(self.cx().view(), table)?
+            .into_keys()
+            .collect())
+    }
+
     pub(super) fn tables(&self) -> Tables {
         let (proposer, inventory, cx) = self.handles();
         let query = match proposer.names().branch() {
@@ -27,6 +41,8 @@ impl Node {
             drop_grace_ms: self.parts.drop_grace_ms.load(std::sync::atomic::Ordering::Relaxed),
             combiner: Arc::clone(&self.parts.combiner),
             key_locks: Arc::clone(&self.parts.key_locks),
+            effects: Arc::clone(&self.parts.effects),
+            connection: self.session.as_ref().map(|session| Arc::clone(&session.connection)),
             collector: Arc::clone(&self.replica().collector),
             proposer,
             inventory,

@@ -114,7 +114,7 @@ impl Searcher {
         batches: Vec<RecordBatch>,
     ) -> Result<Written, Error> {
         // A model need not return the same bits twice, and other bytes would be a sequence conflict.
-        if let Some(first) = self.executor.written_before(caller).await? {
+        if let Some(first) = self.executor.tables.written_before(caller).await? {
             return Ok(first);
         }
         let (schema, scope) = self.writable(table, embed.model.as_deref()).await?;

@@ -3,7 +3,9 @@
 //! A statement takes effect whole at one index, or not at all. An `UPDATE` changes the rows that it
 //! read, and none that were added or changed since.
 
-use alluvium_query::{Change, Described, NewTable, NewView};
+use std::sync::Arc;
+
+use alluvium_query::{Change, Described, NewTable, NewView, Pending};
 use alluvium_query::{Statement, StatementTimer};
 use alluvium_state_machine::catalog;
 use alluvium_types::{
@@ -131,13 +133,18 @@ impl SqlExecutor {
 
     /// Resolves a statement against the current catalog, again if an expiry overtakes it.
     pub(crate) async fn plan_change(&self, sql: &Statement) -> Result<(LogIndex, Change), Error> {
+        self.plan_change_over(sql, &self.pending()).await
+    }
+
+    pub(super) async fn plan_change_over(
+        &self,
+        sql: &Statement,
+        pending: &Arc<Pending>,
+    ) -> Result<(LogIndex, Change), Error> {
         loop {
             let at = self.proposer.linearizable().await?;
-            let change = self
-                .tables
-                .query
-                .change(sql, at, (&self.pending(), &self.proposer.who.rights))
-                .await;
+            let change =
+                self.tables.query.change(sql, at, (pending, &self.proposer.who.rights)).await;
             match change.map_err(|error| Error::from(error).overtaken_at(at)) {
                 Err(Error::Overtaken { .. }) => {}
                 change => return Ok((at, change?)),
@@ -215,20 +222,6 @@ impl SqlExecutor {
                  to reject duplicates"
             ));
         }
-    }
-
-    /// Returns what a number of a session did, for statements that would read other rows now.
-    pub(crate) async fn written_before(&self, caller: &Caller) -> Result<Option<Written>, Error> {
-        let is_rows = |outcome: &Outcome| {
-            matches!(outcome, Outcome::Appended { .. } | Outcome::Upserted { .. })
-        };
-        let Some(first) = self.proposer.first_response(caller, is_rows).await? else {
-            return Ok(None);
-        };
-        let (Outcome::Appended { rows } | Outcome::Upserted { rows }) = first.outcome else {
-            unreachable!("it was just checked")
-        };
-        Ok(Some(Written { index: first.index, count: rows }))
     }
 
     pub(crate) fn define_view<'a>(

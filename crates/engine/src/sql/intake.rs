@@ -9,15 +9,15 @@ use alluvium_rows::vector;
 use alluvium_state_machine::{Previewed, View};
 use alluvium_types::TEMPORARY_SCHEMA;
 use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions, new_null_array};
-use arrow::compute::concat_batches;
 use arrow::datatypes::{Field, SchemaRef};
 use futures::future::BoxFuture;
 
-use crate::api::{Caller, SqlOptions};
+use crate::api::Caller;
 use crate::error::{Error, StatementFault};
 use crate::log::targets::Target;
 use crate::sql::query::SqlExecutor;
 use crate::sql::transaction::Isolation;
+use crate::tables::defaults::assigned;
 
 /// The target table and columns of a `COPY`.
 #[derive(Debug, Clone)]
@@ -27,8 +27,8 @@ pub struct Intake {
     schema: SchemaRef,
     defaults: Defaults,
     mode: SqlMode,
-    /// What `now()` is in them.
-    now_ms: Option<u64>,
+    /// What they are evaluated with.
+    seen: Arc<Pending>,
 }
 
 impl Intake {
@@ -38,14 +38,22 @@ impl Intake {
         (view, pending): (&dyn View, &Pending),
     ) -> Result<Self, Error> {
         let view = Previewed::new(view, pending.catalog.as_ref());
+        let mut seen = Pending::default();
+        (seen.catalog, seen.counters) = (Arc::clone(&pending.catalog), pending.counters.clone());
+        (seen.now_ms, seen.zone) = (pending.now_ms, pending.zone.clone());
         Ok(Self {
             name: target.record.name.to_string(),
             columns: columns.to_vec(),
             schema: alluvium_rows::to_arrow(&target.schema),
             defaults: Defaults::of(&view, (target.record.dataset, &target.schema), columns)?,
-            now_ms: pending.now_ms,
+            seen: Arc::new(seen),
             mode: pending.mode(&view)?,
         })
+    }
+
+    /// Returns whether a retry may get other values from the defaults.
+    pub(crate) fn may_vary(&self) -> bool {
+        self.defaults.may_vary()
     }
 
     /// Returns whether the table is temporary. Only a transaction can append to one.
@@ -86,8 +94,10 @@ impl Intake {
 impl SqlExecutor {
     pub(crate) fn intake<'a>(&'a self, insert: &'a str) -> BoxFuture<'a, Result<Intake, Error>> {
         Box::pin(async move {
-            let (at, change) = self.plan_change(&insert.into()).await?;
-            let (new, pending) = (new_rows(change), self.pending());
+            let mut pending = self.pending();
+            Arc::make_mut(&mut pending).is_copy = true;
+            let (at, change) = self.plan_change_over(&insert.into(), &pending).await?;
+            let new = new_rows(change);
             if is_temporary(&new.name) {
                 let transaction = self.begin(Caller::default(), Isolation::Snapshot).await?;
                 return transaction.intake(insert).await;
@@ -104,22 +114,17 @@ impl SqlExecutor {
         intake: &Intake,
         given: &RecordBatch,
     ) -> Result<RecordBatch, Error> {
-        let Intake { columns, schema, defaults, now_ms, mode, .. } = intake;
+        let Intake { columns, schema, defaults, seen, mode, .. } = intake;
         let (found, expected) = (given.num_columns(), columns.len());
         if found != expected {
             return Err(StatementFault::ColumnCount { found, expected }.into());
         }
-        let Some(query) = defaults.query(given.num_rows()).filter(|_| 0 < given.num_rows()) else {
+        if defaults.is_empty() || given.num_rows() == 0 {
             return placed(given, columns, schema, mode);
-        };
-        let mut pending = Pending::default();
-        (pending.now_ms, pending.zone) = (*now_ms, mode.zone.clone());
-        let options = SqlOptions { local: true, ..SqlOptions::default() };
-        let output = self.sql_over(&query, options, &Arc::new(pending)).await?;
-        let values = concat_batches(&output.schema(), &output.collect().await?);
-        let values = values.map_err(alluvium_rows::Error::from)?;
-        let all = [columns, defaults.columns()].concat();
-        let values = all.iter().zip(given.columns().iter().chain(values.columns()).cloned());
+        }
+        let mut values = self.tables.default_values(defaults, given.num_rows(), seen).await?;
+        values.splice(0..0, columns.iter().cloned().zip(given.columns().iter().cloned()));
+        let all = Vec::from_iter(values.iter().map(|(name, _)| name.clone()));
         placed(
             &RecordBatch::try_from_iter(values).map_err(alluvium_rows::Error::from)?,
             &all,
@@ -167,15 +172,4 @@ fn nulls(field: &Field, rows: usize) -> ArrayRef {
         Some(dimensions) => Arc::new(vector::nulls(dimensions, rows)),
         None => new_null_array(field.data_type(), rows),
     }
-}
-
-/// Casts values to a column's type. Vectors are left to `conform`, whose errors name the row.
-fn assigned(values: &ArrayRef, field: &Field, mode: &SqlMode) -> Result<ArrayRef, Error> {
-    let is_vector = vector::dimensions(field.data_type()).is_some();
-    if is_vector && vector::is_convertible(values.data_type()) {
-        return Ok(Arc::clone(values));
-    }
-    let assigned = mode.assign(values, field.data_type());
-    Ok(assigned
-        .map_err(|reason| StatementFault::NotAValue { column: field.name().clone(), reason })?)
 }

@@ -41,7 +41,11 @@ impl SqlExecutor {
         let schema =
             catalog::schema(self.cx.view(), record.dataset, record.schema_version, at).ok()?;
         let key = update.key(&schema)?;
-        Some((Target { record, schema }, key))
+        let may_assign = |column: &String| !schema.key_columns.contains(column);
+        let is_plain =
+            !super::literal_insert::is_generated(self.cx.view(), record.dataset, may_assign)
+                .ok()?;
+        is_plain.then_some((Target { record, schema }, key))
     }
 
     async fn try_update_by_key(

@@ -3,8 +3,8 @@
 
 use alluvium_query::{Defaults, LiteralInsert};
 use alluvium_query::{NewRows, SqlMode};
-use alluvium_state_machine::catalog;
-use alluvium_types::{ErrorKind, LogIndex, Schema};
+use alluvium_state_machine::{View, catalog};
+use alluvium_types::{DatasetKey, ErrorKind, Generated, LogIndex, Schema, SequenceDefault};
 use arrow::array::RecordBatch;
 use futures::StreamExt;
 
@@ -28,6 +28,9 @@ impl SqlExecutor {
         let target = appender.target().await?;
         let (dataset, mut count) = (target.record.dataset, 0);
         let intake = Intake::new(target, &new.columns, (self.cx.view(), &pending))?;
+        if intake.may_vary() {
+            appender.vary();
+        }
         while let Some(batch) = output.next().await {
             let batch = Box::pin(self.complete_rows(&intake, &batch?)).await?;
             count += batch.num_rows();
@@ -63,12 +66,35 @@ impl SqlExecutor {
         let Some((rows, given)) = table_rows(insert, &schema, &self.mode()?) else {
             return Ok(None);
         };
-        if !Defaults::of(self.cx.view(), (dataset, &schema), &given)?.columns().is_empty() {
+        let defaults = Defaults::of(self.cx.view(), (dataset, &schema), &given)?;
+        let is_omitted = |(column, _): &(String, _)| insert.omits(column);
+        // The planner knows the keyword `DEFAULT`, and refuses values for `GENERATED ALWAYS`.
+        if !defaults.columns().is_empty()
+            || !defaults.sequences().iter().all(is_omitted)
+            || is_generated(self.cx.view(), dataset, |column| given.contains(column))?
+        {
             return Ok(None);
         }
-        appender.push(rows).await?;
+        let fields = schema.fields.iter().enumerate();
+        let kept = fields.filter(|(_, it)| defaults.sequences().iter().all(|own| own.0 != it.name));
+        let kept = rows.project(&Vec::from_iter(kept.map(|(nth, _)| nth)));
+        appender.push(kept.map_err(alluvium_rows::Error::from)?).await?;
         appender.finish_combined().await.map(Some)
     }
+}
+
+/// Returns whether one of some columns of a table is `GENERATED ALWAYS`.
+pub(super) fn is_generated(
+    view: &dyn View,
+    table: DatasetKey,
+    is_meant: impl Fn(&String) -> bool,
+) -> Result<bool, Error> {
+    let is_always = |default: &str| {
+        SequenceDefault::of_stored(default).and_then(|it| it.identity) == Some(Generated::Always)
+    };
+    Ok(catalog::defaults(view, table)?
+        .iter()
+        .any(|(column, default)| is_meant(column) && is_always(default)))
 }
 
 /// Returns the rows, and the columns for which each of them has a value of its own.

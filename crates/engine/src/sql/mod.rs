@@ -9,6 +9,7 @@ mod indexes;
 pub(crate) mod intake;
 mod key_update;
 pub(crate) mod literal_insert;
+pub(crate) mod lock_wait;
 pub(crate) mod query;
 pub(crate) mod session;
 pub(crate) mod sources;

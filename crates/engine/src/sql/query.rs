@@ -81,6 +81,7 @@ impl SqlExecutor {
             (pending.names, pending.zone) = (session.names(), session.zone());
             pending.distribution = session.distribution();
         }
+        pending.effects = Some(Arc::new(self.tables.client_effects()));
         pending.now_ms = Some(self.cx.clock.wall_ms());
         Arc::new(pending)
     }

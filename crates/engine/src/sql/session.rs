@@ -4,15 +4,21 @@
 //! stays on this node, in memory or spilled, and goes with the last handle of its session.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use alluvium_query::{Distribution, Pending, SessionNames};
 use alluvium_types::Step;
+
+use crate::effects::Connection;
 
 /// Notices that wait for a client. One that never asks for them gets only the first.
 const NOTICES_MAX: usize = 16;
 
 #[derive(Debug, Default)]
-pub(crate) struct SqlSession(Mutex<State>);
+pub(crate) struct SqlSession {
+    state: Mutex<State>,
+    pub(crate) connection: Arc<Connection>,
+}
 
 #[derive(Debug, Default)]
 struct State {
@@ -20,7 +26,9 @@ struct State {
     names: Arc<SessionNames>,
     zone: Option<Arc<str>>,
     distribution: Option<Distribution>,
+    lock_timeout: Option<Duration>,
     notices: Vec<String>,
+    warnings: Vec<String>,
 }
 
 /// The temporary tables of a session.
@@ -34,7 +42,7 @@ pub(crate) struct Temporary {
 
 impl SqlSession {
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn names(&self) -> Arc<SessionNames> {
@@ -61,6 +69,14 @@ impl SqlSession {
         self.state().distribution = setting;
     }
 
+    pub(crate) fn lock_timeout(&self) -> Option<Duration> {
+        self.state().lock_timeout
+    }
+
+    pub(crate) fn set_lock_timeout(&self, timeout: Option<Duration>) {
+        self.state().lock_timeout = timeout;
+    }
+
     pub(crate) fn temporary(&self) -> Temporary {
         self.state().temporary.clone()
     }
@@ -78,6 +94,15 @@ impl SqlSession {
     pub(crate) fn notify(&self, notice: String) {
         let notices = &mut self.state().notices;
         notices.extend((notices.len() < NOTICES_MAX).then_some(notice));
+    }
+
+    pub(crate) fn warn(&self, warning: String) {
+        let warnings = &mut self.state().warnings;
+        warnings.extend((warnings.len() < NOTICES_MAX).then_some(warning));
+    }
+
+    pub(crate) fn take_warnings(&self) -> Vec<String> {
+        std::mem::take(&mut self.state().warnings)
     }
 
     pub(crate) fn take_notices(&self) -> Vec<String> {

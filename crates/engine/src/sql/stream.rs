@@ -33,6 +33,8 @@ pub struct QueryStream {
     /// Only a client's own statement has one, until it ends.
     timer: Option<StatementTimer>,
     lifecycle: Lifecycle,
+    /// The first batch, or its absence, once [`Self::started`] has read that.
+    first: Option<Option<RecordBatch>>,
 }
 
 /// Makes an error of a query one of the node's.
@@ -81,9 +83,21 @@ impl QueryStream {
             explain,
             _read: read,
             timer: None,
+            first: None,
             lifecycle,
         };
         (stream, guard)
+    }
+
+    /// Runs the query up to its first batch.
+    pub(crate) async fn started(mut self) -> Result<Self, Error> {
+        self.first = Some(self.next().await.transpose()?);
+        Ok(self)
+    }
+
+    /// Returns what it has read and locked so far.
+    pub(crate) fn stats(&self) -> &Arc<QueryStats> {
+        &self.stats
     }
 
     pub(crate) fn timed(mut self, mut timer: StatementTimer) -> Self {
@@ -132,7 +146,10 @@ impl Stream for QueryStream {
     type Item = Result<RecordBatch, Error>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        let item = std::task::ready!(self.poll_batch(cx));
+        let item = match self.first.take() {
+            Some(first) => first.map(Ok),
+            None => std::task::ready!(self.poll_batch(cx)),
+        };
         match (&item, &mut self.timer) {
             (Some(Ok(batch)), Some(timer)) => timer.rows += batch.num_rows() as u64,
             (_, Some(timer)) => {

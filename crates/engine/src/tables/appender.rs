@@ -1,17 +1,23 @@
 //! Appends and upserts of any size: one entry if the rows fit, otherwise parts that become visible
 //! together.
 
+use std::sync::Arc;
+
+use alluvium_query::Pending;
 use alluvium_rows::slice_bytes;
+use alluvium_state_machine::catalog;
 use alluvium_stdx::plant::is_awake;
 use alluvium_types::limits::BODY_BYTES_MAX;
-use alluvium_types::{LogIndex, Rejection, Schema, Share};
+use alluvium_types::{LogIndex, Outcome, Rejection, Schema, Share};
 use arrow::record_batch::RecordBatch;
 
 use crate::api::{Caller, Written};
 use crate::error::Error;
+use crate::log::sessions::sequence_conflict;
 use crate::log::targets::Target;
 use crate::tables::conflicts::keys_of;
 use crate::tables::ddl::Tables;
+use crate::tables::upload::Upload;
 use crate::tables::write::WriteSet;
 use crate::tables::write::activity::Activity;
 use crate::tables::write::key_list::KeyList;
@@ -40,6 +46,8 @@ pub struct Appender {
     waiting_bytes: u64,
     /// Set if the rows were computed from those with their keys.
     read: Option<KeyRead>,
+    /// What defaults are evaluated with, once a retry may have other rows because of them.
+    varying: Option<Box<Pending>>,
 }
 
 /// The read of an update. Its commit fails if one of its keys has changed since.
@@ -59,6 +67,15 @@ impl Appender {
     /// If the table does not exist or cannot be read.
     pub async fn schema(&mut self) -> Result<Schema, Error> {
         Ok(self.target().await?.schema.clone())
+    }
+
+    /// Returns the columns with a default, which the rows may lack.
+    ///
+    /// # Errors
+    /// As [`Appender::schema`].
+    pub async fn defaulted_columns(&mut self) -> Result<Vec<String>, Error> {
+        let dataset = self.target().await?.record.dataset;
+        Ok(catalog::defaults(self.tables.cx.view(), dataset)?.into_keys().collect())
     }
 
     /// Checks that the result of [`Appender::schema`] was current. Call it before rejecting rows
@@ -84,9 +101,41 @@ impl Appender {
         }
     }
 
-    async fn take(&mut self, batch: RecordBatch) -> Result<(), Error> {
+    /// Declares that a retry may have other rows. The table must have been found.
+    pub(crate) fn vary(&mut self) {
+        let Some(table) = self.table.as_mut().filter(|_| self.varying.is_none()) else { return };
+        if table.staged_rows == 0 && !table.upload.is_replay {
+            table.upload = Upload::new(&self.tables, &Caller::named(&self.caller.actor));
+        }
+        self.varying = Some(Box::new(seen_by(table, &self.tables)));
+    }
+
+    /// Adds the columns that a batch lacks, where they have a default.
+    async fn complete(&mut self, batch: RecordBatch) -> Result<RecordBatch, Error> {
+        let table = self.table.as_ref().expect("it was found");
+        let seen = self.varying.clone().map_or_else(|| seen_by(table, &self.tables), |it| *it);
+        let (completed, may_vary) =
+            self.tables.with_defaults((&table.target, &seen), &batch).await?;
+        if may_vary {
+            self.vary();
+            self.varying = Some(Box::new(seen));
+        }
+        Ok(completed)
+    }
+
+    /// Returns whether it is the retry of a write whose rows were others, and will write nothing.
+    fn is_repeat(&self) -> bool {
+        self.varying.is_some() && self.table.as_ref().is_some_and(|table| table.upload.is_replay)
+    }
+
+    async fn take(&mut self, mut batch: RecordBatch) -> Result<(), Error> {
         self.tables.await_backlog().await?;
-        self.target().await?;
+        if batch.num_columns() < self.target().await?.schema.fields.len() {
+            batch = Box::pin(self.complete(batch)).await?;
+        }
+        if self.is_repeat() {
+            return Ok(());
+        }
         let (first_row, table) = (self.rows(), self.table.as_mut().expect("it was just found"));
         let batch = alluvium_rows::conform(&batch, &table.target.schema)
             .map_err(|error| error.moved_by(first_row))?;
@@ -119,7 +168,22 @@ impl Appender {
 
     async fn commit(mut self, shares: Vec<Share>) -> Result<Written, Error> {
         self.target().await?;
-        let count = self.rows() as u64;
+        let (count, is_varying) = (self.rows() as u64, self.varying.is_some());
+        let (tables, caller) = (self.tables.clone(), self.caller.clone());
+        let committed = match self.is_repeat() {
+            true => Err(sequence_conflict(&caller)),
+            false => self.commit_rows(shares).await,
+        };
+        match committed {
+            Err(error @ Error::Rejected(Rejection::SequenceConflict { .. })) if is_varying => {
+                tables.written_before(&caller).await?.ok_or(error)
+            }
+            committed => Ok(Written { index: committed?, count }),
+        }
+    }
+
+    async fn commit_rows(mut self, shares: Vec<Share>) -> Result<LogIndex, Error> {
+        let count = self.rows();
         if self.upsert && is_awake("upsert-in-two-batches") {
             Box::pin(self.upsert_first_row()).await?;
         }
@@ -141,7 +205,7 @@ impl Appender {
         if committed.is_err() {
             Box::pin(write.tables[0].confirm(&self.tables)).await?;
         }
-        Ok(Written { index: committed?, count })
+        committed
     }
 
     /// An injected bug: the first row takes effect before the others.
@@ -189,7 +253,27 @@ impl Appender {
     }
 }
 
+fn seen_by(table: &TableWrite, tables: &Tables) -> Pending {
+    let mut seen = Pending::default();
+    (seen.catalog, seen.now_ms) = (Arc::clone(&table.catalog), Some(tables.cx.clock.wall_ms()));
+    seen
+}
+
 impl Tables {
+    /// Returns the result of a used sequence number, for a write that would have other rows now.
+    pub(crate) async fn written_before(&self, caller: &Caller) -> Result<Option<Written>, Error> {
+        let is_rows = |outcome: &Outcome| {
+            matches!(outcome, Outcome::Appended { .. } | Outcome::Upserted { .. })
+        };
+        let Some(first) = self.proposer.first_response(caller, is_rows).await? else {
+            return Ok(None);
+        };
+        let (Outcome::Appended { rows } | Outcome::Upserted { rows }) = first.outcome else {
+            unreachable!("it was just checked")
+        };
+        Ok(Some(Written { index: first.index, count: rows }))
+    }
+
     pub(crate) async fn append(
         &self,
         caller: &Caller,
@@ -233,6 +317,7 @@ impl Tables {
             waiting: Vec::new(),
             waiting_bytes: 0,
             read: None,
+            varying: None,
         }
     }
 

@@ -11,6 +11,7 @@ use arrow::datatypes::SchemaRef;
 
 use crate::api::{Caller, RegisterOptions, Registered, Written};
 use crate::context::Context;
+use crate::effects::{Connection, SharedEffects};
 use crate::error::Error;
 use crate::files::garbage_collector::GarbageCollector;
 use crate::files::inventory::FileInventory;
@@ -27,6 +28,9 @@ pub(crate) struct Tables {
     pub(crate) tasks: Tasks,
     pub(crate) combiner: Arc<Combiner>,
     pub(crate) key_locks: Arc<KeyLocks>,
+    pub(crate) effects: Arc<SharedEffects>,
+    /// Only a SQL connection has one.
+    pub(crate) connection: Option<Arc<Connection>>,
     /// How long a dropped table is kept.
     pub(crate) drop_grace_ms: u64,
     pub(crate) collector: Arc<GarbageCollector>,

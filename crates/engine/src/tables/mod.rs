@@ -5,6 +5,7 @@ pub(crate) mod catalog;
 pub(crate) mod compaction;
 pub(crate) mod conflicts;
 pub(crate) mod ddl;
+pub(crate) mod defaults;
 pub(crate) mod delete;
 pub(crate) mod drops;
 pub(crate) mod key_locks;

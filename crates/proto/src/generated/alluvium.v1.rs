@@ -621,6 +621,9 @@ pub struct Dataset {
     /// The log index of the Lance table's newest version; absent until one is written.
     #[prost(uint64, optional, tag = "19")]
     pub lance_index: ::core::option::Option<u64>,
+    /// The columns with a default, which rows to append may lack. Only GetDataset sets it.
+    #[prost(string, repeated, tag = "20")]
+    pub defaulted_columns: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ExecuteRequest {
@@ -1739,6 +1742,11 @@ pub struct TableProperties {
     pub fields: ::prost::bytes::Bytes,
     #[prost(string, repeated, tag = "7")]
     pub cluster_by: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Its constraints, and the sequences that its defaults call, in the encoding of the log.
+    #[prost(bytes = "bytes", tag = "8")]
+    pub constraints: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", tag = "9")]
+    pub sequences: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ColumnText {

@@ -5,7 +5,9 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use datafusion::catalog::{CatalogProvider, CatalogProviderList, SchemaProvider, TableProvider};
+use datafusion::catalog::{
+    CatalogProvider, CatalogProviderList, MemTable, SchemaProvider, TableProvider,
+};
 use datafusion::datasource::TableType;
 use datafusion::error::DataFusionError;
 
@@ -17,6 +19,7 @@ use crate::name_lookup::{TableOrView, read_index};
 use crate::parse::{CATALOG, SYSTEM, split_version};
 use crate::schemas;
 use crate::scope::QueryScope;
+use crate::sequences;
 use crate::system;
 use crate::view_sources;
 use postgres::{
@@ -106,6 +109,9 @@ impl UserSchema {
         let found = TableOrView::by_name(&name.name, at, scope)?;
         if let Some(found) = &found {
             scope.dependencies.plan(|state| found.add_to(state, scope.sources.view.as_ref()))?;
+        } else if let Some(sequence) = sequences::by_name(&name.name, scope)? {
+            let row = sequences::row(sequences::position(&sequence, scope));
+            return Ok(Some(Arc::new(MemTable::try_new(row.schema(), vec![vec![row]])?)));
         }
         Ok(found.map(|found| found.into_provider(at, scope)))
     }
@@ -115,7 +121,7 @@ impl UserSchema {
 impl SchemaProvider for UserSchema {
     fn table_names(&self) -> Vec<String> {
         let all = listed(relations::relations(&self.scope)).into_iter();
-        all.filter(|it| it.kind != "i" && it.schema() == self.name).map(|it| it.name).collect()
+        all.filter(|it| it.has_rows() && it.schema() == self.name).map(|it| it.name).collect()
     }
 
     async fn table_type(&self, name: &str) -> Result<Option<TableType>, DataFusionError> {

@@ -191,18 +191,55 @@ pub(crate) struct ChangesTable {
 }
 
 impl ChangesTable {
-    /// Returns the changes, and the table before them if it existed.
+    /// Returns the changes, and the table before them if it has rows that they can delete.
     fn read(&self, after: LogIndex) -> Result<(Changes, Option<DatasetAt>), Error> {
         let (view, dataset) = (&self.scope.sources.view, self.dataset.key());
         RetentionGuard { view, dataset, name: &self.name, at: after }.guard(|metadata| {
             let changes = catalog::changes(metadata, dataset, (after, self.dataset.at))?;
-            if after < catalog::created_at(metadata, dataset)? {
+            let is_reshaped = self.check_readable(&changes)?;
+            if is_reshaped || after < catalog::created_at(metadata, dataset)? {
                 return Ok((changes, None));
             }
             let record = catalog::dataset(metadata, dataset, after)?;
             let record = record.ok_or(ViewError::Dangling { table: Table::Dataset })?;
             Ok((changes, Some(DatasetAt::of(view, record, after)?)))
         })
+    }
+
+    /// Refuses a range with rows that its last schema cannot have. Returns whether the table had
+    /// such rows before it; the change of the schema has truncated them.
+    fn check_readable(&self, changes: &Changes) -> Result<bool, Error> {
+        let (view, table) = (self.scope.sources.view.as_ref(), self.dataset.key());
+        let has_rows = |it: &TableChange| {
+            !matches!(it, TableChange::Create | TableChange::Schema | TableChange::Truncate)
+        };
+        let (first, mut is_reshaped) =
+            (changes.iter().find(|it| has_rows(&it.1)).map(|it| it.0), false);
+        for (index, _) in changes.iter().rev().filter(|it| matches!(it.1, TableChange::Schema)) {
+            let before = LogIndex(index.0 - 1);
+            let Some(record) = catalog::dataset(view, table, before)?
+                .filter(|it| !it.schema_version.is_provisional())
+            else {
+                continue;
+            };
+            if self.dataset.schema.can_read(&catalog::schema(
+                view,
+                table,
+                record.schema_version,
+                before,
+            )?) {
+                continue;
+            }
+            if first.is_some_and(|first| first < *index) {
+                return Err(unsupported(format!(
+                    "reading changes across index {index}, at which table {:?} was rewritten for a new key, type or \
+                     NOT NULL; read up to index {before}, and then from there",
+                    self.name
+                )));
+            }
+            is_reshaped = true;
+        }
+        Ok(is_reshaped)
     }
 
     /// Finds the rows with these keys that the table had before the range, or plans a scan for them.

@@ -117,6 +117,8 @@ pub enum Control {
     Unlisten,
     /// `LOCK .. IN ACCESS SHARE MODE`. A transaction's snapshot already keeps what it reads.
     LockShared,
+    /// `SET CONSTRAINTS`. No constraint that is enforced can be deferred, so it changes nothing.
+    SetConstraints,
 }
 
 /// What a transaction shall be like, where it was said.
@@ -143,13 +145,15 @@ pub fn is_transactional(sql: &str) -> bool {
         return true;
     }
     if words.is(0, "ALTER") {
-        return tokens.len() < 3 || is_any(tokens.len() - 3, &["RENAME"]);
+        return tokens.len() < 3
+            || words.is(1, "SEQUENCE")
+            || is_any(tokens.len() - 3, &["RENAME"]);
     }
     let is_clone = Cursor { tokens: &tokens, at: 2 }.take_clone_target().is_some();
-    let objects = ["TABLE", "TEMP", "TEMPORARY", "SCHEMA", "VIEW", "OR"];
+    let objects = ["TABLE", "TEMP", "TEMPORARY", "SCHEMA", "VIEW", "OR", "SEQUENCE", "INDEX"];
     (words.is(0, "MERGE") && !words.is(1, "BRANCH"))
         || (is_any(0, &["CREATE", "DROP"]) && is_any(1, &objects) && !is_clone)
-        || (words.is(0, "CREATE") && is_any(1, &["EXTENSION", "INDEX"]))
+        || (words.is(0, "CREATE") && is_any(1, &["EXTENSION", "UNIQUE"]))
 }
 
 /// Returns the word after `DISCARD`, in uppercase.
@@ -186,9 +190,15 @@ pub fn statements(text: &str) -> Result<Vec<Spoken>, Error> {
     Ok(found)
 }
 
+fn sets_constraints(tokens: &[TokenWithSpan]) -> bool {
+    let all = Vec::from_iter(words(tokens).map(|it| it.to_string().to_uppercase()));
+    matches!(&all[..], [_, what, _, .., mode] if what == "CONSTRAINTS" && (mode == "IMMEDIATE" || mode == "DEFERRED"))
+}
+
 fn control(text: &str, tokens: &[TokenWithSpan]) -> Result<Control, Error> {
     match first_keyword(tokens) {
         Some(Keyword::ABORT) => Ok(Control::Rollback),
+        Some(Keyword::SET) if sets_constraints(tokens) => Ok(Control::SetConstraints),
         Some(Keyword::LOCK) => {
             let text = words(tokens).map(|it| it.to_string().to_uppercase()).collect::<Vec<_>>();
             match text.join(" ").contains(" IN ACCESS SHARE MODE") {

@@ -20,6 +20,7 @@ impl Error {
             Self::NotAQuery { .. } | Self::NotSupported { .. } | Self::InvalidStatement { .. } => {
                 Some("0A000")
             }
+            Self::Refused { sqlstate, .. } => *sqlstate,
             Self::ColumnNotFound { .. } => Some("42703"),
             Self::TableAmbiguous { .. } => Some("42P09"),
             Self::ParameterMissing { .. } => Some("08P01"),
@@ -104,6 +105,7 @@ impl Error {
             | Self::TooComplex { .. }
             | Self::TooManyRows { .. }
             | Self::QueueFull { .. } => ErrorKind::ResourceExhausted,
+            Self::Refused { kind, .. } => *kind,
             Self::TooLong { .. } => ErrorKind::InvalidArgument,
             Self::Deadline { .. } | Self::Cancelled => ErrorKind::DeadlineExceeded,
             Self::KeyNotUnique { .. } | Self::ViewBroken { .. } | Self::OtherTable { .. } => {

@@ -63,6 +63,12 @@ impl Plain {
         self
     }
 
+    /// Declares that it has an effect, so that it is called for each row.
+    pub(crate) fn volatile(mut self) -> Self {
+        self.signature.volatility = Volatility::Volatile;
+        self
+    }
+
     pub(crate) fn call(self, arguments: Vec<Expr>) -> Expr {
         ScalarUDF::from(self).call(arguments)
     }
@@ -105,7 +111,8 @@ impl ScalarUDFImpl for Plain {
     }
 
     fn invoke_with_args(&self, args: ScalarFunctionArgs) -> PlanResult<ColumnarValue> {
-        let is_constant = args.args.iter().all(|arg| matches!(arg, ColumnarValue::Scalar(_)));
+        let is_constant = self.signature.volatility != Volatility::Volatile
+            && args.args.iter().all(|arg| matches!(arg, ColumnarValue::Scalar(_)));
         let rows = if is_constant { 1 } else { args.number_rows };
         let arrays =
             args.args.iter().map(|arg| arg.to_array(rows)).collect::<PlanResult<Vec<_>>>()?;

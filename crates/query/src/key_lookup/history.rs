@@ -115,7 +115,8 @@ impl Lookup<'_> {
         parts: &Parts,
         keys: &[Vec<u8>],
     ) -> Result<Vec<KeyHistory>, Miss> {
-        let (dataset, at) = (self.dataset.key(), self.dataset.at);
+        let (dataset, at) =
+            ((self.dataset.key(), self.dataset.record.schema_version), self.dataset.at);
         // Shared, so that concurrent lookups of a table extend its history once.
         let shared: Arc<Mutex<History>> =
             lock(&self.caches.histories).get(&dataset).unwrap_or_default();

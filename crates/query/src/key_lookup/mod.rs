@@ -12,7 +12,7 @@ use alluvium_materialize::{KeyBounds as Bounds, read_delta};
 use alluvium_rows::{KeyEncoder, adapt, slice_bytes};
 use alluvium_state_machine::record::DeltaRecord;
 use alluvium_state_machine::{Key, Table, record_at};
-use alluvium_types::{DatasetKey, Field, FileId, LogIndex, Schema};
+use alluvium_types::{DatasetKey, Field, FileId, LogIndex, Schema, SchemaVersion};
 
 use crate::cache::lru::{Cache, FILE_PASSES, UNSEALED_PASSES};
 use crate::snapshot::DatasetAt;
@@ -81,7 +81,8 @@ type DecodedDelta = (Schema, Vec<RecordBatch>);
 pub(crate) struct KeyCaches {
     /// At the newest index that was asked for.
     parts: Mutex<Cache<DatasetKey, Parts>>,
-    histories: Mutex<Cache<DatasetKey, Mutex<History>>>,
+    /// By schema version, because the next may have another key.
+    histories: Mutex<Cache<(DatasetKey, SchemaVersion), Mutex<History>>>,
     deltas: Mutex<Cache<(DatasetKey, LogIndex), DecodedDelta>>,
     layouts: Mutex<Cache<FileKey, Layout>>,
     /// By row group and first row.

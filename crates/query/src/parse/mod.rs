@@ -28,12 +28,16 @@ pub(crate) mod as_of;
 pub(crate) mod backtracking;
 pub(crate) mod build;
 pub(crate) mod calls;
+pub(crate) mod check;
 pub(crate) mod cursor;
 mod folding;
 pub(crate) mod identifiers;
 mod kind;
 mod limits;
+pub(crate) mod locking;
+pub(crate) mod markers;
 mod normalized;
+mod page_ranges;
 pub(crate) mod parameters;
 mod passwords;
 pub(crate) mod precedence;
@@ -85,7 +89,13 @@ impl Parsed {
             .any(|it| matches!(&it.token, Token::Word(word) if word.value.contains('"')))
         {
             true => Err(crate::error::unsupported("a double quote within an identifier in a view")),
-            false => Self::of_tree(parse_tree(tokens)?),
+            false => {
+                let tree = parse_tree(tokens)?;
+                match locking::modes(sql_statement(&tree)?).is_empty() {
+                    true => Self::of_tree(tree),
+                    false => Err(crate::error::unsupported("FOR UPDATE or FOR SHARE in a view")),
+                }
+            }
         }
     }
 
@@ -105,9 +115,10 @@ impl Parsed {
 fn parse_tree(tokens: Vec<TokenWithSpan>) -> Result<Statement, Error> {
     let (verb, mut tokens) = (first_keyword(&tokens), as_of::mark(tokens)?);
     writes::adapt(&mut tokens);
-    let mut versioned = Vec::new();
+    let (mut versioned, mut has_ctid) = (Vec::new(), false);
     for token in &mut tokens {
         let Token::Word(word) = &mut token.token else { continue };
+        has_ctid |= word.value.eq_ignore_ascii_case("ctid");
         if word.value.contains(as_of::MARKER) {
             versioned.push(token.span.start);
         } else if verb == Some(Keyword::CREATE) && word.quote_style.is_none() {
@@ -120,6 +131,9 @@ fn parse_tree(tokens: Vec<TokenWithSpan>) -> Result<Statement, Error> {
     limits::check(statement)?;
     if has_similar {
         walk::WalkMut::walk_all(statement, &mut unsupported::ExplicitEscapes);
+    }
+    if has_ctid {
+        walk::WalkMut::walk_all(statement, &mut page_ranges::PageRanges);
     }
     unsupported::check(statement)?;
     if !versioned.is_empty() && verb != Some(Keyword::DROP) {

@@ -132,6 +132,20 @@ impl Statement {
         )
     }
 
+    /// Returns whether it names a function that takes an advisory lock.
+    #[must_use]
+    pub fn takes_advisory_lock(&self) -> bool {
+        let begins = |word: &str, start: &str| {
+            word.get(..start.len()).is_some_and(|it| it.eq_ignore_ascii_case(start))
+        };
+        let is_one = |word: &str| {
+            ["pg_advisory_lock", "pg_advisory_xact", "pg_try_advisory"]
+                .iter()
+                .any(|it| begins(word, it))
+        };
+        self.words().iter().any(|it| matches!(&it.token, Token::Word(word) if is_one(&word.value)))
+    }
+
     /// Returns the highest number of a parameter that has no value.
     ///
     /// # Errors

@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 
 use datafusion::sql::sqlparser::ast::{
-    Expr, Query, Select, TableFactor, Value, Visit, Visitor, VisitorMut,
+    Expr, Select, TableFactor, Value, Visit, Visitor, VisitorMut,
 };
 
 use super::walk::Walk as _;
@@ -20,16 +20,6 @@ struct IgnoredClauses;
 
 impl Visitor for IgnoredClauses {
     type Break = &'static str;
-
-    fn pre_visit_query(&mut self, query: &Query) -> ControlFlow<&'static str> {
-        match query.locks.is_empty() {
-            true => ControlFlow::Continue(()),
-            false => ControlFlow::Break(
-                "row locking (FOR UPDATE, FOR SHARE); use BEGIN ISOLATION LEVEL SERIALIZABLE to \
-                 detect conflicts at commit",
-            ),
-        }
-    }
 
     fn pre_visit_select(&mut self, select: &Select) -> ControlFlow<&'static str> {
         match select.connect_by.is_empty() {

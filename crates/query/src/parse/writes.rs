@@ -8,8 +8,10 @@ use super::cursor::Cursor;
 /// The column that `THEN DO NOTHING` assigns, and the type of a column of `CREATE TABLE (a) AS`.
 pub(crate) const NOTHING: &str = "_alluvium_nothing";
 
+const OVERRIDING: [&str; 3] = ["OVERRIDING", "SYSTEM", "VALUE"];
+
 /// Replaces so many tokens at a position.
-type Edit = (usize, usize, Vec<Token>);
+pub(super) type Edit = (usize, usize, Vec<Token>);
 
 /// Takes tokens without whitespace.
 pub(super) fn adapt(tokens: &mut Vec<TokenWithSpan>) {
@@ -19,6 +21,8 @@ pub(super) fn adapt(tokens: &mut Vec<TokenWithSpan>) {
         true => merge(&words),
         false => column_names(words).unwrap_or_default(),
     };
+    let words = Cursor::new(tokens);
+    edits.extend(super::markers::edits(&words).into_iter().chain(short_clauses(&words)));
     edits.sort_by_key(|edit| edit.0);
     for (at, count, new) in edits.into_iter().rev() {
         let span = tokens[at].span;
@@ -31,6 +35,26 @@ pub(super) fn adapt(tokens: &mut Vec<TokenWithSpan>) {
     {
         word.keyword = Keyword::NoKeyword;
     }
+}
+
+/// Returns whether a statement says `OVERRIDING SYSTEM VALUE`.
+pub(crate) fn overrides_identity(words: &[TokenWithSpan]) -> bool {
+    (0..words.len()).any(|at| Cursor { tokens: words, at }.take_all(&OVERRIDING))
+}
+
+/// Removes `OVERRIDING SYSTEM VALUE`, and makes each weaker row lock the next stronger one.
+fn short_clauses(words: &Cursor<'_>) -> Vec<Edit> {
+    let clauses = [
+        (&OVERRIDING[..], &[][..]),
+        (&["FOR", "NO", "KEY", "UPDATE"], &["FOR", "UPDATE"]),
+        (&["FOR", "KEY", "SHARE"], &["FOR", "SHARE"]),
+    ];
+    let edit = |at| {
+        let (old, new) =
+            clauses.iter().find(|(old, _)| Cursor { tokens: words.tokens, at }.take_all(old))?;
+        Some((at, old.len(), new.iter().map(|word| Token::make_keyword(word)).collect()))
+    };
+    (0..words.tokens.len()).filter_map(edit).collect()
 }
 
 fn merge(words: &Cursor<'_>) -> Vec<Edit> {

@@ -4,6 +4,7 @@
 
 use crate::catalog::postgres::{PG_CATALOG, is_catalog_table};
 use crate::mode::SqlMode;
+use crate::parse::locking::may_lock;
 use crate::parse::normalized;
 use crate::parse::statement::Statement;
 use crate::schemas;
@@ -19,7 +20,8 @@ use datafusion::sql::parser::Statement as Tree;
 use crate::cache::results::ResultLookup;
 use crate::catalog::QueryCatalog;
 use crate::catalog::postgres::{
-    definitions, object_functions, privileges, scans_only_catalog, settings, user_functions,
+    definitions, effect_functions, object_functions, privileges, scans_only_catalog, settings,
+    user_functions,
 };
 use crate::distributed::cluster::Hub;
 use crate::distributed::coordinator::Coordinator;
@@ -41,9 +43,11 @@ use session::SharedSession;
 
 pub(crate) mod assignment;
 mod cacheability;
+mod effects;
 pub(crate) mod execution;
 pub(crate) mod formats;
 mod point_lookup;
+mod row_locks;
 pub(crate) mod row_plan;
 pub(crate) mod session;
 mod shared_filters;
@@ -92,6 +96,7 @@ impl Planner {
             .chain(definitions(scope))
             .chain(privileges(scope))
             .chain(object_functions(scope))
+            .chain(effect_functions(scope))
             .chain(settings(&scope.settings));
         for function in functions {
             state.register_udf(Arc::new(function)).map_err(Error::setup)?;
@@ -109,14 +114,18 @@ impl Planner {
         memory_bytes: usize,
         pool: &PoolCell,
     ) -> Result<SendableRecordBatchStream, Error> {
-        let resolved = self.resolve(sql, scope)?;
+        let (mut resolved, mut locked) = (self.resolve(sql, scope)?, Vec::new());
+        if sql.derivation().is_some() || may_lock(sql) {
+            locked = row_locks::prepare(&mut resolved.0, scope)?;
+        }
         if is_explained(&resolved.0) {
             // It shows what is below a view.
             scope.require_read_all("EXPLAIN")?;
         }
-        let mut lookup = sql.cache_key(&scope.mode).and_then(|key| {
-            ResultLookup::of(&key, &scope.dependencies, scope.user.as_ref(), &scope.rights)
-        });
+        let mut lookup =
+            sql.cache_key(&scope.mode).filter(|_| scope.stats.locked().is_none()).and_then(|key| {
+                ResultLookup::of(&key, &scope.dependencies, scope.user.as_ref(), &scope.rights)
+            });
         if let Some(answer) =
             lookup.as_ref().and_then(|lookup| scope.results.get(lookup, &scope.stats))
         {
@@ -128,6 +137,8 @@ impl Planner {
         let batches =
             batches.map_err(|error| from_datafusion(error, &scope.stats, memory_bytes))?;
         let batches = restore_columns(batches, &formats);
+        let batches = row_locks::record(batches, locked, Arc::clone(&scope.stats))
+            .map_err(|error| from_datafusion(error, &scope.stats, memory_bytes))?;
         Ok(match lookup {
             Some(lookup) => scope.results.keep(lookup, batches, &scope.stats),
             None => batches,
@@ -162,8 +173,8 @@ impl Planner {
         let plan = use_indexes(plan).map_err(recovered)?;
         // An approximate result depends on the index files and on the session's settings.
         lookup.take_if(|_| plan.transformed);
-        let coordinator =
-            Coordinator::of(&self.hub, sql, scope).filter(|_| !is_serial && !plan.transformed);
+        let coordinator = Coordinator::of(&self.hub, sql, scope)
+            .filter(|_| !is_serial && !plan.transformed && scope.stats.locked().is_none());
         if plan.transformed {
             // The candidates are too few to be worth a second thread.
             state.config_mut().options_mut().optimizer.enable_round_robin_repartition = false;
@@ -221,7 +232,7 @@ fn optimized(
         plan = crate::view::query::inline(plan)?;
     }
     // The optimizer computes what is constant.
-    Ok((lower::inlining::optimize(plan, state)?, formats))
+    Ok((lower::inlining::optimize(effects::keep_effects(plan)?, state)?, formats))
 }
 
 /// Prepares a statement for the binder.

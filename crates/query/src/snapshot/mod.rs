@@ -18,6 +18,7 @@ use alluvium_types::{
 
 use crate::error::Error;
 
+pub(crate) mod effects;
 pub(crate) mod not_hidden;
 pub(crate) mod pruning;
 pub(crate) mod uncommitted;

@@ -17,9 +17,10 @@ use alluvium_state_machine::record::DatasetRecord;
 use alluvium_state_machine::{Preview, catalog};
 use alluvium_types::{
     DatasetId, DatasetKey, DatasetName, FileId, Incarnation, LogIndex, Register, Schema,
-    SchemaVersion,
+    SchemaVersion, SequenceId,
 };
 
+use super::effects::{Counter, Effects};
 use super::{DatasetAt, SharedView};
 use crate::error::Error;
 use crate::spill::spool::Spool;
@@ -43,6 +44,12 @@ pub struct Pending {
     pub zone: Option<Arc<str>>,
     /// The session's setting `distributed`; by default the node's.
     pub distribution: Option<Distribution>,
+    /// The sequences whose positions the log does not have yet.
+    pub counters: BTreeMap<SequenceId, Counter>,
+    /// Without it, the functions of sequences and locks are refused.
+    pub effects: Option<Arc<dyn Effects>>,
+    /// Whether the rows are those of a `COPY`, which may have values for identity columns.
+    pub is_copy: bool,
 }
 
 /// The settings of a session that decide what a table's name means.

@@ -1,6 +1,7 @@
 //! `ALTER TABLE`: adds, drops, renames and widens columns, and sets their defaults, in one atomic change.
 //!
-//! Each action names a column as it was before the first action.
+//! Each action names a column as it was before the first action. If one of them is more than that,
+//! they run one after the other instead, and `reshape` has the others.
 
 use crate::parse::{MAIN, Names};
 use alluvium_state_machine::catalog;
@@ -10,15 +11,19 @@ use datafusion::sql::sqlparser::ast::helpers::stmt_create_table::CreateTableBuil
 use std::sync::Arc;
 
 use datafusion::sql::sqlparser::ast::{
-    AlterColumnOperation, AlterTable, AlterTableOperation, Ident, ObjectName, TableConstraint,
+    AlterColumnOperation, AlterTable, AlterTableOperation, DropBehavior, Ident, ObjectName,
 };
 
-use alluvium_types::{Definition, Field, Object, Property, SchemaChange};
+use alluvium_types::{ConstraintKind, Definition, Field, Object, Property, SchemaChange};
 
+use super::column_clauses::{self, altering};
 use super::ddl::{Ddl, DdlAction, TableDefinition};
 use super::defaults::stored;
+use super::rename_column::is_read_by_view;
+use super::reshape::is_identity;
 use super::{Change, column};
 use crate::error::{Error, invalid, unsupported};
+use crate::parse::markers::{IDENTITY, clause_of};
 use crate::parse::normalized;
 use crate::plan::Planner;
 use crate::scope::QueryScope;
@@ -44,9 +49,22 @@ impl Planner {
             found => found?,
         };
         let (name, mut steps, mut properties) = (dataset.name().to_owned(), Vec::new(), Vec::new());
-        for operation in alter.operations {
-            let within = (scope, memory_bytes);
-            steps.extend(self.steps(operation, (&dataset, &mut properties), within).await?);
+        let (within, mut is_plain) =
+            ((scope, memory_bytes), alter.operations.iter().all(may_be_plain));
+        for operation in &alter.operations {
+            let found = match is_plain {
+                true => self.steps(operation.clone(), (&dataset, &mut properties), within).await?,
+                false => None,
+            };
+            is_plain = found.is_some();
+            steps.extend(found.into_iter().flatten());
+        }
+        if !is_plain {
+            let actions = match <[_; 1]>::try_from(alter.operations) {
+                Ok([only]) => Box::pin(self.redefine(&dataset, only, within)).await?,
+                Err(all) => all.into_iter().map(|it| altering(&name, it, scope)).collect(),
+            };
+            return Ok(Change::Define(Ddl { statement: "ALTER TABLE", actions }));
         }
         if properties.is_empty() {
             return Ok(Change::Alter { name: Some(name), steps });
@@ -69,13 +87,14 @@ impl Planner {
         Ok(Change::Define(Ddl { statement: "ALTER TABLE", actions }))
     }
 
+    /// Returns `None` if the action is more than a change of the schema and of properties.
     #[expect(clippy::wildcard_enum_match_arm, reason = "the parser knows other databases")]
     async fn steps(
         &self,
         operation: AlterTableOperation,
         (dataset, properties): (&DatasetAt, &mut Vec<(String, Property)>),
         within: (&Arc<QueryScope>, usize),
-    ) -> Result<Vec<SchemaChange>, Error> {
+    ) -> Result<Option<Vec<SchemaChange>>, Error> {
         use AlterTableOperation as Op;
         match operation {
             Op::AddColumn { if_not_exists, column_def, column_position: None, .. } => {
@@ -85,27 +104,34 @@ impl Planner {
                 properties.extend(
                     own.into_iter().filter(|_| !is_done).map(|it| (added.name.clone(), it)),
                 );
-                Ok(if is_done { Vec::new() } else { vec![SchemaChange::Add(added)] })
+                Ok(Some(if is_done { Vec::new() } else { vec![SchemaChange::Add(added)] }))
             }
             Op::DropColumn {
                 column_names,
                 if_exists,
                 // A view that uses the column still refuses the change, also with `CASCADE`.
+                drop_behavior,
                 ..
             } => {
                 let mut steps = Vec::new();
                 for name in column_names {
                     match named(dataset, name) {
-                        Ok(column) => steps.push(SchemaChange::Drop { column }),
+                        Ok(column) => {
+                            if drop_behavior != Some(DropBehavior::Cascade) {
+                                super::constraints::check_unreferenced(dataset, &column, within.0)?;
+                            }
+                            steps.push(SchemaChange::Drop { column });
+                        }
                         Err(Error::ColumnNotFound { .. }) if if_exists => {}
                         Err(error) => return Err(error),
                     }
                 }
-                Ok(steps)
+                Ok(Some(steps))
             }
             Op::RenameColumn { old_column_name, new_column_name } => {
-                let to = normalized(&new_column_name);
-                Ok(vec![SchemaChange::Rename { column: named(dataset, old_column_name)?, to }])
+                let (column, to) = (named(dataset, old_column_name)?, normalized(&new_column_name));
+                let is_read = is_read_by_view(dataset, &column, within.0)?;
+                Ok((!is_read).then(|| vec![SchemaChange::Rename { column, to }]))
             }
             Op::AlterColumn {
                 column_name,
@@ -121,30 +147,32 @@ impl Planner {
                     op @ (AlterColumnOperation::SetDefault { .. } | AlterColumnOperation::DropDefault),
             } => {
                 let column = named(dataset, column_name)?;
+                if is_identity(dataset, &column, within.0)? {
+                    return Err(invalid(format!(
+                        "column {column:?} is an identity column; use DROP IDENTITY"
+                    )));
+                }
                 let field = dataset.arrow.field_with_name(&column).expect("it is a column");
                 let text = match op {
                     AlterColumnOperation::SetDefault { mut value } => {
-                        stored((&column, field.data_type()), &mut value, &within.0.mode)?
+                        stored((&column, field.data_type()), &mut value, within.0)?
                     }
                     _ => None,
                 };
                 properties.push((column.clone(), Property::Default(column, text)));
-                Ok(Vec::new())
+                Ok(Some(Vec::new()))
             }
-            Op::AddConstraint { constraint: TableConstraint::ForeignKey(_), .. } => {
-                Err(unsupported("a foreign key"))
-            }
-            other => Err(unsupported(format!("ALTER TABLE ... {other}"))),
+            _ => Ok(None),
         }
     }
 
-    /// Gives a column another type. No row is read, so its length cannot decrease.
+    /// Gives a column another type, if that has all values of its present one.
     async fn retype(
         &self,
         altered: ColumnDef,
         (dataset, properties): (&DatasetAt, &mut Vec<(String, Property)>),
         within: (&Arc<QueryScope>, usize),
-    ) -> Result<Vec<SchemaChange>, Error> {
+    ) -> Result<Option<Vec<SchemaChange>>, Error> {
         let (scope, new) = (within.0, alluvium_sql::declared_type(&altered.data_type));
         let Field { name: column, data_type: to, .. } = self.field(altered, within).await?.0;
         let old =
@@ -157,22 +185,23 @@ impl Planner {
             .flatten();
         let limit =
             |name: &Option<String>| name.as_deref().and_then(declared_length).unwrap_or(usize::MAX);
-        if limit(&new) < limit(&old) {
-            return Err(unsupported(format!(
-                "a lower length for column {column:?}; a type can only be widened"
-            )));
+        let from = &dataset.schema.field(&column).expect("it is a column").data_type;
+        let is_same = from.to_string() == to.to_string();
+        // A condition can have another result for a wider type.
+        let is_checked = catalog::constraints(scope.sources.view.as_ref(), dataset.key())?
+            .iter()
+            .any(|it| matches!(it.kind, ConstraintKind::Check(_)) && it.columns.contains(&column));
+        if limit(&new) < limit(&old) || !(is_same || (from.widens_to(&to) && !is_checked)) {
+            return Ok(None);
         }
         if old.is_some() || new.is_some() {
             properties.push((column.clone(), Property::DeclaredType(column.clone(), new)));
-            if dataset.schema.field(&column).is_some_and(|it| it.data_type == to) {
-                return Ok(Vec::new());
-            }
         }
-        Ok(vec![SchemaChange::Widen { column, to }])
+        Ok(Some(Vec::from_iter((!is_same).then_some(SchemaChange::Widen { column, to }))))
     }
 
     /// Returns what `CREATE TABLE` makes of a column, and its properties.
-    async fn field(
+    pub(super) async fn field(
         &self,
         mut column: ColumnDef,
         (scope, memory_bytes): (&Arc<QueryScope>, usize),
@@ -182,10 +211,12 @@ impl Planner {
         let create = CreateTableBuilder::new([MAIN, "altered"].map(Ident::new).to_vec().into())
             .columns(vec![column])
             .build();
-        let TableDefinition { table, properties, .. } =
+        let TableDefinition { table, properties, then, .. } =
             self.create(create, (scope, memory_bytes)).await?;
-        if !table.key_columns.is_empty() {
-            return Err(unsupported("changing the primary key of a table"));
+        if !then.is_empty() {
+            return Err(unsupported(
+                "SERIAL as the new type of a column; use ADD GENERATED .. AS IDENTITY",
+            ));
         }
         let schema = alluvium_rows::from_arrow(&table.schema, &[]);
         let schema = schema.map_err(|error| invalid(error.to_string()))?;
@@ -195,4 +226,22 @@ impl Planner {
 
 fn named(dataset: &DatasetAt, name: Ident) -> Result<String, Error> {
     column(dataset, &ObjectName::from(vec![name]))
+}
+
+#[expect(clippy::wildcard_enum_match_arm, reason = "the parser knows other databases")]
+fn may_be_plain(operation: &AlterTableOperation) -> bool {
+    use AlterColumnOperation::{DropDefault, SetDataType, SetDefault};
+    match operation {
+        AlterTableOperation::AddColumn { column_def, .. } => column_clauses::is_plain(column_def),
+        AlterTableOperation::AlterColumn { op: SetDefault { value }, .. } => {
+            clause_of(IDENTITY, value).is_none()
+        }
+        AlterTableOperation::AlterColumn {
+            op: DropDefault | SetDataType { using: None, .. },
+            ..
+        }
+        | AlterTableOperation::DropColumn { .. }
+        | AlterTableOperation::RenameColumn { .. } => true,
+        _ => false,
+    }
 }

@@ -1,6 +1,6 @@
-//! `CREATE TABLE`: columns, defaults, and one primary key; or a query.
+//! `CREATE TABLE`: columns, defaults and constraints; or a query.
 
-use crate::mode::SqlMode;
+use crate::parse::normalized;
 use crate::parse::writes::NOTHING;
 use alluvium_types::Dialect;
 use std::sync::Arc;
@@ -12,27 +12,25 @@ use datafusion::common::plan_err;
 use datafusion::error::Result as PlanResult;
 use datafusion::sql::sqlparser::ast::helpers::stmt_create_table::CreateTableBuilder;
 use datafusion::sql::sqlparser::ast::{
-    ArrayElemTypeDef, ColumnOption, CreateTable, DataType as SqlType, Expr, Ident, OnCommit,
-    PrimaryKeyConstraint, Query, SelectItem, SetExpr, TableConstraint,
+    AlterTableOperation, ArrayElemTypeDef, ColumnOption, CreateTable, DataType as SqlType, Expr,
+    Ident, OnCommit, PrimaryKeyConstraint, Query, SelectItem, SetExpr, TableConstraint,
 };
 
 use alluvium_rows::formatted::{format_of, marked};
 use alluvium_sql::format_named;
 use alluvium_types::limits::VECTOR_DIMENSIONS_MAX;
-use alluvium_types::{Error as SchemaError, Property, TEMPORARY_SCHEMA, TextFormat};
+use alluvium_types::{
+    Constraint, ConstraintKind, Error as SchemaError, Property, TEMPORARY_SCHEMA, TextFormat,
+};
 
-use super::ddl::TableDefinition;
+use super::column_clauses::{self, altering};
+use super::ddl::{DdlAction, TableDefinition};
 use super::{NewTable, defaults, relation_of};
 use crate::error::{Error, invalid, unsupported};
 use crate::exec::error_mapping::from_datafusion;
 use crate::plan::Planner;
-use crate::schemas::{is_temporary, new_name};
+use crate::schemas::{is_temporary, new_name, split};
 use crate::scope::QueryScope;
-
-const SERIAL: [&str; 6] = ["serial", "smallserial", "bigserial", "serial2", "serial4", "serial8"];
-const SEQUENCE: &str = "a sequence (a SERIAL or identity column); generate ids in the client, \
-                        or use DEFAULT gen_random_uuid()";
-const UNIQUE: &str = "a UNIQUE constraint; use PRIMARY KEY (..) ENFORCED";
 
 /// Checks the type of a column if it is a vector, so that the error names the column.
 pub(super) fn check_vector(column: &str, data_type: &SqlType) -> Result<(), Error> {
@@ -74,10 +72,13 @@ impl Planner {
         if create.or_replace {
             return Err(unsupported("CREATE OR REPLACE TABLE"));
         }
-        if !matches!(create.on_commit.take(), None | Some(OnCommit::PreserveRows)) {
-            return Err(unsupported("ON COMMIT DROP or DELETE ROWS"));
-        }
         let name = table_name(&create, scope)?;
+        let ends_at_commit = match create.on_commit.take() {
+            None | Some(OnCommit::PreserveRows) => false,
+            Some(OnCommit::Drop) if is_temporary(&name) => true,
+            Some(OnCommit::Drop) => return Err(invalid("ON COMMIT DROP needs a temporary table")),
+            Some(OnCommit::DeleteRows) => return Err(unsupported("ON COMMIT DELETE ROWS")),
+        };
         (create.name, create.temporary, create.global) =
             (vec![Ident::new("new")].into(), false, None);
         let if_absent = create.if_not_exists;
@@ -95,15 +96,53 @@ impl Planner {
             let schema =
                 storable(&super::create_as::columns(&planned, &create.columns, &scope.mode)?);
             let table = NewTable { name, schema, key_columns: Vec::new(), if_absent };
-            return Ok(TableDefinition { rows: Some(rows), ..table.into() });
+            return Ok(TableDefinition { rows: Some(rows), ends_at_commit, ..table.into() });
         }
-        let properties = take_properties(&mut create, &scope.mode)?;
+        let likes = self.take_likes(&mut create, scope)?;
+        let actions = take_actions(&mut create)?;
+        let mut then = Vec::from_iter(actions.into_iter().map(|it| altering(&name, it, scope)));
+        let properties = take_properties(&mut create, scope)?;
+        let key_name = key_name(&create)
+            .filter(|it| split(&name, scope).is_ok_and(|own| *it != format!("{}_pkey", own.1)));
         check_clauses(&create)?;
         let (schema, key_columns) = columns(create, scope.mode.dialect)
             .map_err(|error| from_datafusion(error, &scope.stats, 0))?;
+        let key =
+            key_name.map(|it| Constraint::new(it, key_columns.clone(), ConstraintKind::PrimaryKey));
+        then.splice(0..0, key.map(|it| DdlAction::AddConstraint(name.clone(), it)));
         let table = NewTable { name, schema, key_columns, if_absent };
-        Ok(TableDefinition { properties, ..table.into() })
+        let mut definition = TableDefinition { properties, then, ends_at_commit, ..table.into() };
+        likes.iter().try_for_each(|like| like.add_to(&mut definition, scope))?;
+        Ok(definition)
     }
+}
+
+/// Takes the identities, and the constraints but the primary key, as actions of `ALTER TABLE`. A
+/// foreign key comes last, because it may refer to its own table.
+fn take_actions(create: &mut CreateTable) -> Result<Vec<AlterTableOperation>, Error> {
+    let mut all = Vec::new();
+    for column in &mut create.columns {
+        let taken = column_clauses::take(column)?;
+        all.extend(taken.identity.into_iter().chain(taken.constraints));
+    }
+    all.extend(std::mem::take(&mut create.constraints).into_iter().map(column_clauses::adding));
+    let (mut first, mut last) = (Vec::new(), Vec::new());
+    for action in all {
+        use AlterTableOperation::AddConstraint;
+        if let AddConstraint { constraint: key @ TableConstraint::PrimaryKey(_), .. } = action {
+            create.constraints.push(key);
+        } else if let AddConstraint { constraint: TableConstraint::ForeignKey(_), .. } = action {
+            last.push(action);
+        } else {
+            first.push(action);
+        }
+    }
+    Ok([first, last].concat())
+}
+
+fn key_name(create: &CreateTable) -> Option<String> {
+    let TableConstraint::PrimaryKey(key) = create.constraints.first()? else { return None };
+    key.name.as_ref().map(normalized)
 }
 
 /// Refuses all but columns and constraints.
@@ -139,11 +178,6 @@ fn columns(create: CreateTable, dialect: Dialect) -> PlanResult<(SchemaRef, Vec<
         if fields.iter().any(|other| *other.name() == name) {
             return plan_err!("column {name:?} is specified more than once");
         }
-        keys.extend(
-            options()
-                .filter(|it| matches!(it, ColumnOption::PrimaryKey(_)))
-                .map(|_| vec![name.clone()]),
-        );
         let is_required = options().any(|it| *it == ColumnOption::NotNull)
             || keys.iter().any(|key| key.contains(&name));
         let format = take_format(&mut column.data_type);
@@ -234,16 +268,13 @@ pub(super) fn name_calls(query: &mut Query) {
     }
 }
 
-/// Returns the declared types, the defaults and `ENFORCED`, and refuses other constraints.
+/// Returns the declared types, the defaults and `ENFORCED`, and refuses other options.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the parser knows other databases")]
-fn take_properties(create: &mut CreateTable, mode: &SqlMode) -> Result<Vec<Property>, Error> {
-    let mut properties = Vec::new();
+fn take_properties(create: &mut CreateTable, scope: &QueryScope) -> Result<Vec<Property>, Error> {
+    let (mode, mut properties) = (&scope.mode, Vec::new());
     for column in &mut create.columns {
         let name = &column.name.value;
         check_vector(name, &column.data_type)?;
-        if SERIAL.contains(&column.data_type.to_string().to_lowercase().as_str()) {
-            return Err(unsupported(SEQUENCE));
-        }
         if mode.is_postgresql() {
             let declared = alluvium_sql::declared_type(&column.data_type)
                 .map_err(|it| invalid(it.to_string()))?;
@@ -255,28 +286,17 @@ fn take_properties(create: &mut CreateTable, mode: &SqlMode) -> Result<Vec<Prope
                 ColumnOption::Default(value) => {
                     let to = crate::lower::data_type(&column.data_type, mode.dialect)
                         .unwrap_or(DataType::Null);
-                    let stored = defaults::stored((name, &to), value, mode)?;
+                    let stored = defaults::stored((name, &to), value, scope)?;
                     properties
                         .extend(stored.map(|text| Property::Default(name.clone(), Some(text))));
-                }
-                ColumnOption::PrimaryKey(key) => properties.extend(enforcement(key)?),
-                ColumnOption::Unique(_) => return Err(unsupported(UNIQUE)),
-                ColumnOption::ForeignKey(_) => return Err(unsupported("a foreign key")),
-                ColumnOption::Check(_) => return Err(unsupported("a CHECK constraint")),
-                ColumnOption::Generated { generation_expr: None, .. } => {
-                    return Err(unsupported(SEQUENCE));
                 }
                 other => return Err(unsupported(other.to_string())),
             }
         }
     }
     for constraint in &mut create.constraints {
-        match constraint {
-            TableConstraint::PrimaryKey(key) => properties.extend(enforcement(key)?),
-            TableConstraint::Unique(_) => return Err(unsupported(UNIQUE)),
-            TableConstraint::ForeignKey(_) => return Err(unsupported("a foreign key")),
-            TableConstraint::Check(_) => return Err(unsupported("a CHECK constraint")),
-            other => return Err(unsupported(format!("the constraint {other}"))),
+        if let TableConstraint::PrimaryKey(key) = constraint {
+            properties.extend(enforcement(key)?);
         }
     }
     Ok(properties)

@@ -7,22 +7,24 @@ use datafusion::sql::sqlparser::ast::{Ident, ObjectName};
 
 use alluvium_state_machine::catalog;
 use alluvium_types::{
-    DatasetKey, DatasetName, Definition, Object, PolicySetting, Property, SchemaChange,
+    ColumnChange, Constraint, DatasetKey, DatasetName, Definition, Generated, NewIndex, Object,
+    PolicySetting, Property, SchemaChange, SequenceChange, SequenceOptions,
 };
 
 use super::create_clauses::check_permanent;
-use super::{Change, NewTable, column, drop};
+use super::{Change, NewTable, column, drop, identity};
 use crate::error::{Error, invalid, unsupported};
 use crate::name_lookup::{TableOrView, object, query_view};
 use crate::parse::{MAIN, Relation, normalized};
 use crate::plan::Planner;
 use crate::schemas;
 use crate::scope::QueryScope;
+use crate::sequences;
 
 mod grammar;
 
 pub(crate) use grammar::ParsedDdl;
-use grammar::{Commented, Kind};
+use grammar::{Commented, Kind, Truncate};
 
 /// A DDL statement as its steps.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -54,6 +56,46 @@ pub enum DdlAction {
     Backfill(DatasetKey, Vec<String>),
     /// Changes a definition.
     Define(Definition),
+    /// Runs a statement, which is analyzed once the steps before it are done.
+    Run(Statement),
+    /// Checks the rows of a table against a constraint, and adds that.
+    AddConstraint(String, Constraint),
+    /// Changes a column's type, nullability or name, or the key.
+    Reshape(Reshaping),
+    /// Creates a sequence.
+    CreateSequence(NewSequence),
+    /// Defines an index of a table.
+    CreateIndex(String, NewIndex),
+    /// Sends the client a warning.
+    Warn(String),
+}
+
+/// A change of a table that its rows may have to be converted for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Reshaping {
+    /// The table.
+    pub table: String,
+    /// The change.
+    pub change: ColumnChange,
+    /// The query for the converted rows, unless they only need an assignment cast.
+    pub rows: Option<Statement>,
+    /// What to set before those are added.
+    pub properties: Vec<Property>,
+}
+
+/// A sequence to create.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct NewSequence {
+    /// Its name.
+    pub name: DatasetName,
+    /// Its options.
+    pub options: SequenceOptions,
+    /// The column that it goes with.
+    pub owner: Option<(DatasetKey, String)>,
+    /// Whether it becomes the default of that column, and then what kind of identity that has.
+    pub default: Option<Option<Generated>>,
 }
 
 /// A table to create.
@@ -70,18 +112,31 @@ pub struct TableDefinition {
     pub properties: Vec<Property>,
     /// The query for its first rows.
     pub rows: Option<Statement>,
+    /// What follows if it is created: its constraints and sequences.
+    pub then: Vec<DdlAction>,
+    /// Whether it is a temporary table that the commit drops.
+    pub ends_at_commit: bool,
 }
 
 impl From<NewTable> for TableDefinition {
     fn from(table: NewTable) -> Self {
-        Self { table, settings: Vec::new(), bucket: None, properties: Vec::new(), rows: None }
+        Self {
+            table,
+            settings: Vec::new(),
+            bucket: None,
+            properties: Vec::new(),
+            rows: None,
+            then: Vec::new(),
+            ends_at_commit: false,
+        }
     }
 }
 
 impl TableDefinition {
     /// Returns the simplest change that creates it.
     pub(super) fn into_change(self) -> Change {
-        if self.rows.is_some() || self.bucket.is_some() || !self.properties.is_empty() {
+        let is_plain = self.properties.is_empty() && self.then.is_empty() && !self.ends_at_commit;
+        if self.rows.is_some() || self.bucket.is_some() || !is_plain {
             let statement = if self.rows.is_some() { "CREATE TABLE AS" } else { "CREATE TABLE" };
             return Change::Define(Ddl { statement, actions: vec![DdlAction::CreateTable(self)] });
         }
@@ -94,8 +149,6 @@ impl TableDefinition {
 
 impl Planner {
     pub(super) fn ddl(&self, parsed: ParsedDdl, scope: &QueryScope) -> Result<Ddl, Error> {
-        let table =
-            |parts| self.dataset(&ObjectName::from(parts), scope).map(|it| it.name().to_owned());
         let defining =
             |definition: Option<Definition>| Vec::from_iter(definition.map(DdlAction::Define));
         let (statement, actions) = match parsed {
@@ -106,18 +159,22 @@ impl Planner {
                 ("DROP SCHEMA", drop_schemas(&names, (if_exists, cascade), scope)?)
             }
             ParsedDdl::Rename { kind, name, if_exists, to } => {
-                let statement = if kind == Kind::View { "ALTER VIEW" } else { "ALTER TABLE" };
+                let statement = kind.statement();
                 match rename(kind, name, to, scope) {
-                    Err(Error::TableNotFound { .. }) if if_exists => (statement, Vec::new()),
+                    Err(
+                        Error::TableNotFound { .. }
+                        | Error::Refused { sqlstate: Some("42P01"), .. },
+                    ) if if_exists => (statement, Vec::new()),
                     renamed => (statement, defining(Some(renamed?))),
                 }
             }
             ParsedDdl::Comment { on, text } => {
                 ("COMMENT", defining(Some(self.comment(on, text, scope)?)))
             }
-            ParsedDdl::Truncate(names) => {
-                let names = names.into_iter().map(|name| table(name).map(DdlAction::Truncate));
-                ("TRUNCATE TABLE", names.collect::<Result<_, _>>()?)
+            ParsedDdl::Truncate(parsed) => ("TRUNCATE TABLE", self.truncate(parsed, scope)?),
+            ParsedDdl::Sequence(parsed) => self.sequence_ddl(parsed, scope)?,
+            ParsedDdl::Owner { statement, name, if_exists } => {
+                (statement, change_owner(name, (statement, if_exists), scope)?)
             }
             ParsedDdl::Upkeep { statement, tables } => {
                 tables
@@ -152,6 +209,27 @@ impl Planner {
         Ok(Ddl { statement, actions })
     }
 
+    fn truncate(&self, parsed: Truncate, scope: &QueryScope) -> Result<Vec<DdlAction>, Error> {
+        let tables = parsed.names.into_iter().map(|name| self.dataset(&name.into(), scope));
+        let mut tables = tables.map(|it| Ok(it?.record)).collect::<Result<Vec<_>, Error>>()?;
+        let mut actions = Vec::new();
+        let mut done = 0;
+        while let Some(table) = tables.get(done).cloned() {
+            done += 1;
+            actions.push(DdlAction::Truncate(table.name.to_string()));
+            if parsed.restarts {
+                actions.extend(identity::restarts(&table, scope)?);
+            }
+            let others = catalog::references_to(scope.sources.view.as_ref(), &table.name)?;
+            for (other, _) in others.into_iter().filter(|_| parsed.cascades) {
+                if tables.iter().all(|it| it.dataset != other.dataset) {
+                    tables.push(other);
+                }
+            }
+        }
+        Ok(actions)
+    }
+
     fn comment(
         &self,
         on: Commented,
@@ -179,6 +257,25 @@ impl Planner {
                 Ok(Definition::SetProperty(object, Property::ColumnComment(spelled, text)))
             }
         }
+    }
+}
+
+/// Objects have no owner here, so it only checks the name.
+fn change_owner(
+    parts: Vec<Ident>,
+    (statement, if_exists): (&str, bool),
+    scope: &QueryScope,
+) -> Result<Vec<DdlAction>, Error> {
+    let relation = Relation { parts };
+    let found = match statement {
+        "ALTER SCHEMA" => schemas::schema_named(&relation.parts[0], scope).map(|_| ()),
+        _ if sequences::find(&relation, scope)?.is_some() => Ok(()),
+        _ => object(&relation, scope).map(|_| ()),
+    };
+    let warning = "OWNER TO has no effect: objects have no owner; use GRANT to give privileges";
+    match found {
+        Err(Error::TableNotFound { .. }) if if_exists => Ok(Vec::new()),
+        found => found.map(|()| vec![DdlAction::Warn(warning.to_owned())]),
     }
 }
 
@@ -221,12 +318,20 @@ fn drop_schemas(
     let mut members: Vec<DatasetName> =
         tables.iter().filter_map(|name| name.parse().ok()).collect();
     members.extend(catalog::view_names(scope.sources.view.as_ref())?);
-    members.retain(|name| {
+    let is_member = |name: &DatasetName| {
         let schema = name.as_str().split_once('.').map(|(schema, _)| schema);
         cascade && found.iter().any(|it| Some(it.as_str()) == schema)
-    });
+    };
+    members.retain(is_member);
     let options = drop::Options { is_view: false, if_exists, purge: false, cascade };
     let mut actions = drop::actions(&members, options, scope)?;
+    for (id, sequence) in catalog::sequences(scope.sources.view.as_ref())? {
+        // The others go with their tables.
+        let is_dropped = sequence.owner.is_none() && is_member(&sequence.name);
+        actions.extend(
+            is_dropped.then_some(DdlAction::Define(Definition::Sequence(id, SequenceChange::Drop))),
+        );
+    }
     actions.extend(found.into_iter().map(|name| DdlAction::Define(Definition::DropSchema(name))));
     Ok(actions)
 }
@@ -238,17 +343,35 @@ fn rename(
     to: (Option<Ident>, Option<Ident>),
     scope: &QueryScope,
 ) -> Result<Definition, Error> {
-    let (name, object) = object(&Relation { parts }, scope)?;
+    let relation = Relation { parts };
+    let sequence = match kind {
+        Kind::Sequence => Some(sequences::existing(&relation, scope)?),
+        Kind::Table if object(&relation, scope).is_err() => sequences::find(&relation, scope)?,
+        Kind::Table | Kind::View => None,
+    };
+    if let Some((id, record)) = sequence {
+        sequences::check_main(Some(id), scope)?;
+        let name = renamed(record.name.as_str(), to, scope)?;
+        return Ok(Definition::Sequence(id, SequenceChange::Rename(name)));
+    }
+    let (name, object) = object(&relation, scope)?;
     if kind == Kind::View && !matches!(object, Object::View(_)) {
         return Err(invalid(format!("{name:?} is not a view")));
     }
-    let (schema, table) = schemas::split(&name, scope)?;
+    Ok(Definition::Rename(object, renamed(&name, to, scope)?))
+}
+
+fn renamed(
+    name: &str,
+    to: (Option<Ident>, Option<Ident>),
+    scope: &QueryScope,
+) -> Result<DatasetName, Error> {
+    let (schema, table) = schemas::split(name, scope)?;
     let schema =
         to.0.map_or_else(|| Ok(schema.to_owned()), |it| schemas::schema_named(&it, scope))?;
     let new = schemas::stored(&schema, &to.1.as_ref().map_or_else(|| table.to_owned(), normalized));
-    if schemas::is_temporary(&new) != schemas::is_temporary(&name) {
+    if schemas::is_temporary(&new) != schemas::is_temporary(name) {
         return Err(unsupported("moving a table into or out of the schema of temporary tables"));
     }
-    let new = new.parse().map_err(|error: alluvium_types::Error| invalid(error.to_string()))?;
-    Ok(Definition::Rename(object, new))
+    new.parse().map_err(|error: alluvium_types::Error| invalid(error.to_string()))
 }

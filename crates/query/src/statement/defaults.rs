@@ -1,10 +1,14 @@
 //! Column defaults. They are stored as SQL, and evaluated for each row before it is proposed.
 
-use crate::mode::SqlMode;
-use crate::parse::calls::call;
+use std::ops::ControlFlow;
+
+use crate::catalog::postgres::identifiers::named;
+use crate::parse::calls::{arguments, call};
 use crate::parse::parameters::Literal;
 use crate::parse::statement::Statement;
 use crate::parse::{build, printed};
+use crate::scope::QueryScope;
+use crate::sequences;
 use alluvium_rows::cast::{cast, cast_in};
 use alluvium_sql::IN_DIALECT;
 use alluvium_types::Dialect;
@@ -12,14 +16,14 @@ use arrow::array::{AsArray as _, StringArray};
 use arrow::datatypes::{DataType, Field};
 use datafusion::sql::sqlparser::ast::TypedString;
 
-use datafusion::sql::sqlparser::ast::{Expr, Value};
+use datafusion::sql::sqlparser::ast::{Expr, Value, VisitorMut};
 
 use alluvium_state_machine::{View, catalog};
-use alluvium_types::{DatasetKey, Object, Schema};
+use alluvium_types::{DatasetKey, Object, Schema, SequenceDefault, SequenceId};
 
 use super::values::is_default;
 use crate::error::{Error, invalid};
-use crate::parse::walk::Walk as _;
+use crate::parse::walk::{Walk as _, WalkMut as _};
 use crate::parse::{has_subquery, parse_predicate};
 use crate::plan::assignment::mark_single;
 
@@ -29,6 +33,9 @@ pub struct Defaults {
     columns: Vec<String>,
     /// Its parameter is the number of rows.
     query: Option<Statement>,
+    /// The columns that take the next value of a sequence, which needs no query.
+    sequences: Vec<(String, SequenceId)>,
+    has_call: bool,
 }
 
 impl Defaults {
@@ -50,7 +57,12 @@ impl Defaults {
         let arrow = alluvium_rows::to_arrow(schema);
         for field in arrow.fields().iter().filter(|field| !given.contains(field.name())) {
             let Some(text) = defaults.get(field.name()) else { continue };
+            if let Some(SequenceDefault { sequence, .. }) = SequenceDefault::of_stored(text) {
+                found.sequences.push((field.name().clone(), sequence));
+                continue;
+            }
             let mut value = parsed(text, field, catalog::dialect(view)?)?;
+            found.has_call |= value.any_expr(|it| matches!(it, Expr::Function(_)));
             mark_single(&mut value, field);
             found.columns.push(field.name().clone());
             items.push(build::item(value, field.name()));
@@ -63,7 +75,25 @@ impl Defaults {
         Ok(found)
     }
 
-    /// Returns the columns that have one.
+    /// Returns whether there are none.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.columns.is_empty() && self.sequences.is_empty()
+    }
+
+    /// Returns whether a retry may get other values.
+    #[must_use]
+    pub fn may_vary(&self) -> bool {
+        self.has_call || !self.sequences.is_empty()
+    }
+
+    /// Returns the columns that take the next value of a sequence.
+    #[must_use]
+    pub fn sequences(&self) -> &[(String, SequenceId)] {
+        &self.sequences
+    }
+
+    /// Returns the columns whose defaults [`Self::query`] evaluates.
     #[must_use]
     pub fn columns(&self) -> &[String] {
         &self.columns
@@ -81,11 +111,50 @@ fn parsed(stored: &str, column: &Field, current: Dialect) -> Result<Expr, Error>
     let (own, text) = Dialect::of_stored(stored);
     let mut expr = parse_predicate(text)?.expr;
     add_offset(&mut expr, column.data_type(), "UTC");
-    Ok(if own == current || matches!(expr, Expr::Value(_)) {
-        expr
-    } else {
-        call(IN_DIALECT, vec![expr, build::text(own.name())])
-    })
+    Ok(in_dialect(expr, own, current))
+}
+
+/// Makes a stored expression keep its own dialect in a statement of the current one.
+pub(super) fn in_dialect(expr: Expr, own: Dialect, current: Dialect) -> Expr {
+    match own == current || matches!(expr, Expr::Value(_)) {
+        true => expr,
+        false => call(IN_DIALECT, vec![expr, build::text(own.name())]),
+    }
+}
+
+/// Makes each `nextval` refer to its sequence by id, so that a rename does not matter.
+struct ByReference<'a>(&'a QueryScope);
+
+impl ByReference<'_> {
+    fn sequence(&self, mut argument: Vec<Expr>) -> Result<SequenceId, Error> {
+        while let [Expr::Cast { expr, .. } | Expr::Nested(expr)] = &argument[..] {
+            argument = vec![Expr::clone(expr)];
+        }
+        let name = if let [Expr::Value(it)] = &argument[..] {
+            it.value.clone().into_string()
+        } else {
+            None
+        };
+        let name =
+            name.ok_or_else(|| invalid("nextval() in a default needs the name of a sequence"))?;
+        let (id, _) = sequences::existing(&named(&name)?, self.0)?;
+        sequences::check_writer("nextval", id, self.0).map(|()| id)
+    }
+}
+
+impl VisitorMut for ByReference<'_> {
+    type Break = Error;
+
+    fn post_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<Error> {
+        let Expr::Function(function) = expr else { return ControlFlow::Continue(()) };
+        if function.name.to_string().trim_matches('"').eq_ignore_ascii_case("nextval") {
+            match self.sequence(arguments(function).unwrap_or_default()) {
+                Ok(id) => *expr = call("nextval", vec![build::text(&id.to_string())]),
+                Err(error) => return ControlFlow::Break(error),
+            }
+        }
+        ControlFlow::Continue(())
+    }
 }
 
 /// Replaces the keyword `DEFAULT` by a column's default, which is NULL unless it has another.
@@ -106,8 +175,9 @@ pub(super) fn resolve(
 pub(super) fn stored(
     (column, to): (&str, &DataType),
     value: &mut Expr,
-    mode: &SqlMode,
+    scope: &QueryScope,
 ) -> Result<Option<String>, Error> {
+    let mode = &scope.mode;
     let is_outside = |part: &Expr| {
         matches!(part, Expr::Identifier(_) | Expr::CompoundIdentifier(_))
             || matches!(part, Expr::Value(it) if matches!(it.value, Value::Placeholder(_)))
@@ -118,6 +188,12 @@ pub(super) fn stored(
     }
     if let Some(zone) = &mode.zone {
         add_offset(value, to, zone);
+    }
+    value.walk_mut(&mut ByReference(scope)).break_value().map_or(Ok(()), Err)?;
+    if let Some(sequence) = SequenceId::all_in(&printed(value)).next()
+        && *value == call("nextval", vec![build::text(&sequence.to_string())])
+    {
+        return Ok(Some(SequenceDefault::new(sequence, None).stored()));
     }
     let is_null = matches!(value, Expr::Value(literal) if literal.value == Value::Null);
     Ok((!is_null).then(|| mode.dialect.stored(&printed(value))))

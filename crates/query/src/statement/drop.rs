@@ -7,7 +7,7 @@ use alluvium_types::{DatasetName, Definition, Object};
 
 use super::clones::CatalogStatement;
 use super::ddl::{Ddl, DdlAction};
-use super::{Change, relation_of};
+use super::{Change, constraints, relation_of};
 use crate::error::{Error, invalid};
 use crate::name_lookup::object;
 use crate::scope::QueryScope;
@@ -58,7 +58,8 @@ pub(super) fn objects(
     })
 }
 
-/// Returns the drops of tables and views, each after those of the views that read it.
+/// Returns the drops of tables and views, each after those of the views that read it, and of the
+/// foreign keys that refer to it.
 pub(super) fn actions(
     names: &[DatasetName],
     options: Options,
@@ -68,6 +69,21 @@ pub(super) fn actions(
     for name in names {
         add(name, &|view| options.cascade || names.contains(view), &mut ordered, scope)?;
     }
+    let mut keys = Vec::new();
+    for name in names {
+        for (table, key) in catalog::references_to(scope.sources.view.as_ref(), name)? {
+            match (names.contains(&table.name), options.cascade) {
+                (true, _) => {}
+                (false, true) => keys.push(Ok(constraints::dropping(table.dataset, key.name))),
+                (false, false) => {
+                    return Err(constraints::depended(
+                        &format!("table \"{name}\""),
+                        (table.name.as_str(), &key),
+                    ));
+                }
+            }
+        }
+    }
     let action = |name: DatasetName| {
         Ok(match catalog::view_changed_at(scope.sources.view.as_ref(), &name)? {
             // Another statement may drop it first, with another of its tables.
@@ -76,7 +92,7 @@ pub(super) fn actions(
             None => DdlAction::DropTable { name: name.to_string(), purges: options.purge },
         })
     };
-    ordered.into_iter().map(action).collect()
+    keys.into_iter().chain(ordered.into_iter().map(action)).collect()
 }
 
 /// Recurses at most as deep as views may be stacked.

@@ -140,6 +140,13 @@ impl Planner {
         let (mut columns, mut selected) = (Vec::new(), Vec::new());
         for field in &table.schema.fields {
             if let Some(old) = earlier.schema.fields.iter().find(|old| old.id == field.id) {
+                // How the values were converted is not known.
+                if old.data_type != field.data_type && !old.data_type.widens_to(&field.data_type) {
+                    return Err(unsupported(format!(
+                        "restoring table {name:?} to before column {:?} got another type; clone it AS OF {at} instead",
+                        field.name
+                    )));
+                }
                 columns.push(field.name.clone());
                 selected.push(quoted(&old.name));
             }

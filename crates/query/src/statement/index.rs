@@ -3,16 +3,21 @@
 use datafusion::sql::sqlparser::ast::{Ident, ObjectName};
 use datafusion::sql::sqlparser::tokenizer::Token;
 
+use alluvium_state_machine::catalog;
 use alluvium_types::{
-    IndexChange, IndexMethod, IndexOptions, IndexSetting, Metric, NewIndex, Recall,
+    Constraint, ConstraintKind, IndexChange, IndexMethod, IndexOptions, IndexSetting, Metric,
+    NewIndex, Recall, TEMPORARY_SCHEMA,
 };
 
-use super::column;
+use super::ddl::Ddl;
 use super::maintenance::duration_ms;
+use super::{Change, constraints, exact_name, spelled};
 use crate::error::{Error, invalid, unsupported};
 use crate::parse::cursor::{Cursor, words};
+use crate::parse::statement::Statement;
 use crate::parse::{Relation, normalized};
 use crate::plan::Planner;
+use crate::schemas;
 use crate::scope::QueryScope;
 
 /// A statement about an index.
@@ -39,8 +44,8 @@ pub enum IndexStatement {
 /// The same, before its table is looked up.
 #[derive(Debug)]
 pub(crate) enum ParsedIndex {
-    Create { table: Vec<Ident>, columns: Vec<Ident>, index: NewIndex },
-    Resolved(IndexStatement),
+    Create { table: Vec<Ident>, columns: Vec<Ident>, index: NewIndex, is_unique: bool },
+    Alter { schema: Option<Ident>, statement: IndexStatement },
 }
 
 impl ParsedIndex {
@@ -48,19 +53,21 @@ impl ParsedIndex {
     pub(crate) fn read(sql: &str) -> Result<Option<Self>, Error> {
         let tokens = words(sql)?;
         let mut words = Cursor::new(&tokens);
-        if words.is(0, "CREATE") && words.is(1, "UNIQUE") {
-            return Err(unsupported("CREATE UNIQUE INDEX"));
-        }
         let verb = ["CREATE", "ALTER", "DROP"].into_iter().find(|verb| words.take(verb));
+        let is_unique = verb == Some("CREATE") && words.take("UNIQUE");
         let Some(verb) = verb.filter(|_| words.take("INDEX")) else { return Ok(None) };
         // Every index is built in the background.
         words.take("CONCURRENTLY");
-        let parsed = if verb == "CREATE" { create(&mut words)? } else { alter(&mut words, verb)? };
+        let parsed = if verb == "CREATE" {
+            create(&mut words, is_unique)?
+        } else {
+            alter(&mut words, verb)?
+        };
         words.end().map(|()| Some(parsed))
     }
 }
 
-fn create(words: &mut Cursor<'_>) -> Result<ParsedIndex, Error> {
+fn create(words: &mut Cursor<'_>, is_unique: bool) -> Result<ParsedIndex, Error> {
     let if_absent = words.take("IF");
     if if_absent {
         words.expect("NOT")?;
@@ -83,6 +90,9 @@ fn create(words: &mut Cursor<'_>) -> Result<ParsedIndex, Error> {
     if metric.is_some() && method.metric().is_none() {
         return Err(invalid("a vector operator class needs USING hnsw or USING ivfpq"));
     }
+    if is_unique && method != IndexMethod::BTree {
+        return Err(invalid("a unique index must be a B-tree"));
+    }
     let mut options = IndexOptions::of(method);
     if words.take("WITH") {
         for (option, value) in assignments(words)? {
@@ -99,13 +109,16 @@ fn create(words: &mut Cursor<'_>) -> Result<ParsedIndex, Error> {
             }
         }
     }
-    if let Some(clause) = ["WHERE", "INCLUDE"].into_iter().find(|clause| words.take(clause)) {
+    if let Some(clause) =
+        ["WHERE", "INCLUDE", "NULLS"].into_iter().find(|clause| words.take(clause))
+    {
         return Err(unsupported(format!("CREATE INDEX with {clause}")));
     }
     Ok(ParsedIndex::Create {
         table,
         columns,
         index: NewIndex { name, columns: Vec::new(), options, if_absent },
+        is_unique,
     })
 }
 
@@ -115,6 +128,10 @@ fn index_column(words: &mut Cursor<'_>) -> Result<(Ident, Option<Metric>), Error
     let column = column.filter(|_| words.next() != Some(&Token::LParen));
     let column = column.ok_or_else(|| unsupported("an index on an expression"))?;
     let metric = Metric::ALL.into_iter().find(|metric| words.take(metric.operator_class()));
+    // Text is always compared by its bytes, as these classes do.
+    _ = ["text_pattern_ops", "varchar_pattern_ops", "bpchar_pattern_ops"]
+        .iter()
+        .any(|it| words.take(it));
     if !words.take("ASC") {
         words.take("DESC");
     }
@@ -140,7 +157,6 @@ fn alter(words: &mut Cursor<'_>, verb: &str) -> Result<ParsedIndex, Error> {
         if words.sign(&Token::Comma) {
             return Err(unsupported("dropping several indexes in one statement"));
         }
-        // Nothing depends on an index.
         if !words.take("CASCADE") {
             words.take("RESTRICT");
         }
@@ -160,7 +176,8 @@ fn alter(words: &mut Cursor<'_>, verb: &str) -> Result<ParsedIndex, Error> {
     } else {
         return Err(words.expected("SET, PROMOTE TRIAL or ROLLBACK"));
     };
-    Ok(ParsedIndex::Resolved(IndexStatement::Alter { name, change, if_exists }))
+    let schema = relation.parts.into_iter().nth_back(1);
+    Ok(ParsedIndex::Alter { schema, statement: IndexStatement::Alter { name, change, if_exists } })
 }
 
 /// Reads `(name = value, ..)`, in lowercase.
@@ -223,16 +240,67 @@ impl Planner {
         &self,
         parsed: ParsedIndex,
         scope: &QueryScope,
-    ) -> Result<IndexStatement, Error> {
-        match parsed {
-            ParsedIndex::Resolved(statement) => Ok(statement),
-            ParsedIndex::Create { table, columns, index } => {
-                let dataset = self.dataset(&ObjectName::from(table), scope)?;
-                let columns =
-                    columns.into_iter().map(|name| column(&dataset, &ObjectName::from(vec![name])));
-                let index = NewIndex { columns: columns.collect::<Result<_, _>>()?, ..index };
-                Ok(IndexStatement::Create { table: dataset.name().to_owned(), index })
+    ) -> Result<Change, Error> {
+        let (table, columns, index, is_unique) = match parsed {
+            ParsedIndex::Alter { schema, statement } => {
+                return self.alter_index(schema, statement, scope);
             }
+            ParsedIndex::Create { table, columns, index, is_unique } => {
+                (table, columns, index, is_unique)
+            }
+        };
+        let table = self.dataset(&ObjectName::from(table), scope)?;
+        let columns =
+            columns.iter().map(|name| spelled(&table.arrow, name)).collect::<Result<_, _>>()?;
+        if !is_unique {
+            let (table, index) = (table.name().to_owned(), NewIndex { columns, ..index });
+            return Ok(Change::Index(IndexStatement::Create { table, index }));
         }
+        let unique =
+            Constraint::new(String::new(), columns, ConstraintKind::Unique { is_index: true });
+        let actions = match constraints::adding((&table, scope), unique, index.name) {
+            Err(Error::Refused { .. }) if index.if_absent => Vec::new(),
+            action => vec![action?],
+        };
+        Ok(Change::Define(Ddl { statement: "CREATE INDEX", actions }))
+    }
+
+    /// A unique index is a constraint, and is dropped as one.
+    fn alter_index(
+        &self,
+        schema: Option<Ident>,
+        statement: IndexStatement,
+        scope: &QueryScope,
+    ) -> Result<Change, Error> {
+        let IndexStatement::Alter { name, change: IndexChange::Drop, .. } = &statement else {
+            return Ok(Change::Index(statement));
+        };
+        let path = match schema {
+            Some(schema) => vec![normalized(&schema)],
+            None => [vec![TEMPORARY_SCHEMA.to_owned()], schemas::search_path(scope)?].concat(),
+        };
+        let is_meant = |it: &Constraint| it.is_unique() && it.name == *name;
+        let mut found = catalog::find_constraints(scope.sources.view.as_ref(), is_meant)?;
+        let place = |table: &str| {
+            let own = schemas::split(table, scope).ok()?.0;
+            path.iter().position(|schema| schema == own)
+        };
+        found.retain(|(table, _)| {
+            scope.can_read(table.dataset) && place(table.name.as_str()).is_some()
+        });
+        let Some((table, unique)) = found.into_iter().min_by_key(|it| place(it.0.name.as_str()))
+        else {
+            return Ok(Change::Index(statement));
+        };
+        if unique.kind != (ConstraintKind::Unique { is_index: true }) {
+            let message = format!(
+                "index {name:?} belongs to a constraint; use ALTER TABLE .. DROP CONSTRAINT"
+            );
+            return Err(Error::refused("2BP01", message));
+        }
+        let table = self.dataset(&exact_name(table.name.as_str()).into(), scope)?;
+        let cascades = Statement::from(&*scope.text).mentions("CASCADE");
+        let actions = constraints::remove((&table, scope), unique, cascades)?;
+        Ok(Change::Define(Ddl { statement: "DROP INDEX", actions }))
     }
 }

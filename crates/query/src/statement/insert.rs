@@ -9,14 +9,16 @@ use datafusion::sql::sqlparser::ast::{
     SetExpr, TableObject, With,
 };
 
+use super::constraints::{self, is_key_on};
 use super::modify::{ActionKind, Modification, SOURCE_TABLE, Source, TARGET_TABLE, Target};
 use super::values::{is_constant, refuse_default};
-use super::{Change, NewRows, column};
+use super::{Change, NewRows, column, spelled};
 use crate::error::{Error, invalid, unsupported};
 use crate::plan::Planner;
 use crate::plan::assignment;
 use crate::scope::QueryScope;
 use crate::snapshot::DatasetAt;
+use alluvium_types::{Constraint, ConstraintKind};
 
 impl Planner {
     pub(super) async fn insert(
@@ -67,19 +69,24 @@ impl Planner {
             replaces: false,
             returning,
         };
-        let Some(update) = conflict_action(insert.on, &target.dataset)? else {
+        let Some((arbiters, update)) = conflict_action(insert.on, &target.dataset, scope)? else {
             return Ok(Change::Insert(new));
         };
+        let is_on_key = arbiters == [target.dataset.schema.key_columns.clone()];
         let mut change = Modification { refuses_repeats: update.is_some(), ..change };
         if let Some(DoUpdate { assignments, selection }) = update {
             let values = target.assignments(assignments)?;
-            if selection.is_none() && is_whole_replacement(&target.dataset, &new.columns, &values) {
+            if is_on_key
+                && selection.is_none()
+                && is_whole_replacement(&target.dataset, &new.columns, &values)
+            {
                 return Ok(Change::Insert(NewRows { replaces: true, ..new }));
             }
             target.qualifier = vec![target.called().clone()];
-            let from = conflicting_rows(&target, selection);
+            let from = conflicting_rows(&target, &arbiters[0], selection);
             change.actions.push(target.action(ActionKind::Update, values, from));
         }
+        change.arbiters = if is_on_key { Vec::new() } else { arbiters };
         Ok(Change::Modify(Box::new(Modification { source: Some(Source::Proposed(new)), ..change })))
     }
 
@@ -127,6 +134,8 @@ fn rows_of(
             target.resolve_default(name, value)?;
         }
         is_literal = values.rows.iter().all(|row| row.iter().all(is_constant));
+    } else {
+        columns.iter().try_for_each(|column| target.check_assignable(column))?;
     }
     refuse_default(&source)?;
     let field =
@@ -135,55 +144,60 @@ fn rows_of(
     Ok((source, is_literal))
 }
 
-/// Returns what a conflict does, if there can be one: an update, or nothing.
+/// The columns of each constraint on which a row can conflict, and the update unless nothing is done.
+type Conflict = (Vec<Vec<String>>, Option<DoUpdate>);
+
+/// Returns what a conflict does, if there can be one.
 fn conflict_action(
     on: Option<OnInsert>,
     dataset: &DatasetAt,
-) -> Result<Option<Option<DoUpdate>>, Error> {
+    scope: &QueryScope,
+) -> Result<Option<Conflict>, Error> {
     let Some(on) = on else { return Ok(None) };
     let OnInsert::OnConflict(conflict) = on else {
         return Err(unsupported("ON DUPLICATE KEY UPDATE; use ON CONFLICT"));
     };
-    let (table, key) = (dataset.name(), &dataset.schema.key_columns);
-    let is_key = match &conflict.conflict_target {
-        None if matches!(conflict.action, OnConflictAction::DoNothing) && key.is_empty() => {
-            return Ok(None);
-        }
-        None => true,
-        Some(ConflictTarget::Columns(named)) => {
-            let named =
-                named.iter().map(|name| column(dataset, &ObjectName::from(vec![name.clone()])));
-            let named = named.collect::<Result<Vec<_>, _>>()?;
-            named.len() == key.len() && key.iter().all(|it| named.contains(it))
-        }
-        Some(ConflictTarget::OnConstraint(name)) => {
-            let own = table.rsplit('.').next().unwrap_or(table);
-            name.to_string().trim_matches('"').eq_ignore_ascii_case(&format!("{own}_pkey"))
-        }
-    };
-    if !is_key || key.is_empty() {
-        return Err(invalid(format!("ON CONFLICT must name the primary key of table {table:?}")));
-    }
-    Ok(Some(match conflict.action {
+    let update = match conflict.action {
         OnConflictAction::DoNothing => None,
         OnConflictAction::DoUpdate(update) => Some(update),
-    }))
+    };
+    let (table, mut all) = (dataset.name(), constraints::of(dataset, scope)?);
+    all.retain(|it| is_key_on(it, &it.columns));
+    let is_key = |it: &Constraint| it.kind == ConstraintKind::PrimaryKey;
+    let found = match &conflict.conflict_target {
+        None if update.is_none() => {
+            return Ok(
+                (!all.is_empty()).then(|| (all.into_iter().map(|it| it.columns).collect(), None))
+            );
+        }
+        None => all.into_iter().find(is_key),
+        Some(ConflictTarget::Columns(named)) => {
+            let named = named.iter().map(|name| spelled(&dataset.arrow, name));
+            let named = named.collect::<Result<Vec<_>, _>>()?;
+            all.into_iter().find(|it| is_key_on(it, &named))
+        }
+        Some(ConflictTarget::OnConstraint(name)) => {
+            let (name, own) = (name.to_string(), table.rsplit('.').next().unwrap_or(table));
+            let is_named = |it: &str| name.trim_matches('"').eq_ignore_ascii_case(it);
+            all.into_iter()
+                .find(|it| is_named(&it.name) || (is_key(it) && is_named(&format!("{own}_pkey"))))
+        }
+    };
+    let missing = || {
+        invalid(format!(
+            "ON CONFLICT must name the primary key of table {table:?}, or a unique constraint"
+        ))
+    };
+    Ok(Some((vec![found.ok_or_else(missing)?.columns], update)))
 }
 
 /// Returns the existing rows joined with the proposed ones.
-fn conflicting_rows(target: &Target, condition: Option<Expr>) -> Rows {
+fn conflicting_rows(target: &Target, columns: &[String], condition: Option<Expr>) -> Rows {
     let (own, new) = (&target.qualifier, [Ident::new("excluded")]);
     let equal = |name: &String| {
         build::binary(build::column(own, name), BinaryOperator::Eq, build::column(&new, name))
     };
-    let on = target
-        .dataset
-        .schema
-        .key_columns
-        .iter()
-        .map(equal)
-        .reduce(build::and)
-        .expect("a conflict needs a key");
+    let on = columns.iter().map(equal).reduce(build::and).expect("a constraint has a column");
     let table =
         |name, called: &[Ident]| build::table(vec![build::name(name)], called.first().cloned());
     Rows::of(table(TARGET_TABLE, own))

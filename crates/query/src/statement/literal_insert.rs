@@ -70,6 +70,12 @@ impl LiteralInsert {
         self.conflict.is_some()
     }
 
+    /// Returns whether the statement has a list of columns without this one.
+    #[must_use]
+    pub fn omits(&self, column: &String) -> bool {
+        !self.columns.is_empty() && !self.columns.contains(column)
+    }
+
     /// Returns whether any row has `DEFAULT` at a position.
     #[must_use]
     pub fn has_default(&self, position: usize) -> bool {

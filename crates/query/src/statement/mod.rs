@@ -14,7 +14,7 @@ use alluvium_types::{Footing, Object, PolicySetting, SchemaChange, ViewDefinitio
 
 use crate::error::{Error, nearest, unsupported};
 use crate::name_lookup::{object, table_not_found};
-use crate::parse::{Relation, parse_change};
+use crate::parse::{MAIN, Relation, build, parse_change};
 use crate::plan::Planner;
 use crate::scope::QueryScope;
 use crate::snapshot::DatasetAt;
@@ -31,9 +31,13 @@ use pin::ParsedPin;
 
 mod alter_table;
 mod capture;
+pub(crate) mod checks;
 pub(crate) mod clones;
+mod column_clauses;
+mod constraints;
 mod create_as;
 mod create_clauses;
+mod create_like;
 pub(crate) mod create_table;
 pub(crate) mod create_view;
 pub(crate) mod ddl;
@@ -45,6 +49,7 @@ mod drop;
 mod extension;
 pub(crate) mod grants;
 pub(crate) mod history;
+mod identity;
 pub(crate) mod index;
 mod insert;
 pub(crate) mod key_filter;
@@ -56,8 +61,11 @@ mod merge;
 pub(crate) mod modify;
 pub(crate) mod pin;
 mod query_view;
+mod rename_column;
+mod reshape;
 mod returning;
 pub(crate) mod scans;
+mod sequence;
 mod target;
 mod tokens;
 mod values;
@@ -262,7 +270,7 @@ impl Planner {
                 Box::pin(self.view_change(view, scope, memory_bytes)).await?
             }
             ParsedChange::Access(access) => self.access_change(access, scope)?,
-            ParsedChange::Index(index) => Change::Index(self.index_change(index, scope)?),
+            ParsedChange::Index(index) => self.index_change(index, scope)?,
             ParsedChange::History(history) => Change::History(self.history_change(history, scope)?),
             ParsedChange::Catalog(parsed) => Change::Catalog(self.catalog_change(parsed, scope)?),
             ParsedChange::Pin(pin) => self.pin_change(pin, scope)?,
@@ -329,6 +337,11 @@ impl Planner {
 
 fn relation_of(name: &ObjectName) -> Result<Relation, Error> {
     Relation::of(name).ok_or_else(|| unsupported("a computed table name"))
+}
+
+/// Returns a name that means the table with this name in the catalog, whatever the search path is.
+fn exact_name(stored: &str) -> Vec<Ident> {
+    vec![Ident::new(MAIN), build::name(stored)]
 }
 
 /// Spells a column as the dataset does.

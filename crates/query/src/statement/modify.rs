@@ -17,12 +17,14 @@ use datafusion::sql::sqlparser::ast::{
 };
 
 use alluvium_state_machine::catalog;
-use alluvium_types::Object;
+use alluvium_types::{Generated, Object, SequenceDefault};
 
 use super::returning::returning_query;
-use super::values::refuse_default;
+use super::values::{is_default, refuse_default};
 use super::{NewRows, column, defaults};
 use crate::error::{Error, invalid, unsupported};
+use crate::parse::cursor::words;
+use crate::parse::writes::overrides_identity;
 use crate::plan::Planner;
 use crate::plan::assignment::mark_single;
 use crate::scope::QueryScope;
@@ -46,6 +48,9 @@ pub struct Modification {
     pub name: String,
     /// Rows that are computed once, before the actions.
     pub source: Option<Source>,
+    /// The columns of each unique constraint or key that `ON CONFLICT` applies to. There are none if
+    /// it applies to the key alone.
+    pub arbiters: Vec<Vec<String>>,
     /// What it does. All actions read the table as it was before the statement.
     pub actions: Vec<Action>,
     /// Whether it is an error if an old row is returned more often than the table has it.
@@ -109,6 +114,8 @@ pub(super) struct Target {
     /// See [`super::capture`].
     pub(super) captured: Vec<Expr>,
     pub(super) dialect: Dialect,
+    /// Whether it may give values to columns that are `GENERATED ALWAYS`.
+    is_copy: bool,
     with: Option<With>,
     text: Arc<str>,
 }
@@ -142,6 +149,7 @@ impl Planner {
             qualifier: alias.map_or(name, |it| vec![it.clone()]),
             captured: Vec::new(),
             dialect: scope.mode.dialect,
+            is_copy: scope.pending.is_copy,
             with: with.cloned(),
             text: Arc::clone(&scope.text),
         })
@@ -159,6 +167,7 @@ impl Target {
             statement,
             name: self.dataset.name().to_owned(),
             source: None,
+            arbiters: Vec::new(),
             actions: Vec::new(),
             refuses_repeats: false,
             is_row_by_row: false,
@@ -232,7 +241,26 @@ impl Target {
         self.values(named.collect::<Result<_, Error>>()?)
     }
 
+    /// Refuses a value for a column that is `GENERATED ALWAYS`.
+    pub(super) fn check_assignable(&self, column: &str) -> Result<(), Error> {
+        let identity =
+            self.defaults.get(column).and_then(|it| SequenceDefault::of_stored(it)?.identity);
+        if identity != Some(Generated::Always)
+            || self.is_copy
+            || overrides_identity(&words(&self.text)?)
+        {
+            return Ok(());
+        }
+        let message = format!(
+            "column {column:?} is GENERATED ALWAYS, and takes only DEFAULT; use OVERRIDING SYSTEM VALUE to insert another value"
+        );
+        Err(Error::refused("428C9", message))
+    }
+
     pub(super) fn resolve_default(&self, column: &str, value: &mut Expr) -> Result<(), Error> {
+        if !is_default(value) {
+            return self.check_assignable(column);
+        }
         let field = self.dataset.arrow.field_with_name(column).expect("it is a column");
         defaults::resolve(value, self.defaults.get(column), field, self.dialect)
     }

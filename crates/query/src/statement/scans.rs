@@ -1,6 +1,9 @@
 //! The queries by which the engine reads a table or its changes, built as trees.
 
 use alluvium_types::{DatasetKey, LogIndex};
+use arrow::array::{ArrayRef, AsArray as _};
+use arrow::compute::cast;
+use arrow::datatypes::DataType;
 use datafusion::sql::sqlparser::ast::{
     Expr, FunctionArg, Ident, SelectItem, TableFactor, TableFunctionArgs, Value,
 };
@@ -9,7 +12,7 @@ use crate::changes::cursor::FeedCursor;
 use crate::identity::table_reference;
 use crate::parse::build::{self, Rows};
 use crate::parse::statement::Statement;
-use crate::parse::{MAIN, Version, VersionedName, quoted};
+use crate::parse::{Version, VersionedName, quoted};
 
 /// The source and the filter of such a query.
 #[must_use]
@@ -22,7 +25,12 @@ fn index(at: LogIndex) -> Expr {
 impl Scan {
     /// The rows of the table with this stored name, whatever the search path is.
     pub fn of_table(name: &str) -> Self {
-        Self(Rows::of(build::table(vec![Ident::new(MAIN), build::name(name)], None)))
+        Self(Rows::of(build::table(super::exact_name(name), None)))
+    }
+
+    /// The rows of a committed table, whatever its name is.
+    pub fn of_key(table: DatasetKey) -> Self {
+        Self(Rows::of(build::table(vec![build::name(&table_reference(table))], None)))
     }
 
     /// The rows of a table at an index.
@@ -56,6 +64,28 @@ impl Scan {
         let (expr, list) =
             (build::column(&[], column).into(), values.iter().map(|it| build::text(it)).collect());
         Self(self.0.filter([Expr::InList { expr, list, negated: false }]))
+    }
+
+    /// Keeps at least the rows in which a column has one of some values, which are not NULL.
+    pub fn among(self, column: &str, values: &[ArrayRef]) -> Self {
+        let literals = |values: &ArrayRef| {
+            let is_number = values.data_type().is_integer();
+            let texts = cast(values, &DataType::Utf8)
+                .ok()
+                .filter(|_| is_number || values.data_type().is_string())?;
+            let literal = |text: &str| match is_number {
+                true => Expr::value(Value::Number(text.to_owned(), false)),
+                false => build::text(text),
+            };
+            Some(Vec::from_iter(texts.as_string::<i32>().iter().flatten().map(literal)))
+        };
+        let list = values.iter().map(literals).collect::<Option<Vec<_>>>().map(|it| it.concat());
+        let expr = build::column(&[], column).into();
+        Self(self.0.filter(list.filter(|it| !it.is_empty()).map(|list| Expr::InList {
+            expr,
+            list,
+            negated: false,
+        })))
     }
 
     /// Returns the query for all columns.

@@ -127,7 +127,12 @@ impl Calls {
                 schema.key_columns.iter().map(String::as_str),
             ));
             let schema = alluvium_rows::to_arrow(&schema);
-            let created = match table.restored.map(convert::properties_from) {
+            let created = match table
+                .restored
+                .map(convert::properties_from)
+                .transpose()
+                .map_err(|error| rows_status(&error.into()))?
+            {
                 Some(properties) => loader.create_restored(schema, options, properties).await,
                 None => loader.create_if_missing(schema, options).await,
             };

@@ -85,7 +85,8 @@ async fn append(node: &Node, name: &str, incoming: &mut Incoming) -> Result<u64,
                 }
             };
             count += batch.num_rows() as u64;
-            appender.push(intake.rows(&batch).map_err(failed)?).await.map_err(failed)?;
+            let rows = Box::pin(node.copied_rows(intake, &batch)).await.map_err(failed)?;
+            appender.push(rows).await.map_err(failed)?;
         }
     }
     if 0 < count {

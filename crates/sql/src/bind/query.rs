@@ -37,14 +37,14 @@ impl Binder<'_> {
             order_by,
             limit_clause,
             fetch,
-            locks,
+            // They change no result. The caller makes its commit depend on the rows.
+            locks: _,
             for_clause,
             settings,
             format_clause,
             pipe_operators,
         } = query;
         refuse(&[
-            (!locks.is_empty(), "row locking"),
             (for_clause.is_some(), "FOR XML, FOR JSON or FOR BROWSE"),
             (settings.is_some(), "SETTINGS"),
             (format_clause.is_some(), "FORMAT"),

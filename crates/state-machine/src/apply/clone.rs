@@ -52,6 +52,20 @@ pub(super) fn create(
     let own = catalog::schema(draft.view(), dataset, then.schema_version, LogIndex::MAX)?;
     let (from, to) = (Object::Dataset(source), Object::Dataset(dataset));
     properties::copy(draft, (&from, &now.fields), (&to, &own.fields))?;
+    if !now.can_read(&own) {
+        // The key or the types of that time were others, and its rows were not checked against these.
+        let mut kept = catalog::properties(draft.view(), &to)?;
+        kept.is_key_enforced &= now.has_key_of(&own);
+        let is_same = |column: &String| {
+            let id = own.field(column).map(|it| (it.id, &it.data_type));
+            now.fields.iter().any(|it| id == Some((it.id, &it.data_type)))
+        };
+        kept.defaults.retain(|column, _| is_same(column));
+        kept.declared_types.retain(|column, _| is_same(column));
+        kept.constraints.retain(|it| it.columns.iter().all(is_same));
+        kept.layout = Layout::default();
+        properties::put(draft, &to, &kept)?;
+    }
     // A clone may be meant to keep the rows. The tables of a new branch need the TTL for a merge.
     if branch.is_none() || *name != newest.name {
         let layout = Layout { ttl: None, ..catalog::layout(draft.view(), dataset)? };
@@ -60,6 +74,7 @@ pub(super) fn create(
     let (name, registered_at_ms, floor) = (name.clone(), draft.now_ms, draft.index);
     let record = DatasetRecord { dataset, name, registered_at_ms, floor, ..then };
     draft.put_dataset(branch, &record)?;
+    super::constraints::adapt_to_clone(draft, &newest.name, &record)?;
     history::record_change(draft, dataset)?;
     let root = catalog::root_of(draft.view(), source)?;
     let origin = CloneRecord { source, at: read_at, root, is_materializing: false };

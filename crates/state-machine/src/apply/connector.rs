@@ -3,7 +3,8 @@
 
 use alluvium_types::limits::CONNECTORS_MAX;
 use alluvium_types::{
-    Connector, ConnectorChange, ConnectorFault, DatasetKey, OriginKind, Progress, Rejection,
+    Connector, ConnectorChange, ConnectorFault, Constraint, DatasetKey, OriginKind, Progress,
+    Rejection,
 };
 
 use super::draft::{Draft, Stop};
@@ -23,6 +24,9 @@ pub(super) fn apply(
         (ConnectorChange::Create(connector), None) => {
             if CONNECTORS_MAX <= catalog::connectors(draft.view())?.len() {
                 return refuse(ConnectorFault::TooMany);
+            }
+            if catalog::constraints(draft.view(), dataset)?.iter().any(Constraint::limits_rows) {
+                return Err(draft.illegal(super::constraints::WITH_CONNECTOR));
             }
             created(draft, connector)
         }

@@ -1,9 +1,9 @@
 //! Dispatches a [`Definition`].
 
-use alluvium_types::{Definition, DropView, LogIndex, Object, Rejection};
+use alluvium_types::{Definition, DropView, IndexChange, LogIndex, Object, Rejection};
 
 use super::draft::{Draft, Stop};
-use super::{namespaces, properties, query_views, rename, views};
+use super::{indexes, namespaces, properties, query_views, rename, sequences, views};
 use crate::{Key, Table, catalog};
 
 pub(super) fn apply(draft: &mut Draft<'_>, definition: &Definition) -> Result<(), Stop> {
@@ -51,6 +51,10 @@ pub(super) fn apply(draft: &mut Draft<'_>, definition: &Definition) -> Result<()
         Definition::SetProperty(view @ Object::View(_), property) => {
             properties::set(draft, view, property)
         }
+        Definition::DropIndex(dataset, name) => {
+            indexes::alter(draft, draft.resolved(*dataset), name, &IndexChange::Drop).map(drop)
+        }
+        Definition::Sequence(id, change) => sequences::apply(draft, *id, change),
         Definition::SetDialect(dialect) => draft.put(Table::Dialect, Key::empty(), dialect),
         Definition::EnforceKeysByDefault(is_on) => {
             match (is_on, draft.view().get(Table::EnforceKeys, &Key::empty())?.is_some()) {

@@ -39,7 +39,7 @@ pub(super) fn end(draft: &mut Draft<'_>, record: &DatasetRecord) -> Result<(), S
     let (dataset, prefix) = (record.dataset, Key::dataset(record.dataset));
     upload::remove_all(draft, dataset)?;
     draft.delete(Table::Counters, prefix.clone());
-    for table in [Table::Policy, Table::Lance] {
+    for table in [Table::Policy, Table::Lance, Table::RowLock] {
         if draft.view().get(table, &prefix)?.is_some() {
             draft.delete(table, prefix.clone());
         }
@@ -48,7 +48,8 @@ pub(super) fn end(draft: &mut Draft<'_>, record: &DatasetRecord) -> Result<(), S
     access::forget(draft, &Object::Dataset(dataset))?;
     let branch = catalog::branch_of(draft.view(), dataset)?;
     let dropped = DatasetRecord { dropped: true, floor: draft.index, ..record.clone() };
-    draft.put_dataset(branch.as_deref(), &dropped)
+    draft.put_dataset(branch.as_deref(), &dropped)?;
+    super::sequences::settle(draft, dataset)
 }
 
 /// Deletes the records of a dataset's rows.

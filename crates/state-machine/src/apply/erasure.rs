@@ -1,9 +1,11 @@
 //! The stages of an erasure (ADR 0060). The leader decides when one is done; apply checks what
 //! the state can tell.
 
+use std::collections::BTreeSet;
+
 use alluvium_types::limits::ERASURE_KEYS_MAX;
 use alluvium_types::{
-    CatalogFault, DatasetKey, ErasureChange, LogIndex, NodeId, Outcome, Rejection,
+    CatalogFault, DatasetKey, ErasureChange, LogIndex, NodeId, Outcome, Rejection, Schema,
 };
 use bytes::Bytes;
 
@@ -80,6 +82,9 @@ fn begin(
     if ERASURE_KEYS_MAX < keys.len() {
         return Err(draft.illegal("an erasure can have at most 4,096 keys"));
     }
+    let key = catalog::schema(draft.view(), dataset, named.schema_version, LogIndex::MAX)?;
+    let root = catalog::root_of(draft.view(), dataset)?;
+    let key = (root, key);
     let record = ErasureRecord {
         roots: catalog::erasure_roots(draft.view(), &named, scope)?,
         table: named.name,
@@ -100,6 +105,8 @@ fn begin(
             // It was only reserved, and has gone with its upload.
             continue;
         }
+        check_same_key(draft, &table, &key)?;
+        super::locks::forget_rows(draft, table.dataset)?;
         // Also in a dropped table: every later compaction must leave the rows out.
         upsert::put_blocks(draft, &table, vec![body.to_vec()]);
         if !table.dropped {
@@ -117,6 +124,30 @@ fn begin(
     draft.put_bytes(Table::ErasurePart, Key::erasure_part(id, ErasurePart::Keys), body.to_vec());
     enter(draft, id, record, ErasureStage::Rewriting)?;
     Ok(Outcome::Tombstoned { keys: keys.len().into() })
+}
+
+/// Refuses to erase from a table that has, or had, rows under another key: they would not be found.
+fn check_same_key(
+    draft: &Draft<'_>,
+    table: &DatasetRecord,
+    (root, named): &(DatasetKey, Schema),
+) -> Result<(), Stop> {
+    let (view, dataset) = (draft.view(), table.dataset);
+    let schema = |version| catalog::schema(view, dataset, version, LogIndex::MAX);
+    let own = schema(table.schema_version)?;
+    let files = catalog::files(view, dataset, LogIndex::MAX)?;
+    let mut is_same = catalog::root_of(view, dataset)? != *root || own.has_key_of(named);
+    for version in BTreeSet::from_iter(files.iter().map(|file| file.schema_version)) {
+        is_same &= version.is_provisional() || own.has_key_of(&schema(version)?);
+    }
+    match is_same {
+        true => Ok(()),
+        false => Err(draft.illegal(&format!(
+            "table \"{}\" has rows under another primary key; expire its history from before the \
+             key was changed, or purge it",
+            table.name
+        ))),
+    }
 }
 
 fn enter(

@@ -4,16 +4,17 @@
 //! changes.
 
 use alluvium_types::{
-    DataType, Evolve, Field, FieldId, LogIndex, Object, Outcome, Rejection, Schema, SchemaChange,
-    SchemaVersion,
+    DataType, Evolve, Field, FieldId, ForeignKey, LogIndex, Object, Outcome, Rejection, Schema,
+    SchemaChange, SchemaVersion,
 };
 
+use crate::record::DatasetRecord;
 use crate::{Key, Table, catalog};
 
 use super::branches::InViews;
 use super::draft::{Draft, Stop};
 use super::register::number_fields;
-use super::{indexes, properties, seal, views};
+use super::{constraints, indexes, properties, seal, sequences, views};
 
 pub(super) fn apply(draft: &mut Draft<'_>, command: &Evolve) -> Result<Outcome, Stop> {
     let record = draft.live_dataset(command.dataset)?;
@@ -28,31 +29,50 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Evolve) -> Result<Outcome, 
 
 /// The part that changes only the catalog.
 pub(super) fn put_schema(draft: &mut Draft<'_>, command: &Evolve) -> Result<SchemaVersion, Stop> {
-    let mut record = draft.live_dataset(command.dataset)?;
+    let record = draft.live_dataset(command.dataset)?;
     let before = record.schema_version;
     let schema = catalog::schema(draft.view(), command.dataset, before, LogIndex::MAX)?;
-    let fields_before = schema.fields.clone();
     let mut plan = Plan::of(schema, record.next_field);
     command.changes.iter().try_for_each(|change| plan.step(change))?;
     let (schema, next_field) = plan.finish();
+    replace_schema(draft, record, &schema, next_field)
+}
+
+/// Gives a table its next schema, and updates all that names its columns.
+pub(super) fn replace_schema(
+    draft: &mut Draft<'_>,
+    mut record: DatasetRecord,
+    schema: &Schema,
+    next_field: u32,
+) -> Result<SchemaVersion, Stop> {
+    let (dataset, version) = (record.dataset, record.schema_version);
+    let before = catalog::schema(draft.view(), dataset, version, LogIndex::MAX)?.fields;
     schema.validate().map_err(|error| draft.illegal_value(&error))?;
-    if catalog::lance(draft.view(), command.dataset)?.is_some() {
+    if catalog::lance(draft.view(), dataset)?.is_some() {
         schema.check_lance()?;
     }
     if let Some(name) = InViews::of(draft, &record)?.name() {
-        views::check_columns(draft, &name, (&fields_before, &schema.fields))?;
+        views::check_columns(draft, &name, (&before, &schema.fields))?;
     }
     assert!(next_field >= record.next_field, "column ids are never reused");
 
     let has_column = |id: &FieldId| schema.fields.iter().any(|field| field.id == *id);
-    indexes::retain(draft, command.dataset, |index| index.columns.iter().all(has_column))?;
-    let object = Object::Dataset(command.dataset);
-    properties::copy(draft, (&object, &fields_before), (&object, &schema.fields))?;
-    let schema_version = SchemaVersion(before.0 + 1);
+    indexes::retain(draft, dataset, |index| index.columns.iter().all(has_column))?;
+    let object = Object::Dataset(dataset);
+    properties::copy(draft, (&object, &before), (&object, &schema.fields))?;
+    for constraint in catalog::constraints(draft.view(), dataset)? {
+        constraints::check_unique(draft, &constraint, &schema.fields)?;
+    }
+    constraints::redirect(draft, &record, |key| {
+        let renamed = key.columns.iter().map(|it| properties::renamed(it, &before, &schema.fields));
+        Some(ForeignKey { columns: renamed.collect::<Option<_>>()?, ..key.clone() })
+    })?;
+    let schema_version = SchemaVersion(version.0 + 1);
     record.schema_version = schema_version;
     record.next_field = next_field;
-    draft.put(Table::Schema, Key::schema(command.dataset, schema_version), &schema)?;
-    draft.put(Table::Dataset, Key::dataset(command.dataset), &record)?;
+    draft.put(Table::Schema, Key::schema(dataset, schema_version), schema)?;
+    draft.put(Table::Dataset, Key::dataset(dataset), &record)?;
+    sequences::settle(draft, dataset)?;
     Ok(schema_version)
 }
 

@@ -5,8 +5,8 @@
 
 use alluvium_types::limits::{INDEXES_MAX, KEY_COLUMNS_MAX, TRIALS_MAX};
 use alluvium_types::{
-    DatasetKey, IndexChange, IndexFault, IndexMethod, LogIndex, NewIndex, Outcome, Rejection,
-    Schema, Trial,
+    DatasetKey, Field, IndexChange, IndexFault, IndexMethod, LogIndex, NewIndex, Outcome,
+    Rejection, Schema, Trial,
 };
 
 use super::draft::{Draft, Stop};
@@ -206,6 +206,22 @@ pub(super) fn retain(
         store(draft, dataset, &kept)?;
     }
     Ok(())
+}
+
+/// Refuses a new type of a column that one of its indexes cannot have.
+pub(super) fn check_column(
+    draft: &Draft<'_>,
+    dataset: DatasetKey,
+    field: &Field,
+) -> Result<(), Stop> {
+    let mut all = catalog::indexes(draft.view(), dataset)?;
+    all.retain(|index| index.columns.contains(&field.id));
+    all.iter().try_for_each(|index| {
+        index
+            .options
+            .check(&field.name, &field.data_type)
+            .map_err(|fault| refused(&index.name, fault))
+    })
 }
 
 /// Gives an undropped table its indexes back, without their trials. A name that has been taken

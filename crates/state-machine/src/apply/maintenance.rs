@@ -29,6 +29,8 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Maintenance) -> Result<Outc
         }
         Maintenance::PlanFile(plan) => by_reference::plan(draft, *plan),
         Maintenance::StageFile { written, parts } => by_reference::stage(draft, written, parts),
+        Maintenance::Allocate(asked) => super::sequences::allocate(draft, asked),
+        Maintenance::Lock(locks) => super::locks::advisory(draft, locks),
         Maintenance::SetPolicy { dataset, settings } => set_policy(draft, *dataset, settings),
         Maintenance::EnforceRetention { dataset } => enforce_retention(draft, *dataset),
         Maintenance::PauseJob { job, is_paused } => pause(draft, job, *is_paused),

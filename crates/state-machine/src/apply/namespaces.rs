@@ -113,6 +113,8 @@ fn first_member(
     if here?.is_some() != on_main?.is_some() {
         return Ok(None);
     }
-    let mut views = catalog::view_names(view)?.into_iter().map(|name| name.to_string());
-    Ok(views.find(|name| name.starts_with(&prefix)))
+    let sequences = catalog::sequences(view)?.into_iter().map(|(_, record)| record);
+    let unowned = sequences.filter(|it| it.owner.is_none()).map(|it| it.name);
+    let mut shared = catalog::view_names(view)?.into_iter().chain(unowned).map(|it| it.to_string());
+    Ok(shared.find(|name| name.starts_with(&prefix)))
 }

@@ -40,6 +40,12 @@ impl Preview {
         self.at = at;
     }
 
+    /// Returns whether it is over the snapshot at an index.
+    #[must_use]
+    pub fn is_at(&self, at: LogIndex) -> bool {
+        self.at == at
+    }
+
     /// Returns whether it changes nothing.
     #[must_use]
     pub fn is_empty(&self) -> bool {
@@ -103,8 +109,10 @@ fn apply_step(draft: &mut Draft<'_>, branch: Option<&str>, step: &Step) -> Resul
         }
         Step::Drop(Drop { dataset }) | Step::Catalog(CatalogChange::Trash { dataset, .. }) => {
             let table = drop_dataset::droppable(draft, *dataset)?;
-            draft.put_dataset(branch, &DatasetRecord { dropped: true, ..table })
+            draft.put_dataset(branch, &DatasetRecord { dropped: true, ..table })?;
+            super::sequences::settle(draft, *dataset)
         }
+        Step::Reshape(command) => super::reshape::put_schema(draft, command),
         Step::Evolve(command) => evolve::put_schema(draft, command).map(drop),
         Step::Catalog(CatalogChange::Clone { source, at: None, name, branch: None }) => {
             clone::preview(draft, *source, name)

@@ -9,7 +9,7 @@ use alluvium_types::{
 };
 
 use super::draft::{Draft, Stop};
-use super::query_views;
+use super::{constraints, query_views};
 use crate::record::{Properties, PropertiesRecord};
 use crate::{Key, Table, catalog};
 
@@ -37,6 +37,9 @@ pub(super) fn set(draft: &mut Draft<'_>, object: &Object, property: &Property) -
     };
     let mut record = catalog::properties(draft.view(), object)?;
     match property {
+        Property::AddConstraint(_) | Property::DropConstraint(_) => {
+            return set_constraint(draft, object, property);
+        }
         Property::Comment(text) => record.comment.clone_from(text),
         Property::ColumnComment(column, text) => assign(&mut record.comments, column, text)?,
         Property::Default(column, text) => assign(&mut record.defaults, column, text)?,
@@ -71,6 +74,18 @@ pub(super) fn set(draft: &mut Draft<'_>, object: &Object, property: &Property) -
         }
     }
     put(draft, object, &record)
+}
+
+fn set_constraint(draft: &mut Draft<'_>, object: &Object, property: &Property) -> Result<(), Stop> {
+    match (object, property) {
+        (Object::Dataset(table), Property::AddConstraint(new)) => {
+            constraints::add(draft, *table, new)
+        }
+        (Object::Dataset(table), Property::DropConstraint(name)) => {
+            constraints::remove(draft, *table, name)
+        }
+        _ => Err(draft.illegal("only a table can have constraints")),
+    }
 }
 
 fn type_of<'a>(fields: &'a [Field], column: &str) -> Result<&'a DataType, Rejection> {
@@ -115,6 +130,12 @@ fn check_ttl(
     }
 }
 
+/// Returns the name that a column has in another version of its table, if it has one.
+pub(super) fn renamed(column: &str, before: &[Field], after: &[Field]) -> Option<String> {
+    let id = before.iter().find(|field| field.name == column)?.id;
+    Some(after.iter().find(|field| field.id == id)?.name.clone())
+}
+
 /// Gives a table the properties of another, or its own under new column names. Columns are matched
 /// by id.
 pub(super) fn copy(
@@ -123,10 +144,11 @@ pub(super) fn copy(
     (to, after): (&Object, &[Field]),
 ) -> Result<(), Stop> {
     let mut record = catalog::properties(draft.view(), from)?;
-    let renamed = |column: &String| {
-        let id = before.iter().find(|field| field.name == *column)?.id;
-        Some(after.iter().find(|field| field.id == id)?.name.clone())
-    };
+    let renamed = |column: &String| renamed(column, before, after);
+    record.constraints.retain_mut(|it| {
+        let columns = it.columns.iter().map(renamed).collect::<Option<_>>();
+        columns.map(|columns| it.columns = columns).is_some()
+    });
     for texts in [&mut record.comments, &mut record.defaults, &mut record.declared_types] {
         *texts = std::mem::take(texts)
             .into_iter()
@@ -142,11 +164,19 @@ pub(super) fn copy(
 
 /// Stores properties; those that are all unset take no record.
 pub(super) fn put(draft: &mut Draft<'_>, object: &Object, record: &Properties) -> Result<(), Stop> {
-    let Properties { comment, comments, defaults, is_key_enforced, declared_types, layout } =
-        record.clone();
+    let Properties {
+        comment,
+        comments,
+        defaults,
+        is_key_enforced,
+        declared_types,
+        layout,
+        constraints,
+    } = record.clone();
     let record: PropertiesRecord = (comment, comments, defaults, is_key_enforced);
     put_unless_default(draft, Table::Properties, Key::object(object), &record)?;
     put_unless_default(draft, Table::Layout, Key::object(object), &layout)?;
+    put_unless_default(draft, Table::Constraints, Key::object(object), &constraints)?;
     put_unless_default(draft, Table::DeclaredTypes, Key::object(object), &declared_types)
 }
 

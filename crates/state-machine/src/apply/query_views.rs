@@ -22,6 +22,7 @@ pub(super) fn put(
     if draft.find(None, name)?.is_some() || (is_view && !replaces) {
         return Err(Rejection::NameTaken { name: name.clone(), is_view }.into());
     }
+    super::sequences::check_free(draft, name)?;
     if !is_view && VIEWS_MAX <= catalog::query_views(draft.view())?.len() {
         return Err(draft.illegal("there are 4,096 views already"));
     }

@@ -1,6 +1,6 @@
 //! Renames a table or view. A table keeps its identity, and its old name still reads its past.
 
-use alluvium_types::{DatasetKey, DatasetName, Object, Rejection};
+use alluvium_types::{DatasetKey, DatasetName, ForeignKey, Object, Rejection};
 
 use super::branches::InViews;
 use super::draft::{Draft, Stop};
@@ -22,6 +22,8 @@ pub(super) fn table(
         InViews::Own(name) => redirect_views(draft, &name, to)?,
         InViews::Source(_) | InViews::Absent => {}
     }
+    let renamed = |key: &ForeignKey| Some(ForeignKey { table: to.clone(), ..key.clone() });
+    super::constraints::redirect(draft, &record, renamed)?;
     let (table, key) = catalog::name_key(branch.as_deref(), &record.name);
     draft.put(table, key, &NameRecord { dataset, live: false })?;
     draft.put_dataset(branch.as_deref(), &DatasetRecord { name: to.clone(), ..record })?;

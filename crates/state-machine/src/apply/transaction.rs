@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use alluvium_types::{
     Append, CatalogChange, Command, DatasetKey, Evolve, Incarnation, KeyedWrite, LogIndex, Outcome,
-    Register, Rejection, RowSource, RowWrite, SchemaVersion, Step, Transaction, limits,
+    Register, Rejection, Reshape, RowSource, RowWrite, SchemaVersion, Step, Transaction, limits,
 };
 use bytes::Bytes;
 
@@ -76,6 +76,8 @@ pub(super) fn apply(draft: &mut Draft<'_>, command: &Transaction) -> Result<Outc
             Step::Adopt(command) => reservation::adopt(draft, command),
             Step::CopyOnWrite(dataset) => truncate::mark_copy(draft, *dataset),
             Step::Follow(change) => super::follow::apply(draft, change),
+            Step::Reshape(command) => super::reshape::apply(draft, command),
+            Step::LockRows(locks) => super::locks::rows(draft, locks),
             Step::Report(_) => Ok(()),
         }?;
     }
@@ -120,6 +122,7 @@ fn check(draft: &Draft<'_>, steps: &[Step]) -> Result<(), Stop> {
         }
         // Each of these plans the seal of the rows that the dataset has so far.
         Step::Evolve(Evolve { dataset, .. })
+        | Step::Reshape(Reshape { dataset, .. })
         | Step::Catalog(CatalogChange::Trash { dataset, .. }) => !filled.contains(dataset),
         Step::Tombstone(tombstone) => hidden.insert(tombstone.dataset),
         Step::Upsert(upsert) => filled.insert(upsert.dataset) && hidden.insert(upsert.dataset),
@@ -131,6 +134,7 @@ fn check(draft: &Draft<'_>, steps: &[Step]) -> Result<(), Stop> {
         | Step::Define(_)
         | Step::CopyOnWrite(_)
         | Step::Follow(_)
+        | Step::LockRows(_)
         | Step::Report(_)
         | Step::NotErased { .. }
         | Step::Lineage(..)

@@ -53,6 +53,7 @@ pub(super) fn undrop(draft: &mut Draft<'_>, dataset: DatasetKey) -> Result<Outco
         draft.put(Table::Policy, key, policy)?;
     }
     maintenance::set_lance(draft, &table, trashed.has_lance)?;
+    super::sequences::settle(draft, dataset)?;
     indexes::restore(draft, dataset, trashed.indexes)?;
     access::restore(draft, &Object::Dataset(dataset), &trashed.grants)?;
     Ok(Outcome::Registered { dataset, schema_version: table.schema_version, existing: false })
@@ -67,6 +68,7 @@ pub(super) fn purge(
     drop_dataset::release(draft, &table)?;
     let floor = draft.index;
     draft.put(Table::Dataset, Key::dataset(dataset), &DatasetRecord { floor, ..table })?;
+    super::sequences::settle(draft, dataset)?;
     Ok(Outcome::Dropped)
 }
 

@@ -25,6 +25,7 @@ pub(super) fn put(draft: &mut Draft<'_>, command: &PutView) -> Result<Outcome, S
     if catalog::find(draft.view(), name, LogIndex::MAX)?.is_some() {
         return Err(Rejection::NameTaken { name: name.clone(), is_view: false }.into());
     }
+    super::sequences::check_free(draft, name)?;
     let views = catalog::views(draft.view())?;
     let replaced = catalog::view_changed_at(draft.view(), name)?.is_some();
     if replaced && !replaces {
@@ -88,11 +89,11 @@ pub(super) fn end(draft: &mut Draft<'_>, command: &DropView) -> Result<Outcome, 
     Ok(Outcome::ViewDropped)
 }
 
-/// Refuses the name of a view for a dataset.
+/// Refuses the name of a view or a sequence for a dataset.
 pub(super) fn check_free(draft: &Draft<'_>, name: &DatasetName) -> Result<(), Stop> {
     match catalog::view_changed_at(draft.view(), name)? {
         Some(_) => Err(Rejection::NameTaken { name: name.clone(), is_view: true }.into()),
-        None => Ok(()),
+        None => super::sequences::check_free(draft, name),
     }
 }
 

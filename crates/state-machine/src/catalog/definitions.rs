@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use alluvium_types::{DatasetName, Dialect, LogIndex, Object};
+use alluvium_types::{DatasetKey, DatasetName, Dialect, LogIndex, Object};
 
 use super::{by_name, view_named, views};
 use crate::record::{BranchNamespace, Layout, Properties, PropertiesRecord, QueryViewRecord};
@@ -128,11 +128,29 @@ pub fn properties(view: &dyn View, object: &Object) -> Result<Properties, ViewEr
     let (comment, comments, defaults, is_key_enforced): PropertiesRecord =
         record.unwrap_or_default();
     let declared_types = declared_types(view, object)?;
-    let layout = match object {
-        Object::Dataset(dataset) => super::layout(view, *dataset)?,
-        Object::View(_) => Layout::default(),
+    let (layout, constraints) = match *object {
+        Object::Dataset(table) => (super::layout(view, table)?, super::constraints(view, table)?),
+        Object::View(_) => (Layout::default(), Vec::new()),
     };
-    Ok(Properties { comment, comments, defaults, is_key_enforced, declared_types, layout })
+    Ok(Properties {
+        comment,
+        comments,
+        defaults,
+        is_key_enforced,
+        declared_types,
+        layout,
+        constraints,
+    })
+}
+
+/// Returns [`Properties::defaults`].
+///
+/// # Errors
+/// A local fault.
+pub fn defaults(view: &dyn View, table: DatasetKey) -> Result<BTreeMap<String, String>, ViewError> {
+    let key = Key::object(&Object::Dataset(table));
+    let record: Option<PropertiesRecord> = record_at(view, Table::Properties, &key, LogIndex::MAX)?;
+    Ok(record.unwrap_or_default().2)
 }
 
 /// Returns [`Properties::declared_types`].

@@ -1,10 +1,13 @@
-//! The records of views over queries, and of the properties of tables and views.
+//! The records of sequences, of views over queries, and of the properties of tables and views.
 
 use std::collections::BTreeMap;
 
 use bincode::{Decode, Encode};
 
-use alluvium_types::{LogIndex, QueryView};
+use alluvium_types::{
+    Constraint, DatasetKey, DatasetName, FieldId, LogIndex, QueryView, SequenceOptions,
+    SequencePosition,
+};
 
 /// A view over any query.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
@@ -32,6 +35,25 @@ pub struct Properties {
     pub declared_types: BTreeMap<String, String>,
     /// Its clustering and TTL.
     pub layout: super::Layout,
+    /// Its constraints, in the order of their names.
+    pub constraints: Vec<Constraint>,
+}
+
+/// A sequence.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub struct SequenceRecord {
+    /// Its name.
+    pub name: DatasetName,
+    /// Its options.
+    pub options: SequenceOptions,
+    /// The end of the last block that a node has allocated.
+    pub position: SequencePosition,
+    /// The column with which it is dropped.
+    pub owner: Option<(DatasetKey, FieldId)>,
+    /// Whether only dropped tables need it. It has no name then, until one of them is undropped.
+    pub is_dropped: bool,
+    /// The index of its last change other than an allocation. Nodes discard earlier blocks.
+    pub changed_at: LogIndex,
 }
 
 /// The fields of [`Properties`] that format 13 has. Each later one is a record of its own.

@@ -74,4 +74,9 @@ pub enum Step {
     CopyOnWrite(DatasetKey),
     /// Changes connectors.
     Follow(crate::FollowChange),
+    /// Changes the types, the nullability or the key of a dataset's columns. It must precede the
+    /// steps that add rows.
+    Reshape(crate::Reshape),
+    /// Checks and records row locks.
+    LockRows(crate::RowLocks),
 }

@@ -225,7 +225,7 @@ async fn read_all(lake: &Lake, appended: u64) {
 /// Asks for writes that are refused before they are proposed, and for one that has nothing to hide.
 async fn write_in_vain(lake: &Lake) {
     let invalid = ErrorKind::InvalidArgument;
-    let refused = lake.node.append(&caller(), "no such", vec![batch(&[("a", 1)])]).await;
+    let refused = lake.node.append(&caller(), "no/such", vec![batch(&[("a", 1)])]).await;
     assert_eq!(refused.expect_err("an illegal name").kind(), invalid);
     let refused = lake.node.append(&caller(), "u", vec![batch(&[("a", 1)])]).await;
     assert_eq!(refused.expect_err("no such dataset").kind(), ErrorKind::NotFound);

@@ -84,10 +84,16 @@ impl Files {
     ) -> Result<Summary, Failure> {
         let total = Some(self.files.iter().map(size_of).sum()).filter(|total| 0 < *total);
         let (mut summary, mut before, mut rows) = (Summary::default(), 0, 0);
+        let mut columns = None;
         for file in &self.files {
             let failed = |error| self.failure(file, error);
             let mut reader =
                 alluvium_ingest::open_with(file, &self.schema, &self.options).map_err(failed)?;
+            if columns.get_or_insert_with(|| reader.schema().clone()) != reader.schema() {
+                let what =
+                    "leaves other columns to their defaults than the first file; load it by itself";
+                return Err(Failure::check(format!("{} {what}", file.name())));
+            }
             let size = size_of(file);
             while let Some(batch) = reader.next().transpose().map_err(failed)? {
                 summary.rejects.add(&file.name(), reader.take_rejected())?;

@@ -166,7 +166,7 @@ def definitions(db):
         ("CREATE INDEX ON docs USING hnsw (body)", "needs a vector column"),
         ("CREATE INDEX ON docs USING hnsw (e) WITH (m = 1)", "m to be from 4 to 100"),
         ("CREATE INDEX ON docs USING gin (body)", "use btree, hnsw, ivfpq or fts"),
-        ("CREATE UNIQUE INDEX ON docs (id)", "UNIQUE"),
+        ("CREATE UNIQUE INDEX ON docs (e)", "unique"),
         ("ALTER TABLE docs SET (lance = 'off')", "drop the index first"),
         ("ALTER INDEX docs_e_idx ROLLBACK", "no promotion"),
         ("DROP INDEX missing", "does not exist"),

@@ -271,6 +271,7 @@ impl Transaction {
         let replaces = if let Change::Insert(new) = &change { Some(new.replaces) } else { None };
         let is_plain = matches!(&change, Change::Modify(it) if it.is_plain);
         let done = Box::pin(self.change(change)).await?;
+        self.check_admitted().await?;
         done.rows.iter().try_for_each(accepts)?;
         // A small plain statement is serializable. A large one would never commit on a busy table.
         let is_serializable = is_plain

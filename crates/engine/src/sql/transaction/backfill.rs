@@ -152,7 +152,7 @@ impl Transaction {
             }
             let all = |schema: &Schema| schema.fields.iter().map(|it| it.name.clone()).collect();
             let Ok(Some((own, mut changes))) =
-                tables.changes_between(dataset, (since, upto), all).await
+                tables.changes_between(dataset, (since, upto), &all).await
             else {
                 return Err(self.conflict_now(dataset));
             };

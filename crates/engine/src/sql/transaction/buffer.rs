@@ -43,6 +43,7 @@ impl Transaction {
         }
         let (dataset, count) = (target.record.dataset, rows.len());
         let is_staged = is_final && self.alone.is_some() && !self.is_temporary(dataset);
+        self.admit(target, &rows).await?;
         let own = &mut Arc::make_mut(&mut self.pending).of_mut(dataset).rows;
         own.append(rows);
         let is_large = own.is_full() || own.is_spilled();

@@ -36,7 +36,15 @@ impl Transaction {
     pub(super) fn finish(&mut self, mut write: WriteSet) -> BoxFuture<'_, Result<LogIndex, Error>> {
         Box::pin(async move {
             self.check_appended().await?;
+            Box::pin(self.drop_ended()).await?;
             self.depend_on_changes().await?;
+            self.note_counters()?;
+            // A backfill of concurrent rows could take values beyond the noted positions.
+            if !self.pending.counters.is_empty() {
+                for dataset in std::mem::take(&mut self.backfills).into_keys() {
+                    self.depend_on(dataset)?;
+                }
+            }
             write.first_steps = self.catalog_steps();
             let mut staged = self.alone.as_mut().and_then(|it| it.staged.take());
             for (dataset, changed) in self.pending.changes() {
@@ -53,7 +61,11 @@ impl Transaction {
                 }
                 write.tables.push(table);
             }
-            let index = match write.first_steps.is_empty() && write.tables.is_empty() {
+            let is_read_only = write.first_steps.is_empty() && write.tables.is_empty();
+            if !(self.locking.is_empty() || (is_read_only && self.usage.is_implicit)) {
+                write.last_steps = Box::pin(self.depend_on_locks()).await?;
+            }
+            let index = match is_read_only && write.last_steps.is_empty() {
                 true => self.at,
                 false => self
                     .propose_with_backfills(&mut write)
@@ -80,7 +92,8 @@ impl Transaction {
     pub(super) fn table_write(&self, target: Target) -> TableWrite {
         let (dataset, mut write) =
             (target.record.dataset, TableWrite::new(&self.executor.tables, &self.caller, target));
-        write.is_altered = self.is_evolved(dataset);
+        (write.is_altered, write.catalog) =
+            (self.is_evolved(dataset), Arc::clone(&self.pending.catalog));
         let created = self
             .steps
             .iter()
@@ -108,6 +121,8 @@ impl Transaction {
         }
         preview.move_to(LogIndex(0));
         pending.catalog = Arc::new(preview);
+        pending.counters.clone_from(&self.pending.counters);
+        pending.counters.retain(|id, _| self.is_temporary_sequence(*id));
         for (dataset, changed) in self.pending.changes().filter(|it| self.is_temporary(it.0)) {
             pending.of_mut(dataset).rows = changed.rows.clone();
         }

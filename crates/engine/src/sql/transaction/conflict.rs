@@ -25,13 +25,13 @@ use crate::tables::write::read_set::KeyDependency;
 #[derive(Debug, Default)]
 pub(super) struct Usage {
     /// The tables that it has read.
-    read: BTreeSet<DatasetKey>,
+    pub(super) read: BTreeSet<DatasetKey>,
     /// The tables with a key in which it has looked for rows to change, whether it found any or not.
     pub(super) searched: BTreeSet<DatasetKey>,
     /// The number of statements that may have changed something.
     pub(super) statements: usize,
     /// See [`Transaction::implicit`].
-    is_implicit: bool,
+    pub(super) is_implicit: bool,
 }
 
 impl Transaction {

@@ -7,14 +7,15 @@ use std::sync::Arc;
 use alluvium_query::{
     CatalogStatement, Change, DdlAction, IndexStatement, NewTable, Statement, TableDefinition,
 };
-use alluvium_state_machine::{Preview, View, catalog};
+use alluvium_state_machine::{View, catalog};
 use alluvium_types::{
     CatalogChange, DatasetId, DatasetKey, DatasetName, Definition, Drop, Evolve, Incarnation,
-    LogIndex, Object, Property, PutView, Register, RegisterWith, Role, SchemaChange, Step,
-    TEMPORARY_SCHEMA,
+    IndexChange, LogIndex, Object, Property, PutView, Register, RegisterWith, Reshape, Role,
+    SchemaChange, SequenceChange, SequenceId, Step, TEMPORARY_SCHEMA,
 };
-use arrow::array::{RecordBatch, RecordBatchOptions};
-use arrow::datatypes::Schema;
+use arrow::array::{ArrayRef, NullArray, RecordBatch, RecordBatchOptions};
+use arrow::datatypes::{DataType, Field, Schema};
+use futures::future::BoxFuture;
 
 use super::Transaction;
 use crate::api::{RegisterOptions, SqlOptions};
@@ -30,6 +31,8 @@ pub(super) struct CatalogStep {
     pub(super) step: Step,
     /// Whether it is of a temporary table, and so is never proposed.
     pub(super) is_temporary: bool,
+    /// Whether it creates a table `ON COMMIT DROP`.
+    pub(super) ends_at_commit: bool,
 }
 
 fn unsupported(what: &str) -> Error {
@@ -46,8 +49,10 @@ pub(super) fn table_of(step: &Step) -> Option<DatasetKey> {
         Step::CreateIndex(dataset, _)
         | Step::Drop(Drop { dataset })
         | Step::Evolve(Evolve { dataset, .. })
+        | Step::Reshape(Reshape { dataset, .. })
         | Step::Define(
-            Definition::Rename(Object::Dataset(dataset), _)
+            Definition::DropIndex(dataset, _)
+            | Definition::Rename(Object::Dataset(dataset), _)
             | Definition::SetProperty(Object::Dataset(dataset), _),
         ) => Some(*dataset),
         Step::Catalog(change) => change.dataset(),
@@ -71,7 +76,8 @@ fn new_name(step: &Step) -> Option<&DatasetName> {
         Step::Define(
             Definition::Rename(_, name)
             | Definition::PutView(PutView { name, .. })
-            | Definition::PutQueryView { name, .. },
+            | Definition::PutQueryView { name, .. }
+            | Definition::Sequence(_, SequenceChange::Create(name, _) | SequenceChange::Rename(name)),
         ) => Some(name),
         other => registered(other).map(|table| &table.name),
     }
@@ -145,9 +151,10 @@ impl Transaction {
             }
             Change::CreateExtension => ("CREATE EXTENSION", Vec::new()),
             Change::Index(IndexStatement::Create { table, index }) => {
-                // The commit checks the definition. A temporary table is always scanned.
-                self.push(Step::CreateIndex(self.writable(&table)?.record.dataset, index))?;
-                return Ok(("CREATE INDEX", 1));
+                ("CREATE INDEX", vec![DdlAction::CreateIndex(table, index)])
+            }
+            Change::Index(IndexStatement::Alter { name, change: IndexChange::Drop, if_exists }) => {
+                return Ok(("DROP INDEX", self.drop_index(name, if_exists)?));
             }
             Change::History(_) | Change::Catalog(_) => {
                 return Err(unsupported(
@@ -160,11 +167,24 @@ impl Transaction {
                 ));
             }
         };
-        let mut count = 0;
-        for action in actions {
-            count += self.act(action).await?;
-        }
-        Ok((statement, count))
+        Ok((statement, self.act_all(actions).await?))
+    }
+
+    fn act_all(&mut self, actions: Vec<DdlAction>) -> BoxFuture<'_, Result<u64, Error>> {
+        Box::pin(async move {
+            // A later step may read the rows of an earlier one, so they cannot be staged at once.
+            let has_parts = actions.iter().any(|it| matches!(it, DdlAction::Run(_)));
+            let (alone, mut count) = (self.alone.take_if(|_| has_parts), Ok(0));
+            for action in actions {
+                let Ok(before) = count else { break };
+                count = match self.act(action).await {
+                    Ok(own) => self.check_admitted().await.map(|()| before + own),
+                    failed => failed,
+                };
+            }
+            self.alone = self.alone.take().or(alone);
+            count
+        })
     }
 
     async fn act(&mut self, action: DdlAction) -> Result<u64, Error> {
@@ -177,6 +197,25 @@ impl Transaction {
                 Box::pin(self.backfill(dataset, &columns)).await?
             }
             DdlAction::Define(definition) => self.change_definition(definition).await?,
+            DdlAction::Run(statement) => {
+                let seen = (&self.pending, &self.executor.proposer.who.rights);
+                let change = self.executor.tables.query.change(statement, self.at, seen).await?;
+                Box::pin(self.define(change)).await?;
+            }
+            DdlAction::AddConstraint(table, new) => {
+                Box::pin(self.add_constraint(&table, new)).await?
+            }
+            DdlAction::Reshape(reshaping) => Box::pin(self.reshape(reshaping)).await?,
+            DdlAction::CreateSequence(new) => self.create_sequence(new)?,
+            // The commit checks the definition. A temporary table is always scanned.
+            DdlAction::CreateIndex(table, index) => {
+                self.push(Step::CreateIndex(self.writable(&table)?.record.dataset, index))?;
+            }
+            DdlAction::Warn(warning) => {
+                self.executor.proposer.who.check_role(Role::Writer)?;
+                self.executor.session.iter().for_each(|session| session.warn(warning.clone()));
+                return Ok(0);
+            }
         }
         Ok(1)
     }
@@ -192,7 +231,8 @@ impl Transaction {
     pub(super) fn push(&mut self, step: Step) -> Result<(), Error> {
         let is_temporary = table_of(&step).is_some_and(|dataset| self.is_temporary(dataset))
             || matches!(&step, Step::Create(table) if is_temporary(table.name.as_str()))
-            || matches!(&step, Step::Define(it) if temporary_view_of(it).is_some());
+            || matches!(&step, Step::Define(it) if temporary_view_of(it).is_some())
+            || self.is_of_temporary_sequence(&step);
         if !is_temporary {
             self.executor.proposer.who.check_role(Role::Writer)?;
         }
@@ -209,7 +249,8 @@ impl Transaction {
         if let Some(rejection) = preview.apply(self.executor.proposer.names(), &step)? {
             return Err(Error::Rejected(rejection));
         }
-        self.steps.push(CatalogStep { step, is_temporary });
+        self.start_counter(&step);
+        self.steps.push(CatalogStep { step, is_temporary, ends_at_commit: false });
         Ok(())
     }
 
@@ -218,25 +259,14 @@ impl Transaction {
     }
 
     pub(super) fn is_evolved(&self, dataset: DatasetKey) -> bool {
-        self.steps
-            .iter()
-            .any(|it| matches!(&it.step, Step::Evolve(step) if step.dataset == dataset))
-    }
-
-    /// Returns the preview of some steps, unless one of them is rejected.
-    fn replay<'a>(&self, steps: impl Iterator<Item = &'a Step>) -> Result<Option<Preview>, Error> {
-        let mut preview = Preview::new(self.at);
-        for step in steps {
-            if preview.apply(self.executor.proposer.names(), step)?.is_some() {
-                return Ok(None);
-            }
-        }
-        Ok(Some(preview))
+        let evolves = |step: &Step| matches!(step, Step::Evolve(_) | Step::Reshape(_));
+        self.steps.iter().any(|it| evolves(&it.step) && table_of(&it.step) == Some(dataset))
     }
 
     /// Returns the new table, unless `IF NOT EXISTS` has found one.
     pub(super) fn create(&mut self, definition: TableDefinition) -> Result<Option<Target>, Error> {
-        let TableDefinition { table, mut settings, bucket, properties, .. } = definition;
+        let TableDefinition { table, mut settings, bucket, properties, ends_at_commit, .. } =
+            definition;
         let NewTable { name, schema, key_columns, if_absent } = table;
         if is_temporary(&name) {
             self.check_may_have_temporary()?;
@@ -265,6 +295,7 @@ impl Transaction {
             true => Step::Create(register),
             false => Step::CreateWith(RegisterWith { register, settings }),
         })?;
+        self.steps.last_mut().expect("it was just added").ends_at_commit = ends_at_commit;
         let object = Object::Dataset(new_key(&first));
         if first != own {
             self.push(Step::Define(Definition::Rename(object.clone(), own)))?;
@@ -280,7 +311,7 @@ impl Transaction {
         Ok(Some(target))
     }
 
-    fn check_may_have_temporary(&self) -> Result<(), Error> {
+    pub(super) fn check_may_have_temporary(&self) -> Result<(), Error> {
         if self.executor.session.is_none() {
             return Err(unsupported(
                 "a temporary table or view without a connection; use the PostgreSQL protocol",
@@ -293,10 +324,14 @@ impl Transaction {
     }
 
     /// Returns the number of rows of `CREATE TABLE AS`, or else of tables.
-    async fn create_and_fill(&mut self, table: TableDefinition) -> Result<u64, Error> {
+    async fn create_and_fill(&mut self, mut table: TableDefinition) -> Result<u64, Error> {
         let (query, before) = (table.rows.clone(), Arc::clone(&self.pending));
+        let then = std::mem::take(&mut table.then);
         let Some(target) = self.create(table)? else { return Ok(0) };
-        let Some(query) = query else { return self.try_defaults(&target).await.map(|()| 1) };
+        let Some(query) = query else {
+            self.try_defaults(&target).await?;
+            return self.act_all(then).await.map(|_| 1);
+        };
         // A temporary table must not hide the one of the same name that it is a copy of.
         let output = self.sql_over(&query, SqlOptions::default(), &before).await?;
         let columns = Vec::from_iter(target.schema.fields.iter().map(|it| it.name.clone()));
@@ -304,39 +339,21 @@ impl Transaction {
     }
 
     /// Refuses a default that does not give a value of its column.
-    async fn try_defaults(&self, target: &Target) -> Result<(), Error> {
+    pub(super) async fn try_defaults(&self, target: &Target) -> Result<(), Error> {
+        // No value of a sequence may be used up.
+        let mut defaults = catalog::defaults(&self.catalog(), target.record.dataset)?;
+        defaults.retain(|_, default| SequenceId::all_in(default).next().is_some());
+        let counted = Vec::from_iter(defaults.into_keys());
+        let nulls = counted.iter().map(|_| Arc::new(NullArray::new(1)) as ArrayRef).collect();
+        let fields =
+            Vec::from_iter(counted.iter().map(|name| Field::new(name, DataType::Null, true)));
         let one = RecordBatchOptions::new().with_row_count(Some(1));
-        let row = RecordBatch::try_new_with_options(Arc::new(Schema::empty()), Vec::new(), &one);
-        let intake = Intake::new(target, &[], (self.executor.cx.view(), &self.pending))?;
+        let row = RecordBatch::try_new_with_options(Arc::new(Schema::new(fields)), nulls, &one);
+        let intake = Intake::new(target, &counted, (self.executor.cx.view(), &self.pending))?;
         self.executor
             .complete_rows(&intake, &row.map_err(alluvium_rows::Error::from)?)
             .await
             .map(drop)
-    }
-
-    async fn drop_table(&mut self, name: &str, purges: bool) -> Result<(), Error> {
-        let dataset = self.target(name)?.record.dataset;
-        let is_kept = !purges && !is_new(dataset);
-        let trash = if is_kept { self.executor.tables.trash_of(dataset).await? } else { None };
-        self.push(trash.map_or(Step::Drop(Drop { dataset }), Step::Catalog))?;
-        self.truncate(dataset);
-        Arc::make_mut(&mut self.pending).forget(dataset);
-
-        self.steps.retain(|it| !matches!(it.step, Step::CreateIndex(table, _) if table == dataset));
-        match is_new(dataset) {
-            true => self.forget(|step| table_of(step) == Some(dataset)),
-            false => Ok(()),
-        }
-    }
-
-    /// Removes the steps of an object that was created and dropped, unless others depend on them.
-    fn forget(&mut self, is_own: impl Fn(&Step) -> bool) -> Result<(), Error> {
-        let others = self.steps.iter().map(|it| &it.step).filter(|step| !is_own(step));
-        if let Some(preview) = self.replay(others)? {
-            Arc::make_mut(&mut self.pending).catalog = Arc::new(preview);
-            self.steps.retain(|it| !is_own(&it.step));
-        }
-        Ok(())
     }
 
     async fn evolve(&mut self, name: &str, changes: Vec<SchemaChange>) -> Result<(), Error> {
@@ -397,7 +414,7 @@ impl Transaction {
     }
 
     /// Makes the commit fail unless a table or view is then defined as the transaction sees it.
-    fn expect(&mut self, name: &DatasetName) -> Result<(), Error> {
+    pub(super) fn expect(&mut self, name: &DatasetName) -> Result<(), Error> {
         let (view, name) = (self.catalog(), name.clone());
         let condition =
             match catalog::view_changed_at(&view, &name)? {
@@ -411,7 +428,13 @@ impl Transaction {
                     },
                 ),
             };
-        condition.map_or(Ok(()), |condition| self.push(Step::Define(condition)))
+        // The first condition on a table implies the later ones.
+        let is_implied = |condition: &Definition| {
+            self.steps.iter().any(|it| {
+                matches!((&it.step, condition), (Step::Define(Definition::ExpectTable { dataset, .. }), Definition::ExpectTable { dataset: same, .. }) if dataset == same)
+            })
+        };
+        condition.filter(|it| !is_implied(it)).map_or(Ok(()), |it| self.push(Step::Define(it)))
     }
 
     /// Returns a table by its identity.

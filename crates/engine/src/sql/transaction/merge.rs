@@ -3,6 +3,8 @@
 //! Both compute the same plan, from the branch, the main branch and their common base at one index.
 //! A merge proposes it as one transaction, which also deletes the branch.
 
+use std::sync::Arc;
+
 use alluvium_types::{
     CatalogChange, CatalogFault, LogIndex, Outcome, Rejection, Reservation, Role, Step,
 };
@@ -20,6 +22,7 @@ pub use diff::{BranchDiff, MergeConflict, TableDiff};
 use plan::{Plan, TableRows};
 
 mod columns;
+mod constraints;
 mod diff;
 mod keyed;
 mod keyless;
@@ -103,7 +106,9 @@ impl Transaction {
         self.activity.start(format!("MERGE BRANCH {branch}").as_str().into());
         let mut write = WriteSet::default();
         for table in plan.rows {
-            write.tables.push(Box::pin(self.merge_rows(table)).await?);
+            let mut table = Box::pin(self.merge_rows(table)).await?;
+            table.catalog = Arc::clone(&plan.preview);
+            write.tables.push(table);
         }
         write.first_steps.extend(can_expect.then_some(Step::Catalog(plan.condition)));
         write.first_steps.extend(self.catalog_steps().into_iter().chain(plan.steps));

@@ -6,10 +6,10 @@
 
 use alluvium_query::Statement;
 use alluvium_query::{Spill, SqlMode};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use alluvium_query::{Change, NewTable, Pending};
+use alluvium_query::{Change, NewTable, Pending, QueryStats};
 use alluvium_state_machine::record::DatasetRecord;
 use alluvium_state_machine::{Preview, Previewed, View, catalog};
 use alluvium_types::{DatasetKey, LogIndex, Role};
@@ -22,11 +22,13 @@ use crate::files::leases::Lease;
 use crate::log::targets::Target;
 use crate::sql::execute::Executed;
 use crate::sql::intake::{Intake, new_rows};
+use crate::sql::lock_wait::LockWait;
 use crate::sql::query::SqlExecutor;
 use crate::sql::stream::QueryStream;
 use crate::sql::transaction::autocommit::Autocommit;
 use crate::sql::transaction::returning::Returned;
 use crate::tables::write::activity::Activity;
+use crate::tables::write::constraints::Rules;
 use crate::tables::write::is_new;
 use crate::tables::write::key_list::KeyList;
 use crate::tables::write::read_set::ReadSet;
@@ -73,7 +75,10 @@ pub struct Transaction {
     backfills: backfill::Backfills,
     /// Tables with an enforced key to which rows were appended without a check.
     unchecked: BTreeSet<DatasetKey>,
-
+    /// The rows of the current statement, for an error before the commit.
+    admitted: BTreeMap<DatasetKey, Rules>,
+    /// Its queries with `FOR UPDATE` or `FOR SHARE`.
+    locking: Vec<Arc<QueryStats>>,
     /// Set if it runs one statement, whose new rows can then be staged as they are computed.
     alone: Option<Autocommit>,
 }
@@ -107,6 +112,10 @@ impl Transaction {
     /// may have influenced later statements.
     pub fn go_back(&mut self, to: Savepoint) {
         Savepoint { pending: self.pending, steps: self.steps, backfills: self.backfills } = to;
+        self.admitted.clear();
+        if !self.pending.catalog.is_at(self.at) {
+            Arc::make_mut(&mut Arc::make_mut(&mut self.pending).catalog).move_to(self.at);
+        }
     }
 
     /// Runs a query, which sees the transaction's own changes.
@@ -127,7 +136,10 @@ impl Transaction {
         options: SqlOptions,
     ) -> Result<QueryStream, Error> {
         let timer = self.executor.tables.query.time(sql);
-        Ok(self.subquery(sql, options).await?.timed(timer))
+        let Some(wait) = LockWait::of(&self.executor, sql, &options).await else {
+            return Ok(self.subquery(sql, options).await?.timed(timer));
+        };
+        Ok(Box::pin(self.query_with_locks(sql, options, wait)).await?.timed(timer))
     }
 
     /// Runs a query that is part of another statement.
@@ -148,6 +160,7 @@ impl Transaction {
         // The index is applied here, so it needs no second confirmation.
         let options = SqlOptions { local: true, ..options };
         let output = self.executor.sql_at(sql, self.at, options, pending).await?;
+        self.locking.extend(output.stats().locked().is_some().then(|| Arc::clone(output.stats())));
         for dataset in output.datasets() {
             self.depend_on_read(dataset, output.keys_read(dataset).as_ref().map(KeyList::of))
                 .await?;
@@ -204,7 +217,8 @@ impl Transaction {
             let before = self.save();
             let done = async {
                 let change = self.analyze(sql).await?;
-                Box::pin(self.change(change)).await
+                let done = Box::pin(self.change(change)).await?;
+                self.check_admitted().await.map(|()| done)
             }
             .await;
             if done.is_err() {
@@ -240,7 +254,9 @@ impl Transaction {
     /// # Errors
     /// If the statement is invalid.
     pub async fn intake(&self, insert: &str) -> Result<Intake, Error> {
-        let seen = (&self.seen(), &self.executor.proposer.who.rights);
+        let mut pending = self.seen();
+        Arc::make_mut(&mut pending).is_copy = true;
+        let seen = (&pending, &self.executor.proposer.who.rights);
         let change = self.executor.tables.query.change(insert, self.at, seen).await?;
         let new = new_rows(change);
         self.intake_of(&self.writable(&new.name)?, &new.columns)
@@ -274,12 +290,12 @@ impl Transaction {
     /// Appends rows to a table.
     ///
     /// # Errors
-    /// If they do not match its schema, or cannot be spilled to disk. An enforced key is
-    /// checked at the commit.
+    /// If they do not match its schema, or cannot be spilled to disk. An enforced key and
+    /// the constraints are checked at the commit.
     pub fn append(&mut self, name: &str, batch: &RecordBatch) -> Result<(), Error> {
         let target = self.writable(name)?;
         let batch = target.fit(&self.catalog(), alluvium_rows::conform(batch, &target.schema)?)?;
-        if target.is_key_enforced(&self.catalog())? {
+        if target.is_key_enforced(&self.catalog())? || !self.rules(&target)?.is_empty() {
             self.unchecked.insert(target.record.dataset);
         }
         let rows = &mut Arc::make_mut(&mut self.pending).of_mut(target.record.dataset).rows;
@@ -356,19 +372,23 @@ impl Transaction {
     }
 }
 
+mod alter;
+mod arbiters;
 pub(crate) mod autocommit;
 mod backfill;
 mod buffer;
 mod commit;
 mod conflict;
 pub(crate) mod define;
+mod drops;
 mod insert;
+mod locks;
 pub(crate) mod merge;
 mod modify;
 pub(crate) mod returning;
 mod rewrite;
+mod sequences;
 mod unique;
-
 mod with_writes;
 
 impl SqlExecutor {
@@ -392,8 +412,11 @@ impl SqlExecutor {
         let mut pending = self.pending();
         let catalog = &mut Arc::make_mut(&mut pending).catalog;
         Arc::make_mut(catalog).move_to(at);
-        let steps =
-            temporary.steps.into_iter().map(|step| CatalogStep { step, is_temporary: true });
+        let steps = temporary.steps.into_iter().map(|step| CatalogStep {
+            step,
+            is_temporary: true,
+            ends_at_commit: false,
+        });
         Ok(Transaction {
             executor: self.clone(),
             caller,
@@ -407,7 +430,8 @@ impl SqlExecutor {
             schemas: BTreeSet::new(),
             steps: steps.collect(),
             unchecked: BTreeSet::new(),
-
+            admitted: BTreeMap::new(),
+            locking: Vec::new(),
             alone: None,
             backfills: backfill::Backfills::new(),
         })

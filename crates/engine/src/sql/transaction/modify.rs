@@ -17,6 +17,7 @@ use arrow::record_batch::RecordBatch;
 use futures::TryStreamExt;
 
 use super::StatementOutput;
+use super::arbiters::Conflicts;
 use crate::api::SqlOptions;
 use crate::error::{Error, StatementFault};
 use crate::log::targets::Target;
@@ -108,21 +109,22 @@ impl Transaction {
         };
         let output = self.subquery(&new.rows, SqlOptions::default()).await?;
         let rows = self.collect(self.completed(output, &new.columns, target)?).await?;
-        let keys = self.executor.tables.key_list(&target.schema, &rows).await?;
-        let (is_first, repeat) = keys.distinct().await?;
-        if repeat.is_some() && change.refuses_repeats {
+        let Conflicts { existing, is_taken, is_new, has_repeat } = match change.arbiters.is_empty()
+        {
+            true => self.conflicts_on_key(target, &rows).await?,
+            false => Box::pin(self.conflicts_on_unique((target, change), &rows)).await?,
+        };
+        if has_repeat && change.refuses_repeats {
             return Err(StatementFault::ChangedTwice { table: change.name.clone() }.into());
         }
-        let (existing, is_taken) = self.rows_of_keys(target, &keys).await?;
-        self.depend_on_read(target.record.dataset, Some(keys)).await?;
         seen.bind(
             SOURCE_TABLE,
             target.schema.clone(),
             self.at,
-            select(rows.clone(), is_taken.clone()).await?,
+            select(rows.clone(), is_taken).await?,
         );
         seen.bind(TARGET_TABLE, target.schema.clone(), self.at, existing);
-        select(rows, &is_first & &!&is_taken).await
+        select(rows, is_new).await
     }
 
     /// Runs the actions, and removes their old rows in the cheapest way.

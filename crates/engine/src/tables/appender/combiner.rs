@@ -72,7 +72,7 @@ impl Appender {
     ///
     /// # Errors
     /// As [`Self::finish`].
-    pub async fn finish_combined(self) -> Result<Written, Error> {
+    pub async fn finish_combined(mut self) -> Result<Written, Error> {
         let Some(group) = self.group()? else { return Box::pin(self.finish()).await };
         let (reply, replied) = oneshot::channel();
         let turn = {
@@ -98,8 +98,12 @@ impl Appender {
         }
     }
 
-    fn group(&self) -> Result<Option<Group>, Error> {
-        let Some(table) = &self.table else { return Ok(None) };
+    fn group(&mut self) -> Result<Option<Group>, Error> {
+        let Some(table) = &mut self.table else { return Ok(None) };
+        if table.rules(&self.tables)?.has_unique() {
+            return Ok(None);
+        }
+        let table = self.table.as_ref().expect("it was just used");
         let is_plain = self.caller.expected_index.is_none()
             && table.new_keys.is_none()
             && table.staged_rows == 0

@@ -1,11 +1,13 @@
 //! Loads: appends, upserts and replacements that record their lineage in the entry of their rows.
 
-use alluvium_state_machine::record::{LineageRecord, Properties};
+use std::sync::Arc;
+
+use alluvium_state_machine::record::{LineageRecord, Properties, SequenceRecord};
 use alluvium_state_machine::{Preview, Previewed, catalog};
 use alluvium_types::codec::IDENTITY_FORMAT;
 use alluvium_types::{
     Definition, LogIndex, Object, Origin, OriginKind, Outcome, PersonalKind, Property, Register,
-    Rejection, Reservation, Role, Step,
+    Rejection, Reservation, Role, SequenceChange, SequenceId, Step,
 };
 use arrow::datatypes::SchemaRef;
 use arrow::record_batch::RecordBatch;
@@ -49,6 +51,16 @@ pub struct Loaded {
     pub personal: Vec<(String, PersonalKind)>,
     /// A statement that creates a view with those columns redacted, if there are any.
     pub suggested_view: Option<String>,
+}
+
+/// What a backup has of a table besides its columns and rows.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct Definitions {
+    /// Its properties.
+    pub properties: Properties,
+    /// The sequences that its defaults call.
+    pub sequences: Vec<(SequenceId, SequenceRecord)>,
 }
 
 /// Collects batches that become visible atomically, with a row in `system.lineage`. Dropping it
@@ -166,7 +178,7 @@ impl Loader {
         &mut self,
         schema: SchemaRef,
         options: RegisterOptions,
-        properties: Properties,
+        Definitions { properties, sequences }: Definitions,
     ) -> Result<(), Error> {
         self.appender.tables.proposer.who.check_role(Role::Admin)?;
         self.may_differ = true;
@@ -182,8 +194,16 @@ impl Loader {
         {
             return Err(alluvium_query::Error::SchemaNotFound { name: schema.to_owned() }.into());
         }
-        let Properties { comment, comments, defaults, is_key_enforced, declared_types, layout } =
-            properties;
+        let Properties {
+            comment,
+            comments,
+            defaults,
+            is_key_enforced,
+            declared_types,
+            layout,
+            constraints,
+        } = properties;
+        let callers = defaults.clone();
         let mut all = vec![Property::Comment(comment)];
         all.extend(options.key_columns.first().map(|_| Property::EnforcedKey(is_key_enforced)));
         all.extend(
@@ -193,9 +213,55 @@ impl Loader {
         all.extend(
             declared_types.into_iter().map(|(column, it)| Property::DeclaredType(column, Some(it))),
         );
+        all.extend(constraints.into_iter().map(Property::AddConstraint));
         // Not the TTL, which would delete what is being restored.
         all.extend(Some(layout.cluster_by).filter(|it| !it.is_empty()).map(Property::ClusterBy));
-        self.create(schema, options, all).await
+        self.create(schema, options, all).await?;
+        for (id, sequence) in sequences {
+            let calls = |default: &String| SequenceId::all_in(default).any(|called| called == id);
+            let column = callers.iter().find(|(_, default)| calls(default)).map(|it| it.0.clone());
+            self.restore_sequence((id, sequence), column)?;
+        }
+        Ok(())
+    }
+
+    /// A sequence that the cluster still has is shared, as with a clone, and never set back.
+    fn restore_sequence(
+        &mut self,
+        (id, old): (SequenceId, SequenceRecord),
+        column: Option<String>,
+    ) -> Result<(), Error> {
+        let view = self.appender.tables.cx.view();
+        let table = &self.appender.table.as_ref().expect("it was just created").target.record;
+        let (own, mut changes) = (catalog::sequence(view, id)?, Vec::new());
+        let is_behind = own.as_ref().is_none_or(|it| {
+            let progress = |it: &SequenceRecord| {
+                (
+                    i128::from(it.position.value) * i128::from(it.options.increment.signum()),
+                    it.position.is_called,
+                )
+            };
+            progress(it) < progress(&old)
+        });
+        if own.as_ref().is_none_or(|it| it.is_dropped) {
+            let is_free = catalog::sequence_named(view, old.name.as_str())?.is_none();
+            let name = if is_free {
+                old.name
+            } else {
+                format!("{}_{:08x}_seq", table.name, id.0 >> 32).parse()?
+            };
+            changes.push(if own.is_none() {
+                SequenceChange::Create(name, old.options)
+            } else {
+                SequenceChange::Rename(name)
+            });
+            changes.push(SequenceChange::Own(column.map(|column| (table.dataset, column))));
+        }
+        changes.extend(is_behind.then_some(SequenceChange::Set(old.position)));
+        self.write
+            .first_steps
+            .extend(changes.into_iter().map(|it| Step::Define(Definition::Sequence(id, it))));
+        Ok(())
     }
 
     async fn create(
@@ -239,8 +305,10 @@ impl Loader {
                 return Err(Error::Rejected(rejection));
             }
         }
-        let view = Previewed::new(names, &preview);
+        let preview = Arc::new(preview);
+        let view = Previewed::new(names, preview.as_ref());
         let table = table.insert(TableWrite::new(tables, caller, Target { record, schema }));
+        table.catalog = Arc::clone(&preview);
         // An upsert into a new table is an append of distinct keys.
         table.new_keys =
             (std::mem::take(upsert) || table.target.is_key_enforced(&view)?).then(KeyList::default);
@@ -303,7 +371,11 @@ impl Loader {
     ///
     /// # Errors
     /// As [`Appender::push`].
-    pub async fn push(&mut self, batch: RecordBatch) -> Result<(), Error> {
+    pub async fn push(&mut self, mut batch: RecordBatch) -> Result<(), Error> {
+        if batch.num_columns() < self.appender.target().await?.schema.fields.len() {
+            batch = Box::pin(self.appender.complete(batch)).await?;
+            self.may_differ |= self.appender.varying.is_some();
+        }
         self.appender.push(batch.clone()).await?;
         if self.appender.waiting.is_empty() {
             for earlier in &mut self.write.tables {

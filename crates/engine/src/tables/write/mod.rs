@@ -5,6 +5,7 @@
 //! them.
 
 pub(crate) mod activity;
+pub(crate) mod constraints;
 pub(crate) mod key_list;
 mod lookup;
 pub(crate) mod read_set;
@@ -106,14 +107,16 @@ impl WriteSet {
         activity: &mut Activity,
     ) -> Result<Entry, Error> {
         let has_only_rows = self.first_steps.is_empty()
-            && self.last_steps.iter().all(|it| matches!(it, Step::Lineage(..)));
+            && self.last_steps.iter().all(|it| matches!(it, Step::Lineage(..) | Step::LockRows(_)));
         let written =
             self.tables.iter().filter(|_| has_only_rows).filter_map(TableWrite::written).collect();
         let only = self.only_table(&tables.guarded_tables(reads)?);
         if let Some(table) = only
             && let Some((command, body)) = table.as_inline(tables)?
         {
-            if !table.changes.rows.is_empty() {
+            if let Some(rows) = table.changes.rows.in_memory().filter(|it| !it.is_empty()) {
+                let rows = rows.to_vec();
+                self.tables[0].admit(tables, &rows).await?;
                 tables.await_backlog().await?;
             }
             return Ok(Entry { command, body, written });
@@ -172,15 +175,26 @@ impl Tables {
         activity: &'a mut Activity,
     ) -> BoxFuture<'a, Result<LogIndex, Error>> {
         Box::pin(async move {
-            if write.tables.iter().any(|table| table.new_keys.is_some()) {
+            let mut has_unique = false;
+            for table in &mut write.tables {
+                has_unique |= table.has_unique_values(self)?;
+            }
+            // After a conflict, only a transaction can use its sequence number again.
+            write.is_plain &= !has_unique;
+            if (has_unique && reads.at == LogIndex(0))
+                || write.tables.iter().any(|table| table.new_keys.is_some())
+            {
                 return Box::pin(self.commit_new_keys(caller, write, reads, activity)).await;
             }
             let entry = write.entry(self, reads, activity).await?;
+            for table in &write.tables {
+                table.check_unique(self, reads).await?;
+            }
             self.propose_validated((caller, reads), write, &entry).await
         })
     }
 
-    /// Looks the enforced keys of an append up, again if one may have been written meanwhile. The
+    /// Looks the enforced keys and unique values of new rows up, again if one may have been written meanwhile. The
     /// write has no snapshot, so `expected` holds only the caller's condition.
     async fn commit_new_keys(
         &self,
@@ -191,10 +205,12 @@ impl Tables {
     ) -> Result<LogIndex, Error> {
         for table in &mut write.tables {
             table.confirm(self).await?;
-            let Some(keys) = &table.new_keys else { continue };
-            table.target.check_distinct(keys).await?;
+            if let Some(keys) = &table.new_keys {
+                table.target.check_distinct(keys).await?;
+            }
             // Only an entry with a count can use its sequence number again after a conflict.
-            write.count = write.count.or(caller.session.map(|_| keys.len() as u64));
+            let rows = table.staged_rows + table.changes.rows.len();
+            write.count = write.count.or(caller.session.map(|_| rows as u64));
         }
         let entry = write.entry(self, expected, activity).await?;
         let state = (self, caller, write, entry, expected);
@@ -228,6 +244,7 @@ impl Tables {
         }
         self.inventory.await_files(reads.at, false).await?;
         for table in &write.tables {
+            table.check_unique(self, reads).await?;
             let (dataset, schema) = (table.dataset(), table.target.schema.clone());
             let Some(keys) =
                 table.new_keys.as_ref().filter(|_| !table.changes.is_all && !is_new(dataset))

@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use alluvium_query::{ChangedRows, threshold};
+use alluvium_query::{ChangedRows, Pending, threshold};
 use alluvium_raft::Leadership;
 use alluvium_rows::{KeyEncoder, Piece, slice_bytes, split};
+use alluvium_state_machine::Preview;
 use alluvium_types::limits::{BODY_BYTES_MAX, KEYS_PER_BLOCK_MAX, WRITTEN_KEYS_MAX};
 use alluvium_types::{
     Append, DatasetKey, Incarnation, KeySet, Reservation, RowSource, RowWrite, SchemaVersion,
@@ -22,8 +23,10 @@ use crate::tables::conflicts::{keys_of, written_keys};
 use crate::tables::ddl::Tables;
 use crate::tables::keys::{blocks_of, sort_unique};
 use crate::tables::upload::Upload;
+use crate::tables::write::constraints::{Lookup, Rules};
 use crate::tables::write::is_new;
 use crate::tables::write::key_list::KeyList;
+use crate::tables::write::read_set::ReadSet;
 
 /// What frame and header add to the body of an entry with rows.
 const ENVELOPE_BYTES_MAX: u64 = 512;
@@ -45,6 +48,10 @@ pub(crate) struct TableWrite {
     pub(crate) is_upsert: bool,
     /// Enforced keys that no snapshot was checked for. The commit looks them up.
     pub(crate) new_keys: Option<KeyList>,
+    /// The definitions that the write changes, with which its constraints are read.
+    pub(crate) catalog: Arc<Preview>,
+    /// Set by [`Self::rules`].
+    pub(super) rules: Option<Rules>,
     /// Set while the target is only what a leader has applied, without a read index.
     pub(crate) leadership: Option<Leadership>,
     pub(crate) upload: Upload,
@@ -71,6 +78,8 @@ impl TableWrite {
             reservation: None,
             is_upsert: false,
             new_keys: None,
+            catalog: Arc::default(),
+            rules: None,
             leadership: None,
             upload: Upload::new(tables, caller),
             key_upload: None,
@@ -83,6 +92,61 @@ impl TableWrite {
         self.target.record.dataset
     }
 
+    pub(crate) fn rules(&mut self, tables: &Tables) -> Result<&mut Rules, Error> {
+        if self.rules.is_none() {
+            self.rules = Some(Rules::of(tables.cx.view(), &self.catalog, &self.target)?);
+        }
+        Ok(self.rules.as_mut().expect("they were just read"))
+    }
+
+    /// Returns whether it adds rows to a table with a unique constraint.
+    pub(super) fn has_unique_values(&mut self, tables: &Tables) -> Result<bool, Error> {
+        Ok((0 < self.staged_rows || !self.changes.rows.is_empty())
+            && self.rules(tables)?.has_unique())
+    }
+
+    /// Checks rows on their way to the log.
+    pub(super) async fn admit(
+        &mut self,
+        tables: &Tables,
+        rows: &[RecordBatch],
+    ) -> Result<(), Error> {
+        if rows.is_empty() || self.rules(tables)?.is_empty() {
+            return Ok(());
+        }
+        let rules = self.rules.as_mut().expect("they were just read");
+        if self.is_upsert && rules.has_unique() {
+            Arc::make_mut(&mut rules.replaced).extend(keys_of(&self.target.schema, rows)?);
+        }
+        Box::pin(tables.admit(rules, &self.target, rows)).await
+    }
+
+    /// Refuses a unique value that it repeats or that stays in the table, and makes the commit
+    /// depend on the others. All rows must have been admitted.
+    pub(super) async fn check_unique(
+        &self,
+        tables: &Tables,
+        reads: &mut ReadSet,
+    ) -> Result<(), Error> {
+        let Some(rules) = self.rules.as_ref().filter(|it| it.has_unique()) else { return Ok(()) };
+        let (dataset, mut seen) = (self.dataset(), Pending::default());
+        seen.catalog = Arc::clone(&self.catalog);
+        let hidden = Arc::clone(if self.changes.hidden.is_empty() {
+            &rules.replaced
+        } else {
+            &self.changes.hidden
+        });
+        *seen.of_mut(dataset) =
+            ChangedRows { hidden, rows: Default::default(), ..self.changes.clone() };
+        let seen = Arc::new(seen);
+        let seen = (!self.changes.is_all && !is_new(dataset)).then_some((reads.at, &seen));
+        Box::pin(tables.check_unique((rules, &self.target), seen, Lookup::Others)).await?;
+        for values in rules.values().filter(|_| seen.is_some()) {
+            reads.add_keys(tables, dataset, values).await?;
+        }
+        Ok(())
+    }
+
     /// Sends rows to the upload, where they stay invisible until the commit.
     pub(crate) async fn stage(
         &mut self,
@@ -92,6 +156,7 @@ impl TableWrite {
     ) -> Result<(), Error> {
         let Some(rows) = joined(rows)? else { return Ok(()) };
         self.confirm(tables).await?;
+        self.admit(tables, std::slice::from_ref(&rows)).await?;
         tables.await_backlog().await?;
         let (dataset, schema_version) = match (self.staged_as, self.reservation.take()) {
             (Some(known), _) => known,
@@ -148,6 +213,11 @@ impl TableWrite {
 
     /// Stages the deleted keys, if there are any left.
     pub(super) async fn stage_keys(&mut self, tables: &Tables) -> Result<(), Error> {
+        if let Some(rules) =
+            self.rules.as_mut().filter(|it| it.has_unique() && !self.changes.hidden.is_empty())
+        {
+            rules.replaced = Arc::clone(&self.changes.hidden);
+        }
         let keys = Arc::unwrap_or_clone(std::mem::take(&mut self.changes.hidden));
         let (dataset, blocks) = (self.dataset(), blocks_of(Vec::from_iter(keys))?);
         if blocks.is_empty() {
@@ -201,11 +271,19 @@ impl TableWrite {
         })
     }
 
-    /// Returns all keys that it changes, if they are few.
+    /// Returns all keys and unique values that it changes, if they are few.
     pub(super) fn written(&self) -> Option<KeySet> {
         let rows = self.small_rows().filter(|_| self.changes.hidden.len() <= WRITTEN_KEYS_MAX)?;
-        let mut keys = written_keys(self.dataset(), &self.target.schema, rows)?;
+        let (dataset, unique) = (self.dataset(), self.rules.as_ref().filter(|it| it.has_unique()));
+        let is_only_unique = unique.is_some()
+            && self.target.schema.key_columns.is_empty()
+            && self.changes.rows.len() <= WRITTEN_KEYS_MAX;
+        let mut keys = match is_only_unique {
+            true => KeySet { dataset, hashes: Vec::new() },
+            false => written_keys(dataset, &self.target.schema, rows)?,
+        };
         keys.extend(self.changes.hidden.iter());
+        keys.extend(unique.map_or(Ok(Vec::new()), |rules| rules.values_in(rows)).ok()?);
         Some(keys)
     }
 

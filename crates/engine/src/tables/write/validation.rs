@@ -15,6 +15,9 @@ use arrow::record_batch::RecordBatch;
 use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _};
 
+use xxhash_rust::xxh3::xxh3_128;
+
+use super::constraints::UniqueValues;
 use super::{Entry, WriteSet};
 use crate::api::Caller;
 use crate::error::Error;
@@ -86,17 +89,27 @@ impl Tables {
         (since, upto): (LogIndex, LogIndex),
     ) -> Result<bool, Error> {
         let _lease = self.inventory.leases.take(upto);
-        let key = |schema: &Schema| schema.key_columns.clone();
-        let Some((schema, mut changes)) = self.changes_between(dataset, (since, upto), key).await?
+        let constraints = catalog::constraints(self.cx.view(), dataset)?;
+        let columns = |schema: &Schema| {
+            let unique = constraints.iter().filter(|it| it.is_unique()).flat_map(|it| &it.columns);
+            Vec::from_iter(BTreeSet::from_iter(unique.chain(&schema.key_columns).cloned()))
+        };
+        let Some((schema, mut changes)) =
+            self.changes_between(dataset, (since, upto), &columns).await?
         else {
             return Ok(true);
         };
-        let mut written = Hashes::default();
+        let (uniques, mut written) = (UniqueValues::all(&constraints, &schema)?, Hashes::default());
         while let Some(batch) = changes.try_next().await? {
             if !has_only(&batch, &["insert", "delete"]) {
                 return Ok(true);
             }
-            written.extend(key_hashes(&schema, &batch)?);
+            if !schema.key_columns.is_empty() {
+                written.extend(key_hashes(&schema, &batch)?);
+            }
+            for unique in &uniques {
+                written.extend(unique.present(&batch)?.iter().map(|value| xxh3_128(value)));
+            }
             self.spill(&mut written).await?;
         }
         let keys = keys.clone();
@@ -109,7 +122,7 @@ impl Tables {
         &self,
         dataset: DatasetKey,
         (since, upto): (LogIndex, LogIndex),
-        columns: fn(&Schema) -> Vec<String>,
+        columns: &(dyn Fn(&Schema) -> Vec<String> + Sync),
     ) -> Result<Option<(Schema, BoxStream<'static, Result<RecordBatch, Error>>)>, Error> {
         let view = self.cx.view();
         let (Some(before), Some(record)) =

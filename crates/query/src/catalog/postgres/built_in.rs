@@ -49,7 +49,7 @@ pub(super) const TABLES: [(&str, i32); 62] = [
 
 /// The columns that the library lacks, with the tables that it lacks altogether. A table whose rows
 /// are computed needs only its first column here.
-const ADDED_COLUMNS: [(&str, DataType, &str); 16] = [
+const ADDED_COLUMNS: [(&str, DataType, &str); 17] = [
     ("pg_class", DataType::Utf8, "reloptions"),
     ("pg_collation", DataType::Utf8, "colliculocale"),
     ("pg_cursors", DataType::Utf8, "name"),
@@ -62,6 +62,7 @@ const ADDED_COLUMNS: [(&str, DataType, &str); 16] = [
     ),
     ("pg_seclabels", DataType::Int32, "objoid classoid objsubid objnamespace"),
     ("pg_seclabels", DataType::Utf8, "objtype objname provider label"),
+    ("pg_sequences", DataType::Utf8, "schemaname sequencename sequenceowner data_type"),
     ("pg_settings", DataType::Utf8, "boot_val"),
     ("pg_stat_user_indexes", DataType::Int32, "relid"),
     ("pg_tables", DataType::Boolean, "hasindexes"),

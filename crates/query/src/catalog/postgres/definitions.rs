@@ -15,8 +15,9 @@ use datafusion::logical_expr::{
 use alluvium_state_machine::catalog;
 use alluvium_types::{DatasetName, Dialect, Object, QueryView, ViewColumn};
 
+use super::constraints;
 use super::identifiers::{named, quoted};
-use super::relations::{Relation, key_name, relations};
+use super::relations::{Relation, relations};
 use crate::error::Error;
 use crate::name_lookup::object;
 use crate::parse::walk::WalkMut as _;
@@ -124,26 +125,11 @@ impl Definition {
             let place = index.columns.get(nth).map(|place| usize::from(place.unsigned_abs()) - 1);
             return Ok(place.map(|place| quoted(table.columns.field(place).name())));
         }
-        let of_key = |relation: &&Relation| !relation.key.is_empty() && relation.oid + 1 == number;
-        let Some(relation) = all.iter().find(of_key) else { return Ok(None) };
-        let names = relation.key_columns().map(quoted).collect::<Vec<_>>();
-        let columns = names.join(", ");
-        Ok(match (self.made, usize::try_from(column)) {
-            (DefinitionKind::Constraint | DefinitionKind::View, _) => {
-                Some(format!("PRIMARY KEY ({columns})"))
-            }
-            (DefinitionKind::Index, Ok(0) | Err(_)) => Some(index_definition(relation)),
-            (DefinitionKind::Index, Ok(place)) => names.into_iter().nth(place - 1),
-        })
+        let listed = constraints::all(all);
+        let found =
+            listed.iter().find(|it| it.oid == number && self.made == DefinitionKind::Constraint);
+        found.map(|it| it.definition(column != 0, &self.scope)).transpose()
     }
-}
-
-/// Returns the index of a table's key. It finds rows by their hashes.
-pub(super) fn index_definition(table: &Relation) -> String {
-    let columns = Vec::from_iter(table.key_columns().map(quoted)).join(", ");
-    let [key, schema, name] = [&key_name(&table.name), table.schema(), &table.name].map(quoted);
-    let unique = if table.properties.is_key_enforced { "UNIQUE " } else { "" };
-    format!("CREATE {unique}INDEX {key} ON {schema}.{name} USING hash ({columns})")
 }
 
 fn view_named(text: &str, scope: &QueryScope) -> Result<Option<String>, Error> {
@@ -154,7 +140,7 @@ fn view_named(text: &str, scope: &QueryScope) -> Result<Option<String>, Error> {
 }
 
 /// Returns the schema and the name of a table. `public` is left out where it is the search path.
-fn qualified(name: &DatasetName, scope: &QueryScope) -> Result<Vec<String>, Error> {
+pub(super) fn qualified(name: &DatasetName, scope: &QueryScope) -> Result<Vec<String>, Error> {
     let (schema, table) = split(name.as_str(), scope)?;
     let is_implied = schema == MAIN && scope.pending.names.search_path.is_none();
     Ok([schema, table].into_iter().skip(is_implied.into()).map(quoted).collect())

@@ -6,6 +6,7 @@ use alluvium_types::Object;
 use super::built_in::by_oid;
 use super::extension::EXTENSION_OID;
 use super::relations::{Relation, SYSTEM_OID, relations, schemas};
+use super::sequences;
 use super::tables::{Columns, flags, numbers, small, texts};
 use super::types::{VECTOR, VECTOR_ARRAY};
 use crate::error::Error;
@@ -13,6 +14,7 @@ use crate::scope::QueryScope;
 
 /// The OIDs of the catalogs themselves.
 pub(super) const PG_CLASS: i32 = 1_259;
+const PG_ATTRDEF: i32 = 2_604;
 const PG_EXTENSION: i32 = 3_079;
 const PG_TYPE: i32 = 1_247;
 const PG_NAMESPACE: i32 = 2_615;
@@ -66,18 +68,24 @@ pub(super) fn comments(scope: &QueryScope) -> Result<Vec<Comment>, Error> {
     Ok(all)
 }
 
-fn defaults(relations: &[Relation]) -> Columns {
+/// Returns each default with its OID, its table, and the position of its column.
+fn all_defaults(relations: &[Relation]) -> Vec<(i32, (&Relation, i16, &str))> {
     let mut all = Vec::new();
     for table in relations {
         for (number, field) in (1_i16..).zip(table.columns.fields()) {
-            all.extend(table.default_of(field).map(|it| (table.oid, number, it)));
+            all.extend(table.default_of(field).map(|it| (table, number, it)));
         }
     }
+    (1..).map(|nth| i32::MAX - nth).zip(all).collect()
+}
+
+fn defaults(relations: &[Relation]) -> Columns {
+    let all = all_defaults(relations);
     vec![
-        ("oid", numbers((1..).zip(&all).map(|(nth, _)| i32::MAX - nth))),
-        ("adrelid", numbers(all.iter().map(|it| it.0))),
-        ("adnum", small(all.iter().map(|it| it.1))),
-        ("adbin", texts(all.iter().map(|it| it.2))),
+        ("oid", numbers(all.iter().map(|it| it.0))),
+        ("adrelid", numbers(all.iter().map(|(_, it)| it.0.oid))),
+        ("adnum", small(all.iter().map(|(_, it)| it.1))),
+        ("adbin", texts(all.iter().map(|(_, it)| it.2))),
     ]
 }
 
@@ -131,11 +139,24 @@ fn dependencies(relations: &[Relation], scope: &QueryScope) -> Result<Columns, E
         all.push((rule, (PG_CLASS, view.oid), "i"));
         all.extend(relations.iter().filter(is_read).map(|it| (rule, (PG_CLASS, it.oid), "n")));
     }
+    for (oid, (table, number, _)) in all_defaults(relations) {
+        let own =
+            table.called.iter().filter(|it| table.places(std::slice::from_ref(&it.0)) == [number]);
+        all.extend(own.map(|(_, sequence)| ((PG_ATTRDEF, oid), (PG_CLASS, *sequence), "n")));
+    }
+    let mut columns = vec![0; all.len()];
+    for (relation, sequence) in sequences::among(relations) {
+        let Some((table, column)) = sequence.owner else { continue };
+        let kind = if sequence.is_identity { "i" } else { "a" };
+        all.push(((PG_CLASS, relation.oid), (PG_CLASS, table), kind));
+        columns.push(column.into());
+    }
     Ok(vec![
         ("classid", numbers(all.iter().map(|it| it.0.0))),
         ("objid", numbers(all.iter().map(|it| it.0.1))),
         ("refclassid", numbers(all.iter().map(|it| it.1.0))),
         ("refobjid", numbers(all.iter().map(|it| it.1.1))),
+        ("refobjsubid", numbers(columns.into_iter())),
         ("deptype", texts(all.iter().map(|it| it.2))),
     ])
 }

@@ -32,14 +32,13 @@ pub(super) const OWNER: &str = "alluvium";
 pub(super) const OWNER_NUMBER: i32 = 10;
 
 /// The functions that return NULL.
-const UNDEFINED: [&str; 10] = [
+const UNDEFINED: [&str; 9] = [
     "pg_get_function_arguments",
     "pg_get_function_identity_arguments",
     "pg_get_function_result",
     "pg_get_function_sqlbody",
     "pg_get_partkeydef",
     "pg_get_ruledef",
-    "pg_get_serial_sequence",
     "pg_get_statisticsobjdef_columns",
     "pg_get_triggerdef",
     "shobj_description",
@@ -62,8 +61,6 @@ pub(super) fn all() -> Vec<ScalarUDF> {
         constant("version", VERSION),
         constant("current_user", OWNER),
         constant("session_user", OWNER),
-        // Pools of connections call it before they lend one again; it has no value.
-        constant("pg_advisory_unlock_all", ""),
         create_udf(
             "to_regtype",
             vec![DataType::Utf8],

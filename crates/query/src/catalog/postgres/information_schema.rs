@@ -1,4 +1,4 @@
-//! `information_schema`: columns, keys and views in PostgreSQL's form. DataFusion has the rest.
+//! `information_schema`: columns, constraints, sequences and views in PostgreSQL's form. DataFusion has the rest.
 
 use std::sync::Arc;
 
@@ -9,15 +9,27 @@ use datafusion::catalog::information_schema::InformationSchemaProvider;
 use datafusion::catalog::{MemTable, SchemaProvider, TableProvider};
 use datafusion::error::DataFusionError;
 
-use super::current_database;
+use alluvium_types::{Generated, SequenceOptions};
+
+use super::constraints::{self, Listed};
 use super::definitions::view_definition;
-use super::relations::{Relation, key_name, keyed, relations};
+use super::relations::{Relation, relations};
+use super::{current_database, sequences};
 use crate::catalog::QueryCatalog;
 use crate::error::Error;
 use crate::scope::QueryScope;
 
 /// The tables that are made here.
-const NAMES: [&str; 4] = ["columns", "key_column_usage", "table_constraints", "views"];
+const NAMES: [&str; 8] = [
+    "check_constraints",
+    "columns",
+    "constraint_column_usage",
+    "key_column_usage",
+    "referential_constraints",
+    "sequences",
+    "table_constraints",
+    "views",
+];
 
 /// The longest character of UTF-8.
 const CHARACTER_BYTES_MAX: i32 = 4;
@@ -50,6 +62,10 @@ impl SchemaProvider for InformationSchema {
         let database = current_database(&self.scope);
         let made = match name {
             "columns" => columns(&relations(&self.scope)?, database),
+            "check_constraints" => checks(&relations(&self.scope)?, database)?,
+            "constraint_column_usage" => used_columns(&relations(&self.scope)?, database),
+            "referential_constraints" => references(&relations(&self.scope)?, database),
+            "sequences" => sequence_list(&relations(&self.scope)?, database),
             "key_column_usage" => key_columns(&relations(&self.scope)?, database),
             "table_constraints" => constraints(&relations(&self.scope)?, database),
             "views" => views(&relations(&self.scope)?, &self.scope)?,
@@ -67,7 +83,7 @@ impl SchemaProvider for InformationSchema {
 type Column = (&'static str, ArrayRef, bool);
 
 fn texts(name: &'static str, values: impl Iterator<Item = impl AsRef<str>>) -> Column {
-    (name, Arc::new(StringArray::from_iter_values(values)), false)
+    (name, Arc::new(StringArray::from_iter(values.map(Some))), false)
 }
 
 fn same(name: &'static str, value: &str, rows: usize) -> Column {
@@ -76,6 +92,10 @@ fn same(name: &'static str, value: &str, rows: usize) -> Column {
 
 fn numbers(name: &'static str, values: impl Iterator<Item = Option<i32>>) -> Column {
     (name, Arc::new(values.collect::<Int32Array>()), true)
+}
+
+fn optional(name: &'static str, values: impl Iterator<Item = Option<impl AsRef<str>>>) -> Column {
+    (name, Arc::new(values.collect::<StringArray>()), true)
 }
 
 /// What no column has.
@@ -89,7 +109,7 @@ fn yes_or_no(is_so: bool) -> &'static str {
 
 fn columns(relations: &[Relation], database: &str) -> Vec<Column> {
     let mut all = Vec::new();
-    for relation in relations {
+    for relation in relations.iter().filter(|it| it.has_rows()) {
         for (place, field) in (1_i32..).zip(relation.columns.fields()) {
             all.push((relation, place, field, relation.type_of(field)));
         }
@@ -97,6 +117,11 @@ fn columns(relations: &[Relation], database: &str) -> Vec<Column> {
     let (all, rows) = (|| all.iter(), all.len());
     let defaults = all().map(|(table, _, field, _)| table.default_of(field));
     let lengths = || all().map(|(table, _, field, _)| table.length_of(field));
+    let identities = || all().map(|(table, _, field, _)| table.identities.get(field.name()));
+    let option = |name, value: fn(&SequenceOptions) -> String| {
+        optional(name, identities().map(|it| Some(value(&it?.1))))
+    };
+    let generation = |kind| if kind == Generated::Always { "ALWAYS" } else { "BY DEFAULT" };
     let exact = || all().map(|(_, _, field, _)| sizes(field));
     vec![
         same("table_catalog", database, rows),
@@ -117,9 +142,16 @@ fn columns(relations: &[Relation], database: &str) -> Vec<Column> {
         same("udt_catalog", database, rows),
         texts("udt_schema", all().map(|(.., called)| called.schema())),
         texts("udt_name", all().map(|(.., called)| &called.short)),
-        same("is_identity", "NO", rows),
+        texts("is_identity", identities().map(|it| yes_or_no(it.is_some()))),
         same("is_generated", "NEVER", rows),
         texts("is_updatable", all().map(|(relation, ..)| yes_or_no(relation.kind == "r"))),
+        optional("identity_generation", identities().map(|it| Some(generation(it?.0)))),
+        option("identity_start", |it| it.start.to_string()),
+        option("identity_increment", |it| it.increment.to_string()),
+        option("identity_maximum", |it| it.max.to_string()),
+        option("identity_minimum", |it| it.min.to_string()),
+        texts("identity_cycle", identities().map(|it| yes_or_no(it.is_some_and(|it| it.1.cycles)))),
+        nothing("generation_expression", rows),
     ]
 }
 
@@ -160,41 +192,117 @@ fn sizes(field: &Field) -> Sizes {
     }
 }
 
-fn constraints(relations: &[Relation], database: &str) -> Vec<Column> {
-    let keyed = || keyed(relations);
-    let rows = keyed().count();
+fn constraint_names<'a>(
+    all: impl Iterator<Item = &'a Listed<'a>> + Clone,
+    database: &str,
+) -> Vec<Column> {
     vec![
-        same("constraint_catalog", database, rows),
-        texts("constraint_schema", keyed().map(Relation::schema)),
-        texts("constraint_name", keyed().map(|relation| key_name(&relation.name))),
-        same("table_catalog", database, rows),
-        texts("table_schema", keyed().map(Relation::schema)),
-        texts("table_name", keyed().map(|relation| &relation.name)),
-        same("constraint_type", "PRIMARY KEY", rows),
-        same("is_deferrable", "NO", rows),
-        same("initially_deferred", "NO", rows),
-        texts("enforced", keyed().map(|table| yes_or_no(table.properties.is_key_enforced))),
+        same("constraint_catalog", database, all.clone().count()),
+        texts("constraint_schema", all.clone().map(|it| it.table.schema())),
+        texts("constraint_name", all.map(|it| &it.name)),
     ]
 }
 
-fn key_columns(relations: &[Relation], database: &str) -> Vec<Column> {
-    let mut all = Vec::new();
-    for relation in keyed(relations) {
-        for (place, column) in (1_i32..).zip(relation.key_columns()) {
-            all.push((relation, place, column));
-        }
-    }
-    let (all, rows) = (|| all.iter(), all.len());
+fn table_names<'a>(all: impl Iterator<Item = &'a Relation> + Clone, database: &str) -> Vec<Column> {
     vec![
-        same("constraint_catalog", database, rows),
-        texts("constraint_schema", all().map(|(relation, ..)| relation.schema())),
-        texts("constraint_name", all().map(|(relation, ..)| key_name(&relation.name))),
-        same("table_catalog", database, rows),
-        texts("table_schema", all().map(|(relation, ..)| relation.schema())),
-        texts("table_name", all().map(|(relation, ..)| &relation.name)),
-        texts("column_name", all().map(|(.., column)| column)),
-        numbers("ordinal_position", all().map(|(_, place, _)| Some(*place))),
-        numbers("position_in_unique_constraint", all().map(|_| None)),
+        same("table_catalog", database, all.clone().count()),
+        texts("table_schema", all.clone().map(Relation::schema)),
+        texts("table_name", all.map(|it| &it.name)),
+    ]
+}
+
+fn constraints(relations: &[Relation], database: &str) -> Vec<Column> {
+    let listed = constraints::all(relations);
+    let all = || listed.iter();
+    let own = vec![
+        texts("constraint_type", all().map(|it| it.type_names().1)),
+        texts("is_deferrable", all().map(|it| yes_or_no(it.has("DEFERRABLE")))),
+        texts("initially_deferred", all().map(|it| yes_or_no(it.has("INITIALLY DEFERRED")))),
+        texts("enforced", all().map(|it| yes_or_no(it.is_enforced()))),
+    ];
+    [constraint_names(all(), database), table_names(all().map(|it| it.table), database), own]
+        .concat()
+}
+
+fn key_columns(relations: &[Relation], database: &str) -> Vec<Column> {
+    let listed = constraints::all(relations);
+    let keys = listed.iter().filter(|it| it.type_names().0 != "c");
+    let all =
+        Vec::from_iter(keys.flat_map(|key| (1_i32..).zip(&key.columns).map(move |it| (key, it))));
+    let all = || all.iter();
+    let own = vec![
+        texts("column_name", all().map(|(_, it)| it.1)),
+        numbers("ordinal_position", all().map(|(_, it)| Some(it.0))),
+        numbers("position_in_unique_constraint", all().map(|(key, it)| key.target.map(|_| it.0))),
+    ];
+    let tables = table_names(all().map(|it| it.0.table), database);
+    [constraint_names(all().map(|it| it.0), database), tables, own].concat()
+}
+
+/// A foreign key uses the columns that it refers to.
+fn used_columns(relations: &[Relation], database: &str) -> Vec<Column> {
+    let (listed, mut all) = (constraints::all(relations), Vec::new());
+    for constraint in &listed {
+        let (table, columns) =
+            constraint.referenced().unwrap_or((constraint.table, &constraint.columns));
+        all.extend(columns.iter().map(|column| (constraint, table, column)));
+    }
+    let all = || all.iter();
+    let own = vec![texts("column_name", all().map(|it| it.2))];
+    [
+        table_names(all().map(|it| it.1), database),
+        own,
+        constraint_names(all().map(|it| it.0), database),
+    ]
+    .concat()
+}
+
+fn checks(relations: &[Relation], database: &str) -> Result<Vec<Column>, Error> {
+    let mut all = constraints::all(relations);
+    all.retain(|it| it.type_names().0 == "c");
+    let conditions = all.iter().map(Listed::condition).collect::<Result<Vec<_>, _>>()?;
+    Ok([
+        constraint_names(all.iter(), database),
+        vec![optional("check_clause", conditions.into_iter())],
+    ]
+    .concat())
+}
+
+fn references(relations: &[Relation], database: &str) -> Vec<Column> {
+    let listed = constraints::all(relations);
+    let all = || listed.iter().filter(|it| it.target.is_some());
+    let rule = |name, clause| {
+        texts(name, all().map(|it| if it.has(clause) { "RESTRICT" } else { "NO ACTION" }))
+    };
+    let own = vec![
+        same("unique_constraint_catalog", database, all().count()),
+        optional("unique_constraint_schema", all().map(|it| it.target.map(Relation::schema))),
+        optional("unique_constraint_name", all().map(|it| Some(it.referenced_index()?.1))),
+        texts("match_option", all().map(|it| if it.has("MATCH FULL") { "FULL" } else { "NONE" })),
+        rule("update_rule", "ON UPDATE RESTRICT"),
+        rule("delete_rule", "ON DELETE RESTRICT"),
+    ];
+    [constraint_names(all(), database), own].concat()
+}
+
+fn sequence_list(relations: &[Relation], database: &str) -> Vec<Column> {
+    let all = || sequences::among(relations).filter(|(_, it)| !it.is_identity);
+    let option = |name, value: fn(&SequenceOptions) -> i64| {
+        texts(name, all().map(|(_, it)| value(&it.options).to_string()))
+    };
+    vec![
+        same("sequence_catalog", database, all().count()),
+        texts("sequence_schema", all().map(|(relation, _)| relation.schema())),
+        texts("sequence_name", all().map(|(relation, _)| &relation.name)),
+        texts("data_type", all().map(|(_, it)| it.data_type().1)),
+        numbers("numeric_precision", all().map(|(_, it)| Some(it.options.bits.into()))),
+        numbers("numeric_precision_radix", all().map(|_| Some(2))),
+        numbers("numeric_scale", all().map(|_| Some(0))),
+        option("start_value", |it| it.start),
+        option("minimum_value", |it| it.min),
+        option("maximum_value", |it| it.max),
+        option("increment", |it| it.increment),
+        texts("cycle_option", all().map(|(_, it)| yes_or_no(it.options.cycles))),
     ]
 }
 

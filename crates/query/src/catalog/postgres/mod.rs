@@ -21,9 +21,11 @@ use crate::scope::QueryScope;
 use crate::semantics::power_and_age;
 
 mod built_in;
+mod constraints;
 pub(crate) mod cursors;
 pub(crate) mod definitions;
 mod dependent;
+mod effects;
 mod extension;
 mod functions;
 pub(crate) mod identifiers;
@@ -31,6 +33,7 @@ mod information_schema;
 mod objects;
 pub(crate) mod privileges;
 pub(crate) mod relations;
+mod sequences;
 mod server;
 pub(crate) mod settings;
 mod sleep;
@@ -40,6 +43,7 @@ pub(crate) mod types;
 
 pub(crate) use built_in::is_catalog_table;
 pub(crate) use definitions::definitions;
+pub(crate) use effects::{effect_functions, has_effect};
 pub(crate) use functions::user_functions;
 pub(crate) use information_schema::InformationSchema;
 pub(crate) use objects::object_functions;

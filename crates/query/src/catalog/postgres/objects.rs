@@ -24,6 +24,7 @@ use crate::name_lookup::{object, table_not_found};
 use crate::parse::{MAIN, normalized};
 use crate::schemas::search_path;
 use crate::scope::QueryScope;
+use crate::sequences;
 
 /// The catalog of one query, read when a function first needs it.
 struct Objects {
@@ -47,7 +48,7 @@ pub(crate) fn object_functions(scope: &Arc<QueryScope>) -> impl Iterator<Item = 
             .or_else(|| row[0]?.parse().ok())
             .map(|it| it.to_string()))
     };
-    let functions: [(_, RangeInclusive<usize>, _, Lookup); 21] = [
+    let functions: [(_, RangeInclusive<usize>, _, Lookup); 22] = [
         ("to_regclass", 1..=1, Int32, |all, row| Ok(all.oid(row[0])?.map(|it| it.to_string()))),
         ("regclass", 1..=1, Int32, |all, row| Ok(all.existing(row[0])?.map(|it| it.to_string()))),
         ("regclassout", 1..=1, Utf8, |all, row| all.name(row[0])),
@@ -62,6 +63,7 @@ pub(crate) fn object_functions(scope: &Arc<QueryScope>) -> impl Iterator<Item = 
             catalog.map_or(Ok(None), |catalog| all.comment(catalog, row[0], Some("0")))
         }),
         ("col_description", 2..=2, Utf8, |all, row| all.comment(PG_CLASS, row[0], row[1])),
+        ("pg_get_serial_sequence", 2..=2, Utf8, |all, row| all.serial_sequence(row[0], row[1])),
         ("pg_table_is_visible", 1..=1, Boolean, |all, row| all.is_visible(row[0])),
         ("pg_my_temp_schema", 0..=0, Int32, |all, _| {
             let has_one = all.relations()?.iter().any(Relation::is_temporary);
@@ -158,6 +160,8 @@ impl Objects {
             return Ok(Some(oid));
         }
         let stored = object(&relation, &self.scope).ok().map(|(stored, _)| stored);
+        let sequence = || sequences::find(&relation, &self.scope).ok().flatten();
+        let stored = stored.or_else(|| Some(sequence()?.1.name.to_string()));
         let is_meant = |it: &&Relation| match &stored {
             Some(stored) => it.stored == *stored,
             None => {
@@ -191,6 +195,22 @@ impl Objects {
             Some("true") => quoted(&relation.name),
             _ => format!("{}.{}", quoted(relation.schema()), quoted(&relation.name)),
         }))
+    }
+
+    /// Returns the sequence of a serial or identity column. A clone has that of its source.
+    fn serial_sequence(
+        &self,
+        table: Option<&str>,
+        column: Option<&str>,
+    ) -> Result<Option<String>, Error> {
+        let Some((table, column)) = self.find(table)?.zip(column) else { return Ok(None) };
+        let missing = || Error::ColumnNotFound { name: column.to_owned(), suggestion: None };
+        let place = table.places(&[column.to_owned()]).pop().ok_or_else(missing)?;
+        let found = super::sequences::among(self.relations()?).find(|(relation, sequence)| {
+            let is_called = table.called.iter().any(|it| it.0 == column && it.1 == relation.oid);
+            sequence.owner.is_some_and(|owner| is_called || owner == (table.oid, place))
+        });
+        Ok(found.map(|(it, _)| format!("{}.{}", quoted(it.schema()), quoted(&it.name))))
     }
 
     /// Finds a schema by its name or its OID.

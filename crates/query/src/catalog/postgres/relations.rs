@@ -1,4 +1,4 @@
-//! The schemas, tables, views and indexes that a user may know of, with their OIDs.
+//! The schemas, tables, views, sequences and indexes that a user may know of, with their OIDs.
 //!
 //! A table's OID is derived from the log index at which it was created, so it is the same on every
 //! node, and a table that is recreated gets a new one.
@@ -11,8 +11,14 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::{IndexRecord, Properties};
-use alluvium_types::{Dialect, Incarnation, Object, Role, TEMPORARY_SCHEMA, declared_length};
+use alluvium_types::{
+    Constraint, ConstraintKind, Dialect, Generated, Incarnation, Object, Role, SequenceOptions,
+    TEMPORARY_SCHEMA, declared_length,
+};
 
+use super::constraints::oid_of_constraint;
+use super::identifiers::quoted;
+use super::sequences::{self, Sequence};
 use super::types::{PgType, column_type};
 use super::{INFORMATION_SCHEMA, PG_CATALOG};
 use crate::error::Error;
@@ -61,26 +67,33 @@ pub(crate) struct Relation {
     pub(super) stored: String,
     schema: String,
     pub(super) namespace: i32,
-    /// A table, a view or an index, by the letter that Postgres has for it.
+    /// A table, a view, a sequence or an index, by the letter that Postgres has for it.
     pub(crate) kind: &'static str,
     pub(super) columns: SchemaRef,
     /// Where its key columns stand, from one.
     pub(super) key: Vec<i16>,
     /// What rights on it are on; nothing for a table about the log.
     pub(super) object: Option<Object>,
-    /// Its indexes, other than that of its key.
-    pub(super) indexes: Vec<SecondaryIndex>,
+    pub(super) indexes: Vec<Index>,
+    /// Its defaults have the names of their sequences, and an identity column has none.
     pub(super) properties: Properties,
+    pub(super) identities: BTreeMap<String, (Generated, SequenceOptions)>,
+    /// Each column whose default calls a sequence, with the OID of that.
+    pub(super) called: Vec<(String, i32)>,
+    pub(super) sequence: Option<Sequence>,
 }
 
-/// An index of `CREATE INDEX`.
-pub(super) struct SecondaryIndex {
+/// An index of `CREATE INDEX`, or that of a key or a unique constraint.
+pub(super) struct Index {
     pub(super) oid: i32,
     pub(super) name: String,
     /// Where its columns stand, from one.
     pub(super) columns: Vec<i16>,
     pub(super) definition: String,
-    pub(super) is_btree: bool,
+    /// Whether PostgreSQL could restore it.
+    pub(super) is_portable: bool,
+    pub(super) is_unique: bool,
+    pub(super) is_primary: bool,
 }
 
 /// A schema.
@@ -90,27 +103,25 @@ pub(crate) struct Namespace {
     pub(super) comment: Option<String>,
 }
 
-fn oid_of_name(name: &str) -> i32 {
+pub(super) fn oid_of_name(name: &str) -> i32 {
     FIRST_INDEX + i32::try_from(xxh3_64(name.as_bytes()) >> 35).expect("29 bits")
 }
 
-fn secondary_indexes(
-    dataset: &DatasetAt,
-    scope: &QueryScope,
-) -> Result<Vec<SecondaryIndex>, Error> {
+fn secondary_indexes(dataset: &DatasetAt, scope: &QueryScope) -> Result<Vec<Index>, Error> {
     let table = split(dataset.name(), scope)?;
     let describe = |index: IndexRecord| {
         let place =
             |id| (1..).zip(&dataset.schema.fields).find(|(_, it)| it.id == id).map(|it| it.0);
         let columns = index.columns.iter().copied().filter_map(place).collect();
         let definition = definition(&index, dataset, table);
-        let is_btree = index.method().name() == "btree";
-        SecondaryIndex {
+        Index {
             oid: oid_of_name(&index.name),
+            is_portable: index.method().name() == "btree",
             name: index.name,
             columns,
             definition,
-            is_btree,
+            is_unique: false,
+            is_primary: false,
         }
     };
     Ok(catalog::indexes(scope.sources.view.as_ref(), dataset.key())?
@@ -120,7 +131,12 @@ fn secondary_indexes(
 }
 
 impl Relation {
-    fn new(oid: i32, (schema, name): (&str, &str), kind: &'static str, columns: SchemaRef) -> Self {
+    pub(super) fn new(
+        oid: i32,
+        (schema, name): (&str, &str),
+        kind: &'static str,
+        columns: SchemaRef,
+    ) -> Self {
         Self {
             oid,
             name: name.to_owned(),
@@ -133,6 +149,9 @@ impl Relation {
             object: None,
             indexes: Vec::new(),
             properties: Properties::default(),
+            identities: BTreeMap::new(),
+            called: Vec::new(),
+            sequence: None,
         }
     }
 
@@ -151,6 +170,40 @@ impl Relation {
     /// Returns the name of its schema.
     pub(crate) fn schema(&self) -> &str {
         &self.schema
+    }
+
+    /// Returns whether it is a table or a view.
+    pub(crate) fn has_rows(&self) -> bool {
+        matches!(self.kind, "r" | "v")
+    }
+
+    /// Returns where those of some columns stand that it has, from one.
+    pub(super) fn places(&self, names: &[String]) -> Vec<i16> {
+        let place = |name| (1..).zip(self.columns.fields()).find(|(_, it)| it.name() == name);
+        names.iter().filter_map(|name| Some(place(name)?.0)).collect()
+    }
+
+    /// Returns the indexes of its key, which finds rows by their hashes, and of its constraints.
+    fn unique_indexes(&self) -> Vec<Index> {
+        let index = |oid, name: &str, columns: &[String], is_primary: bool| {
+            let list = Vec::from_iter(columns.iter().map(|it| quoted(it))).join(", ");
+            let [own, schema, table] = [name, &self.schema, &self.name].map(quoted);
+            let is_unique = !is_primary || self.properties.is_key_enforced;
+            let (unique, method) =
+                (if is_unique { "UNIQUE " } else { "" }, if is_primary { "hash" } else { "btree" });
+            let definition =
+                format!("CREATE {unique}INDEX {own} ON {schema}.{table} USING {method} ({list})");
+            let (name, columns) = (name.to_owned(), self.places(columns));
+            Index { oid, name, columns, definition, is_portable: true, is_unique, is_primary }
+        };
+        let (key, all) =
+            (Vec::from_iter(self.key_columns().map(str::to_owned)), &self.properties.constraints);
+        let primary =
+            (!key.is_empty()).then(|| index(self.oid + 1, &key_name(&self.name, all), &key, true));
+        let unique = all.iter().filter(|it| it.is_unique());
+        let unique =
+            unique.map(|it| index(oid_of_constraint(self, it), &it.name, &it.columns, false));
+        primary.into_iter().chain(unique).collect()
     }
 
     pub(super) fn is_temporary(&self) -> bool {
@@ -204,13 +257,10 @@ pub fn oid_of(incarnation: Incarnation) -> i32 {
     i32::try_from(oid).expect("it was taken modulo what there is room for")
 }
 
-/// Returns what a dataset's key is called.
-pub(super) fn key_name(dataset: &str) -> String {
-    format!("{dataset}_pkey")
-}
-
-pub(super) fn keyed(relations: &[Relation]) -> impl Iterator<Item = &Relation> + Clone {
-    relations.iter().filter(|relation| !relation.key.is_empty())
+/// Returns the name of a table's primary key.
+pub(crate) fn key_name(table: &str, constraints: &[Constraint]) -> String {
+    let named = constraints.iter().find(|it| it.kind == ConstraintKind::PrimaryKey);
+    named.map_or_else(|| format!("{table}_pkey"), |it| it.name.clone())
 }
 
 /// Returns all that the user may know of.
@@ -218,17 +268,15 @@ pub(crate) fn relations(scope: &QueryScope) -> Result<Vec<Relation>, Error> {
     let mut found = tables(scope)?;
     found.extend(views(scope)?);
     separate(&mut found);
-    let mut indexes = Vec::new();
-    for table in &found {
-        let of_key = (!table.key.is_empty()).then(|| (table.oid + 1, key_name(&table.name)));
-        for (oid, name) in
-            of_key.into_iter().chain(table.indexes.iter().map(|it| (it.oid, it.name.clone())))
-        {
-            let index = Relation::new(oid, (&table.schema, &name), "i", Arc::new(Schema::empty()));
-            indexes.push(Relation { object: table.object.clone(), ..index });
+    let mut others = sequences::relations(&mut found, scope)?;
+    for table in &mut found {
+        table.indexes.splice(0..0, table.unique_indexes());
+        for Index { oid, name, .. } in &table.indexes {
+            let index = Relation::new(*oid, (&table.schema, name), "i", Arc::new(Schema::empty()));
+            others.push(Relation { object: table.object.clone(), ..index });
         }
     }
-    found.append(&mut indexes);
+    found.append(&mut others);
     for (oid, name) in (FIRST_SYSTEM..).zip(system::names()).filter(|_| scope.can_read_all()) {
         let columns = system::schema(name).expect("each of the names has a table");
         found.push(Relation::new(oid, (SYSTEM, name), "v", columns));

@@ -12,13 +12,13 @@ use datafusion::arrow::datatypes::{DataType, Field, Int16Type, Schema, SchemaRef
 use datafusion::common::ScalarValue;
 
 use alluvium_state_machine::catalog;
-use alluvium_types::{Object, Role, UserName};
+use alluvium_types::{ConstraintKind, Generated, Object, Role, UserName};
 
-use super::definitions::{index_definition, view_definition};
+use super::definitions::view_definition;
 use super::functions::{OWNER, OWNER_NUMBER};
-use super::relations::{PG_CATALOG_OID, Relation, key_name, keyed, relations, schemas};
+use super::relations::{PG_CATALOG_OID, Relation, relations, schemas};
 use super::types::TYPMOD_OFFSET;
-use super::{built_in, dependent, planned, server, settings};
+use super::{built_in, constraints, dependent, planned, sequences, server, settings};
 use crate::error::Error;
 use crate::schemas::search_path;
 use crate::scope::QueryScope;
@@ -28,15 +28,8 @@ use crate::vector;
 const BTREE_OID: i32 = 403;
 
 /// The catalogs of objects that Alluvium does not have.
-const EMPTY: [&str; 7] = [
-    "pg_auth_members",
-    "pg_enum",
-    "pg_inherits",
-    "pg_policy",
-    "pg_sequence",
-    "pg_statistic",
-    "pg_trigger",
-];
+const EMPTY: [&str; 6] =
+    ["pg_auth_members", "pg_enum", "pg_inherits", "pg_policy", "pg_statistic", "pg_trigger"];
 
 /// Returns the rows of a catalog table. The binder hides the last column, `tableoid`, from `*`.
 pub(super) fn table(name: &str, scope: &QueryScope) -> Result<RecordBatch, Error> {
@@ -71,7 +64,8 @@ fn computed(name: &str, scope: &QueryScope) -> Result<Option<Columns>, Error> {
             let storage = built_in::by_oid(("pg_type", "typstorage"), scope)?;
             attributes(&relations(scope)?, &storage, search_path(scope)?.is_empty())
         }
-        "pg_constraint" => constraints(&relations(scope)?),
+        "pg_constraint" => constraints::rows(&relations(scope)?)?,
+        "pg_sequence" | "pg_sequences" => sequences::rows(name, &relations(scope)?),
         "pg_index" => indexes(&relations(scope)?),
         "pg_settings" => settings::rows(&scope.settings),
         "pg_tables" => tables(&relations(scope)?),
@@ -92,16 +86,24 @@ pub(super) fn small(values: impl Iterator<Item = i16>) -> ArrayRef {
 }
 
 pub(super) fn texts<T: AsRef<str>>(values: impl Iterator<Item = T>) -> ArrayRef {
-    Arc::new(StringArray::from_iter_values(values))
+    Arc::new(StringArray::from_iter(values.map(Some)))
 }
 
 pub(super) fn flags(values: impl Iterator<Item = bool>) -> ArrayRef {
     Arc::new(values.map(Some).collect::<BooleanArray>())
 }
 
-fn lists<'a>(values: impl Iterator<Item = &'a Vec<i16>>) -> ArrayRef {
+pub(super) fn optional_texts<T: AsRef<str>>(values: impl Iterator<Item = Option<T>>) -> ArrayRef {
+    Arc::new(values.collect::<StringArray>())
+}
+
+pub(super) fn lists<'a>(values: impl Iterator<Item = &'a Vec<i16>>) -> ArrayRef {
+    optional_lists(values.cloned().map(Some))
+}
+
+pub(super) fn optional_lists(values: impl Iterator<Item = Option<Vec<i16>>>) -> ArrayRef {
     let mut lists = ListBuilder::new(PrimitiveBuilder::<Int16Type>::new());
-    values.for_each(|value| lists.append_value(value.iter().copied().map(Some)));
+    values.for_each(|value| lists.append_option(value.map(|it| it.into_iter().map(Some))));
     Arc::new(lists.finish())
 }
 
@@ -129,6 +131,13 @@ fn collations() -> Columns {
 
 fn classes(relations: &[Relation], scope: &QueryScope) -> Result<Columns, Error> {
     let all = || relations.iter();
+    let checks = |table: &Relation| {
+        let all = table.properties.constraints.iter();
+        all.filter(|it| matches!(it.kind, ConstraintKind::Check(_))).map(|_| 1).sum()
+    };
+    // `pg_dump` looks for foreign keys only in tables with triggers.
+    let has_references =
+        |it: &Relation| it.properties.constraints.iter().any(|it| it.foreign_key().is_some());
     let columns = |relation: &Relation| i16::try_from(relation.columns.fields().len());
     Ok(vec![
         ("oid", numbers(all().map(|relation| relation.oid))),
@@ -140,7 +149,9 @@ fn classes(relations: &[Relation], scope: &QueryScope) -> Result<Columns, Error>
         ("relnatts", small(all().map(|relation| columns(relation).expect("columns are few")))),
         ("relpersistence", texts(all().map(|it| if it.is_temporary() { "t" } else { "p" }))),
         ("relhasrules", flags(all().map(|it| it.kind == "v"))),
-        ("relhasindex", flags(all().map(|it| !it.key.is_empty() || !it.indexes.is_empty()))),
+        ("relhasindex", flags(all().map(|it| !it.indexes.is_empty()))),
+        ("relchecks", small(all().map(checks))),
+        ("relhastriggers", flags(all().map(has_references))),
         ("relispopulated", flags(all().map(|_| true))),
         ("relreplident", texts(all().map(|_| "d"))),
         ("relacl", access_lists(relations, scope)?),
@@ -205,7 +216,13 @@ fn attributes(
         }
     }
     let all = || all.iter();
+    let identity = |table: &Relation, column: &Field| match table.identities.get(column.name()) {
+        Some((Generated::Always, _)) => "a",
+        Some(_) => "d",
+        None => "",
+    };
     vec![
+        ("attidentity", texts(all().map(|(table, _, field, _)| identity(table, field)))),
         ("attrelid", numbers(all().map(|(relation, ..)| relation.oid))),
         ("attname", texts(all().map(|(_, _, field, _)| field.name()))),
         ("atttypid", numbers(all().map(|(.., oid)| *oid))),
@@ -237,48 +254,24 @@ fn modifier(table: &Relation, column: &Field) -> i32 {
     ((i32::from(*precision) << 16) | i32::from(*scale)) + TYPMOD_OFFSET
 }
 
-fn constraints(relations: &[Relation]) -> Columns {
-    let keyed = || keyed(relations);
-    vec![
-        ("oid", numbers(keyed().map(|relation| relation.oid + 1))),
-        ("conname", texts(keyed().map(|relation| key_name(&relation.name)))),
-        ("connamespace", numbers(keyed().map(|relation| relation.namespace))),
-        ("contype", texts(keyed().map(|_| "p"))),
-        ("conrelid", numbers(keyed().map(|relation| relation.oid))),
-        ("conindid", numbers(keyed().map(|relation| relation.oid + 1))),
-        ("convalidated", flags(keyed().map(|_| true))),
-        ("conislocal", flags(keyed().map(|_| true))),
-        ("conkey", lists(keyed().map(|relation| &relation.key))),
-    ]
-}
-
 fn indexes(relations: &[Relation]) -> Columns {
-    // The index, its table, its columns, and whether it is that of the key.
-    let mut all: Vec<_> = keyed(relations).map(|it| (it.oid + 1, it.oid, &it.key, true)).collect();
-    for table in relations {
-        all.extend(table.indexes.iter().map(|it| (it.oid, table.oid, &it.columns, false)));
-    }
-    let all = || all.iter();
-    let widths = || {
-        small(all().map(|(_, _, columns, _)| i16::try_from(columns.len()).expect("they are few")))
-    };
-    let is_enforced =
-        |oid| relations.iter().any(|it| it.oid == oid && it.properties.is_key_enforced);
-    // A dump leaves out an index that is not ready. PostgreSQL lacks the other access methods.
-    let secondary = relations.iter().flat_map(|table| &table.indexes);
-    let is_ready = keyed(relations).map(|_| true).chain(secondary.map(|index| index.is_btree));
-    let zeros: Vec<Vec<i16>> = all().map(|(_, _, columns, _)| vec![0; columns.len()]).collect();
+    let all = || relations.iter().flat_map(|table| table.indexes.iter().map(move |it| (table, it)));
+    let widths =
+        || small(all().map(|(_, it)| i16::try_from(it.columns.len()).expect("they are few")));
+    let zeros: Vec<Vec<i16>> = all().map(|(_, it)| vec![0; it.columns.len()]).collect();
     vec![
-        ("indexrelid", numbers(all().map(|(index, ..)| *index))),
-        ("indrelid", numbers(all().map(|(_, table, ..)| *table))),
+        ("indexrelid", numbers(all().map(|(_, it)| it.oid))),
+        ("indrelid", numbers(all().map(|(table, _)| table.oid))),
         ("indnatts", widths()),
         ("indnkeyatts", widths()),
-        ("indisprimary", flags(all().map(|(.., is_key)| *is_key))),
-        ("indisunique", flags(all().map(|(_, table, _, is_key)| *is_key && is_enforced(*table)))),
+        ("indisprimary", flags(all().map(|(_, it)| it.is_primary))),
+        ("indisunique", flags(all().map(|(_, it)| it.is_unique))),
+        ("indimmediate", flags(all().map(|_| true))),
         ("indisvalid", flags(all().map(|_| true))),
-        ("indisready", flags(is_ready)),
+        // A dump leaves out an index that is not ready.
+        ("indisready", flags(all().map(|(_, it)| it.is_portable))),
         ("indislive", flags(all().map(|_| true))),
-        ("indkey", lists(all().map(|(_, _, columns, _)| *columns))),
+        ("indkey", lists(all().map(|(_, it)| &it.columns))),
         ("indcollation", lists(zeros.iter())),
         ("indclass", lists(zeros.iter())),
         ("indoption", lists(zeros.iter())),
@@ -286,16 +279,12 @@ fn indexes(relations: &[Relation]) -> Columns {
 }
 
 fn index_list(relations: &[Relation]) -> Columns {
-    let mut all =
-        Vec::from_iter(keyed(relations).map(|it| (it, key_name(&it.name), index_definition(it))));
-    for table in relations {
-        all.extend(table.indexes.iter().map(|it| (table, it.name.clone(), it.definition.clone())));
-    }
+    let all = || relations.iter().flat_map(|table| table.indexes.iter().map(move |it| (table, it)));
     vec![
-        ("schemaname", texts(all.iter().map(|(table, ..)| table.schema()))),
-        ("tablename", texts(all.iter().map(|(table, ..)| &table.name))),
-        ("indexname", texts(all.iter().map(|(_, name, _)| name))),
-        ("indexdef", texts(all.iter().map(|(.., definition)| definition))),
+        ("schemaname", texts(all().map(|(table, _)| table.schema()))),
+        ("tablename", texts(all().map(|(table, _)| &table.name))),
+        ("indexname", texts(all().map(|(_, it)| &it.name))),
+        ("indexdef", texts(all().map(|(_, it)| &it.definition))),
     ]
 }
 
@@ -303,7 +292,7 @@ fn tables(relations: &[Relation]) -> Columns {
     let tables = || relations.iter().filter(|relation| relation.kind == "r");
     vec![
         ("schemaname", texts(tables().map(Relation::schema))),
-        ("hasindexes", flags(tables().map(|it| !it.key.is_empty() || !it.indexes.is_empty()))),
+        ("hasindexes", flags(tables().map(|it| !it.indexes.is_empty()))),
         ("tableowner", texts(tables().map(|_| OWNER))),
         ("tablename", texts(tables().map(|relation| &relation.name))),
     ]

@@ -7,10 +7,10 @@ use datafusion::sql::sqlparser::tokenizer::Token;
 use crate::error::{Error, invalid, unsupported};
 use crate::parse::cursor::{Cursor, words};
 use crate::statement::layout::LayoutClause;
+use crate::statement::sequence::ParsedSequence;
 
 /// Objects that cannot be created, altered or dropped, and what to use instead.
-const REFUSED: [(&str, &str); 7] = [
-    ("SEQUENCE", "a sequence; generate ids in the client, or with gen_random_uuid()"),
+const REFUSED: [(&str, &str); 6] = [
     ("TRIGGER", "a trigger; follow the table's change feed instead"),
     ("TYPE", "an enum or other user-defined type; use TEXT"),
     ("DOMAIN", "a domain; use its base type"),
@@ -25,6 +25,24 @@ pub(crate) enum Kind {
     /// A table, or a view as in PostgreSQL.
     Table,
     View,
+    Sequence,
+}
+
+impl Kind {
+    pub(crate) fn statement(self) -> &'static str {
+        match self {
+            Self::Table => "ALTER TABLE",
+            Self::View => "ALTER VIEW",
+            Self::Sequence => "ALTER SEQUENCE",
+        }
+    }
+}
+
+/// `TRUNCATE`.
+pub(crate) struct Truncate {
+    pub(crate) names: Vec<Vec<Ident>>,
+    pub(crate) restarts: bool,
+    pub(crate) cascades: bool,
 }
 
 /// What `COMMENT ON` names.
@@ -40,7 +58,9 @@ pub(crate) enum ParsedDdl {
     DropSchemas { names: Vec<Ident>, if_exists: bool, cascade: bool },
     Rename { kind: Kind, name: Vec<Ident>, if_exists: bool, to: (Option<Ident>, Option<Ident>) },
     Comment { on: Commented, text: Option<String> },
-    Truncate(Vec<Vec<Ident>>),
+    Truncate(Truncate),
+    Sequence(ParsedSequence),
+    Owner { statement: &'static str, name: Vec<Ident>, if_exists: bool },
     Upkeep { statement: &'static str, tables: Vec<Vec<Ident>> },
     EnforceKeys(bool),
     Dialect(Dialect),
@@ -71,7 +91,7 @@ impl ParsedDdl {
                     }
                     "DROP" if words.take("SCHEMA") => Some(drop_schemas(words)?),
                     "ALTER" => alter(words)?,
-                    _ => None,
+                    _ => ParsedSequence::read(words, verb)?.map(Self::Sequence),
                 }
             }
         };
@@ -145,12 +165,22 @@ fn alter(words: &mut Cursor<'_>) -> Result<Option<ParsedDdl>, Error> {
             words.ident()?.value
         )));
     }
-    let kinds = [("TABLE", Kind::Table), ("VIEW", Kind::View)];
+    if words.is(words.at + 2, "OWNER") && words.take("SCHEMA") {
+        let name = vec![words.ident()?];
+        return owner(words, ("ALTER SCHEMA", false), name).map(Some);
+    }
+    let kinds = [("TABLE", Kind::Table), ("VIEW", Kind::View), ("SEQUENCE", Kind::Sequence)];
     let Some((_, kind)) = kinds.into_iter().find(|(word, _)| words.take(word)) else {
         return Ok(None);
     };
     let if_exists = words.take_all(&["IF", "EXISTS"]);
+    if words.is(words.at + 2, "OWNER") || words.is(words.at + 4, "OWNER") {
+        words.take("ONLY");
+    }
     let Ok(name) = words.name() else { return Ok(None) };
+    if words.is(words.at, "OWNER") {
+        return owner(words, (kind.statement(), if_exists), name).map(Some);
+    }
     if kind == Kind::Table
         && let Some(clause) = LayoutClause::read_action(words)?
     {
@@ -160,10 +190,22 @@ fn alter(words: &mut Cursor<'_>) -> Result<Option<ParsedDdl>, Error> {
         (None, Some(words.ident()?))
     } else if words.take_all(&["SET", "SCHEMA"]) {
         (Some(words.ident()?), None)
+    } else if kind == Kind::Sequence {
+        return ParsedSequence::alter(words, name, if_exists)
+            .map(|it| Some(ParsedDdl::Sequence(it)));
     } else {
         return Ok(None);
     };
     Ok(Some(ParsedDdl::Rename { kind, name, if_exists, to }))
+}
+
+fn owner(
+    words: &mut Cursor<'_>,
+    (statement, if_exists): (&'static str, bool),
+    name: Vec<Ident>,
+) -> Result<ParsedDdl, Error> {
+    words.expect("OWNER").and_then(|()| words.expect("TO")).and_then(|()| words.ident())?;
+    Ok(ParsedDdl::Owner { statement, name, if_exists })
 }
 
 fn comment(words: &mut Cursor<'_>) -> Result<ParsedDdl, Error> {
@@ -198,13 +240,10 @@ fn truncate(words: &mut Cursor<'_>) -> Result<ParsedDdl, Error> {
         words.take("ONLY");
         words.name()
     })?;
-    // There are no sequences or foreign keys that these could affect.
-    for clause in
-        [&["RESTART", "IDENTITY"][..], &["CONTINUE", "IDENTITY"], &["CASCADE"], &["RESTRICT"]]
-    {
-        words.take_all(clause);
-    }
-    Ok(ParsedDdl::Truncate(names))
+    let restarts =
+        !words.take_all(&["CONTINUE", "IDENTITY"]) && words.take_all(&["RESTART", "IDENTITY"]);
+    let cascades = !words.take("RESTRICT") && words.take("CASCADE");
+    Ok(ParsedDdl::Truncate(Truncate { names, restarts, cascades }))
 }
 
 fn upkeep(words: &mut Cursor<'_>, statement: &'static str) -> Result<ParsedDdl, Error> {

@@ -18,6 +18,7 @@ use alluvium_types::{
 use futures::TryStreamExt;
 
 use super::columns::{Columns, changes_for_main, field_of};
+use super::constraints::is_reshaped;
 use super::diff::{BranchDiff, Report};
 use super::rows::{Comparison, RowChanges, Writes};
 use super::settings::{Settings, Versions};
@@ -38,6 +39,8 @@ pub(super) struct Plan {
     /// The tables whose definitions it changes.
     pub(super) redefined: Vec<DatasetKey>,
     pub(super) steps: Vec<Step>,
+    /// The main branch after them.
+    pub(super) preview: Arc<Preview>,
     pub(super) rows: Vec<TableRows>,
     /// The steps after the deletion of the branch, which frees the names of its indexes.
     pub(super) last_steps: Vec<Step>,
@@ -50,7 +53,7 @@ pub(super) struct TableRows {
 }
 
 /// A table of the base.
-struct Pair<'a> {
+pub(super) struct Pair<'a> {
     name: &'a str,
     base: Option<BaseRecord>,
     branch: Option<&'a TableState>,
@@ -117,11 +120,20 @@ impl Plan {
             }
         }
         planner.merge_names(created.values())?;
-        let Planner { reports, dropped, redefined, steps, rows, last_steps, .. } = planner;
+        let Planner { reports, dropped, redefined, steps, rows, last_steps, preview, .. } = planner;
         let (branch, hash) = (branch.to_owned(), state.hash(&tables));
         let condition = CatalogChange::ExpectDefinitions { branch, tables, hash };
         let diff = BranchDiff::of(at, reports);
-        Ok(Self { diff, condition, dropped, redefined, steps, rows, last_steps })
+        Ok(Self {
+            diff,
+            condition,
+            dropped,
+            redefined,
+            steps,
+            preview: Arc::new(preview),
+            rows,
+            last_steps,
+        })
     }
 }
 
@@ -236,6 +248,9 @@ impl<'a> Planner<'a> {
         let base = self.target(branch.dataset, self.start.index)?.schema;
         let own = self.target(branch.dataset, self.at)?.schema;
         let (theirs, is_altered) = (self.target(dataset, self.at)?.schema, own != base);
+        if is_reshaped(&base, &own) || is_reshaped(&base, &theirs) {
+            return self.refuse_reshaped(pair, branch, report);
+        }
         let changes = changes_for_main(&base, &own, &theirs);
         let is_evolved = changes.as_ref().is_some_and(|changes| !changes.is_empty());
         let is_merged = match changes {
@@ -255,8 +270,10 @@ impl<'a> Planner<'a> {
         let versions = Versions { base: pair.base.as_ref(), branch, main, columns: &columns };
         let mut settings = Settings::merged(&versions, &mut report);
         settings.add_indexes(&versions, &own, &mut report);
+        let is_limited = self.merge_constraints(&versions, &mut settings, &mut report)?;
         let is_altered = is_altered || settings.is_changed;
         self.configure(dataset, settings, &mut report)?;
+        let merged = self.target(dataset, self.at)?;
         let tables = (branch.dataset, Some(dataset));
         let mut changes = self.compare_rows(tables, &columns, &mut report).await?;
         report.summary.change = match (is_renamed, changes.is_truncated, is_altered) {
@@ -268,7 +285,7 @@ impl<'a> Planner<'a> {
         };
         self.complete_rows(&merged, &columns, &mut changes).await?;
         // Any write of the main branch may need a new default, or lose a value.
-        changes.keys_read.take_if(|_| is_evolved);
+        changes.keys_read.take_if(|_| is_evolved || is_limited);
         self.rows.push(TableRows { target: merged, changes });
         self.redefined.extend((is_renamed || steps_before < self.steps.len()).then_some(dataset));
         Ok(Some(report))
@@ -357,7 +374,7 @@ impl<'a> Planner<'a> {
 
 impl Pair<'_> {
     /// Returns whether a side is known to have another name, properties or policy than the base.
-    fn is_redefined(&self, side: &TableState) -> bool {
+    pub(super) fn is_redefined(&self, side: &TableState) -> bool {
         let differs =
             |it: &BaseRecord| it.properties != side.properties || it.policy != side.policy;
         side.name.as_str() != self.name || self.base.as_ref().is_some_and(differs)

@@ -139,7 +139,7 @@ impl Settings {
     }
 
     /// Notes a resolution, and returns whether the main branch gets the branch's value.
-    fn takes(
+    pub(super) fn takes(
         &mut self,
         resolution: Resolution,
         report: &mut Report,

@@ -1,0 +1,53 @@
+//! The stored condition of a `CHECK` constraint, in which columns are numbered. A rename then needs
+//! no change of its text.
+
+use std::ops::ControlFlow;
+
+use datafusion::sql::sqlparser::ast::{Expr, Ident, VisitorMut};
+
+use alluvium_types::Dialect;
+
+use super::parse_predicate;
+use super::walk::WalkMut as _;
+use crate::error::Error;
+
+/// Replaces the name of each column in an expression.
+pub(crate) struct Columns<F>(pub(crate) F);
+
+impl<F: FnMut(&Ident) -> Result<Ident, Error>> VisitorMut for Columns<F> {
+    type Break = Error;
+
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the others have no column's name")]
+    fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<Error> {
+        let name = match expr {
+            Expr::Identifier(name) => name,
+            Expr::CompoundIdentifier(parts) => &mut parts[0],
+            _ => return ControlFlow::Continue(()),
+        };
+        match (self.0)(name) {
+            Ok(new) => *name = new,
+            Err(error) => return ControlFlow::Break(error),
+        }
+        ControlFlow::Continue(())
+    }
+}
+
+/// Returns the name that stands for the column at a position, from zero.
+pub(crate) fn numbered(position: usize) -> Ident {
+    Ident::with_quote('"', format!("${}", position + 1))
+}
+
+/// Returns the dialect of a stored condition, and the condition with the names of its columns.
+pub(crate) fn condition(
+    stored: &str,
+    columns: &[String],
+    spell: fn(&str) -> Ident,
+) -> Result<(Dialect, Expr), Error> {
+    let (dialect, text) = Dialect::of_stored(stored);
+    let mut expr = parse_predicate(text)?.expr;
+    expr.walk_all(&mut Columns(|name: &Ident| {
+        let position = (0..columns.len()).find(|it| numbered(*it).value == name.value);
+        Ok(position.map_or_else(|| name.clone(), |it| spell(&columns[it])))
+    }));
+    Ok((dialect, expr))
+}

@@ -1,0 +1,48 @@
+//! Keeps the calls that have an effect, such as `nextval`, in a subquery whose column is not used.
+
+use std::sync::Arc;
+
+use datafusion::arrow::array::BooleanArray;
+use datafusion::arrow::datatypes::DataType;
+use datafusion::common::tree_node::{Transformed, TreeNode as _};
+use datafusion::error::Result as PlanResult;
+use datafusion::logical_expr::{Expr, Filter, LogicalPlan};
+
+use crate::catalog::postgres::has_effect;
+use crate::functions::Plain;
+
+/// Puts a filter that reads each such column above its subquery, and above the `LIMIT` of that.
+pub(super) fn keep_effects(plan: LogicalPlan) -> PlanResult<LogicalPlan> {
+    let keep = |input: LogicalPlan| {
+        let columns = effects_of(&input)?;
+        if columns.is_empty() {
+            return Ok(Transformed::no(input));
+        }
+        let always = Plain::new(("evaluated", 1..=usize::MAX), DataType::Boolean, |_, rows| {
+            Ok(Arc::new(BooleanArray::from(vec![true; rows])))
+        });
+        let filter = Filter::try_new(always.volatile().call(columns), Arc::new(input))?;
+        Ok(Transformed::yes(LogicalPlan::Filter(filter)))
+    };
+    let kept = plan.transform_up(|node| match matches!(node, LogicalPlan::Limit(_)) {
+        true => Ok(Transformed::no(node)),
+        false => node.map_children(keep),
+    });
+    Ok(kept?.data)
+}
+
+fn effects_of(plan: &LogicalPlan) -> PlanResult<Vec<Expr>> {
+    if let LogicalPlan::Limit(limit) = plan {
+        return effects_of(&limit.input);
+    }
+    let LogicalPlan::Projection(projection) = plan else { return Ok(Vec::new()) };
+    let mut columns = Vec::new();
+    for (value, column) in projection.expr.iter().zip(projection.schema.iter()) {
+        if value
+            .exists(|it| Ok(matches!(it, Expr::ScalarFunction(call) if has_effect(call.name()))))?
+        {
+            columns.push(Expr::Column(column.into()));
+        }
+    }
+    Ok(columns)
+}

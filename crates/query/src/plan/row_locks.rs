@@ -1,0 +1,132 @@
+//! `SELECT .. FOR UPDATE`: records the keys of the rows that a query returns (ADR 0080).
+//!
+//! The keys are selected as further columns, which the result does not show. Where they cannot be,
+//! all that the query reads counts as locked.
+
+use std::sync::Arc;
+
+use datafusion::arrow::array::RecordBatch;
+use datafusion::arrow::compute::{filter_record_batch, is_not_null};
+use datafusion::error::Result as PlanResult;
+use datafusion::execution::SendableRecordBatchStream;
+use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
+use datafusion::sql::parser::Statement as Tree;
+use datafusion::sql::sqlparser::ast::{
+    GroupByExpr, Ident, Query, SetExpr, Statement as SqlStatement, TableFactor,
+};
+use futures::StreamExt as _;
+
+use alluvium_rows::KeyEncoder;
+
+use crate::error::{Error, invalid};
+use crate::name_lookup::TableOrView;
+use crate::parse::{Relation, build, locking, normalized, split_version};
+use crate::schemas;
+use crate::scope::QueryScope;
+use crate::snapshot::DatasetAt;
+use crate::stats::{LockedRows, QueryStats};
+
+/// Above this many keys, all that the query reads counts as locked.
+const KEYS_MAX: usize = 65_536;
+
+/// Adds the key columns of the locked tables to a resolved query. Returns those tables.
+pub(super) fn prepare(tree: &mut Tree, scope: &QueryScope) -> Result<Vec<DatasetAt>, Error> {
+    let Tree::Statement(statement) = tree else { return Ok(Vec::new()) };
+    let modes = locking::modes(statement.as_ref());
+    let (SqlStatement::Query(query), Some(&mode)) = (statement.as_mut(), modes.iter().max()) else {
+        return Ok(Vec::new());
+    };
+    let tables = if query.locks.len() == modes.len() { locked(query, scope)? } else { None };
+    let keys = tables.iter().flatten().map(|(_, table)| (table.key(), Vec::new())).collect();
+    *scope.stats.locked() = Some(LockedRows { mode, keys: tables.is_some().then_some(keys) });
+    let Some(tables) = tables else { return Ok(Vec::new()) };
+    let items = &mut build::select_of(query).projection;
+    for (called, table) in &tables {
+        for column in &table.schema.key_columns {
+            let key = build::column(std::slice::from_ref(called), column);
+            items.push(build::item(key, &format!("_alluvium_lock_{}", items.len())));
+        }
+    }
+    Ok(tables.into_iter().map(|(_, table)| table).collect())
+}
+
+/// Returns the locked tables with their aliases, if each row of the result has a key of each.
+fn locked(query: &Query, scope: &QueryScope) -> Result<Option<Vec<(Ident, DatasetAt)>>, Error> {
+    let SetExpr::Select(select) = query.body.as_ref() else { return Ok(None) };
+    if select.distinct.is_some()
+        || !matches!(&select.group_by, GroupByExpr::Expressions(keys, _) if keys.is_empty())
+    {
+        return Ok(None);
+    }
+    let named = query.locks.iter().map(|it| Relation::of(it.of.as_ref()?)?.parts.pop());
+    let (mut named, mut found) = (named.collect::<Option<Vec<_>>>(), Vec::new());
+    let is_all = named.is_none();
+    let joins = select.from.iter().flat_map(|it| it.joins.iter().map(|join| &join.relation));
+    for factor in select.from.iter().map(|it| &it.relation).chain(joins) {
+        let TableFactor::Table { name, alias, args: None, .. } = factor else { return Ok(None) };
+        let parts = Relation::of(name).map(|it| it.parts).unwrap_or_default();
+        let [schema, table] = &parts[..] else { return Ok(None) };
+        let called = alias.as_ref().map_or(table, |it| &it.name);
+        let is_named = |it: &mut Ident| it.value == called.value || normalized(it) == called.value;
+        if named.iter_mut().flat_map(|all| all.extract_if(.., is_named)).count() == 0 && !is_all {
+            continue;
+        }
+        let is_plain = split_version(&table.value).version.is_none()
+            && alias.as_ref().is_none_or(|it| it.columns.is_empty());
+        match TableOrView::by_name(&schemas::stored(&schema.value, &table.value), scope.at, scope) {
+            Ok(Some(TableOrView::Dataset(table)))
+                if is_plain && !table.schema.key_columns.is_empty() =>
+            {
+                found.push((called.clone(), table));
+            }
+            Ok(_) | Err(_) => return Ok(None),
+        }
+    }
+    match named.unwrap_or_default().first() {
+        Some(name) => {
+            Err(invalid(format!("table {name} of FOR UPDATE OF is not in the FROM clause")))
+        }
+        None => Ok(Some(found)),
+    }
+}
+
+/// Takes the key columns of [`prepare`] from a result, and records their values.
+pub(super) fn record(
+    batches: SendableRecordBatchStream,
+    tables: Vec<DatasetAt>,
+    stats: Arc<QueryStats>,
+) -> PlanResult<SendableRecordBatchStream> {
+    if tables.is_empty() {
+        return Ok(batches);
+    }
+    let hidden: usize = tables.iter().map(|table| table.schema.key_columns.len()).sum();
+    let shown = Vec::from_iter(0..batches.schema().fields().len() - hidden);
+    let schema = Arc::new(batches.schema().project(&shown)?);
+    let batches = batches.map(move |batch| {
+        let batch = batch?;
+        let mut columns = batch.columns()[shown.len()..].iter().cloned();
+        for table in &tables {
+            let keys =
+                RecordBatch::try_from_iter(table.schema.key_columns.iter().zip(&mut columns))?;
+            // An outer join may have no row of the table.
+            note(table, &filter_record_batch(&keys, &is_not_null(keys.column(0))?)?, &stats);
+        }
+        Ok(batch.project(&shown)?)
+    });
+    Ok(Box::pin(RecordBatchStreamAdapter::new(schema, batches)))
+}
+
+fn note(table: &DatasetAt, rows: &RecordBatch, stats: &QueryStats) {
+    let mut locked = stats.locked();
+    let Some(LockedRows { keys: all, .. }) = locked.as_mut() else { return };
+    let Some(keys) = all.as_mut().and_then(|it| it.get_mut(&table.key())) else { return };
+    let encoded = KeyEncoder::new(&table.schema).and_then(|encoder| {
+        encoder.encode_rows(rows, |_, key| {
+            keys.push(key.to_vec());
+            Ok(())
+        })
+    });
+    if encoded.is_err() || KEYS_MAX < keys.len() {
+        *all = None;
+    }
+}

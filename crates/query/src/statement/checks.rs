@@ -1,0 +1,105 @@
+//! `CHECK` constraints: the condition to store, and the query for a row that violates one.
+
+use std::sync::Arc;
+
+use datafusion::common::tree_node::{TreeNode as _, TreeNodeRecursion};
+use datafusion::logical_expr::{Expr as PlanExpr, Volatility};
+use datafusion::sql::sqlparser::ast::{
+    BinaryOperator, Expr, Ident, LimitClause, SelectItem, UnaryOperator, Value,
+};
+
+use alluvium_types::{Constraint, ConstraintKind, Dialect};
+
+use super::defaults::in_dialect;
+use super::{Unqualified, exact_name, spelled};
+use crate::error::{Error, invalid};
+use crate::parse::build::{self, Rows};
+use crate::parse::check::{Columns, condition, numbered};
+use crate::parse::statement::Statement;
+use crate::parse::walk::{Walk as _, WalkMut as _};
+use crate::parse::{has_subquery, printed};
+use crate::plan::Planner;
+use crate::schemas;
+use crate::scope::QueryScope;
+use crate::snapshot::DatasetAt;
+
+/// The table under which the rows of a write are checked.
+pub const CHECKED_TABLE: &str = "_alluvium_checked";
+
+/// Returns the query for one row of a table that violates one of some constraints. Its columns
+/// are, for each constraint in turn, whether it is violated and then the constraint's own columns.
+///
+/// # Errors
+/// If a stored condition cannot be parsed.
+pub fn violations(
+    table: &str,
+    constraints: &[Constraint],
+    dialect: Dialect,
+) -> Result<Statement, Error> {
+    let (mut values, mut any) = (Vec::new(), Vec::new());
+    for Constraint { kind, columns, .. } in constraints {
+        let ConstraintKind::Check(stored) = kind else { continue };
+        let (own, expr) = condition(stored, columns, build::name)?;
+        let expr = build::nested(in_dialect(expr, own, dialect)).into();
+        any.push(build::nested(Expr::UnaryOp { op: UnaryOperator::Not, expr }));
+        values.extend(
+            any.last().cloned().into_iter().chain(columns.iter().map(|it| build::column(&[], it))),
+        );
+    }
+    let any = any.into_iter().reduce(|one, other| build::binary(one, BinaryOperator::Or, other));
+    let items: Vec<SelectItem> =
+        (0..).zip(values).map(|(nth, it)| build::item(it, &format!("c{nth}"))).collect();
+    let mut query = Rows::of(build::table(exact_name(table), None)).filter(any).select(items);
+    let (limit, limit_by) = (Some(build::number(1)), Vec::new());
+    query.limit_clause = Some(LimitClause::LimitOffset { limit, offset: None, limit_by });
+    Ok(Statement::of_query(&"(the check constraints of new rows)".into(), query))
+}
+
+impl Planner {
+    /// Returns a constraint without a name, if its condition depends on nothing but the row.
+    pub(super) async fn check(
+        &self,
+        table: &DatasetAt,
+        mut expr: Expr,
+        (scope, memory_bytes): (&Arc<QueryScope>, usize),
+    ) -> Result<Constraint, Error> {
+        let is_parameter =
+            |it: &Expr| matches!(it, Expr::Value(it) if matches!(it.value, Value::Placeholder(_)));
+        if has_subquery(&expr) || expr.any_expr(is_parameter) {
+            return Err(invalid("a check constraint cannot have a subquery or a parameter"));
+        }
+        let (own, mut columns) = (schemas::split(table.name(), scope)?.1, Vec::new());
+        expr.walk_all(&mut Unqualified { table: &vec![Ident::new(own)].into() });
+        let numbering = expr.walk_mut(&mut Columns(|name: &Ident| {
+            let column = spelled(&table.arrow, name)?;
+            columns.extend((!columns.contains(&column)).then(|| column.clone()));
+            Ok(numbered(columns.iter().position(|it| *it == column).expect("it was just added")))
+        }));
+        numbering.break_value().map_or(Ok(()), Err)?;
+        while let Expr::Nested(inner) = expr {
+            expr = *inner;
+        }
+        let kind = ConstraintKind::Check(scope.mode.dialect.stored(&printed(&expr)));
+        let constraint = Constraint::new(String::new(), columns, kind);
+        let query =
+            violations(table.name(), std::slice::from_ref(&constraint), scope.mode.dialect)?;
+        let (planned, mut volatile) =
+            (Box::pin(self.plan(&query, scope, memory_bytes)).await?, None);
+        let mut note = |part: &PlanExpr| {
+            if let PlanExpr::ScalarFunction(call) = part
+                && call.func.signature().volatility == Volatility::Volatile
+            {
+                volatile = Some(call.name().to_owned());
+            }
+            Ok(TreeNodeRecursion::Continue)
+        };
+        let walked = planned.plan.apply(|node| node.apply_expressions(|it| it.apply(&mut note)));
+        walked.map_err(Error::setup)?;
+        match volatile {
+            Some(name) => {
+                Err(invalid(format!("a check constraint cannot call the volatile function {name}")))
+            }
+            None => Ok(constraint),
+        }
+    }
+}

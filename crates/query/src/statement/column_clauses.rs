@@ -1,0 +1,132 @@
+//! The clauses of a column definition that become actions of `ALTER TABLE`, so that a constraint or
+//! a sequence is made in one way wherever it is written.
+
+#![expect(clippy::wildcard_enum_match_arm, reason = "the other options stay with their column")]
+
+use datafusion::sql::parser::Statement as Tree;
+use datafusion::sql::sqlparser::ast::helpers::attached_token::AttachedToken;
+use datafusion::sql::sqlparser::ast::{
+    AlterColumnOperation, AlterTable, AlterTableOperation, ColumnDef, ColumnOption,
+    ColumnOptionDef, DataType, Ident, Statement as SqlStatement, TableConstraint,
+};
+
+use super::ddl::DdlAction;
+use super::exact_name;
+use crate::error::{Error, invalid};
+use crate::parse::markers::{IDENTITY, clause_of, marked};
+use crate::parse::statement::Statement;
+use crate::scope::QueryScope;
+
+/// What [`take`] has taken from a column.
+#[derive(Default)]
+pub(super) struct Clauses {
+    pub(super) identity: Option<AlterTableOperation>,
+    pub(super) constraints: Vec<AlterTableOperation>,
+}
+
+/// Returns the step that runs one action on the table with this name in the catalog.
+pub(super) fn altering(
+    table: &str,
+    operation: AlterTableOperation,
+    scope: &QueryScope,
+) -> DdlAction {
+    let alter = AlterTable {
+        name: exact_name(table).into(),
+        if_exists: false,
+        only: false,
+        operations: vec![operation],
+        location: None,
+        on_cluster: None,
+        table_type: None,
+        end_token: AttachedToken::empty(),
+    };
+    DdlAction::Run(Statement::derived(
+        &scope.text,
+        Tree::Statement(Box::new(SqlStatement::AlterTable(alter))),
+    ))
+}
+
+pub(super) fn adding(constraint: TableConstraint) -> AlterTableOperation {
+    AlterTableOperation::AddConstraint { constraint, not_valid: false }
+}
+
+/// Returns the action for a clause of [`IDENTITY`].
+pub(super) fn identity(column_name: Ident, clause: &str) -> AlterTableOperation {
+    let op = AlterColumnOperation::SetDefault { value: marked(IDENTITY, clause) };
+    AlterTableOperation::AlterColumn { column_name, op }
+}
+
+fn serial_type(data_type: &DataType) -> Option<DataType> {
+    match data_type.to_string().to_lowercase().trim_matches('"') {
+        "smallserial" | "serial2" => Some(DataType::SmallInt(None)),
+        "serial" | "serial4" => Some(DataType::Integer(None)),
+        "bigserial" | "serial8" => Some(DataType::BigInt(None)),
+        _ => None,
+    }
+}
+
+/// Returns whether a column has only clauses that the change of a schema can express.
+pub(super) fn is_plain(column: &ColumnDef) -> bool {
+    let mut rest = column.clone();
+    take(&mut rest).is_ok() && take_required(&mut rest).is_none() && rest == *column
+}
+
+/// Takes the identity and the constraints, other than `NOT NULL`. An identity adds that.
+pub(super) fn take(column: &mut ColumnDef) -> Result<Clauses, Error> {
+    let (own, mut taken, mut identities) = (column.name.clone(), Clauses::default(), Vec::new());
+    if let Some(integer) = serial_type(&column.data_type) {
+        column.data_type = integer;
+        identities.push("SERIAL".to_owned());
+    }
+    for ColumnOptionDef { name, option } in std::mem::take(&mut column.options) {
+        let constraint = match option {
+            ColumnOption::PrimaryKey(mut it) => {
+                (it.name, it.columns) = (name, vec![own.clone().into()]);
+                TableConstraint::PrimaryKey(it)
+            }
+            ColumnOption::Unique(mut it) => {
+                (it.name, it.columns) = (name, vec![own.clone().into()]);
+                TableConstraint::Unique(it)
+            }
+            ColumnOption::ForeignKey(mut it) => {
+                (it.name, it.columns) = (name, vec![own.clone()]);
+                TableConstraint::ForeignKey(it)
+            }
+            ColumnOption::Check(mut it) => {
+                it.name = name;
+                TableConstraint::Check(it)
+            }
+            option => {
+                let clause = if let ColumnOption::Default(it) = &option {
+                    clause_of(IDENTITY, it)
+                } else {
+                    None
+                };
+                column.options.extend(clause.is_none().then_some(ColumnOptionDef { name, option }));
+                identities.extend(clause);
+                continue;
+            }
+        };
+        taken.constraints.push(adding(constraint));
+    }
+    if let Some(clause) = identities.pop() {
+        let conflicts = |it: &ColumnOptionDef| {
+            matches!(it.option, ColumnOption::Default(_) | ColumnOption::Null)
+        };
+        if !identities.is_empty() || column.options.iter().any(conflicts) {
+            return Err(invalid(format!(
+                "serial or identity column {own} cannot have another default, or be NULL"
+            )));
+        }
+        column.options.push(ColumnOptionDef { name: None, option: ColumnOption::NotNull });
+        taken.identity = Some(identity(own, &clause));
+    }
+    Ok(taken)
+}
+
+/// Takes `NOT NULL`.
+pub(super) fn take_required(column: &mut ColumnDef) -> Option<AlterTableOperation> {
+    let count = column.options.extract_if(.., |it| it.option == ColumnOption::NotNull).count();
+    let (column_name, op) = (column.name.clone(), AlterColumnOperation::SetNotNull);
+    (0 < count).then_some(AlterTableOperation::AlterColumn { column_name, op })
+}

@@ -1,0 +1,178 @@
+//! `LIKE` among the columns of `CREATE TABLE`.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use datafusion::arrow::datatypes::Schema;
+use datafusion::sql::sqlparser::ast::{ColumnOption, CreateTable};
+
+use alluvium_state_machine::catalog;
+use alluvium_state_machine::record::IndexRecord;
+use alluvium_types::{
+    Constraint, ConstraintKind, Generated, NewIndex, Object, Property, SequenceDefault, SequenceId,
+    SequenceOptions,
+};
+
+use super::column_clauses::{altering, identity};
+use super::constraints::named;
+use super::ddl::{DdlAction, TableDefinition};
+use crate::error::{Error, invalid};
+use crate::parse::build;
+use crate::parse::cursor::{Cursor, words};
+use crate::parse::markers::{LIKE, clause_of};
+use crate::plan::Planner;
+use crate::schemas;
+use crate::scope::QueryScope;
+use crate::snapshot::DatasetAt;
+
+/// What can be included. Tables here have nothing of the last four.
+const OPTIONS: [&str; 9] = [
+    "COMMENTS",
+    "CONSTRAINTS",
+    "DEFAULTS",
+    "IDENTITY",
+    "INDEXES",
+    "COMPRESSION",
+    "GENERATED",
+    "STATISTICS",
+    "STORAGE",
+];
+
+/// One `LIKE` clause.
+pub(super) struct Like {
+    /// The number of the table's own columns before it.
+    position: usize,
+    source: DatasetAt,
+    included: BTreeSet<&'static str>,
+}
+
+impl Planner {
+    /// Takes the clauses from the columns, the last one first.
+    pub(super) fn take_likes(
+        &self,
+        create: &mut CreateTable,
+        scope: &QueryScope,
+    ) -> Result<Vec<Like>, Error> {
+        let mut likes = Vec::new();
+        for column in std::mem::take(&mut create.columns) {
+            let Some(ColumnOption::Default(value)) = column.options.first().map(|it| &it.option)
+            else {
+                create.columns.push(column);
+                continue;
+            };
+            match clause_of(LIKE, value) {
+                Some(clause) => likes.insert(0, self.like(&clause, create.columns.len(), scope)?),
+                None => create.columns.push(column),
+            }
+        }
+        Ok(likes)
+    }
+
+    fn like(&self, clause: &str, position: usize, scope: &QueryScope) -> Result<Like, Error> {
+        let (tokens, mut included) = (words(clause)?, BTreeSet::new());
+        let words = &mut Cursor::new(&tokens);
+        words.expect("LIKE")?;
+        let source = self.dataset(&words.name()?.into(), scope)?;
+        while let Some(verb) = ["INCLUDING", "EXCLUDING"].into_iter().find(|verb| words.take(verb))
+        {
+            let named = match words.take("ALL") {
+                true => OPTIONS.to_vec(),
+                false => vec![
+                    OPTIONS
+                        .into_iter()
+                        .find(|it| words.take(it))
+                        .ok_or_else(|| words.expected("an option of LIKE"))?,
+                ],
+            };
+            included.retain(|it| !named.contains(it));
+            included.extend(named.into_iter().filter(|_| verb == "INCLUDING"));
+        }
+        words.end().map(|()| Like { position, source, included })
+    }
+}
+
+impl Like {
+    /// Adds what it copies to a new table.
+    pub(super) fn add_to(
+        &self,
+        new: &mut TableDefinition,
+        scope: &QueryScope,
+    ) -> Result<(), Error> {
+        let (view, has) = (scope.sources.view.as_ref(), |option| self.included.contains(option));
+        let old = catalog::properties(view, &Object::Dataset(self.source.key()))?;
+        let (mut fields, table) = (new.table.schema.fields().to_vec(), new.table.name.clone());
+        fields.splice(
+            self.position..self.position,
+            alluvium_rows::to_arrow(&self.source.schema).fields().to_vec(),
+        );
+        new.table.schema = Arc::new(Schema::new(fields));
+        let own = &mut new.properties;
+        own.extend(
+            old.declared_types.into_iter().map(|(name, it)| Property::DeclaredType(name, Some(it))),
+        );
+        let comments = old.comments.into_iter().filter(|_| has("COMMENTS"));
+        own.extend(comments.map(|(name, it)| Property::ColumnComment(name, Some(it))));
+        for (column, text) in old.defaults {
+            let Some((id, kind)) =
+                SequenceDefault::of_stored(&text).and_then(|it| Some((it.sequence, it.identity?)))
+            else {
+                for id in SequenceId::all_in(&text).filter(|_| has("DEFAULTS")) {
+                    crate::sequences::check_writer("nextval", id, scope)?;
+                }
+                own.extend(has("DEFAULTS").then_some(Property::Default(column, Some(text))));
+                continue;
+            };
+            if let Some(sequence) = catalog::sequence(view, id)?.filter(|_| has("IDENTITY")) {
+                let action =
+                    identity(build::name(&column), &identity_clause(kind, sequence.options));
+                new.then.push(altering(&table, action, scope));
+            }
+        }
+        if has("INDEXES") && !self.source.schema.key_columns.is_empty() {
+            if !new.table.key_columns.is_empty() {
+                return Err(invalid("a table can have only one primary key"));
+            }
+            new.table.key_columns.clone_from(&self.source.schema.key_columns);
+            own.push(Property::EnforcedKey(old.is_key_enforced));
+        }
+        let (short, mut copied) = (schemas::split(&table, scope)?.1, Vec::<Constraint>::new());
+        for constraint in old.constraints {
+            match constraint.kind {
+                ConstraintKind::Check(_) if has("CONSTRAINTS") => copied.push(constraint),
+                ConstraintKind::Unique { .. } if has("INDEXES") => {
+                    copied.push(named(constraint, None, (short, &copied)))
+                }
+                ConstraintKind::PrimaryKey
+                | ConstraintKind::Unique { .. }
+                | ConstraintKind::Check(_)
+                | ConstraintKind::ForeignKey(_) => {}
+            }
+        }
+        new.then
+            .splice(0..0, copied.into_iter().map(|it| DdlAction::AddConstraint(table.clone(), it)));
+        let indexes =
+            catalog::indexes(view, self.source.key())?.into_iter().filter(|_| has("INDEXES"));
+        new.then.extend(
+            indexes.map(|index| DdlAction::CreateIndex(table.clone(), self.copy_of(index))),
+        );
+        Ok(())
+    }
+
+    fn copy_of(&self, index: IndexRecord) -> NewIndex {
+        let name = |id| Some(self.source.schema.fields.iter().find(|it| it.id == id)?.name.clone());
+        let columns = index.columns.into_iter().filter_map(name).collect();
+        NewIndex { name: None, columns, options: index.options, if_absent: false }
+    }
+}
+
+fn identity_clause(kind: Generated, options: SequenceOptions) -> String {
+    let SequenceOptions { increment, min, max, start, cache, cycles, .. } = options;
+    let (kind, no) = (
+        if kind == Generated::Always { "ALWAYS" } else { "BY DEFAULT" },
+        if cycles { "" } else { "NO" },
+    );
+    format!(
+        "ADD GENERATED {kind} AS IDENTITY (INCREMENT {increment} MINVALUE {min} MAXVALUE {max} \
+         START {start} CACHE {cache} {no} CYCLE)"
+    )
+}

@@ -1,0 +1,129 @@
+//! `RENAME COLUMN` under views. They keep their columns and their results.
+
+use std::ops::ControlFlow;
+
+use datafusion::sql::sqlparser::ast::{
+    Expr, Ident, SelectItem, TableAlias, TableFactor, VisitorMut,
+};
+
+use alluvium_state_machine::catalog;
+use alluvium_types::{DatasetName, Dialect, ViewSource};
+
+use super::spelled;
+use crate::error::Error;
+use crate::parse::build::{self, Rows};
+use crate::parse::check::Columns;
+use crate::parse::table_calls::TableCall;
+use crate::parse::walk::WalkMut as _;
+use crate::parse::{
+    Relation, parse_predicate, parse_single, printed, query_of_view, quoted_if_needed, tokenize,
+};
+use crate::schemas;
+use crate::scope::QueryScope;
+use crate::snapshot::DatasetAt;
+
+/// Returns whether a view reads a column of a table.
+pub(super) fn is_read_by_view(
+    table: &DatasetAt,
+    column: &str,
+    scope: &QueryScope,
+) -> Result<bool, Error> {
+    let (view, name) = (scope.sources.view.as_ref(), &table.record.name);
+    let is_simple = catalog::views(view)?.iter().map(|(_, record)| &record.definition).any(|it| {
+        let filtered = it.filter.iter().flat_map(|filter| &filter.columns);
+        it.base == *name
+            && it.columns.iter().map(|it| &it.source).chain(filtered).any(|it| it == column)
+    });
+    let mut sources =
+        catalog::query_views(view)?.into_iter().flat_map(|(_, record)| record.view.sources);
+    Ok(is_simple || sources.any(|it| it.name == *name && it.used.iter().any(|it| it == column)))
+}
+
+/// Returns the new SQL of the views that name a column. One that a table function reads the column
+/// for gets none, and so refuses the rename.
+pub(super) fn view_texts(
+    table: &DatasetAt,
+    (column, to): (&str, &str),
+    scope: &QueryScope,
+) -> Result<Vec<(DatasetName, String)>, Error> {
+    let (view, mut texts) = (scope.sources.view.as_ref(), Vec::new());
+    for name in catalog::dependents(view, &table.record.name)? {
+        let filter = catalog::view_named(view, &name)?.and_then(|record| record.definition.filter);
+        if let Some(filter) = filter.filter(|it| it.columns.iter().any(|it| it == column)) {
+            let (dialect, text) = Dialect::of_stored(&filter.predicate);
+            let mut condition = parse_predicate(text)?.expr;
+            condition.walk_all(&mut Columns(|word: &Ident| {
+                let is_meant = spelled(&table.arrow, word).is_ok_and(|it| it == column);
+                Ok(if is_meant { build::name(to) } else { word.clone() })
+            }));
+            texts.push((name, dialect.stored(&printed(&condition))));
+        } else if let Some(record) = catalog::query_view(view, &name)? {
+            let mut sources = record.view.sources;
+            sources
+                .retain(|it| it.name == table.record.name && it.used.iter().any(|it| it == column));
+            let (dialect, text) = Dialect::of_stored(&record.view.query);
+            let mut statement = parse_single(tokenize(text)?)?;
+            let query = query_of_view(&mut statement)?;
+            if !sources.is_empty()
+                && query.walk_mut(&mut UnderOldName { sources, column, to }).is_continue()
+            {
+                texts.push((name, dialect.stored(&printed(query))));
+            }
+        }
+    }
+    Ok(texts)
+}
+
+/// Replaces a source of a view by a subquery in which a renamed column has its old name.
+struct UnderOldName<'a> {
+    sources: Vec<ViewSource>,
+    column: &'a str,
+    to: &'a str,
+}
+
+impl VisitorMut for UnderOldName<'_> {
+    type Break = ();
+
+    fn pre_visit_expr(&mut self, expr: &mut Expr) -> ControlFlow<()> {
+        // A subquery has no schema to qualify its columns with.
+        let is_source = |parts: &[Ident]| {
+            self.sources
+                .iter()
+                .any(|it| it.written == schemas::stored(&parts[0].value, &parts[1].value))
+        };
+        if let Expr::CompoundIdentifier(parts) = expr
+            && 2 < parts.len()
+            && is_source(parts)
+        {
+            parts.remove(0);
+        }
+        ControlFlow::Continue(())
+    }
+
+    fn post_visit_table_factor(&mut self, factor: &mut TableFactor) -> ControlFlow<()> {
+        if TableCall::of(factor).is_some() {
+            return ControlFlow::Break(());
+        }
+        let TableFactor::Table { name, alias, .. } = factor else {
+            return ControlFlow::Continue(());
+        };
+        let parts = Relation::of(name).map(|it| it.parts).unwrap_or_default();
+        let [schema, table] = &parts[..] else { return ControlFlow::Continue(()) };
+        let written = schemas::stored(&schema.value, &table.value);
+        let Some(source) = self.sources.iter().find(|it| it.written == written) else {
+            return ControlFlow::Continue(());
+        };
+        if alias.as_ref().is_some_and(|it: &TableAlias| !it.columns.is_empty()) {
+            return ControlFlow::Break(());
+        }
+        let word = |name: &str| Ident::new(quoted_if_needed(name));
+        let items = source.used.iter().map(|it| match it == self.column {
+            true => build::item(Expr::Identifier(word(self.to)), it),
+            false => SelectItem::UnnamedExpr(Expr::Identifier(word(it))),
+        });
+        let called = alias.as_ref().map_or(table, |it| &it.name).value.clone();
+        *factor =
+            build::subquery(Rows::of(build::table(parts.clone(), None)).select(items), &called);
+        ControlFlow::Continue(())
+    }
+}

@@ -1,0 +1,187 @@
+//! The actions of `ALTER TABLE` that are more than a change of the schema: those on constraints and
+//! identities, and those for which rows are converted or views rewritten (ADR 0078).
+
+use std::sync::Arc;
+
+use datafusion::sql::sqlparser::ast::{
+    AlterColumnOperation, AlterTableOperation, ColumnDef, DropBehavior, Expr, Query,
+};
+
+use alluvium_state_machine::catalog;
+use alluvium_types::{ColumnChange, Object, SequenceDefault};
+
+use super::column_clauses::{self, altering};
+use super::ddl::{DdlAction, Reshaping};
+use super::rename_column::view_texts;
+use super::{constraints, exact_name, identity, spelled};
+use crate::error::{Error, invalid, unsupported};
+use crate::parse::build::{self, Rows};
+use crate::parse::markers::{IDENTITY, clause_of};
+use crate::parse::{has_subquery, normalized};
+use crate::plan::Planner;
+use crate::plan::assignment::mark_single;
+use crate::scope::QueryScope;
+use crate::snapshot::DatasetAt;
+
+pub(super) fn reshaping(table: &DatasetAt, change: ColumnChange) -> Reshaping {
+    Reshaping { table: table.name().to_owned(), change, rows: None, properties: Vec::new() }
+}
+
+impl Planner {
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the parser knows other databases")]
+    pub(super) async fn redefine(
+        &self,
+        table: &DatasetAt,
+        operation: AlterTableOperation,
+        within: (&Arc<QueryScope>, usize),
+    ) -> Result<Vec<DdlAction>, Error> {
+        use AlterTableOperation as Op;
+        let scope = within.0.as_ref();
+        match operation {
+            // `NOT VALID` saves nothing here: the rows are checked at once.
+            Op::AddConstraint { constraint, .. } => {
+                self.add_constraint(table, constraint, within).await
+            }
+            Op::ValidateConstraint { name } => {
+                constraints::find(table, &name, scope).map(|found| {
+                    let warning = format!(
+                        "foreign key {:?} is not enforced, and was not validated",
+                        found.name
+                    );
+                    Vec::from_iter(found.foreign_key().map(|_| DdlAction::Warn(warning)))
+                })
+            }
+            Op::DropConstraint { if_exists, name, drop_behavior } => {
+                match constraints::find(table, &name, scope) {
+                    Err(Error::Refused { .. }) if if_exists => Ok(Vec::new()),
+                    found => constraints::remove(
+                        (table, scope),
+                        found?,
+                        drop_behavior == Some(DropBehavior::Cascade),
+                    ),
+                }
+            }
+            Op::RenameConstraint { old_name, new_name } => {
+                constraints::rename((table, scope), (&old_name, &new_name))
+            }
+            Op::AddColumn { if_not_exists, column_def, column_position: None, .. } => {
+                let is_done =
+                    if_not_exists && table.schema.field(&normalized(&column_def.name)).is_some();
+                if is_done { Ok(Vec::new()) } else { add_column(table, column_def, scope) }
+            }
+            Op::RenameColumn { old_column_name, new_column_name } => {
+                let (column, to) =
+                    (spelled(&table.arrow, &old_column_name)?, normalized(&new_column_name));
+                let texts = view_texts(table, (&column, &to), scope)?;
+                Ok(vec![DdlAction::Reshape(reshaping(
+                    table,
+                    ColumnChange::Rename { column, to, texts },
+                ))])
+            }
+            Op::AlterColumn { column_name, op } => {
+                self.redefine_column((table, spelled(&table.arrow, &column_name)?), op, within)
+                    .await
+            }
+            other => Err(unsupported(format!("ALTER TABLE ... {other}"))),
+        }
+    }
+
+    #[expect(clippy::wildcard_enum_match_arm, reason = "the others change only the schema")]
+    async fn redefine_column(
+        &self,
+        (table, column): (&DatasetAt, String),
+        operation: AlterColumnOperation,
+        within @ (scope, _): (&Arc<QueryScope>, usize),
+    ) -> Result<Vec<DdlAction>, Error> {
+        let is_nullable = table.schema.field(&column).is_some_and(|field| field.nullable);
+        let change = match operation {
+            AlterColumnOperation::SetNotNull if !is_nullable => return Ok(Vec::new()),
+            AlterColumnOperation::DropNotNull if is_nullable => return Ok(Vec::new()),
+            AlterColumnOperation::SetNotNull => {
+                reshaping(table, ColumnChange::Nullable(column, false))
+            }
+            AlterColumnOperation::DropNotNull => {
+                if table.schema.key_columns.contains(&column) || is_identity(table, &column, scope)?
+                {
+                    let message = format!(
+                        "column {column:?} is in the primary key, or is an identity column"
+                    );
+                    return Err(Error::refused("42P16", message));
+                }
+                reshaping(table, ColumnChange::Nullable(column, true))
+            }
+            AlterColumnOperation::SetDataType { data_type, using, .. } => {
+                let altered =
+                    ColumnDef { name: build::name(&column), data_type, options: Vec::new() };
+                let (field, properties) = self.field(altered, within).await?;
+                let rows =
+                    using.map(|value| converted(table, (&column, &field), value)).transpose()?;
+                let change = reshaping(table, ColumnChange::Type(column, field.data_type));
+                Reshaping { rows: rows.map(|query| scope.derive(query)), properties, ..change }
+            }
+            AlterColumnOperation::SetDefault { value } => {
+                return identity::actions(
+                    (table, column),
+                    &clause_of(IDENTITY, &value).unwrap_or_default(),
+                    scope,
+                );
+            }
+            other => return Err(unsupported(format!("ALTER COLUMN ... {other}"))),
+        };
+        Ok(vec![DdlAction::Reshape(change)])
+    }
+}
+
+pub(super) fn is_identity(
+    table: &DatasetAt,
+    column: &str,
+    scope: &QueryScope,
+) -> Result<bool, Error> {
+    let defaults =
+        catalog::properties(scope.sources.view.as_ref(), &Object::Dataset(table.key()))?.defaults;
+    Ok(defaults.get(column).and_then(|it| SequenceDefault::of_stored(it)?.identity).is_some())
+}
+
+/// Returns the query for the rows of a table with the value of `USING` in one column.
+fn converted(
+    table: &DatasetAt,
+    (column, to): (&str, &alluvium_types::Field),
+    mut value: Expr,
+) -> Result<Query, Error> {
+    if has_subquery(&value) {
+        return Err(invalid("USING cannot have a subquery"));
+    }
+    let alone = alluvium_types::Schema { fields: vec![to.clone()], key_columns: Vec::new() };
+    mark_single(&mut value, alluvium_rows::to_arrow(&alone).field(0));
+    let items = (0..).zip(&table.schema.fields).map(|(nth, field)| {
+        let value =
+            if field.name == column { value.clone() } else { build::column(&[], &field.name) };
+        build::item(value, &format!("_alluvium_{nth}"))
+    });
+    Ok(Rows::of(build::table(exact_name(table.name()), None)).select(items))
+}
+
+/// Adds a plain column, and then gives it its identity and its constraints.
+fn add_column(
+    table: &DatasetAt,
+    mut column: ColumnDef,
+    scope: &QueryScope,
+) -> Result<Vec<DdlAction>, Error> {
+    column.name = build::name(&normalized(&column.name));
+    let clauses = column_clauses::take(&mut column)?;
+    let (name, alter) = (column.name.clone(), |operation| altering(table.name(), operation, scope));
+    let required = column_clauses::take_required(&mut column);
+    let (column_keyword, if_not_exists, column_position) = (true, false, None);
+    let add = AlterTableOperation::AddColumn {
+        column_keyword,
+        if_not_exists,
+        column_def: column,
+        column_position,
+    };
+    let mut actions = vec![alter(add)];
+    if let Some(identity) = clauses.identity {
+        actions.extend([alter(identity), DdlAction::Backfill(table.key(), vec![name.value])]);
+    }
+    actions.extend(required.into_iter().chain(clauses.constraints).map(alter));
+    Ok(actions)
+}
