@@ -67,9 +67,13 @@ test("a table is cloned and undropped, a branch is merged, and a key is erased",
   await expect(ui.row("Clones", "trial")).toContainText("stock");
 
   await cluster.write("ALTER TABLE trial CLUSTER BY (item)");
+  await cluster.write("ALTER TABLE trial ADD CONSTRAINT counted CHECK (n > 0)");
+  await cluster.write("CREATE SEQUENCE tickets INCREMENT 37");
   await ui.ask(page, "Create branch", { Name: "dev" });
   await ui.expectDone("Created branch dev.");
   await expect(ui.row("Clustering and TTL", "trial")).toContainText("item");
+  await expect(ui.row("Constraints", "counted")).toContainText("n > 0");
+  await expect(ui.row("Sequences", "tickets")).toContainText("37");
   await cluster.run(1, "sql", "UPDATE stock SET n = 7", "--branch", "dev");
   await cluster.write("UPDATE stock SET n = 0 WHERE item = 'tea'");
   await ui.row("Branches", "dev").getByRole("button", { name: "Diff" }).click();

@@ -4,6 +4,7 @@
   import { live } from "../lib/live.svelte";
   import { MAIN, route } from "../lib/route.svelte";
   import Clustering from "./tables/Clustering.svelte";
+  import Constraints from "./tables/Constraints.svelte";
   import Copies from "./tables/Copies.svelte";
   import Erasures from "./tables/Erasures.svelte";
   import SchemaTree from "./tables/SchemaTree.svelte";
@@ -19,7 +20,7 @@
     {#if name === undefined}
       <TableList />
       {#if route.number("at") === undefined}
-        {#if live.can(Role.READER)}<Clustering />{/if}
+        {#if live.can(Role.READER)}<Constraints /><Clustering />{/if}
         {#if live.can(Role.READER) && route.branch === MAIN}<Copies />{/if}
         {#if live.can(Role.ADMIN)}<Erasures />{/if}
       {/if}
