@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from random import Random
 
-from changes import delete, update
+from changes import alter, delete, update
 from queries import Queries
 from tables import Table, generate_tables
 from tree import Node, some_of, sql
@@ -31,7 +31,7 @@ class Case:
 def generate_case(seed: int, length: int = STATEMENTS_PER_CASE) -> Case:
     """Returns the case of a seed. A shorter one is a prefix of the whole."""
     random = Random(seed)
-    tables = generate_tables(random)
+    tables, alterations = generate_tables(random), Random(-seed)
     statements = []
     for index in range(length):
         queries, table = Queries(random, tables), random.choice(tables)
@@ -44,6 +44,8 @@ def generate_case(seed: int, length: int = STATEMENTS_PER_CASE) -> Case:
             statements.append(Statement(update(queries, table, other, index), table.name))
         else:
             statements.append(Statement(queries.statement()))
+        if progress >= 0.4 and alterations.random() < 0.1:
+            statements[-1] = Statement(alter(Queries(alterations, tables), table), table.name)
     return Case(seed, tables, tuple(statements))
 
 

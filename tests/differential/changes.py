@@ -1,4 +1,4 @@
-"""Generated statements that change the rows of a table. Each keeps the column `id` unique."""
+"""Generated statements that change a table's rows or constraints. Each keeps `id` unique."""
 
 import differences
 from expressions import Scope
@@ -35,6 +35,23 @@ def update(queries: Queries, table: Table, other: Table, position: int) -> Node:
         return _upsert(queries, table)
     assignments = _assignments(queries, table, Scope(columns))
     return sql(None, "UPDATE {} SET {}{}", table.name, assignments, where)
+
+
+def alter(queries: Queries, table: Table) -> Node:
+    column, other = queries.random.sample(table.columns[1:], 2)
+    scope = Scope(columns_of(table, table.name))
+    value = queries.expressions.value(scope, "int", 1)
+    action = queries.random.choice(
+        [
+            sql(None, "ADD CHECK ({})", queries.condition(scope, 1)),
+            Node((f"ADD UNIQUE ({column.name})",)),
+            Node((f"ADD UNIQUE ({column.name}, {other.name})",)),
+            Node((f"ALTER COLUMN {column.name} SET NOT NULL",)),
+            Node((f"ALTER COLUMN {column.name} DROP NOT NULL",)),
+            sql(None, "ALTER COLUMN c1 TYPE INT USING {}", value),
+        ]
+    )
+    return Node((f"ALTER TABLE {table.name} ", action))
 
 
 def _merge(queries: Queries, table: Table, other: Table) -> Node:

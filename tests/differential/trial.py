@@ -101,6 +101,10 @@ class Trial:
         except psycopg.Error as error:
             if self.postgres.connection.broken:
                 raise
+            # PostgreSQL checks UNIQUE after each row of an update, and Alluvium after all.
+            is_alter = str(statement.tree).startswith("ALTER")
+            if error.sqlstate in ("23502", "23514") or (error.sqlstate == "23505" and is_alter):
+                return self.expect_violation(statement, error)
             return Outcome(Verdict.SKIPPED, error=_describe(error))
         try:
             actual = self.observe(self.alluvium, statement)
@@ -109,13 +113,23 @@ class Trial:
         is_same = are_same(expected, actual, statement.is_ordered())
         return Outcome(Verdict.SAME if is_same else Verdict.WRONG, expected, actual)
 
+    def expect_violation(self, statement: Statement, violation: psycopg.Error) -> Outcome:
+        try:
+            actual = self.observe(self.alluvium, statement)
+        except psycopg.Error as error:
+            outcome = self.rejected(error)
+            skipped = Outcome(Verdict.SKIPPED, error=outcome.error)
+            return outcome if outcome.is_failure() else skipped
+        return Outcome(Verdict.WRONG, actual=actual, error=f"not refused: {_describe(violation)}")
+
     def observe(self, server: Postgres | Alluvium, statement: Statement) -> Result:
         """Returns the result of a query, or the row count of a change and the table after it."""
         result = server.execute(self.renamed(str(statement.tree)))
         if statement.target is None:
             return result
         table = self.contents(server, statement.target)
-        return Result(table.names, table.types, table.rows, result.count)
+        count = 0 if str(statement.tree).startswith("ALTER") else result.count
+        return Result(table.names, table.types, table.rows, count)
 
     def contents(self, server: Postgres | Alluvium, table: str) -> Result:
         return server.execute(self.renamed(f"SELECT * FROM {table}"))

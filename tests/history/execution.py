@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 import branch_steps  # noqa: F401 - each of these modules registers its steps
+import constraint_steps  # noqa: F401
 import table_steps  # noqa: F401
 import user_steps  # noqa: F401
 from comparisons import compare_all, compare_catalog, compare_rows, compare_users

@@ -61,7 +61,7 @@ def plan_pair(model: Model, ours: Table, theirs: Table, merge: Merge) -> None:
         if not theirs.is_live:
             raise Conflict(f"{ours.name} was changed on the branch, and dropped on main")
         merge.changed[theirs] = merge_states(base, ours.now, theirs.now, bool(ours.key))
-        if model.breaks_view(theirs, theirs.now, merge.changed[theirs]):
+        if model.breaks_view(theirs, theirs.now, merge.changed[theirs], is_merge=True):
             raise Conflict(f"a view uses a changed column of {theirs.name}")
 
 

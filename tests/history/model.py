@@ -204,6 +204,8 @@ class Model:
         self.consumers: dict[int, Consumer] = {}
         self.tags: dict[str, int] = {}
         self.erasures: list[Erasure] = []
+        # The values that the sequence has handed out.
+        self.drawn: set[int] = set()
         # By step number.
         self.points: dict[int, Point] = {}
 
@@ -240,13 +242,14 @@ class Model:
     def views_of(self, table: Table) -> list[View]:
         return [it for it in self.views.values() if it.table in (table, table.origin)]
 
-    def breaks_view(self, table: Table, before: State, after: State) -> bool:
+    def breaks_view(self, table: Table, before: State, after: State, is_merge=False) -> bool:
         """Returns whether a change takes a column from a view. A simple one allows widening."""
         old, new = ({it.id: it for it in state.columns} for state in (before, after))
         for view in self.views_of(table):
             for used in (old[it.id] for it in view.columns if it.id in old):
                 kept = new.get(used.id)
-                if not kept or kept.name != used.name:
+                follows = table.branch == MAIN and view.kind != "changes" and not is_merge
+                if not kept or (kept.name != used.name and not follows):
                     return True
                 if view.kind != "simple" and kept.type != used.type:
                     return True

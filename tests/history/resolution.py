@@ -68,7 +68,8 @@ def read_view(model: Model, branch: str, view: View, past: Past | None) -> Found
             return None
         is_optional |= start.is_optional or bool(past and past.form == "timestamp")
     # It need not be readable where a column did not exist yet, or had another name.
-    for column in view.columns:
+    used = {it.id for it in view.columns}
+    for column in (it for it in view.table.now.columns if it.id in used):
         namesake = found.state.column(column.name)
         is_optional |= namesake is None or namesake.id != column.id
     return Found(found.table, found.state, is_optional)
