@@ -131,10 +131,13 @@ class Postgres(Database):
     # The immediate shutdown: every process exits without a checkpoint.
     crash_signal = signal.SIGQUIT
 
-    def create(self):
+    def find_programs(self):
         found = Path("/usr/lib/postgresql").glob("*/bin/initdb")
         newest = max(found, key=lambda path: float(path.parts[-3])).parent
-        self.programs = Path(os.environ.get("PG_BIN", newest))
+        return Path(os.environ.get("PG_BIN", newest))
+
+    def create(self):
+        self.programs = self.find_programs()
         if os.geteuid() == 0:
             # PostgreSQL refuses to run as root.
             user = pwd.getpwnam("nobody")

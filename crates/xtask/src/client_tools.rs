@@ -1,13 +1,13 @@
 //! The PostgreSQL tools that `tests/tools` runs. Their dependencies conflict with those of the other
-//! tests, so they have their own Python environment, within the main one.
+//! tests, so they have their own Python environments, within the main one.
 
 use std::path::Path;
 use std::process::Command;
 
 use anyhow::Result;
 
-use crate::child;
 use crate::setup::add_pins;
+use crate::{child, conda};
 
 /// What the default run needs. Later versions of dbt-core download from GitHub.
 const DBT_PINS: [(&str, &str); 2] = [("dbt-core", "1.10.23"), ("dbt-postgres", "1.9.1")];
@@ -25,19 +25,44 @@ const LONG_PINS: [(&str, &str); 9] = [
     ("sqlglot", "28.10.0"),
 ];
 
+/// What `tests/tools/schemas` needs. SQLMesh needs another sqlglot and pandas than [`LONG_PINS`].
+const SCHEMA_PINS: [(&str, &str); 10] = [
+    ("alembic", "1.20.1"),
+    ("dlt", "1.31.0"),
+    ("duckdb", "1.5.5"),
+    ("duckdb-extension-postgres-scanner", "1.5.5"),
+    ("duckdb-extensions", "1.5.5"),
+    ("psycopg[binary]", "3.3.11"),
+    ("psycopg2-binary", "2.9.13"),
+    ("pymysql", "1.2.4"),
+    ("sqlalchemy", "2.1.10"),
+    ("sqlmesh", "0.236.4"),
+];
+
+const POSTGRESQL: conda::Program = conda::Program {
+    name: "postgresql",
+    binary: "postgres",
+    version: "18.6",
+    build: "*",
+    reason: "the tests exchange dumps with it, and connect from its postgres_fdw",
+    variable: "ALLUVIUM_TEST_POSTGRES",
+};
+
 /// Installs dbt, if it is missing. `interpreter` is that of the main environment.
 pub(crate) fn install_dbt(interpreter: &Path) -> Result<()> {
-    install_pins(interpreter, &DBT_PINS)
+    install_pins(interpreter, "tools", &DBT_PINS)
 }
 
 /// Installs every tool that is missing.
 pub(crate) fn install(interpreter: &Path) -> Result<()> {
     // With dbt, so that pip chooses versions of shared dependencies that suit it too.
-    install_pins(interpreter, &[DBT_PINS.as_slice(), &LONG_PINS].concat())
+    install_pins(interpreter, "tools", &[DBT_PINS.as_slice(), &LONG_PINS].concat())?;
+    POSTGRESQL.install()?;
+    install_pins(interpreter, "schemas", &SCHEMA_PINS)
 }
 
-fn install_pins(interpreter: &Path, pins: &[(&str, &str)]) -> Result<()> {
-    let directory = interpreter.with_file_name("../tools");
+fn install_pins(interpreter: &Path, environment: &str, pins: &[(&str, &str)]) -> Result<()> {
+    let directory = interpreter.with_file_name(format!("../{environment}"));
     let own = directory.join("bin/python");
     if !own.exists() {
         child::run(Command::new("python3").args(["-m", "venv"]).arg(&directory))?;

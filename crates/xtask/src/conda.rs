@@ -7,9 +7,10 @@ use anyhow::{Result, ensure};
 
 use crate::{child, ui};
 
-/// A package with a program of the same name.
+/// A package, and the program that is needed from it.
 pub(crate) struct Program {
     pub(crate) name: &'static str,
+    pub(crate) binary: &'static str,
     pub(crate) version: &'static str,
     /// A pattern for the package's build string.
     pub(crate) build: &'static str,
@@ -21,7 +22,7 @@ pub(crate) struct Program {
 impl Program {
     /// Installs the program if it is missing, and returns its path.
     pub(crate) fn install(&self) -> Result<PathBuf> {
-        let Self { name, version, build, reason, variable } = self;
+        let Self { name, binary, version, build, reason, variable } = self;
         if let Some(given) = std::env::var_os(variable) {
             return Ok(given.into());
         }
@@ -37,7 +38,7 @@ impl Program {
             ensure!(
                 child::probe("micromamba", &["--version"]).is_some(),
                 "micromamba not found: it installs {name} from conda-forge. Install micromamba, or \
-                 set {variable} to the path of the `{name}` binary, then try again"
+                 set {variable} to the path of the `{binary}` binary, then try again"
             );
             let mut create = Command::new("micromamba");
             create.args(["create", "--quiet", "--yes", "--override-channels"]);
@@ -45,6 +46,6 @@ impl Program {
             child::run(create.arg(format!("{name}={version}={build}")))?;
             ensure!(is_installed(), "micromamba succeeded but {} has no {name}", prefix.display());
         }
-        Ok(prefix.join("bin").join(name))
+        Ok(prefix.join("bin").join(binary))
     }
 }

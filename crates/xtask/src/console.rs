@@ -20,6 +20,7 @@ const INPUTS: [&str; 3] = [DIRECTORY, "crates/proto/proto", "crates/xtask/src/co
 const OUTPUTS: [&str; 3] = ["node_modules", "generated", "test-results"];
 const GRPCURL: conda::Program = conda::Program {
     name: "grpcurl",
+    binary: "grpcurl",
     version: "1.9.3",
     build: "*",
     reason: "the tests call every service through reflection",

@@ -9,6 +9,7 @@ use crate::{child, conda, setup, ui};
 
 const OLLAMA: conda::Program = conda::Program {
     name: "ollama",
+    binary: "ollama",
     version: "0.24.0",
     build: "cpu*",
     reason: "the tests embed texts",

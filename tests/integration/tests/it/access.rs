@@ -114,7 +114,7 @@ async fn every_call_and_route_takes_whom_the_table_names_and_nobody_else() {
 }
 
 /// An example of each statement in the table of privileges.
-const STATEMENTS: [(&str, &str); 42] = [
+const STATEMENTS: [(&str, &str); 46] = [
     ("SELECT", "SELECT key FROM t"),
     ("SELECT of a system table", "SELECT * FROM system.files"),
     ("EXPLAIN", "EXPLAIN SELECT key FROM t"),
@@ -128,6 +128,10 @@ const STATEMENTS: [(&str, &str); 42] = [
     ("CREATE EXTENSION", "CREATE EXTENSION IF NOT EXISTS vector"),
     ("CREATE SCHEMA", "CREATE SCHEMA s"),
     ("DROP SCHEMA", "DROP SCHEMA s"),
+    ("ALTER SCHEMA", "ALTER SCHEMA public OWNER TO guest"),
+    ("CREATE SEQUENCE", "CREATE SEQUENCE numbers"),
+    ("ALTER SEQUENCE", "ALTER SEQUENCE numbers RESTART"),
+    ("DROP SEQUENCE", "DROP SEQUENCE numbers"),
     ("COMMENT", "COMMENT ON TABLE t IS 'keys'"),
     ("CREATE TABLE", "CREATE TABLE IF NOT EXISTS fresh (a int)"),
     ("CREATE TABLE AS", "CREATE TABLE IF NOT EXISTS filled AS SELECT key FROM t"),
@@ -166,6 +170,8 @@ fn setup_of(call: &str) -> &'static [&'static str] {
         }
         "CREATE SCHEMA" => &["DROP SCHEMA IF EXISTS s"],
         "DROP SCHEMA" => &["CREATE SCHEMA IF NOT EXISTS s"],
+        "CREATE SEQUENCE" => &["DROP SEQUENCE IF EXISTS numbers"],
+        "ALTER SEQUENCE" | "DROP SEQUENCE" => &["CREATE SEQUENCE IF NOT EXISTS numbers"],
         "CREATE BRANCH" => &["DROP BRANCH IF EXISTS fresh"],
         "MERGE BRANCH" | "DROP BRANCH" => &["DROP BRANCH IF EXISTS dev", "CREATE BRANCH dev"],
         _ => &[],

@@ -105,7 +105,7 @@ async fn what_a_statement_asks_for_and_cannot_be_done_is_refused_and_changes_not
     lake.run("INSERT INTO t VALUES (1, 1, 'one')").await;
     for (text, kind, part) in [
         ("CREATE TABLE t (id INT)", Conflict, "exists"),
-        ("CREATE TABLE u (a INT UNIQUE)", InvalidArgument, "constraint"),
+        ("CREATE TABLE u (a INT, UNIQUE (a) DEFERRABLE)", InvalidArgument, "constraint"),
         ("DROP TABLE nowhere", NotFound, "nowhere"),
         ("INSERT INTO nowhere VALUES (1)", NotFound, "nowhere"),
         (
