@@ -285,10 +285,12 @@ impl Session {
                 let empty = PgWireBackendMessage::EmptyQueryResponse(EmptyQueryResponse::new());
                 return Ok(self.feed(empty).await?);
             };
-            if matches!(what, Control::Change)
-                && matches!(self.block, Block::None)
+            // A lock, too, must last for the statements up to the `Sync`.
+            let statement = &portal.statement;
+            if matches!(self.block, Block::None)
                 && !self.is_synced()
-                && is_transactional(portal.statement.text())
+                && (matches!(what, Control::Change) && is_transactional(statement.text())
+                    || matches!(what, Control::Question) && statement.takes_advisory_lock())
             {
                 Box::pin(self.begin(&Modes::default(), true)).await?;
             }

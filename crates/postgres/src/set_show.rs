@@ -159,9 +159,8 @@ impl Session {
         &mut self,
         query: &Statement,
     ) -> Result<Option<Arc<BTreeMap<String, String>>>, Failure> {
-        let counts =
-            self.is_read_only() && ["nextval", "setval"].iter().any(|it| query.mentions(it));
-        if !counts
+        // Any query can reach `nextval` through a view.
+        if !self.is_read_only()
             && !self.settings.affect_plans()
             && !WITHIN.iter().any(|name| query.mentions(name))
         {

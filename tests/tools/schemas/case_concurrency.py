@@ -62,5 +62,12 @@ def check(urls, _directory):
     with psycopg.connect(next(urls), autocommit=True) as holder:
         holder.execute("SELECT pg_advisory_lock(58)")
         expect(next(urls), "SELECT pg_try_advisory_lock(58)", [(False,)])
+        # Statements before one Sync share the lock, although none of them begins a transaction.
+        with holder.pipeline() as pipeline:
+            holder.execute("SELECT pg_advisory_xact_lock(59)")
+            assert holder.execute("SELECT 1").fetchone() == (1,)
+            expect(next(urls), "SELECT pg_try_advisory_lock(59)", [(False,)])
+            pipeline.sync()
+            expect(next(urls), "SELECT pg_try_advisory_lock(59)", [(True,)])
     # Well before its lease would end.
     execute(next(urls), "SET lock_timeout = '15s'", "SELECT pg_advisory_lock(58)")

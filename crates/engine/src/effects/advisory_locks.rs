@@ -65,6 +65,8 @@ struct Lease {
     logged: Option<BTreeMap<AdvisoryKey, LockMode>>,
     renewed_at_ns: u64,
     is_lost: bool,
+    /// The number of calls that have released a lock.
+    releases: u64,
 }
 
 impl Held {
@@ -112,9 +114,15 @@ impl Lease {
         self.check().and(result)
     }
 
-    /// As [`Self::propose`], unless the log has them already.
+    /// Returns whether the lease is so old that another connection may have these locks.
+    fn is_stale(&self, proposer: &Proposer, held: &Held) -> bool {
+        *held != Held::default()
+            && self.renewed_at_ns + TRUSTED_NS < proposer.cx.clock.monotonic_ns()
+    }
+
+    /// As [`Self::propose`], unless the log certainly has them already.
     async fn change(&mut self, proposer: &Proposer, held: Held) -> Result<(), Error> {
-        if self.logged != Some(held.modes()) {
+        if self.logged != Some(held.modes()) || self.is_stale(proposer, &held) {
             return self.propose(proposer, held).await;
         }
         self.held = held;
@@ -154,6 +162,7 @@ impl Locks {
             });
             let is_changed = held != lease.held;
             if is_changed {
+                lease.releases += 1;
                 lease.release(proposer, held).await;
             }
             return Ok(is_changed);
@@ -197,6 +206,10 @@ impl Locks {
         self.lease.lock().await.held.clone()
     }
 
+    pub(crate) async fn releases(&self) -> u64 {
+        self.lease.lock().await.releases
+    }
+
     /// Releases the locks of the transaction, and with `all` those of the session too.
     pub(crate) async fn release(&self, proposer: &Proposer, all: bool) {
         let mut lease = self.lease.lock().await;
@@ -214,9 +227,7 @@ impl Locks {
     pub(crate) async fn confirm(&self, proposer: &Proposer) -> Result<(), Error> {
         let mut lease = self.lease.lock().await;
         let held = lease.held.clone();
-        match held != Held::default()
-            && lease.renewed_at_ns + TRUSTED_NS < proposer.cx.clock.monotonic_ns()
-        {
+        match lease.is_stale(proposer, &held) {
             true => lease.propose(proposer, held).await,
             false => lease.check(),
         }

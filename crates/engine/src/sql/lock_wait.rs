@@ -21,6 +21,7 @@ pub(crate) struct LockWait {
     locks: Arc<Locks>,
     proposer: Proposer,
     before: Held,
+    releases: u64,
     deadline: Instant,
 }
 
@@ -38,7 +39,14 @@ impl LockWait {
             session.lock_timeout().into_iter().fold(options.timeout.unwrap_or(own), Ord::min);
         let (before, proposer) = (locks.held().await, executor.proposer.clone());
         locks.take_awaited();
-        Some(Self { locks, proposer, before, deadline: Instant::now() + timeout.min(FAR) })
+        let releases = locks.releases().await;
+        Some(Self {
+            locks,
+            proposer,
+            before,
+            releases,
+            deadline: Instant::now() + timeout.min(FAR),
+        })
     }
 
     /// Returns the result of a run, or `None` once the lock that it has failed for looks free.
@@ -51,6 +59,10 @@ impl LockWait {
             failed => failed,
         };
         let Some(lock) = self.locks.take_awaited() else { return output.map(Some) };
+        // Another run would release the lock again.
+        if self.locks.releases().await != self.releases {
+            return output.map(Some);
+        }
         drop(output);
         let wait = self.locks.wait(&self.proposer, self.before.clone(), lock);
         let message = "timed out waiting for an advisory lock that another connection holds";
