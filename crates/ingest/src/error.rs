@@ -125,6 +125,9 @@ pub enum Error {
     /// A JSON object with columns that the dataset does not have.
     #[error("{at}: columns do not exist in the table: {}", list(.columns))]
     UnknownAt { at: Location, columns: Vec<String>, known: Vec<String> },
+    /// A key of a column with a default, which the first objects of a pipe lack.
+    #[error("{at}: column {column:?} is given here, but was left to its default in earlier rows")]
+    LateKey { at: Location, column: String },
     /// Columns that rows must have and the file lacks.
     #[error("missing NOT NULL columns: {}", list(.columns))]
     Missing { columns: Vec<String>, found: Vec<String> },
@@ -296,6 +299,7 @@ impl Error {
                 "leave it out with --skip-footer COUNT or --rejects, or load it with --skip-footer 0"
             }
             Self::Archive { .. } => "unpack the archive, or save the workbook without a password",
+            Self::LateKey { .. } => "save the input as a file, or give the key in its first row",
             Self::Compressed { .. } => "decompress the file first",
             Self::DeltaTable { .. } => "export its current rows with a Delta Lake reader first",
             Self::TypeConflict { .. } => "choose its type with --column NAME:TYPE",
@@ -366,6 +370,7 @@ impl Error {
             | Self::NumpyText { at, column }
             | Self::AmbiguousNumber { at, column, .. }
             | Self::AmbiguousDate { at, column, .. }
+            | Self::LateKey { at, column }
             | Self::TwiceAt { at, column } => (Some(*at), Some(column)),
             Self::Twice { column, .. }
             | Self::NoTextForm { column, .. }

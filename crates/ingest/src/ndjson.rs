@@ -1,6 +1,6 @@
 //! JSON objects as batches. At most one batch is in memory.
 
-use alluvium_types::Schema;
+use alluvium_types::{Field, Schema};
 use arrow::array::RecordBatch;
 
 use crate::align::{Alignment, column_names};
@@ -8,12 +8,12 @@ use crate::builder::Builder;
 use crate::files::DataFile;
 use crate::json::parse_object;
 use crate::limits::{BATCH_BYTES, BATCH_ROWS};
-use crate::names::Positions;
+use crate::names::{Positions, fold};
 use crate::objects::Objects;
 use crate::rejected::Rejects;
 use crate::source::Opened;
 use crate::stream::Stream;
-use crate::{Error, Location};
+use crate::{Error, Location, Options};
 
 /// Batches of a JSON file.
 pub(crate) struct JsonBatches {
@@ -24,6 +24,8 @@ pub(crate) struct JsonBatches {
     positions: Positions,
     /// By column, the partition value for an object that lacks it.
     defaults: Vec<Option<String>>,
+    /// The columns that are left to their defaults.
+    omitted: Vec<String>,
     /// The object that was read last, and its line or row.
     object: Vec<u8>,
     number: u64,
@@ -33,20 +35,24 @@ impl JsonBatches {
     pub(crate) fn open(
         file: &DataFile,
         mut opened: Opened,
-        (schema, defaulted): (&Schema, &[String]),
+        schema: &Schema,
+        options: &Options,
     ) -> Result<Self, Error> {
         let sample = opened.sample()?;
         let (objects, mut fields) =
             (Objects::of(opened.format, &sample.bytes), schema.fields.clone());
-        if !defaulted.is_empty() {
-            // A key that only a later object has is then refused as unknown.
-            let text = String::from_utf8_lossy(&sample.bytes).to_lowercase();
-            let is_given = |name: &str| {
-                let key = format!("\"{}\"", name.to_lowercase());
-                text.split(&key).skip(1).any(|rest| rest.trim_start().starts_with(':'))
-                    || file.partitions.iter().any(|it| it.column.eq_ignore_ascii_case(name))
+        let mut omitted = Vec::new();
+        if !options.defaulted.is_empty() {
+            let is_defaulted = |field: &Field| {
+                options.defaulted.contains(&field.name)
+                    && !file.partitions.iter().any(|it| fold(&it.column) == fold(&field.name))
             };
-            fields.retain(|field| !defaulted.contains(&field.name) || is_given(&field.name));
+            let text = (
+                Objects::of(opened.format, &sample.bytes),
+                sample.or_whole(&file.source, options)?.0,
+            );
+            omitted = without_key(text, schema, schema.fields.iter().map(is_defaulted).collect());
+            fields.retain(|field| !omitted.contains(&field.name));
         }
         let schema = &crate::align::with_fields(schema, fields);
         let (Opened { name, stream, .. }, positions) = (opened, Positions::of(schema));
@@ -58,7 +64,17 @@ impl JsonBatches {
             }
         }
         let object = Vec::new();
-        Ok(Self { name, stream, objects, alignment, positions, defaults, object, number: 0 })
+        Ok(Self {
+            name,
+            stream,
+            objects,
+            alignment,
+            positions,
+            defaults,
+            omitted,
+            object,
+            number: 0,
+        })
     }
 
     pub(crate) fn schema(&self) -> &Schema {
@@ -108,6 +124,11 @@ impl JsonBatches {
                 None => unknown.push(key.to_string()),
             }
         }
+        if let Some(column) =
+            self.omitted.iter().find(|name| unknown.iter().any(|key| fold(key) == fold(name)))
+        {
+            return Err(Error::LateKey { at, column: column.clone() });
+        }
         if !unknown.is_empty() {
             return Err(Error::UnknownAt { at, columns: unknown, known: column_names(schema) });
         }
@@ -121,4 +142,23 @@ impl JsonBatches {
         }
         Ok(())
     }
+}
+
+/// Returns those of the `wanted` columns whose key no object has. Errors are left to the load.
+fn without_key(
+    (mut objects, mut stream): (Objects, Stream),
+    schema: &Schema,
+    mut wanted: Vec<bool>,
+) -> Vec<String> {
+    let (positions, mut text) = (Positions::of(schema), Vec::new());
+    while wanted.contains(&true)
+        && let Ok(Some(at)) = objects.next("", &mut stream, &mut text, 0)
+    {
+        let Ok(object) = parse_object(&text, at) else { continue };
+        for position in object.keys().filter_map(|key| positions.find(key)) {
+            wanted[position] = false;
+        }
+    }
+    let missing = schema.fields.iter().zip(wanted).filter(|(_, is_missing)| *is_missing);
+    missing.map(|(field, _)| field.name.clone()).collect()
 }

@@ -77,7 +77,7 @@ impl Reader {
             }
             Format::Ndjson | Format::Json => {
                 let schema = given.unwrap_or_else(|| own_text_schema(source, &mut opened))?;
-                let batches = JsonBatches::open(file, opened, (&schema, &options.defaulted))?;
+                let batches = JsonBatches::open(file, opened, &schema, options)?;
                 (batches.schema().clone(), Batches::Json(batches))
             }
             Format::Parquet | Format::ArrowFile | Format::ArrowStream => {

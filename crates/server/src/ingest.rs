@@ -162,13 +162,16 @@ pub(crate) async fn append_embedded(
     node: &Node,
     target: v1::AppendTarget,
     embed: &Embed,
-    rows: SentRows,
+    mut rows: SentRows,
 ) -> Result<v1::WriteResponse, Status> {
     let v1::AppendTarget { caller, name, upsert } = target;
     let caller = caller_from(caller);
     let appended = async {
         let mut appender = node.appender(caller.clone(), &name, upsert);
         let table = appender.schema().await?;
+        if let SentRows::File(_, options) = &mut rows {
+            options.defaulted = appender.defaulted_columns().await?;
+        }
         let batches = read_for_embedding(rows, &table, embed).await;
         if batches.is_err() {
             appender.confirm_schema().await?;

@@ -59,11 +59,16 @@ pub(super) async fn spool(
     let input = embed.input_schema(schema)?;
     let mut reader =
         alluvium_ingest::open_with(&source.clone().into(), &input, options).map_err(refused)?;
+    // The columns that the reader omits get their defaults when the spool is loaded.
+    let mut spooled = schema.clone();
+    spooled.fields.retain(|field| {
+        input.field(&field.name).is_none() || reader.schema().field(&field.name).is_some()
+    });
     let mut file =
         tempfile::tempfile().map_err(|error| Failure::io("create a temporary file", &error))?;
     let (loading, mut rows) = (Loading::start(), 0);
     let embedding = async {
-        let writer = StreamWriter::try_new_buffered(&file, &alluvium_rows::to_arrow(schema));
+        let writer = StreamWriter::try_new_buffered(&file, &alluvium_rows::to_arrow(&spooled));
         let mut writer = writer.map_err(spool_failure)?;
         while let Some(mut rest) = reader.next().transpose().map_err(refused)? {
             while 0 < rest.num_rows() {

@@ -52,6 +52,7 @@ pub(super) async fn load(
     let mut options = arguments.reading.options();
     let dataset = backend.dataset(&arguments.name, None).await?;
     let schema = schema_of(&dataset)?;
+    options.defaulted.clone_from(&dataset.defaulted_columns);
     let spool = match embedding::requested(arguments) {
         Some(embed) => {
             // Fail before the slow part.
@@ -66,7 +67,6 @@ pub(super) async fn load(
         }
         None => None,
     };
-    options.defaulted.clone_from(&dataset.defaulted_columns);
     let source = spool.as_ref().map_or(source, embedding::Spool::source);
     let files = Files { table: dataset.name.clone(), schema, files: vec![source.into()], options };
     let how = (Write::Plain { upsert }, arguments.condition);

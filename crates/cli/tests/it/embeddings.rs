@@ -114,6 +114,19 @@ fn texts_are_embedded_and_found_with_and_without_a_server() {
 }
 
 #[test]
+fn embedded_rows_get_the_defaults_of_their_missing_columns() {
+    let setup = Setup::new("1m");
+    let create = "CREATE TABLE notes (id SERIAL, embedding vector(3), body TEXT, n INT DEFAULT 7)";
+    setup.lake.json(&["sql", create]);
+    let file = setup.lake.file("bodies.csv", "body\naaa\n");
+    setup.lake.json(&["append", "notes", &file, "--embed", "body", "--model", "small"]);
+    setup.post("/vectors/lance/append/notes?embed=body&model=small", &json!([{ "body": "bbb" }]));
+    let stored = setup.lake.json(&["sql", "SELECT n, embedding::text AS e FROM notes ORDER BY id"]);
+    assert_eq!(column(&stored, "n"), json!([7, 7]));
+    assert_eq!(column(&stored, "e"), json!(["[3,0,1]", "[0,3,1]"]));
+}
+
+#[test]
 fn a_search_chooses_its_mode_columns_and_metric() {
     let setup = Setup::new("1m");
     setup.load();

@@ -73,7 +73,7 @@ impl Embed {
         let array = vector::from_values(values, column.dimensions, texts.nulls().cloned());
 
         let before = table.fields.iter().take_while(|field| field.name != column.name);
-        let position = before.count().min(batch.num_columns());
+        let position = before.filter(|field| batch.column_by_name(&field.name).is_some()).count();
         let (mut fields, mut arrays) = (batch.schema().fields().to_vec(), batch.columns().to_vec());
         fields.insert(position, Arc::new(Field::new(column.name, array.data_type().clone(), true)));
         arrays.insert(position, Arc::new(array));
@@ -119,10 +119,17 @@ impl Searcher {
         }
         let (schema, scope) = self.writable(table, embed.model.as_deref()).await?;
         let (column, input) = (embed.column(&schema)?, embed.input_schema(&schema)?);
+        let mut appender = self.executor.tables.appender(caller.clone(), table, upsert);
+        let defaulted = appender.defaulted_columns().await?;
+        drop(appender);
         // Embedding is slow, so bad rows are refused first.
         let mut rows_before = 0;
         for batch in &batches {
             check_absent(&column, batch)?;
+            let mut input = input.clone();
+            input.fields.retain(|field| {
+                !defaulted.contains(&field.name) || batch.column_by_name(&field.name).is_some()
+            });
             alluvium_rows::conform(batch, &input).map_err(|error| error.moved_by(rows_before))?;
             rows_before += batch.num_rows();
         }

@@ -95,3 +95,18 @@ fn rows_and_bad_rows_keep_the_order_and_the_lines_of_the_file() {
     assert_eq!(Vec::from_iter(reader.take_rejected().iter().map(|it| it.at)), lines);
     assert_eq!(file.read(Some(&parcels())).expect_err("has bad rows").place().0, Some(lines[0]));
 }
+
+#[test]
+fn a_json_column_is_left_to_its_default_only_if_no_object_has_its_key() {
+    let options = with(|it| it.defaulted = vec!["weight".to_owned()]);
+    let has_weight = |text: String| {
+        let file = TestFile::new("a.ndjson", text);
+        let reader = open_with(&file.source().into(), &parcels(), &options).expect("opens");
+        let batches: Vec<_> = reader.collect::<Result<_, _>>().expect("loads");
+        batches[0].column_by_name("weight").is_some()
+    };
+    assert!(!has_weight(r#"{"id": 1, "city": {"weight": 2}}"#.to_owned()));
+    assert!(has_weight(r#"{"id": 1, " w\u0065ight": 2}"#.to_owned()));
+    let row = format!("{{\"id\": 1, \"city\": \"{}\"}}\n", "x".repeat(16 * 1024));
+    assert!(has_weight(row.repeat(SAMPLE_BYTES / row.len() + 2) + r#"{"id": 2, "weight": 2}"#));
+}
