@@ -113,20 +113,8 @@ impl Planner {
                 drop_behavior,
                 ..
             } => {
-                let mut steps = Vec::new();
-                for name in column_names {
-                    match named(dataset, name) {
-                        Ok(column) => {
-                            if drop_behavior != Some(DropBehavior::Cascade) {
-                                super::constraints::check_unreferenced(dataset, &column, within.0)?;
-                            }
-                            steps.push(SchemaChange::Drop { column });
-                        }
-                        Err(Error::ColumnNotFound { .. }) if if_exists => {}
-                        Err(error) => return Err(error),
-                    }
-                }
-                Ok(Some(steps))
+                let cascades = drop_behavior == Some(DropBehavior::Cascade);
+                drops(dataset, column_names, (if_exists, cascades), within.0).map(Some)
             }
             Op::RenameColumn { old_column_name, new_column_name } => {
                 let (column, to) = (named(dataset, old_column_name)?, normalized(&new_column_name));
@@ -244,4 +232,27 @@ fn may_be_plain(operation: &AlterTableOperation) -> bool {
         | AlterTableOperation::RenameColumn { .. } => true,
         _ => false,
     }
+}
+
+/// Returns the steps of a `DROP COLUMN`.
+fn drops(
+    dataset: &DatasetAt,
+    column_names: Vec<Ident>,
+    (if_exists, cascades): (bool, bool),
+    scope: &Arc<QueryScope>,
+) -> Result<Vec<SchemaChange>, Error> {
+    let mut steps = Vec::new();
+    for name in column_names {
+        match named(dataset, name) {
+            Ok(column) => {
+                if !cascades {
+                    super::constraints::check_unreferenced(dataset, &column, scope)?;
+                }
+                steps.push(SchemaChange::Drop { column });
+            }
+            Err(Error::ColumnNotFound { .. }) if if_exists => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(steps)
 }

@@ -259,6 +259,25 @@ async fn rows_come_back_to_who_may_write_them_and_to_nobody_else() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_a_writer_of_its_table_advances_a_sequence() {
+    let lake = lake().await;
+    let node: &Node = &lake.node;
+    node.execute(&caller(), "CREATE TABLE s (id SERIAL, n INT)").await.expect("a table");
+    let next = "SELECT nextval('s_id_seq')";
+    grant(node, "reader", "t", Some(Role::Writer)).await;
+    let reader = acting(node, "reader").await.with_sql_session();
+    query_text(&reader, next).await.expect_err("not a writer");
+    reader.execute(&caller(), "CREATE TEMP TABLE plain (n INT)").await.expect("a writer of t");
+    for columns in ["id INT DEFAULT nextval('s_id_seq')", "LIKE s INCLUDING ALL"] {
+        let text = format!("CREATE TEMP TABLE own ({columns})");
+        let refused = reader.execute(&caller(), &text).await.expect_err(&text);
+        assert_eq!(refused.kind(), ErrorKind::PermissionDenied, "{text}: {refused}");
+    }
+    grant(node, "guest", "s", Some(Role::Writer)).await;
+    assert_eq!(query_text(&acting(node, "guest").await, next).await.expect("a writer"), "1\n");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn users_are_made_and_given_rights_through_sql() {
     let lake = lake().await;
     let node: &Node = &lake.node;

@@ -68,3 +68,24 @@ async fn museum_m40_a_storm_of_one_upsert_replaces_once() {
     let lake = lake.restart().await;
     assert_eq!(lake.rows().await, expect(&[("a", 1), ("b", 2), ("c", 0)]));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_retry_may_get_other_generated_values_but_not_bring_other_rows() {
+    let lake = Lake::keyed().await;
+    let node: &Node = &lake.node;
+    let session = node.open_session("defaults", None).await.expect("opens");
+    let numbered = |number| Caller { session: Some((session, Sequence(number))), ..caller() };
+    let append = |number, key| {
+        let caller = numbered(number);
+        async move { node.append(&caller, "t", vec![batch(&[(key, 1)])]).await }
+    };
+    node.execute(&caller(), "ALTER TABLE t ADD COLUMN c INT DEFAULT 7").await.expect("adds");
+    append(1, "a").await.expect("appends");
+    let refused = append(1, "b").await.expect_err("other rows");
+    assert!(refused.to_string().contains("already used for a different command"), "{refused}");
+
+    node.execute(&caller(), "ALTER TABLE t ADD COLUMN id SERIAL").await.expect("adds");
+    let written = append(2, "c").await.expect("appends");
+    assert_eq!(append(2, "c").await.expect("a retry"), written);
+    assert_eq!(lake.number("SELECT count(*) FROM t WHERE c = 7").await.expect("counts"), 2);
+}

@@ -2,8 +2,9 @@
 
 use alluvium_types::limits::LINEAGE_MAX;
 use alluvium_types::{
-    Connector, ConnectorChange, FollowChange, Origin, OriginKind, PasswordRef, Progress,
-    SchemaConnector, Step, TableProgress, Verification,
+    Connector, ConnectorChange, Constraint, ConstraintKind, Definition, FollowChange, Object,
+    Origin, OriginKind, PasswordRef, Progress, Property, SchemaConnector, Step, TableProgress,
+    Verification,
 };
 
 use super::transactions::append_of;
@@ -45,6 +46,21 @@ fn a_table_outlives_its_connector() {
     );
     machine.commit(vec![Step::Connector(dataset, ConnectorChange::Drop)]);
     assert_eq!(machine.drop_dataset(dataset), Outcome::Dropped);
+}
+
+#[test]
+fn a_connector_and_a_check_exclude_each_other() {
+    let (mut machine, dataset) = connected();
+    let kind = ConstraintKind::Check("\"$1\" > 0".to_owned());
+    let check = Constraint::new("positive".to_owned(), vec!["id".to_owned()], kind);
+    let add = Definition::SetProperty(Object::Dataset(dataset), Property::AddConstraint(check));
+    let refusal = &format!("illegal transaction command: {}", constraints::WITH_CONNECTOR);
+    assert_rejected(machine.commit(vec![Step::Define(add.clone())]), refusal);
+    machine.commit(vec![Step::Connector(dataset, ConnectorChange::Drop)]);
+    assert_eq!(machine.commit(vec![Step::Define(add)]), Outcome::Committed { steps: 1 });
+    let connector = Connector { url: "db".into(), password: PasswordRef::None, table: "t".into() };
+    let create = Step::Connector(dataset, ConnectorChange::Create(connector));
+    assert_rejected(machine.commit(vec![create]), refusal);
 }
 
 #[test]
