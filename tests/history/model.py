@@ -239,6 +239,14 @@ class Model:
         """Returns the live table that stands for a table of main on a branch."""
         return next((it for it in self.live(branch).values() if table in (it, it.origin)), None)
 
+    def is_on_a_branch(self, table: Table) -> bool:
+        """Returns whether it is a table of a branch, or views read one there in its place."""
+        for branch in self.branches.keys() - {MAIN}:
+            own = self.live(branch).get(table.name)
+            if self.counterpart(table, branch) or (own and not (own.origin and own.origin.is_live)):
+                return True
+        return table.branch != MAIN
+
     def views_of(self, table: Table) -> list[View]:
         return [it for it in self.views.values() if it.table in (table, table.origin)]
 
@@ -248,7 +256,7 @@ class Model:
         for view in self.views_of(table):
             for used in (old[it.id] for it in view.columns if it.id in old):
                 kept = new.get(used.id)
-                follows = table.branch == MAIN and view.kind != "changes" and not is_merge
+                follows = not (self.is_on_a_branch(table) or view.kind == "changes" or is_merge)
                 if not kept or (kept.name != used.name and not follows):
                     return True
                 if view.kind != "simple" and kept.type != used.type:

@@ -13,7 +13,7 @@ use super::draft::{Draft, Stop};
 use super::register::number_fields;
 use super::{evolve, indexes, properties, seal, truncate, views};
 use crate::record::{DatasetRecord, QueryViewRecord, ViewRecord};
-use crate::{Key, Table, catalog};
+use crate::{Key, OnBranch, Table, catalog};
 
 pub(super) fn apply(draft: &mut Draft<'_>, command: &Reshape) -> Result<(), Stop> {
     let table = draft.live_dataset(draft.resolved(command.dataset))?;
@@ -110,18 +110,29 @@ fn check_retyped(draft: &Draft<'_>, table: &DatasetRecord, field: &Field) -> Res
     views::needed(format!("column {:?}", field.name), over.into_iter().map(|it| it.0).collect())
 }
 
-/// Renames a column. A view that needs a new text and has none refuses that, as does any view over
-/// the table of a branch.
+/// Returns whether views read a table of a branch in place of this one, or this is such a table.
+fn is_on_a_branch(draft: &Draft<'_>, table: &DatasetRecord) -> Result<bool, Stop> {
+    for (branch, _) in catalog::branches(draft.view())? {
+        if catalog::view_source(&OnBranch::new(draft.view(), Some(&branch)), &table.name)?.is_some()
+        {
+            return Ok(true);
+        }
+    }
+    Ok(catalog::branch_of(draft.view(), table.dataset)?.is_some())
+}
+
+/// Renames a column. A view that needs a new text and has none refuses that. So does any view over
+/// a table that a branch has: all branches share the view, which finds its columns by name.
 fn rename(
     draft: &mut Draft<'_>,
     table: &DatasetRecord,
     (column, to): (&String, &String),
     texts: &[(DatasetName, String)],
 ) -> Result<(), Stop> {
-    let is_on_main = catalog::branch_of(draft.view(), table.dataset)?.is_none();
+    let may_follow = !is_on_a_branch(draft, table)?;
     let rename = |name: &mut String| (*name == *column).then(|| name.clone_from(to)).is_some();
     let (changed_at, mut others) = (draft.index, Vec::new());
-    for name in catalog::dependents(draft.view(), &table.name)?.into_iter().filter(|_| is_on_main) {
+    for name in catalog::dependents(draft.view(), &table.name)?.into_iter().filter(|_| may_follow) {
         let text = texts.iter().find(|it| it.0 == name).map(|it| &it.1);
         if let Some(mut record) = catalog::view_named(draft.view(), &name)? {
             let view = &mut record.definition;

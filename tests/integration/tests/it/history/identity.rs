@@ -183,3 +183,17 @@ async fn a_cursor_of_a_table_does_not_open_it_to_another_user() {
     let refused = refusal(&ada, &format!("SELECT * FROM changes('a', '{cursor}')")).await;
     assert_eq!(refused.kind(), ErrorKind::Precondition, "{refused}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_view_does_not_follow_a_column_to_a_name_that_it_hides_on_a_branch() {
+    let lake = Lake::new().await;
+    let script = "CREATE TABLE t (shown TEXT, secret TEXT); INSERT INTO t VALUES ('a', 'b'); \
+        CREATE VIEW v AS SELECT shown FROM t; CREATE BRANCH dev; ALTER TABLE t DROP COLUMN secret";
+    run(&lake.node, script).await;
+    let rename = "ALTER TABLE t RENAME COLUMN shown TO secret";
+    let refused = refusal(&lake.node, rename).await.to_string();
+    assert!(refused.contains("views depend on column \"shown\": v"), "{refused}");
+    assert_eq!(table(&lake.node.on_branch("dev").await.expect("it exists"), "v").await, ["a"]);
+    run(&lake.node, &format!("DROP BRANCH dev; {rename}")).await;
+    assert_eq!(table(&lake.node, "v").await, ["a"]);
+}
