@@ -1,6 +1,6 @@
-//! Sequences: which one a name means for this user, and what the user may do with it.
+//! Name resolution and privilege checks for sequences.
 //!
-//! A role on a sequence is one on all tables, or on a table whose default calls it.
+//! A user has a role on a sequence globally, or through a table whose default calls it.
 
 use std::sync::Arc;
 

@@ -21,7 +21,7 @@ impl Tables {
         ClientEffects { shared, connection, proposer: self.proposer.detached() }
     }
 
-    /// Evaluates defaults for so many rows. Of `seen`, only the catalog, the counters, the time and
+    /// Evaluates defaults for a batch of rows. Of `seen`, only the catalog, the counters, the time and
     /// the time zone count.
     pub(crate) async fn default_values(
         &self,
@@ -53,7 +53,7 @@ impl Tables {
         Ok(all)
     }
 
-    /// Adds those columns of a table to some rows that they lack and that have a default. Also
+    /// Adds the missing columns that have a default to a batch of rows. Also
     /// returns whether a retry may get other values.
     pub(crate) async fn with_defaults(
         &self,

@@ -24,9 +24,9 @@ use crate::tables::ddl::Tables;
 use crate::tables::write::is_new;
 use crate::tables::write::key_list::KeyList;
 
-/// The values up to which a scan has them as a filter.
+/// The maximum number of values that a scan uses as a filter.
 const FILTERED_VALUES_MAX: usize = 256;
-/// The characters of a value in an error.
+/// The maximum number of characters of a value in an error message.
 const SHOWN_CHARS_MAX: usize = 64;
 
 /// Encodes the values of a unique constraint, or of some other columns, as keys are.
@@ -35,7 +35,7 @@ pub(crate) struct UniqueValues {
     name: String,
     pub(crate) columns: Vec<String>,
     encoder: KeyEncoder,
-    /// Tells them from keys, none of which begins with this byte, and from another constraint's.
+    /// Distinguishes the values from keys, which never have this prefix, and other constraints.
     prefix: Vec<u8>,
 }
 
@@ -51,7 +51,7 @@ impl UniqueValues {
         Ok(Self { name: name.to_owned(), columns: columns.to_vec(), encoder, prefix })
     }
 
-    /// Returns those of the unique constraints among some.
+    /// Returns an encoder for each unique constraint in a list.
     pub(crate) fn all(constraints: &[Constraint], table: &Schema) -> Result<Vec<Self>, Error> {
         let applies = |it: &&Constraint| {
             it.is_unique() && it.columns.iter().all(|it| table.field(it).is_some())
@@ -124,14 +124,14 @@ struct Unique {
 /// Which rows a lookup of unique values sees.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Lookup {
-    /// Only others than the admitted ones.
+    /// All rows except the admitted ones.
     Others,
     /// The admitted ones too.
     WithAdmitted,
 }
 
 impl Rules {
-    /// Returns those of a table as it was found. A later constraint comes with another schema
+    /// Returns a table's constraints at its schema version. A later constraint has another schema
     /// version, for which the log rejects the write.
     pub(crate) fn of(view: &dyn View, catalog: &Preview, table: &Target) -> Result<Self, Error> {
         let mut all = catalog::constraints(&Previewed::new(view, catalog), table.record.dataset)?;
