@@ -10,7 +10,7 @@ from servers import GIVEN, SCRATCH, Servers, postgres_programs, run, sql, wait_u
 ROWS, NODES = int(GIVEN["rows"]), int(GIVEN["nodes"])
 ROWS_PER_WARM_UP = 400
 
-TABLE = "CREATE TABLE accounts (id bigint PRIMARY KEY, balance bigint, note text)"
+TABLE = "CREATE TABLE accounts (id {} PRIMARY KEY, balance bigint, note text)"
 FILL = f"INSERT INTO accounts SELECT n, 0, 'account ' || n FROM generate_series(1, {ROWS}) AS s(n)"
 ANY_ID = f"\\set id random(1, {ROWS})\n"
 SCRIPTS = {
@@ -18,6 +18,7 @@ SCRIPTS = {
     "select-expression": ANY_ID + "SELECT balance + 1, upper(note) FROM accounts WHERE id = :id;",
     "update": ANY_ID + "UPDATE accounts SET balance = balance + 1 WHERE id = :id;",
     "insert": f"\\set id random(1, {2**62})\nINSERT INTO accounts VALUES (:id, 0, '{'x' * 240}');",
+    "insert-serial": f"INSERT INTO accounts (balance, note) VALUES (0, '{'x' * 240}');",
 }
 
 
@@ -57,8 +58,8 @@ def main() -> None:
     (SCRATCH / "script.sql").write_text(SCRIPTS[script])
     with Servers() as servers:
         url, settle = {"alluvium": start_alluvium, "postgres": start_postgres}[sys.argv[1]](servers)
-        sql(url, TABLE)
-        if script != "insert":
+        sql(url, TABLE.format("bigserial" if script == "insert-serial" else "bigint"))
+        if not script.startswith("insert"):
             sql(url, FILL)
             settle()
         # A number of statements, so that the caches of a large table fill on any machine.
@@ -67,7 +68,7 @@ def main() -> None:
         # pgbench's time limit includes connecting, and its rate does not.
         done, failed, rate, _ = pgbench(url, "-T", str(int(GIVEN["seconds"]) + round(connecting)))
         if not script.startswith("select"):
-            total = "count(*)" if script == "insert" else "sum(balance)"
+            total = "count(*)" if script.startswith("insert") else "sum(balance)"
             stored = int(sql(url, f"SELECT {total} FROM accounts"))
             if stored != warm_up + done:
                 raise SystemExit(f"{warm_up + done} writes were acknowledged, and {stored} stored")

@@ -65,7 +65,7 @@ mod slow {
     fn pgbench_has_a_verdict_for_each_goal_or_says_what_is_not_installed() {
         let text = quick("pgbench");
         let verdicts = text.matches("x, reached |").count() + text.matches("x, missed |").count();
-        assert_eq!(verdicts, if text.contains("not installed: ") { 0 } else { 5 }, "{text}");
+        assert_eq!(verdicts, if text.contains("not installed: ") { 0 } else { 6 }, "{text}");
     }
 
     #[test]

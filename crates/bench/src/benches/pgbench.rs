@@ -56,6 +56,15 @@ pub(super) fn run(harness: &Harness) -> Result<Section> {
             select("Alluvium, as above", rows).goal(0.67),
         ],
     };
+    let insert = |name, script| contender(name, "alluvium", (script, 1, 1), rows);
+    let serial = Case {
+        name: "INSERT with a BIGSERIAL key, 1 client".to_owned(),
+        better: Better::Higher,
+        contenders: vec![
+            insert("Alluvium", "insert-serial"),
+            insert("Alluvium, with the client's key", "insert").goal(1.0),
+        ],
+    };
     let contest = |case| match binary.exists() {
         true => harness.contest(case),
         false => case.unmeasured(Outcome::Absent("alluvium".to_owned())),
@@ -76,6 +85,11 @@ pub(super) fn run(harness: &Harness) -> Result<Section> {
         figure: "statements/s",
         extras: &[("failed", "failed")],
         details: &[],
-        cases: CASES.into_iter().map(against_postgres).chain([growth]).map(contest).collect(),
+        cases: CASES
+            .into_iter()
+            .map(against_postgres)
+            .chain([growth, serial])
+            .map(contest)
+            .collect(),
     })
 }
