@@ -166,6 +166,8 @@ pub enum SequenceChange {
     Own(Option<(DatasetKey, String)>),
     /// Drops it, unless a default calls it.
     Drop,
+    /// Sets its position, unless it is already past that one.
+    Advance(SequencePosition),
 }
 
 /// Allocates a block of values to the proposer, if the sequence is still as that has read it.

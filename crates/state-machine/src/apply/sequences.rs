@@ -37,6 +37,12 @@ pub(super) fn apply(
         SequenceChange::Set(position) => {
             SequenceRecord { position: *position, ..existing(draft, id)? }
         }
+        SequenceChange::Advance(to) => {
+            let old = existing(draft, id)?;
+            let direction = i128::from(old.options.increment.signum());
+            let progress = |it: &SequencePosition| (i128::from(it.value) * direction, it.is_called);
+            SequenceRecord { position: std::cmp::max_by_key(old.position, *to, progress), ..old }
+        }
         SequenceChange::Rename(name) => {
             check_name(draft, name)?;
             SequenceRecord { name: name.clone(), ..existing(draft, id)? }

@@ -34,6 +34,7 @@ mod queries;
 mod readers;
 mod retries;
 mod s3_server;
+mod sequences;
 mod server;
 mod shared;
 mod statements;

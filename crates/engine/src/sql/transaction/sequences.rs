@@ -62,6 +62,7 @@ impl Transaction {
             }
             SequenceChange::Set(position) | SequenceChange::Alter(_, Some(position)) => position,
             SequenceChange::Alter(_, None)
+            | SequenceChange::Advance(_)
             | SequenceChange::Rename(_)
             | SequenceChange::Own(_)
             | SequenceChange::Drop => return,

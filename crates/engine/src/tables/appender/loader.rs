@@ -234,15 +234,6 @@ impl Loader {
         let view = self.appender.tables.cx.view();
         let table = &self.appender.table.as_ref().expect("it was just created").target.record;
         let (own, mut changes) = (catalog::sequence(view, id)?, Vec::new());
-        let is_behind = own.as_ref().is_none_or(|it| {
-            let progress = |it: &SequenceRecord| {
-                (
-                    i128::from(it.position.value) * i128::from(it.options.increment.signum()),
-                    it.position.is_called,
-                )
-            };
-            progress(it) < progress(&old)
-        });
         if own.as_ref().is_none_or(|it| it.is_dropped) {
             let is_free = catalog::sequence_named(view, old.name.as_str())?.is_none();
             let name = if is_free {
@@ -257,7 +248,11 @@ impl Loader {
             });
             changes.push(SequenceChange::Own(column.map(|column| (table.dataset, column))));
         }
-        changes.extend(is_behind.then_some(SequenceChange::Set(old.position)));
+        // Other clients can take values until the commit, so the log compares the positions.
+        changes.push(match own {
+            Some(_) => SequenceChange::Advance(old.position),
+            None => SequenceChange::Set(old.position),
+        });
         self.write
             .first_steps
             .extend(changes.into_iter().map(|it| Step::Define(Definition::Sequence(id, it))));
