@@ -266,3 +266,22 @@ fn a_compaction_that_leaves_no_rows_is_not_shown_at_an_earlier_index() {
     let version = publish(&mut lake, &mut writer);
     assert_eq!(read(&lake, version), lake.expected(lake.last()));
 }
+
+#[test]
+fn deletion_vectors_are_enabled_when_first_used_and_stay_enabled() {
+    let (mut lake, mut writer) = (Lake::new(), DeltaLakeWriter::new(INDEXES));
+    let mut declared = |lake: &mut Lake| {
+        let version = publish(lake, &mut writer);
+        let actions = actions_of(lake, version);
+        let has = |path: &str| actions.iter().any(|action| action.pointer(path).is_some());
+        ["/protocol/readerFeatures/0", "/metaData/configuration/delta.enableDeletionVectors"]
+            .map(has)
+    };
+    lake.append(&[row(b"a", "1"), row(b"b", "1")]);
+    lake.seal();
+    assert_eq!(declared(&mut lake), [false; 2]);
+    lake.tombstone(&[b"a"]);
+    assert_eq!(declared(&mut lake), [true; 2]);
+    lake.compact();
+    assert_eq!(declared(&mut lake), [true; 2]);
+}

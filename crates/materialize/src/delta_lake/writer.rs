@@ -196,12 +196,14 @@ impl DeltaLakeWriter {
         }
         let columns = Columns::new(schema);
         let mut features = actions::Features::needed(&columns, &files);
-        if let Some(previous) = log.snapshot().filter(|_| is_contiguous) {
+        // `compacted` exists for readers that refuse a table with the feature of deletion vectors.
+        let is_compacted = self.format == DeltaLakeFormat::LogIndexes(DeletedRows::Rewritten);
+        if let Some(previous) = log.snapshot().filter(|_| !is_compacted) {
             // The protocol forbids removing a feature.
             features = features.union(actions::Features::of(&previous.protocol));
         }
         let mut metadata = actions::metadata(&cut.dataset, &columns);
-        if is_contiguous && features.has_vectors {
+        if features.has_vectors {
             // The protocol lets a writer add deletion vectors only with this property.
             metadata["configuration"]["delta.enableDeletionVectors"] = "true".into();
         }
