@@ -252,6 +252,7 @@ fn a_failure_of_ollama_writes_nothing() {
     for (behavior, words) in [
         (Behavior::Down, format!("cannot reach Ollama at {}", setup.ollama.url).as_str()),
         (Behavior::Slow, "did not respond within 2000 ms"),
+        (Behavior::Busy(u32::MAX), "server busy"),
         (Behavior::FailsAfter(2), "out of memory"),
         (Behavior::Body("<html>"), "invalid response"),
         (Behavior::Body(r#"{"embeddings": [[1, 2, 3]]}"#), "invalid response"),
@@ -280,5 +281,29 @@ fn a_retry_returns_the_first_result_without_embedding_again() {
     assert_eq!(first.0, 200, "{first:?}");
     assert_eq!(setup.request("POST", &path, &[&session], &row), first);
     assert_eq!(setup.ollama.calls(), ["embed small texts=1 keep=null"]);
+    assert_eq!(setup.lake.rows("SELECT id FROM docs"), json!([{ "id": 1 }]));
+}
+
+#[test]
+fn the_active_models_are_loaded_after_a_failed_activation_and_after_a_restart() {
+    let setup = Setup::new("1m");
+    setup.put("good", "small", &[]);
+    setup.put("bad", "large", &["--generation-model", "missing"]);
+    setup.activate("good");
+    setup.refuses("/vectors/profile/bad/activate", &Value::Null, (404, "no model \"missing\""));
+    let expected = json!(["small:latest"]);
+    assert_eq!(setup.lake.json(&["profile", "active"])["models_in_memory"], expected);
+    setup.ollama.restart();
+    assert_eq!(setup.activate("good")["models_in_memory"], expected);
+}
+
+#[test]
+fn an_append_waits_for_a_busy_server_and_names_a_text_that_is_too_long() {
+    let setup = Setup::new("1m");
+    let append = format!("{APPEND}&model=small");
+    setup.ollama.set(Behavior::Busy(2));
+    setup.post(&append, &json!([{ "id": 1, "body": "a" }]));
+    let rows = json!([{ "id": 2, "body": "b" }, { "id": 3, "body": "silt ".repeat(30) }]);
+    setup.refuses(&append, &rows, (400, "150 characters that begins with \"silt silt"));
     assert_eq!(setup.lake.rows("SELECT id FROM docs"), json!([{ "id": 1 }]));
 }

@@ -43,6 +43,10 @@ pub enum SearchFault {
     NoModel,
     #[error("model {model:?} returns {found} dimensions, but column {column:?} has {expected}")]
     ModelDimensions { model: String, found: usize, column: String, expected: u16 },
+    #[error(
+        "the text of {characters} characters that begins with {start:?} exceeds the context length of model {model:?}; split it"
+    )]
+    TextTooLong { model: String, start: String, characters: usize },
     #[error("no Ollama server is configured; start the node with --ollama URL")]
     NoOllama,
     #[error("invalid Ollama setting: {reason}")]
@@ -85,6 +89,7 @@ impl SearchFault {
             | Self::VectorCount { .. }
             | Self::NoModel
             | Self::ModelDimensions { .. }
+            | Self::TextTooLong { .. }
             | Self::NoOllama
             | Self::OllamaSetting { .. } => ErrorKind::InvalidArgument,
         }

@@ -19,6 +19,12 @@ const MESSAGE_CHARS_MAX: usize = 300;
 /// How often, and at which interval, the list of models is polled after an unload.
 const UNLOAD_POLLS_MAX: u32 = 100;
 const UNLOAD_POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The first pause before a request is sent to a busy server again, which then doubles, and the
+/// most that the pauses add up to.
+const BACKOFF_FIRST: Duration = Duration::from_millis(100);
+const BACKOFF_TOTAL_MAX: Duration = Duration::from_secs(30);
+/// How much of a text that is too long is quoted.
+const EXCERPT_CHARS: usize = 40;
 /// The `keep_alive` that keeps a model in memory until it is unloaded.
 const FOREVER: i32 = -1;
 
@@ -92,6 +98,32 @@ impl Ollama {
         texts: &[String],
         keeps_loaded: bool,
     ) -> Result<Vec<Vec<f32>>, SearchFault> {
+        let result = self.embed_together(model, texts, keeps_loaded).await;
+        if !result.as_ref().is_err_and(is_too_long) {
+            return result;
+        }
+        // Ollama does not report which text it was.
+        for text in texts {
+            match self.embed_together(model, std::slice::from_ref(text), keeps_loaded).await {
+                Err(fault) if is_too_long(&fault) => {
+                    return Err(SearchFault::TextTooLong {
+                        model: model.to_owned(),
+                        start: text.chars().take(EXCERPT_CHARS).collect(),
+                        characters: text.chars().count(),
+                    });
+                }
+                other => drop(other?),
+            }
+        }
+        result
+    }
+
+    async fn embed_together(
+        &self,
+        model: &str,
+        texts: &[String],
+        keeps_loaded: bool,
+    ) -> Result<Vec<Vec<f32>>, SearchFault> {
         #[derive(Deserialize)]
         struct Response {
             embeddings: Vec<Vec<f32>>,
@@ -158,14 +190,31 @@ impl Ollama {
         self.call::<IgnoredAny>("generate", Some((model, body))).await.map(drop)
     }
 
-    /// Posts a body about a model to `/api/{path}`, or gets that path.
+    /// Posts a body about a model to `/api/{path}`, or gets that path. It retries while the
+    /// server is busy, which is safe for every request.
     async fn call<T: DeserializeOwned>(
         &self,
         path: &str,
         post: Option<(&str, Value)>,
     ) -> Result<T, SearchFault> {
+        let (mut pause, mut left) = (BACKOFF_FIRST, self.timeout.min(BACKOFF_TOTAL_MAX));
+        loop {
+            match self.call_once(path, post.as_ref()).await {
+                Err(SearchFault::OllamaRefused { status: 429 | 503, .. }) if pause <= left => {}
+                result => return result,
+            }
+            tokio::time::sleep(pause).await;
+            (pause, left) = (pause * 2, left.saturating_sub(pause));
+        }
+    }
+
+    async fn call_once<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        post: Option<&(&str, Value)>,
+    ) -> Result<T, SearchFault> {
         let url = format!("{}/api/{path}", self.url);
-        let request = match &post {
+        let request = match post {
             Some((_, body)) => self
                 .client
                 .post(url)
@@ -182,7 +231,7 @@ impl Ollama {
             }
         }
         if !response.status().is_success() {
-            return Err(self.refused(response.status(), post.map(|(model, _)| model), &body));
+            return Err(self.refused(response.status(), post.map(|(model, _)| *model), &body));
         }
         serde_json::from_slice(&body).map_err(|error| self.invalid(error.to_string()))
     }
@@ -217,6 +266,10 @@ impl Ollama {
     fn invalid(&self, reason: String) -> SearchFault {
         SearchFault::OllamaResponse { url: self.url.clone(), reason }
     }
+}
+
+fn is_too_long(fault: &SearchFault) -> bool {
+    matches!(fault, SearchFault::OllamaRefused { message, .. } if message.contains("context length"))
 }
 
 fn root_cause(mut error: &dyn std::error::Error) -> String {

@@ -122,14 +122,28 @@ impl Searcher {
             ActiveProfile::new(index, Some(ProfileInfo { is_active: true, ..new.clone() }));
         let (unload, preload) =
             (without(&old_models, &new.models()), without(&new.models(), &old_models));
-        self.swap(&unload, &preload, &mut state).await?;
-        state.index = self.propose(caller, change).await?.index;
+        let activation = async {
+            self.swap(&unload, &preload, &mut state).await?;
+            // A restart of Ollama has lost the models that both profiles have.
+            let mut lost = without(&new.models(), &preload);
+            lost.retain(|model| !state.has_loaded(*model));
+            if !lost.is_empty() {
+                self.swap(&[], &lost, &mut state).await?;
+            }
+            self.propose(caller, change).await
+        };
+        match Box::pin(activation).await {
+            Ok(written) => state.index = written.index,
+            Err(error) => {
+                if let Err(cause) = self.restore_models(&preload, &mut state).await {
+                    tracing::warn!(%cause, "could not restore the models after a failed activation");
+                }
+                return Err(error);
+            }
+        }
 
         // Until the entry was applied, a search under the old profile could load its model again.
-        let is_loaded = |it: &Model<'_>| {
-            state.models_in_memory.iter().any(|loaded| is_same_model(loaded, it.name()))
-        };
-        if unload.iter().any(is_loaded) {
+        if unload.iter().any(|model| state.has_loaded(*model)) {
             state.unloaded.clear();
             self.release(&unload, &mut state).await;
         }
@@ -156,6 +170,19 @@ impl Searcher {
         self.release(&active.as_ref().map(ProfileInfo::models).unwrap_or_default(), &mut state)
             .await;
         Ok(state)
+    }
+
+    /// Returns to the models of the active profile, after an activation has tried to load others.
+    async fn restore_models(
+        &self,
+        tried: &[Model<'_>],
+        state: &mut ActiveProfile,
+    ) -> Result<(), Error> {
+        let active = self.active()?;
+        let wanted = active.as_ref().map(ProfileInfo::models).unwrap_or_default();
+        // Ollama may refuse to unload a model that it has refused to load.
+        let unloaded = self.swap(&without(tried, &wanted), &[], state).await;
+        self.swap(&[], &wanted, state).await.and(unloaded)
     }
 
     /// Unloads before it preloads, because both may not fit in memory.
@@ -222,6 +249,10 @@ impl ProfileInfo {
 }
 
 impl ActiveProfile {
+    fn has_loaded(&self, model: Model<'_>) -> bool {
+        self.models_in_memory.iter().any(|loaded| is_same_model(loaded, model.name()))
+    }
+
     fn new(index: LogIndex, profile: Option<ProfileInfo>) -> Self {
         let (unloaded, preloaded, models_in_memory) = (Vec::new(), Vec::new(), Vec::new());
         Self { index, profile, unloaded, preloaded, models_in_memory, ollama_error: None }

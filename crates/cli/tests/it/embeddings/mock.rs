@@ -1,7 +1,7 @@
 //! A mock Ollama server on loopback, which records its calls.
 //!
 //! A text's vector is its number of `a`s, its number of `b`s, and 1. The model `wide` adds a fourth
-//! element, and the model `missing` does not exist.
+//! element, and the model `missing` does not exist. A text of more than 100 bytes is too long.
 
 use std::collections::BTreeSet;
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
@@ -23,6 +23,8 @@ pub(super) enum Behavior {
     Slow,
     /// Responds normally this many times, then with status 500.
     FailsAfter(u32),
+    /// Responds with status 503 this many times, then normally.
+    Busy(u32),
     /// Responds with this body.
     Body(&'static str),
 }
@@ -68,6 +70,10 @@ impl Mock {
         self.state().behavior = behavior;
     }
 
+    pub(super) fn restart(&self) {
+        *self.state() = State::default();
+    }
+
     /// Returns the calls since the last time.
     pub(super) fn calls(&self) -> Vec<String> {
         std::mem::take(&mut self.state().calls)
@@ -100,7 +106,11 @@ impl State {
         let path = head.first().and_then(|line| line.split(' ').nth(1)).unwrap_or_default();
         let body = serde_json::from_slice(&body).unwrap_or(Value::Null);
         let (status, response) = match self.behavior {
-            Behavior::Normal => self.respond(path, &body),
+            Behavior::Normal | Behavior::Busy(0) => self.respond(path, &body),
+            Behavior::Busy(left) => {
+                self.behavior = Behavior::Busy(left - 1);
+                (503, json!({ "error": "server busy" }).to_string())
+            }
             Behavior::Down => return Ok(()),
             Behavior::Slow => {
                 self.unanswered.push(stream);
@@ -131,6 +141,9 @@ impl State {
         self.calls.push(format!("{api} {model} texts={} keep={keep_alive}", texts.len()));
         if model == "missing" {
             return (404, json!({ "error": "model not found" }).to_string());
+        }
+        if texts.iter().filter_map(Value::as_str).any(|text| 100 < text.len()) {
+            return (400, json!({ "error": "the input exceeds the context length" }).to_string());
         }
         let tagged = format!("{}:latest", model.trim_end_matches(":latest"));
         match keep_alive == 0 {
