@@ -6,7 +6,9 @@
 use std::sync::Arc;
 
 use alluvium_materialize::lance::backend::{LanceError, TableVersion, TwinReader};
-use alluvium_materialize::lance::index::{IndexedVersion, Lookup, Segment, TextStatistics};
+use alluvium_materialize::lance::index::{
+    IndexedVersion, Lookup, Segment, TextStatistics, VectorForm,
+};
 use alluvium_types::{FileId, SearchParams};
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
@@ -25,6 +27,7 @@ use crate::table::Snapshot;
 mod btree;
 mod build;
 mod mask;
+pub(crate) mod name;
 mod rows;
 mod text;
 mod vector;
@@ -69,9 +72,14 @@ impl IndexedVersion for Snapshot {
 
     fn segments(&self) -> Vec<Segment> {
         let segment = |metadata: &IndexMetadata| {
+            let (label, form) = name::split(&metadata.name);
             Some(Segment {
                 id: metadata.uuid.as_u128(),
-                label: metadata.name.clone(),
+                label: label.to_owned(),
+                effort: match form {
+                    None | Some(VectorForm::Exact) => Some(1),
+                    Some(_) => self.effort_of(metadata),
+                },
                 file: self.file_of(metadata.fragment_bitmap.as_ref()?.min()?)?,
                 bytes: metadata.files.iter().flatten().map(|file| file.size_bytes).sum(),
             })

@@ -1,5 +1,5 @@
-//! The PostgreSQL tools that `tests/tools` runs. Their dependencies conflict with those of the other
-//! tests, so they have their own Python environments, within the main one.
+//! The PostgreSQL tools that `tests/tools` runs, and recent Lance readers. Their dependencies conflict
+//! with those of the other tests, so they have their own Python environments, within the main one.
 
 use std::path::Path;
 use std::process::Command;
@@ -39,6 +39,9 @@ const SCHEMA_PINS: [(&str, &str); 10] = [
     ("sqlmesh", "0.236.4"),
 ];
 
+/// The main environment has the versions that match our Lance library.
+const LANCE_PINS: [(&str, &str); 2] = [("pylance", "15.0.0"), ("lancedb", "0.42.1")];
+
 const POSTGRESQL: conda::Program = conda::Program {
     name: "postgresql",
     binary: "postgres",
@@ -57,6 +60,7 @@ pub(crate) fn install_dbt(interpreter: &Path) -> Result<()> {
 pub(crate) fn install(interpreter: &Path) -> Result<()> {
     // With dbt, so that pip chooses versions of shared dependencies that suit it too.
     install_pins(interpreter, "tools", &[DBT_PINS.as_slice(), &LONG_PINS].concat())?;
+    install_pins(interpreter, "lance", &LANCE_PINS)?;
     POSTGRESQL.install()?;
     install_pins(interpreter, "schemas", &SCHEMA_PINS)
 }

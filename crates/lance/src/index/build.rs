@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use alluvium_materialize::lance::backend::LanceError;
-use alluvium_materialize::lance::index::{IndexFiles, IndexedVersion, NewSegment, Segment};
+use alluvium_materialize::lance::index::{
+    IndexFiles, IndexedVersion, NewSegment, Segment, VectorForm,
+};
 use alluvium_types::{IndexMethod, Metric};
 use arrow::array::{Array as _, AsArray as _};
 use arrow::datatypes::{Field, Float32Type, Schema};
@@ -19,12 +21,10 @@ use lance_index::{IndexParams, IndexType};
 use lance_linalg::distance::DistanceType;
 use uuid::Uuid;
 
-use super::text;
+use super::{name, text};
 use crate::error::{catch_panic, invalid, library};
 use crate::table::{Snapshot, Table};
 
-/// With fewer vectors a segment stores them as they are: quantizers need more to train on.
-const QUANTIZED_ROWS_MIN: usize = 512;
 /// The vectors of one HNSW graph.
 const GRAPH_ROWS: usize = 1 << 20;
 /// The vectors of an IVF cluster by default, and at least.
@@ -58,12 +58,23 @@ impl IndexFiles for Table {
             let column = format!("`{}`", new.column);
             let columns = [column.as_str()];
             let builder = dataset.create_index_builder(&columns, kind, params.as_ref());
-            let mut builder = builder.name(new.label.clone()).replace(true);
+            let mut builder = builder.name(name::of(new)).replace(true);
             let built = Box::pin(builder.execute_uncommitted()).await.map_err(library)?;
             self.commit_indexes(&snapshot, vec![built], &ids(replaced), now_ms).await?;
             Ok(true)
         })
         .await
+    }
+
+    async fn accept(
+        &self,
+        segment: &Segment,
+        replaced: &[Segment],
+        now_ms: u64,
+    ) -> Result<(), LanceError> {
+        let Some(snapshot) = self.cached_snapshot() else { return Ok(()) };
+        let effort = segment.effort.map(|effort| (Uuid::from_u128(segment.id), effort));
+        self.commit_segments(&snapshot, Vec::new(), &ids(replaced), effort, now_ms).await.map(drop)
     }
 
     async fn remove(&self, segments: &[Segment], now_ms: u64) -> Result<(), LanceError> {
@@ -92,20 +103,20 @@ async fn params(
         Metric::InnerProduct => DistanceType::Dot,
     };
     let (rows, dimensions) = count_vectors(snapshot, new, metric).await?;
+    let is_quantized = new.form == VectorForm::Quantized;
     let params = match new.method {
         _ if rows == 0 => return Ok(None),
-        IndexMethod::Hnsw { m, ef_construction, .. } if QUANTIZED_ROWS_MIN <= rows => {
+        IndexMethod::Hnsw { m, ef_construction, .. } if new.form != VectorForm::Exact => {
             let (m, ef_construction) = (m as usize, ef_construction as usize);
             let graph = HnswBuildParams { m, ef_construction, ..HnswBuildParams::default() };
             let lists = IvfBuildParams::new(rows.div_ceil(GRAPH_ROWS));
-            VectorIndexParams::with_ivf_hnsw_sq_params(
-                distance,
-                lists,
-                graph,
-                SQBuildParams::default(),
-            )
+            let codes = SQBuildParams::default();
+            match is_quantized {
+                true => VectorIndexParams::with_ivf_hnsw_sq_params(distance, lists, graph, codes),
+                false => VectorIndexParams::ivf_hnsw(distance, lists, graph),
+            }
         }
-        IndexMethod::IvfPq { lists, sub_vectors, .. } if QUANTIZED_ROWS_MIN <= rows => {
+        IndexMethod::IvfPq { lists, sub_vectors, .. } if new.form != VectorForm::Exact => {
             let lists = if lists == 0 { rows.div_ceil(LIST_ROWS) } else { lists as usize };
             let width = (1..=(dimensions / 16).clamp(1, 8)).rfind(|width| dimensions % width == 0);
             let num_sub_vectors = if sub_vectors == 0 {
@@ -115,7 +126,10 @@ async fn params(
             };
             let codes = PQBuildParams { num_sub_vectors, ..PQBuildParams::default() };
             let lists = IvfBuildParams::new(lists.min(rows / LIST_ROWS_MIN));
-            VectorIndexParams::with_ivf_pq_params(distance, lists, codes)
+            match is_quantized {
+                true => VectorIndexParams::with_ivf_pq_params(distance, lists, codes),
+                false => VectorIndexParams::with_ivf_flat_params(distance, lists),
+            }
         }
         IndexMethod::Hnsw { .. }
         | IndexMethod::IvfPq { .. }

@@ -18,6 +18,7 @@ use uuid::Uuid;
 use super::manifest::{Draft, Needed, StoredManifest, deletion_key, index_files, new_fragment};
 use super::{Head, Snapshot, Table, Versions};
 use crate::error::{catch_panic, invalid, library};
+use crate::index::name;
 use crate::store;
 use crate::twin::{name_of, recipe};
 
@@ -60,6 +61,7 @@ impl Table {
             schema_version: content.schema_version,
             schema,
             fragments,
+            efforts: base.iter().flat_map(|it| it.stored.efforts.clone()).collect(),
             max_fragment_id: base.and_then(|it| it.stored.manifest.max_fragment_id),
             indices,
             timestamp_ms: content.timestamp_ms,
@@ -79,6 +81,18 @@ impl Table {
         remove: &[Uuid],
         timestamp_ms: u64,
     ) -> Result<Arc<Snapshot>, LanceError> {
+        self.commit_segments(built_on, add, remove, None, timestamp_ms).await
+    }
+
+    /// As [`Self::commit_indexes`], and records the search effort of a segment.
+    pub(crate) async fn commit_segments(
+        &self,
+        built_on: &Snapshot,
+        add: Vec<IndexMetadata>,
+        remove: &[Uuid],
+        effort: Option<(Uuid, u32)>,
+        timestamp_ms: u64,
+    ) -> Result<Arc<Snapshot>, LanceError> {
         catch_panic(async {
             for segment in &add {
                 self.verify_segment(segment).await?;
@@ -96,6 +110,8 @@ impl Table {
                     indices.push(segment);
                 }
             }
+            // Other readers use the first index of a column, which must not be that of small files.
+            indices.sort_by_key(|segment| name::split(&segment.name).1);
             let StoredManifest { manifest, log_index, schema_version, .. } = &base.stored;
             let draft = Draft {
                 log_index: *log_index,
@@ -103,6 +119,7 @@ impl Table {
                 schema: manifest.schema.clone(),
                 fragments: manifest.fragments.to_vec(),
                 max_fragment_id: manifest.max_fragment_id,
+                efforts: base.stored.efforts.clone().into_iter().chain(effort).collect(),
                 indices,
                 timestamp_ms,
             };
@@ -179,9 +196,10 @@ impl Table {
         &self,
         versions: &mut Versions,
         head: Head<'_>,
-        draft: Draft,
+        mut draft: Draft,
     ) -> Result<Arc<Snapshot>, LanceError> {
         let version = head.version() + 1;
+        draft.efforts.retain(|id, _| draft.indices.iter().any(|segment| segment.uuid == *id));
         let current =
             head.snapshot.filter(|it| head.corrupt.is_empty() && shows(&it.stored, &draft));
         if let Some(current) = current {
@@ -215,6 +233,7 @@ fn shows(stored: &StoredManifest, draft: &Draft) -> bool {
     (stored.log_index, stored.schema_version) == (draft.log_index, draft.schema_version)
         && *stored.manifest.fragments == draft.fragments
         && stored.indices == draft.indices
+        && stored.efforts == draft.efforts
 }
 
 fn has_same_twins(segment: &IndexMetadata, built_on: &Snapshot, newest: &Snapshot) -> bool {

@@ -2,6 +2,7 @@
 //!
 //! Lance finds the parts of a manifest by their offsets, so its readers skip the header.
 
+use std::collections::BTreeMap;
 use std::num::NonZero;
 use std::sync::Arc;
 
@@ -20,6 +21,7 @@ use lance_table::io::manifest::{read_manifest, read_manifest_indexes, write_mani
 use object_store::ObjectStoreExt as _;
 use object_store::path::Path;
 use tokio::io::AsyncWriteExt as _;
+use uuid::Uuid;
 
 use crate::store::checksum::{HEADER_BYTES, with_header};
 use crate::twin::name_of;
@@ -27,6 +29,8 @@ use crate::twin::recipe::FILE_VERSION;
 
 const LOG_INDEX_KEY: &str = "alluvium.log_index";
 const SCHEMA_VERSION_KEY: &str = "alluvium.schema_version";
+/// Followed by the UUID of a segment.
+const EFFORT_KEY: &str = "alluvium.effort.";
 /// A writer feature that Lance does not know, so that it refuses to append to the table. The next
 /// commit would discard such rows.
 const READ_ONLY_FLAG: u64 = 1 << 62;
@@ -40,6 +44,8 @@ pub(super) struct Draft {
     pub(super) fragments: Vec<Fragment>,
     pub(super) max_fragment_id: Option<u32>,
     pub(super) indices: Vec<IndexMetadata>,
+    /// The search effort of each measured segment.
+    pub(super) efforts: BTreeMap<Uuid, u32>,
     pub(super) timestamp_ms: u64,
 }
 
@@ -55,6 +61,8 @@ pub(super) struct StoredManifest {
     /// The twin of each fragment.
     twins: Vec<Twin>,
     pub(super) indices: Vec<IndexMetadata>,
+    /// The search effort of each measured segment.
+    pub(super) efforts: BTreeMap<Uuid, u32>,
 }
 
 /// An object that a version needs. Its digest file is implied.
@@ -77,6 +85,9 @@ impl Draft {
             (LOG_INDEX_KEY.to_owned(), self.log_index.0.to_string()),
             (SCHEMA_VERSION_KEY.to_owned(), self.schema_version.0.to_string()),
         ]);
+        for (id, effort) in self.efforts {
+            manifest.table_metadata.insert(format!("{EFFORT_KEY}{id}"), effort.to_string());
+        }
         let (has_stable_row_ids, has_no_transaction_file) = (false, true);
         apply_feature_flags(&mut manifest, has_stable_row_ids, has_no_transaction_file)?;
         manifest.writer_feature_flags |= READ_ONLY_FLAG;
@@ -109,8 +120,21 @@ impl StoredManifest {
         let metadata = &manifest.table_metadata;
         let log_index = LogIndex(metadata.get(LOG_INDEX_KEY)?.parse().ok()?);
         let schema_version = SchemaVersion(metadata.get(SCHEMA_VERSION_KEY)?.parse().ok()?);
+        let effort = |IndexMetadata { uuid, .. }: &IndexMetadata| {
+            Some((*uuid, metadata.get(&format!("{EFFORT_KEY}{uuid}"))?.parse().ok()?))
+        };
+        let efforts = indices.iter().filter_map(effort).collect();
         let twins = manifest.fragments.iter().map(twin_of).collect::<Option<_>>()?;
-        Some(Self { manifest, location, header, log_index, schema_version, twins, indices })
+        Some(Self {
+            manifest,
+            location,
+            header,
+            log_index,
+            schema_version,
+            twins,
+            indices,
+            efforts,
+        })
     }
 
     pub(super) fn version(&self) -> u64 {

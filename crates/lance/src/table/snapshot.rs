@@ -108,6 +108,10 @@ impl Snapshot {
         &self.stored.indices
     }
 
+    pub(crate) fn effort_of(&self, segment: &IndexMetadata) -> Option<u32> {
+        self.stored.efforts.get(&segment.uuid).copied()
+    }
+
     /// Returns whether no read has found a file of a segment to be missing or corrupt.
     pub(crate) fn is_intact(&self, segment: &IndexMetadata) -> bool {
         let store = &self.source.store;

@@ -34,6 +34,18 @@ pub trait IndexFiles: Send + Sync {
         now_ms: u64,
     ) -> Result<bool, LanceError>;
 
+    /// Commits the [`Segment::effort`] of a measured segment, which then serves in place of
+    /// `replaced`.
+    ///
+    /// # Errors
+    /// The bucket failed.
+    async fn accept(
+        &self,
+        segment: &Segment,
+        replaced: &[Segment],
+        now_ms: u64,
+    ) -> Result<(), LanceError>;
+
     /// Commits a version without these segments.
     ///
     /// # Errors
@@ -120,6 +132,20 @@ pub struct Segment {
     pub file: FileId,
     /// The size of its files.
     pub bytes: u64,
+    /// The factor for the search parameters with which it reaches the recall floor. It is `None`
+    /// until an approximate segment has been measured, and no query uses it until then.
+    pub effort: Option<u32>,
+}
+
+/// How a vector segment stores its vectors, from the fastest form to the most accurate.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum VectorForm {
+    /// The method's graph or clusters, over quantized vectors.
+    Quantized,
+    /// The same, over the vectors themselves.
+    Unquantized,
+    /// A list, which a search reads in full.
+    Exact,
 }
 
 /// A segment to build.
@@ -133,14 +159,17 @@ pub struct NewSegment {
     pub column: String,
     /// How to build it.
     pub method: IndexMethod,
+    /// Applies only to a vector index.
+    pub form: VectorForm,
 }
 
-/// Returns Lance's name for the segments of an index that were built with `method`.
+/// Returns the name for the segments of an index that were built with `method`. It has a version,
+/// so that the segments of an earlier release are built again.
 #[must_use]
 pub fn label(index: &IndexRecord, method: &IndexMethod) -> String {
     let params = match method {
-        IndexMethod::Hnsw { m, ef_construction, .. } => format!("-{m}-{ef_construction}"),
-        IndexMethod::IvfPq { lists, sub_vectors, .. } => format!("-{lists}-{sub_vectors}"),
+        IndexMethod::Hnsw { m, ef_construction, .. } => format!("-{m}-{ef_construction}-v2"),
+        IndexMethod::IvfPq { lists, sub_vectors, .. } => format!("-{lists}-{sub_vectors}-v2"),
         IndexMethod::BTree | IndexMethod::Fts { .. } => String::new(),
     };
     format!("{}@{}/{}{params}", index.name, index.created_at, method.name())
@@ -160,7 +189,18 @@ impl Segment {
     pub fn find<'a>(segments: &'a [Self], index: &IndexRecord, file: FileId) -> Option<&'a Self> {
         let current = label(index, index.method());
         let usable = segments.iter().filter(|segment| segment.file == file && segment.is_of(index));
-        usable.min_by_key(|segment| segment.label != current)
+        usable.filter(|it| it.effort.is_some()).min_by_key(|it| it.label != current)
+    }
+
+    /// Returns the parameters to search it with, given those of its index.
+    #[must_use]
+    pub fn params(&self, SearchParams { ef_search, probes, refine }: SearchParams) -> SearchParams {
+        let scaled = |value: u32| value.saturating_mul(self.effort.unwrap_or(1));
+        SearchParams {
+            ef_search: scaled(ef_search),
+            probes: scaled(probes),
+            refine: scaled(refine),
+        }
     }
 }
 

@@ -237,7 +237,7 @@ impl DatasetTable {
         };
         let pruned = total - files.len();
         let mut parts = match &self.search {
-            Some(search) => index::plan(&scan, search, &mut files)?,
+            Some(search) => index::plan(state, &scan, search, &mut files)?,
             None => Vec::new(),
         };
         parts.extend(scan.plan(&files, pruned)?);

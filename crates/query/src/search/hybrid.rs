@@ -28,6 +28,7 @@ use alluvium_types::Metric;
 use super::functions::{SCORE, best};
 use super::text::TextSide;
 use super::{filtered, indexes_on, top_k};
+use crate::scan::index::{Nearest, QueryVector};
 use crate::scan::search_exec::{Batches, Plan, Search, SearchExec};
 use crate::vector::{Vectors, distance_call};
 
@@ -60,7 +61,8 @@ pub(super) async fn plan(
     let vector = Vectors::new(&side.vector)?.get(0)?;
     let vector = vector
         .ok_or_else(|| plan_datafusion_err!("the vector of a hybrid search cannot be NULL"))?;
-    let indexed = top_k::nearest(table, name, (metric, vector), count)?;
+    let vector = QueryVector::Constant(vector.to_vec());
+    let indexed = top_k::nearest(table, name, Nearest { metric, vector, count, with_ties: false })?;
     let rows = filtered(indexed.as_ref().unwrap_or(table), state, read, filters).await?;
     let distance =
         distance_call(metric, ident(name), lit(ScalarValue::try_from_array(&side.vector, 0)?));

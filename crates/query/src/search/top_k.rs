@@ -15,13 +15,11 @@ use datafusion::logical_expr::expr_rewriter::unnormalize_col;
 use datafusion::logical_expr::utils::split_conjunction;
 use datafusion::logical_expr::{Expr, LogicalPlan, SortExpr, TableScan};
 
-use alluvium_types::Metric;
-
 use super::functions::{SCORE, SearchTable};
 use super::{Provider, RANKED_ROWS_MAX, indexes_on, searching};
-use crate::scan::index::{IndexSearch, Ranking};
+use crate::scan::index::{IndexSearch, Nearest, Ranking};
 use crate::semantics::without_key;
-use crate::vector::{as_distance, dimensions};
+use crate::vector::as_distance;
 
 /// The rows that a sort keeps, and whether it has keys after the first.
 type Limit = (usize, bool);
@@ -105,27 +103,20 @@ fn ranked_table(
             !key.asc && expr.try_as_col().is_some_and(|column| column.name == SCORE);
         return Ok(is_best_first.then(|| Arc::new(search.with_count(count)) as Provider));
     }
-    // An index has no rows with a NULL distance, so these must sort last. It cuts ties at
-    // random, so no further key may order them.
-    let distance = as_distance(expr).filter(|_| key.asc && !key.nulls_first && !has_more_keys);
+    // An index has no rows with a NULL distance, so these must sort last.
+    let distance = as_distance(expr).filter(|_| key.asc && !key.nulls_first);
     let Some((metric, Expr::Column(column), vector)) = distance else { return Ok(None) };
-    nearest(table, &column.name, (metric, vector), count)
+    nearest(table, &column.name, Nearest { metric, vector, count, with_ties: has_more_keys })
 }
 
-/// Returns a table whose scan has the `count` rows nearest to a vector, if an index finds them.
+/// Returns a table whose scan has the rows nearest to a vector, if an index finds them.
 pub(super) fn nearest(
     table: &Provider,
     column: &str,
-    (metric, vector): (Metric, &[f32]),
-    count: usize,
+    search: Nearest,
 ) -> PlanResult<Option<Provider>> {
-    let schema = table.schema();
-    let length =
-        schema.field_with_name(column).ok().and_then(|field| dimensions(field.data_type()));
-    let has_distances = length.map(usize::from) == Some(vector.len())
-        && (metric != Metric::Cosine || vector.iter().any(|element| *element != 0.0));
-    let mut indexes = indexes_on(table, column)?.into_iter().filter(|_| has_distances);
-    let index = indexes.find(|index| index.method().metric() == Some(metric));
-    let ranking = Ranking::Nearest { vector: vector.to_vec(), count };
+    let mut indexes = indexes_on(table, column)?.into_iter();
+    let index = indexes.find(|index| index.method().metric() == Some(search.metric));
+    let ranking = Ranking::Nearest(search);
     Ok(index.and_then(|index| searching(table, IndexSearch { index, ranking })))
 }

@@ -18,7 +18,8 @@ use datafusion::logical_expr::{
 use alluvium_types::Metric as IndexMetric;
 
 use super::column::Vectors;
-use super::functions::{Metric, check_dimensions};
+use super::functions::{Metric, check_dimensions, metric_of};
+use crate::scan::index::QueryVector;
 
 #[derive(Debug, PartialEq, Eq)]
 struct DistanceTo {
@@ -56,12 +57,20 @@ pub(super) fn bind(function: &str, metric: Metric, args: &[Expr]) -> Option<Expr
     Some(ScalarUDF::from(bound).call(vec![column.clone()]))
 }
 
-/// Returns the metric, the operand and the constant, if an index can order by an expression.
-pub(crate) fn as_distance(expr: &Expr) -> Option<(IndexMetric, &Expr, &[f32])> {
+/// Returns the metric, the operand and the vector, if an index can order by an expression.
+pub(crate) fn as_distance(expr: &Expr) -> Option<(IndexMetric, &Expr, QueryVector)> {
     let Expr::ScalarFunction(call) = expr else { return None };
-    let function = call.func.inner().downcast_ref::<DistanceTo>()?;
-    let metric = IndexMetric::ALL.into_iter().find(|it| Metric::from(*it) == function.metric)?;
-    Some((metric, call.args.first()?, &function.vector.0))
+    let (metric, operand, vector) = match call.func.inner().downcast_ref::<DistanceTo>() {
+        Some(to) => (to.metric, call.args.first()?, QueryVector::Constant(to.vector.0.clone())),
+        None => {
+            let [left, right] = call.args.as_slice() else { return None };
+            let is_fixed = |it: &Expr| !it.any_column_refs() && !it.is_volatile();
+            let (operand, vector) =
+                [(left, right), (right, left)].into_iter().find(|it| is_fixed(it.1))?;
+            (metric_of(call)?, operand, QueryVector::Computed(Box::new(vector.clone())))
+        }
+    };
+    Some((IndexMetric::ALL.into_iter().find(|it| Metric::from(*it) == metric)?, operand, vector))
 }
 
 impl ScalarUDFImpl for DistanceTo {

@@ -130,6 +130,13 @@ pub(crate) fn takes_vectors(call: &ScalarFunction, schema: &DFSchema) -> bool {
     })
 }
 
+/// Returns the metric of a call that computes a distance.
+pub(super) fn metric_of(call: &ScalarFunction) -> Option<Metric> {
+    let function = call.func.inner().downcast_ref::<VectorFunction>()?;
+    let Operation::Distance(metric) = function.operation else { return None };
+    Some(metric)
+}
+
 /// A function of vectors. Typing casts its other arguments, such as string literals, to vectors.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct VectorFunction {

@@ -3,6 +3,7 @@
 import sys
 from itertools import pairwise
 
+import numpy as np
 from common import DIMENSIONS, Docs, column, connect, eventually, optimize, plan, refused
 
 POSTGRES, HTTP, *CHECKS = sys.argv[1:]
@@ -37,7 +38,7 @@ def nearest_rows(db, method="hnsw", operator_class="vector_l2_ops", operator="<-
     distance = f"e {operator} {LITERAL}"
     first_five = f"ORDER BY {distance} LIMIT 5"
     assert f"method={method}" in plan(db, f"SELECT id FROM docs {first_five}")
-    for other in [f"e <+> {LITERAL}", f"{distance} DESC", f"{distance}, id"]:
+    for other in [f"e <+> {LITERAL}", f"{distance} DESC", f"id, {distance}"]:
         assert "method=" not in plan(db, f"SELECT id FROM docs ORDER BY {other} LIMIT 5")
 
     query, (indexed,) = docs.vector(), column(db, "SELECT max(index) FROM system.log")
@@ -88,6 +89,57 @@ def other_methods_and_metrics(db):
     nearest_rows(db, "hnsw", "vector_cosine_ops", "<=>")
     nearest_rows(db, "hnsw", "vector_ip_ops", "<#>")
     nearest_rows(db, "ivfpq", "vector_cosine_ops", "<=>")
+
+
+def ties_and_subqueries(db):
+    docs = indexed_docs(db, f"hnsw (e) WITH ({THOROUGH['hnsw']})", rows=400)
+    db.execute("UPDATE docs SET e = %s WHERE id %% 4 = 1", (docs.vector(),))
+    optimize(HTTP, "docs")
+    db.execute("CREATE VIEW most AS SELECT id, e FROM docs WHERE id > 9")
+    for source in ["docs", "docs WHERE grp <> 1", "most"]:
+        for order in [
+            f"e <-> {LITERAL}, id",
+            "e <-> (SELECT e FROM docs WHERE id = 1), id DESC",
+            "(SELECT avg(e) FROM docs WHERE id IN (2, 3)) <-> e, id",
+            "e <-> (SELECT e FROM docs WHERE id = -1), id",
+        ]:
+            query = f"SELECT id FROM {source} ORDER BY {order} LIMIT 3"
+            assert "method=hnsw" in plan(db, query), query
+            assert column(db, query) == scanned(db, query), query
+    db.execute("DROP VIEW most")
+
+
+def scanned(db, query, *parameters):
+    with db.transaction():
+        db.execute("SET LOCAL enable_indexscan = off")
+        return column(db, query, *parameters)
+
+
+def recall_of_skewed_vectors(db):
+    random, rows, queries = np.random.default_rng(58), 1500, 30
+    outlier, year, noise = random.normal(size=(3, rows + queries, 16))
+    outlier[7] = 1000
+    year[:, 0] = random.integers(1990, 2025, len(year))
+    clusters = 100 * random.normal(size=(15, 16))[random.integers(15, size=len(noise))] + noise / 9
+    for name, vectors, method in [
+        ("outlier", outlier, "hnsw"),
+        ("year", year, "hnsw"),
+        ("clusters", clusters, "hnsw"),
+        ("clusters", clusters, "ivfpq"),
+    ]:
+        db.execute("CREATE TABLE skewed (id int PRIMARY KEY, e vector(16))")
+        with db.cursor().copy("COPY skewed FROM STDIN") as copy:
+            for row in enumerate(vectors[:rows]):
+                copy.write_row(row)
+        db.execute(f"CREATE INDEX ON skewed USING {method} (e)")
+        optimize(HTTP, "skewed")
+        assert column(db, "SELECT coverage FROM system.indexes") == [1.0]
+        hits = 0
+        for query in vectors[rows:]:
+            exact = np.linalg.norm(vectors[:rows] - query, axis=1).argsort()[:10]
+            hits += len({*search(db, query, 10, "skewed")} & {*exact})
+        assert hits >= 0.95 * 10 * queries, (name, method, hits)
+        db.execute("DROP TABLE skewed PURGE")
 
 
 def lookups(db):

@@ -13,7 +13,7 @@ use super::check;
 use crate::cluster::{Dev, send};
 use crate::lance::{eventually, objects};
 use crate::shared::{Moto, reach};
-use crate::support::Lake;
+use crate::support::{Lake, Ran};
 
 /// With this much effort a search of a small table is exact.
 const CREATE: &str = "CREATE TABLE docs (id BIGINT PRIMARY KEY, body TEXT, e vector(8)); \
@@ -105,6 +105,34 @@ fn await_removal(files: &[PathBuf]) {
 #[test]
 fn every_vector_method_and_metric_gives_the_results_of_a_scan() {
     check(&["other_methods_and_metrics"]);
+}
+
+#[test]
+fn default_indexes_reach_the_recall_floor_on_skewed_vectors() {
+    check(&["recall_of_skewed_vectors"]);
+}
+
+#[test]
+fn pinned_and_recent_lance_readers_search_a_small_file_beside_a_large_one() {
+    let (lake, mut prng) = (Lake::served(), Prng::from_seed(33));
+    for statement in CREATE.split(';') {
+        lake.json(&["sql", statement]);
+    }
+    lake.json(&["sql", "INSERT INTO docs VALUES (-1, 'Rivers', '[0,0,0,0,0,0,0,0]')"]);
+    lake.json(&["optimize", "docs"]);
+    insert(&|args| lake.json(args), &mut prng, 0);
+    lake.json(&["seal", "docs"]);
+    await_coverage(&|args| lake.json(args));
+    let rows = lake.rows("SELECT lance_location FROM system.datasets");
+    let pinned = PathBuf::from(std::env::var("ALLUVIUM_PYTHON").expect("xtask sets it"));
+    for python in [pinned.with_file_name("../lance/bin/python"), pinned] {
+        let mut command = std::process::Command::new(python);
+        command
+            .env_clear()
+            .arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/it/indexes/readers.py"));
+        command.arg(rows[0]["lance_location"].as_str().expect("a path"));
+        Ran::of(command.output().expect("Python starts")).ok();
+    }
 }
 
 #[test]

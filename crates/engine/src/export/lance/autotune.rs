@@ -95,7 +95,8 @@ impl Indexer {
             return Ok(());
         };
         let segments = version.segments();
-        let is_built = |it: &&Segment| it.label == new.label && it.file == new.file;
+        let is_built =
+            |it: &&Segment| it.label == new.label && it.file == new.file && it.effort.is_some();
         let built = segments.iter().find(is_built).filter(|_| segments.contains(current));
         let Some(built) = built else { return Ok(()) };
         let queries = Queries::draw(version.as_ref(), index, new.file).await?;

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::sync::Arc;
 
-use alluvium_materialize::lance::index::{IndexedVersion, NewSegment, Segment, label};
+use alluvium_materialize::lance::index::{IndexedVersion, NewSegment, Segment, VectorForm, label};
 use alluvium_state_machine::record::{DatasetRecord, IndexRecord};
 use alluvium_types::{Field, FileId, IndexMethod};
 
@@ -18,7 +18,7 @@ pub(super) struct IndexedTable {
 }
 
 /// An index with the column that it finds rows by.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct StoredIndex {
     pub(super) record: IndexRecord,
     pub(super) column: Field,
@@ -34,7 +34,7 @@ pub(super) enum Step {
 impl StoredIndex {
     pub(super) fn new_segment(&self, method: &IndexMethod, file: FileId) -> NewSegment {
         let (label, column) = (label(&self.record, method), self.column.name.clone());
-        NewSegment { label, file, column, method: method.clone() }
+        NewSegment { label, file, column, method: method.clone(), form: VectorForm::Exact }
     }
 }
 
@@ -45,7 +45,8 @@ impl IndexedTable {
         found.filter(|segment| segment.label == label(&index.record, index.record.method()))
     }
 
-    /// Returns the segments that no query uses: those of dropped indexes and of finished trials.
+    /// Returns the segments that no query uses: those of dropped indexes, finished trials and
+    /// interrupted builds.
     pub(super) fn unused(&self) -> Vec<Segment> {
         let is_used = |segment: &Segment| {
             let used = |it: &StoredIndex| Segment::find(&self.segments, &it.record, segment.file);

@@ -21,6 +21,7 @@ use crate::error::{Error, error_chain};
 use crate::export::lance::exporter::{Behind, LanceExporter, Waiter};
 use crate::export::lance::index_plan::{IndexedTable, Step, StoredIndex};
 use crate::export::lance::recall::Queries;
+use crate::export::lance::segment_builder::SegmentBuilder;
 use crate::export::pacing::{nanos, pause_after};
 use crate::job_runner::Job;
 use crate::runtime::tasks::detachable;
@@ -270,16 +271,18 @@ impl Indexer {
                 tokio::time::sleep(RECHECK_EVERY).await;
             }
         };
-        let handle = Arc::clone(&handle);
-        let (segment, replaced, now_ms) = (new.clone(), replaced.to_vec(), cx.clock.wall_ms());
+        let builder = SegmentBuilder {
+            handle: Arc::clone(&handle),
+            index: index.clone(),
+            new: new.clone(),
+            replaced: replaced.to_vec(),
+            clock: Arc::clone(&cx.clock),
+        };
         // Lance trains a quantizer without yielding.
-        let build = detachable(async move {
-            let files = handle.indexes().expect("a table with an indexed version has index files");
-            files.build(&segment, &replaced, now_ms).await
-        });
+        let build = detachable(builder.run());
         tokio::select! {
             biased;
-            built = build => Ok(built.map_err(FileError::from)?),
+            built = build => Ok(built?),
             () = abandoned => Ok(true),
         }
     }

@@ -11,5 +11,6 @@ mod index_plan;
 pub(crate) mod indexer;
 mod recall;
 mod rename;
+mod segment_builder;
 mod table;
 mod verification;

@@ -8,7 +8,7 @@ use alluvium_materialize::Error;
 use alluvium_materialize::lance::index::{IndexedVersion, Segment};
 use alluvium_query::vector::distance;
 use alluvium_stdx::Clock;
-use alluvium_types::{FileId, IndexParams, Measurement, Metric, Recall, Schema};
+use alluvium_types::{FileId, IndexParams, Measurement, Metric, Recall, Schema, SearchParams};
 use arrow::array::{Array as _, AsArray as _, RecordBatch};
 use arrow::datatypes::{Float32Type, SchemaRef};
 use roaring::RoaringBitmap;
@@ -27,6 +27,8 @@ pub(super) struct Queries {
     metric: Metric,
     rows: Arc<RoaringBitmap>,
     queries: Vec<Query>,
+    /// How many vectors of the file have a distance.
+    pub(super) vectors: u64,
 }
 
 #[derive(Debug)]
@@ -75,9 +77,11 @@ impl Queries {
         let schema = Schema { fields: vec![index.column.clone()], key_columns: Vec::new() };
         let column = alluvium_rows::to_arrow(&schema);
         let rows = u32::try_from(stored.twin.rows).unwrap_or(u32::MAX);
-        let (mut queries, mut next) = (Vec::new(), 0);
+        let (mut queries, mut next, mut vectors) = (Vec::new(), 0, 0);
         scan(version, (file, &column), |position, vector| {
-            if next <= position && distance(metric, vector, vector).is_finite() {
+            let has_distance = distance(metric, vector, vector).is_finite();
+            vectors += u64::from(has_distance);
+            if next <= position && has_distance {
                 next = position.saturating_add(rows.div_ceil(QUERIES));
                 queries.push(Query { position, vector: vector.to_vec(), nearest: Vec::new() });
             }
@@ -96,7 +100,26 @@ impl Queries {
         .await?;
         queries.retain(|query| !query.nearest.is_empty());
         let rows = Arc::new((0..rows).collect());
-        Ok((!queries.is_empty()).then_some(Self { column, metric, rows, queries }))
+        Ok((!queries.is_empty()).then_some(Self { column, metric, rows, queries, vectors }))
+    }
+
+    /// Returns the recall of a segment of the file.
+    pub(super) async fn recall(
+        &self,
+        version: &dyn IndexedVersion,
+        segment: &Segment,
+        params: SearchParams,
+    ) -> Result<Recall, Error> {
+        let mut hits = 0;
+        for query in &self.queries {
+            hits += self.hits(version, (segment, params), query).await?;
+        }
+        Ok(self.share(hits))
+    }
+
+    fn share(&self, hits: usize) -> Recall {
+        let expected: usize = self.queries.iter().map(|query| query.nearest.len()).sum();
+        u16::try_from(hits * usize::from(Recall::FULL.0) / expected).map_or(Recall::FULL, Recall)
     }
 
     /// Measures segments of the file. They take turns, so that a busy machine slows them alike.
@@ -110,22 +133,19 @@ impl Queries {
         for (number, query) in
             (0..RUNS).flat_map(|_| self.queries.iter().enumerate()).collect::<Vec<_>>()
         {
-            for (contender, runs) in &mut results {
+            for ((segment, params), runs) in &mut results {
                 let began_ns = clock.monotonic_ns();
-                let hits = self.hits(version, *contender, query).await?;
+                let hits = self.hits(version, (segment, params.search), query).await?;
                 let took_ns = clock.monotonic_ns().saturating_sub(began_ns);
                 runs[number] = (hits, runs[number].1.min(took_ns));
             }
         }
-        let expected: usize = self.queries.iter().map(|query| query.nearest.len()).sum();
         Ok(results.map(|((segment, params), mut runs)| {
-            let hits: usize = runs.iter().map(|(hits, _)| hits).sum();
-            let recall = u16::try_from(hits * usize::from(Recall::FULL.0) / expected);
             runs.sort_by_key(|(_, took_ns)| *took_ns);
             Measurement {
                 params: params.clone(),
                 file: segment.file,
-                recall: recall.map_or(Recall::FULL, Recall),
+                recall: self.share(runs.iter().map(|(hits, _)| hits).sum()),
                 latency_us: runs[runs.len() / 2].1 / 1_000,
             }
         }))
@@ -135,11 +155,12 @@ impl Queries {
     async fn hits(
         &self,
         version: &dyn IndexedVersion,
-        (segment, params): (&Segment, &IndexParams),
+        (segment, params): (&Segment, SearchParams),
         query: &Query,
     ) -> Result<usize, Error> {
-        let count = NEIGHBORS * params.search.refine as usize + 1;
-        let found = version.nearest(segment, &query.vector, count, params.search, &self.rows);
+        let params = segment.params(params);
+        let count = NEIGHBORS * params.refine as usize + 1;
+        let found = version.nearest(segment, &query.vector, count, params, &self.rows);
         let positions: Vec<u32> = found.await?.iter().filter(|it| *it != query.position).collect();
         let Some(farthest) = query.nearest.last().filter(|_| !positions.is_empty()) else {
             return Ok(0);

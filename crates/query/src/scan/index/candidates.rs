@@ -63,29 +63,7 @@ impl IndexScan {
                 let found = version.look_up(segment, lookup).await? & &visible;
                 Ok((found.len() <= LOOKUP_ROWS.max(visible.len() / LOOKUP_SHARE)).then_some(found))
             }
-            Ranking::Nearest { vector, count } => {
-                let wanted = count.saturating_mul(self.params.refine as usize);
-                if self.rows_max() < visible.len().min(wanted as u64) {
-                    return Ok(None);
-                }
-                let visible = Arc::new(visible);
-                // A filter that most rows pass is cheaper to check on the candidates alone.
-                if self.filter.is_some() && (wanted as u64) < visible.len() {
-                    let found =
-                        version.nearest(segment, vector, wanted, self.params, &visible).await?;
-                    let passed = self.passing(file, &found).await?;
-                    if (wanted * 3 / 4).max(*count) as u64 <= passed.len() {
-                        return Ok(Some(passed));
-                    }
-                }
-                let rows = self.matching(file, Arc::unwrap_or_clone(visible)).await?;
-                if rows.len() <= wanted as u64 {
-                    return Ok(Some(rows));
-                }
-                let found =
-                    version.nearest(segment, vector, wanted, self.params, &Arc::new(rows)).await?;
-                Ok((*count as u64 <= found.len()).then_some(found))
-            }
+            Ranking::Nearest(nearest) => self.nearest(file, nearest, visible).await,
             Ranking::TextStatistics(query) => {
                 let found = version.text_statistics(segment, &query.terms).await?;
                 query.statistics().add(&found);
@@ -99,7 +77,7 @@ impl IndexScan {
     }
 
     /// Returns those of a few `rows` that pass the filter.
-    async fn passing(
+    pub(super) async fn passing(
         &self,
         file: &IndexedFile,
         rows: &RoaringBitmap,
@@ -131,7 +109,7 @@ impl IndexScan {
     }
 
     /// Returns those of `rows` that pass the filter. It is not evaluated on the others.
-    async fn matching(
+    pub(super) async fn matching(
         &self,
         file: &IndexedFile,
         rows: RoaringBitmap,

@@ -10,6 +10,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use datafusion::arrow::array::{RecordBatch, RecordBatchOptions};
 use datafusion::arrow::datatypes::SchemaRef;
+use datafusion::catalog::Session;
+use datafusion::common::DFSchema;
 use datafusion::error::Result as PlanResult;
 use datafusion::execution::TaskContext;
 use datafusion::logical_expr::Operator;
@@ -32,6 +34,9 @@ use crate::stores::OpenFile;
 use crate::tombstones::FileTarget;
 
 mod candidates;
+mod nearest;
+
+pub(crate) use nearest::{Nearest, QueryVector};
 
 /// A file with more candidates than fill this many batches is scanned.
 const CANDIDATE_BATCHES_MAX: usize = 4;
@@ -48,8 +53,8 @@ pub(crate) struct IndexSearch {
 pub(crate) enum Ranking {
     /// The rows with these values.
     Lookup(Lookup),
-    /// The `count` nearest, approximately.
-    Nearest { vector: Vec<f32>, count: usize },
+    /// The nearest, approximately.
+    Nearest(Nearest),
     /// Those that no segment's statistics count. The scan adds those statistics to the query.
     TextStatistics(Arc<TextQuery>),
     /// Those that match; with a `count`, the best ones and all that tie with them.
@@ -84,6 +89,8 @@ struct IndexScan {
     scope: Arc<QueryScope>,
     search: Arc<IndexSearch>,
     params: SearchParams,
+    /// The expression of a [`QueryVector::Computed`].
+    computed_vector: Option<Arc<dyn PhysicalExpr>>,
     projection: Vec<usize>,
     columns: SchemaRef,
     /// The scan's filters, for pruning.
@@ -95,11 +102,20 @@ struct IndexScan {
 
 /// Plans the scan of those `files` that have a segment, and leaves the others.
 pub(super) fn plan(
+    state: &dyn Session,
     scan: &FileScan<'_>,
     search: &Arc<IndexSearch>,
     files: &mut Vec<FileRecord>,
 ) -> PlanResult<Vec<Plan>> {
     let (dataset, scope) = (scan.dataset, scan.scope);
+    let mut computed_vector = None;
+    if let Ranking::Nearest(Nearest { vector: QueryVector::Computed(expr), .. }) = &search.ranking {
+        // This fails if the scan is planned apart from the query that has the subquery.
+        match state.create_physical_expr(expr.as_ref().clone(), &DFSchema::empty()) {
+            Ok(planned) => computed_vector = Some(planned),
+            Err(_) => return Ok(Vec::new()),
+        }
+    }
     let indexed = take_indexed(scan, &search.index, files)?;
     let setting = |name| scope.setting(name)?.parse().ok().filter(|value| 0 < *value);
     let mut params = search.index.options.params.search;
@@ -118,6 +134,7 @@ pub(super) fn plan(
             scope: Arc::clone(scope),
             search: Arc::clone(search),
             params,
+            computed_vector: computed_vector.clone(),
             projection: scan.projection.to_vec(),
             columns: Arc::clone(&columns),
             predicate: scan.predicate.cloned(),
@@ -266,7 +283,7 @@ impl fmt::Display for IndexScan {
         match ranking {
             Ranking::Lookup(Lookup::Values(values)) => write!(f, "values={}", values.len()),
             Ranking::Lookup(Lookup::Range(..)) => f.write_str("range"),
-            Ranking::Nearest { count, .. } | Ranking::Text { count: Some(count), .. } => {
+            Ranking::Nearest(Nearest { count, .. }) | Ranking::Text { count: Some(count), .. } => {
                 write!(f, "k={count}")
             }
             Ranking::TextStatistics(_) => f.write_str("statistics"),
