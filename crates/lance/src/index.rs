@@ -24,6 +24,7 @@ use uuid::Uuid;
 use crate::error::{catch_panic, invalid, library};
 use crate::table::Snapshot;
 
+mod analyzer;
 mod btree;
 mod build;
 mod mask;
@@ -32,7 +33,7 @@ mod rows;
 mod text;
 mod vector;
 
-pub(crate) use text::tokenizer;
+pub(crate) use analyzer::tokenizer;
 
 /// A segment with what Lance needs to open it.
 struct Located<'a> {

@@ -27,3 +27,8 @@ fn check(names: &[&str]) {
 fn indexed_queries_give_the_results_of_a_scan() {
     check(&["nearest_rows", "ties_and_subqueries", "lookups", "text_and_hybrid", "definitions"]);
 }
+
+#[test]
+fn text_search_folds_accents_splits_unspaced_scripts_and_has_phrases() {
+    check(&["words_and_phrases"]);
+}

@@ -10,6 +10,7 @@ use alluvium_types::{IndexMethod, Metric};
 use arrow::array::{Array as _, AsArray as _};
 use arrow::datatypes::{Field, Float32Type, Schema};
 use async_trait::async_trait;
+use lance::Dataset;
 use lance::index::DatasetIndexExt as _;
 use lance::index::vector::VectorIndexParams;
 use lance_index::scalar::ScalarIndexParams;
@@ -19,6 +20,7 @@ use lance_index::vector::pq::PQBuildParams;
 use lance_index::vector::sq::builder::SQBuildParams;
 use lance_index::{IndexParams, IndexType};
 use lance_linalg::distance::DistanceType;
+use lance_table::format::IndexMetadata;
 use uuid::Uuid;
 
 use super::{name, text};
@@ -51,15 +53,23 @@ impl IndexFiles for Table {
             let gone = || invalid(format!("data file {} has no twin", new.file));
             let snapshot = self.cached_snapshot().ok_or_else(gone)?;
             let fragment = snapshot.fragment_of(new.file).ok_or_else(gone)?;
-            let Some((kind, params)) = params(&snapshot, new).await? else { return Ok(false) };
             let _protected = self.protect_index_builds();
-            // Not `fragments(..)` of the builder: that makes a full-text shard, which cannot be opened.
             let mut dataset = snapshot.all_rows_of(|it| it.id == u64::from(fragment)).await?;
-            let column = format!("`{}`", new.column);
-            let columns = [column.as_str()];
-            let builder = dataset.create_index_builder(&columns, kind, params.as_ref());
-            let mut builder = builder.name(name::of(new)).replace(true);
-            let built = Box::pin(builder.execute_uncommitted()).await.map_err(library)?;
+            let built = match &new.method {
+                IndexMethod::Fts { language } => {
+                    text::build((&dataset, fragment), new, language).await?
+                }
+                IndexMethod::BTree => {
+                    let params = ScalarIndexParams::default();
+                    write_segment(&mut dataset, new, IndexType::BTree, &params).await?
+                }
+                IndexMethod::Hnsw { metric, .. } | IndexMethod::IvfPq { metric, .. } => {
+                    let Some(params) = vector_params(&snapshot, new, *metric).await? else {
+                        return Ok(false);
+                    };
+                    write_segment(&mut dataset, new, IndexType::Vector, &params).await?
+                }
+            };
             self.commit_indexes(&snapshot, vec![built], &ids(replaced), now_ms).await?;
             Ok(true)
         })
@@ -83,20 +93,24 @@ impl IndexFiles for Table {
     }
 }
 
-/// Returns Lance's parameters for a segment; `None` if it would be empty.
-async fn params(
+async fn write_segment(
+    dataset: &mut Dataset,
+    new: &NewSegment,
+    kind: IndexType,
+    params: &dyn IndexParams,
+) -> Result<IndexMetadata, LanceError> {
+    let column = format!("`{}`", new.column);
+    let columns = [column.as_str()];
+    let builder = dataset.create_index_builder(&columns, kind, params);
+    Box::pin(builder.name(name::of(new)).replace(true).execute_uncommitted()).await.map_err(library)
+}
+
+/// Returns Lance's parameters for a vector segment; `None` if it would be empty.
+async fn vector_params(
     snapshot: &Snapshot,
     new: &NewSegment,
-) -> Result<Option<(IndexType, Box<dyn IndexParams>)>, LanceError> {
-    let metric = match &new.method {
-        IndexMethod::BTree => {
-            return Ok(Some((IndexType::BTree, Box::new(ScalarIndexParams::default()))));
-        }
-        IndexMethod::Fts { language } => {
-            return Ok(Some((IndexType::Inverted, Box::new(text::params(language)?))));
-        }
-        IndexMethod::Hnsw { metric, .. } | IndexMethod::IvfPq { metric, .. } => *metric,
-    };
+    metric: Metric,
+) -> Result<Option<VectorIndexParams>, LanceError> {
     let distance = match metric {
         Metric::L2 => DistanceType::L2,
         Metric::Cosine => DistanceType::Cosine,
@@ -136,7 +150,7 @@ async fn params(
         | IndexMethod::BTree
         | IndexMethod::Fts { .. } => VectorIndexParams::ivf_flat(1, distance),
     };
-    Ok(Some((IndexType::Vector, Box::new(params))))
+    Ok(Some(params))
 }
 
 /// Returns how many vectors of a twin have a distance, and their dimensions.

@@ -1,42 +1,83 @@
-//! Full-text segments, and their tokenizer.
+//! Full-text segments: their build and their searches.
 
 use std::sync::Arc;
 
 use alluvium_materialize::lance::backend::LanceError;
-use alluvium_materialize::lance::index::{TextStatistics, Tokenizer};
+use alluvium_materialize::lance::index::{NewSegment, TextStatistics};
+use alluvium_stdx::Prng;
+use arrow::array::{AsArray as _, LargeStringArray, RecordBatch};
+use arrow::datatypes::{DataType, Field, Schema};
+use futures::StreamExt as _;
+use lance::Dataset;
+use lance::dataset::index::LanceIndexStoreExt as _;
+use lance::deps::datafusion::physical_plan::SendableRecordBatchStream;
+use lance::deps::datafusion::physical_plan::stream::RecordBatchStreamAdapter;
+use lance_core::{ROW_ID, ROW_ID_FIELD};
 use lance_index::metrics::NoOpMetricsCollector;
-use lance_index::scalar::inverted::document_tokenizer::{DocType, LanceTokenizer};
+use lance_index::progress::noop_progress;
+use lance_index::scalar::inverted::document_tokenizer::DocType;
 use lance_index::scalar::inverted::query::{FtsSearchParams, Operator, Tokens};
-use lance_index::scalar::inverted::{InvertedIndex, MemBM25Scorer};
-use lance_index::scalar::{InvertedIndexParams, ScalarIndex};
+use lance_index::scalar::inverted::{InvertedIndex, InvertedIndexPlugin, MemBM25Scorer};
+use lance_index::scalar::lance_format::LanceIndexStore;
+use lance_index::scalar::{ScalarIndex, index_files_to_table};
+use lance_table::format::IndexMetadata;
 use roaring::RoaringBitmap;
+use uuid::Uuid;
 
 use super::Located;
+use super::analyzer::{Normalizer, segment_params};
 use super::mask::position;
 use crate::error::{invalid, library};
 
-pub(super) fn params(language: &str) -> Result<InvertedIndexParams, LanceError> {
-    let params = InvertedIndexParams::default().with_position(false);
-    if language == "simple" {
-        return Ok(params.stem(false).remove_stop_words(false));
-    }
-    let (initial, rest) = language.split_at_checked(1).unwrap_or_default();
-    params.language(&(initial.to_uppercase() + rest)).map_err(library)
+/// Writes the segment for a dataset of one fragment. Lance's own builder would index the texts as
+/// they are stored.
+pub(super) async fn build(
+    (dataset, fragment): (&Dataset, u32),
+    new: &NewSegment,
+    language: &str,
+) -> Result<IndexMetadata, LanceError> {
+    let column = format!("`{}`", new.column);
+    let random = || Prng::from_machine().next_u64();
+    let uuid = Uuid::from_u64_pair(random(), random());
+    let store = LanceIndexStore::from_dataset_for_new(dataset, &uuid).map_err(library)?;
+    let texts = normalized_texts(dataset, &column, Normalizer::new(language)?);
+    let (texts, params) = (Box::pin(texts).await.map_err(library)?, segment_params(language)?);
+    let built =
+        InvertedIndexPlugin::train_inverted_index(texts, &store, params, None, noop_progress());
+    let built = Box::pin(built).await.map_err(library)?;
+    Ok(IndexMetadata {
+        uuid,
+        name: new.label.clone(),
+        fields: vec![dataset.schema().field_id(&column).map_err(library)?],
+        covering_fields: Vec::new(),
+        dataset_version: dataset.manifest.version,
+        fragment_bitmap: Some(RoaringBitmap::from([fragment])),
+        index_details: Some(Arc::new(built.index_details)),
+        index_version: built.index_version.cast_signed(),
+        created_at: None,
+        base_id: None,
+        files: Some(index_files_to_table(built.files)),
+    })
 }
 
-pub(crate) fn tokenizer(language: &str) -> Result<Box<dyn Tokenizer>, LanceError> {
-    Ok(Box::new(Words(params(language)?.build().map_err(library)?)))
-}
-
-struct Words(Box<dyn LanceTokenizer>);
-
-impl Tokenizer for Words {
-    fn words(&mut self, text: &str, each: &mut dyn FnMut(&str)) {
-        let mut tokens = self.0.token_stream_for_doc(text);
-        while let Some(token) = tokens.next() {
-            each(&token.text);
-        }
-    }
+/// Returns the normalized texts of a column, with their row ids.
+async fn normalized_texts(
+    dataset: &Dataset,
+    column: &str,
+    mut normalizer: Normalizer,
+) -> lance::Result<SendableRecordBatchStream> {
+    let fields = vec![Field::new("text", DataType::LargeUtf8, true), ROW_ID_FIELD.clone()];
+    let (schema, mut scanner) = (Arc::new(Schema::new(fields)), dataset.scan());
+    let batches = scanner.project(&[column])?.with_row_id().try_into_stream().await?;
+    let output = Arc::clone(&schema);
+    let batches = batches.map(move |batch| {
+        let batch = batch?;
+        let texts = batch.column(0).as_string::<i32>().iter();
+        let texts: LargeStringArray = texts.map(|it| Some(normalizer.normalize(it?))).collect();
+        let columns = vec![Arc::new(texts), Arc::clone(&batch[ROW_ID])];
+        Ok(RecordBatch::try_new(Arc::clone(&output), columns)?)
+    });
+    Ok(Box::pin(RecordBatchStreamAdapter::new(schema, batches)))
 }
 
 fn inverted(index: &dyn ScalarIndex) -> Result<&InvertedIndex, LanceError> {

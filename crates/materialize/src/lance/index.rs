@@ -117,8 +117,8 @@ pub trait IndexedVersion: fmt::Debug + Send + Sync {
 
 /// Splits text into normalized words.
 pub trait Tokenizer: Send {
-    /// Calls `each` with every word of `text`.
-    fn words(&mut self, text: &str, each: &mut dyn FnMut(&str));
+    /// Calls `each` with every word of `text` and its position. Ignored words have positions too.
+    fn words(&mut self, text: &str, each: &mut dyn FnMut(&str, usize));
 }
 
 /// The files of one index for one twin.
@@ -170,7 +170,9 @@ pub fn label(index: &IndexRecord, method: &IndexMethod) -> String {
     let params = match method {
         IndexMethod::Hnsw { m, ef_construction, .. } => format!("-{m}-{ef_construction}-v2"),
         IndexMethod::IvfPq { lists, sub_vectors, .. } => format!("-{lists}-{sub_vectors}-v2"),
-        IndexMethod::BTree | IndexMethod::Fts { .. } => String::new(),
+        // With a slash, an earlier release does not search the segment with its own tokenizer.
+        IndexMethod::Fts { .. } => "/v2".to_owned(),
+        IndexMethod::BTree => String::new(),
     };
     format!("{}@{}/{}{params}", index.name, index.created_at, method.name())
 }
@@ -179,6 +181,10 @@ impl Segment {
     /// Returns whether it belongs to an index, whichever parameters it was built with.
     #[must_use]
     pub fn is_of(&self, index: &IndexRecord) -> bool {
+        if let IndexMethod::Fts { .. } = index.method() {
+            // Another version has other words.
+            return self.label == label(index, index.method());
+        }
         let owner = self.label.rsplit_once('/').and_then(|(owner, _)| owner.rsplit_once('@'));
         owner.is_some_and(|(name, at)| name == index.name && at.parse() == Ok(index.created_at.0))
     }

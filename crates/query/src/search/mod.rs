@@ -25,6 +25,7 @@ pub(crate) mod description;
 pub(crate) mod functions;
 mod hybrid;
 mod text;
+mod text_pattern;
 pub(crate) mod top_k;
 
 type Provider = Arc<dyn TableProvider>;

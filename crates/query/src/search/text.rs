@@ -22,6 +22,7 @@ use alluvium_state_machine::record::IndexRecord;
 use alluvium_types::IndexMethod;
 
 use super::functions::SCORE;
+use super::text_pattern::TextPattern;
 use super::{Provider, filtered, indexes_on, searching};
 use crate::error::{Error, unsupported};
 use crate::scan::index::{IndexSearch, Ranking, TextQuery};
@@ -30,7 +31,6 @@ use crate::scope::QueryScope;
 
 /// The language of a column without an index.
 const LANGUAGE: &str = "english";
-const TERMS_MAX: usize = 1_024;
 
 /// The words to find in a column.
 pub(super) struct TextSide<'a> {
@@ -67,7 +67,10 @@ impl TextSide<'_> {
         let language = index.as_ref().and_then(language_of).unwrap_or(LANGUAGE).to_owned();
         let mut fields = all.project(read)?.fields().to_vec();
         fields.push(Arc::new(Field::new(SCORE, DataType::Float64, false)));
-        let (schema, terms) = (Arc::new(Schema::new(fields)), self.terms(&language)?);
+        let pattern = TextPattern::parse(self.query, tokenizer(self.scope, &language)?.as_mut())?;
+        let (schema, terms) = (Arc::new(Schema::new(fields)), pattern.terms.clone());
+        // The rows that a segment ranks first may all fail the conditions.
+        let count = count.filter(|_| !pattern.has_conditions());
         if terms.is_empty() {
             return Ok(Arc::new(EmptyExec::new(schema)));
         }
@@ -94,24 +97,9 @@ impl TextSide<'_> {
         .await?;
         let (scope, column) =
             (Arc::clone(self.scope), read.partition_point(|it| *it < self.column));
-        let search = TextSearch { scope, language, query, column, schema: Arc::clone(&schema) };
+        let search =
+            TextSearch { scope, language, query, pattern, column, schema: Arc::clone(&schema) };
         Ok(SearchExec::plan(search, schema, vec![uncounted, candidates]))
-    }
-
-    /// Returns the distinct words of the query, sorted.
-    fn terms(&self, language: &str) -> Result<Vec<String>, Error> {
-        let mut terms = Vec::new();
-        tokenizer(self.scope, language)?.words(self.query, &mut |word| terms.push(word.to_owned()));
-        terms.sort_unstable();
-        terms.dedup();
-        match TERMS_MAX < terms.len() {
-            true => Err(Error::TooComplex {
-                what: "words in a text search",
-                value: terms.len(),
-                limit: TERMS_MAX,
-            }),
-            false => Ok(terms),
-        }
     }
 }
 
@@ -119,6 +107,7 @@ struct TextSearch {
     scope: Arc<QueryScope>,
     language: String,
     query: Arc<TextQuery>,
+    pattern: TextPattern,
     /// The position of the text in the candidates.
     column: usize,
     schema: SchemaRef,
@@ -137,7 +126,7 @@ impl TextSearch {
         for text in texts.as_string::<i32>() {
             let mut words = 0;
             frequencies.fill(0);
-            tokenizer.words(text.unwrap_or_default(), &mut |word| {
+            tokenizer.words(text.unwrap_or_default(), &mut |word, _| {
                 words += 1;
                 if let Ok(term) = terms.binary_search_by(|term| term.as_str().cmp(word)) {
                     frequencies[term] += 1;
@@ -186,7 +175,10 @@ impl TextSearch {
         self.count(tokenizer, batch.column(self.column), |frequencies, words| {
             scores.push(statistics.score(frequencies, words));
         });
-        let matches: BooleanArray = scores.iter().map(|score| Some(0.0 < *score)).collect();
+        let texts = batch.column(self.column).as_string::<i32>().iter().zip(&scores);
+        let matches: BooleanArray = texts
+            .map(|(text, score)| Some(0.0 < *score && self.pattern.allows(text?, tokenizer)))
+            .collect();
         let mut columns = batch.columns()[..self.schema.fields().len() - 1].to_vec();
         columns.push(Arc::new(Float64Array::from(scores)));
         let batch = RecordBatch::try_new(Arc::clone(&self.schema), columns)?;

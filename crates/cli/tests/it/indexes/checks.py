@@ -209,6 +209,41 @@ def text_and_hybrid(db):
     assert 4 not in column(db, hybrid.format("WHERE id > 4 ORDER BY _score DESC"), query)
 
 
+def words_and_phrases(db):
+    texts = ["A résumé", "re\u0301sume\u0301s", "wills", "Straße in İstanbul", "我们在北京学习中文"]
+    texts += ["東京で寿司を食べた", "ฉันกินข้าว", "ฉันอ่านข่าว", "the bank of a river", "River banks"]
+    texts += ["river, bank: -5 in mid-winter", None, "of the", *["bank bank river"] * 30]
+    db.execute('CREATE TABLE texts (id int, "the text" text)')
+    db.cursor().executemany("INSERT INTO texts VALUES (%s, %s)", list(enumerate(texts)))
+    best = "SELECT id FROM text_search('texts', 'the text', %s) ORDER BY _score DESC LIMIT 3"
+    for _ in ["without an index", "with one"]:
+        for query, expected in {
+            "resume": [0, 1],
+            "RÉSUMÉ": [0, 1],
+            "wills": [2],
+            "will": [],
+            "strasse": [3],
+            "istanbul": [3],
+            "北京": [4],
+            '"学习中文"': [4],
+            '"中文学习"': [],
+            "寿司": [5],
+            "ข้าว": [6],
+            '"river bank"': [9, 10],
+            '"banks of the river" resume': [8],
+            '"river bank" -winters': [9],
+            'bank -"bank river" -the': [8, 9, 10],
+            "mid-winter -5": [10],
+            '"winter': [10],
+            "-river": [],
+        }.items():
+            assert sorted(column(db, best, query)) == expected, query
+        db.execute('CREATE INDEX IF NOT EXISTS words ON texts USING fts ("the text")')
+        optimize(HTTP, "texts")
+    assert column(db, "SELECT coverage FROM system.indexes WHERE name = 'words'") == [1.0]
+    db.execute("DROP TABLE texts")
+
+
 def definitions(db):
     indexed_docs(db, "hnsw (e vector_ip_ops) WITH (m = 8)", rows=20)
     (definition,) = column(db, "SELECT definition FROM system.indexes")
