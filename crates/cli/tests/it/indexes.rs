@@ -25,7 +25,14 @@ fn check(names: &[&str]) {
 
 #[test]
 fn indexed_queries_give_the_results_of_a_scan() {
-    check(&["nearest_rows", "ties_and_subqueries", "lookups", "text_and_hybrid", "definitions"]);
+    check(&[
+        "nearest_rows",
+        "ties_and_subqueries",
+        "lookups",
+        "uuid_lookups",
+        "text_and_hybrid",
+        "definitions",
+    ]);
 }
 
 #[test]

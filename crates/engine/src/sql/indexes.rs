@@ -3,12 +3,15 @@
 use alluvium_query::IndexStatement;
 use alluvium_state_machine::catalog;
 use alluvium_types::{
-    Command, DatasetKey, IndexChange, IndexFault, LogIndex, Maintenance, Outcome, Rejection, Role,
+    CatalogChange, Command, DataType, DatasetKey, IndexChange, IndexFault, LogIndex, Maintenance,
+    NewIndex, Outcome, PolicySetting, Rejection, Role, Step, TextFormat, Transaction,
 };
 
 use crate::api::Caller;
 use crate::error::Error;
+use crate::log::targets::Target;
 use crate::sql::execute::Executed;
+use crate::sql::intake::is_temporary;
 use crate::sql::query::SqlExecutor;
 
 impl SqlExecutor {
@@ -26,18 +29,36 @@ impl SqlExecutor {
         };
         let done = |index, count| Ok(Executed { statement: tag, index, count, rows: None });
         // The retry of a drop no longer finds the index.
-        let is_maintained = |outcome: &Outcome| *outcome == Outcome::Maintained;
-        if let Some(first) = self.proposer.first_response(caller, is_maintained).await? {
+        let creates = matches!(statement, IndexStatement::Create { .. });
+        let is_own = |it: &Outcome| {
+            *it == Outcome::Maintained || (creates && matches!(it, Outcome::Committed { .. }))
+        };
+        if let Some(first) = self.proposer.first_response(caller, is_own).await? {
             return done(first.index, 1);
         }
         let command = match statement {
             IndexStatement::Create { table, index } => {
-                let dataset = self.proposer.target(&table).await?.record.dataset;
-                Maintenance::CreateIndex { dataset, index }
+                let table = self.proposer.target(&table).await?;
+                let dataset = table.record.dataset;
+                match self.lance_step(&table, &index)? {
+                    Some(step) => {
+                        let condition = caller
+                            .expected_index
+                            .map(|changed_at| Step::Unchanged { dataset, changed_at });
+                        let steps = condition
+                            .into_iter()
+                            .chain([Step::CreateIndex(dataset, index), step])
+                            .collect();
+                        Command::Transaction(Transaction { steps })
+                    }
+                    None => Command::Maintenance(Maintenance::CreateIndex { dataset, index }),
+                }
             }
             IndexStatement::Alter { name, change, if_exists } => {
                 match self.table_of_index(&name)? {
-                    Some(dataset) => Maintenance::AlterIndex { dataset, name, change },
+                    Some(dataset) => {
+                        Command::Maintenance(Maintenance::AlterIndex { dataset, name, change })
+                    }
                     None if if_exists => return done(at, 0),
                     None => {
                         let reason = IndexFault::NotFound;
@@ -46,7 +67,25 @@ impl SqlExecutor {
                 }
             }
         };
-        done(self.proposer.propose(caller, Command::Maintenance(command), &[]).await?.index, 1)
+        done(self.proposer.propose(caller, command, &[]).await?.index, 1)
+    }
+
+    /// Returns the step that turns Lance on for an index on a UUID column. For the other types,
+    /// the state machine does that.
+    pub(super) fn lance_step(
+        &self,
+        table: &Target,
+        index: &NewIndex,
+    ) -> Result<Option<Step>, Error> {
+        let column = index.columns.first().and_then(|name| table.schema.field(name));
+        let is_needed = column
+            .is_some_and(|it| it.data_type == DataType::Formatted(TextFormat::Uuid))
+            && !is_temporary(table.record.name.as_str())
+            && table.schema.check_lance().is_ok()
+            && self.proposer.can_reserve()?;
+        let (dataset, settings) = (table.record.dataset, vec![PolicySetting::Lance(true)]);
+        let change = CatalogChange::Configure { dataset, settings, pins: false };
+        Ok(is_needed.then_some(Step::Catalog(change)))
     }
 
     /// Returns the table that has an index, if it is on this branch.

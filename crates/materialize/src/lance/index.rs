@@ -8,7 +8,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use alluvium_state_machine::record::IndexRecord;
-use alluvium_types::{FileId, IndexMethod, SearchParams};
+use alluvium_types::{DataType, Field, FileId, IndexMethod, Schema, SearchParams, TextFormat};
 use arrow::array::{ArrayRef, RecordBatch};
 use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
@@ -175,6 +175,16 @@ pub fn label(index: &IndexRecord, method: &IndexMethod) -> String {
         IndexMethod::BTree => String::new(),
     };
     format!("{}@{}/{}{params}", index.name, index.created_at, method.name())
+}
+
+/// Returns the column of an index that gets segments while its table has Lance on.
+///
+/// [`IndexRecord::stored_column`] lacks UUIDs, and cannot change: it decides how released log
+/// entries apply.
+#[must_use]
+pub fn segment_column<'a>(index: &IndexRecord, schema: &'a Schema) -> Option<&'a Field> {
+    let is_uuid = |it: &&Field| it.data_type == DataType::Formatted(TextFormat::Uuid);
+    index.stored_column(schema).or_else(|| index.column(schema).filter(is_uuid))
 }
 
 impl Segment {

@@ -10,7 +10,7 @@ use datafusion::arrow::datatypes::Field;
 use datafusion::common::ScalarValue;
 use datafusion::logical_expr::{BinaryExpr, Expr, Operator};
 
-use alluvium_materialize::lance::index::Lookup;
+use alluvium_materialize::lance::index::{Lookup, segment_column};
 use alluvium_state_machine::catalog;
 use alluvium_types::IndexMethod;
 
@@ -25,8 +25,8 @@ pub(super) fn choose(table: &DatasetTable, filters: &[Expr]) -> Result<Option<In
     }
     let (dataset, mut found) = (&table.dataset, Vec::new());
     for index in catalog::indexes(table.scope.sources.view.as_ref(), dataset.key())? {
-        let column =
-            index.stored_column(&dataset.schema).filter(|_| *index.method() == IndexMethod::BTree);
+        let column = segment_column(&index, &dataset.schema)
+            .filter(|_| *index.method() == IndexMethod::BTree);
         let Some(column) = column.and_then(|it| dataset.arrow.field_with_name(&it.name).ok())
         else {
             continue;

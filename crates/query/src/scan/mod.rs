@@ -22,6 +22,7 @@ use datafusion::physical_plan::projection::ProjectionExec;
 use datafusion::physical_plan::union::UnionExec;
 use datafusion::physical_plan::{ExecutionPlan, PhysicalExpr};
 
+use alluvium_materialize::lance::index::segment_column;
 use alluvium_state_machine::catalog::{self, FileList};
 use alluvium_state_machine::record::IndexRecord;
 use alluvium_types::Incarnation;
@@ -122,7 +123,7 @@ impl DatasetTable {
     pub(crate) fn indexes_on(&self, column: &str) -> Result<Vec<IndexRecord>, Error> {
         let mut indexes = catalog::indexes(self.scope.sources.view.as_ref(), self.dataset.key())?;
         indexes.retain(|index| {
-            index.stored_column(&self.dataset.schema).is_some_and(|it| it.name == column)
+            segment_column(index, &self.dataset.schema).is_some_and(|it| it.name == column)
         });
         Ok(indexes)
     }

@@ -1,6 +1,7 @@
 """Checks of indexes on a server. Arguments: its PostgreSQL and HTTP addresses, then the checks."""
 
 import sys
+from contextlib import nullcontext
 from itertools import pairwise
 
 import numpy as np
@@ -168,6 +169,20 @@ def lookups(db):
             db.execute("SET LOCAL enable_indexscan = off")
             assert found == db.execute(query).fetchall(), condition
     assert column(db, "SELECT id FROM docs WHERE id = %s", 58) == [58]
+
+
+def uuid_lookups(db):
+    for scope in [nullcontext, db.transaction]:
+        with scope():
+            db.execute("CREATE TABLE tokens (id uuid DEFAULT gen_random_uuid(), n bigint)")
+            db.execute("CREATE INDEX by_id ON tokens (id)")
+        db.execute("INSERT INTO tokens (n) SELECT * FROM generate_series(1, 50)")
+        optimize(HTTP, "tokens")
+        assert column(db, "SELECT coverage FROM system.indexes WHERE name = 'by_id'") == [1.0]
+        (key,) = column(db, "SELECT id FROM tokens WHERE n = 7")
+        query = f"SELECT n FROM tokens WHERE id = '{str(key).upper()}'"
+        assert "method=btree" in plan(db, query) and column(db, query) == [7]
+        db.execute("DROP TABLE tokens")
 
 
 def text_and_hybrid(db):

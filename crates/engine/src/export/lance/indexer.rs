@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use alluvium_materialize::Error as FileError;
-use alluvium_materialize::lance::index::{NewSegment, Segment, label};
+use alluvium_materialize::lance::index::{NewSegment, Segment, label, segment_column};
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::{DatasetRecord, IndexRecord};
 use alluvium_types::{
@@ -164,7 +164,7 @@ impl Indexer {
         let schema =
             catalog::schema(cx.view(), record.dataset, record.schema_version, LogIndex::MAX)?;
         let stored = |record: IndexRecord| {
-            Some(StoredIndex { column: record.stored_column(&schema)?.clone(), record })
+            Some(StoredIndex { column: segment_column(&record, &schema)?.clone(), record })
         };
         let indexes = indexes.into_iter().filter_map(stored).collect();
         Ok(Some(IndexedTable { record, version, segments, indexes }))

@@ -209,7 +209,10 @@ impl Transaction {
             DdlAction::CreateSequence(new) => self.create_sequence(new)?,
             // The commit checks the definition. A temporary table is always scanned.
             DdlAction::CreateIndex(table, index) => {
-                self.push(Step::CreateIndex(self.writable(&table)?.record.dataset, index))?;
+                let table = self.writable(&table)?;
+                let lance = self.executor.lance_step(&table, &index)?;
+                self.push(Step::CreateIndex(table.record.dataset, index))?;
+                lance.map_or(Ok(()), |step| self.push(step))?;
             }
             DdlAction::Warn(warning) => {
                 self.executor.proposer.who.check_role(Role::Writer)?;
