@@ -69,6 +69,8 @@ class ServedTable:
 
     def build(self) -> None:
         options = f"m = {GIVEN['m']}, ef_construction = {GIVEN['ef_construction']}"
+        # The benchmark finds the search effort itself, in the same way for both sides.
+        options += ", recall_floor = 0"
         self.create_index(
             INDEX, f"hnsw (embedding vector_l2_ops) WITH ({options}, refine = {REFINE})"
         )

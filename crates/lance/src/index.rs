@@ -43,6 +43,7 @@ struct Located<'a> {
     fragment: u32,
     /// The rows of its twin.
     rows: u64,
+    form: Option<VectorForm>,
 }
 
 impl Located<'_> {
@@ -59,7 +60,9 @@ impl Snapshot {
             let metadata = self.indices().iter().find(|metadata| metadata.uuid == id)?;
             let column = &dataset.schema().field_by_id(*metadata.fields.first()?)?.name;
             let rows = self.describe().files.get(&segment.file)?.twin.rows;
-            Some(Located { dataset, column, id, fragment: self.fragment_of(segment.file)?, rows })
+            let (fragment, (_, form)) =
+                (self.fragment_of(segment.file)?, name::split(&metadata.name));
+            Some(Located { dataset, column, id, fragment, rows, form })
         };
         found().ok_or_else(|| invalid(format!("segment {id} is not in this version")))
     }

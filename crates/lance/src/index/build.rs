@@ -29,6 +29,8 @@ use crate::table::{Snapshot, Table};
 
 /// The vectors of one HNSW graph.
 const GRAPH_ROWS: usize = 1 << 20;
+/// The unquantized vectors of one partition, which a search loads as a whole.
+const PARTITION_BYTES: usize = 128 << 20;
 /// The vectors of an IVF cluster by default, and at least.
 const LIST_ROWS: usize = 1024;
 const LIST_ROWS_MIN: usize = 32;
@@ -118,12 +120,17 @@ async fn vector_params(
     };
     let (rows, dimensions) = count_vectors(snapshot, new, metric).await?;
     let is_quantized = new.form == VectorForm::Quantized;
+    let partitions = (rows * dimensions * size_of::<f32>()).div_ceil(PARTITION_BYTES);
     let params = match new.method {
         _ if rows == 0 => return Ok(None),
         IndexMethod::Hnsw { m, ef_construction, .. } if new.form != VectorForm::Exact => {
             let (m, ef_construction) = (m as usize, ef_construction as usize);
             let graph = HnswBuildParams { m, ef_construction, ..HnswBuildParams::default() };
-            let lists = IvfBuildParams::new(rows.div_ceil(GRAPH_ROWS));
+            let lists = IvfBuildParams::new(rows.div_ceil(GRAPH_ROWS).max(if is_quantized {
+                1
+            } else {
+                partitions
+            }));
             let codes = SQBuildParams::default();
             match is_quantized {
                 true => VectorIndexParams::with_ivf_hnsw_sq_params(distance, lists, graph, codes),
@@ -148,7 +155,7 @@ async fn vector_params(
         IndexMethod::Hnsw { .. }
         | IndexMethod::IvfPq { .. }
         | IndexMethod::BTree
-        | IndexMethod::Fts { .. } => VectorIndexParams::ivf_flat(1, distance),
+        | IndexMethod::Fts { .. } => VectorIndexParams::ivf_flat(partitions, distance),
     };
     Ok(Some(params))
 }

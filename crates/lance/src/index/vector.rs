@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use alluvium_materialize::lance::backend::LanceError;
+use alluvium_materialize::lance::index::VectorForm;
 use alluvium_types::SearchParams;
 use arrow::array::{AsArray as _, Float32Array};
 use arrow::datatypes::{Float32Type, UInt64Type};
@@ -34,7 +35,8 @@ impl Located<'_> {
             usize::try_from(wanted.saturating_mul(self.rows).div_ceil(rows.len().max(1)))
                 .unwrap_or(usize::MAX)
         };
-        let (probes, ef) = (diluted(params.probes.into()), params.ef_search as usize);
+        let probes = if self.form == Some(VectorForm::Exact) { u32::MAX } else { params.probes };
+        let (probes, ef) = (diluted(probes.into()), params.ef_search as usize);
         // A mask costs a pass over a partition's rows. While most are allowed, it is cheaper to
         // find some more, and to leave the others out afterwards.
         if self.rows * 2 <= rows.len() * 3 {

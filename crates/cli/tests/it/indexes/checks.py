@@ -93,8 +93,8 @@ def other_methods_and_metrics(db):
 
 
 def ties_and_subqueries(db):
-    docs = indexed_docs(db, f"hnsw (e) WITH ({THOROUGH['hnsw']})", rows=400)
-    db.execute("UPDATE docs SET e = %s WHERE id %% 4 = 1", (docs.vector(),))
+    docs = indexed_docs(db, f"hnsw (e) WITH ({THOROUGH['hnsw']})", rows=600)
+    db.execute("UPDATE docs SET e = %s WHERE id %% 12 = 1", (docs.vector(),))
     optimize(HTTP, "docs")
     db.execute("CREATE VIEW most AS SELECT id, e FROM docs WHERE id > 9")
     for source in ["docs", "docs WHERE grp <> 1", "most"]:

@@ -78,7 +78,10 @@ impl IndexedTable {
             let unmeasured = sample.filter(|file| measured != Some(*file));
             steps.extend(unmeasured.map(|file| (Step::Measure, index, file)));
         }
-        steps.sort_by_key(|(step, ..)| *step);
+        // A file that is scanned comes before one that an older segment serves.
+        steps.sort_by_cached_key(|(step, index, file)| {
+            (*step, Segment::find(&self.segments, &index.record, *file).is_some())
+        });
         steps
     }
 }

@@ -203,11 +203,7 @@ impl Indexer {
         let (name, left) = (&index.record.name, steps.len());
         self.lance.runner.note_progress(Job::Index, format!("index {name}: {left} steps left"));
         let outcome = match *key {
-            (Step::Build, _, file) => {
-                let replaced = Segment::find(&table.segments, &index.record, file).cloned();
-                let new = index.new_segment(index.record.method(), file);
-                self.build(table, index, &new, replaced.as_slice()).await
-            }
+            (Step::Build, _, file) => self.build_current(table, index, file, measures).await,
             (Step::Measure, ..) => self.measure(table, index).await,
         };
         let attempt = attempts.entry(key.clone()).or_default();
@@ -234,6 +230,29 @@ impl Indexer {
         let handle = self.lance.directory.handle(table)?;
         let files = handle.indexes().expect("a table with segments has index files");
         Ok(files.remove(segments, self.lance.cx.clock.wall_ms()).await.map_err(FileError::from)?)
+    }
+
+    /// Builds the segment of a file with the current parameters. If it replaces the one whose recall
+    /// is recorded, that is measured again.
+    async fn build_current(
+        &self,
+        table: &IndexedTable,
+        index: &StoredIndex,
+        file: FileId,
+        measures: bool,
+    ) -> Result<bool, Error> {
+        let replaced = Segment::find(&table.segments, &index.record, file).cloned();
+        let new = index.new_segment(index.record.method(), file);
+        let is_built = self.build(table, index, &new, replaced.as_slice()).await?;
+        let is_recorded = index.record.measured.as_ref().is_some_and(|it| it.file == file);
+        if measures
+            && is_recorded
+            && replaced.is_some()
+            && let Some(table) = self.open(table.record.clone())?
+        {
+            self.measure(&table, index).await?;
+        }
+        Ok(is_built)
     }
 
     /// Builds a segment, or gives up when it is no longer needed. Returns `false` if the file has no

@@ -9,7 +9,7 @@ use alluvium_materialize::lance::index::{
     IndexFiles, IndexedVersion, NewSegment, Segment, VectorForm,
 };
 use alluvium_stdx::Clock;
-use alluvium_types::{IndexOptions, Recall};
+use alluvium_types::{IndexOptions, Recall, SearchParams};
 
 use crate::export::lance::index_plan::StoredIndex;
 use crate::export::lance::recall::Queries;
@@ -83,8 +83,14 @@ impl SegmentBuilder {
         segment: &Segment,
         queries: &Queries,
     ) -> Result<Option<u32>, Error> {
-        // The defaults, so that the search parameters of an index mean the same for all its segments.
-        let params = IndexOptions::of(self.new.method.clone()).params.search;
+        // Parameters below the defaults trade recall for speed, which the effort must not undo.
+        let defaults = IndexOptions::of(self.new.method.clone()).params.search;
+        let own = self.index.record.options.params.search;
+        let params = SearchParams {
+            ef_search: own.ef_search.max(defaults.ef_search),
+            probes: own.probes.max(defaults.probes),
+            refine: own.refine.max(defaults.refine),
+        };
         // A margin: the sample is small, and stored vectors are easier queries than new ones.
         let floor = self.index.record.options.autotune.recall_floor;
         let needed = Recall(floor.0.midpoint(Recall::FULL.0));

@@ -15,6 +15,7 @@ use datafusion::common::DFSchema;
 use datafusion::error::Result as PlanResult;
 use datafusion::execution::TaskContext;
 use datafusion::logical_expr::Operator;
+use datafusion::physical_expr::create_physical_expr;
 use datafusion::physical_expr::expressions::{BinaryExpr, col};
 use datafusion::physical_plan::{PhysicalExpr, execute_stream};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -111,7 +112,7 @@ pub(super) fn plan(
     let mut computed_vector = None;
     if let Ranking::Nearest(Nearest { vector: QueryVector::Computed(expr), .. }) = &search.ranking {
         // This fails if the scan is planned apart from the query that has the subquery.
-        match state.create_physical_expr(expr.as_ref().clone(), &DFSchema::empty()) {
+        match create_physical_expr(expr, &DFSchema::empty(), state.execution_props()) {
             Ok(planned) => computed_vector = Some(planned),
             Err(_) => return Ok(Vec::new()),
         }

@@ -7,7 +7,7 @@ use datafusion::arrow::datatypes::{Schema, SchemaRef};
 use datafusion::logical_expr::Expr;
 use roaring::RoaringBitmap;
 
-use alluvium_types::Metric;
+use alluvium_types::{Metric, SearchParams};
 
 use super::candidates::Fault;
 use super::{IndexScan, IndexedFile};
@@ -41,8 +41,9 @@ impl IndexScan {
     ) -> Result<Option<RoaringBitmap>, Fault> {
         let IndexedFile { version, segment, .. } = file;
         let params = segment.params(self.params);
-        let wanted = search.count.saturating_mul(params.refine as usize);
-        let wanted = wanted.max(search.count + usize::from(search.with_ties));
+        let refined = |params: SearchParams| search.count.saturating_mul(params.refine as usize);
+        let least = refined(self.params).max(search.count + usize::from(search.with_ties));
+        let wanted = refined(params).min(usize::try_from(self.rows_max())?).max(least);
         let fits = visible.len().min(wanted as u64) <= self.rows_max();
         let Some(vector) = self.query_vector(search).filter(|_| fits) else { return Ok(None) };
         let visible = Arc::new(visible);
