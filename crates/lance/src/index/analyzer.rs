@@ -30,20 +30,26 @@ pub(super) fn segment_params(language: &str) -> Result<InvertedIndexParams, Lanc
 }
 
 pub(crate) fn tokenizer(language: &str) -> Result<Box<dyn Tokenizer>, LanceError> {
-    let stemmer = segment_params(language)?.build().map_err(library)?;
-    Ok(Box::new(Analyzer { normalizer: Normalizer::new(language)?, stemmer }))
+    Ok(Box::new(Analyzer::new(language)?))
 }
 
-/// The first stage: it removes punctuation, case, stop words and accents, in this order.
-pub(super) struct Normalizer(Box<dyn LanceTokenizer>);
+pub(super) struct Analyzer {
+    /// Removes case, stop words and accents, in this order.
+    folder: Box<dyn LanceTokenizer>,
+    stemmer: Box<dyn LanceTokenizer>,
+}
 
-impl Normalizer {
+impl Analyzer {
     pub(super) fn new(language: &str) -> Result<Self, LanceError> {
         let params = of_language(language)?.base_tokenizer("whitespace".to_owned());
-        Ok(Self(params.stem(false).max_token_length(None).build().map_err(library)?))
+        let folder = params.stem(false).max_token_length(None).build().map_err(library)?;
+        Ok(Self { folder, stemmer: segment_params(language)?.build().map_err(library)? })
     }
 
-    /// Returns the words with a space between them, and one more for each stop word there.
+    /// The first stage. Returns the words with a space between them, and one more for each stop word.
+    ///
+    /// A stemmer knows some endings only with their accents, such as `-ção` and `-ções`. So each
+    /// word that has another stem as it was written follows once more, on a line of its own.
     pub(super) fn normalize(&mut self, text: &str) -> String {
         let mut is_in_word = false;
         let separate = |character: char| {
@@ -56,30 +62,34 @@ impl Normalizer {
             false => text.nfc().map(separate).collect(),
         };
         let (mut normalized, mut position) = (String::with_capacity(text.len()), 0);
-        let mut words = self.0.token_stream_for_doc(&separated);
+        let (mut words, mut accented) =
+            (self.folder.token_stream_for_doc(&separated), String::new());
+        let mut stem =
+            |word: &str| self.stemmer.token_stream_for_doc(word).next().map(|it| it.text.clone());
         while let Some(word) = words.next() {
             normalized.extend(std::iter::repeat_n(' ', word.position - position));
-            normalized.extend(word.text.chars().filter(|it| !DIACRITICS.contains(it)));
             position = word.position;
+            let (start, written) = (normalized.len(), &separated[word.offset_from..word.offset_to]);
+            normalized.extend(word.text.chars().filter(|it| !DIACRITICS.contains(it)));
+            let folded = &normalized[start..];
+            if !written.eq_ignore_ascii_case(folded) && stem(written) != stem(folded) {
+                accented.extend(["\n", written]);
+            }
         }
-        normalized
+        normalized + &accented
     }
 }
 
-struct Analyzer {
-    normalizer: Normalizer,
-    stemmer: Box<dyn LanceTokenizer>,
-}
-
 impl Tokenizer for Analyzer {
-    fn words(&mut self, text: &str, each: &mut dyn FnMut(&str, usize)) {
-        let text = self.normalizer.normalize(text);
+    fn words(&mut self, text: &str, each: &mut dyn FnMut(&str, Option<usize>)) {
+        let text = self.normalize(text);
+        let first_line = text.find('\n').unwrap_or(text.len());
         let (mut words, mut end, mut stop_words) = (self.stemmer.token_stream_for_doc(&text), 0, 0);
         while let Some(word) = words.next() {
             let gap = &text.as_bytes()[end..word.offset_from];
             stop_words += gap.windows(2).filter(|pair| pair == b"  ").count();
             end = word.offset_to;
-            each(&word.text, word.position + stop_words);
+            each(&word.text, (end <= first_line).then_some(word.position + stop_words));
         }
     }
 }

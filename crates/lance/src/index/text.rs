@@ -5,7 +5,7 @@ use std::sync::Arc;
 use alluvium_materialize::lance::backend::LanceError;
 use alluvium_materialize::lance::index::{NewSegment, TextStatistics};
 use alluvium_stdx::Prng;
-use arrow::array::{AsArray as _, LargeStringArray, RecordBatch};
+use arrow::array::{ArrayRef, AsArray as _, LargeStringArray, RecordBatch};
 use arrow::datatypes::{DataType, Field, Schema};
 use futures::StreamExt as _;
 use lance::Dataset;
@@ -25,7 +25,7 @@ use roaring::RoaringBitmap;
 use uuid::Uuid;
 
 use super::Located;
-use super::analyzer::{Normalizer, segment_params};
+use super::analyzer::{Analyzer, segment_params};
 use super::mask::position;
 use crate::error::{invalid, library};
 
@@ -40,7 +40,7 @@ pub(super) async fn build(
     let random = || Prng::from_machine().next_u64();
     let uuid = Uuid::from_u64_pair(random(), random());
     let store = LanceIndexStore::from_dataset_for_new(dataset, &uuid).map_err(library)?;
-    let texts = normalized_texts(dataset, &column, Normalizer::new(language)?);
+    let texts = normalized_texts(dataset, &column, Analyzer::new(language)?);
     let (texts, params) = (Box::pin(texts).await.map_err(library)?, segment_params(language)?);
     let built =
         InvertedIndexPlugin::train_inverted_index(texts, &store, params, None, noop_progress());
@@ -64,7 +64,7 @@ pub(super) async fn build(
 async fn normalized_texts(
     dataset: &Dataset,
     column: &str,
-    mut normalizer: Normalizer,
+    mut analyzer: Analyzer,
 ) -> lance::Result<SendableRecordBatchStream> {
     let fields = vec![Field::new("text", DataType::LargeUtf8, true), ROW_ID_FIELD.clone()];
     let (schema, mut scanner) = (Arc::new(Schema::new(fields)), dataset.scan());
@@ -73,8 +73,8 @@ async fn normalized_texts(
     let batches = batches.map(move |batch| {
         let batch = batch?;
         let texts = batch.column(0).as_string::<i32>().iter();
-        let texts: LargeStringArray = texts.map(|it| Some(normalizer.normalize(it?))).collect();
-        let columns = vec![Arc::new(texts), Arc::clone(&batch[ROW_ID])];
+        let texts: LargeStringArray = texts.map(|it| Some(analyzer.normalize(it?))).collect();
+        let columns: Vec<ArrayRef> = vec![Arc::new(texts), Arc::clone(&batch[ROW_ID])];
         Ok(RecordBatch::try_new(Arc::clone(&output), columns)?)
     });
     Ok(Box::pin(RecordBatchStreamAdapter::new(schema, batches)))

@@ -118,7 +118,8 @@ pub trait IndexedVersion: fmt::Debug + Send + Sync {
 /// Splits text into normalized words.
 pub trait Tokenizer: Send {
     /// Calls `each` with every word of `text` and its position. Ignored words have positions too.
-    fn words(&mut self, text: &str, each: &mut dyn FnMut(&str, usize));
+    /// A second stem of a word has none.
+    fn words(&mut self, text: &str, each: &mut dyn FnMut(&str, Option<usize>));
 }
 
 /// The files of one index for one twin.

@@ -21,20 +21,21 @@ pub(super) struct TextPattern {
 
 impl TextPattern {
     pub(super) fn parse(query: &str, tokenizer: &mut dyn Tokenizer) -> Result<Self, Error> {
-        let (mut pattern, mut rest) = (Self::default(), query.trim_start());
-        while !rest.is_empty() {
+        let (mut pattern, mut rest) = (Self::default(), query);
+        while !rest.trim_start().is_empty() {
+            let begins_word = rest.len() == query.len() || rest.starts_with(char::is_whitespace);
+            rest = rest.trim_start();
             // Not the sign of a number, a dash or an option such as `--all`.
             let is_operand = |it: &&str| it.starts_with(|it: char| it == '"' || it.is_alphabetic());
-            let negated = rest.strip_prefix('-').filter(is_operand);
+            let negated = rest.strip_prefix('-').filter(|it| begins_word && is_operand(it));
             let start = negated.unwrap_or(rest);
             let quoted = start.strip_prefix('"').and_then(|it| it.split_once('"'));
-            let (text, after) =
-                quoted.or_else(|| start.split_once(char::is_whitespace)).unwrap_or((start, ""));
-            rest = after.trim_start();
-            let words = words_of(text, tokenizer);
+            let text;
+            (text, rest) = quoted.unwrap_or_else(|| split_word(start));
             if negated.is_none() {
-                pattern.terms.extend(words.iter().map(|(_, word)| word.clone()));
+                tokenizer.words(text, &mut |word, _| pattern.terms.push(word.to_owned()));
             }
+            let words = words_of(text, tokenizer);
             match (negated, quoted) {
                 _ if words.is_empty() => {}
                 (Some(_), _) => pattern.excluded.push(words),
@@ -69,9 +70,16 @@ impl TextPattern {
     }
 }
 
+/// Splits a text before the next space or quote. A quote that it begins with is never closed.
+fn split_word(text: &str) -> (&str, &str) {
+    let text = text.trim_start_matches('"');
+    text.split_at(text.find(|it: char| it == '"' || it.is_whitespace()).unwrap_or(text.len()))
+}
+
 fn words_of(text: &str, tokenizer: &mut dyn Tokenizer) -> Words {
     let mut words = Vec::new();
-    tokenizer.words(text, &mut |word, position| words.push((position, word.to_owned())));
+    tokenizer
+        .words(text, &mut |word, position| words.extend(position.map(|it| (it, word.to_owned()))));
     words
 }
 

@@ -251,11 +251,17 @@ def words_and_phrases(db):
             "mid-winter -5": [10],
             '"winter': [10],
             "-river": [],
+            '("river bank"-winter)': [9, 10],
         }.items():
             assert sorted(column(db, best, query)) == expected, query
         db.execute('CREATE INDEX IF NOT EXISTS words ON texts USING fts ("the text")')
         optimize(HTTP, "texts")
     assert column(db, "SELECT coverage FROM system.indexes WHERE name = 'words'") == [1.0]
+    db.execute("DROP INDEX words")
+    db.execute("INSERT INTO texts VALUES (-1, 'a informação')")
+    db.execute('CREATE INDEX ON texts USING fts ("the text") WITH (language = portuguese)')
+    optimize(HTTP, "texts")
+    assert column(db, best, "informações") == column(db, best, "informacao") == [-1]
     db.execute("DROP TABLE texts")
 
 
