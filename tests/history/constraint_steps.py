@@ -1,10 +1,10 @@
-"""Steps with constraints and sequences. A constraint lasts for one step."""
+"""Steps with constraints, sequences and locks. A constraint or lock lasts for one step."""
 
 from dataclasses import replace
 from random import Random
 
 from lake import Mismatch
-from model import MAIN, State
+from model import KEY, MAIN, State
 from row_steps import delete, insert, insert_defaults, is_allowed, merge_into, update, upsert
 from steps import KEYS, Inapplicable, Step, need, step
 from trial import Trial
@@ -51,3 +51,19 @@ def draw_values(trial: Trial, s: Step):
         if value in trial.model.drawn:
             raise Mismatch("sequence", f"{value} was handed out twice")
         trial.model.drawn.add(value)
+
+
+@step(1, "branches", "names")
+def lock_rows(trial: Trial, s: Step):
+    """A transaction that has locked a key cannot commit once another client has deleted it."""
+    table = trial.table(s)
+    need(not table.has_retention)
+    before, key = table.now, s.choose(table.now.rows)[KEY]
+    query = f"SELECT * FROM {table.name} WHERE {before.key.name} = {key} FOR UPDATE"
+    trial.lake.in_session(s.branch, ["BEGIN", query])
+    deleted = key if s.flag else s.keys[0]
+    trial.execute(s.branch, f"DELETE FROM {table.name} WHERE {before.key.name} = {deleted}")
+    table.write(before.without([deleted]))
+    # Without a key, the lock covers all rows.
+    commits = False if deleted == key else True if table.key else None
+    trial.expect(commits, lambda: trial.lake.in_session(s.branch, ["COMMIT"]))
