@@ -82,7 +82,7 @@ def test_a_schedule_prunes_and_raises_an_alarm_when_it_stops(serve):
 
 
 def test_a_locked_bucket_with_outages_and_a_link_that_breaks_long_responses(serve, mock, stack):
-    from moto.server import ThreadedMotoServer
+    from atomic_moto import ThreadedMotoServer
 
     store = ThreadedMotoServer("127.0.0.1", 0)
     store.start()

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import psycopg
 import pytest
-from moto.server import ThreadedMotoServer
+from atomic_moto import ThreadedMotoServer
 from support import wait_for
 
 FLAGS = "--answer-cache=0", "--heartbeat=400ms", "--delta-lake=off"

@@ -23,7 +23,8 @@ impl Moto {
     pub(crate) fn start() -> Self {
         let interpreter = std::env::var("ALLUVIUM_PYTHON").unwrap_or_else(|_| "python3".to_owned());
         let mut command = Command::new(&interpreter);
-        command.args(["-m", "moto.server", "-H", "127.0.0.1", "-p", "0"]);
+        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/operations/atomic_moto.py");
+        command.args([script, "-H", "127.0.0.1", "-p", "0"]);
         command.env("NO_COLOR", "1").stdin(Stdio::null()).stdout(Stdio::null());
         let mut child = command.stderr(Stdio::piped()).spawn().expect("it starts");
         let mut err = BufReader::new(child.stderr.take().expect("piped"));
