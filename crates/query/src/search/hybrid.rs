@@ -28,9 +28,9 @@ use alluvium_types::Metric;
 use super::functions::{SCORE, best};
 use super::text::TextSide;
 use super::{filtered, indexes_on, top_k};
-use crate::scan::index::{Nearest, QueryVector};
+use crate::scan::index::Nearest;
 use crate::scan::search_exec::{Batches, Plan, Search, SearchExec};
-use crate::vector::{Vectors, distance_call};
+use crate::vector::{QueryVector, Vectors, distance_call};
 
 /// The constant of reciprocal rank fusion, as in the paper that introduced it.
 const RANK_OFFSET: f64 = 60.0;

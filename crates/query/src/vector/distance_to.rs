@@ -19,7 +19,6 @@ use alluvium_types::Metric as IndexMetric;
 
 use super::column::Vectors;
 use super::functions::{Metric, check_dimensions, metric_of};
-use crate::scan::index::QueryVector;
 
 #[derive(Debug, PartialEq, Eq)]
 struct DistanceTo {
@@ -55,6 +54,14 @@ pub(super) fn bind(function: &str, metric: Metric, args: &[Expr]) -> Option<Expr
     let signature = Signature::any(1, Volatility::Immutable);
     let bound = DistanceTo { name, metric, vector: Finite(vector), signature };
     Some(ScalarUDF::from(bound).call(vec![column.clone()]))
+}
+
+/// The vector that a search measures from.
+#[derive(Debug, Clone)]
+pub(crate) enum QueryVector {
+    Constant(Vec<f32>),
+    /// An expression without columns, such as a subquery. It has a value once the scan starts.
+    Computed(Box<Expr>),
 }
 
 /// Returns the metric, the operand and the vector, if an index can order by an expression.

@@ -33,11 +33,12 @@ use crate::snapshot::DatasetAt;
 use crate::snapshot::not_hidden::NotHidden;
 use crate::stores::OpenFile;
 use crate::tombstones::FileTarget;
+use crate::vector::QueryVector;
 
 mod candidates;
 mod nearest;
 
-pub(crate) use nearest::{Nearest, QueryVector};
+pub(crate) use nearest::Nearest;
 
 /// A file with more candidates than fill this many batches is scanned.
 const CANDIDATE_BATCHES_MAX: usize = 4;

@@ -4,14 +4,13 @@ use std::sync::Arc;
 
 use datafusion::arrow::array::{RecordBatch, RecordBatchOptions};
 use datafusion::arrow::datatypes::{Schema, SchemaRef};
-use datafusion::logical_expr::Expr;
 use roaring::RoaringBitmap;
 
 use alluvium_types::{Metric, SearchParams};
 
 use super::candidates::Fault;
 use super::{IndexScan, IndexedFile};
-use crate::vector::{Vectors, dimensions, distance};
+use crate::vector::{QueryVector, Vectors, dimensions, distance};
 
 /// A search for the rows that are nearest to a vector.
 #[derive(Debug, Clone)]
@@ -21,14 +20,6 @@ pub(crate) struct Nearest {
     pub(crate) count: usize,
     /// Whether a further sort key orders the rows at equal distance, so that all of them are needed.
     pub(crate) with_ties: bool,
-}
-
-/// The vector that a search measures from.
-#[derive(Debug, Clone)]
-pub(crate) enum QueryVector {
-    Constant(Vec<f32>),
-    /// An expression without columns, such as a subquery. It has a value once the scan starts.
-    Computed(Box<Expr>),
 }
 
 impl IndexScan {
