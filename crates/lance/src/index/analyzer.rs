@@ -15,6 +15,14 @@ use crate::error::library;
 /// The accents that remain after folding, because they have no precomposed letter.
 const DIACRITICS: std::ops::RangeInclusive<char> = '\u{300}'..='\u{36f}';
 
+/// Replaces a half-width or full-width form, such as `ｶ`, with the usual character.
+fn usual_width(character: char) -> char {
+    match character {
+        '\u{ff00}'..='\u{ffef}' => character.nfkc().next().unwrap_or(character),
+        _ => character,
+    }
+}
+
 fn of_language(language: &str) -> Result<InvertedIndexParams, LanceError> {
     let params = InvertedIndexParams::default().with_position(false);
     if language == "simple" {
@@ -59,7 +67,7 @@ impl Analyzer {
         };
         let separated: String = match text.is_ascii() {
             true => text.chars().map(separate).collect(),
-            false => text.nfc().map(separate).collect(),
+            false => text.chars().map(usual_width).nfc().map(separate).collect(),
         };
         let (mut normalized, mut position) = (String::with_capacity(text.len()), 0);
         let (mut words, mut accented) =
@@ -70,7 +78,9 @@ impl Analyzer {
             normalized.extend(std::iter::repeat_n(' ', word.position - position));
             position = word.position;
             let (start, written) = (normalized.len(), &separated[word.offset_from..word.offset_to]);
-            normalized.extend(word.text.chars().filter(|it| !DIACRITICS.contains(it)));
+            let letters = word.text.chars().filter(|it| !DIACRITICS.contains(it));
+            // Lance lowercases every capital sigma to the form within a word.
+            normalized.extend(letters.map(|it| if it == 'ς' { 'σ' } else { it }));
             let folded = &normalized[start..];
             if !written.eq_ignore_ascii_case(folded) && stem(written) != stem(folded) {
                 accented.extend(["\n", written]);

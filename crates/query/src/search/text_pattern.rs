@@ -21,7 +21,8 @@ pub(super) struct TextPattern {
 
 impl TextPattern {
     pub(super) fn parse(query: &str, tokenizer: &mut dyn Tokenizer) -> Result<Self, Error> {
-        let (mut pattern, mut rest) = (Self::default(), query);
+        let query = query.replace(['“', '”', '„'], "\"");
+        let (mut pattern, mut rest) = (Self::default(), query.as_str());
         while !rest.trim_start().is_empty() {
             let begins_word = rest.len() == query.len() || rest.starts_with(char::is_whitespace);
             rest = rest.trim_start();

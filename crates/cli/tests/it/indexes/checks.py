@@ -227,7 +227,7 @@ def text_and_hybrid(db):
 def words_and_phrases(db):
     texts = ["A résumé", "re\u0301sume\u0301s", "wills", "Straße in İstanbul", "我们在北京学习中文"]
     texts += ["東京で寿司を食べた", "ฉันกินข้าว", "ฉันอ่านข่าว", "the bank of a river", "River banks"]
-    texts += ["river, bank: -5 in mid-winter", None, "of the", *["bank bank river"] * 30]
+    texts += ["river, bank: -5 in mid-winter", None, "of the", "ΦΩΣ ｶﾞﾗｽ", *["bank bank river"] * 30]
     db.execute('CREATE TABLE texts (id int, "the text" text)')
     db.cursor().executemany("INSERT INTO texts VALUES (%s, %s)", list(enumerate(texts)))
     best = "SELECT id FROM text_search('texts', 'the text', %s) ORDER BY _score DESC LIMIT 3"
@@ -251,6 +251,9 @@ def words_and_phrases(db):
             "mid-winter -5": [10],
             '"winter': [10],
             "-river": [],
+            "“river bank”": [9, 10],
+            "φως": [13],
+            "ガラス": [13],
             '("river bank"-winter)': [9, 10],
         }.items():
             assert sorted(column(db, best, query)) == expected, query
