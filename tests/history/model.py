@@ -254,6 +254,12 @@ class Model:
         """Returns whether a change takes a column from a view. A simple one allows widening."""
         old, new = ({it.id: it for it in state.columns} for state in (before, after))
         for view in self.views_of(table):
+            # A branch can lack a column of a later view. Its query must not read another instead.
+            lacking = {it.id for it in view.columns} - old.keys()
+            names = (it.name for it in view.table.now.columns if it.id in lacking)
+            is_taken = any(after.column(name) and not before.column(name) for name in names)
+            if is_taken and view.kind != "simple":
+                return True
             for used in (old[it.id] for it in view.columns if it.id in old):
                 kept = new.get(used.id)
                 follows = not (self.is_on_a_branch(table) or view.kind == "changes" or is_merge)
