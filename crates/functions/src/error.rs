@@ -30,6 +30,12 @@ pub enum Error {
     },
 }
 
+impl From<alluvium_text_search::Error> for Error {
+    fn from(error: alluvium_text_search::Error) -> Self {
+        with_state(error.sqlstate(), error.to_string())
+    }
+}
+
 pub(crate) fn with_state(sqlstate: &'static str, message: impl Into<String>) -> Error {
     Error::Argument { sqlstate, message: message.into() }
 }

@@ -85,6 +85,7 @@ impl Function {
             Pattern::Array if !is_cast => DataType::new_list(element.clone(), true),
             Pattern::Any => first.clone(),
             Pattern::WholeNumeric => DataType::Decimal128(38, 0),
+            Pattern::Real => DataType::Float32,
             _ => self.result.data_type(),
         }
     }

@@ -12,6 +12,7 @@ mod ordered_sets;
 mod patterns;
 mod templates;
 mod text;
+mod text_search;
 
 type Scalars = &'static [(&'static str, Scalar)];
 
@@ -29,6 +30,7 @@ pub(crate) fn all() -> impl Iterator<Item = (&'static str, Kernel)> {
         patterns::FUNCTIONS,
         templates::FUNCTIONS,
         text::FUNCTIONS,
+        text_search::FUNCTIONS,
         // A string literal is rather text than `bytea`.
         bytes::FUNCTIONS,
     ];

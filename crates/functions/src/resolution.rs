@@ -77,6 +77,7 @@ fn matched(overload: &'static Overload, arguments: &[Type]) -> Option<(u32, Func
         Pattern::Element => element.clone(),
         Pattern::Array => Type::Array(Box::new(element.clone())),
         Pattern::WholeNumeric => Type::Numeric,
+        Pattern::Real => Type::Double,
     };
     let (mut cost, mut casts) = (0, Vec::new());
     for (nth, from) in arguments.iter().chain(omitted.iter().map(|_| &Type::Unknown)).enumerate() {

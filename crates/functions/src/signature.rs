@@ -21,6 +21,8 @@ pub(crate) enum Pattern {
     Array,
     /// `numeric(38)`: a result without decimal places.
     WholeNumeric,
+    /// `real`: a result in single precision.
+    Real,
 }
 
 #[derive(Debug)]
@@ -83,6 +85,7 @@ fn pattern(text: &str) -> Option<Pattern> {
         "T" => Pattern::Element,
         "T[]" => Pattern::Array,
         "numeric(38)" => Pattern::WholeNumeric,
+        "real" => Pattern::Real,
         name => Pattern::Exact(Type::named(name)?),
     })
 }

@@ -28,6 +28,7 @@ mod select_list;
 mod set_functions;
 mod set_operations;
 mod subscripts;
+pub(crate) mod text_search;
 mod untyped;
 mod windows;
 mod with;
@@ -177,6 +178,7 @@ impl<'a> Binder<'a> {
             .map(|it| {
                 let id = self.columns.add(it.name(), it.data_type().clone(), self.levels.len());
                 self.columns[id].format = alluvium_rows::formatted::format_of(it);
+                self.columns[id].catalog_type = text_search::of_field(it);
                 id
             })
             .collect()

@@ -19,6 +19,7 @@ pub mod markers;
 mod rel;
 mod types;
 
+pub use bind::text_search::DECLARED_TYPE;
 pub use bind::{
     Bound, CatalogType, IN_DIALECT, Options, Reading, SINGLE_VALUE, StarExpansion, bind_expr,
     bind_query, double_of, is_set_function, postgres_name,

@@ -63,7 +63,7 @@ pub fn field_of(
     Ok(Arc::new(Field::new("", data_type, true)))
 }
 
-/// Returns a `varchar` or a `char` as [`alluvium_types::Property::DeclaredType`] has it.
+/// Returns a type that is stored as text as [`alluvium_types::Property::DeclaredType`] has it.
 ///
 /// # Errors
 /// If its length is out of range.
@@ -74,6 +74,7 @@ pub fn declared_type(name: &Name) -> Result<Option<String>> {
         Name::Varchar(length) | Name::CharVarying(length) | Name::CharacterVarying(length) => {
             ("character varying", length)
         }
+        Name::TsVector | Name::TsQuery => return Ok(Some(name.to_string().to_lowercase())),
         _ => return Ok(None),
     };
     match length {
@@ -108,6 +109,8 @@ fn scalar(name: &Name) -> Result<DataType> {
         Name::Float(_) | Name::Float4 | Name::Real => DataType::Float32,
         Name::Numeric(size) | Name::Decimal(size) | Name::Dec(size) => decimal(size)?,
         Name::Text
+        | Name::TsVector
+        | Name::TsQuery
         | Name::String(_)
         | Name::Varchar(_)
         | Name::Char(_)

@@ -44,7 +44,7 @@ pub(super) struct Scan {
 }
 
 /// Returns the table of which a view's query sees only the columns that it had at the definition.
-fn whole_table(provider: &Provider) -> Option<Provider> {
+pub(crate) fn whole_table(provider: &Provider) -> Option<Provider> {
     let plan = provider.get_logical_plan()?;
     let [LogicalPlan::TableScan(scan)] = plan.inputs()[..] else { return None };
     source_as_provider(&scan.source).ok()
@@ -83,7 +83,7 @@ impl<'a> SessionCatalog<'a> {
         Exprs { state: self.state, schema: &self.no_columns, columns, purpose }
     }
 
-    fn add(&mut self, written: Vec<String>, provider: Provider) -> Table {
+    fn add(&mut self, written: Vec<String>, provider: Provider) -> PlanResult<Table> {
         let (id, mut name) = (self.scans.len(), written.join("."));
         if self.scans.iter().any(|other| other.name.table() == name) {
             name = format!("{name}#{id}");
@@ -93,14 +93,14 @@ impl<'a> SessionCatalog<'a> {
         let marks = self.state.config().get_extension::<super::TableFormats>();
         let table = Table {
             id,
-            schema: marks.map_or_else(|| provider.schema(), |it| it.0(&provider)),
+            schema: marks.map_or_else(|| Ok(provider.schema()), |it| it.0(&provider))?,
             key: stored.map(|it| it.key_columns().to_vec()).unwrap_or_default(),
             is_repeatable: stored.is_some()
                 || provider.is::<MemTable>()
                 || provider.is::<GenerateSeriesTable>(),
         };
         self.scans.push(Scan { written, name: TableReference::bare(name), provider });
-        table
+        Ok(table)
     }
 
     fn call(&mut self, name: &str, args: &[Expr]) -> PlanResult<Option<Table>> {
@@ -132,7 +132,7 @@ impl<'a> SessionCatalog<'a> {
         let provider = function
             .create_table_provider_with_args(TableFunctionArgs::new(&values, self.state))?;
         let texts = Vec::from_iter(values.iter().map(ToString::to_string));
-        Ok(Some(self.add(vec![format!("{name}({})", texts.join(", "))], provider)))
+        self.add(vec![format!("{name}({})", texts.join(", "))], provider).map(Some)
     }
 }
 
@@ -142,7 +142,7 @@ impl Catalog for SessionCatalog<'_> {
             Some(earlier) => Arc::clone(&earlier.provider),
             None => provider(name, self.state).map_err(failed)?,
         };
-        Ok(self.add(name.to_vec(), found))
+        self.add(name.to_vec(), found).map_err(failed)
     }
 
     fn table_function(&mut self, name: &str, args: &[Expr]) -> Result<Option<Table>, Error> {

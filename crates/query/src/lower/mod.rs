@@ -23,6 +23,7 @@ use alluvium_sql::{Error as BindError, Options, Reading, StarExpansion};
 
 use crate::error::{Error, invalid, nearest, unsupported};
 use catalog::SessionCatalog;
+pub(crate) use catalog::whole_table;
 use expressions::{Exprs, Purpose};
 use relations::Relations;
 
@@ -49,7 +50,7 @@ pub(crate) struct Lowered {
 }
 
 /// The extension of a session that returns the columns of a table, marked with their formats.
-pub(crate) struct TableFormats(pub(crate) fn(&Arc<dyn TableProvider>) -> SchemaRef);
+pub(crate) struct TableFormats(pub(crate) fn(&Arc<dyn TableProvider>) -> PlanResult<SchemaRef>);
 
 fn options(mode: &SqlMode, reading: Reading) -> Options {
     Options { reading, dialect: mode.dialect, has_zone: mode.zone.is_some() }

@@ -2,6 +2,7 @@
 
 use crate::semantics::documents::Documents;
 use alluvium_types::Dialect;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{Schema, SchemaRef};
@@ -11,12 +12,16 @@ use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::{Expr, LogicalPlan, TableScan};
 
 use alluvium_rows::formatted::marked;
-use alluvium_types::TextFormat;
+use alluvium_state_machine::catalog;
+use alluvium_types::{Object, TextFormat};
 
 use crate::changes::ChangesTable;
+use crate::error::Error;
 use crate::lower::result::restore_type;
+use crate::lower::whole_table;
+use crate::scan::DatasetTable;
 use crate::search::functions::SearchTable;
-use crate::semantics::formats::{Formats, with_marks};
+use crate::semantics::formats::{Formats, with_declared_types, with_marks};
 use crate::view::query::QueryViewTable;
 use crate::view::{ViewTable, stored_format};
 
@@ -40,9 +45,25 @@ pub(crate) fn of_expr(expr: &Expr, inputs: &[&LogicalPlan]) -> Option<TextFormat
 }
 
 /// Returns the columns of a table, marked with their formats as arguments.
-pub(crate) fn of_table(table: &Arc<dyn TableProvider>) -> SchemaRef {
+pub(crate) fn of_table(table: &Arc<dyn TableProvider>) -> PlanResult<SchemaRef> {
     let formats = Formats { is_argument: true, ..FORMATS };
-    with_marks(&table.schema(), &|column| of_column(formats, Arc::clone(table), column)).into()
+    let marked =
+        with_marks(&table.schema(), &|column| of_column(formats, Arc::clone(table), column));
+    Ok(with_declared_types(&marked, &declared_types(table)?).into())
+}
+
+/// Returns the declared types of a table, or of a view that selects its columns.
+fn declared_types(table: &Arc<dyn TableProvider>) -> Result<BTreeMap<String, String>, Error> {
+    if let Some(view) = table.downcast_ref::<ViewTable>() {
+        let (base, schema) = (declared_types(view.base())?, table.schema());
+        let own = |name: &String| Some((name.clone(), base.get(view.source_of(name)?)?.clone()));
+        return Ok(schema.fields().iter().filter_map(|it| own(it.name())).collect());
+    }
+    let Some(table) = table.downcast_ref::<DatasetTable>() else {
+        return whole_table(table).map_or(Ok(BTreeMap::new()), |whole| declared_types(&whole));
+    };
+    let object = Object::Dataset(table.dataset().key());
+    Ok(catalog::declared_types(table.scope().sources.view.as_ref(), &object)?)
 }
 
 /// Coerces the expressions of a plan: see `semantics::formats`.

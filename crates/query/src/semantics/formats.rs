@@ -5,6 +5,7 @@
 
 use super::documents::Documents;
 use alluvium_types::Dialect;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::{DataType, Schema};
@@ -271,6 +272,18 @@ pub(crate) fn with_marks(
         format.map_or_else(|| Arc::clone(it), |format| marked(it.as_ref().clone(), format).into())
     });
     Schema::new(Vec::from_iter(fields))
+}
+
+/// Marks the text columns that have a declared type.
+pub(crate) fn with_declared_types(columns: &Schema, declared: &BTreeMap<String, String>) -> Schema {
+    let mut fields = columns.fields().to_vec();
+    for field in fields.iter_mut().filter(|it| it.data_type().is_string()) {
+        if let Some(name) = declared.get(field.name()) {
+            let marks = Arc::make_mut(field).metadata_mut();
+            marks.insert(alluvium_sql::DECLARED_TYPE.to_owned(), name.clone());
+        }
+    }
+    Schema::new(fields)
 }
 
 /// Coerces a condition over marked columns. A stored view may compare one with a literal

@@ -161,6 +161,9 @@ impl Planner {
         (dataset, properties): (&DatasetAt, &mut Vec<(String, Property)>),
         within: (&Arc<QueryScope>, usize),
     ) -> Result<Option<Vec<SchemaChange>>, Error> {
+        if super::create_table::is_text_search(&altered.data_type) {
+            return Ok(None);
+        }
         let (scope, new) = (within.0, alluvium_sql::declared_type(&altered.data_type));
         let Field { name: column, data_type: to, .. } = self.field(altered, within).await?.0;
         let old =

@@ -32,6 +32,10 @@ use crate::plan::Planner;
 use crate::schemas::{is_temporary, new_name, split};
 use crate::scope::QueryScope;
 
+pub(super) fn is_text_search(data_type: &SqlType) -> bool {
+    matches!(data_type, SqlType::TsVector | SqlType::TsQuery)
+}
+
 /// Checks the type of a column if it is a vector, so that the error names the column.
 pub(super) fn check_vector(column: &str, data_type: &SqlType) -> Result<(), Error> {
     let mut element = data_type;
@@ -275,7 +279,7 @@ fn take_properties(create: &mut CreateTable, scope: &QueryScope) -> Result<Vec<P
     for column in &mut create.columns {
         let name = &column.name.value;
         check_vector(name, &column.data_type)?;
-        if mode.is_postgresql() {
+        if mode.is_postgresql() || is_text_search(&column.data_type) {
             let declared = alluvium_sql::declared_type(&column.data_type)
                 .map_err(|it| invalid(it.to_string()))?;
             properties.extend(declared.map(|it| Property::DeclaredType(name.clone(), Some(it))));

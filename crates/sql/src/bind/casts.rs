@@ -10,7 +10,7 @@ use sqlparser::ast::{self, ArrayElemTypeDef, DataType as Name, ExactNumberInfo};
 
 use super::Binder;
 use super::arrays::{as_array, dimensions, expand_literal};
-use crate::error::Result;
+use crate::error::{Result, unsupported};
 use crate::expr::{Expr, Kind};
 use crate::types::{NUMERIC_SCALE, as_element, field_of, format_named};
 
@@ -68,7 +68,11 @@ impl Binder<'_> {
         if !is_try && let Some(rounded) = self.rounded(&mut value, name)? {
             return Ok(rounded);
         }
+        if !is_try && let Some(call) = self.text_search_cast(&mut value, name) {
+            return Ok(call);
+        }
         match name {
+            Name::TsVector | Name::TsQuery => return unsupported(format!("TRY_CAST to {name}")),
             Name::Date | Name::Timestamp(..) if !is_try => {
                 value = super::precisions::relative_time(&value).unwrap_or(value)
             }

@@ -1,4 +1,4 @@
-//! The types that only the columns of `pg_catalog` have, and the system column `tableoid`.
+//! The types of text search and of the columns of `pg_catalog`, and the system column `tableoid`.
 //!
 //! Their values are plain text, integers and arrays. The binder tracks the type beside the Arrow
 //! type, and adds what differs to each operation.
@@ -39,6 +39,8 @@ pub enum CatalogType {
     Regproc,
     /// The OIDs of types, which convert to their names.
     RegtypeArray,
+    TsQuery,
+    TsVector,
     /// `int2vector` or `oidvector`: an array with subscripts from zero, written with spaces.
     Vector,
 }
@@ -98,7 +100,11 @@ impl Binder<'_> {
         let is_kept = |it: &CatalogType| {
             matches!(
                 it,
-                CatalogType::OidAlias(_) | CatalogType::OidArray | CatalogType::RegtypeArray
+                CatalogType::OidAlias(_)
+                    | CatalogType::OidArray
+                    | CatalogType::RegtypeArray
+                    | CatalogType::TsQuery
+                    | CatalogType::TsVector
             )
         };
         match (&value.kind, value.function()) {
@@ -114,9 +120,10 @@ impl Binder<'_> {
             (Kind::Case { has_operand }, _) => {
                 self.catalog_type(value.args.get(1 + usize::from(*has_operand))?).filter(is_kept)
             }
+            (_, "nullif") => self.text_search_type(value.args.first()?),
             (_, "coalesce") => first().filter(is_kept),
             (_, "array_agg") => (first()? == CatalogType::Oid).then_some(CatalogType::OidArray),
-            _ => None,
+            (_, function) => super::text_search::of_result(function),
         }
     }
 
@@ -128,7 +135,7 @@ impl Binder<'_> {
     /// Adapts a cast, a subscript, a comparison or a call to the catalog types of its operands.
     pub(super) fn on_catalog_types(&self, expr: Expr) -> Expr {
         use CatalogType::{Name, Regproc, RegtypeArray, Vector};
-        let mut expr = self.on_oid_aliases(expr);
+        let mut expr = self.on_oid_aliases(self.on_text_search(expr));
         if let Kind::Binary(BinaryOperator::Eq | BinaryOperator::NotEq) = expr.kind {
             for (own, other) in [(0, 1), (1, 0)] {
                 let value = expr.args[own].take();

@@ -106,6 +106,7 @@ impl Binder<'_> {
             UnaryOperator::Not => value.unary(Unary::Not),
             UnaryOperator::Minus => value.unary(Unary::Minus),
             UnaryOperator::Plus => value.unary(Unary::Plus),
+            UnaryOperator::PGPrefixFactorial => Expr::call("tsquery_not", [value]),
             _ => return unsupported(format!("the unary operator {op}")),
         })
     }

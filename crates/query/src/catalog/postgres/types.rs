@@ -16,7 +16,7 @@ pub(super) const VECTOR: i32 = vector::OID.cast_signed();
 pub(super) const VECTOR_ARRAY: i32 = vector::ARRAY_OID.cast_signed();
 
 /// Types by number: the short name that the catalog has, and those that SQL has, the first of which is shown.
-const TYPES: [(i32, &str, &[&str]); 23] = [
+const TYPES: [(i32, &str, &[&str]); 25] = [
     (16, "bool", &["boolean"]),
     (17, "bytea", &["bytea"]),
     (20, "int8", &["bigint"]),
@@ -38,6 +38,8 @@ const TYPES: [(i32, &str, &[&str]); 23] = [
     (1_700, "numeric", &["numeric", "decimal"]),
     (2_249, "record", &["record"]),
     (2_950, "uuid", &["uuid"]),
+    (3_614, "tsvector", &["tsvector"]),
+    (3_615, "tsquery", &["tsquery"]),
     (3_802, "jsonb", &["jsonb"]),
     (VECTOR, "vector", &["vector", "public.vector"]),
     (VECTOR_ARRAY, "_vector", &["vector[]", "public.vector[]"]),

@@ -1,0 +1,68 @@
+//! Declared types: the lengths of `varchar(n)` and `char(n)`, and the syntax of `tsvector` and
+//! `tsquery`. Only a rewrite narrows one, so the proposer's check needs no condition in the log.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::str::FromStr;
+use std::sync::Arc;
+
+use alluvium_query::Error as QueryError;
+use alluvium_state_machine::{View, catalog};
+use alluvium_text_search::{Query, TSQUERY, TSVECTOR, Vector};
+use alluvium_types::{Object, declared_length};
+use arrow::array::{AsArray as _, RecordBatch, StringArray};
+
+use crate::error::Error;
+use crate::log::targets::Target;
+
+impl Target {
+    /// Fits rows with the table's schema to its declared types.
+    pub(crate) fn fit(&self, view: &dyn View, rows: RecordBatch) -> Result<RecordBatch, Error> {
+        fit(&catalog::declared_types(view, &Object::Dataset(self.record.dataset))?, rows)
+    }
+}
+
+/// Refuses a value that is invalid, or too long unless only spaces must be cut off.
+pub(super) fn fit(
+    types: &BTreeMap<String, String>,
+    mut rows: RecordBatch,
+) -> Result<RecordBatch, Error> {
+    for (column, declared) in types {
+        let Some((nth, _)) = rows.schema_ref().column_with_name(column) else { continue };
+        let Some(texts) = rows.column(nth).as_string_opt::<i32>() else { continue };
+        let fitted = match (declared.as_str(), declared_length(declared)) {
+            (TSVECTOR, _) => canonical::<Vector>(column, texts)?,
+            (TSQUERY, _) => canonical::<Query>(column, texts)?,
+            (_, Some(length)) if texts.offsets().lengths().any(|bytes| length < bytes) => {
+                let fitted = texts
+                    .iter()
+                    .map(|text| text.map_or(Some(None), |it| cut(it, length).map(Some)));
+                let (column, declared) = (column.clone(), declared.clone());
+                fitted.collect::<Option<_>>().ok_or(QueryError::TooLong { column, declared })?
+            }
+            _ => continue,
+        };
+        let mut columns = rows.columns().to_vec();
+        columns[nth] = Arc::new(fitted);
+        rows = RecordBatch::try_new(rows.schema(), columns).map_err(alluvium_rows::Error::from)?;
+    }
+    Ok(rows)
+}
+
+fn canonical<T>(column: &str, texts: &StringArray) -> Result<StringArray, QueryError>
+where
+    T: Display + FromStr<Err = alluvium_text_search::Error>,
+{
+    let one = |text: &str| match text.parse::<T>() {
+        Ok(value) => Ok(value.to_string()),
+        Err(error) => {
+            Err(QueryError::refused(error.sqlstate(), format!("column {column:?}: {error}")))
+        }
+    };
+    texts.iter().map(|text| text.map(one).transpose()).collect()
+}
+
+fn cut(text: &str, length: usize) -> Option<&str> {
+    let (kept, rest) = text.split_at(text.char_indices().nth(length).map_or(text.len(), |it| it.0));
+    rest.bytes().all(|it| it == b' ').then_some(kept)
+}
