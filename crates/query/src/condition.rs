@@ -1,4 +1,4 @@
-//! The `WHERE` condition of a `DELETE` or a view.
+//! An expression over one row: the condition of a `DELETE` or a view, or a generated column.
 //!
 //! It must be immutable: it has the same value for a row on every node and at any time.
 
@@ -9,12 +9,13 @@ use datafusion::common::tree_node::TreeNode as _;
 use datafusion::logical_expr::ExprSchemable as _;
 use std::sync::Arc;
 
-use datafusion::arrow::datatypes::{DataType, SchemaRef};
+use datafusion::arrow::datatypes::{DataType, Schema, SchemaRef};
 use datafusion::common::DFSchema;
 use datafusion::common::tree_node::TreeNodeRecursion;
 use datafusion::error::DataFusionError;
 use datafusion::execution::context::SessionState;
 use datafusion::logical_expr::{Expr, Volatility};
+use datafusion::sql::sqlparser::ast;
 
 use alluvium_types::TextFormat;
 
@@ -32,10 +33,24 @@ pub(crate) fn condition(
     format_of: &dyn Fn(&str) -> Option<TextFormat>,
     written: &Statement,
 ) -> Result<Expr, DataFusionError> {
+    let marked = with_marks(columns, format_of);
+    row_value((state, mode), (columns, marked), written.condition()?, |data_type| {
+        let data_type = (!matches!(data_type, DataType::Boolean | DataType::Null))
+            .then(|| alluvium_rows::schema::type_name(data_type))?;
+        Some(PredicateFault::NotBoolean { data_type })
+    })
+}
+
+/// Plans an immutable value of a row. `marked` has the columns with their formats.
+pub(crate) fn row_value(
+    (state, mode): (&SessionState, &SqlMode),
+    (columns, marked): (&SchemaRef, Schema),
+    mut parsed: ast::Expr,
+    fault_of_type: fn(&DataType) -> Option<PredicateFault>,
+) -> Result<Expr, DataFusionError> {
     let mut names = Names::default();
     columns.fields().iter().for_each(|field| names.add(field.name()));
     let refused = |reason| Err(Error::Predicate { reason }.into());
-    let mut parsed = written.condition()?;
     names.prefers_lowercase = mode.is_postgresql();
     names.fold(&mut parsed);
     precedence::restore(&mut parsed);
@@ -44,15 +59,13 @@ pub(crate) fn condition(
     }
     let schema = DFSchema::try_from(Arc::clone(columns))?;
     let typing = Typing::of(&parsed, mode.clone())?;
-    let marked = DFSchema::try_from(with_marks(columns, format_of))?;
+    let marked = DFSchema::try_from(marked)?;
     let mut expr = crate::lower::expr(&parsed, &marked, state, mode)?;
     if let Some(reason) = fault_of(&expr)? {
         return refused(reason);
     }
-    let data_type = expr.get_type(&schema)?;
-    if data_type != DataType::Boolean && data_type != DataType::Null {
-        let data_type = alluvium_rows::schema::type_name(&data_type);
-        return refused(PredicateFault::NotBoolean { data_type });
+    if let Some(reason) = fault_of_type(&expr.get_type(&schema)?) {
+        return refused(reason);
     }
     coerce_condition(&mut expr, &marked, mode.dialect)?;
     typed_expr(expr, schema, &typing)

@@ -203,7 +203,12 @@ impl QueryEngine {
             [MONITORING_QUERIES, waiting],
         );
         let monitoring = Lane { time_max: MONITORING_TIME_MAX, ..monitoring };
-        let planner = Arc::new(Planner { sources, session, hub: Arc::new(Hub::new(full)) });
+        let planner = Arc::new(Planner {
+            sources,
+            session,
+            hub: Arc::new(Hub::new(full)),
+            formulas: Default::default(),
+        });
         let queries = Arc::new(RunningQueries::new(Arc::clone(&planner.sources.clock)));
         Ok(Self {
             view: Arc::clone(&planner.sources.view),

@@ -158,6 +158,7 @@ pub use mode::{Distribution, SqlMode};
 pub use parse::parameters::{Literal, ParameterPlaces, bind, list_of, parameters};
 pub use parse::statement::Statement;
 pub use parse::{check_condition, is_change};
+pub use plan::formula::Formula;
 pub use request::{CancelToken, Cancelled, QueryRequest};
 pub use search::description::{IndexInfo, SearchTarget};
 pub use snapshot::effects::{Counter, Effects, LockCall};

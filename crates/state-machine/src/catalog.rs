@@ -50,8 +50,8 @@ pub(crate) use clones::{relatives, uses_object};
 pub use clustering::{FileRange, cluster_columns, compaction_outputs, file_ranges, layout};
 pub use conflicts::{KeyCheck, check_keys};
 pub use constraints::{
-    constraints, find_constraints, references_to, sequence, sequence_named, sequence_users,
-    sequences,
+    constraints, find_constraints, generated_columns, optional_columns, references_to, sequence,
+    sequence_named, sequence_users, sequences,
 };
 pub use current::{current_files, deltas, deltas_beside, files_from, first_delta, tombstone_sizes};
 pub(crate) use definitions::{branch_namespace, namespace};

@@ -32,6 +32,9 @@ pub enum ConstraintKind {
     Check(String),
     /// Nothing: a foreign key is only recorded.
     ForeignKey(ForeignKey),
+    /// The first column has the value of this SQL, which is stored as for a check. The proposer of a
+    /// row computes it.
+    Generated(String),
 }
 
 /// What a foreign key refers to.
@@ -58,10 +61,19 @@ impl Constraint {
         matches!(self.kind, ConstraintKind::Unique { .. })
     }
 
-    /// Returns whether writes are checked against it.
+    /// Returns whether writes must satisfy it.
     #[must_use]
     pub fn limits_rows(&self) -> bool {
-        matches!(self.kind, ConstraintKind::Unique { .. } | ConstraintKind::Check(_))
+        matches!(
+            self.kind,
+            ConstraintKind::Unique { .. } | ConstraintKind::Check(_) | ConstraintKind::Generated(_)
+        )
+    }
+
+    /// Returns the column that it generates, if any.
+    #[must_use]
+    pub fn generated_column(&self) -> Option<&String> {
+        self.columns.first().filter(|_| matches!(self.kind, ConstraintKind::Generated(_)))
     }
 
     /// Returns what it refers to, if it is a foreign key.

@@ -24,9 +24,7 @@ impl Node {
         &self,
         table: alluvium_types::DatasetKey,
     ) -> Result<Vec<String>, Error> {
-        Ok(alluvium_state_machine::catalog::defaults(self.cx().view(), table)?
-            .into_keys()
-            .collect())
+        Ok(alluvium_state_machine::catalog::optional_columns(self.cx().view(), table)?)
     }
 
     pub(super) fn tables(&self) -> Tables {

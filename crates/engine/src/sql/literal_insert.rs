@@ -71,7 +71,7 @@ impl SqlExecutor {
         // The planner knows the keyword `DEFAULT`, and refuses values for `GENERATED ALWAYS`.
         if !defaults.columns().is_empty()
             || !defaults.sequences().iter().all(is_omitted)
-            || is_generated(self.cx.view(), dataset, |column| given.contains(column))?
+            || is_generated(self.cx.view(), dataset, |column| !insert.omits(column))?
         {
             return Ok(None);
         }
@@ -94,7 +94,8 @@ pub(super) fn is_generated(
     };
     Ok(catalog::defaults(view, table)?
         .iter()
-        .any(|(column, default)| is_meant(column) && is_always(default)))
+        .any(|(column, default)| is_meant(column) && is_always(default))
+        || catalog::generated_columns(view, table)?.iter().any(is_meant))
 }
 
 /// Returns the rows, and the columns for which each of them has a value of its own.

@@ -75,7 +75,7 @@ impl Appender {
     /// As [`Appender::schema`].
     pub async fn defaulted_columns(&mut self) -> Result<Vec<String>, Error> {
         let dataset = self.target().await?.record.dataset;
-        Ok(catalog::defaults(self.tables.cx.view(), dataset)?.into_keys().collect())
+        Ok(catalog::optional_columns(self.tables.cx.view(), dataset)?)
     }
 
     /// Checks that the result of [`Appender::schema`] was current. Call it before rejecting rows
@@ -137,6 +137,8 @@ impl Appender {
             return Ok(());
         }
         let (first_row, table) = (self.rows(), self.table.as_mut().expect("it was just found"));
+        let generator = self.tables.generator(self.tables.cx.view(), &table.target)?;
+        let batch = generator.fill(batch, first_row).await?;
         let batch = alluvium_rows::conform(&batch, &table.target.schema)
             .map_err(|error| error.moved_by(first_row))?;
         let batch = table.target.fit(self.tables.cx.view(), batch)?;

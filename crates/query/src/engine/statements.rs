@@ -3,20 +3,35 @@
 use crate::parse::as_of::require_offsets;
 use crate::parse::statement::Statement;
 use crate::scope::QueryScope;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use alluvium_types::{LogIndex, Rights, Role};
+use alluvium_types::{Constraint, LogIndex, Rights, Role, Schema};
 use futures::FutureExt as _;
 
 use super::QueryEngine;
 use super::by_key::shape_of;
 use crate::cancellation::CancelOnDrop;
 use crate::error::Error;
+use crate::plan::formula::Formula;
 use crate::snapshot::uncommitted::Pending;
 use crate::statement::describe::Described;
 use crate::statement::{Change, ParsedChange};
 
 impl QueryEngine {
+    /// Returns the formula of a generated column of a table.
+    ///
+    /// # Errors
+    /// If its SQL cannot be planned.
+    pub fn formula(
+        &self,
+        constraint: &Constraint,
+        table: &Schema,
+        declared_types: &BTreeMap<String, String>,
+    ) -> Result<Arc<Formula>, Error> {
+        self.planner.formula(constraint, table, declared_types)
+    }
+
     /// Returns the parameter types and result columns of a statement. Only the catalog is read.
     ///
     /// # Errors

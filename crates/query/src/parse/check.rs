@@ -1,5 +1,5 @@
-//! The stored condition of a `CHECK` constraint, in which columns are numbered. A rename then needs
-//! no change of its text.
+//! The stored SQL of a `CHECK`, a generated column or an index, in which columns are numbered. A
+//! rename then needs no change of its text.
 
 use std::ops::ControlFlow;
 
@@ -7,8 +7,8 @@ use datafusion::sql::sqlparser::ast::{Expr, Ident, VisitorMut};
 
 use alluvium_types::Dialect;
 
-use super::parse_predicate;
 use super::walk::WalkMut as _;
+use super::{parse_predicate, printed, quoted_if_needed};
 use crate::error::Error;
 
 /// Replaces the name of each column in an expression.
@@ -50,4 +50,9 @@ pub(crate) fn condition(
         Ok(position.map_or_else(|| name.clone(), |it| spell(&columns[it])))
     }));
     Ok((dialect, expr))
+}
+
+/// Returns stored SQL as the catalog shows it.
+pub(crate) fn shown(stored: &str, columns: &[String]) -> Result<String, Error> {
+    Ok(printed(&condition(stored, columns, |name| Ident::new(quoted_if_needed(name)))?.1))
 }

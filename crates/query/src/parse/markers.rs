@@ -13,6 +13,8 @@ use super::writes::Edit;
 pub(crate) const IDENTITY: &str = "_alluvium_identity";
 /// The SQL after the `LIKE` among the columns of a new table.
 pub(crate) const LIKE: &str = "_alluvium_like";
+/// As the condition of a `CHECK`, it has a generated column and the expression of that.
+pub(crate) const GENERATED: &str = "_alluvium_generated";
 
 /// Returns the call of a marker.
 pub(crate) fn marked(marker: &str, clause: &str) -> Expr {

@@ -46,6 +46,7 @@ mod cacheability;
 mod effects;
 pub(crate) mod execution;
 pub(crate) mod formats;
+pub(crate) mod formula;
 mod point_lookup;
 mod row_locks;
 pub(crate) mod row_plan;
@@ -60,6 +61,7 @@ pub(crate) struct Planner {
     pub(crate) sources: Sources,
     pub(crate) session: SharedSession,
     pub(crate) hub: Arc<Hub>,
+    pub(crate) formulas: formula::Formulas,
 }
 
 impl Planner {

@@ -118,6 +118,11 @@ impl SharedSession {
         self.template.aggregate_functions().contains_key(function)
     }
 
+    /// Returns a session without tables, and without the functions that depend on a user.
+    pub(super) fn bare(&self) -> SessionState {
+        self.template.clone()
+    }
+
     /// Returns the session of one query.
     pub(crate) fn open(
         &self,

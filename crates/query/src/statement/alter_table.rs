@@ -135,6 +135,7 @@ impl Planner {
                     op @ (AlterColumnOperation::SetDefault { .. } | AlterColumnOperation::DropDefault),
             } => {
                 let column = named(dataset, column_name)?;
+                super::generated::check_ordinary(dataset, &column, within.0)?;
                 if is_identity(dataset, &column, within.0)? {
                     return Err(invalid(format!(
                         "column {column:?} is an identity column; use DROP IDENTITY"

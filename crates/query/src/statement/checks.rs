@@ -55,31 +55,43 @@ pub fn violations(
     Ok(Statement::of_query(&"(the check constraints of new rows)".into(), query))
 }
 
+/// Returns the SQL to store for an expression over a row, and adds the columns that it numbers.
+pub(super) fn stored(
+    (table, scope): (&DatasetAt, &QueryScope),
+    mut expr: Expr,
+    columns: &mut Vec<String>,
+) -> Result<String, Error> {
+    let is_parameter =
+        |it: &Expr| matches!(it, Expr::Value(it) if matches!(it.value, Value::Placeholder(_)));
+    if has_subquery(&expr) || expr.any_expr(is_parameter) {
+        return Err(invalid(
+            "an index, a generated column or a check constraint cannot have a subquery or a parameter",
+        ));
+    }
+    let own = schemas::split(table.name(), scope)?.1;
+    expr.walk_all(&mut Unqualified { table: &vec![Ident::new(own)].into() });
+    let numbering = expr.walk_mut(&mut Columns(|name: &Ident| {
+        let column = spelled(&table.arrow, name)?;
+        columns.extend((!columns.contains(&column)).then(|| column.clone()));
+        Ok(numbered(columns.iter().position(|it| *it == column).expect("it was just added")))
+    }));
+    numbering.break_value().map_or(Ok(()), Err)?;
+    while let Expr::Nested(inner) = expr {
+        expr = *inner;
+    }
+    Ok(scope.mode.dialect.stored(&printed(&expr)))
+}
+
 impl Planner {
     /// Returns a constraint without a name, if its condition depends on nothing but the row.
     pub(super) async fn check(
         &self,
         table: &DatasetAt,
-        mut expr: Expr,
+        expr: Expr,
         (scope, memory_bytes): (&Arc<QueryScope>, usize),
     ) -> Result<Constraint, Error> {
-        let is_parameter =
-            |it: &Expr| matches!(it, Expr::Value(it) if matches!(it.value, Value::Placeholder(_)));
-        if has_subquery(&expr) || expr.any_expr(is_parameter) {
-            return Err(invalid("a check constraint cannot have a subquery or a parameter"));
-        }
-        let (own, mut columns) = (schemas::split(table.name(), scope)?.1, Vec::new());
-        expr.walk_all(&mut Unqualified { table: &vec![Ident::new(own)].into() });
-        let numbering = expr.walk_mut(&mut Columns(|name: &Ident| {
-            let column = spelled(&table.arrow, name)?;
-            columns.extend((!columns.contains(&column)).then(|| column.clone()));
-            Ok(numbered(columns.iter().position(|it| *it == column).expect("it was just added")))
-        }));
-        numbering.break_value().map_or(Ok(()), Err)?;
-        while let Expr::Nested(inner) = expr {
-            expr = *inner;
-        }
-        let kind = ConstraintKind::Check(scope.mode.dialect.stored(&printed(&expr)));
+        let mut columns = Vec::new();
+        let kind = ConstraintKind::Check(stored((table, scope), expr, &mut columns)?);
         let constraint = Constraint::new(String::new(), columns, kind);
         let query =
             violations(table.name(), std::slice::from_ref(&constraint), scope.mode.dialect)?;

@@ -11,7 +11,7 @@ use datafusion::sql::sqlparser::ast::{
 };
 
 use super::ddl::DdlAction;
-use super::exact_name;
+use super::{exact_name, generated};
 use crate::error::{Error, invalid};
 use crate::parse::markers::{IDENTITY, clause_of, marked};
 use crate::parse::statement::Statement;
@@ -20,7 +20,8 @@ use crate::scope::QueryScope;
 /// What [`take`] has taken from a column.
 #[derive(Default)]
 pub(super) struct Clauses {
-    pub(super) identity: Option<AlterTableOperation>,
+    /// What gives the column its values: an identity, or a generation expression.
+    pub(super) generation: Option<AlterTableOperation>,
     pub(super) constraints: Vec<AlterTableOperation>,
 }
 
@@ -96,6 +97,12 @@ pub(super) fn take(column: &mut ColumnDef) -> Result<Clauses, Error> {
                 it.name = name;
                 TableConstraint::Check(it)
             }
+            ColumnOption::Generated { generation_expr: Some(value), .. }
+                if taken.generation.is_none() =>
+            {
+                taken.generation = Some(adding(generated::as_constraint(own.clone(), value)));
+                continue;
+            }
             option => {
                 let clause = if let ColumnOption::Default(it) = &option {
                     clause_of(IDENTITY, it)
@@ -109,6 +116,10 @@ pub(super) fn take(column: &mut ColumnDef) -> Result<Clauses, Error> {
         };
         taken.constraints.push(adding(constraint));
     }
+    let has_default = column.options.iter().any(|it| matches!(it.option, ColumnOption::Default(_)));
+    if taken.generation.is_some() && (has_default || !identities.is_empty()) {
+        return Err(invalid(format!("generated column {own} cannot have a default")));
+    }
     if let Some(clause) = identities.pop() {
         let conflicts = |it: &ColumnOptionDef| {
             matches!(it.option, ColumnOption::Default(_) | ColumnOption::Null)
@@ -119,7 +130,7 @@ pub(super) fn take(column: &mut ColumnDef) -> Result<Clauses, Error> {
             )));
         }
         column.options.push(ColumnOptionDef { name: None, option: ColumnOption::NotNull });
-        taken.identity = Some(identity(own, &clause));
+        taken.generation = Some(identity(own, &clause));
     }
     Ok(taken)
 }

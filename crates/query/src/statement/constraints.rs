@@ -16,7 +16,7 @@ use alluvium_types::{
 
 use super::ddl::DdlAction;
 use super::reshape::reshaping;
-use super::spelled;
+use super::{generated, spelled};
 use crate::catalog::postgres::relations::key_name;
 use crate::error::{Error, invalid, unsupported};
 use crate::parse::normalized;
@@ -59,6 +59,7 @@ pub(super) fn named(
         (ConstraintKind::Unique { is_index }, all) => (all, if *is_index { "idx" } else { "key" }),
         (ConstraintKind::Check(_), all) => (if all.len() == 1 { all } else { &[] }, "check"),
         (ConstraintKind::ForeignKey(_), all) => (all, "fkey"),
+        (ConstraintKind::Generated(_), all) => (&all[..1], "generated"),
     };
     let stem = [&[table.to_owned()], columns].concat().join("_");
     let stem = String::from_iter(stem.chars().take(STEM_CHARS_MAX));
@@ -133,6 +134,11 @@ impl Planner {
                     unique.name,
                     Constraint::new(String::new(), columns(table, &unique.columns)?, kind),
                 )
+            }
+            TableConstraint::Check(check)
+                if let Some(clause) = generated::clause_of(&check.expr) =>
+            {
+                (None, self.generation((table, within.0), clause)?)
             }
             TableConstraint::Check(check) if check.enforced != Some(false) => {
                 (check.name, self.check(table, *check.expr, within).await?)
@@ -249,7 +255,7 @@ pub(super) fn find(
     let message = format!("constraint {name:?} of table {:?} does not exist", table.name());
     of(table, scope)?
         .into_iter()
-        .find(|it| it.name == name)
+        .find(|it| it.name == name && it.generated_column().is_none())
         .ok_or_else(|| Error::refused("42704", message))
 }
 

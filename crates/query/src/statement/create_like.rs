@@ -25,15 +25,15 @@ use crate::schemas;
 use crate::scope::QueryScope;
 use crate::snapshot::DatasetAt;
 
-/// What can be included. Tables here have nothing of the last four.
+/// What can be included. Tables here have nothing of the last three.
 const OPTIONS: [&str; 9] = [
     "COMMENTS",
     "CONSTRAINTS",
     "DEFAULTS",
+    "GENERATED",
     "IDENTITY",
     "INDEXES",
     "COMPRESSION",
-    "GENERATED",
     "STATISTICS",
     "STORAGE",
 ];
@@ -139,12 +139,14 @@ impl Like {
         for constraint in old.constraints {
             match constraint.kind {
                 ConstraintKind::Check(_) if has("CONSTRAINTS") => copied.push(constraint),
+                ConstraintKind::Generated(_) if has("GENERATED") => copied.push(constraint),
                 ConstraintKind::Unique { .. } if has("INDEXES") => {
                     copied.push(named(constraint, None, (short, &copied)))
                 }
                 ConstraintKind::PrimaryKey
                 | ConstraintKind::Unique { .. }
                 | ConstraintKind::Check(_)
+                | ConstraintKind::Generated(_)
                 | ConstraintKind::ForeignKey(_) => {}
             }
         }

@@ -127,7 +127,7 @@ fn take_actions(create: &mut CreateTable) -> Result<Vec<AlterTableOperation>, Er
     let mut all = Vec::new();
     for column in &mut create.columns {
         let taken = column_clauses::take(column)?;
-        all.extend(taken.identity.into_iter().chain(taken.constraints));
+        all.extend(taken.generation.into_iter().chain(taken.constraints));
     }
     all.extend(std::mem::take(&mut create.constraints).into_iter().map(column_clauses::adding));
     let (mut first, mut last) = (Vec::new(), Vec::new());

@@ -34,6 +34,7 @@ pub(super) fn actions(
     clause: &str,
     scope: &QueryScope,
 ) -> Result<Vec<DdlAction>, Error> {
+    super::generated::check_ordinary(table, &column, scope)?;
     let (tokens, view) = (words(clause)?, scope.sources.view.as_ref());
     let (words, object) = (&mut Cursor::new(&tokens), Object::Dataset(table.key()));
     let default = catalog::properties(view, &object)?.defaults.remove(&column);

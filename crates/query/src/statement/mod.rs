@@ -47,6 +47,7 @@ pub(crate) mod describe;
 mod dml;
 mod drop;
 mod extension;
+mod generated;
 pub(crate) mod grants;
 pub(crate) mod history;
 mod identity;

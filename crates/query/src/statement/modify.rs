@@ -111,6 +111,7 @@ pub(super) struct Target {
     /// The qualifier of its columns.
     pub(super) qualifier: Vec<Ident>,
     pub(super) defaults: BTreeMap<String, String>,
+    generated: Vec<String>,
     /// See [`super::capture`].
     pub(super) captured: Vec<Expr>,
     pub(super) dialect: Dialect,
@@ -144,6 +145,7 @@ impl Planner {
         };
         Ok(Target {
             defaults: catalog::properties(scope.sources.view.as_ref(), &object)?.defaults,
+            generated: catalog::generated_columns(scope.sources.view.as_ref(), dataset.key())?,
             dataset,
             from,
             qualifier: alias.map_or(name, |it| vec![it.clone()]),
@@ -243,6 +245,11 @@ impl Target {
 
     /// Refuses a value for a column that is `GENERATED ALWAYS`.
     pub(super) fn check_assignable(&self, column: &str) -> Result<(), Error> {
+        if !self.is_copy && self.generated.iter().any(|it| it == column) {
+            let message =
+                format!("column {column:?} is a generated column, and takes only DEFAULT");
+            return Err(Error::refused("428C9", message));
+        }
         let identity =
             self.defaults.get(column).and_then(|it| SequenceDefault::of_stored(it)?.identity);
         if identity != Some(Generated::Always)

@@ -179,8 +179,8 @@ fn add_column(
         column_position,
     };
     let mut actions = vec![alter(add)];
-    if let Some(identity) = clauses.identity {
-        actions.extend([alter(identity), DdlAction::Backfill(table.key(), vec![name.value])]);
+    if let Some(generation) = clauses.generation {
+        actions.extend([alter(generation), DdlAction::Backfill(table.key(), vec![name.value])]);
     }
     actions.extend(required.into_iter().chain(clauses.constraints).map(alter));
     Ok(actions)

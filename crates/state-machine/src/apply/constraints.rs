@@ -3,7 +3,7 @@
 use alluvium_types::limits::KEY_COLUMNS_MAX;
 use alluvium_types::{
     Constraint, ConstraintKind, DatasetKey, DatasetName, DefinitionFault, Field, ForeignKey,
-    LogIndex, Object, Rejection,
+    LogIndex, Object, Rejection, Schema,
 };
 
 use super::draft::{Draft, Stop};
@@ -15,7 +15,7 @@ const NAME_BYTES_MAX: usize = 512;
 const CONSTRAINTS_MAX: usize = 256;
 /// A source row that violated one would stop the connector for good.
 pub(super) const WITH_CONNECTOR: &str =
-    "a table cannot have both a connector and a UNIQUE or CHECK constraint";
+    "a table cannot have both a connector and a UNIQUE or CHECK constraint, or a generated column";
 
 pub(super) fn put(
     draft: &mut Draft<'_>,
@@ -52,10 +52,40 @@ pub(super) fn add(
     if new.kind == ConstraintKind::PrimaryKey && new.columns != schema.key_columns {
         return Err(draft.illegal("a primary key constraint must have the columns of the key"));
     }
+    check_generated(draft, new, &schema.fields, &schema)?;
     schema.fields.retain(|field| new.columns.contains(&field.name));
     check_unique(draft, new, &schema.fields)?;
     all.push(Constraint { since: table.schema_version, ..new.clone() });
     put(draft, dataset, all)
+}
+
+/// Refuses a new schema in which a generated column is in the key, or would have other values.
+pub(super) fn check_generated(
+    draft: &Draft<'_>,
+    constraint: &Constraint,
+    before: &[Field],
+    after: &Schema,
+) -> Result<(), Stop> {
+    let versions = |name: &String| {
+        let old = before.iter().find(|it| it.name == *name)?;
+        Some((old, after.fields.iter().find(|it| it.id == old.id)?))
+    };
+    let Some((_, Field { name, .. })) = constraint.generated_column().and_then(versions) else {
+        return Ok(());
+    };
+    let is_changed =
+        |it: &&String| versions(it).is_none_or(|(old, new)| old.data_type != new.data_type);
+    if let Some(column) = constraint.columns.iter().find(is_changed) {
+        let fault = DefinitionFault::Depended(
+            format!("or retype column \"{column}\""),
+            format!("generated column \"{name}\""),
+        );
+        return Err(Rejection::Definition(fault).into());
+    }
+    match after.key_columns.contains(name) {
+        true => Err(draft.illegal("a generated column cannot be in the primary key; use UNIQUE")),
+        false => Ok(()),
+    }
 }
 
 /// Refuses a unique constraint whose values cannot be encoded as keys are.

@@ -58,6 +58,9 @@ pub(super) fn replace_schema(
 
     let has_column = |id: &FieldId| schema.fields.iter().any(|field| field.id == *id);
     indexes::retain(draft, dataset, |index| index.columns.iter().all(has_column))?;
+    for constraint in catalog::constraints(draft.view(), dataset)? {
+        constraints::check_generated(draft, &constraint, &before, schema)?;
+    }
     let object = Object::Dataset(dataset);
     properties::copy(draft, (&object, &before), (&object, &schema.fields))?;
     for constraint in catalog::constraints(draft.view(), dataset)? {

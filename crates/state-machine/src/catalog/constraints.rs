@@ -6,6 +6,22 @@ use crate::record::{DatasetRecord, PropertiesRecord, SequenceRecord};
 use crate::view::{View, ViewError, decode_record, record_at};
 use crate::{Key, Table};
 
+/// Returns the columns of a table that are computed from the others.
+///
+/// # Errors
+/// A local fault.
+pub fn generated_columns(view: &dyn View, table: DatasetKey) -> Result<Vec<String>, ViewError> {
+    Ok(constraints(view, table)?.iter().filter_map(Constraint::generated_column).cloned().collect())
+}
+
+/// Returns the columns that get a value if a write lacks them: a default, or a generated one.
+///
+/// # Errors
+/// A local fault.
+pub fn optional_columns(view: &dyn View, table: DatasetKey) -> Result<Vec<String>, ViewError> {
+    Ok(super::defaults(view, table)?.into_keys().chain(generated_columns(view, table)?).collect())
+}
+
 /// Returns the constraints of a table, in the order of their names.
 ///
 /// # Errors

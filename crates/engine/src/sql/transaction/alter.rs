@@ -78,10 +78,14 @@ impl Transaction {
         let output = self.sql_over(&query, SqlOptions::default(), &seen).await?;
         let (executor, catalog, target) =
             (self.executor.clone(), Arc::clone(&self.pending.catalog), after.clone());
+        let generator = self.generator(&after)?;
         let fitted = self.as_rows(output, &after.schema)?.and_then(move |rows| {
-            std::future::ready(
-                target.fit(&Previewed::new(executor.proposer.names(), catalog.as_ref()), rows),
-            )
+            let (executor, catalog, target, generator) =
+                (executor.clone(), Arc::clone(&catalog), target.clone(), generator.clone());
+            async move {
+                let rows = generator.refill(rows).await?;
+                target.fit(&Previewed::new(executor.proposer.names(), catalog.as_ref()), rows)
+            }
         });
         self.add_new(&after, fitted.boxed()).await.map(drop)
     }

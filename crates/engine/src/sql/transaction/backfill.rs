@@ -48,8 +48,10 @@ impl Backfill {
         let rows = executor
             .complete_rows(&self.intake, &others.map_err(alluvium_rows::Error::from)?)
             .await?;
-        let catalog = Previewed::new(executor.proposer.names(), self.catalog.as_ref());
-        self.target.fit(&catalog, alluvium_rows::conform(&rows, &self.target.schema)?)
+        let catalog = || Previewed::new(executor.proposer.names(), self.catalog.as_ref());
+        let generator = executor.tables.generator(&catalog(), &self.target)?;
+        let rows = generator.fill(rows, 0).await?;
+        self.target.fit(&catalog(), alluvium_rows::conform(&rows, &self.target.schema)?)
     }
 }
 

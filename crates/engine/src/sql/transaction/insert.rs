@@ -13,6 +13,7 @@ use crate::log::targets::Target;
 use crate::sql::stream::QueryStream;
 use crate::sql::transaction::Transaction;
 use crate::sql::transaction::buffer::Batches;
+use crate::tables::generated::Generator;
 use crate::tables::write::key_list::KeyList;
 use crate::tables::write::spilling::read_batches;
 
@@ -33,6 +34,10 @@ impl Transaction {
         Ok((self.add_new(&target, batches).await?, returned))
     }
 
+    pub(super) fn generator(&self, target: &Target) -> Result<Generator, Error> {
+        self.executor.tables.generator(&self.catalog(), target)
+    }
+
     /// Converts the values of some columns to rows of a table.
     pub(super) fn completed(
         &self,
@@ -47,6 +52,7 @@ impl Transaction {
         let shared = Arc::new((
             self.executor.clone(),
             self.intake_of(target, columns)?,
+            self.generator(target)?,
             target.clone(),
             Arc::clone(&self.pending.catalog),
         ));
@@ -55,8 +61,9 @@ impl Transaction {
             let (shared, first) = (Arc::clone(&shared), count);
             count += batch.num_rows();
             async move {
-                let (executor, intake, target, preview) = shared.as_ref();
+                let (executor, intake, generator, target, preview) = shared.as_ref();
                 let batch = executor.complete_rows(intake, &batch).await?;
+                let batch = generator.fill(batch, first).await?;
                 let batch = alluvium_rows::conform(&batch, &target.schema)
                     .map_err(|error| error.moved_by(first))?;
                 target.fit(&Previewed::new(executor.proposer.names(), preview.as_ref()), batch)

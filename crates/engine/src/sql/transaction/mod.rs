@@ -294,7 +294,8 @@ impl Transaction {
     /// the constraints are checked at the commit.
     pub fn append(&mut self, name: &str, batch: &RecordBatch) -> Result<(), Error> {
         let target = self.writable(name)?;
-        let batch = target.fit(&self.catalog(), alluvium_rows::conform(batch, &target.schema)?)?;
+        let batch = self.generator(&target)?.fill_now(batch.clone(), 0)?;
+        let batch = target.fit(&self.catalog(), alluvium_rows::conform(&batch, &target.schema)?)?;
         if target.is_key_enforced(&self.catalog())? || !self.rules(&target)?.is_empty() {
             self.unchecked.insert(target.record.dataset);
         }

@@ -165,7 +165,7 @@ impl Transaction {
     ) -> Result<Matches, Error> {
         let (&Run { target, change, .. }, mode, mut matches) =
             (run, self.mode()?, Matches::default());
-        let schema = &target.schema;
+        let (schema, generator) = (&target.schema, self.generator(target)?);
         for Action { kind, query, columns, .. } in &change.actions {
             let mut output = self.sql_over(query, SqlOptions::default(), seen).await?;
             let intake = (*kind == ActionKind::Insert)
@@ -175,7 +175,7 @@ impl Transaction {
             while let Some(batch) = output.try_next().await? {
                 let (batch, captured) = Captured::split(batch, (target, change));
                 let kept = if let Some(intake) = &intake {
-                    Some(conform(&self.executor.complete_rows(intake, &batch).await?, schema)?)
+                    Some(self.executor.complete_rows(intake, &batch).await?)
                 } else {
                     let old = table_rows(&batch, schema, &[], &mode)?;
                     matches.old.extend(Matching::Rows.hashes(schema, &old)?);
@@ -183,11 +183,14 @@ impl Transaction {
                         self.executor.tables.add_keys(&mut matches.keys, schema, &old).await?;
                     }
                     match *kind == ActionKind::Update {
-                        true => Some(table_rows(&batch, schema, columns, &mode)?),
+                        true => Some(assigned_rows(&batch, schema, columns, &mode)?),
                         false => change.returning.as_ref().map(|_| old),
                     }
                 };
-                if let Some(kept) = kept {
+                if let Some(mut kept) = kept {
+                    if *kind != ActionKind::Delete {
+                        kept = conform(&generator.fill(kept, 0).await?, schema)?;
+                    }
                     rows.push(captured.after(target.fit(&self.catalog(), kept)?, &mode)?);
                 }
                 self.executor.tables.spill(&mut rows).await?;
@@ -306,8 +309,18 @@ impl<'a> Captured<'a> {
     }
 }
 
-/// Returns the first columns of a result as rows of a table. The further ones replace `columns`.
+/// As [`assigned_rows`], conformed.
 pub(super) fn table_rows(
+    result: &RecordBatch,
+    schema: &Schema,
+    columns: &[String],
+    mode: &SqlMode,
+) -> Result<RecordBatch, Error> {
+    Ok(conform(&assigned_rows(result, schema, columns, mode)?, schema)?)
+}
+
+/// Returns the first columns of a result as rows of a table. The further ones replace `columns`.
+fn assigned_rows(
     result: &RecordBatch,
     schema: &Schema,
     columns: &[String],
@@ -319,5 +332,5 @@ pub(super) fn table_rows(
     };
     let values = result.project(&Vec::from_iter(names.iter().enumerate().map(place)));
     let values = values.map_err(alluvium_rows::Error::from)?;
-    Ok(conform(&placed(&values, &names, &alluvium_rows::to_arrow(schema), mode)?, schema)?)
+    placed(&values, &names, &alluvium_rows::to_arrow(schema), mode)
 }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use alluvium_query::{CHECKED_TABLE, HashJoin, Pending, QueryRequest, Scan, violations};
 use alluvium_rows::KeyEncoder;
 use alluvium_state_machine::{Preview, Previewed, View, catalog};
-use alluvium_types::{Constraint, LogIndex, Schema};
+use alluvium_types::{Constraint, ConstraintKind, LogIndex, Schema};
 use arrow::array::{ArrayRef, AsArray as _, BooleanArray, RecordBatch};
 use arrow::buffer::NullBuffer;
 use arrow::compute::filter_record_batch;
@@ -143,8 +143,7 @@ impl Rules {
         let unique = |encoding| Unique { encoding, values: KeyList::default(), few: Vec::new() };
         let uniques = UniqueValues::all(&all, schema)?.into_iter().map(unique).collect();
         all.retain(|it| {
-            it.limits_rows()
-                && !it.is_unique()
+            matches!(it.kind, ConstraintKind::Check(_))
                 && it.columns.iter().all(|it| schema.field(it).is_some())
         });
         Ok(Self { checks: all, uniques, replaced: Arc::default() })

@@ -47,7 +47,9 @@ pub(super) fn all(relations: &[Relation]) -> Vec<Listed<'_>> {
             });
             let is_listed = !matches!(
                 kind,
-                ConstraintKind::PrimaryKey | ConstraintKind::Unique { is_index: true }
+                ConstraintKind::PrimaryKey
+                    | ConstraintKind::Unique { is_index: true }
+                    | ConstraintKind::Generated(_)
             ) && target.is_none_or(|found| found.is_some());
             found.extend(is_listed.then(|| Listed {
                 table,
@@ -72,7 +74,7 @@ impl<'a> Listed<'a> {
         match self.kind {
             ConstraintKind::PrimaryKey => ("p", "PRIMARY KEY"),
             ConstraintKind::Unique { .. } => ("u", "UNIQUE"),
-            ConstraintKind::Check(_) => ("c", "CHECK"),
+            ConstraintKind::Check(_) | ConstraintKind::Generated(_) => ("c", "CHECK"),
             ConstraintKind::ForeignKey(_) => ("f", "FOREIGN KEY"),
         }
     }

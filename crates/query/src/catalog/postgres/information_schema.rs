@@ -115,7 +115,11 @@ fn columns(relations: &[Relation], database: &str) -> Vec<Column> {
         }
     }
     let (all, rows) = (|| all.iter(), all.len());
-    let defaults = all().map(|(table, _, field, _)| table.default_of(field));
+    let [defaults, expressions] = [false, true].map(|is_generated| {
+        all().map(move |it| {
+            it.0.default_of(it.2).filter(|_| it.0.is_generated(it.2) == is_generated)
+        })
+    });
     let lengths = || all().map(|(table, _, field, _)| table.length_of(field));
     let identities = || all().map(|(table, _, field, _)| table.identities.get(field.name()));
     let option = |name, value: fn(&SequenceOptions) -> String| {
@@ -143,7 +147,7 @@ fn columns(relations: &[Relation], database: &str) -> Vec<Column> {
         texts("udt_schema", all().map(|(.., called)| called.schema())),
         texts("udt_name", all().map(|(.., called)| &called.short)),
         texts("is_identity", identities().map(|it| yes_or_no(it.is_some()))),
-        same("is_generated", "NEVER", rows),
+        texts("is_generated", expressions.clone().map(|it| it.map_or("NEVER", |_| "ALWAYS"))),
         texts("is_updatable", all().map(|(relation, ..)| yes_or_no(relation.kind == "r"))),
         optional("identity_generation", identities().map(|it| Some(generation(it?.0)))),
         option("identity_start", |it| it.start.to_string()),
@@ -151,7 +155,7 @@ fn columns(relations: &[Relation], database: &str) -> Vec<Column> {
         option("identity_maximum", |it| it.max.to_string()),
         option("identity_minimum", |it| it.min.to_string()),
         texts("identity_cycle", identities().map(|it| yes_or_no(it.is_some_and(|it| it.1.cycles)))),
-        nothing("generation_expression", rows),
+        optional("generation_expression", expressions),
     ]
 }
 

@@ -22,7 +22,7 @@ use super::sequences::{self, Sequence};
 use super::types::{PgType, column_type};
 use super::{INFORMATION_SCHEMA, PG_CATALOG};
 use crate::error::Error;
-use crate::parse::{MAIN, SYSTEM};
+use crate::parse::{MAIN, SYSTEM, check};
 use crate::schemas::split;
 use crate::scope::QueryScope;
 use crate::search::description::definition;
@@ -162,7 +162,13 @@ impl Relation {
         scope: &QueryScope,
     ) -> Result<Self, Error> {
         let kind = if matches!(object, Object::View(_)) { "v" } else { "r" };
-        let properties = catalog::properties(scope.sources.view.as_ref(), &object)?;
+        let mut properties = catalog::properties(scope.sources.view.as_ref(), &object)?;
+        // The catalog lists the expression of a generated column as its default.
+        for Constraint { kind, columns, .. } in &properties.constraints {
+            if let (ConstraintKind::Generated(sql), Some(column)) = (kind, columns.first()) {
+                properties.defaults.insert(column.clone(), check::shown(sql, columns)?);
+            }
+        }
         let plain = Self::new(oid_of(Incarnation(created)), split(stored, scope)?, kind, columns);
         Ok(Self { stored: stored.to_owned(), object: Some(object), properties, ..plain })
     }
@@ -213,6 +219,10 @@ impl Relation {
     /// Returns the SQL of a column's default.
     pub(super) fn default_of(&self, column: &Field) -> Option<&str> {
         self.properties.defaults.get(column.name()).map(|stored| Dialect::of_stored(stored).1)
+    }
+
+    pub(super) fn is_generated(&self, column: &Field) -> bool {
+        self.properties.constraints.iter().any(|it| it.generated_column() == Some(column.name()))
     }
 
     pub(super) fn type_of(&self, column: &Field) -> PgType {

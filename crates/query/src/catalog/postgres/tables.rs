@@ -223,6 +223,7 @@ fn attributes(
     };
     vec![
         ("attidentity", texts(all().map(|(table, _, field, _)| identity(table, field)))),
+        ("attgenerated", texts(all().map(|it| if it.0.is_generated(it.2) { "s" } else { "" }))),
         ("attrelid", numbers(all().map(|(relation, ..)| relation.oid))),
         ("attname", texts(all().map(|(_, _, field, _)| field.name()))),
         ("atttypid", numbers(all().map(|(.., oid)| *oid))),

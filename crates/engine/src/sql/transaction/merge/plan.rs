@@ -284,6 +284,7 @@ impl<'a> Planner<'a> {
             _ => return Ok(None),
         };
         self.complete_rows(&merged, &columns, &mut changes).await?;
+        self.regenerate(&merged, &mut changes).await?;
         // Any write of the main branch may need a new default, or lose a value.
         changes.keys_read.take_if(|_| is_evolved || is_limited);
         self.rows.push(TableRows { target: merged, changes });
@@ -331,9 +332,9 @@ impl<'a> Planner<'a> {
         if let Some(main) = main {
             let changed_at = catalog::counters(executor.cx.view(), main)?.changed_at;
             changed_main = (base < changed_at).then_some(main);
-            let defaults = catalog::properties(&self.merged(), &Object::Dataset(main))?.defaults;
+            let defaults = catalog::optional_columns(&self.merged(), main)?;
             let old = old_columns(&columns.base, &columns.merged);
-            has_new_defaults = defaults.keys().any(|name| old.iter().all(|it| it.1 != *name));
+            has_new_defaults = defaults.iter().any(|name| old.iter().all(|it| it.1 != *name));
         }
         let writes = Writes::of(executor, (branch, columns), (base, at))?;
         let main = changed_main;
@@ -343,6 +344,20 @@ impl<'a> Planner<'a> {
             true => Box::pin(keyless::compare(&comparison, report)).await,
             false => Box::pin(keyed::compare(&comparison, report)).await,
         }
+    }
+
+    /// Computes the generated columns again: the other side may have added one.
+    async fn regenerate(&self, table: &Target, changes: &mut RowChanges) -> Result<(), Error> {
+        let generator = self.executor.tables.generator(&self.merged(), table)?;
+        if generator.is_empty() {
+            return Ok(());
+        }
+        let mut batches = read_batches(std::mem::take(&mut changes.rows));
+        while let Some(rows) = batches.try_next().await? {
+            changes.rows.push(generator.refill(rows).await?);
+            self.executor.tables.spill(&mut changes.rows).await?;
+        }
+        Ok(())
     }
 
     /// Gives rows the defaults of the columns that the base does not have.
