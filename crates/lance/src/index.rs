@@ -27,6 +27,7 @@ use crate::table::Snapshot;
 mod analyzer;
 mod btree;
 mod build;
+mod gin;
 mod mask;
 pub(crate) mod name;
 mod rows;

@@ -26,6 +26,8 @@ enum Accepts {
     /// Any value, without validation.
     Any,
     /// One of these values, ignoring case.
+    Choice(&'static [&'static str]),
+    /// The same, and each stands for the default.
     One(&'static [&'static str]),
     /// A duration. A number without a unit is in milliseconds.
     Time,
@@ -59,7 +61,7 @@ const REPEATABLE_READ: &str = "repeatable read";
 const SERIALIZABLE: &str = "serializable";
 
 /// The name, default and accepted values of each setting, by name.
-const KNOWN: [(&str, &str, Accepts); 53] = [
+const KNOWN: [(&str, &str, Accepts); 62] = [
     (BRANCH, "main", Accepts::Nothing),
     ("application_name", "", Accepts::Any),
     ("bytea_output", "hex", Accepts::One(&["hex"])),
@@ -69,6 +71,7 @@ const KNOWN: [(&str, &str, Accepts); 53] = [
     ("datestyle", "ISO, MDY", Accepts::One(&["iso", "iso, mdy", "iso, ymd", "iso, dmy"])),
     ("default_table_access_method", "heap", Accepts::One(&["heap"])),
     ("default_tablespace", "", Accepts::One(&["pg_default"])),
+    ("default_text_search_config", "pg_catalog.english", Accepts::One(&["english"])),
     ("default_toast_compression", "pglz", Accepts::One(&["lz4"])),
     (DEFAULT_ISOLATION, REPEATABLE_READ, Accepts::Isolation),
     (DEFAULT_READ_ONLY, "off", Accepts::Switch),
@@ -76,18 +79,26 @@ const KNOWN: [(&str, &str, Accepts); 53] = [
     ("dialect", "alluvium", Accepts::Nothing),
     (DISTRIBUTED, "auto", Accepts::SwitchOrAuto),
     ("effective_cache_size", "4GB", Accepts::Size),
+    ("enable_bitmapscan", "on", Accepts::Switch),
     ("enable_indexscan", "on", Accepts::Switch),
     ("enable_seqscan", "on", Accepts::Switch),
     ("escape_string_warning", "on", Accepts::Switch),
     // Every positive value selects the shortest exact text. The others would round.
     ("extra_float_digits", "1", Accepts::Number(1, 3)),
     ("hnsw.ef_search", "0", Accepts::Number(0, 10_000)),
+    // A search here always continues until it has enough rows, and returns them in order.
+    ("hnsw.iterative_scan", "off", Accepts::Choice(&["off", "relaxed_order", "strict_order"])),
+    ("hnsw.max_scan_tuples", "20000", Accepts::Number(1, i32::MAX.unsigned_abs())),
+    ("hnsw.scan_mem_multiplier", "1", Accepts::Any),
     ("idle_in_transaction_session_timeout", "1h", Accepts::Time),
     ("idle_session_timeout", "0", Accepts::Disabled),
     ("in_hot_standby", "off", Accepts::Nothing),
     ("integer_datetimes", "on", Accepts::Nothing),
     ("intervalstyle", "postgres", Accepts::One(&["postgres"])),
     ("is_superuser", "on", Accepts::Nothing),
+    ("ivfflat.iterative_scan", "off", Accepts::Choice(&["off", "relaxed_order"])),
+    ("ivfflat.max_probes", "32768", Accepts::Number(1, 32_768)),
+    ("ivfflat.probes", "0", Accepts::Number(0, 32_768)),
     ("ivfpq.probes", "0", Accepts::Number(0, 32_768)),
     ("jit", "off", Accepts::Any),
     ("lc_collate", "C", Accepts::Nothing),
@@ -96,6 +107,7 @@ const KNOWN: [(&str, &str, Accepts); 53] = [
     ("maintenance_work_mem", "64MB", Accepts::Size),
     ("max_identifier_length", "128", Accepts::Nothing),
     ("max_parallel_maintenance_workers", "2", Accepts::Number(0, 1_024)),
+    ("max_parallel_workers", "8", Accepts::Number(0, 1_024)),
     ("max_parallel_workers_per_gather", "2", Accepts::Number(0, 1_024)),
     ("row_security", "off", Accepts::One(&["off"])),
     ("search_path", "public", Accepts::Any),
@@ -118,7 +130,8 @@ const KNOWN: [(&str, &str, Accepts); 53] = [
 ];
 
 /// Settings that the planner reads.
-const OF_PLANNER: [&str; 3] = ["enable_indexscan", "hnsw.ef_search", "ivfpq.probes"];
+const OF_PLANNER: [&str; 4] =
+    ["enable_indexscan", "ivfflat.probes", "hnsw.ef_search", "ivfpq.probes"];
 
 /// The settings that `ParameterStatus` reports at startup, in PostgreSQL's spelling.
 pub(crate) const REPORTED: [&str; 13] = [
@@ -164,6 +177,7 @@ fn checked(name: &str, value: &str) -> Result<String, Failure> {
         (Accepts::One(values), other) => {
             (is_default || values.contains(&other)).then_some(*default)
         }
+        (Accepts::Choice(values), other) => values.contains(&other).then_some(other),
         (Accepts::Zone, _) => {
             zone = crate::time_zone::shown(value);
             zone.as_deref()
@@ -186,6 +200,7 @@ fn checked(name: &str, value: &str) -> Result<String, Failure> {
     };
     shown.map(str::to_owned).ok_or_else(|| {
         let expected = match takes {
+            Accepts::Choice(values) => values.join(" or "),
             Accepts::Time => "a duration such as 500ms, 5s or 2min".to_owned(),
             Accepts::Zone => "a zone such as Europe/Berlin, or a number of hours".to_owned(),
             Accepts::Switch => "on or off".to_owned(),

@@ -243,6 +243,7 @@ pub const TABLE: &[Line] = &[
     line("DROP VIEW", GLOBAL_WRITER),
     line("CREATE INDEX", GLOBAL_WRITER),
     line("ALTER INDEX", GLOBAL_WRITER),
+    line("REINDEX", GLOBAL_WRITER),
     line("DROP INDEX", GLOBAL_WRITER),
     line("RESTORE TABLE", WRITER),
     line("CREATE TABLE .. CLONE", GLOBAL_WRITER),

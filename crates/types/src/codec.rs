@@ -335,9 +335,8 @@ fn version_of_maintenance(change: &Maintenance) -> u16 {
         | Maintenance::AbortUpload { .. }
         | Maintenance::EnforceRetention { .. }
         | Maintenance::PauseJob { .. } => 8,
-        Maintenance::CreateIndex { .. }
-        | Maintenance::AlterIndex { .. }
-        | Maintenance::Profile(_) => 9,
+        Maintenance::CreateIndex { index, .. } => index.format(),
+        Maintenance::AlterIndex { .. } | Maintenance::Profile(_) => 9,
         Maintenance::CreateTag { .. } | Maintenance::DropTag { .. } => HISTORY_FORMAT,
         Maintenance::Reserve { .. }
         | Maintenance::Hold { .. }
@@ -352,7 +351,7 @@ fn version_of_step(step: &Step) -> u16 {
     match step {
         Step::Create(register) => version_of_register(register),
         Step::CreateWith(with) => version_of_register(&with.register).max(9),
-        Step::CreateIndex(..) => 9,
+        Step::CreateIndex(_, index) => index.format(),
         Step::Adopt(_)
         | Step::CopyOnWrite(_)
         | Step::Follow(_)

@@ -1,7 +1,7 @@
 //! Index definitions, and the commands that create, tune and drop them.
 //!
 //! The log holds only definitions and measurements. Index files are derived on each node. All of
-//! this is entry format 9, including the order of variants and fields.
+//! this is entry format 9 unless it is marked, including the order of variants and fields.
 
 use bincode::{Decode, Encode};
 
@@ -10,8 +10,8 @@ use crate::{ErrorKind, FileId};
 mod options;
 
 pub use options::{
-    Autotune, IndexMethod, IndexOptions, IndexParams, IndexSetting, Metric, Recall, SearchParams,
-    TEXT_LANGUAGES,
+    Autotune, IndexMethod, IndexOptions, IndexParams, IndexSetting, Metric, POSTGRESQL_METHODS,
+    Recall, SearchParams, TEXT_LANGUAGES,
 };
 
 /// The definition in a `CREATE INDEX`.
@@ -25,6 +25,17 @@ pub struct NewIndex {
     pub options: IndexOptions,
     /// Do nothing if an index has the name.
     pub if_absent: bool,
+}
+
+impl NewIndex {
+    /// Returns the first entry format that has it.
+    pub(crate) fn format(&self) -> u16 {
+        let is_new = matches!(
+            self.options.params.method,
+            IndexMethod::Gin { .. } | IndexMethod::Unused { .. }
+        );
+        if is_new { crate::codec::IDENTITY_FORMAT } else { 9 }
+    }
 }
 
 /// A change of an existing index.
@@ -113,7 +124,7 @@ pub enum IndexFault {
 fn column_hint(method: &str) -> &'static str {
     match method {
         "btree" => "index a vector with hnsw or ivfpq",
-        "fts" => "it needs a text column",
+        "fts" | "gin" => "it needs a text column",
         _ => "it needs a vector column",
     }
 }

@@ -78,7 +78,7 @@ pub use ids::{
 };
 pub use index::{
     Autotune, IndexChange, IndexFault, IndexMethod, IndexOptions, IndexParams, IndexSetting,
-    Measurement, Metric, NewIndex, Recall, SearchParams, TEXT_LANGUAGES, Trial,
+    Measurement, Metric, NewIndex, POSTGRESQL_METHODS, Recall, SearchParams, TEXT_LANGUAGES, Trial,
 };
 pub use keep::{Blob, BlobChange, Keep, KeepChange, bucket_of, home_in};
 pub use keys::{KeyBlock, KeyBlockBuilder, KeyValue, encode_key};

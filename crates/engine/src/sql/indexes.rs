@@ -3,8 +3,8 @@
 use alluvium_query::IndexStatement;
 use alluvium_state_machine::catalog;
 use alluvium_types::{
-    CatalogChange, Command, DataType, DatasetKey, IndexChange, IndexFault, LogIndex, Maintenance,
-    NewIndex, Outcome, PolicySetting, Rejection, Role, Step, TextFormat, Transaction,
+    CatalogChange, Command, DataType, DatasetKey, IndexChange, IndexFault, IndexMethod, LogIndex,
+    Maintenance, NewIndex, Outcome, PolicySetting, Rejection, Role, Step, TextFormat, Transaction,
 };
 
 use crate::api::Caller;
@@ -13,6 +13,13 @@ use crate::log::targets::Target;
 use crate::sql::execute::Executed;
 use crate::sql::intake::is_temporary;
 use crate::sql::query::SqlExecutor;
+
+/// Returns the notice for an index that is only recorded.
+pub(super) fn notice_of(index: &NewIndex) -> Option<String> {
+    let IndexMethod::Unused { method, .. } = &index.options.params.method else { return None };
+    let columns = index.columns.join(", ");
+    Some(format!("this {method} index on ({columns}) is recorded, but queries do not use it"))
+}
 
 impl SqlExecutor {
     pub(crate) async fn execute_index(
@@ -36,10 +43,12 @@ impl SqlExecutor {
         if let Some(first) = self.proposer.first_response(caller, is_own).await? {
             return done(first.index, 1);
         }
+        let mut notice = None;
         let command = match statement {
             IndexStatement::Create { table, index } => {
                 let table = self.proposer.target(&table).await?;
                 let dataset = table.record.dataset;
+                notice = notice_of(&index);
                 match self.lance_step(&table, &index)? {
                     Some(step) => {
                         let condition = caller
@@ -67,7 +76,9 @@ impl SqlExecutor {
                 }
             }
         };
-        done(self.proposer.propose(caller, command, &[]).await?.index, 1)
+        let index = self.proposer.propose(caller, command, &[]).await?.index;
+        self.session.iter().zip(notice).for_each(|(session, notice)| session.notify(notice));
+        done(index, 1)
     }
 
     /// Returns the step that turns Lance on for an index on a UUID column. For the other types,
@@ -80,6 +91,7 @@ impl SqlExecutor {
         let column = index.columns.first().and_then(|name| table.schema.field(name));
         let is_needed = column
             .is_some_and(|it| it.data_type == DataType::Formatted(TextFormat::Uuid))
+            && index.options.params.method == IndexMethod::BTree
             && !is_temporary(table.record.name.as_str())
             && table.schema.check_lance().is_ok()
             && self.proposer.can_reserve()?;

@@ -27,6 +27,7 @@ impl Located<'_> {
             Bound::Unbounded => Ok(Bound::Unbounded),
         };
         let query = match lookup {
+            Lookup::Lexemes(lists) => return self.with_lexemes(lists).await,
             Lookup::Values(values) if values.len() == 1 => SargableQuery::Equals(value(values, 0)?),
             Lookup::Values(values) => SargableQuery::IsIn(
                 (0..values.len()).map(|row| value(values, row)).collect::<Result<_, _>>()?,

@@ -23,7 +23,8 @@ use lance_linalg::distance::DistanceType;
 use lance_table::format::IndexMetadata;
 use uuid::Uuid;
 
-use super::{name, text};
+use super::analyzer::{Analyzer, segment_params};
+use super::{gin, name, text};
 use crate::error::{catch_panic, invalid, library};
 use crate::table::{Snapshot, Table};
 
@@ -59,8 +60,15 @@ impl IndexFiles for Table {
             let mut dataset = snapshot.all_rows_of(|it| it.id == u64::from(fragment)).await?;
             let built = match &new.method {
                 IndexMethod::Fts { language } => {
-                    text::build((&dataset, fragment), new, language).await?
+                    let (mut analyzer, params) =
+                        (Analyzer::new(language)?, segment_params(language)?);
+                    let normalize = Box::new(move |text: &str| analyzer.normalize(text));
+                    text::build((&dataset, fragment), new, params, normalize).await?
                 }
+                IndexMethod::Gin { language } => {
+                    gin::build((&dataset, fragment), new, language.as_deref()).await?
+                }
+                IndexMethod::Unused { .. } => return Ok(false),
                 IndexMethod::BTree => {
                     let params = ScalarIndexParams::default();
                     write_segment(&mut dataset, new, IndexType::BTree, &params).await?
@@ -155,6 +163,8 @@ async fn vector_params(
         IndexMethod::Hnsw { .. }
         | IndexMethod::IvfPq { .. }
         | IndexMethod::BTree
+        | IndexMethod::Gin { .. }
+        | IndexMethod::Unused { .. }
         | IndexMethod::Fts { .. } => VectorIndexParams::ivf_flat(partitions, distance),
     };
     Ok(Some(params))

@@ -19,29 +19,31 @@ use lance_index::scalar::inverted::document_tokenizer::DocType;
 use lance_index::scalar::inverted::query::{FtsSearchParams, Operator, Tokens};
 use lance_index::scalar::inverted::{InvertedIndex, InvertedIndexPlugin, MemBM25Scorer};
 use lance_index::scalar::lance_format::LanceIndexStore;
-use lance_index::scalar::{ScalarIndex, index_files_to_table};
+use lance_index::scalar::{InvertedIndexParams, ScalarIndex, index_files_to_table};
 use lance_table::format::IndexMetadata;
 use roaring::RoaringBitmap;
 use uuid::Uuid;
 
 use super::Located;
-use super::analyzer::{Analyzer, segment_params};
 use super::mask::position;
 use crate::error::{invalid, library};
+
+/// Returns what a segment's tokenizer gets for a stored text.
+type Normalizer = Box<dyn FnMut(&str) -> String + Send>;
 
 /// Writes the segment for a dataset of one fragment. Lance's own builder would index the texts as
 /// they are stored.
 pub(super) async fn build(
     (dataset, fragment): (&Dataset, u32),
     new: &NewSegment,
-    language: &str,
+    params: InvertedIndexParams,
+    normalize: Normalizer,
 ) -> Result<IndexMetadata, LanceError> {
     let column = format!("`{}`", new.column);
     let random = || Prng::from_machine().next_u64();
     let uuid = Uuid::from_u64_pair(random(), random());
     let store = LanceIndexStore::from_dataset_for_new(dataset, &uuid).map_err(library)?;
-    let texts = normalized_texts(dataset, &column, Analyzer::new(language)?);
-    let (texts, params) = (Box::pin(texts).await.map_err(library)?, segment_params(language)?);
+    let texts = Box::pin(normalized_texts(dataset, &column, normalize)).await.map_err(library)?;
     let built =
         InvertedIndexPlugin::train_inverted_index(texts, &store, params, None, noop_progress());
     let built = Box::pin(built).await.map_err(library)?;
@@ -64,7 +66,7 @@ pub(super) async fn build(
 async fn normalized_texts(
     dataset: &Dataset,
     column: &str,
-    mut analyzer: Analyzer,
+    mut normalize: Normalizer,
 ) -> lance::Result<SendableRecordBatchStream> {
     let fields = vec![Field::new("text", DataType::LargeUtf8, true), ROW_ID_FIELD.clone()];
     let (schema, mut scanner) = (Arc::new(Schema::new(fields)), dataset.scan());
@@ -73,7 +75,7 @@ async fn normalized_texts(
     let batches = batches.map(move |batch| {
         let batch = batch?;
         let texts = batch.column(0).as_string::<i32>().iter();
-        let texts: LargeStringArray = texts.map(|it| Some(analyzer.normalize(it?))).collect();
+        let texts: LargeStringArray = texts.map(|it| it.map(&mut normalize)).collect();
         let columns: Vec<ArrayRef> = vec![Arc::new(texts), Arc::clone(&batch[ROW_ID])];
         Ok(RecordBatch::try_new(Arc::clone(&output), columns)?)
     });

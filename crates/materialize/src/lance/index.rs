@@ -75,7 +75,7 @@ pub trait IndexedVersion: fmt::Debug + Send + Sync {
         rows: &Arc<RoaringBitmap>,
     ) -> Result<RoaringBitmap, LanceError>;
 
-    /// Returns at least the rows of a B-tree segment whose value matches.
+    /// Returns at least the rows of a B-tree or GIN segment whose value matches.
     async fn look_up(
         &self,
         segment: &Segment,
@@ -173,7 +173,7 @@ pub fn label(index: &IndexRecord, method: &IndexMethod) -> String {
         IndexMethod::IvfPq { lists, sub_vectors, .. } => format!("-{lists}-{sub_vectors}-v2"),
         // With a slash, an earlier release does not search the segment with its own tokenizer.
         IndexMethod::Fts { .. } => "/v2".to_owned(),
-        IndexMethod::BTree => String::new(),
+        IndexMethod::BTree | IndexMethod::Gin { .. } | IndexMethod::Unused { .. } => String::new(),
     };
     format!("{}@{}/{}{params}", index.name, index.created_at, method.name())
 }
@@ -184,7 +184,10 @@ pub fn label(index: &IndexRecord, method: &IndexMethod) -> String {
 /// entries apply.
 #[must_use]
 pub fn segment_column<'a>(index: &IndexRecord, schema: &'a Schema) -> Option<&'a Field> {
-    let is_uuid = |it: &&Field| it.data_type == DataType::Formatted(TextFormat::Uuid);
+    let is_uuid = |it: &&Field| {
+        *index.method() == IndexMethod::BTree
+            && it.data_type == DataType::Formatted(TextFormat::Uuid)
+    };
     index.stored_column(schema).or_else(|| index.column(schema).filter(is_uuid))
 }
 
@@ -221,13 +224,15 @@ impl Segment {
     }
 }
 
-/// The values to find in a B-tree. They have the column's type, and none is NULL.
+/// What to find in a B-tree or a GIN index. Values have the column's type, and none is NULL.
 #[derive(Debug, Clone)]
 pub enum Lookup {
     /// Any of these.
     Values(ArrayRef),
     /// Those between two bounds of one value each.
     Range(Bound<ArrayRef>, Bound<ArrayRef>),
+    /// The documents that have a lexeme from each of these lists.
+    Lexemes(Vec<Vec<String>>),
 }
 
 /// What BM25 needs to know about a collection of texts, for one list of terms.

@@ -37,6 +37,7 @@ pub(super) fn begins_change(tokens: &[TokenWithSpan]) -> bool {
                 | Keyword::COMMENT
                 | Keyword::ANALYZE
                 | Keyword::VACUUM
+                | Keyword::REINDEX
         )
     ) || is_of_history(tokens)
         || is_dml_after_with(tokens)

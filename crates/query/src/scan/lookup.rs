@@ -1,4 +1,5 @@
-//! Chooses a B-tree for a scan: for `=`, `IN`, or a range with both bounds on its first column.
+//! Chooses an index for a scan: a GIN index for `@@`, or a B-tree for `=`, `IN`, or a range with
+//! both bounds on its first column.
 //!
 //! A range with one bound usually selects too many rows, and statistics prune for it anyway.
 
@@ -12,11 +13,13 @@ use datafusion::logical_expr::{BinaryExpr, Expr, Operator};
 
 use alluvium_materialize::lance::index::{Lookup, segment_column};
 use alluvium_state_machine::catalog;
+use alluvium_text_search::{Configuration, DEFAULT_CONFIGURATION, Query};
 use alluvium_types::IndexMethod;
 
 use super::DatasetTable;
 use super::index::{IndexSearch, Ranking};
 use crate::error::Error;
+use crate::functions::QUALIFIER;
 
 /// Returns a lookup that finds at least the rows that pass all `filters`.
 pub(super) fn choose(table: &DatasetTable, filters: &[Expr]) -> Result<Option<IndexSearch>, Error> {
@@ -25,18 +28,48 @@ pub(super) fn choose(table: &DatasetTable, filters: &[Expr]) -> Result<Option<In
     }
     let (dataset, mut found) = (&table.dataset, Vec::new());
     for index in catalog::indexes(table.scope.sources.view.as_ref(), dataset.key())? {
-        let column = segment_column(&index, &dataset.schema)
-            .filter(|_| *index.method() == IndexMethod::BTree);
+        let column = segment_column(&index, &dataset.schema);
         let Some(column) = column.and_then(|it| dataset.arrow.field_with_name(&it.name).ok())
         else {
             continue;
         };
-        let values = filters.iter().find_map(|filter| values_of(filter, column));
-        let values = values.and_then(|values| ScalarValue::iter_to_array(values).ok());
-        let lookup = values.map(Lookup::Values).or_else(|| range_of(filters, column));
+        let lookup = match index.method() {
+            IndexMethod::BTree => {
+                let values = filters.iter().find_map(|filter| values_of(filter, column));
+                let values = values.and_then(|values| ScalarValue::iter_to_array(values).ok());
+                values.map(Lookup::Values).or_else(|| range_of(filters, column))
+            }
+            IndexMethod::Gin { language } => {
+                let queries =
+                    filters.iter().filter_map(|it| text_query(it, column, language.as_deref()));
+                let lists = Vec::from_iter(queries.flat_map(|it| it.required()));
+                (!lists.is_empty()).then_some(Lookup::Lexemes(lists))
+            }
+            _ => None,
+        };
         found.extend(lookup.map(|lookup| IndexSearch { index, ranking: Ranking::Lookup(lookup) }));
     }
     Ok(found.into_iter().min_by_key(|it| matches!(it.ranking, Ranking::Lookup(Lookup::Range(..)))))
+}
+
+/// Returns the arguments of a call of the function library.
+fn arguments<'a>(expr: &'a Expr, function: &str) -> Option<&'a [Expr]> {
+    let Expr::ScalarFunction(call) = expr else { return None };
+    (call.name().strip_prefix(QUALIFIER) == Some(function)).then_some(&call.args)
+}
+
+/// Reads a filter as `column @@ query`, or with a language as `to_tsvector(column) @@ query`.
+fn text_query(filter: &Expr, column: &Field, language: Option<&str>) -> Option<Query> {
+    let [document, query] = arguments(filter, "ts_match_vq")? else { return None };
+    let (own, value) = match arguments(document, "to_tsvector") {
+        Some([text]) => (Some(DEFAULT_CONFIGURATION), text),
+        Some([name, text]) => {
+            (Some(Configuration::named(name.as_literal()?.try_as_str()??).ok()?.name()), text)
+        }
+        _ => (None, document),
+    };
+    let query = query.as_literal().filter(|_| own == language && is_column(value, column))?;
+    query.try_as_str()??.parse().ok()
 }
 
 fn is_column(expr: &Expr, column: &Field) -> bool {

@@ -12,7 +12,7 @@ use alluvium_types::{FieldId, IndexMethod, IndexSetting, Metric, bucket_of};
 use super::indexes_on;
 use crate::error::Error;
 use crate::name_lookup::{TableOrView, table_not_found};
-use crate::parse::{MAIN, quoted_if_needed};
+use crate::parse::{MAIN, check, quoted_if_needed};
 use crate::scan::DatasetTable;
 use crate::scope::QueryScope;
 use crate::snapshot::{Contents, DatasetAt};
@@ -27,7 +27,7 @@ pub struct IndexInfo {
     pub name: String,
     /// Its table.
     pub table: String,
-    /// `btree`, `hnsw`, `ivfpq` or `fts`.
+    /// Its name in `USING`, such as `btree` or `hnsw`.
     pub method: &'static str,
     /// Its columns.
     pub columns: Vec<String>,
@@ -110,25 +110,49 @@ fn options(index: &IndexRecord) -> String {
     text
 }
 
+/// Returns the SQL of each key of an index, and its operator class.
+pub(crate) fn keys<'a>(
+    index: &'a IndexRecord,
+    dataset: &DatasetAt,
+) -> Result<Vec<(String, Option<&'a str>)>, Error> {
+    let (method, columns) = (index.method(), column_names(index, dataset));
+    if let IndexMethod::Unused { keys, .. } = method {
+        let shown = |stored: &str| {
+            let sql = check::shown(stored, &columns)?;
+            let is_column = columns.iter().any(|it| quoted_if_needed(it) == sql);
+            Ok::<_, Error>(if is_column { sql } else { format!("({sql})") })
+        };
+        return keys.iter().map(|(key, class)| Ok((shown(key)?, class.as_deref()))).collect();
+    }
+    let key = |column: String| {
+        let IndexMethod::Gin { language: Some(language) } = method else { return column };
+        format!("to_tsvector('{language}'::regconfig, {column})")
+    };
+    let class = method.metric().map(Metric::operator_class);
+    Ok(columns.iter().map(|it| (key(quoted_if_needed(it)), class)).collect())
+}
+
+/// Returns the condition of a partial index.
+pub(crate) fn predicate(index: &IndexRecord, dataset: &DatasetAt) -> Result<Option<String>, Error> {
+    let IndexMethod::Unused { predicate: Some(stored), .. } = index.method() else {
+        return Ok(None);
+    };
+    Ok(Some(format!("({})", check::shown(stored, &column_names(index, dataset))?)))
+}
+
 pub(crate) fn definition(
     index: &IndexRecord,
     dataset: &DatasetAt,
     (schema, table): (&str, &str),
-) -> String {
+) -> Result<String, Error> {
     let [name, schema, table] = [&index.name, schema, table].map(quoted_if_needed);
-    let columns: Vec<String> =
-        column_names(index, dataset).iter().map(|it| quoted_if_needed(it)).collect();
-    let (method, columns) = (index.method(), columns.join(", "));
-    let class =
-        method.metric().map(|metric| format!(" {}", metric.operator_class())).unwrap_or_default();
-    let with = Some(options(index))
-        .filter(|it| !it.is_empty())
-        .map(|it| format!(" WITH ({it})"))
-        .unwrap_or_default();
-    format!(
-        "CREATE INDEX {name} ON {schema}.{table} USING {} ({columns}{class}){with}",
-        method.name()
-    )
+    let keys = keys(index, dataset)?.into_iter();
+    let keys = keys.map(|(key, class)| class.map(|it| format!("{key} {it}")).unwrap_or(key));
+    let (method, keys) = (index.method().name(), Vec::from_iter(keys).join(", "));
+    let mut sql = format!("CREATE INDEX {name} ON {schema}.{table} USING {method} ({keys})");
+    sql.extend(Some(options(index)).filter(|it| !it.is_empty()).map(|it| format!(" WITH ({it})")));
+    sql.extend(predicate(index, dataset)?.map(|it| format!(" WHERE {it}")));
+    Ok(sql)
 }
 
 pub(crate) fn indexes(sources: &Sources, dataset: &DatasetAt) -> Result<Vec<IndexInfo>, Error> {
@@ -145,7 +169,7 @@ pub(crate) fn indexes(sources: &Sources, dataset: &DatasetAt) -> Result<Vec<Inde
             .iter()
             .filter_map(|file| Some((file, Segment::find(&segments, index, file.file)?)));
         let rows_indexed = covered.clone().map(|(file, _)| rows_of(file)).sum();
-        IndexInfo {
+        Ok(IndexInfo {
             name: index.name.clone(),
             table: dataset.name().to_owned(),
             method: index.method().name(),
@@ -159,8 +183,8 @@ pub(crate) fn indexes(sources: &Sources, dataset: &DatasetAt) -> Result<Vec<Inde
             bytes: covered.map(|(_, segment)| segment.bytes).sum(),
             recall: index.measured.as_ref().map(|measured| measured.recall.fraction()),
             autotune: index.options.autotune.is_on,
-            definition: definition(index, dataset, (MAIN, dataset.name())),
-        }
+            definition: definition(index, dataset, (MAIN, dataset.name()))?,
+        })
     };
-    Ok(indexes.iter().map(describe).collect())
+    indexes.iter().map(describe).collect()
 }

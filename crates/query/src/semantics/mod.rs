@@ -41,6 +41,7 @@ mod frames;
 mod function;
 mod guards;
 pub(crate) mod integer_overflow;
+mod join_constants;
 mod kernels;
 mod keys;
 mod library_calls;

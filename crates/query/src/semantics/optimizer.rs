@@ -8,6 +8,7 @@ use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::{Expr, Limit, LogicalPlan};
 use datafusion::optimizer::{ApplyOrder, Optimizer, OptimizerConfig, OptimizerRule};
 
+use super::join_constants::JoinConstants;
 use super::simplifier::ShieldedSimplifier;
 
 type Rule = Arc<dyn OptimizerRule + Send + Sync>;
@@ -25,7 +26,10 @@ pub(super) fn rules() -> Vec<Rule> {
             | "rewrite_set_comparison" => Vec::new(),
             "common_sub_expression_eliminate" => vec![unless(repeats_call)],
             "push_down_filter" => {
-                vec![unless(|plan| filters_barrier(plan) || is_huge_filter(plan))]
+                vec![
+                    unless(|plan| filters_barrier(plan) || is_huge_filter(plan)),
+                    Arc::new(JoinConstants),
+                ]
             }
             "extract_equijoin_predicate" => vec![unless(matches_nulls)],
             "eliminate_cross_join" => vec![unless(has_inner_join_on_nulls)],

@@ -7,15 +7,15 @@ use datafusion::arrow::datatypes::Schema;
 use datafusion::sql::sqlparser::ast::{ColumnOption, CreateTable};
 
 use alluvium_state_machine::catalog;
-use alluvium_state_machine::record::IndexRecord;
 use alluvium_types::{
-    Constraint, ConstraintKind, Generated, NewIndex, Object, Property, SequenceDefault, SequenceId,
+    Constraint, ConstraintKind, Generated, Object, Property, SequenceDefault, SequenceId,
     SequenceOptions,
 };
 
 use super::column_clauses::{altering, identity};
 use super::constraints::named;
 use super::ddl::{DdlAction, TableDefinition};
+use super::index::copy_of;
 use crate::error::{Error, invalid};
 use crate::parse::build;
 use crate::parse::cursor::{Cursor, words};
@@ -155,15 +155,10 @@ impl Like {
         let indexes =
             catalog::indexes(view, self.source.key())?.into_iter().filter(|_| has("INDEXES"));
         new.then.extend(
-            indexes.map(|index| DdlAction::CreateIndex(table.clone(), self.copy_of(index))),
+            indexes
+                .map(|index| DdlAction::CreateIndex(table.clone(), copy_of(&index, &self.source))),
         );
         Ok(())
-    }
-
-    fn copy_of(&self, index: IndexRecord) -> NewIndex {
-        let name = |id| Some(self.source.schema.fields.iter().find(|it| it.id == id)?.name.clone());
-        let columns = index.columns.into_iter().filter_map(name).collect();
-        NewIndex { name: None, columns, options: index.options, if_absent: false }
     }
 }
 

@@ -1,17 +1,16 @@
-//! `CREATE INDEX`, `ALTER INDEX` and `DROP INDEX`.
+//! `CREATE INDEX`, `ALTER INDEX`, `DROP INDEX` and `REINDEX`.
 
-use datafusion::sql::sqlparser::ast::{Ident, ObjectName};
+use datafusion::sql::sqlparser::ast::Ident;
 use datafusion::sql::sqlparser::tokenizer::Token;
 
 use alluvium_state_machine::catalog;
 use alluvium_types::{
-    Constraint, ConstraintKind, IndexChange, IndexMethod, IndexOptions, IndexSetting, Metric,
-    NewIndex, Recall, TEMPORARY_SCHEMA,
+    Constraint, ConstraintKind, IndexChange, IndexSetting, NewIndex, Recall, TEMPORARY_SCHEMA,
 };
 
 use super::ddl::Ddl;
 use super::maintenance::duration_ms;
-use super::{Change, constraints, exact_name, spelled};
+use super::{Change, constraints, exact_name};
 use crate::error::{Error, invalid, unsupported};
 use crate::parse::cursor::{Cursor, words};
 use crate::parse::statement::Statement;
@@ -19,6 +18,13 @@ use crate::parse::{Relation, normalized};
 use crate::plan::Planner;
 use crate::schemas;
 use crate::scope::QueryScope;
+
+mod create;
+mod reindex;
+
+use create::ParsedCreate;
+use reindex::ParsedReindex;
+pub(super) use reindex::copy_of;
 
 /// A statement about an index.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,7 +50,8 @@ pub enum IndexStatement {
 /// The same, before its table is looked up.
 #[derive(Debug)]
 pub(crate) enum ParsedIndex {
-    Create { table: Vec<Ident>, columns: Vec<Ident>, index: NewIndex, is_unique: bool },
+    Create(Box<ParsedCreate>),
+    Reindex(ParsedReindex),
     Alter { schema: Option<Ident>, statement: IndexStatement },
 }
 
@@ -53,97 +60,21 @@ impl ParsedIndex {
     pub(crate) fn read(sql: &str) -> Result<Option<Self>, Error> {
         let tokens = words(sql)?;
         let mut words = Cursor::new(&tokens);
+        if words.take("REINDEX") {
+            return ParsedReindex::read(&mut words).map(|it| Some(Self::Reindex(it)));
+        }
         let verb = ["CREATE", "ALTER", "DROP"].into_iter().find(|verb| words.take(verb));
         let is_unique = verb == Some("CREATE") && words.take("UNIQUE");
         let Some(verb) = verb.filter(|_| words.take("INDEX")) else { return Ok(None) };
         // Every index is built in the background.
         words.take("CONCURRENTLY");
         let parsed = if verb == "CREATE" {
-            create(&mut words, is_unique)?
+            Self::Create(Box::new(ParsedCreate::read(sql, &mut words, is_unique)?))
         } else {
             alter(&mut words, verb)?
         };
         words.end().map(|()| Some(parsed))
     }
-}
-
-fn create(words: &mut Cursor<'_>, is_unique: bool) -> Result<ParsedIndex, Error> {
-    let if_absent = words.take("IF");
-    if if_absent {
-        words.expect("NOT")?;
-        words.expect("EXISTS")?;
-    }
-    let has_name = if_absent || !words.is(words.at, "ON");
-    let name = has_name.then(|| words.ident()).transpose()?.as_ref().map(normalized);
-    words.expect("ON")?;
-    let table = words.name()?;
-    let using = words.take("USING").then(|| words.ident()).transpose()?;
-    let using = using.map_or_else(|| "btree".to_owned(), |word| word.value.to_lowercase());
-    words.expect_sign(&Token::LParen, "(")?;
-    let (columns, metrics): (Vec<Ident>, Vec<Option<Metric>>) =
-        words.list(index_column)?.into_iter().unzip();
-    let metric = metrics.into_iter().flatten().next();
-    let method = IndexMethod::named(&using, metric.unwrap_or(Metric::L2));
-    let method = method.ok_or_else(|| {
-        unsupported(format!("index method {using:?}; use btree, hnsw, ivfpq or fts"))
-    })?;
-    if metric.is_some() && method.metric().is_none() {
-        return Err(invalid("a vector operator class needs USING hnsw or USING ivfpq"));
-    }
-    if is_unique && method != IndexMethod::BTree {
-        return Err(invalid("a unique index must be a B-tree"));
-    }
-    let mut options = IndexOptions::of(method);
-    if words.take("WITH") {
-        for (option, value) in assignments(words)? {
-            match &mut options.params.method {
-                IndexMethod::Fts { language } if option == "language" => *language = value,
-                IndexMethod::BTree
-                | IndexMethod::Hnsw { .. }
-                | IndexMethod::IvfPq { .. }
-                | IndexMethod::Fts { .. } => {
-                    options
-                        .set(setting(&option, &value)?)
-                        .map_err(|fault| invalid(format!("the index {fault}")))?;
-                }
-            }
-        }
-    }
-    if let Some(clause) =
-        ["WHERE", "INCLUDE", "NULLS"].into_iter().find(|clause| words.take(clause))
-    {
-        return Err(unsupported(format!("CREATE INDEX with {clause}")));
-    }
-    Ok(ParsedIndex::Create {
-        table,
-        columns,
-        index: NewIndex { name, columns: Vec::new(), options, if_absent },
-        is_unique,
-    })
-}
-
-/// Reads a column with its operator class. A direction is accepted: no index returns sorted rows.
-fn index_column(words: &mut Cursor<'_>) -> Result<(Ident, Option<Metric>), Error> {
-    let column = (words.next() != Some(&Token::LParen)).then(|| words.ident()).transpose()?;
-    let column = column.filter(|_| words.next() != Some(&Token::LParen));
-    let column = column.ok_or_else(|| unsupported("an index on an expression"))?;
-    let metric = Metric::ALL.into_iter().find(|metric| words.take(metric.operator_class()));
-    // Text is always compared by its bytes, as these classes do.
-    _ = ["text_pattern_ops", "varchar_pattern_ops", "bpchar_pattern_ops"]
-        .iter()
-        .any(|it| words.take(it));
-    if !words.take("ASC") {
-        words.take("DESC");
-    }
-    if words.take("NULLS") && !words.take("FIRST") {
-        words.expect("LAST")?;
-    }
-    if let Some(Token::Word(class)) = words.next() {
-        return Err(unsupported(format!(
-            "operator class {class}; use vector_l2_ops, vector_cosine_ops or vector_ip_ops"
-        )));
-    }
-    Ok((column, metric))
 }
 
 fn alter(words: &mut Cursor<'_>, verb: &str) -> Result<ParsedIndex, Error> {
@@ -241,28 +172,11 @@ impl Planner {
         parsed: ParsedIndex,
         scope: &QueryScope,
     ) -> Result<Change, Error> {
-        let (table, columns, index, is_unique) = match parsed {
-            ParsedIndex::Alter { schema, statement } => {
-                return self.alter_index(schema, statement, scope);
-            }
-            ParsedIndex::Create { table, columns, index, is_unique } => {
-                (table, columns, index, is_unique)
-            }
-        };
-        let table = self.dataset(&ObjectName::from(table), scope)?;
-        let columns =
-            columns.iter().map(|name| spelled(&table.arrow, name)).collect::<Result<_, _>>()?;
-        if !is_unique {
-            let (table, index) = (table.name().to_owned(), NewIndex { columns, ..index });
-            return Ok(Change::Index(IndexStatement::Create { table, index }));
+        match parsed {
+            ParsedIndex::Alter { schema, statement } => self.alter_index(schema, statement, scope),
+            ParsedIndex::Create(create) => self.create_index(*create, scope),
+            ParsedIndex::Reindex(reindex) => self.reindex(reindex, scope),
         }
-        let unique =
-            Constraint::new(String::new(), columns, ConstraintKind::Unique { is_index: true });
-        let actions = match constraints::adding((&table, scope), unique, index.name) {
-            Err(Error::Refused { .. }) if index.if_absent => Vec::new(),
-            action => vec![action?],
-        };
-        Ok(Change::Define(Ddl { statement: "CREATE INDEX", actions }))
     }
 
     /// A unique index is a constraint, and is dropped as one.

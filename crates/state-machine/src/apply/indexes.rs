@@ -43,8 +43,8 @@ pub(super) fn create(
             .ok_or_else(|| refused(&name, IndexFault::Exists));
     }
     let (schema, method) = (schema_of(draft, &table)?, &new.options.params.method);
-    let is_btree = *method == IndexMethod::BTree;
-    if !(1..=if is_btree { KEY_COLUMNS_MAX } else { 1 }).contains(&new.columns.len()) {
+    let has_several = matches!(method, IndexMethod::BTree | IndexMethod::Unused { .. });
+    if !(1..=if has_several { KEY_COLUMNS_MAX } else { 1 }).contains(&new.columns.len()) {
         return Err(refused(&name, IndexFault::Columns));
     }
     let mut columns = Vec::new();
@@ -68,8 +68,9 @@ pub(super) fn create(
         trials: 0,
         measured: None,
     };
-    // A B-tree changes no result, so it is accepted on a table that Lance cannot store.
-    if index.stored_column(&schema).is_some() && (!is_btree || schema.check_lance().is_ok()) {
+    if index.stored_column(&schema).is_some()
+        && (!method.is_transparent() || schema.check_lance().is_ok())
+    {
         set_lance(draft, &table, true)?;
     }
     indexes.push(index);

@@ -28,6 +28,10 @@ pub const TEXT_LANGUAGES: [&str; 17] = [
     "swedish",
 ];
 
+/// The index methods of PostgreSQL and pgvector.
+pub const POSTGRESQL_METHODS: [&str; 8] =
+    ["brin", "btree", "gin", "gist", "hash", "hnsw", "ivfflat", "spgist"];
+
 /// The distance that a vector index orders by.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Encode, Decode)]
 pub enum Metric {
@@ -90,6 +94,20 @@ pub enum IndexMethod {
         /// One of [`TEXT_LANGUAGES`].
         language: String,
     },
+    /// An inverted index of PostgreSQL's lexemes, for `@@`. It needs entry format 14.
+    Gin {
+        /// The configuration of `to_tsvector`; `None` if the column is a `tsvector`.
+        language: Option<String>,
+    },
+    /// A definition that is only recorded, and has no files. It needs entry format 14.
+    Unused {
+        /// One of [`POSTGRESQL_METHODS`].
+        method: String,
+        /// The SQL of each key, stored as that of a `CHECK` is, with its operator class.
+        keys: Vec<(String, Option<String>)>,
+        /// The condition of a partial index.
+        predicate: Option<String>,
+    },
 }
 
 impl IndexMethod {
@@ -113,7 +131,25 @@ impl IndexMethod {
             Self::Hnsw { .. } => "hnsw",
             Self::IvfPq { .. } => "ivfpq",
             Self::Fts { .. } => "fts",
+            Self::Gin { .. } => "gin",
+            Self::Unused { method, .. } => {
+                POSTGRESQL_METHODS.into_iter().find(|it| it == method).unwrap_or("btree")
+            }
         }
+    }
+
+    /// Returns whether it only makes queries faster, so that it is accepted on any table.
+    #[must_use]
+    pub fn is_transparent(&self) -> bool {
+        matches!(self, Self::BTree | Self::Gin { .. } | Self::Unused { .. })
+    }
+
+    /// Returns whether both find the same rows, whatever the parameters of their builds.
+    #[must_use]
+    pub fn is_like(&self, other: &Self) -> bool {
+        self == other
+            || (self.metric().is_some()
+                && (self.name(), self.metric()) == (other.name(), other.metric()))
     }
 
     /// Returns the metric of a vector index.
@@ -121,7 +157,7 @@ impl IndexMethod {
     pub fn metric(&self) -> Option<Metric> {
         match self {
             Self::Hnsw { metric, .. } | Self::IvfPq { metric, .. } => Some(*metric),
-            Self::BTree | Self::Fts { .. } => None,
+            Self::BTree | Self::Fts { .. } | Self::Gin { .. } | Self::Unused { .. } => None,
         }
     }
 
@@ -130,6 +166,9 @@ impl IndexMethod {
     #[must_use]
     pub fn has_files(&self, column: &DataType) -> bool {
         use DataType as T;
+        if let Self::Unused { .. } = self {
+            return false;
+        }
         let is_integer = matches!(column, T::Int8 | T::Int16 | T::Int32 | T::Int64)
             || matches!(column, T::UInt8 | T::UInt16 | T::UInt32 | T::UInt64);
         *self != Self::BTree
@@ -284,7 +323,10 @@ impl IndexParams {
                     S::Refine(refine),
                 ]
             }
-            IndexMethod::BTree | IndexMethod::Fts { .. } => Vec::new(),
+            IndexMethod::BTree
+            | IndexMethod::Fts { .. }
+            | IndexMethod::Gin { .. }
+            | IndexMethod::Unused { .. } => Vec::new(),
         }
     }
 }
@@ -359,7 +401,12 @@ impl IndexOptions {
                     return Err(IndexFault::SubVectors { dimensions });
                 }
             }
-            (IndexMethod::Fts { language }, DataType::Utf8) => {
+            (IndexMethod::Gin { language: None }, DataType::Utf8)
+            | (IndexMethod::Unused { .. }, _) => {}
+            (
+                IndexMethod::Fts { language } | IndexMethod::Gin { language: Some(language) },
+                DataType::Utf8,
+            ) => {
                 TEXT_LANGUAGES
                     .contains(&language.as_str())
                     .then_some(())

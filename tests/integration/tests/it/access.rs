@@ -144,6 +144,7 @@ const STATEMENTS: [(&str, &str); 46] = [
     ("DROP VIEW", "DROP VIEW v"),
     ("CREATE INDEX", "CREATE INDEX IF NOT EXISTS by_b ON indexed (b)"),
     ("ALTER INDEX", "ALTER INDEX by_e SET (ef_search = 50)"),
+    ("REINDEX", "REINDEX INDEX by_e"),
     ("DROP INDEX", "DROP INDEX by_e"),
     ("RESTORE TABLE", "RESTORE TABLE t TO TIMESTAMP '2200-01-01'"),
     ("CREATE TABLE .. CLONE", "CREATE TABLE IF NOT EXISTS copied CLONE t"),

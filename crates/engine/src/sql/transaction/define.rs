@@ -211,7 +211,13 @@ impl Transaction {
             DdlAction::CreateIndex(table, index) => {
                 let table = self.writable(&table)?;
                 let lance = self.executor.lance_step(&table, &index)?;
+                let notice = crate::sql::indexes::notice_of(&index);
                 self.push(Step::CreateIndex(table.record.dataset, index))?;
+                self.executor
+                    .session
+                    .iter()
+                    .zip(notice)
+                    .for_each(|(session, it)| session.notify(it));
                 lance.map_or(Ok(()), |step| self.push(step))?;
             }
             DdlAction::Warn(warning) => {

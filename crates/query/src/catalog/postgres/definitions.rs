@@ -122,8 +122,7 @@ impl Definition {
             let Some(nth) = usize::try_from(column).ok().and_then(|it| it.checked_sub(1)) else {
                 return Ok(Some(index.definition.clone()));
             };
-            let place = index.columns.get(nth).map(|place| usize::from(place.unsigned_abs()) - 1);
-            return Ok(place.map(|place| quoted(table.columns.field(place).name())));
+            return Ok(index.keys.get(nth).cloned());
         }
         let listed = constraints::all(all);
         let found =

@@ -25,7 +25,7 @@ use crate::error::Error;
 use crate::parse::{MAIN, SYSTEM, check};
 use crate::schemas::split;
 use crate::scope::QueryScope;
-use crate::search::description::definition;
+use crate::search::description::{definition, keys, predicate};
 use crate::snapshot::DatasetAt;
 use crate::system;
 use crate::view::ViewAt;
@@ -87,8 +87,11 @@ pub(crate) struct Relation {
 pub(super) struct Index {
     pub(super) oid: i32,
     pub(super) name: String,
-    /// Where its columns stand, from one.
+    /// Where its columns stand, from one; zero for an expression.
     pub(super) columns: Vec<i16>,
+    /// The SQL of each of them.
+    pub(super) keys: Vec<String>,
+    pub(super) predicate: Option<String>,
     pub(super) definition: String,
     /// Whether PostgreSQL could restore it.
     pub(super) is_portable: bool,
@@ -110,24 +113,36 @@ pub(super) fn oid_of_name(name: &str) -> i32 {
 fn secondary_indexes(dataset: &DatasetAt, scope: &QueryScope) -> Result<Vec<Index>, Error> {
     let table = split(dataset.name(), scope)?;
     let describe = |index: IndexRecord| {
-        let place =
-            |id| (1..).zip(&dataset.schema.fields).find(|(_, it)| it.id == id).map(|it| it.0);
-        let columns = index.columns.iter().copied().filter_map(place).collect();
-        let definition = definition(&index, dataset, table);
-        Index {
+        let keys = Vec::from_iter(keys(&index, dataset)?.into_iter().map(|(key, _)| key));
+        let place = |key: &String| {
+            (1..)
+                .zip(&dataset.schema.fields)
+                .find(|(_, it)| quoted(&it.name) == *key)
+                .map_or(0, |it| it.0)
+        };
+        Ok(Index {
             oid: oid_of_name(&index.name),
-            is_portable: index.method().name() == "btree",
+            is_portable: index.method().is_transparent()
+                && !["hnsw", "ivfflat"].contains(&index.method().name()),
+            columns: keys.iter().map(place).collect(),
+            keys,
+            predicate: predicate(&index, dataset)?,
+            definition: definition(&index, dataset, table)?,
             name: index.name,
-            columns,
-            definition,
             is_unique: false,
             is_primary: false,
-        }
+        })
     };
-    Ok(catalog::indexes(scope.sources.view.as_ref(), dataset.key())?
+    catalog::indexes(scope.sources.view.as_ref(), dataset.key())?
         .into_iter()
         .map(describe)
-        .collect())
+        .collect()
+}
+
+/// Returns the catalog's name of the table that has an index, which may be that of a constraint.
+pub(crate) fn table_of_index(name: &str, scope: &QueryScope) -> Result<Option<String>, Error> {
+    let has_it = |table: &Relation| table.indexes.iter().any(|it| it.name == name);
+    Ok(relations(scope)?.into_iter().find(has_it).map(|table| table.stored))
 }
 
 impl Relation {
@@ -192,7 +207,8 @@ impl Relation {
     /// Returns the indexes of its key, which finds rows by their hashes, and of its constraints.
     fn unique_indexes(&self) -> Vec<Index> {
         let index = |oid, name: &str, columns: &[String], is_primary: bool| {
-            let list = Vec::from_iter(columns.iter().map(|it| quoted(it))).join(", ");
+            let keys = Vec::from_iter(columns.iter().map(|it| quoted(it)));
+            let list = keys.join(", ");
             let [own, schema, table] = [name, &self.schema, &self.name].map(quoted);
             let is_unique = !is_primary || self.properties.is_key_enforced;
             let (unique, method) =
@@ -200,7 +216,17 @@ impl Relation {
             let definition =
                 format!("CREATE {unique}INDEX {own} ON {schema}.{table} USING {method} ({list})");
             let (name, columns) = (name.to_owned(), self.places(columns));
-            Index { oid, name, columns, definition, is_portable: true, is_unique, is_primary }
+            Index {
+                oid,
+                name,
+                columns,
+                keys,
+                predicate: None,
+                definition,
+                is_portable: true,
+                is_unique,
+                is_primary,
+            }
         };
         let (key, all) =
             (Vec::from_iter(self.key_columns().map(str::to_owned)), &self.properties.constraints);

@@ -273,6 +273,7 @@ fn indexes(relations: &[Relation]) -> Columns {
         ("indisready", flags(all().map(|(_, it)| it.is_portable))),
         ("indislive", flags(all().map(|_| true))),
         ("indkey", lists(all().map(|(_, it)| &it.columns))),
+        ("indpred", optional_texts(all().map(|(_, it)| it.predicate.as_ref()))),
         ("indcollation", lists(zeros.iter())),
         ("indclass", lists(zeros.iter())),
         ("indoption", lists(zeros.iter())),

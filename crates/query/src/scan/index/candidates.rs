@@ -11,6 +11,8 @@ use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::utils::{collect_columns, reassign_expr_columns};
 use roaring::RoaringBitmap;
 
+use alluvium_materialize::lance::index::Lookup;
+
 use super::{IndexScan, IndexedFile, Ranking, TextQuery};
 use crate::tombstones::visible;
 
@@ -61,7 +63,10 @@ impl IndexScan {
         match &self.search.ranking {
             Ranking::Lookup(lookup) => {
                 let found = version.look_up(segment, lookup).await? & &visible;
-                Ok((found.len() <= LOOKUP_ROWS.max(visible.len() / LOOKUP_SHARE)).then_some(found))
+                // Matching a text costs far more than fetching it.
+                let is_faster = matches!(lookup, Lookup::Lexemes(_))
+                    || found.len() <= LOOKUP_ROWS.max(visible.len() / LOOKUP_SHARE);
+                Ok(is_faster.then_some(found))
             }
             Ranking::Nearest(nearest) => self.nearest(file, nearest, visible).await,
             Ranking::TextStatistics(query) => {

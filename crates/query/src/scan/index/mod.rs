@@ -122,7 +122,8 @@ pub(super) fn plan(
     let setting = |name| scope.setting(name)?.parse().ok().filter(|value| 0 < *value);
     let mut params = search.index.options.params.search;
     params.ef_search = setting("hnsw.ef_search").unwrap_or(params.ef_search);
-    params.probes = setting("ivfpq.probes").unwrap_or(params.probes);
+    params.probes =
+        setting("ivfpq.probes").or_else(|| setting("ivfflat.probes")).unwrap_or(params.probes);
     let (columns, filter) = (Arc::new(dataset.arrow.project(scan.projection)?), filter(scan)?);
     // One operator even without files, so that EXPLAIN names the index.
     let mut groups: Vec<Vec<IndexedFile>> = Vec::new();
@@ -284,6 +285,7 @@ impl fmt::Display for IndexScan {
         write!(f, "index={}, method={}, ", index.name, index.method().name())?;
         match ranking {
             Ranking::Lookup(Lookup::Values(values)) => write!(f, "values={}", values.len()),
+            Ranking::Lookup(Lookup::Lexemes(_)) => f.write_str("lexemes"),
             Ranking::Lookup(Lookup::Range(..)) => f.write_str("range"),
             Ranking::Nearest(Nearest { count, .. }) | Ranking::Text { count: Some(count), .. } => {
                 write!(f, "k={count}")

@@ -1,0 +1,78 @@
+//! `REINDEX`: drops indexes and defines them again, in one transaction.
+
+use datafusion::sql::sqlparser::ast::Ident;
+
+use alluvium_state_machine::catalog;
+use alluvium_state_machine::record::IndexRecord;
+use alluvium_types::{Definition, NewIndex};
+
+use crate::catalog::postgres::relations::table_of_index;
+use crate::error::{Error, unsupported};
+use crate::parse::cursor::Cursor;
+use crate::parse::normalized;
+use crate::plan::Planner;
+use crate::scope::QueryScope;
+use crate::search::description::column_names;
+use crate::snapshot::DatasetAt;
+use crate::statement::ddl::{Ddl, DdlAction};
+use crate::statement::{Change, exact_name};
+
+#[derive(Debug)]
+pub(crate) struct ParsedReindex {
+    name: Vec<Ident>,
+    is_table: bool,
+}
+
+impl ParsedReindex {
+    /// Reads what follows the verb.
+    pub(super) fn read(words: &mut Cursor<'_>) -> Result<Self, Error> {
+        let is_table = words.take("TABLE");
+        if !is_table && !words.take("INDEX") {
+            return Err(unsupported("this form of REINDEX; use REINDEX INDEX or REINDEX TABLE"));
+        }
+        words.take("CONCURRENTLY");
+        let name = words.name()?;
+        words.end().map(|()| Self { name, is_table })
+    }
+}
+
+/// Returns the definition of an index, without its name.
+pub(in crate::statement) fn copy_of(index: &IndexRecord, table: &DatasetAt) -> NewIndex {
+    let (columns, options) = (column_names(index, table), index.options.clone());
+    NewIndex { name: None, columns, options, if_absent: false }
+}
+
+impl Planner {
+    /// Returns the table that has an index.
+    pub(super) fn indexed_table(
+        &self,
+        index: &str,
+        scope: &QueryScope,
+    ) -> Result<DatasetAt, Error> {
+        let missing = || Error::refused("42704", format!("index {index:?} does not exist"));
+        self.dataset(&exact_name(&table_of_index(index, scope)?.ok_or_else(missing)?).into(), scope)
+    }
+
+    /// The index of a key or a unique constraint has no files, and needs no step.
+    pub(super) fn reindex(
+        &self,
+        ParsedReindex { name, is_table }: ParsedReindex,
+        scope: &QueryScope,
+    ) -> Result<Change, Error> {
+        let own = name.last().map(normalized).unwrap_or_default();
+        let table = if is_table {
+            self.dataset(&name.into(), scope)
+        } else {
+            self.indexed_table(&own, scope)
+        }?;
+        let mut actions = Vec::new();
+        for index in catalog::indexes(scope.sources.view.as_ref(), table.key())? {
+            if is_table || index.name == own {
+                let new = NewIndex { name: Some(index.name.clone()), ..copy_of(&index, &table) };
+                actions.push(DdlAction::Define(Definition::DropIndex(table.key(), index.name)));
+                actions.push(DdlAction::CreateIndex(table.name().to_owned(), new));
+            }
+        }
+        Ok(Change::Define(Ddl { statement: "REINDEX", actions }))
+    }
+}
