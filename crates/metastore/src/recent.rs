@@ -52,6 +52,7 @@ pub(crate) fn is_kept(table: Table) -> bool {
             | Table::Namespace
             | Table::BranchNamespace
             | Table::Index
+            | Table::InheritedIndex
     )
 }
 

@@ -138,6 +138,7 @@ pub fn record(bytes: &[u8]) -> bool {
         Table::Constraints => is_record::<Vec<alluvium_types::Constraint>>(table, value),
         Table::Sequence => is_record::<crate::record::SequenceRecord>(table, value),
         Table::AdvisoryLock => is_record::<crate::record::LockHolder>(table, value),
+        Table::InheritedIndex => is_record::<Vec<IndexRecord>>(table, value),
         Table::RowLock => is_record::<crate::record::RecentLocks>(table, value),
         Table::ResultPage => is_record::<crate::record::ResultPage>(table, value),
         Table::Dialect => is_record::<alluvium_types::Dialect>(table, value),

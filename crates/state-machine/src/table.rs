@@ -145,11 +145,13 @@ pub enum Table {
     AdvisoryLock = 67,
     /// [`crate::record::RecentLocks`] by dataset. Latest only.
     RowLock = 68,
+    /// The [`crate::record::IndexRecord`]s of a clone's source, by dataset. Latest only.
+    InheritedIndex = 69,
 }
 
 impl Table {
     /// All tables, in the order of their bytes.
-    pub const ALL: [Self; 68] = [
+    pub const ALL: [Self; 69] = [
         Self::Clock,
         Self::Session,
         Self::SessionResult,
@@ -218,6 +220,7 @@ impl Table {
         Self::Sequence,
         Self::AdvisoryLock,
         Self::RowLock,
+        Self::InheritedIndex,
     ];
 
     /// Returns the byte that stands for the table in stored keys.
@@ -252,6 +255,6 @@ mod tests {
             assert_eq!(Table::from_byte(table.byte()), Some(table));
         }
         assert_eq!(Table::from_byte(0), None);
-        assert_eq!(Table::from_byte(69), None);
+        assert_eq!(Table::from_byte(70), None);
     }
 }

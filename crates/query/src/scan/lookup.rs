@@ -27,7 +27,9 @@ pub(super) fn choose(table: &DatasetTable, filters: &[Expr]) -> Result<Option<In
         return Ok(None);
     }
     let (dataset, mut found) = (&table.dataset, Vec::new());
-    for index in catalog::indexes(table.scope.sources.view.as_ref(), dataset.key())? {
+    for index in
+        catalog::usable_indexes(table.scope.sources.view.as_ref(), dataset.key(), &dataset.schema)?
+    {
         let column = segment_column(&index, &dataset.schema);
         let Some(column) = column.and_then(|it| dataset.arrow.field_with_name(&it.name).ok())
         else {

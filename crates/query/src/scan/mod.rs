@@ -121,7 +121,11 @@ impl DatasetTable {
 
     /// Returns the indexes that find rows by a column.
     pub(crate) fn indexes_on(&self, column: &str) -> Result<Vec<IndexRecord>, Error> {
-        let mut indexes = catalog::indexes(self.scope.sources.view.as_ref(), self.dataset.key())?;
+        let mut indexes = catalog::usable_indexes(
+            self.scope.sources.view.as_ref(),
+            self.dataset.key(),
+            &self.dataset.schema,
+        )?;
         indexes.retain(|index| {
             segment_column(index, &self.dataset.schema).is_some_and(|it| it.name == column)
         });

@@ -75,6 +75,7 @@ pub(super) fn create(
     let record = DatasetRecord { dataset, name, registered_at_ms, floor, ..then };
     draft.put_dataset(branch, &record)?;
     super::constraints::adapt_to_clone(draft, &newest.name, &record)?;
+    super::indexes::inherit(draft, source, (dataset, &own))?;
     history::record_change(draft, dataset)?;
     let root = catalog::root_of(draft.view(), source)?;
     let origin = CloneRecord { source, at: read_at, root, is_materializing: false };

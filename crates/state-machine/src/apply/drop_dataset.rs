@@ -70,7 +70,7 @@ pub(super) fn release(draft: &mut Draft<'_>, record: &DatasetRecord) -> Result<(
             draft.delete(table, key);
         }
     }
-    for table in [Table::Personal, Table::Rewritten] {
+    for table in [Table::Personal, Table::Rewritten, Table::InheritedIndex] {
         if draft.view().get(table, &prefix)?.is_some() {
             draft.delete(table, prefix.clone());
         }

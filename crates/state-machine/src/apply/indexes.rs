@@ -3,6 +3,7 @@
 //! Invariants: every column of an index is in its table's schema, and no promotion adopts a recall
 //! below the floor.
 
+use alluvium_types::codec::IDENTITY_FORMAT;
 use alluvium_types::limits::{INDEXES_MAX, KEY_COLUMNS_MAX, TRIALS_MAX};
 use alluvium_types::{
     DatasetKey, Field, IndexChange, IndexFault, IndexMethod, LogIndex, NewIndex, Outcome,
@@ -11,6 +12,7 @@ use alluvium_types::{
 
 use super::draft::{Draft, Stop};
 use super::maintenance::set_lance;
+use super::properties::put_unless_default;
 use crate::record::{DatasetRecord, IndexRecord, TrialRecord};
 use crate::{Key, Table, catalog};
 
@@ -239,6 +241,20 @@ pub(super) fn restore(
         (index.created_at, index.trials) = (draft.index, 0);
     }
     if indexes.is_empty() { Ok(()) } else { store(draft, dataset, &indexes).map(drop) }
+}
+
+/// Records the indexes that the queries of a new clone use. They have no files of their own.
+pub(super) fn inherit(
+    draft: &mut Draft<'_>,
+    source: DatasetKey,
+    (clone, schema): (DatasetKey, &Schema),
+) -> Result<(), Stop> {
+    if catalog::format(draft.view())? < IDENTITY_FORMAT {
+        return Ok(());
+    }
+    let mut all = catalog::usable_indexes(draft.view(), source, schema)?;
+    all.truncate(INDEXES_MAX as usize);
+    put_unless_default(draft, Table::InheritedIndex, Key::dataset(clone), &all)
 }
 
 /// Refuses to turn Lance off while it stores an index.

@@ -1,6 +1,6 @@
 //! Reads of indexes, their trials, and search profiles. None of them has a history.
 
-use alluvium_types::{DatasetKey, LogIndex};
+use alluvium_types::{DatasetKey, IndexMethod, LogIndex, Schema};
 
 use super::maintenance::by_dataset;
 use crate::record::{IndexRecord, ProfileRecord, TrialRecord};
@@ -13,6 +13,32 @@ use crate::{Key, Table};
 /// A local fault.
 pub fn indexes(view: &dyn View, dataset: DatasetKey) -> Result<Vec<IndexRecord>, ViewError> {
     Ok(record_at(view, Table::Index, &Key::dataset(dataset), LogIndex::MAX)?.unwrap_or_default())
+}
+
+/// Returns the indexes that can serve queries under a schema: a table's own, and then those that it
+/// has inherited as a clone, unless one of its own takes their place.
+///
+/// # Errors
+/// A local fault.
+pub fn usable_indexes(
+    view: &dyn View,
+    dataset: DatasetKey,
+    schema: &Schema,
+) -> Result<Vec<IndexRecord>, ViewError> {
+    let mut all = indexes(view, dataset)?;
+    all.retain(|it| !matches!(it.method(), IndexMethod::Unused { .. }));
+    let mut inherited: Vec<IndexRecord> =
+        record_at(view, Table::InheritedIndex, &Key::dataset(dataset), LogIndex::MAX)?
+            .unwrap_or_default();
+    let purpose = |it: &IndexRecord| {
+        (it.columns.first().copied(), it.method().metric().is_none().then(|| it.method().name()))
+    };
+    inherited.retain(|it| all.iter().all(|own| purpose(own) != purpose(it)));
+    all.append(&mut inherited);
+    all.retain(|index| {
+        index.column(schema).is_some_and(|it| index.options.check(&it.name, &it.data_type).is_ok())
+    });
+    Ok(all)
 }
 
 /// Returns the datasets that have indexes, with them.

@@ -37,6 +37,7 @@ use crate::vector::QueryVector;
 
 mod candidates;
 mod nearest;
+mod segments;
 
 pub(crate) use nearest::Nearest;
 
@@ -118,7 +119,7 @@ pub(super) fn plan(
             Err(_) => return Ok(Vec::new()),
         }
     }
-    let indexed = take_indexed(scan, &search.index, files)?;
+    let indexed = segments::take_indexed(scan, &search.index, files)?;
     let setting = |name| scope.setting(name)?.parse().ok().filter(|value| 0 < *value);
     let mut params = search.index.options.params.search;
     params.ef_search = setting("hnsw.ef_search").unwrap_or(params.ef_search);
@@ -147,35 +148,6 @@ pub(super) fn plan(
         SearchExec::plan(scan, Arc::clone(&columns), Vec::new())
     };
     Ok(groups.into_iter().map(operator).collect())
-}
-
-fn take_indexed(
-    scan: &FileScan<'_>,
-    index: &IndexRecord,
-    files: &mut Vec<FileRecord>,
-) -> PlanResult<Vec<IndexedFile>> {
-    let (dataset, scope) = (scan.dataset, scan.scope);
-    let version = scope.sources.system.indexed_version(&dataset.record);
-    let version = version.filter(|it| it.version().schema_version == dataset.record.schema_version);
-    let Some(version) = version else { return Ok(Vec::new()) };
-    let segments = version.segments();
-    let segment_of = |record: &FileRecord| {
-        version.version().twin_of(record).and_then(|_| Segment::find(&segments, index, record.file))
-    };
-    let records: Vec<FileRecord> =
-        files.extract_if(.., |record| segment_of(record).is_some()).collect();
-    scope.stats.note_files(records.len(), 0);
-    let (hidden_by, mut indexed) = (scan.tombstones(&records)?, Vec::new());
-    for record in records {
-        let segment = segment_of(&record).expect("it was just found").clone();
-        let attested = record.attested().expect("a live file is attested");
-        let admit = || scope.stores.admit(&dataset.record.bucket, dataset.key(), &record, attested);
-        let deleted =
-            scan.target(&record, hidden_by.as_ref())?.map(|it| admit().map(|open| (it, open)));
-        let deleted = deleted.transpose()?;
-        indexed.push(IndexedFile { record, segment, version: Arc::clone(&version), deleted });
-    }
-    Ok(indexed)
 }
 
 fn filter(scan: &FileScan<'_>) -> PlanResult<Option<Arc<dyn PhysicalExpr>>> {
