@@ -7,8 +7,10 @@ use datafusion::arrow::array::{ArrayRef, RecordBatch};
 use datafusion::arrow::datatypes::{Field, Schema as ArrowSchema};
 use datafusion::common::DFSchema;
 use datafusion::error::DataFusionError;
+use datafusion::execution::context::SessionState;
 use datafusion::physical_plan::PhysicalExpr;
 
+use alluvium_stdx::spawn::deep_thread;
 use alluvium_types::{Constraint, ConstraintKind, Schema};
 
 use super::Planner;
@@ -88,48 +90,43 @@ impl Planner {
             return Ok(found);
         }
         // The caller may be synchronous, and planning needs a deep stack.
-        #[expect(clippy::disallowed_methods, reason = "the simulator runs no SQL")]
-        let compiled = std::thread::scope(|threads| {
-            let thread = std::thread::Builder::new().stack_size(STACK_BYTES);
-            let thread = thread
-                .spawn_scoped(threads, || self.compile((stored, columns), inputs, declared_types));
-            let joined = thread.map_err(|error| failed(error.into()))?.join();
-            joined
-                .unwrap_or_else(|_| Err(invalid(format!("cannot plan the expression of {name:?}"))))
-        });
+        let (state, stored, columns, declared) =
+            (self.session.bare(), stored.clone(), columns.clone(), declared_types.clone());
+        let work = move || compile(state, (&stored, &columns), inputs, &declared);
+        let thread =
+            deep_thread("formula", STACK_BYTES, work).map_err(|error| failed(error.into()))?;
+        let compiled = thread
+            .join()
+            .unwrap_or_else(|_| Err(invalid(format!("cannot plan the expression of {name:?}"))));
         let (compiled, bytes) = (Arc::new(compiled?), key.len());
         cache().put(key, Arc::clone(&compiled), bytes);
         Ok(compiled)
     }
+}
 
-    /// Compiles stored SQL with numbered columns. It must run on a planning thread.
-    pub(crate) fn compile(
-        &self,
-        (stored, columns): (&str, &[String]),
-        inputs: Schema,
-        declared_types: &BTreeMap<String, String>,
-    ) -> Result<Formula, Error> {
-        let (dialect, parsed) = check::condition(stored, columns, build::name)?;
-        let (mode, mut state) = (SqlMode { dialect, zone: None }, self.session.bare());
-        state.config_mut().set_extension(Arc::new(mode.clone()));
-        let marked = with_declared_types(&alluvium_rows::to_arrow(&inputs), declared_types);
-        let plain =
-            marked.fields().iter().map(|it| Field::new(it.name(), it.data_type().clone(), true));
-        let plain = Arc::new(ArrowSchema::new(Vec::from_iter(plain)));
-        let expr =
-            row_value((&state, &mode), (&plain, marked), parsed, |_| None).and_then(|expr| {
-                let schema = DFSchema::try_from(plain)?;
-                state.create_physical_expr(
-                    guarded_filter(expr, schema.clone(), &state, &mode)?,
-                    &schema,
-                )
-            });
-        match expr.map_err(failed) {
-            Err(Error::Predicate { reason }) => Err(Error::refused(
-                "42P17",
-                format!("the expression must depend only on its row: {reason}"),
-            )),
-            expr => Ok(Formula { inputs, mode, expr: expr? }),
-        }
+/// Compiles stored SQL with numbered columns. It must run on a planning thread.
+pub(crate) fn compile(
+    mut state: SessionState,
+    (stored, columns): (&str, &[String]),
+    inputs: Schema,
+    declared_types: &BTreeMap<String, String>,
+) -> Result<Formula, Error> {
+    let (dialect, parsed) = check::condition(stored, columns, build::name)?;
+    let mode = SqlMode { dialect, zone: None };
+    state.config_mut().set_extension(Arc::new(mode.clone()));
+    let marked = with_declared_types(&alluvium_rows::to_arrow(&inputs), declared_types);
+    let plain =
+        marked.fields().iter().map(|it| Field::new(it.name(), it.data_type().clone(), true));
+    let plain = Arc::new(ArrowSchema::new(Vec::from_iter(plain)));
+    let expr = row_value((&state, &mode), (&plain, marked), parsed, |_| None).and_then(|expr| {
+        let schema = DFSchema::try_from(plain)?;
+        state.create_physical_expr(guarded_filter(expr, schema.clone(), &state, &mode)?, &schema)
+    });
+    match expr.map_err(failed) {
+        Err(Error::Predicate { reason }) => Err(Error::refused(
+            "42P17",
+            format!("the expression must depend only on its row: {reason}"),
+        )),
+        expr => Ok(Formula { inputs, mode, expr: expr? }),
     }
 }

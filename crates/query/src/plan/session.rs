@@ -119,7 +119,7 @@ impl SharedSession {
     }
 
     /// Returns a session without tables, and without the functions that depend on a user.
-    pub(super) fn bare(&self) -> SessionState {
+    pub(crate) fn bare(&self) -> SessionState {
         self.template.clone()
     }
 

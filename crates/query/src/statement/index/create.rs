@@ -18,6 +18,7 @@ use crate::parse::calls::arguments;
 use crate::parse::cursor::Cursor;
 use crate::parse::{normalized, offsets, parse_predicate};
 use crate::plan::Planner;
+use crate::plan::formula::compile;
 use crate::scope::QueryScope;
 use crate::snapshot::DatasetAt;
 use crate::statement::ddl::Ddl;
@@ -279,7 +280,8 @@ impl Planner {
         let mut columns = Vec::new();
         let mut store = |value: &Expr| {
             let sql = checks::stored((table, scope), value.clone(), &mut columns)?;
-            self.compile((&sql, &columns), table.schema.clone(), &declared).map(|_| sql)
+            compile(self.session.bare(), (&sql, &columns), table.schema.clone(), &declared)
+                .map(|_| sql)
         };
         let keys =
             parsed.keys.iter().map(|(key, class)| Ok((store(key)?, class.map(str::to_owned))));
