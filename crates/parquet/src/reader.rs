@@ -109,7 +109,7 @@ fn verify_groups(
 }
 
 fn load_footer(bytes: &Bytes) -> Result<ArrowReaderMetadata> {
-    guarded(|| ArrowReaderMetadata::load(bytes, ArrowReaderOptions::new()).map_err(Error::Decode))
+    guarded(|| crate::schema_hint::load(bytes, ArrowReaderOptions::new()).map_err(Error::Decode))
 }
 
 fn verify_group(

@@ -45,7 +45,8 @@ pub enum Codec {
 pub const WRITER_VERSION: u16 = 1;
 /// The latest writer version. Version 2 does not use `BYTE_STREAM_SPLIT`, which Spark 4.0 rejects.
 /// Version 3 also copies row groups in a compaction. Version 4 tries encodings on a sample.
-pub const WRITER_VERSION_MAX: u16 = 4;
+/// Version 5 declares vectors as plain lists to other readers.
+pub const WRITER_VERSION_MAX: u16 = 5;
 
 impl Recipe {
     /// The default codec and row group size, with the first writer version.

@@ -26,7 +26,7 @@ pub struct RowGroup {
 /// `Decode` if the bytes are not a whole file.
 pub fn row_groups(file: &Bytes) -> Result<Vec<RowGroup>> {
     let options = ArrowReaderOptions::new().with_page_index_policy(PageIndexPolicy::Optional);
-    let footer = guarded(|| ArrowReaderMetadata::load(file, options).map_err(Error::Decode))?;
+    let footer = guarded(|| crate::schema_hint::load(file, options).map_err(Error::Decode))?;
     let group = |number| RowGroup { file: file.clone(), footer: footer.clone(), number };
     Ok((0..footer.metadata().num_row_groups()).map(group).collect())
 }

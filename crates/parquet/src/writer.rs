@@ -196,11 +196,15 @@ impl Output {
         }
         let choices = choose(&self.schema, &self.recipe, first_rows)?;
         let properties = self.recipe.properties(&choices)?;
-        let options = ArrowWriterOptions::new().with_properties(properties);
+        let hints = crate::schema_hint::entries(&self.schema, &self.recipe);
+        let options = ArrowWriterOptions::new()
+            .with_properties(properties)
+            .with_skip_arrow_metadata(hints.is_some());
         let schema = Arc::clone(&self.schema);
         let writer = ArrowWriter::try_new_with_options(Vec::new(), schema, options);
         let started = writer.and_then(ArrowWriter::into_serialized_writer);
-        let (file, _all_columns) = started.map_err(Error::Encode)?;
+        let (mut file, _all_columns) = started.map_err(Error::Encode)?;
+        hints.into_iter().flatten().for_each(|entry| file.append_key_value_metadata(entry));
         self.encoder = Some(Encoder { file, row_groups: 0 });
         Ok(())
     }

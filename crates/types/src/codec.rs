@@ -452,6 +452,7 @@ fn version_of_recipe(recipe: &Recipe) -> u16 {
         2 => 8,
         3 => 10,
         4 => 11,
+        5 => IDENTITY_FORMAT,
         _ => 1,
     }
 }

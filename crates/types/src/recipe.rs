@@ -34,7 +34,7 @@ const ROW_GROUP_ROWS_MIN: u32 = 1_024;
 /// The most rows that a row group may be given.
 const ROW_GROUP_ROWS_MAX: u32 = 16 * 1024 * 1024;
 /// The newest version of the writer's choices.
-const WRITER_VERSION_MAX: u16 = 4;
+const WRITER_VERSION_MAX: u16 = 5;
 
 impl Recipe {
     /// As a writer version in the options of a new dataset: the newest that every member has. The
@@ -48,6 +48,7 @@ impl Recipe {
             ..8 => 1,
             8 | 9 => 2,
             10 => 3,
+            11..=13 => 4,
             _ => WRITER_VERSION_MAX,
         }
     }
@@ -101,8 +102,8 @@ mod tests {
         assert_eq!(fault(|recipe| recipe.codec = Codec::Zstd { level: 0 }), level);
         assert_eq!(fault(|recipe| recipe.codec = Codec::Zstd { level: 23 }), level);
         let version = Some("the writer has no such version");
-        assert_eq!(fault(|recipe| recipe.writer_version = 4), None);
-        assert_eq!(fault(|recipe| recipe.writer_version = 5), version);
+        assert_eq!(fault(|recipe| recipe.writer_version = 5), None);
+        assert_eq!(fault(|recipe| recipe.writer_version = 6), version);
         assert_eq!(fault(|recipe| recipe.writer_version = Recipe::NEWEST_WRITER), version);
     }
 }

@@ -71,7 +71,7 @@ fn rows_that_do_not_fit_are_refused_by_name() {
 fn recipes_that_this_build_cannot_follow_are_refused() {
     let good = Recipe::standard;
     let check = |recipe: Recipe| recipe.check().map_err(|error| error.to_string());
-    for writer_version in [0, 5] {
+    for writer_version in [0, 6] {
         let expected =
             format!("Parquet writer version {writer_version} is not supported by this binary");
         assert_eq!(check(Recipe { writer_version, ..good() }), Err(expected));

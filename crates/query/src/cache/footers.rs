@@ -121,7 +121,8 @@ impl AsyncFileReader for Reader {
             // With the page index, because the next query may want it even if this one does not.
             let options =
                 ArrowReaderOptions::new().with_page_index_policy(PageIndexPolicy::Optional);
-            let footer = self.inner.get_metadata(Some(&options)).await?;
+            let footer =
+                alluvium_parquet::with_vector_types(self.inner.get_metadata(Some(&options)).await?);
             self.footers.put(self.path.clone(), &footer);
             Ok(footer)
         }

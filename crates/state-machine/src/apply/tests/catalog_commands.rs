@@ -60,7 +60,7 @@ fn illegal_registrations_are_refused_in_words() {
         "illegal register command: a Zstandard level is between 1 and 22",
     );
     refuse(
-        |command| command.options.recipe.writer_version = 5,
+        |command| command.options.recipe.writer_version = 6,
         "illegal register command: the writer has no such version",
     );
     refuse(
