@@ -183,6 +183,7 @@ pub const TABLE: &[Line] = &[
     line("POST /vectors/profile/{id}/activate", ADMIN),
     line("POST /vectors/profile/{id}/deactivate", ADMIN),
     line("POST /vectors/profile/deactivate", ADMIN),
+    line("POST /vectors/agent/enqueue", GLOBAL_WRITER),
     line("GET /vectors/profile/active", GLOBAL_READER),
     line("POST /query/sql", READER),
     line("POST /query/execute", Needs::User),

@@ -27,7 +27,7 @@ pub use files::{FileContent, FileRecord, FileState, SweepRecord};
 pub use follow::{FollowPhase, FollowRecord, SchemaConnectorRecord};
 pub use lineage::{ConnectorRecord, LineageRecord, PersonalColumns};
 pub use locks::{LockHolder, RecentLocks};
-pub use search::{IndexRecord, ProfileRecord, TrialRecord};
+pub use search::{IndexRecord, ProfileRecord, TrialRecord, TuningRecord};
 
 /// The keys that a recent entry changed.
 #[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]

@@ -147,11 +147,13 @@ pub enum Table {
     RowLock = 68,
     /// The [`crate::record::IndexRecord`]s of a clone's source, by dataset. Latest only.
     InheritedIndex = 69,
+    /// [`crate::record::TuningRecord`] by dataset and index name. Latest only.
+    Tuning = 70,
 }
 
 impl Table {
     /// All tables, in the order of their bytes.
-    pub const ALL: [Self; 69] = [
+    pub const ALL: [Self; 70] = [
         Self::Clock,
         Self::Session,
         Self::SessionResult,
@@ -221,6 +223,7 @@ impl Table {
         Self::AdvisoryLock,
         Self::RowLock,
         Self::InheritedIndex,
+        Self::Tuning,
     ];
 
     /// Returns the byte that stands for the table in stored keys.
@@ -255,6 +258,6 @@ mod tests {
             assert_eq!(Table::from_byte(table.byte()), Some(table));
         }
         assert_eq!(Table::from_byte(0), None);
-        assert_eq!(Table::from_byte(70), None);
+        assert_eq!(Table::from_byte(71), None);
     }
 }

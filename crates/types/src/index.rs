@@ -5,7 +5,7 @@
 
 use bincode::{Decode, Encode};
 
-use crate::{ErrorKind, FileId};
+use crate::{DatasetKey, ErrorKind, FileId};
 
 mod options;
 
@@ -58,6 +58,24 @@ pub enum IndexChange {
     },
     /// Restores the parameters from before the last promotion.
     Rollback,
+    /// Changes what is tried, or how it is judged. It needs entry format 14.
+    Tuning(TuningChange),
+}
+
+/// The parameters that a requested trial changes. With none, autotune chooses.
+pub type TrialRequest = Vec<IndexSetting>;
+
+/// A change of the requested trials or the evaluation set of a vector index.
+#[derive(Debug, Clone, PartialEq, Eq, Encode, Decode)]
+pub enum TuningChange {
+    /// Requests trials, after those that wait.
+    Enqueue(Vec<TrialRequest>),
+    /// Removes the first request, if it is this one.
+    Dequeue(TrialRequest),
+    /// Removes all requests.
+    Cancel,
+    /// Sets the table of queries that measurements use; `None` compares with exact search.
+    Evaluation(Option<DatasetKey>),
 }
 
 /// How a set of parameters performed on one data file.

@@ -79,6 +79,7 @@ pub use ids::{
 pub use index::{
     Autotune, IndexChange, IndexFault, IndexMethod, IndexOptions, IndexParams, IndexSetting,
     Measurement, Metric, NewIndex, POSTGRESQL_METHODS, Recall, SearchParams, TEXT_LANGUAGES, Trial,
+    TrialRequest, TuningChange,
 };
 pub use keep::{Blob, BlobChange, Keep, KeepChange, bucket_of, home_in};
 pub use keys::{KeyBlock, KeyBlockBuilder, KeyValue, encode_key};

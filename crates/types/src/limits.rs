@@ -63,6 +63,8 @@ pub const VECTOR_DIMENSIONS_MAX: u16 = 16_000;
 pub const INDEXES_MAX: u32 = 64;
 /// Trials that are kept of each index.
 pub const TRIALS_MAX: usize = 256;
+/// The requested trials that can wait for one index.
+pub const QUEUED_TRIALS_MAX: usize = 64;
 /// Search profiles.
 pub const PROFILES_MAX: usize = 256;
 /// Connectors of a cluster.

@@ -6,7 +6,7 @@ use alluvium_types::{
     Command, ConnectorName, DatasetKey, Definition, DropView, Entry, EntryKind, Envelope,
     ErasureChange, FollowChange, IndexChange, KeepChange, LogIndex, Maintenance, NamespaceChange,
     NewIndex, Object, OpenSession, OpenSessionOf, PolicySetting, ProfileChange, PutView,
-    PutViewOver, RegisterWith, Role, RowSource, Step, TombstoneSource,
+    PutViewOver, RegisterWith, Role, RowSource, Step, TombstoneSource, TuningChange,
 };
 use bytes::Bytes;
 
@@ -293,6 +293,14 @@ fn index_change(name: &str, change: &IndexChange) -> String {
         IndexChange::Trial(trial) => format!("index {name}: trial {}", trial.number),
         IndexChange::Promote { trial, .. } => format!("index {name}: promote trial {trial}"),
         IndexChange::Rollback => format!("index {name}: roll back"),
+        IndexChange::Tuning(change) => match change {
+            TuningChange::Enqueue(trials) => {
+                format!("index {name}: enqueue {} trials", trials.len())
+            }
+            TuningChange::Dequeue(_) => format!("index {name}: dequeue a trial"),
+            TuningChange::Cancel => format!("index {name}: cancel trials"),
+            TuningChange::Evaluation(_) => format!("index {name}: change the evaluation set"),
+        },
     }
 }
 

@@ -237,7 +237,6 @@ impl Parts {
             inventory: Arc::clone(inventory),
             cx: Arc::clone(cx),
         });
-        let indexer = Arc::new(Indexer::new(Arc::clone(&lance)));
         let integrity = Arc::new(Integrity {
             findings: Findings::default(),
             failed_reads: Arc::default(),
@@ -252,6 +251,7 @@ impl Parts {
         let authenticator = Arc::new(Authenticator::new(proposer.clone()));
         let tasks = Tasks::new(&cx.clock, &cx.lifecycle);
         let query = Arc::new(open_query(&replica, &tasks, directory)?);
+        let indexer = Arc::new(Indexer::new(Arc::clone(&integrity.lance), Arc::clone(&query)));
         let (request_log, peer_status) = (Arc::new(request_log), Arc::default());
         Ok(Self {
             effects: Arc::new(crate::effects::SharedEffects::new(&tasks)),

@@ -7,7 +7,7 @@ use datafusion::arrow::datatypes::SchemaRef;
 use alluvium_materialize::lance::index::Segment;
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::{FileRecord, IndexRecord};
-use alluvium_types::{FieldId, IndexMethod, IndexSetting, Metric, bucket_of};
+use alluvium_types::{FieldId, IndexMethod, IndexSetting, LogIndex, Metric, bucket_of};
 
 use super::indexes_on;
 use crate::error::Error;
@@ -51,6 +51,10 @@ pub struct IndexInfo {
     pub autotune: bool,
     /// The statement that creates it.
     pub definition: String,
+    /// The requested trials that have not run yet.
+    pub queued_trials: u64,
+    /// The table by which its recall is measured.
+    pub evaluation_set: Option<String>,
 }
 
 /// What a search of a table or a view can use.
@@ -169,7 +173,16 @@ pub(crate) fn indexes(sources: &Sources, dataset: &DatasetAt) -> Result<Vec<Inde
             .iter()
             .filter_map(|file| Some((file, Segment::find(&segments, index, file.file)?)));
         let rows_indexed = covered.clone().map(|(file, _)| rows_of(file)).sum();
+        let tuning = catalog::tuning(sources.view.as_ref(), dataset.key(), &index.name)?;
+        let set =
+            tuning.evaluation.map(|it| catalog::dataset(sources.view.as_ref(), it, LogIndex::MAX));
         Ok(IndexInfo {
+            queued_trials: tuning.queue.len() as u64,
+            evaluation_set: set
+                .transpose()?
+                .flatten()
+                .filter(|it| !it.dropped)
+                .map(|it| it.name.to_string()),
             name: index.name.clone(),
             table: dataset.name().to_owned(),
             method: index.method().name(),

@@ -6,6 +6,7 @@ use datafusion::sql::sqlparser::tokenizer::Token;
 use alluvium_state_machine::catalog;
 use alluvium_types::{
     Constraint, ConstraintKind, IndexChange, IndexSetting, NewIndex, Recall, TEMPORARY_SCHEMA,
+    TuningChange,
 };
 
 use super::ddl::Ddl;
@@ -21,6 +22,7 @@ use crate::scope::QueryScope;
 
 mod create;
 mod reindex;
+pub(crate) mod tuning;
 
 use create::ParsedCreate;
 use reindex::ParsedReindex;
@@ -52,6 +54,7 @@ pub enum IndexStatement {
 pub(crate) enum ParsedIndex {
     Create(Box<ParsedCreate>),
     Reindex(ParsedReindex),
+    Evaluation { name: String, if_exists: bool, table: Vec<Ident> },
     Alter { schema: Option<Ident>, statement: IndexStatement },
 }
 
@@ -92,6 +95,12 @@ fn alter(words: &mut Cursor<'_>, verb: &str) -> Result<ParsedIndex, Error> {
             words.take("RESTRICT");
         }
         IndexChange::Drop
+    } else if words.take("TUNE") {
+        IndexChange::Tuning(tuning::request(words)?)
+    } else if words.take_all(&["SET", "EVALUATION"]) {
+        return Ok(ParsedIndex::Evaluation { name, if_exists, table: words.name()? });
+    } else if words.take_all(&["DROP", "EVALUATION"]) {
+        IndexChange::Tuning(TuningChange::Evaluation(None))
     } else if words.take("SET") {
         let settings =
             assignments(words)?.into_iter().map(|(option, value)| setting(&option, &value));
@@ -105,7 +114,7 @@ fn alter(words: &mut Cursor<'_>, verb: &str) -> Result<ParsedIndex, Error> {
     } else if words.take("ROLLBACK") {
         IndexChange::Rollback
     } else {
-        return Err(words.expected("SET, PROMOTE TRIAL or ROLLBACK"));
+        return Err(words.expected("SET, TUNE, DROP EVALUATION, PROMOTE TRIAL or ROLLBACK"));
     };
     let schema = relation.parts.into_iter().nth_back(1);
     Ok(ParsedIndex::Alter { schema, statement: IndexStatement::Alter { name, change, if_exists } })
@@ -117,17 +126,21 @@ fn assignments(words: &mut Cursor<'_>) -> Result<Vec<(String, String)>, Error> {
     words.list(|words| {
         let option = words.ident()?.value.to_lowercase();
         words.expect_sign(&Token::Eq, "=")?;
-        words.take("INTERVAL");
-        let value = match words.next() {
-            Some(Token::SingleQuotedString(text) | Token::Number(text, _)) => {
-                text.trim().to_lowercase()
-            }
-            Some(Token::Word(word)) => word.value.to_lowercase(),
-            Some(_) | None => return Err(words.expected("a value")),
-        };
-        words.at += 1;
-        Ok((option, value))
+        Ok((option, value(words)?))
     })
+}
+
+fn value(words: &mut Cursor<'_>) -> Result<String, Error> {
+    words.take("INTERVAL");
+    let value = match words.next() {
+        Some(Token::SingleQuotedString(text) | Token::Number(text, _)) => {
+            text.trim().to_lowercase()
+        }
+        Some(Token::Word(word)) => word.value.to_lowercase(),
+        Some(_) | None => return Err(words.expected("a value")),
+    };
+    words.at += 1;
+    Ok(value)
 }
 
 fn setting(option: &str, value: &str) -> Result<IndexSetting, Error> {
@@ -176,6 +189,10 @@ impl Planner {
             ParsedIndex::Alter { schema, statement } => self.alter_index(schema, statement, scope),
             ParsedIndex::Create(create) => self.create_index(*create, scope),
             ParsedIndex::Reindex(reindex) => self.reindex(reindex, scope),
+            ParsedIndex::Evaluation { name, if_exists, table } => {
+                let change = IndexChange::Tuning(self.evaluation(&name, table, scope)?);
+                Ok(Change::Index(IndexStatement::Alter { name, change, if_exists }))
+            }
         }
     }
 

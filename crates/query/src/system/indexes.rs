@@ -43,6 +43,8 @@ pub(super) fn schema() -> SchemaRef {
         ("recall", DataType::Float64, true),
         ("autotune", DataType::Boolean, false),
         ("definition", DataType::Utf8, false),
+        ("queued_trials", DataType::UInt64, false),
+        ("evaluation_set", DataType::Utf8, true),
     ])
 }
 
@@ -77,6 +79,8 @@ pub(super) fn rows(scope: &QueryScope) -> Result<RecordBatch, Error> {
         Arc::new(all.iter().map(|it| it.recall).collect::<Float64Array>()),
         Arc::new(all.iter().map(|it| Some(it.autotune)).collect::<BooleanArray>()),
         text(|it| &it.definition),
+        count(|it| it.queued_trials),
+        Arc::new(all.iter().map(|it| it.evaluation_set.as_ref()).collect::<StringArray>()),
     ];
     batch(schema(), columns)
 }

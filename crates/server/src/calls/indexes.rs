@@ -2,6 +2,7 @@
 //!
 //! Indexes are created and dropped through SQL, so that every protocol has the same checks.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use alluvium_engine::IndexInfo;
@@ -51,6 +52,21 @@ impl Calls {
             Err(error) => error.into(),
         };
         Err(refusal.into_status(&self.node, &convert::caller_from(caller)).await)
+    }
+
+    /// Requests a trial of an index for each combination of some values, or else any one trial.
+    pub(crate) async fn enqueue_trials(
+        &self,
+        caller: Option<v1::Caller>,
+        index: &str,
+        grid: &BTreeMap<String, Vec<u32>>,
+    ) -> Result<v1::WriteResponse, Status> {
+        let axes = Vec::from_iter(grid.iter().map(|(option, values)| {
+            let values = Vec::from_iter(values.iter().map(u32::to_string)).join(", ");
+            format!("{} = ({values})", quoted(option, '"'))
+        }));
+        let grid = if axes.is_empty() { String::new() } else { format!("({})", axes.join(", ")) };
+        self.execute_ddl(format!("ALTER INDEX {} TUNE {grid}", quoted(index, '"')), caller).await
     }
 
     async fn execute_ddl(

@@ -30,6 +30,17 @@ pub(crate) struct CreateIndex {
     options: BTreeMap<String, OptionValue>,
 }
 
+/// Trials of a vector index.
+#[derive(Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct EnqueueTrials {
+    /// The name of the index.
+    pub(crate) index: String,
+    /// The values to try for each option, in every combination. Default: autotune chooses one trial.
+    #[serde(default)]
+    pub(crate) grid: BTreeMap<String, Vec<u32>>,
+}
+
 /// The value of an index option.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(untagged, expecting = "an index option must be a string, a number or a boolean")]

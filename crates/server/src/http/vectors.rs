@@ -1,4 +1,4 @@
-//! Handlers of the routes under `/vectors/lance`.
+//! Handlers of the routes under `/vectors/lance` and `/vectors/agent`.
 
 use alluvium_engine::search::Embed;
 use alluvium_proto::v1;
@@ -7,7 +7,9 @@ use serde::Deserialize;
 
 use super::call::Call;
 use super::dataset_types::{Appended, Nothing};
-use super::vector_types::{CreateIndex, IndexesChanged, LanceSet, Optimized, Search, TableStats};
+use super::vector_types::{
+    CreateIndex, EnqueueTrials, IndexesChanged, LanceSet, Optimized, Search, TableStats,
+};
 use super::{HandlerResult, answer, catalog, query};
 use crate::calls::invalid;
 use crate::ingest;
@@ -56,6 +58,12 @@ pub(super) async fn drop_index(call: Call) -> HandlerResult {
     let (caller, name) = (call.caller()?, call.named.clone());
     let index =
         call.calls.drop_index(v1::DropIndexRequest { caller, name, index_name }).await?.index;
+    Ok(answer(StatusCode::OK, index, &IndexesChanged { index }))
+}
+
+pub(super) async fn enqueue_trials(call: Call) -> HandlerResult {
+    let EnqueueTrials { index: name, grid } = call.document()?;
+    let index = call.calls.enqueue_trials(call.caller()?, &name, &grid).await?.index;
     Ok(answer(StatusCode::OK, index, &IndexesChanged { index }))
 }
 

@@ -4,16 +4,16 @@
 //! below the floor.
 
 use alluvium_types::codec::IDENTITY_FORMAT;
-use alluvium_types::limits::{INDEXES_MAX, KEY_COLUMNS_MAX, TRIALS_MAX};
+use alluvium_types::limits::{INDEXES_MAX, KEY_COLUMNS_MAX, QUEUED_TRIALS_MAX, TRIALS_MAX};
 use alluvium_types::{
     DatasetKey, Field, IndexChange, IndexFault, IndexMethod, LogIndex, NewIndex, Outcome,
-    Rejection, Schema, Trial,
+    Rejection, Schema, Trial, TuningChange,
 };
 
 use super::draft::{Draft, Stop};
 use super::maintenance::set_lance;
 use super::properties::put_unless_default;
-use crate::record::{DatasetRecord, IndexRecord, TrialRecord};
+use crate::record::{DatasetRecord, IndexRecord, TrialRecord, TuningRecord};
 use crate::{Key, Table, catalog};
 
 const NAME_BYTES_MAX: usize = 256;
@@ -130,6 +130,7 @@ pub(super) fn alter(
         IndexChange::Promote { trial, if_unchanged } => {
             promote(draft, dataset, index, *trial, *if_unchanged)?;
         }
+        IndexChange::Tuning(change) => tune(draft, (dataset, &schema), index, change)?,
         IndexChange::Rollback => {
             index.options.params =
                 index.previous.pop().ok_or_else(|| fault(IndexFault::NoPromotion))?;
@@ -140,6 +141,46 @@ pub(super) fn alter(
     }
     index.measured.take_if(|measured| measured.params != index.options.params);
     store(draft, dataset, &indexes)
+}
+
+fn tune(
+    draft: &mut Draft<'_>,
+    (dataset, schema): (DatasetKey, &Schema),
+    index: &mut IndexRecord,
+    change: &TuningChange,
+) -> Result<(), Stop> {
+    let Some(column) = index.column(schema).filter(|_| index.method().metric().is_some()) else {
+        return Err(draft.illegal("only a vector index can be tuned"));
+    };
+    let mut record = catalog::tuning(draft.view(), dataset, &index.name)?;
+    match change {
+        TuningChange::Enqueue(requests) => {
+            if QUEUED_TRIALS_MAX < record.queue.len() + requests.len() {
+                return Err(draft.illegal(&format!(
+                    "at most {QUEUED_TRIALS_MAX} trials can wait for an index"
+                )));
+            }
+            let parameters = index.options.params.settings();
+            for request in requests {
+                index.options.with(request, column).map_err(|fault| refused(&index.name, fault))?;
+                if !request.iter().all(|it| parameters.iter().any(|own| own.name() == it.name())) {
+                    return Err(
+                        draft.illegal("a trial can vary only how an index is built and searched")
+                    );
+                }
+            }
+            record.queue.extend_from_slice(requests);
+        }
+        TuningChange::Dequeue(done) => {
+            record.queue.drain(..usize::from(record.queue.first() == Some(done)));
+        }
+        TuningChange::Cancel => record.queue.clear(),
+        TuningChange::Evaluation(table) => {
+            table.map(|it| draft.live_dataset(it)).transpose()?;
+            (record.evaluation, index.measured) = (*table, None);
+        }
+    }
+    put_unless_default(draft, Table::Tuning, Key::index(dataset, &index.name), &record)
 }
 
 fn record_trial(
@@ -204,6 +245,14 @@ pub(super) fn retain(
         catalog::indexes(draft.view(), dataset)?.into_iter().partition(is_kept);
     for index in dropped.iter().filter(|index| 0 < index.trials) {
         draft.delete(Table::Trial, Key::index(dataset, &index.name));
+    }
+    for index in &dropped {
+        put_unless_default(
+            draft,
+            Table::Tuning,
+            Key::index(dataset, &index.name),
+            &TuningRecord::default(),
+        )?;
     }
     if !dropped.is_empty() {
         store(draft, dataset, &kept)?;

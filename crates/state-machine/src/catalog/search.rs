@@ -3,7 +3,7 @@
 use alluvium_types::{DatasetKey, IndexMethod, LogIndex, Schema};
 
 use super::maintenance::by_dataset;
-use crate::record::{IndexRecord, ProfileRecord, TrialRecord};
+use crate::record::{IndexRecord, ProfileRecord, TrialRecord, TuningRecord};
 use crate::view::{View, ViewError, decode_record, record_at};
 use crate::{Key, Table};
 
@@ -68,6 +68,15 @@ pub fn trials(
     name: &str,
 ) -> Result<Vec<TrialRecord>, ViewError> {
     Ok(record_at(view, Table::Trial, &Key::index(dataset, name), LogIndex::MAX)?
+        .unwrap_or_default())
+}
+
+/// Returns the requested trials and the evaluation set of an index.
+///
+/// # Errors
+/// A local fault.
+pub fn tuning(view: &dyn View, dataset: DatasetKey, name: &str) -> Result<TuningRecord, ViewError> {
+    Ok(record_at(view, Table::Tuning, &Key::index(dataset, name), LogIndex::MAX)?
         .unwrap_or_default())
 }
 

@@ -3,8 +3,8 @@
 use bincode::{Decode, Encode};
 
 use alluvium_types::{
-    Field, FieldId, IndexMethod, IndexOptions, IndexParams, LogIndex, Measurement, Profile, Schema,
-    Trial,
+    DatasetKey, Field, FieldId, IndexMethod, IndexOptions, IndexParams, LogIndex, Measurement,
+    Profile, Schema, Trial, TrialRequest,
 };
 
 /// An index.
@@ -57,6 +57,15 @@ pub struct TrialRecord {
     pub at_ms: u64,
     /// The entry that last promoted it.
     pub promoted_at: Option<LogIndex>,
+}
+
+/// What users have requested of the trials of a vector index.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Encode, Decode)]
+pub struct TuningRecord {
+    /// The trials that have not run yet, oldest first.
+    pub queue: Vec<TrialRequest>,
+    /// The table of queries and their expected rows. It may have been dropped since.
+    pub evaluation: Option<DatasetKey>,
 }
 
 /// A search profile.

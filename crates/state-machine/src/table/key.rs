@@ -201,7 +201,7 @@ impl Key {
         Self((index.0 % alluvium_types::limits::RECENT_WRITES).to_be_bytes().to_vec())
     }
 
-    /// A key of [`Table::Trial`].
+    /// A key of [`Table::Trial`] or [`Table::Tuning`].
     #[must_use]
     pub fn index(key: DatasetKey, name: &str) -> Self {
         Self::dataset(key).then(name.as_bytes())

@@ -5,7 +5,7 @@ use std::fmt;
 use bincode::{Decode, Encode};
 
 use super::IndexFault;
-use crate::DataType;
+use crate::{DataType, Field};
 
 /// The languages of a full-text index. `simple` neither stems nor removes stop words.
 pub const TEXT_LANGUAGES: [&str; 17] = [
@@ -378,6 +378,16 @@ impl IndexOptions {
             }
         }
         Ok(())
+    }
+
+    /// Returns the options with some of them changed, if those are valid for a column.
+    ///
+    /// # Errors
+    /// The first fault.
+    pub fn with(&self, settings: &[IndexSetting], column: &Field) -> Result<Self, IndexFault> {
+        let mut changed = self.clone();
+        settings.iter().try_for_each(|setting| changed.set(*setting))?;
+        changed.check(&column.name, &column.data_type).map(|()| changed)
     }
 
     /// Checks the options for an index on a column.

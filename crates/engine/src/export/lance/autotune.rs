@@ -12,12 +12,13 @@ use alluvium_state_machine::record::TrialRecord;
 use alluvium_stdx::Prng;
 use alluvium_types::{
     Autotune, DataType, IndexChange, IndexOptions, IndexParams, IndexSetting, Measurement, Trial,
+    TrialRequest, TuningChange,
 };
 
 use crate::error::{Error, error_chain};
+use crate::export::lance::evaluation;
 use crate::export::lance::index_plan::{IndexedTable, StoredIndex};
 use crate::export::lance::indexer::Indexer;
-use crate::export::lance::recall::Queries;
 use crate::export::pacing::nanos;
 use crate::job_runner::Job;
 
@@ -51,11 +52,16 @@ impl Indexer {
             let Some(table) = self.open(record).map_err(|error| error_chain(&error))? else {
                 continue;
             };
-            for index in table.indexes.iter().filter(|it| it.record.options.autotune.is_on) {
+            for index in table.indexes.iter().filter(|it| it.record.method().metric().is_some()) {
                 let name = index.record.name.clone();
+                let tuning = catalog::tuning(self.lance.cx.view(), table.record.dataset, &name);
+                let request = tuning.map_err(|error| error_chain(&error))?.queue.into_iter().next();
+                if request.is_none() && !index.record.options.autotune.is_on {
+                    continue;
+                }
                 let mut failed = before.remove(&name).unwrap_or_default();
                 if failed.rests_until_ns <= clock.monotonic_ns() {
-                    let Err(error) = self.tune(&table, index).await else { continue };
+                    let Err(error) = self.tune(&table, index, request).await else { continue };
                     outcome = Err(format!("index \"{name}\": {}", error_chain(&error)));
                     let rest_ns = nanos(RETRY * (1 << failed.count.min(8)));
                     failed = Failures {
@@ -69,7 +75,13 @@ impl Indexer {
         outcome
     }
 
-    async fn tune(&self, table: &IndexedTable, index: &StoredIndex) -> Result<(), Error> {
+    /// A requested trial runs whatever the rate limits are.
+    async fn tune(
+        &self,
+        table: &IndexedTable,
+        index: &StoredIndex,
+        request: Option<TrialRequest>,
+    ) -> Result<(), Error> {
         let (cx, key, record) = (&self.lance.cx, table.record.dataset, &index.record);
         let (Some(current), Some(measured)) = (table.sample(index), &record.measured) else {
             return Ok(());
@@ -79,10 +91,29 @@ impl Indexer {
         let (policy, in_round) =
             (record.options.autotune, history.iter().filter(|it| changed_at < it.index).count());
         let is_wanted = in_round < ROUND_TRIALS || measured.recall < policy.recall_floor;
-        if !is_wanted || !is_within_limits(policy, &history, cx.clock.wall_ms()) {
-            return Ok(());
+        let proposed = match request.as_deref() {
+            None if !is_wanted || !is_within_limits(policy, &history, cx.clock.wall_ms()) => None,
+            None | Some([]) => propose(index, measured, &history),
+            Some(settings) => record.options.with(settings, &index.column).ok().map(|it| it.params),
+        };
+        let is_done = match proposed {
+            Some(proposed) => self.run_trial(table, (index, current), proposed).await?,
+            None => true,
+        };
+        if let Some(request) = request.filter(|_| is_done) {
+            self.propose(table, index, IndexChange::Tuning(TuningChange::Dequeue(request))).await?;
         }
-        let Some(proposed) = propose(index, measured, &history) else { return Ok(()) };
+        Ok(())
+    }
+
+    /// Returns `false` if the index or its file changed before the trial was recorded.
+    async fn run_trial(
+        &self,
+        table: &IndexedTable,
+        (index, current): (&StoredIndex, &Segment),
+        proposed: IndexParams,
+    ) -> Result<bool, Error> {
+        let (cx, record) = (&self.lance.cx, &index.record);
         let number = record.trials + 1;
         let progress = format!("index {}: trial {number} with {proposed}", record.name);
         self.lance.runner.note_progress(Job::Autotune, progress);
@@ -92,25 +123,31 @@ impl Indexer {
             self.build(table, index, &new, &[]).await?;
         }
         let Some(version) = self.lance.directory.indexed_version(&table.record) else {
-            return Ok(());
+            return Ok(false);
         };
         let segments = version.segments();
         let is_built =
             |it: &&Segment| it.label == new.label && it.file == new.file && it.effort.is_some();
         let built = segments.iter().find(is_built).filter(|_| segments.contains(current));
-        let Some(built) = built else { return Ok(()) };
-        let queries = Queries::draw(version.as_ref(), index, new.file).await?;
-        let Some(queries) = queries else { return Ok(()) };
+        let Some(built) = built else { return Ok(false) };
+        let queries = evaluation::queries(
+            (cx, &self.query),
+            (&table.record, index),
+            (version.as_ref(), new.file),
+        )
+        .await?;
+        let Some(queries) = queries else { return Ok(false) };
         let contenders = [(current, &record.options.params), (built, &proposed)];
         let [champion, challenger] =
             queries.measure(version.as_ref(), contenders, cx.clock.as_ref()).await?;
         let trial = Trial { number, challenger, champion };
-        let wins = is_better(&trial, policy);
-        if self.change(table, index, IndexChange::Trial(Box::new(trial))).await? && wins {
+        let wins = is_better(&trial, record.options.autotune);
+        let is_recorded = self.change(table, index, IndexChange::Trial(Box::new(trial))).await?;
+        if is_recorded && wins {
             let promote = IndexChange::Promote { trial: number, if_unchanged: true };
             self.change(table, index, promote).await?;
         }
-        Ok(())
+        Ok(is_recorded)
     }
 }
 
@@ -169,10 +206,8 @@ fn scaled(index: &StoredIndex, base: &IndexParams, quarters: u32) -> Vec<IndexPa
     };
     let settings: Vec<S> = base.settings().into_iter().rev().filter_map(changed).collect();
     let apply = |settings: &[S]| {
-        let mut options = IndexOptions { params: base.clone(), ..index.record.options.clone() };
-        settings.iter().try_for_each(|setting| options.set(*setting)).ok()?;
-        options.check(&index.column.name, &index.column.data_type).ok()?;
-        Some(options.params).filter(|params| params != base)
+        let options = IndexOptions { params: base.clone(), ..index.record.options.clone() };
+        Some(options.with(settings, &index.column).ok()?.params).filter(|params| params != base)
     };
     settings.get(..2).into_iter().chain(settings.chunks(1)).filter_map(apply).collect()
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use alluvium_materialize::Error as FileError;
 use alluvium_materialize::lance::index::{NewSegment, Segment, label, segment_column};
+use alluvium_query::QueryEngine;
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::{DatasetRecord, IndexRecord};
 use alluvium_types::{
@@ -18,9 +19,9 @@ use tokio::sync::Notify;
 
 use crate::api::Caller;
 use crate::error::{Error, error_chain};
+use crate::export::lance::evaluation;
 use crate::export::lance::exporter::{Behind, LanceExporter, Waiter};
 use crate::export::lance::index_plan::{IndexedTable, Step, StoredIndex};
-use crate::export::lance::recall::Queries;
 use crate::export::lance::segment_builder::SegmentBuilder;
 use crate::export::pacing::{nanos, pause_after};
 use crate::job_runner::Job;
@@ -36,6 +37,8 @@ const RECHECK_EVERY: Duration = Duration::from_millis(250);
 #[derive(Debug)]
 pub(crate) struct Indexer {
     pub(super) lance: Arc<LanceExporter>,
+    /// Reads evaluation sets.
+    pub(super) query: Arc<QueryEngine>,
     // Held for one operation only.
     waiters: Mutex<Vec<Waiter>>,
     wanted: Notify,
@@ -60,8 +63,8 @@ struct Pass {
 }
 
 impl Indexer {
-    pub(crate) fn new(lance: Arc<LanceExporter>) -> Self {
-        Self { lance, waiters: Mutex::default(), wanted: Notify::new() }
+    pub(crate) fn new(lance: Arc<LanceExporter>, query: Arc<QueryEngine>) -> Self {
+        Self { lance, query, waiters: Mutex::default(), wanted: Notify::new() }
     }
 
     /// Waits until the Lance version of a table has every segment and measurement.
@@ -309,7 +312,12 @@ impl Indexer {
     /// Records the recall of an index. Returns `false` if it has too few vectors.
     async fn measure(&self, table: &IndexedTable, index: &StoredIndex) -> Result<bool, Error> {
         let Some(segment) = table.sample(index) else { return Ok(false) };
-        let queries = Queries::draw(table.version.as_ref(), index, segment.file).await?;
+        let queries = evaluation::queries(
+            (&self.lance.cx, &self.query),
+            (&table.record, index),
+            (table.version.as_ref(), segment.file),
+        )
+        .await?;
         let Some(queries) = queries else { return Ok(false) };
         let (clock, contender) =
             (self.lance.cx.clock.as_ref(), (segment, &index.record.options.params));
@@ -328,6 +336,16 @@ impl Indexer {
         if self.options_now(table, index).as_ref() != Some(&index.record.options) {
             return Ok(false);
         }
+        self.propose(table, index, change).await
+    }
+
+    /// Returns `false` if the log refuses the change.
+    pub(super) async fn propose(
+        &self,
+        table: &IndexedTable,
+        index: &StoredIndex,
+        change: IndexChange,
+    ) -> Result<bool, Error> {
         let (dataset, name) = (table.record.dataset, index.record.name.clone());
         let command = Command::Maintenance(Maintenance::AlterIndex { dataset, name, change });
         match Box::pin(self.lance.proposer.propose(&Caller::system(), command, &[])).await {

@@ -6,6 +6,7 @@
 mod autotune;
 mod cleanup;
 pub(crate) mod directory;
+mod evaluation;
 pub(crate) mod exporter;
 mod index_plan;
 pub(crate) mod indexer;

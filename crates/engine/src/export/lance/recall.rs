@@ -1,6 +1,7 @@
-//! The recall and latency of a vector index on one data file, against exact search.
+//! The recall and latency of a vector index on one data file.
 //!
-//! The queries are stored vectors, evenly spaced. A query's own row does not count as a neighbor.
+//! The queries are those of an evaluation set, or else stored vectors, evenly spaced, which are
+//! compared with exact search. A query's own row does not count as a neighbor.
 
 use std::sync::Arc;
 
@@ -31,16 +32,18 @@ pub(super) struct Queries {
     pub(super) vectors: u64,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Query {
     position: u32,
     vector: Vec<f32>,
     /// The distances of its nearest neighbors, ascending.
     nearest: Vec<f64>,
+    /// The rows that it must find instead, if it is from an evaluation set.
+    expected: RoaringBitmap,
 }
 
-/// Returns the vectors of a batch with one column.
-fn vectors(batch: &RecordBatch) -> impl Iterator<Item = Option<&[f32]>> {
+/// Returns the vectors in the first column of a batch.
+pub(super) fn vectors(batch: &RecordBatch) -> impl Iterator<Item = Option<&[f32]>> {
     let lists = batch.column(0).as_fixed_size_list();
     let elements = lists.values().as_primitive::<Float32Type>().values();
     let rows = elements.chunks(lists.value_length().unsigned_abs() as usize).enumerate();
@@ -62,7 +65,28 @@ async fn scan(
     Ok(())
 }
 
+fn column_of(index: &StoredIndex) -> SchemaRef {
+    alluvium_rows::to_arrow(&Schema { fields: vec![index.column.clone()], key_columns: Vec::new() })
+}
+
 impl Queries {
+    /// Takes the vectors that expect some of the rows of a file; `None` if there is none.
+    pub(super) fn labelled(
+        index: &StoredIndex,
+        rows: u32,
+        all: Vec<(Vec<f32>, RoaringBitmap)>,
+    ) -> Option<Self> {
+        let (column, metric) = (column_of(index), index.record.method().metric()?);
+        let usable = all
+            .into_iter()
+            .filter(|(it, expected)| !expected.is_empty() && distance(metric, it, it).is_finite());
+        let query =
+            |(vector, expected)| Query { position: rows, vector, expected, nearest: Vec::new() };
+        let (queries, vectors) = (Vec::from_iter(usable.map(query)), rows.into());
+        let rows = Arc::new((0..rows).collect());
+        (!queries.is_empty()).then_some(Self { column, metric, rows, queries, vectors })
+    }
+
     /// Chooses queries from a file and finds their neighbors; `None` if no vector has one.
     pub(super) async fn draw(
         version: &dyn IndexedVersion,
@@ -74,8 +98,7 @@ impl Queries {
         else {
             return Ok(None);
         };
-        let schema = Schema { fields: vec![index.column.clone()], key_columns: Vec::new() };
-        let column = alluvium_rows::to_arrow(&schema);
+        let column = column_of(index);
         let rows = u32::try_from(stored.twin.rows).unwrap_or(u32::MAX);
         let (mut queries, mut next, mut vectors) = (Vec::new(), 0, 0);
         scan(version, (file, &column), |position, vector| {
@@ -83,7 +106,7 @@ impl Queries {
             vectors += u64::from(has_distance);
             if next <= position && has_distance {
                 next = position.saturating_add(rows.div_ceil(QUERIES));
-                queries.push(Query { position, vector: vector.to_vec(), nearest: Vec::new() });
+                queries.push(Query { position, vector: vector.to_vec(), ..Query::default() });
             }
         })
         .await?;
@@ -118,7 +141,8 @@ impl Queries {
     }
 
     fn share(&self, hits: usize) -> Recall {
-        let expected: usize = self.queries.iter().map(|query| query.nearest.len()).sum();
+        let expected: usize =
+            self.queries.iter().map(|it| it.nearest.len() + it.expected.iter().len()).sum();
         u16::try_from(hits * usize::from(Recall::FULL.0) / expected).map_or(Recall::FULL, Recall)
     }
 
@@ -159,14 +183,21 @@ impl Queries {
         query: &Query,
     ) -> Result<usize, Error> {
         let params = segment.params(params);
-        let count = NEIGHBORS * params.refine as usize + 1;
+        let wanted = NEIGHBORS.max(query.expected.iter().len());
+        let count = wanted * params.refine as usize + 1;
         let found = version.nearest(segment, &query.vector, count, params, &self.rows);
         let positions: Vec<u32> = found.await?.iter().filter(|it| *it != query.position).collect();
-        let Some(farthest) = query.nearest.last().filter(|_| !positions.is_empty()) else {
+        if positions.is_empty() {
             return Ok(0);
-        };
+        }
         let batch = version.take(segment.file, &positions, &self.column).await?;
-        let is_near = |vector: &&[f32]| distance(self.metric, &query.vector, vector) <= *farthest;
-        Ok(vectors(&batch).flatten().filter(is_near).count().min(query.nearest.len()))
+        let distances = vectors(&batch)
+            .map(|it| it.map_or(f64::INFINITY, |it| distance(self.metric, &query.vector, it)));
+        if let Some(farthest) = query.nearest.last() {
+            return Ok(distances.filter(|it| it <= farthest).count().min(query.nearest.len()));
+        }
+        let mut ranked = Vec::from_iter(distances.zip(positions));
+        ranked.sort_by(|one, other| one.0.total_cmp(&other.0));
+        Ok(ranked.iter().take(wanted).filter(|it| query.expected.contains(it.1)).count())
     }
 }

@@ -168,4 +168,13 @@ pub(super) static OPERATIONS: &[Operation] = &[
         call: |call| profiles::active(call).boxed(),
         ..READ
     },
+    Operation {
+        path: "/vectors/agent/enqueue",
+        name: "enqueueTrials",
+        summary: "Requests trials of a vector index, which the leader runs in the background.",
+        takes: &[json::<vector_types::EnqueueTrials>()],
+        gives: &[(200, &[json::<vector_types::IndexesChanged>()])],
+        call: |call| vectors::enqueue_trials(call).boxed(),
+        ..COMMAND
+    },
 ];
