@@ -44,6 +44,7 @@ pub(crate) mod fuzz;
 mod history;
 mod imports;
 mod middleware;
+mod models;
 mod monitoring;
 mod monitoring_types;
 mod objects;

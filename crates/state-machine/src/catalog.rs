@@ -83,7 +83,8 @@ pub use names::{all_names, find, key_of, list, live, names, stored};
 pub use privileges::{PUBLIC_SCHEMA, UserExtension, rights, user_extension};
 pub use results::session_result;
 pub use search::{
-    active_profile, all_indexes, index_named, indexes, profiles, trials, tuning, usable_indexes,
+    active_profile, all_indexes, index_named, indexes, profile_options, profiles, trials, tuning,
+    usable_indexes,
 };
 pub use storage::{blob, blobs, files_hash, homes, is_pinned, kept, leaving, rescue};
 

@@ -140,6 +140,7 @@ pub fn record(bytes: &[u8]) -> bool {
         Table::AdvisoryLock => is_record::<crate::record::LockHolder>(table, value),
         Table::InheritedIndex => is_record::<Vec<IndexRecord>>(table, value),
         Table::Tuning => is_record::<crate::record::TuningRecord>(table, value),
+        Table::ProfileOptions => is_record::<alluvium_types::ProfileOptions>(table, value),
         Table::RowLock => is_record::<crate::record::RecentLocks>(table, value),
         Table::ResultPage => is_record::<crate::record::ResultPage>(table, value),
         Table::Dialect => is_record::<alluvium_types::Dialect>(table, value),

@@ -149,11 +149,13 @@ pub enum Table {
     InheritedIndex = 69,
     /// [`crate::record::TuningRecord`] by dataset and index name. Latest only.
     Tuning = 70,
+    /// [`alluvium_types::ProfileOptions`] by name; absent without any. Latest only.
+    ProfileOptions = 71,
 }
 
 impl Table {
     /// All tables, in the order of their bytes.
-    pub const ALL: [Self; 70] = [
+    pub const ALL: [Self; 71] = [
         Self::Clock,
         Self::Session,
         Self::SessionResult,
@@ -224,6 +226,7 @@ impl Table {
         Self::RowLock,
         Self::InheritedIndex,
         Self::Tuning,
+        Self::ProfileOptions,
     ];
 
     /// Returns the byte that stands for the table in stored keys.
@@ -258,6 +261,6 @@ mod tests {
             assert_eq!(Table::from_byte(table.byte()), Some(table));
         }
         assert_eq!(Table::from_byte(0), None);
-        assert_eq!(Table::from_byte(71), None);
+        assert_eq!(Table::from_byte(72), None);
     }
 }

@@ -26,8 +26,8 @@ use crate::definition::{Definition, Property};
 use crate::limits::{BODY_BYTES_MAX, ENTRY_BYTES_MAX, HEADER_BYTES_MAX, KIB, UPLOAD_PARTS_MAX};
 use crate::{
     AccessChange, BucketChange, CatalogChange, Command, DataType, Drop, Envelope, Error, Evolve,
-    Incarnation, IndexChange, Keep, KeepChange, Maintenance, PolicySetting, Recipe, Register,
-    SchemaChange, Step,
+    Incarnation, IndexChange, Keep, KeepChange, Maintenance, PolicySetting, ProfileChange, Recipe,
+    Register, SchemaChange, Step,
 };
 
 mod spaces;
@@ -336,7 +336,8 @@ fn version_of_maintenance(change: &Maintenance) -> u16 {
         | Maintenance::EnforceRetention { .. }
         | Maintenance::PauseJob { .. } => 8,
         Maintenance::CreateIndex { index, .. } => index.format(),
-        Maintenance::AlterIndex { change: IndexChange::Tuning(_), .. } => IDENTITY_FORMAT,
+        Maintenance::AlterIndex { change: IndexChange::Tuning(_), .. }
+        | Maintenance::Profile(ProfileChange::PutWith { .. }) => IDENTITY_FORMAT,
         Maintenance::AlterIndex { .. } | Maintenance::Profile(_) => 9,
         Maintenance::CreateTag { .. } | Maintenance::DropTag { .. } => HISTORY_FORMAT,
         Maintenance::Reserve { .. }

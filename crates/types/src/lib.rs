@@ -90,7 +90,7 @@ pub use maintenance::{
     FilePart, HoldKind, Maintenance, PlanFile, PolicySetting, Reservation, TablePolicy, is_tag_name,
 };
 pub use name::{BucketName, DatasetName, SecretName, UserName};
-pub use profile::{Profile, ProfileChange, ProfileFault};
+pub use profile::{Profile, ProfileChange, ProfileFault, ProfileOptions};
 pub use recipe::{Codec, Recipe};
 pub use response::{FileFault, LanceFault, MoveFault, Outcome, Rejection, Response, UploadFault};
 pub use schema::{DataType, DatasetOptions, Field, Schema, SchemaChange, TimeUnit};

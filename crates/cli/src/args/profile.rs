@@ -1,6 +1,43 @@
 //! The arguments of `alluvium profile`.
 
-use clap::Subcommand;
+use alluvium_proto::v1;
+use clap::{Args, Subcommand};
+
+#[derive(Debug, Args)]
+pub(crate) struct ProfileOptions {
+    /// Whether a text that exceeds the context is cut (the default) or refused
+    #[arg(long, value_name = "BOOL")]
+    truncate: Option<bool>,
+    /// The length to which the model shortens its vectors
+    #[arg(long, value_name = "N")]
+    dimensions: Option<u32>,
+    /// The context length of the embedding model, in tokens
+    #[arg(long, value_name = "N")]
+    num_ctx: Option<u32>,
+    /// What precedes the text of a search when it is embedded
+    #[arg(long, value_name = "TEXT")]
+    query_prefix: Option<String>,
+    /// What precedes the text of a row when it is embedded
+    #[arg(long, value_name = "TEXT")]
+    document_prefix: Option<String>,
+    /// Where activation creates the bucket, if it does not exist
+    #[arg(long, value_name = "URL", requires = "in_bucket")]
+    bucket_url: Option<String>,
+}
+
+impl From<ProfileOptions> for v1::ProfileOptions {
+    fn from(options: ProfileOptions) -> Self {
+        let ProfileOptions {
+            truncate,
+            dimensions,
+            num_ctx,
+            query_prefix,
+            document_prefix,
+            bucket_url,
+        } = options;
+        Self { truncate, dimensions, num_ctx, query_prefix, document_prefix, bucket_url }
+    }
+}
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Profile {
@@ -23,6 +60,8 @@ pub(crate) enum Profile {
         /// Also require the tables to be stored in this bucket
         #[arg(long, value_name = "BUCKET")]
         in_bucket: Option<String>,
+        #[command(flatten)]
+        options: Box<ProfileOptions>,
     },
     /// List the profiles
     ///

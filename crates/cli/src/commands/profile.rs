@@ -24,9 +24,22 @@ pub(super) async fn run(
     let caller = Some(caller_to(&caller(settings, Condition::default())));
     let changed = |written: v1::WriteResponse| vec![("index", json!(written.index))];
     let record = match command {
-        Profile::Put { name, tables, embedding_model, generation_model, in_bucket: bucket } => {
-            let definition =
-                Some(v1::ProfileDefinition { tables, bucket, embedding_model, generation_model });
+        Profile::Put {
+            name,
+            tables,
+            embedding_model,
+            generation_model,
+            in_bucket: bucket,
+            options,
+        } => {
+            let options = Some((*options).into());
+            let definition = Some(v1::ProfileDefinition {
+                tables,
+                bucket,
+                embedding_model,
+                generation_model,
+                options,
+            });
             let request = v1::PutProfileRequest { caller, name, definition };
             changed(backend.write(request, Calls::put_profile, LakeClient::put_profile).await?)
         }

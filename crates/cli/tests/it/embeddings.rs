@@ -219,7 +219,7 @@ fn an_active_profile_refuses_other_tables_buckets_and_models() {
     setup.ollama.calls();
 
     let (near, row) = (json!({ "vector": [1, 0, 0] }), json!([{ "id": 9, "body": "a" }]));
-    let outside = (403, "is not in the active profile \"here\"");
+    let outside = (403, "is not in profile \"here\"");
     setup.refuses("/vectors/lance/search/other", &near, outside);
     setup.refuses("/vectors/lance/append/notes?embed=body", &row, outside);
     assert_eq!(setup.request("GET", "/vectors/lance/doc/notes?id=1", &[], &Value::Null).0, 403);

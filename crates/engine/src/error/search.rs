@@ -31,13 +31,13 @@ pub enum SearchFault {
     VectorsGiven { column: String },
     #[error("{vectors} vectors were given for {texts} texts")]
     VectorCount { vectors: usize, texts: usize },
-    #[error("table {table:?} is not in the active profile {profile:?}")]
+    #[error("table {table:?} is not in profile {profile:?}")]
     OutsideProfile { table: String, profile: String },
     #[error(
-        "table {table:?} is in bucket {bucket:?}, but the active profile {profile:?} allows only bucket {allowed:?}"
+        "table {table:?} is in bucket {bucket:?}, but profile {profile:?} allows only bucket {allowed:?}"
     )]
     OutsideBucket { table: String, bucket: String, profile: String, allowed: String },
-    #[error("the active profile {profile:?} embeds with model {allowed:?}, not {model:?}")]
+    #[error("profile {profile:?} embeds with model {allowed:?}, not {model:?}")]
     OtherModel { model: String, profile: String, allowed: String },
     #[error("no embedding model; specify one, or activate a profile")]
     NoModel,

@@ -269,7 +269,9 @@ fn maintenance(command: &Maintenance) -> String {
         Maintenance::CreateIndex { index, .. } => index_creation(index),
         Maintenance::AlterIndex { name, change, .. } => index_change(name, change),
         Maintenance::Profile(change) => match change {
-            ProfileChange::Put { name, .. } => format!("put profile {name}"),
+            ProfileChange::Put { name, .. } | ProfileChange::PutWith { name, .. } => {
+                format!("put profile {name}")
+            }
             ProfileChange::Drop { name } => format!("drop profile {name}"),
             ProfileChange::Activate { name } => format!("activate profile {name}"),
             ProfileChange::Deactivate { name } => format!("deactivate profile {name}"),

@@ -43,7 +43,7 @@ impl Node {
         self.replica().collector.learners.set(timeout);
     }
 
-    fn bucket_admin(&self) -> BucketAdmin {
+    pub(super) fn bucket_admin(&self) -> BucketAdmin {
         let (proposer, inventory, cx) = self.handles();
         BucketAdmin { proposer, inventory, cx }
     }

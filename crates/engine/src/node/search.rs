@@ -1,12 +1,12 @@
 //! The facade's methods for search, embeddings and profiles.
 
-use alluvium_types::{LogIndex, Profile};
+use alluvium_types::{LogIndex, Profile, ProfileOptions};
 use arrow::record_batch::RecordBatch;
 
 use crate::api::{Caller, SqlOptions, Written};
 use crate::error::Error;
 use crate::node::Node;
-use crate::search::{ActiveProfile, Embed, ProfileInfo, Search, Searcher};
+use crate::search::{ActiveProfile, Embed, LoadedModel, ProfileInfo, Search, Searcher};
 use crate::sql::stream::QueryStream;
 
 impl Node {
@@ -77,7 +77,59 @@ impl Node {
         name: &str,
         profile: Profile,
     ) -> Result<Written, Error> {
-        self.searcher().put_profile(caller, name, profile).await
+        self.put_profile_with(caller, name, profile, ProfileOptions::default()).await
+    }
+
+    /// As [`Node::put_profile`], with options.
+    ///
+    /// # Errors
+    /// Also if an option is invalid.
+    pub async fn put_profile_with(
+        &self,
+        caller: &Caller,
+        name: &str,
+        profile: Profile,
+        options: ProfileOptions,
+    ) -> Result<Written, Error> {
+        self.searcher().put_profile(caller, name, (profile, options)).await
+    }
+
+    /// Searches with the model and the options of a profile, which need not be active. An empty
+    /// table name stands for its only table.
+    ///
+    /// # Errors
+    /// As [`Node::search`], and if the profile does not exist or does not allow the search.
+    pub async fn search_profile(
+        &self,
+        profile: &str,
+        search: Search,
+        options: SqlOptions,
+    ) -> Result<QueryStream, Error> {
+        Box::pin(self.searcher().search_profile(profile, search, options)).await
+    }
+
+    /// Returns the models that this node's Ollama server has in memory.
+    ///
+    /// # Errors
+    /// Without the reader role on all tables, or if Ollama fails.
+    pub async fn loaded_models(&self) -> Result<Vec<LoadedModel>, Error> {
+        self.searcher().loaded_models().await
+    }
+
+    /// Loads a model into this node's Ollama server, where it stays.
+    ///
+    /// # Errors
+    /// Without the admin role, or if Ollama fails.
+    pub async fn preload_model(&self, model: &str) -> Result<(), Error> {
+        self.searcher().preload_model(model).await
+    }
+
+    /// Unloads a model, if it is loaded.
+    ///
+    /// # Errors
+    /// As [`Node::preload_model`].
+    pub async fn unload_model(&self, model: &str) -> Result<(), Error> {
+        self.searcher().unload_model(model).await
     }
 
     /// Drops a profile.
@@ -106,7 +158,7 @@ impl Node {
         caller: &Caller,
         name: &str,
     ) -> Result<ActiveProfile, Error> {
-        Box::pin(self.searcher().activate_profile(caller, name)).await
+        Box::pin(self.searcher().activate_profile(caller, name, &self.bucket_admin())).await
     }
 
     /// Deactivates the active profile, if there is one, and then unloads its models. A failure of

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use alluvium_types::ProfileOptions;
 use reqwest::header::CONTENT_TYPE;
 use reqwest::{Client, StatusCode, Url};
 use serde::Deserialize;
@@ -40,13 +41,37 @@ pub struct Ollama {
 /// A model, with the way to load it: `/api/generate` refuses embedding models.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Model<'a> {
-    Embedding(&'a str),
+    Embedding(&'a str, &'a ProfileOptions),
     Generation(&'a str),
+}
+
+/// How texts are embedded.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Embedder<'a> {
+    pub(crate) model: &'a str,
+    pub(crate) options: &'a ProfileOptions,
+    pub(crate) prefix: &'a str,
+    /// Whether the model stays in memory. Any other request resets it to the server's idle timeout.
+    pub(crate) keeps_loaded: bool,
+}
+
+/// A model in the memory of an Ollama server.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[non_exhaustive]
+pub struct LoadedModel {
+    /// Its name, with its tag.
+    pub name: String,
+    /// All the memory that it takes.
+    #[serde(default, rename = "size")]
+    pub bytes: u64,
+    /// The part of that on a GPU.
+    #[serde(default, rename = "size_vram")]
+    pub vram_bytes: u64,
 }
 
 impl<'a> Model<'a> {
     pub(crate) fn name(self) -> &'a str {
-        let (Self::Embedding(name) | Self::Generation(name)) = self;
+        let (Self::Embedding(name, _) | Self::Generation(name)) = self;
         name
     }
 }
@@ -90,24 +115,22 @@ impl Ollama {
         Ok(Self { client, url: url.as_str().trim_end_matches('/').to_owned(), timeout })
     }
 
-    /// Returns one valid vector for each of at most [`TEXTS_MAX`] texts. With `keeps_loaded`, the
-    /// model stays in memory; any other request resets it to the server's idle timeout.
+    /// Returns one valid vector for each of at most [`TEXTS_MAX`] texts.
     pub(crate) async fn embed(
         &self,
-        model: &str,
+        embedder: Embedder<'_>,
         texts: &[String],
-        keeps_loaded: bool,
     ) -> Result<Vec<Vec<f32>>, SearchFault> {
-        let result = self.embed_together(model, texts, keeps_loaded).await;
+        let result = self.embed_together(embedder, texts).await;
         if !result.as_ref().is_err_and(is_too_long) {
             return result;
         }
         // Ollama does not report which text it was.
         for text in texts {
-            match self.embed_together(model, std::slice::from_ref(text), keeps_loaded).await {
+            match self.embed_together(embedder, std::slice::from_ref(text)).await {
                 Err(fault) if is_too_long(&fault) => {
                     return Err(SearchFault::TextTooLong {
-                        model: model.to_owned(),
+                        model: embedder.model.to_owned(),
                         start: text.chars().take(EXCERPT_CHARS).collect(),
                         characters: text.chars().count(),
                     });
@@ -120,18 +143,24 @@ impl Ollama {
 
     async fn embed_together(
         &self,
-        model: &str,
+        embedder: Embedder<'_>,
         texts: &[String],
-        keeps_loaded: bool,
     ) -> Result<Vec<Vec<f32>>, SearchFault> {
         #[derive(Deserialize)]
         struct Response {
             embeddings: Vec<Vec<f32>>,
         }
-        let mut body = json!({ "model": model, "input": texts });
-        if keeps_loaded {
-            body["keep_alive"] = FOREVER.into();
-        }
+        let Embedder { model, options, prefix, keeps_loaded } = embedder;
+        let input = Vec::from_iter(texts.iter().map(|text| format!("{prefix}{text}")));
+        let mut body = json!({
+            "model": model,
+            "input": input,
+            "keep_alive": keeps_loaded.then_some(FOREVER),
+            "truncate": options.truncate,
+            "dimensions": options.dimensions,
+            "options": options.num_ctx.map(|tokens| json!({ "num_ctx": tokens })),
+        });
+        body.as_object_mut().expect("it is an object").retain(|_, value| !value.is_null());
         let Response { embeddings } = self.call("embed", Some((model, body))).await?;
         if embeddings.len() != texts.len() {
             let (vectors, texts) = (embeddings.len(), texts.len());
@@ -147,7 +176,10 @@ impl Ollama {
     /// Loads a model, which then stays in memory.
     pub(crate) async fn preload(&self, model: Model<'_>) -> Result<(), SearchFault> {
         match model {
-            Model::Embedding(name) => self.embed(name, &[], true).await.map(drop),
+            Model::Embedding(model, options) => self
+                .embed(Embedder { model, options, prefix: "", keeps_loaded: true }, &[])
+                .await
+                .map(drop),
             Model::Generation(name) => self.keep_alive(name, FOREVER).await,
         }
     }
@@ -171,18 +203,18 @@ impl Ollama {
 
     /// Returns the sorted names of the loaded models.
     pub(crate) async fn models_in_memory(&self) -> Result<Vec<String>, SearchFault> {
+        Ok(self.loaded().await?.into_iter().map(|model| model.name).collect())
+    }
+
+    /// Returns the loaded models, by name.
+    pub(crate) async fn loaded(&self) -> Result<Vec<LoadedModel>, SearchFault> {
         #[derive(Deserialize)]
         struct Response {
-            models: Vec<Loaded>,
+            models: Vec<LoadedModel>,
         }
-        #[derive(Deserialize)]
-        struct Loaded {
-            name: String,
-        }
-        let Response { models } = self.call("ps", None).await?;
-        let mut names: Vec<String> = models.into_iter().map(|model| model.name).collect();
-        names.sort();
-        Ok(names)
+        let Response { mut models } = self.call("ps", None).await?;
+        models.sort_by(|one, other| one.name.cmp(&other.name));
+        Ok(models)
     }
 
     async fn keep_alive(&self, model: &str, seconds: i32) -> Result<(), SearchFault> {

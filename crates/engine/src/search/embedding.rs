@@ -13,7 +13,7 @@ use super::columns::{self, VectorColumn};
 use super::profiles::Scope;
 use crate::api::{Caller, Written};
 use crate::error::{Error, SearchFault};
-use crate::runtime::ollama::TEXTS_MAX;
+use crate::runtime::ollama::{Embedder, TEXTS_MAX};
 
 /// Which text column of an append is embedded, and into which vector column.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -102,7 +102,7 @@ impl Searcher {
         texts: &[String],
     ) -> Result<Vec<Vec<f32>>, Error> {
         let (_, scope) = self.writable(table, model).await?;
-        self.embed_all(&scope, texts, None).await
+        self.embed_all((&scope, scope.options.document_prefix.as_deref()), texts, None).await
     }
 
     pub(crate) async fn append_embedded(
@@ -135,7 +135,13 @@ impl Searcher {
         }
         let mut embedded = Vec::new();
         for batch in batches {
-            let vectors = self.embed_all(&scope, &embed.texts(&batch)?, Some(&column)).await?;
+            let vectors = self
+                .embed_all(
+                    (&scope, scope.options.document_prefix.as_deref()),
+                    &embed.texts(&batch)?,
+                    Some(&column),
+                )
+                .await?;
             embedded.push(embed.with_vectors(&schema, &batch, &vectors)?);
         }
         match upsert {
@@ -147,14 +153,17 @@ impl Searcher {
     /// Embeds texts in several requests, and stops at the first vector that does not fit `column`.
     pub(super) async fn embed_all(
         &self,
-        scope: &Scope,
+        (scope, prefix): (&Scope, Option<&str>),
         texts: &[String],
         column: Option<&VectorColumn>,
     ) -> Result<Vec<Vec<f32>>, Error> {
         let model = scope.model.as_deref().ok_or(SearchFault::NoModel)?;
+        let (options, keeps_loaded) = (&scope.options, scope.keeps_loaded);
+        let embedder =
+            Embedder { model, options, prefix: prefix.unwrap_or_default(), keeps_loaded };
         let (ollama, mut all) = (self.ollama()?, Vec::with_capacity(texts.len()));
         for texts in texts.chunks(TEXTS_MAX) {
-            let request = Box::pin(ollama.embed(model, texts, scope.has_profile));
+            let request = Box::pin(ollama.embed(embedder, texts));
             let vectors = self.executor.cx.unless_stopping(request).await?;
             if let Some(VectorColumn { name, dimensions: expected }) = column
                 && let Some(found) =

@@ -5,10 +5,12 @@
 
 mod columns;
 mod embedding;
+mod models;
 mod profiles;
 mod query;
 mod request;
 
+pub use crate::runtime::ollama::LoadedModel;
 pub use embedding::Embed;
 pub use profiles::{ActiveProfile, ProfileInfo};
 pub use request::{Mode, Search};

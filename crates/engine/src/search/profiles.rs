@@ -3,11 +3,13 @@
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::ProfileRecord;
 use alluvium_types::{
-    Command, LogIndex, Maintenance, Outcome, Profile, ProfileChange, ProfileFault, Rejection, Role,
+    Command, LogIndex, Maintenance, Outcome, Profile, ProfileChange, ProfileFault, ProfileOptions,
+    Rejection, Role,
 };
 
 use super::Searcher;
 use crate::api::{Caller, Written};
+use crate::buckets::admin::BucketAdmin;
 use crate::error::{Error, SearchFault};
 use crate::runtime::ollama::{Model, is_same_model};
 
@@ -19,6 +21,8 @@ pub struct ProfileInfo {
     pub name: String,
     /// Its definition.
     pub profile: Profile,
+    /// The rest of its definition.
+    pub options: ProfileOptions,
     /// Whether it is the cluster's active profile.
     pub is_active: bool,
 }
@@ -42,10 +46,12 @@ pub struct ActiveProfile {
 }
 
 /// What a request on one table embeds with.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Scope {
     pub(super) model: Option<String>,
+    pub(super) options: ProfileOptions,
     pub(super) has_profile: bool,
+    pub(super) keeps_loaded: bool,
 }
 
 impl Searcher {
@@ -56,34 +62,59 @@ impl Searcher {
         bucket: &str,
         model: Option<&str>,
     ) -> Result<Scope, Error> {
-        let Some(ProfileInfo { name, profile, .. }) = self.active()? else {
-            return Ok(Scope { model: model.map(str::to_owned), has_profile: false });
+        match self.active()? {
+            Some(active) => active.scope(table, bucket, model),
+            None => Ok(Scope { model: model.map(str::to_owned), ..Scope::default() }),
+        }
+    }
+
+    pub(super) fn profile(&self, name: &str) -> Result<ProfileInfo, Error> {
+        let found =
+            catalog::profiles(self.executor.cx.view())?.into_iter().find(|it| it.name == name);
+        self.info(found.ok_or_else(|| refused(name, ProfileFault::NotFound))?)
+    }
+
+    fn info(
+        &self,
+        ProfileRecord { name, profile, is_active }: ProfileRecord,
+    ) -> Result<ProfileInfo, Error> {
+        let options = catalog::profile_options(self.executor.cx.view(), &name)?;
+        Ok(ProfileInfo { name, profile, options, is_active })
+    }
+
+    /// Creates the bucket of a profile that has a place for it.
+    async fn create_bucket(
+        &self,
+        actor: &str,
+        of: &ProfileInfo,
+        buckets: &BucketAdmin,
+    ) -> Result<(), Error> {
+        let Some((name, place)) = of.profile.bucket.as_ref().zip(of.options.bucket_place()) else {
+            return Ok(());
         };
-        let table = table.to_owned();
-        if !profile.tables.iter().any(|allowed| allowed.as_str() == table) {
-            return Err(SearchFault::OutsideProfile { table, profile: name }.into());
+        if catalog::bucket(self.executor.cx.view(), name)?.is_some_and(|it| it.place.is_some()) {
+            return Ok(());
         }
-        if let Some(allowed) = profile.bucket.filter(|allowed| allowed != bucket) {
-            let bucket = bucket.to_owned();
-            return Err(SearchFault::OutsideBucket { table, bucket, profile: name, allowed }.into());
+        match Box::pin(buckets.put_bucket(&Caller::named(actor), name, place, false)).await {
+            Err(Error::Rejected(Rejection::BucketExists { .. })) => Ok(()),
+            created => created.map(drop),
         }
-        let allowed = profile.embedding_model;
-        if let Some(model) = model.filter(|model| !is_same_model(model, &allowed)) {
-            let model = model.to_owned();
-            return Err(SearchFault::OtherModel { model, profile: name, allowed }.into());
-        }
-        Ok(Scope { model: Some(allowed), has_profile: true })
     }
 
     pub(crate) async fn put_profile(
         &self,
         caller: &Caller,
         name: &str,
-        profile: Profile,
+        (profile, options): (Profile, ProfileOptions),
     ) -> Result<Written, Error> {
         self.executor.proposer.who.check_role(Role::Admin)?;
         profile.check(name).map_err(|reason| refused(name, reason))?;
-        self.propose(caller, ProfileChange::Put { name: name.to_owned(), profile }).await
+        // The oldest format that can.
+        let change = match (name.to_owned(), options == ProfileOptions::default()) {
+            (name, true) => ProfileChange::Put { name, profile },
+            (name, false) => ProfileChange::PutWith { name, profile, options: options.into() },
+        };
+        self.propose(caller, change).await
     }
 
     pub(crate) async fn drop_profile(&self, caller: &Caller, name: &str) -> Result<Written, Error> {
@@ -93,7 +124,7 @@ impl Searcher {
     pub(crate) async fn profiles(&self) -> Result<(LogIndex, Vec<ProfileInfo>), Error> {
         let index = self.read_as(Role::Reader).await?;
         let records = catalog::profiles(self.executor.cx.view())?;
-        Ok((index, records.into_iter().map(ProfileInfo::of).collect()))
+        Ok((index, records.into_iter().map(|it| self.info(it)).collect::<Result<_, _>>()?))
     }
 
     pub(crate) async fn active_profile(&self) -> Result<ActiveProfile, Error> {
@@ -105,6 +136,7 @@ impl Searcher {
         &self,
         caller: &Caller,
         name: &str,
+        buckets: &BucketAdmin,
     ) -> Result<ActiveProfile, Error> {
         self.executor.proposer.who.check_role(Role::Admin)?;
         let change = ProfileChange::Activate { name: name.to_owned() };
@@ -130,6 +162,7 @@ impl Searcher {
             if !lost.is_empty() {
                 self.swap(&[], &lost, &mut state).await?;
             }
+            self.create_bucket(&caller.actor, new, buckets).await?;
             self.propose(caller, change).await
         };
         match Box::pin(activation).await {
@@ -225,8 +258,8 @@ impl Searcher {
         self.executor.proposer.linearizable().await
     }
 
-    fn active(&self) -> Result<Option<ProfileInfo>, Error> {
-        Ok(catalog::active_profile(self.executor.cx.view())?.map(ProfileInfo::of))
+    pub(super) fn active(&self) -> Result<Option<ProfileInfo>, Error> {
+        catalog::active_profile(self.executor.cx.view())?.map(|it| self.info(it)).transpose()
     }
 
     async fn propose(&self, caller: &Caller, change: ProfileChange) -> Result<Written, Error> {
@@ -237,12 +270,32 @@ impl Searcher {
 }
 
 impl ProfileInfo {
-    fn of(ProfileRecord { name, profile, is_active }: ProfileRecord) -> Self {
-        Self { name, profile, is_active }
+    /// Refuses a table, bucket or model that it does not allow.
+    pub(super) fn scope(
+        self,
+        table: &str,
+        bucket: &str,
+        model: Option<&str>,
+    ) -> Result<Scope, Error> {
+        let Self { name, profile, options, is_active } = self;
+        let table = table.to_owned();
+        if !profile.tables.iter().any(|allowed| allowed.as_str() == table) {
+            return Err(SearchFault::OutsideProfile { table, profile: name }.into());
+        }
+        if let Some(allowed) = profile.bucket.filter(|allowed| allowed != bucket) {
+            let bucket = bucket.to_owned();
+            return Err(SearchFault::OutsideBucket { table, bucket, profile: name, allowed }.into());
+        }
+        let allowed = profile.embedding_model;
+        if let Some(model) = model.filter(|model| !is_same_model(model, &allowed)) {
+            let model = model.to_owned();
+            return Err(SearchFault::OtherModel { model, profile: name, allowed }.into());
+        }
+        Ok(Scope { model: Some(allowed), options, has_profile: true, keeps_loaded: is_active })
     }
 
     fn models(&self) -> Vec<Model<'_>> {
-        let embedding = [Model::Embedding(&self.profile.embedding_model)];
+        let embedding = [Model::Embedding(&self.profile.embedding_model, &self.options)];
         let generation = self.profile.generation_model.as_deref().map(Model::Generation);
         [embedding.to_vec(), without(generation.as_slice(), &embedding)].concat()
     }

@@ -8,24 +8,68 @@ use super::profiles::Scope;
 use super::request::{identifier, literal};
 use super::{Search, Searcher, columns};
 use crate::api::SqlOptions;
-use crate::error::Error;
+use crate::error::{Error, SearchFault};
 use crate::sql::stream::QueryStream;
 
 impl Searcher {
     pub(crate) async fn search(
         &self,
         search: &Search,
+        options: SqlOptions,
+    ) -> Result<QueryStream, Error> {
+        let found = self.resolve(&search.table, search.model.as_deref(), &options).await?;
+        self.search_in(found, search, options).await
+    }
+
+    /// Searches with the model and the options of a profile. The active one must allow it too.
+    pub(crate) async fn search_profile(
+        &self,
+        name: &str,
+        mut search: Search,
+        options: SqlOptions,
+    ) -> Result<QueryStream, Error> {
+        self.executor.read_index(&options).await?;
+        let own = self.profile(name)?;
+        if search.table.is_empty() {
+            let [only] = &own.profile.tables[..] else {
+                return Err(SearchFault::Request {
+                    reason: "the profile has several tables; specify one",
+                }
+                .into());
+            };
+            search.table = only.to_string();
+        }
+        let (target, active) =
+            self.resolve(&search.table, Some(&own.profile.embedding_model), &options).await?;
+        let scope = own.scope(&search.table, &target.bucket, search.model.as_deref())?;
+        self.search_in(
+            (target, Scope { keeps_loaded: active.keeps_loaded, ..scope }),
+            &search,
+            options,
+        )
+        .await
+    }
+
+    async fn search_in(
+        &self,
+        (target, scope): (SearchTarget, Scope),
+        search: &Search,
         mut options: SqlOptions,
     ) -> Result<QueryStream, Error> {
-        let (target, scope) =
-            self.resolve(&search.table, search.model.as_deref(), &options).await?;
         let plan = search.plan(&target, scope.has_profile)?;
         let text = match (&search.vector, plan.vector_column()) {
             (Some(vector), _) => plan.sql(vector),
             (None, None) => plan.sql(&[]),
-            (None, column) => {
-                plan.sql(&self.embed_all(&scope, search.text.as_slice(), column).await?.concat())
-            }
+            (None, column) => plan.sql(
+                &self
+                    .embed_all(
+                        (&scope, scope.options.query_prefix.as_deref()),
+                        search.text.as_slice(),
+                        column,
+                    )
+                    .await?
+                    .concat(),
+            ),
         };
         search.set(Arc::make_mut(options.settings.get_or_insert_default()));
         self.run(&text, options).await

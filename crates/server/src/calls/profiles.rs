@@ -3,7 +3,7 @@
 use alluvium_engine::Error;
 use alluvium_engine::search::{ActiveProfile, ProfileInfo};
 use alluvium_proto::v1;
-use alluvium_types::{DatasetName, Profile};
+use alluvium_types::{DatasetName, Profile, ProfileOptions};
 use tonic::Status;
 
 use super::{Calls, invalid};
@@ -17,13 +17,29 @@ impl Calls {
     ) -> Result<v1::WriteResponse, Status> {
         let v1::PutProfileRequest { caller, name, definition } = request;
         let missing = || invalid("the profile (field \"definition\") is required");
-        let v1::ProfileDefinition { tables, bucket, embedding_model, generation_model } =
+        let v1::ProfileDefinition { tables, bucket, embedding_model, generation_model, options } =
             definition.ok_or_else(missing)?;
         let tables: Result<_, _> = tables.iter().map(|name| name.parse::<DatasetName>()).collect();
         let tables = tables.map_err(|error| self.failed(&Error::from(error)))?;
         let profile = Profile { tables, bucket, embedding_model, generation_model };
         let caller = convert::caller_from(caller);
-        let put = self.node.put_profile(&caller, &name, profile).await;
+        let v1::ProfileOptions {
+            truncate,
+            dimensions,
+            num_ctx,
+            query_prefix,
+            document_prefix,
+            bucket_url,
+        } = options.unwrap_or_default();
+        let options = ProfileOptions {
+            truncate,
+            dimensions,
+            num_ctx,
+            query_prefix,
+            document_prefix,
+            bucket_url,
+        };
+        let put = self.node.put_profile_with(&caller, &name, profile, options).await;
         self.written(&caller, put).await
     }
 
@@ -74,7 +90,18 @@ impl Calls {
 fn profile_to(profile: ProfileInfo) -> v1::Profile {
     let Profile { tables, bucket, embedding_model, generation_model } = profile.profile;
     let tables = tables.iter().map(|table| table.as_str().to_owned()).collect();
-    let definition = v1::ProfileDefinition { tables, bucket, embedding_model, generation_model };
+    let ProfileOptions { truncate, dimensions, num_ctx, query_prefix, document_prefix, bucket_url } =
+        profile.options;
+    let options = Some(v1::ProfileOptions {
+        truncate,
+        dimensions,
+        num_ctx,
+        query_prefix,
+        document_prefix,
+        bucket_url,
+    });
+    let definition =
+        v1::ProfileDefinition { tables, bucket, embedding_model, generation_model, options };
     v1::Profile { name: profile.name, definition: Some(definition), active: profile.is_active }
 }
 

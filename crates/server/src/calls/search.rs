@@ -32,23 +32,20 @@ impl Calls {
         limit: Duration,
     ) -> Result<QueryStream, Status> {
         let options = self.read_options(request.read, limit)?;
-        let search = Search {
-            table: request.name,
-            vector: request.vector.map(|vector| vector.values),
-            text: request.text,
-            mode: request.mode.as_deref().map(mode_from).transpose()?,
-            k: request.k,
-            filter: request.filter,
-            columns: request.columns,
-            vector_column: request.vector_column,
-            text_column: request.text_column,
-            metric: request.metric.as_deref().map(metric_from).transpose()?,
-            model: request.model,
-            ef_search: request.ef_search,
-            probes: request.probes,
-            exact: request.exact,
-        };
+        let search = search_from(request)?;
         Box::pin(self.node.search(&search, options)).await.map_err(|error| self.failed(&error))
+    }
+
+    /// Searches with the model and the options of a profile.
+    pub(crate) async fn search_profile(
+        &self,
+        profile: &str,
+        request: v1::SearchRequest,
+        limit: Duration,
+    ) -> Result<Answer, Status> {
+        let options = self.read_options(request.read, limit)?;
+        let rows = self.node.search_profile(profile, search_from(request)?, options).await;
+        Ok(Answer::new(self.node.clone(), rows.map_err(|error| self.failed(&error))?))
     }
 
     /// Fetches the rows with an ID. It is an error if there is none.
@@ -102,6 +99,25 @@ impl Calls {
         let rows = SentRows::Stream(arrow_stream);
         Box::pin(ingest::append_embedded(&self.node, target, &embed, rows)).await
     }
+}
+
+fn search_from(request: v1::SearchRequest) -> Result<Search, Status> {
+    Ok(Search {
+        table: request.name,
+        vector: request.vector.map(|vector| vector.values),
+        text: request.text,
+        mode: request.mode.as_deref().map(mode_from).transpose()?,
+        k: request.k,
+        filter: request.filter,
+        columns: request.columns,
+        vector_column: request.vector_column,
+        text_column: request.text_column,
+        metric: request.metric.as_deref().map(metric_from).transpose()?,
+        model: request.model,
+        ef_search: request.ef_search,
+        probes: request.probes,
+        exact: request.exact,
+    })
 }
 
 fn mode_from(name: &str) -> Result<Mode, Status> {

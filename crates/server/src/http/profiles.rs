@@ -9,7 +9,8 @@ use utoipa::ToSchema;
 use super::call::Call;
 use super::dataset_types::Nothing;
 use super::problem::Problem;
-use super::{HandlerResult, answer};
+use super::vector_types::Search;
+use super::{HandlerResult, answer, query};
 
 /// The definition of a profile.
 #[derive(Debug, Deserialize, ToSchema)]
@@ -21,6 +22,26 @@ pub(crate) struct PutProfile {
     bucket: Option<String>,
     embedding_model: String,
     generation_model: Option<String>,
+    #[serde(default)]
+    options: ProfileOptions,
+}
+
+/// The options of a profile.
+#[derive(Debug, Default, Deserialize, Serialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ProfileOptions {
+    /// Whether a text that exceeds the context is cut (the default) or refused.
+    truncate: Option<bool>,
+    /// The length to which the model shortens its vectors.
+    dimensions: Option<u32>,
+    /// The context length of the embedding model, in tokens.
+    num_ctx: Option<u32>,
+    /// What precedes the text of a search when it is embedded.
+    query_prefix: Option<String>,
+    /// What precedes the text of a row when it is embedded.
+    document_prefix: Option<String>,
+    /// Where activation creates the bucket, if it does not exist.
+    bucket_url: Option<String>,
 }
 
 /// A profile.
@@ -31,6 +52,7 @@ pub(crate) struct Profile {
     bucket: Option<String>,
     embedding_model: String,
     generation_model: Option<String>,
+    options: ProfileOptions,
     active: bool,
 }
 
@@ -64,16 +86,43 @@ pub(crate) struct ActiveProfile {
 
 impl From<v1::Profile> for Profile {
     fn from(v1::Profile { name, definition, active }: v1::Profile) -> Self {
-        let v1::ProfileDefinition { tables, bucket, embedding_model, generation_model } =
+        let v1::ProfileDefinition { tables, bucket, embedding_model, generation_model, options } =
             definition.unwrap_or_default();
-        Self { name, tables, bucket, embedding_model, generation_model, active }
+        let v1::ProfileOptions {
+            truncate,
+            dimensions,
+            num_ctx,
+            query_prefix,
+            document_prefix,
+            bucket_url,
+        } = options.unwrap_or_default();
+        let options = ProfileOptions {
+            truncate,
+            dimensions,
+            num_ctx,
+            query_prefix,
+            document_prefix,
+            bucket_url,
+        };
+        Self { name, tables, bucket, embedding_model, generation_model, options, active }
     }
 }
 
 pub(super) async fn put(call: Call) -> HandlerResult {
-    let PutProfile { tables, bucket, embedding_model, generation_model } = call.document()?;
+    let PutProfile { tables, bucket, embedding_model, generation_model, options } =
+        call.document()?;
+    let ProfileOptions { truncate, dimensions, num_ctx, query_prefix, document_prefix, bucket_url } =
+        options;
+    let options = Some(v1::ProfileOptions {
+        truncate,
+        dimensions,
+        num_ctx,
+        query_prefix,
+        document_prefix,
+        bucket_url,
+    });
     let definition =
-        Some(v1::ProfileDefinition { tables, bucket, embedding_model, generation_model });
+        Some(v1::ProfileDefinition { tables, bucket, embedding_model, generation_model, options });
     let (caller, name) = (call.caller()?, call.named.clone());
     let index =
         call.calls.put_profile(v1::PutProfileRequest { caller, name, definition }).await?.index;
@@ -106,6 +155,19 @@ pub(super) async fn deactivate(call: Call) -> HandlerResult {
 
 pub(super) async fn active(call: Call) -> HandlerResult {
     Ok(reported(call.calls.get_active_profile().await?))
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct SearchParams {
+    table: Option<String>,
+}
+
+pub(super) async fn search(call: Call) -> HandlerResult {
+    let (format, SearchParams { table }) = (query::result_format(&call)?, call.parameters()?);
+    let request = call.document::<Search>()?.into_message(table.unwrap_or_default());
+    query::streamed(call.calls.search_profile(&call.named, request, call.limit).await?, format)
+        .await
 }
 
 fn of_profile(call: &Call) -> Result<v1::ProfileRequest, Problem> {

@@ -1,6 +1,6 @@
 //! Reads of indexes, their trials, and search profiles. None of them has a history.
 
-use alluvium_types::{DatasetKey, IndexMethod, LogIndex, Schema};
+use alluvium_types::{DatasetKey, IndexMethod, LogIndex, ProfileOptions, Schema};
 
 use super::maintenance::by_dataset;
 use crate::record::{IndexRecord, ProfileRecord, TrialRecord, TuningRecord};
@@ -95,4 +95,13 @@ pub fn profiles(view: &dyn View) -> Result<Vec<ProfileRecord>, ViewError> {
 /// A local fault.
 pub fn active_profile(view: &dyn View) -> Result<Option<ProfileRecord>, ViewError> {
     Ok(profiles(view)?.into_iter().find(|record| record.is_active))
+}
+
+/// Returns the options of a profile.
+///
+/// # Errors
+/// A local fault.
+pub fn profile_options(view: &dyn View, name: &str) -> Result<ProfileOptions, ViewError> {
+    Ok(record_at(view, Table::ProfileOptions, &Key::profile(name), LogIndex::MAX)?
+        .unwrap_or_default())
 }

@@ -118,6 +118,11 @@ pub(super) const MINUTES: Parameter = Parameter {
 };
 pub(super) const INDEX_NAME: Parameter =
     Parameter { name: "index", kind: "required", about: "The name of the index." };
+pub(super) const PROFILE_TABLE: Parameter = Parameter {
+    name: "table",
+    kind: "string",
+    about: "The table to search, if the profile has several.",
+};
 pub(super) const ID: Parameter = Parameter {
     name: "id",
     kind: "required",

@@ -1,14 +1,15 @@
-//! The operations under `/vectors`: Lance tables, indexes, search and profiles.
+//! The operations on Lance tables, indexes, search, profiles and models.
 
 use futures::FutureExt as _;
 
 use super::method::Method;
 use super::parameters::{
     ACTOR, AS_OF, COLUMN, DATE_ORDER, DECIMAL, EMBED, ENCODING, HEADER_ROWS, ID, INDEX_NAME, INTO,
-    KEEP_EMPTY_ROWS, MODEL, NULL, SEPARATOR, SESSION, SHEET, SKIP_FOOTER, SKIP_ROWS, UPSERT,
+    KEEP_EMPTY_ROWS, MODEL, NULL, PROFILE_TABLE, SEPARATOR, SESSION, SHEET, SKIP_FOOTER, SKIP_ROWS,
+    UPSERT,
 };
 use super::{COMMAND, NEW_ROWS, Operation, READ, READ_BY_POST, RESULT, json};
-use crate::http::{dataset_types, profiles, vector_types, vectors};
+use crate::http::{dataset_types, models, profiles, vector_types, vectors};
 
 /// A change of a profile, which takes no precondition.
 const PROFILE_COMMAND: Operation = Operation { headers: &[ACTOR, SESSION], ..COMMAND };
@@ -175,6 +176,44 @@ pub(super) static OPERATIONS: &[Operation] = &[
         takes: &[json::<vector_types::EnqueueTrials>()],
         gives: &[(200, &[json::<vector_types::IndexesChanged>()])],
         call: |call| vectors::enqueue_trials(call).boxed(),
+        ..COMMAND
+    },
+    Operation {
+        path: "/vectors/profile/{id}/search",
+        name: "searchProfile",
+        summary: "Searches a table of a profile, with that profile's model and options.",
+        parameters: &[PROFILE_TABLE],
+        takes: &[json::<vector_types::Search>()],
+        gives: &[(200, RESULT)],
+        call: |call| profiles::search(call).boxed(),
+        ..READ_BY_POST
+    },
+    Operation {
+        path: "/admin/vram",
+        name: "listLoadedModels",
+        summary: "Reports the memory of each model that this node's Ollama server has loaded.",
+        gives: &[(200, &[json::<models::LoadedModels>()])],
+        call: |call| models::list(call).boxed(),
+        ..READ
+    },
+    Operation {
+        path: "/admin/preload",
+        name: "preloadModel",
+        summary: "Loads a model into this node's Ollama server.",
+        headers: &[],
+        takes: &[json::<models::ModelName>()],
+        gives: &[(200, &[json::<models::LoadedModels>()])],
+        call: |call| models::preload(call).boxed(),
+        ..COMMAND
+    },
+    Operation {
+        path: "/admin/unload",
+        name: "unloadModel",
+        summary: "Unloads a model from this node's Ollama server.",
+        headers: &[],
+        takes: &[json::<models::ModelName>()],
+        gives: &[(200, &[json::<models::LoadedModels>()])],
+        call: |call| models::unload(call).boxed(),
         ..COMMAND
     },
 ];
