@@ -11,7 +11,7 @@ use datafusion::datasource::listing::PartitionedFile;
 use datafusion::datasource::physical_plan::parquet::ParquetFileReader;
 use datafusion::datasource::physical_plan::{ParquetFileMetrics, ParquetFileReaderFactory};
 use datafusion::error::Result as PlanResult;
-use datafusion::parquet::arrow::arrow_reader::ArrowReaderOptions;
+use datafusion::parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
 use datafusion::parquet::arrow::async_reader::{AsyncFileReader, ParquetObjectReader};
 use datafusion::parquet::errors::Result as ParquetResult;
 use datafusion::parquet::file::metadata::{PageIndexPolicy, ParquetMetaData};
@@ -25,6 +25,15 @@ use super::lru::{Cache, FILE_PASSES};
 
 /// Bytes to read from the end of a file at first: most footers fit.
 pub(crate) const FOOTER_HINT_BYTES: usize = 64 * 1024;
+
+/// Reads the footer of a data file, without the cache.
+pub(crate) async fn read_footer(
+    file: &mut ParquetObjectReader,
+    options: ArrowReaderOptions,
+) -> ParquetResult<ArrowReaderMetadata> {
+    let stored = file.get_metadata(Some(&options)).await?;
+    ArrowReaderMetadata::try_new(alluvium_parquet::with_vector_types(stored), options)
+}
 
 /// Footers by key. A key names one immutable file for ever, so nothing grows stale.
 pub(crate) struct Footers {

@@ -23,7 +23,7 @@ use super::key_index::KeyIndex;
 use super::layout::{Layout, OVERLAP_MAX};
 use super::parts::LiveFile;
 use super::{ENTRY_BYTES, FileKey, Found, INDEX_CACHE_BYTES, Lookup, Miss, lock};
-use crate::cache::footers::FOOTER_HINT_BYTES;
+use crate::cache::footers::{FOOTER_HINT_BYTES, read_footer};
 
 /// What a key index takes for each row beside its key, at most.
 const INDEX_ROW_BYTES: usize = 13;
@@ -102,7 +102,7 @@ impl Lookup<'_> {
 
     async fn load_layout(&self, file: &LiveFile) -> Result<Arc<Layout>, Miss> {
         let options = ArrowReaderOptions::new().with_page_index_policy(PageIndexPolicy::Optional);
-        let footer = ArrowReaderMetadata::load_async(&mut self.reader(file)?, options).await?;
+        let footer = read_footer(&mut self.reader(file)?, options).await?;
         let schema = self.dataset.schema_version(&self.sources.view, file.record.schema_version)?;
         let names = schema.fields.iter().map(|field| field.name.as_str()).chain([INDEX_COLUMN]);
         if !names.eq(footer.schema().fields().iter().map(|field| field.name())) {

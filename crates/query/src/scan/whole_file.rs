@@ -10,6 +10,7 @@ use alluvium_rows::vector::batch_rows;
 use alluvium_state_machine::record::FileRecord;
 use alluvium_types::LogIndex;
 
+use crate::cache::footers::read_footer;
 use crate::error::Error;
 use crate::memory::batch_split::BATCH_ROWS;
 use crate::scope::QueryScope;
@@ -23,8 +24,9 @@ pub(crate) async fn open(
 ) -> Result<ParquetRecordBatchStream<ParquetObjectReader>, Error> {
     let attested = file.attested().expect("only attested files are read");
     let open = scope.stores.admit(&dataset.record.bucket, dataset.key(), file, attested)?;
-    let reader = ParquetObjectReader::new(open.store, open.path).with_file_size(open.len_bytes);
-    let builder = ParquetRecordBatchStreamBuilder::new(reader).await;
+    let mut reader = ParquetObjectReader::new(open.store, open.path).with_file_size(open.len_bytes);
+    let footer = read_footer(&mut reader, Default::default()).await;
+    let builder = footer.map(|it| ParquetRecordBatchStreamBuilder::new_with_metadata(reader, it));
     let stream = builder.and_then(|builder| {
         let rows = batch_rows(builder.schema(), batch_rows(&dataset.arrow, BATCH_ROWS));
         builder.with_batch_size(rows).build()
