@@ -23,6 +23,27 @@ def array_of(element, longest=4, nulls=0.15):
     return lambda rng: "{" + ",".join(item(rng) for _ in range(rng.randint(0, longest))) + "}"
 
 
+PROSE = """The rivers' flooded of universities well-kept covid-19 3.5e2 1.2.3 -7 ada@example.org
+    https://example.org/a?b and/or <b>bold</b> &amp; U.S.A. won't snake_case résumé (mp3),"""
+LEXEMES = ["the", "cats", "cat", "dog"]
+
+
+def sentence_of(words):
+    return lambda rng: " ".join(rng.choices(words, k=rng.randint(0, 6)))
+
+
+def tsvector(rng):
+    places = range(1, rng.randint(1, 10))
+    return " ".join(f"{rng.choice(LEXEMES)}:{it}{rng.choice('ADD')}" for it in places)
+
+
+def tsquery(rng, depth=2):
+    if depth == 0 or rng.random() < 0.2:
+        return rng.choice(["the", "cat", "dog", "dog:A", "ca:*"])
+    operator = rng.choice(["&", "|", "<->", "<2>", "& !"])
+    return f"({tsquery(rng, depth - 1)} {operator} {tsquery(rng, depth - 1)})"
+
+
 def decimal(rng):
     size = 10 ** rng.randint(0, 7)
     return f"{rng.randint(-size, size) * rng.choice([1, 5, 100, 1000]) / 1000:.3f}"
@@ -171,6 +192,10 @@ ARGUMENTS = {
     "written_number": ("text", one_of("12| 12 |+7|-0|1 2|x|")),
     "ints": ("int[]", array_of(between(0, 3))),
     "texts": ("text[]", array_of(one_of('a|b||a b|null|"|é,'))),
+    "prose": ("text", sentence_of(PROSE.split())),
+    "web_search": ("text", sentence_of(["the", "cats", "or", "-dog", '"fat rats"', "a&b"])),
+    "tsvector": ("text", tsvector),
+    "tsquery": ("text", tsquery),
     "key": ("text", KEY),
     "path": ("text[]", array_of(one_of("a|a|b|cc|0|1|-1|5|-5"), 2, 0.03)),
     "json": ("json", document),

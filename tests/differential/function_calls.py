@@ -27,6 +27,18 @@ to_hex([<bigint>|<int>])
 ROW(<quoted>, <int>, <bool>, <texts>)::text
 """
 
+TEXT_SEARCH = r"""
+[to_tsvector|plainto_tsquery|phraseto_tsquery](['english'|'simple'], <prose>)::text
+websearch_to_tsquery('english', <web_search>)::text
+to_tsquery('english', <tsquery>)::text
+(<tsquery>::tsquery [&&|<->] !! <tsquery>::tsquery)::text
+(setweight(<tsvector>::tsvector, 'B') || <tsvector>::tsvector)::text
+[length|tsvector_to_array](strip(<tsvector>::tsvector))
+numnode(<tsquery>::tsquery)
+<tsvector>::tsvector @@ <tsquery>::tsquery
+round([ts_rank|ts_rank_cd](<tsvector>::tsvector, <tsquery>::tsquery[|, 1|, 38]) * 997.3)::int
+"""
+
 BYTES = r"""
 [length|octet_length|bit_length|bit_count|md5|sha224|sha256|sha384|sha512](<bytes>)
 encode([<bytes>|<long_bytes>], <encoding>)
@@ -199,4 +211,5 @@ def expanded(lines):
 
 
 SCALAR_CALLS = list(expanded(TEXT + BYTES + PATTERNS + NUMBERS + DATES + ARRAYS + JSON))
+SCALAR_CALLS += expanded(TEXT_SEARCH)
 AGGREGATE_CALLS = list(expanded(AGGREGATES))

@@ -42,6 +42,26 @@ const SCHEMA_PINS: [(&str, &str); 10] = [
 /// The main environment has the versions that match our Lance library.
 const LANCE_PINS: [(&str, &str); 2] = [("pylance", "15.0.0"), ("lancedb", "0.42.1")];
 
+/// What `tests/tools/rag` needs.
+const RAG_PINS: [(&str, &str); 7] = [
+    ("haystack-ai", "3.4.1"),
+    ("langchain-core", "1.9.8"),
+    ("langchain-postgres", "0.0.19"),
+    ("llama-index-core", "0.14.26"),
+    ("llama-index-vector-stores-postgres", "0.9.0"),
+    ("pgvector-haystack", "8.1.2"),
+    ("pymysql", "1.2.4"),
+];
+
+const PGVECTOR: conda::Program = conda::Program {
+    name: "pgvector",
+    binary: "postgres",
+    version: "0.8.1",
+    build: "*",
+    reason: "the results of the RAG libraries are compared with its results",
+    variable: "ALLUVIUM_TEST_PGVECTOR",
+};
+
 const POSTGRESQL: conda::Program = conda::Program {
     name: "postgresql",
     binary: "postgres",
@@ -62,6 +82,8 @@ pub(crate) fn install(interpreter: &Path) -> Result<()> {
     install_pins(interpreter, "tools", &[DBT_PINS.as_slice(), &LONG_PINS].concat())?;
     install_pins(interpreter, "lance", &LANCE_PINS)?;
     POSTGRESQL.install()?;
+    PGVECTOR.install()?;
+    install_pins(interpreter, "rag", &RAG_PINS)?;
     install_pins(interpreter, "schemas", &SCHEMA_PINS)
 }
 

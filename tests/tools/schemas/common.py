@@ -69,6 +69,8 @@ def copy_installation(source, target):
 
 
 class Postgres18(Postgres):
+    package, variable = "postgresql", "ALLUVIUM_TEST_POSTGRES"
+
     def __init__(self):
         super().__init__(["TimeZone=UTC", "DateStyle=ISO", "extra_float_digits=1"])
         self.url = self.url.replace("@", f":{quote(PASSWORD, safe='')}@")
@@ -76,8 +78,8 @@ class Postgres18(Postgres):
 
     def find_programs(self):
         # xtask's cache directory has both `venv/schemas` and `postgresql`.
-        installed = Path(sys.prefix).parent.parent / "postgresql/bin/postgres"
-        programs = Path(os.environ.get("ALLUVIUM_TEST_POSTGRES", installed)).resolve().parent
+        installed = Path(sys.prefix).parent.parent / self.package / "bin/postgres"
+        programs = Path(os.environ.get(self.variable, installed)).resolve().parent
         version = run(programs / "postgres", "--version").stdout
         assert "(PostgreSQL) 18" in version, version
         if os.geteuid() != 0 or all(it.stat().st_mode & 0o001 for it in programs.parents):

@@ -307,3 +307,47 @@ fn an_append_waits_for_a_busy_server_and_names_a_text_that_is_too_long() {
     setup.refuses(&append, &rows, (400, "150 characters that begins with \"silt silt"));
     assert_eq!(setup.lake.rows("SELECT id FROM docs"), json!([{ "id": 1 }]));
 }
+
+#[test]
+fn the_options_of_a_profile_reach_ollama_whether_it_is_active_or_named() {
+    let setup = Setup::new("1m");
+    let flags =
+        "--truncate false --dimensions 3 --num-ctx 512 --query-prefix q: --document-prefix d:";
+    setup.put("tuned", "small", &Vec::from_iter(flags.split(' ')));
+    setup.activate("tuned");
+    setup.post(APPEND, &json!([{ "id": 1, "body": "a" }, { "id": 2, "body": "b" }]));
+    assert_eq!(setup.ollama.last_body()["input"], json!(["d:a", "d:b"]));
+    setup.post("/vectors/profile/deactivate", &Value::Null);
+    let (search, text) = ("/vectors/profile/tuned/search", json!({ "text": "bb" }));
+    assert_eq!(column(&setup.post(search, &text), "body"), json!(["b", "a"]));
+    let expected = json!({
+        "model": "small",
+        "input": ["q:bb"],
+        "truncate": false,
+        "dimensions": 3,
+        "options": { "num_ctx": 512 },
+    });
+    assert_eq!(setup.ollama.last_body(), expected);
+    setup.refuses("/vectors/profile/absent/search", &text, (404, "does not exist"));
+    setup.put("other", "large", &[]);
+    setup.activate("other");
+    setup.refuses(search, &text, (403, "embeds with model \"large\""));
+}
+
+#[test]
+fn models_are_loaded_by_name_and_an_activation_creates_its_bucket() {
+    let setup = Setup::new("1m");
+    setup.put("own", "small", &["--in-bucket", "shelf", "--bucket-url", "memory://"]);
+    for _ in 0..2 {
+        setup.activate("own");
+    }
+    setup.lake.json(&["sql", "CREATE TABLE kept (n INT) WITH (bucket = 'shelf')"]);
+    assert_eq!(setup.post("/admin/preload", &json!({ "model": "chat" }))["vram_bytes"], 1_200);
+    setup.refuses("/admin/preload", &json!({ "model": "missing" }), (404, "no model"));
+    setup.post("/admin/unload", &json!({ "model": "small" }));
+    let (_, loaded) = setup.request("GET", "/admin/vram", &[], &Value::Null);
+    assert_eq!(
+        loaded["models"],
+        json!([{ "name": "chat:latest", "bytes": 900, "vram_bytes": 600 }])
+    );
+}

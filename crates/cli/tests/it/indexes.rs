@@ -39,3 +39,8 @@ fn indexed_queries_give_the_results_of_a_scan() {
 fn text_search_folds_accents_splits_unspaced_scripts_and_has_phrases() {
     check(&["words_and_phrases"]);
 }
+
+#[test]
+fn postgresqls_indexes_are_accepted_and_clones_use_those_of_their_source() {
+    check(&["gin", "unused_indexes", "clones_and_branches"]);
+}

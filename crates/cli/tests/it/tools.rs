@@ -42,6 +42,12 @@ mod slow {
     }
 
     #[test]
+    fn rag_libraries_get_the_results_of_pgvector() {
+        let interpreter = python().with_file_name("../rag/bin/python");
+        Ran::of(script(&interpreter, "rag/run.py").output().expect("starts")).ok();
+    }
+
+    #[test]
     fn large_writes_work_on_three_nodes() {
         Ran::of(script(&tool("python"), "large.py").output().expect("starts")).ok();
     }

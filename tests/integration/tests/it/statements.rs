@@ -120,9 +120,9 @@ async fn what_a_statement_asks_for_and_cannot_be_done_is_refused_and_changes_not
         ("INSERT INTO t VALUES (2, 'two', 'x')", InvalidArgument, "\"n\""),
         ("INSERT INTO days VALUES (1990-01-02)", InvalidArgument, "to date32"),
         (
-            "CREATE TABLE u (a INT, b INT GENERATED ALWAYS AS (a * 2) STORED)",
+            "CREATE TABLE u (a INT, b INT GENERATED ALWAYS AS (b * 2) STORED)",
             InvalidArgument,
-            "GENERATED",
+            "cannot refer to a generated column",
         ),
         ("INSERT INTO t VALUES (1, 1, 'x') RETURNING max(id)", InvalidArgument, "RETURNING"),
         ("INSERT INTO system.log VALUES (1)", InvalidArgument, "schema system"),

@@ -33,6 +33,7 @@ pub(super) enum Behavior {
 struct State {
     behavior: Behavior,
     calls: Vec<String>,
+    last_body: Value,
     loaded: BTreeSet<String>,
     /// Like the real server, it still lists a model right after its unload.
     unloading: BTreeSet<String>,
@@ -77,6 +78,11 @@ impl Mock {
     /// Returns the calls since the last time.
     pub(super) fn calls(&self) -> Vec<String> {
         std::mem::take(&mut self.state().calls)
+    }
+
+    /// Returns the last request about a model.
+    pub(super) fn last_body(&self) -> Value {
+        self.state().last_body.clone()
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -131,14 +137,18 @@ impl State {
         if path == "/api/ps" {
             self.calls.push("ps".to_owned());
             let unloading = std::mem::take(&mut self.unloading);
-            let models: Vec<Value> =
-                self.loaded.union(&unloading).map(|name| json!({ "name": name })).collect();
+            let models: Vec<Value> = self
+                .loaded
+                .union(&unloading)
+                .map(|name| json!({ "name": name, "size": 900, "size_vram": 600 }))
+                .collect();
             return (200, json!({ "models": models }).to_string());
         }
         let model = body["model"].as_str().expect("a model");
         let texts = body["input"].as_array().cloned().unwrap_or_default();
         let (api, keep_alive) = (path.trim_start_matches("/api/"), &body["keep_alive"]);
         self.calls.push(format!("{api} {model} texts={} keep={keep_alive}", texts.len()));
+        self.last_body = body.clone();
         if model == "missing" {
             return (404, json!({ "error": "model not found" }).to_string());
         }

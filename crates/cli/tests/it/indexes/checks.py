@@ -5,7 +5,7 @@ from contextlib import nullcontext
 from itertools import pairwise
 
 import numpy as np
-from common import DIMENSIONS, Docs, column, connect, eventually, optimize, plan, refused
+from common import DIMENSIONS, Docs, column, connect, eventually, optimize, plan, post, refused
 
 POSTGRES, HTTP, *CHECKS = sys.argv[1:]
 # With this much effort a search of a small table is exact.
@@ -293,6 +293,105 @@ def definitions(db):
     assert column(db, "SELECT name FROM system.indexes") == ["by_time"]
     db.execute("DROP TABLE events")
     assert column(db, "SELECT name FROM system.indexes") == []
+
+
+def gin(db):
+    db.execute("DROP TABLE IF EXISTS docs")
+    docs = Docs(5)
+    docs.create(db)
+    docs.append(db, 300)
+    words = "to_tsvector('english', body)"
+    db.execute(f"ALTER TABLE docs ADD words tsvector GENERATED ALWAYS AS ({words}) STORED")
+    db.execute(f"CREATE INDEX computed ON docs USING gin ({words})")
+    db.execute("CREATE INDEX stored ON docs USING gin (words)")
+    db.execute("REINDEX TABLE docs")
+    optimize(HTTP, "docs")
+    docs.append(db, 20)
+    docs.delete(db, docs.matching("river")[:3])
+    river, silt, sand = (set(docs.matching(it)) for it in ["river", "silt", "sand"])
+    for query, expected, is_indexed in [
+        ("Rivers", river, True),
+        ("river & (silt | sand)", river & (silt | sand), True),
+        ("river & !silt", river - silt, True),
+        ("river <-> silt", docs.matching("river silt"), True),
+        ("absent", [], True),
+        ("riv:* | sand", river | sand, False),
+    ]:
+        for index, key in [("computed", words), ("stored", "words")]:
+            sql = f"SELECT id FROM docs, to_tsquery('{query}') q WHERE {key} @@ q ORDER BY id"
+            assert column(db, sql) == sorted(expected), sql
+            used = f"index={index}, method=gin, lexemes, files=1" in plan(db, sql)
+            assert used == is_indexed, plan(db, sql)
+    other = "SELECT id FROM docs WHERE to_tsvector('simple', body) @@ 'valley' ORDER BY id"
+    assert column(db, other) == docs.matching("valley")
+    db.execute("DROP TABLE docs")
+
+
+def unused_indexes(db):
+    notices = []
+    db.add_notice_handler(lambda notice: notices.append(notice.message_primary))
+    db.execute("CREATE TABLE tagged (n int, meta jsonb)")
+    db.execute("CREATE INDEX whole ON tagged USING gin (meta jsonb_path_ops)")
+    db.execute("CREATE INDEX part ON tagged ((meta ->> 'it''s'), n) WHERE n > 0")
+    assert ["queries do not use it" in it for it in notices] == [True, True], notices
+    refused(db, "CREATE INDEX ON tagged (nonesuch(n))", "nonesuch")
+    refused(db, "CREATE UNIQUE INDEX ON tagged (n) WHERE n > 0", "a unique index")
+    refused(db, "REINDEX INDEX missing", "does not exist")
+    db.execute("ALTER TABLE tagged RENAME meta TO m")
+    assert column(db, "SELECT indexdef FROM pg_indexes WHERE tablename = 'tagged' ORDER BY 1") == [
+        "CREATE INDEX part ON public.tagged USING btree ((m ->> 'it''s'), n) WHERE (n > 0)",
+        "CREATE INDEX whole ON public.tagged USING gin (m jsonb_path_ops)",
+    ]
+    db.execute("DROP TABLE tagged")
+
+
+def clones_and_branches(db):
+    text_index = "fts (body) WITH (language = simple)"
+    docs = indexed_docs(db, "ivfflat (e) WITH (lists = 2)", text_index, rows=200)
+    db.execute("CREATE TABLE twin CLONE docs")
+    db.execute("CREATE BRANCH side")
+    query, rivers = docs.vector(), docs.matching("river")
+    nearest = docs.nearest(query, 6)
+    db.execute(f"DELETE FROM docs WHERE id = {nearest[1]}")
+    words = "SELECT id FROM text_search('{}', 'body', '{}') ORDER BY id"
+    with connect(POSTGRES, options="-c alluvium.branch=side") as branch:
+        for own, table in [(db, "twin"), (branch, "docs")]:
+            assert column(own, words.format(table, "river")) == rivers
+            assert column(own, words.format(table, "rivers")) == []
+            own.execute(f"DELETE FROM {table} WHERE id = {nearest[0]}")
+            assert search(own, query, 5, table) == nearest[1:]
+            sql = f"SELECT id FROM {table} ORDER BY e <-> {LITERAL} LIMIT 5"
+            assert "k=5, files=1" in plan(own, sql), plan(own, sql)
+    db.execute("DROP BRANCH side")
+    db.execute("DROP TABLE docs PURGE")
+    assert search(db, query, 5, "twin") == nearest[1:]
+    assert column(db, words.format("twin", "rivers")) == []
+    db.execute("DROP TABLE twin")
+
+
+def requested_trials(db):
+    docs = indexed_docs(db, "hnsw (e)", rows=60)
+    db.execute(f"CREATE TABLE questions (query vector({DIMENSIONS}), expected bigint[])")
+    for query in [docs.vector(), docs.vector()]:
+        ranked = docs.nearest(query, 60)
+        db.execute("INSERT INTO questions VALUES (%s, %s)", (query, [*ranked[:3], ranked[-1]]))
+    for clause, text in [
+        ("SET EVALUATION docs", "needs the columns query"),
+        ("TUNE (m = (8, 1))", "m to be from 4 to 100"),
+        ("TUNE (autotune = on)", "can vary only"),
+    ]:
+        refused(db, f"ALTER INDEX docs_e_idx {clause}", text)
+    db.execute("ALTER INDEX docs_e_idx SET EVALUATION questions")
+    db.execute("ALTER TABLE questions RENAME TO labelled")
+    db.execute("ALTER INDEX docs_e_idx TUNE (m = (8, 12), refine = (3, 4))")
+    post(f"{HTTP}/vectors/agent/enqueue", {"index": "docs_e_idx"})
+    state = "SELECT queued_trials, evaluation_set, recall FROM system.indexes"
+    eventually(lambda: db.execute(state).fetchall() == [(0, "labelled", 0.75)])
+    trials = db.execute("SELECT options, recall FROM system.index_trials ORDER BY trial").fetchall()
+    options = "m = {}, ef_construction = 64, ef_search = 64, refine = {}"
+    assert trials[:-1] == [(options.format(m, n), 0.75) for m in (8, 12) for n in (3, 4)], trials
+    db.execute("ALTER INDEX docs_e_idx DROP EVALUATION")
+    eventually(lambda: db.execute(state).fetchall() == [(0, None, 1.0)])
 
 
 def schema_changes(db):

@@ -12,15 +12,20 @@ DIMENSIONS = 24
 WORDS = ["river", "delta", "silt", "flood", "gravel", "stream", "valley", "basin", "clay", "sand"]
 
 
-def connect(url):
+def connect(url, **more):
     address = url.removeprefix("postgresql://").split("@")[-1].split("/")[0]
-    connection = psycopg.connect(f"postgresql://ada@{address}/alluvium", autocommit=True)
+    connection = psycopg.connect(f"postgresql://ada@{address}/alluvium", autocommit=True, **more)
     register_vector(connection)
     return connection
 
 
 def optimize(url, table):
-    request = urllib.request.Request(f"{url}/vectors/lance/optimize/{table}", method="POST")
+    return post(f"{url}/vectors/lance/optimize/{table}", {})
+
+
+def post(url, body):
+    headers = {"Content-Type": "application/json"}
+    request = urllib.request.Request(url, json.dumps(body).encode(), headers)
     with urllib.request.urlopen(request) as response:
         return json.load(response)
 

@@ -319,3 +319,8 @@ fn a_new_leader_continues_autotune_from_the_log() {
     let tried: BTreeSet<_> = one.iter().map(|trial| trial["options"].as_str()).collect();
     assert_eq!(tried.len(), 4, "{one:?}");
 }
+
+#[test]
+fn requested_trials_run_once_and_are_judged_by_an_evaluation_set() {
+    check(&["requested_trials"]);
+}

@@ -221,8 +221,17 @@ impl ParsedCreate {
             language.transpose().map_err(|it| Error::refused(it.sqlstate(), it.to_string()))?;
         let declared =
             catalog::declared_types(scope.sources.view.as_ref(), &Object::Dataset(table.key()))?;
-        let fits = table.schema.field(&column).is_some_and(|it| it.data_type == DataType::Utf8)
-            && language.is_none() == declared.get(&column).is_some_and(|it| it == TSVECTOR);
+        let is_text = table.schema.field(&column).is_some_and(|it| it.data_type == DataType::Utf8);
+        let fits =
+            is_text && language.is_none() == declared.get(&column).is_some_and(|it| it == TSVECTOR);
+        if is_text && !fits {
+            let what =
+                "needs a tsvector, or to_tsvector of a text; or use btree, hnsw, ivfpq or fts";
+            return Err(Error::refused(
+                "42704",
+                format!("{} on column {column:?} {what}", self.using),
+            ));
+        }
         Ok(fits.then(|| (IndexMethod::Gin { language }, vec![column])))
     }
 }
