@@ -135,6 +135,7 @@ fn the_guides_that_need_a_server_run() {
         "docs/guides/search.md",
         "docs/guides/lance.md",
         "docs/guides/indexes.md",
+        "docs/guides/text-search.md",
         "docs/guides/dialects.md",
     ];
     run(SERVER, &pages);
