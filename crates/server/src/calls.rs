@@ -54,7 +54,7 @@ impl Calls {
         &self.node
     }
 
-    fn failed(&self, error: &Error) -> Status {
+    pub(crate) fn failed(&self, error: &Error) -> Status {
         engine_status(&self.node, error)
     }
 

@@ -31,6 +31,8 @@ pub enum Error {
     Configuration(String),
     #[error("a tsquery can have {} lexemes and {} levels", query::TERMS_MAX, query::DEPTH_MAX)]
     TooComplex,
+    #[error("a document has too many matches of the query to be ranked")]
+    TooManyMatches,
     #[error("{0}")]
     Parameter(&'static str),
 }
@@ -42,7 +44,7 @@ impl Error {
         match self {
             Self::Syntax(..) => "42601",
             Self::Configuration(_) => "42704",
-            Self::TooComplex => "54001",
+            Self::TooComplex | Self::TooManyMatches => "54001",
             Self::Parameter(_) => "22023",
         }
     }

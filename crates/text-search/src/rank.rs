@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::f64::consts::PI;
 
+use crate::Error;
 use crate::matching::Excerpt;
 use crate::query::{Connective, Node, Query};
 use crate::vector::{Occurrence, POSITION_MAX, Vector};
@@ -17,6 +18,10 @@ const NEAR: u16 = 100;
 /// The scores of a document that has only distant pairs of the words, and of one without a pair.
 const DISTANT: f64 = 1e-16;
 const UNPAIRED: f64 = 1e-20;
+
+/// A score cannot be cancelled, so the occurrences that it pairs, and its steps, are limited.
+const PAIRED_MAX: usize = 20_000;
+const STEPS_MAX: usize = 50_000_000;
 
 /// The options of a ranking function.
 #[derive(Debug, Clone, Copy)]
@@ -37,23 +42,31 @@ impl Ranking {
     }
 
     /// `ts_rank`: by the proximity of the words if all are required, or else by their frequency.
-    #[must_use]
-    pub fn by_frequency(&self, document: &Vector, query: &Query) -> f64 {
-        let Some(root) = query.0.as_ref().filter(|_| !document.0.is_empty()) else { return 0.0 };
+    ///
+    /// # Errors
+    /// If the document has too many occurrences of the terms.
+    pub fn by_frequency(&self, document: &Vector, query: &Query) -> Result<f64, Error> {
+        let Some(root) = query.0.as_ref().filter(|_| !document.0.is_empty()) else {
+            return Ok(0.0);
+        };
         let terms = BTreeMap::from_iter(root.terms().into_iter().map(|it| (&it.lexeme, it)));
         let entries = terms.values().enumerate().flat_map(|(nth, term)| {
             term.entries(document)
                 .map(move |(_, all)| (nth, if all.is_empty() { &UNPLACED } else { &all[..] }))
         });
         let score = match root.connective() {
-            Some(Connective::And | Connective::FollowedBy(_)) if 1 < terms.len() => self.proximity(
-                entries.flat_map(|(nth, all)| all.iter().map(move |it| (nth, it))).collect(),
-            ),
+            Some(Connective::And | Connective::FollowedBy(_)) if 1 < terms.len() => {
+                let all = entries.flat_map(|(nth, all)| all.iter().map(move |it| (nth, it)));
+                match Vec::from_iter(all.take(PAIRED_MAX + 1)) {
+                    all if PAIRED_MAX < all.len() => return Err(Error::TooManyMatches),
+                    all => self.proximity(all),
+                }
+            }
             _ => {
                 entries.map(|(_, all)| self.frequency(all)).sum::<f64>().abs() / terms.len() as f64
             }
         };
-        self.normalized(score, document, [(length(document) + 1.0).log2(), 1.0])
+        Ok(self.normalized(score, document, [(length(document) + 1.0).log2(), 1.0]))
     }
 
     /// The heaviest occurrence counts in full, and the `n`th of the others `1 / n²`.
@@ -82,13 +95,24 @@ impl Ranking {
     }
 
     /// `ts_rank_cd`: by the shortest ranges of the document that match.
-    #[must_use]
-    pub fn by_cover_density(&self, document: &Vector, query: &Query) -> f64 {
-        let Some(root) = query.0.as_ref().filter(|_| !document.0.is_empty()) else { return 0.0 };
+    ///
+    /// # Errors
+    /// If the document has too many occurrences of the terms.
+    pub fn by_cover_density(&self, document: &Vector, query: &Query) -> Result<f64, Error> {
+        let Some(root) = query.0.as_ref().filter(|_| !document.0.is_empty()) else {
+            return Ok(0.0);
+        };
         let (found, mut score, mut centers) = (occurrences(document, root), 0.0, Vec::new());
-        let matches = |first: usize, last: usize| {
+        let cost: usize = root
+            .terms()
+            .iter()
+            .map(|term| 1 + term.entries(document).map(|it| it.1.len()).sum::<usize>())
+            .sum();
+        let mut steps = 0;
+        let mut matches = |first: usize, last: usize| {
+            steps += cost;
             let range = Some(found[first].position..=found[last].position);
-            Excerpt { document, range }.matches(root)
+            steps <= STEPS_MAX && Excerpt { document, range }.matches(root)
         };
         // Without a negation, the next cover ends no earlier than the last one.
         let (is_monotonic, mut start, mut end) = (!has_negation(root), 0, 0);
@@ -103,10 +127,13 @@ impl Ranking {
             centers.push(f64::from(from + to) / 2.0);
             (start, end) = (first + 1, if is_monotonic { last } else { 0 });
         }
+        if STEPS_MAX < steps {
+            return Err(Error::TooManyMatches);
+        }
         let gaps = centers.windows(2).map(|pair| pair[1] - pair[0]).filter(|gap| 0.0 < *gap);
         let inverses: f64 = gaps.map(f64::recip).sum();
         let mean_gap = if 0.0 < inverses { centers.len() as f64 / inverses } else { 1.0 };
-        self.normalized(score, document, [length(document).ln_1p(), mean_gap])
+        Ok(self.normalized(score, document, [length(document).ln_1p(), mean_gap]))
     }
 
     fn normalized(&self, score: f64, document: &Vector, [log_length, mean_gap]: [f64; 2]) -> f64 {

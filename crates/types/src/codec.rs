@@ -26,11 +26,12 @@ use crate::definition::{Definition, Property};
 use crate::limits::{BODY_BYTES_MAX, ENTRY_BYTES_MAX, HEADER_BYTES_MAX, KIB, UPLOAD_PARTS_MAX};
 use crate::{
     AccessChange, BucketChange, CatalogChange, Command, DataType, Drop, Envelope, Error, Evolve,
-    Incarnation, IndexChange, Keep, KeepChange, Maintenance, PolicySetting, ProfileChange, Recipe,
+    Incarnation, IndexChange, Keep, KeepChange, Maintenance, PolicySetting, ProfileChange,
     Register, SchemaChange, Step,
 };
 
 mod spaces;
+mod writers;
 
 /// The newest format this program reads. An entry has the oldest format that knows what is in it, so that a program which
 /// does not know it says that, and not that the entry is damaged.
@@ -241,13 +242,7 @@ impl Entry {
         match self.kind {
             EntryKind::Command => {
                 let mut envelope: Envelope = decode(self.header())?;
-                // An older binary logged a writer version that it did not know, and then refused
-                // the command. A replay must refuse it too.
-                if let Command::Register(register) = &mut envelope.command
-                    && self.format() < version_of_recipe(&register.options.recipe)
-                {
-                    register.options.recipe.writer_version = u16::MAX;
-                }
+                writers::refuse_unknown(&mut envelope.command, self.format());
                 Ok(envelope)
             }
             EntryKind::Blank | EntryKind::Membership => {
@@ -416,7 +411,7 @@ fn version_of_catalog(change: &CatalogChange) -> u16 {
 
 fn version_of_register(register: &Register) -> u16 {
     let types = register.schema.fields.iter().map(|field| version_of_type(&field.data_type));
-    types.fold(version_of_recipe(&register.options.recipe), u16::max)
+    types.fold(writers::version_of_recipe(&register.options.recipe), u16::max)
 }
 
 fn version_of_change(change: &SchemaChange) -> u16 {
@@ -445,17 +440,6 @@ fn version_of_setting(setting: PolicySetting) -> u16 {
         | PolicySetting::AutoCompact(_)
         | PolicySetting::Retention(_) => 8,
         PolicySetting::Lance(_) => 9,
-    }
-}
-
-/// Returns the first format that has a recipe. Every format refuses an unknown writer version.
-fn version_of_recipe(recipe: &Recipe) -> u16 {
-    match recipe.writer_version {
-        2 => 8,
-        3 => 10,
-        4 => 11,
-        5 => IDENTITY_FORMAT,
-        _ => 1,
     }
 }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use alluvium_query::SearchTarget;
+use alluvium_types::Role;
 
 use super::profiles::Scope;
 use super::request::{identifier, literal};
@@ -31,6 +32,8 @@ impl Searcher {
         self.executor.read_index(&options).await?;
         let own = self.profile(name)?;
         if search.table.is_empty() {
+            // An error would reveal the name of its table.
+            self.executor.proposer.who.check_role(Role::Reader)?;
             let [only] = &own.profile.tables[..] else {
                 return Err(SearchFault::Request {
                     reason: "the profile has several tables; specify one",

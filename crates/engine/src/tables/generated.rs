@@ -16,7 +16,7 @@ use crate::log::targets::Target;
 use crate::runtime::blocking::blocking;
 
 /// A batch with more bytes is computed on a blocking thread.
-const INLINE_BYTES_MAX: usize = 16 * 1024;
+const INLINE_BYTES_MAX: u64 = 16 * 1024;
 
 /// Computes the generated columns of a table, if it has any.
 #[derive(Debug, Clone)]
@@ -65,7 +65,7 @@ impl Generator {
         rows: RecordBatch,
         first_row: usize,
     ) -> Result<RecordBatch, Error> {
-        if self.is_empty() || alluvium_rows::slice_bytes(&rows) as usize <= INLINE_BYTES_MAX {
+        if self.is_empty() || alluvium_rows::slice_bytes(&rows) <= INLINE_BYTES_MAX {
             return self.fill_now(rows, first_row);
         }
         let this = self.clone();

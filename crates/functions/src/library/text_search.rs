@@ -78,16 +78,21 @@ fn query(call: &Call<'_>, nth: usize) -> Result<Rc<Query>> {
     call.cached([call[nth].text(), ""], || Ok(call[nth].text().parse()?))
 }
 
-/// Returns the first operand of `@@`. A `tsvector` that has become text, as in a view, stays one.
+/// Recognizes a `tsvector` with positions that has become text, as in a view.
+fn as_vector(value: &Value<'_>) -> Option<Vector> {
+    Vector::parse(value.text(), true).ok().filter(|_| value.text().contains("':"))
+}
+
+/// Returns the first operand of `@@`, which is text.
 fn document(call: &Call<'_>) -> Result<Vector> {
-    let analyzed = |_| Ok(Vector::of(call[0].text(), Configuration::named(DEFAULT_CONFIGURATION)?));
-    vector(&call[0]).or_else(analyzed)
+    let configuration = Configuration::named(DEFAULT_CONFIGURATION)?;
+    Ok(as_vector(&call[0]).unwrap_or_else(|| Vector::of(call[0].text(), configuration)))
 }
 
 fn match_texts<'a>(call: &Call<'a>) -> Result<Value<'a>> {
     let text = call[1].text();
-    let is_query = (!call[0].text().is_empty() && vector(&call[0]).is_ok())
-        || query(call, 1).is_ok_and(|it| it.to_string() == text);
+    let is_query =
+        as_vector(&call[0]).is_some() || query(call, 1).is_ok_and(|it| it.to_string() == text);
     let query = match is_query {
         true => query(call, 1)?,
         false => Query::of_words(text, Configuration::named(DEFAULT_CONFIGURATION)?)?.into(),
@@ -107,6 +112,7 @@ fn refuse_json<'a>(_call: &Call<'a>) -> Result<Value<'a>> {
     Err(with_state("0A000", "to_tsvector of JSON is not supported; extract the text with ->>"))
 }
 
+type Scorer = fn(&Ranking, &Vector, &Query) -> std::result::Result<f64, TextError>;
 type Parser = fn(&str, &Configuration) -> std::result::Result<Query, TextError>;
 
 fn to_query<'a>(call: &Call<'a>, parse: Parser) -> Result<Value<'a>> {
@@ -117,7 +123,7 @@ fn joined<'a>(call: &Call<'a>, connective: Connective) -> Result<Value<'a>> {
     shown(call[0].text().parse::<Query>()?.joined(connective, call[1].text().parse()?))
 }
 
-fn rank<'a>(call: &Call<'a>, score: fn(&Ranking, &Vector, &Query) -> f64) -> Result<Value<'a>> {
+fn rank<'a>(call: &Call<'a>, score: Scorer) -> Result<Value<'a>> {
     let (first, mut weights) = (call.len() - 3, DEFAULT_WEIGHTS);
     for (nth, weight) in weights.iter_mut().enumerate().filter(|_| first == 1) {
         let given = call[0].elements().get(nth).and_then(Value::non_null).map(Value::double);
@@ -128,5 +134,5 @@ fn rank<'a>(call: &Call<'a>, score: fn(&Ranking, &Vector, &Query) -> f64) -> Res
         }
     }
     let ranking = Ranking { weights, normalization: call[first + 2].integer() };
-    Ok(Value::Double(score(&ranking, &vector(&call[first])?, &*query(call, first + 1)?)))
+    Ok(Value::Double(score(&ranking, &vector(&call[first])?, &*query(call, first + 1)?)?))
 }

@@ -55,6 +55,7 @@ const HASHES: [[&str; 6]; WRITER_VERSION_MAX as usize] = [
         "e5dfac2e8e760dc6631562926c3016cd",
         "18fb7f8d580c6e7742c38cd8f8e381e0",
     ],
+    ["H0", "H1", "H2", "H3", "H4", "H5"],
 ];
 /// A file of writer version 3 with copied row groups.
 const COPIED_HASH: &str = "a5543336ea3e18dd1b08dada00271946";
@@ -142,6 +143,11 @@ fn golden_hashes_cover_every_encoding_of_writer_version_3() {
 #[test]
 fn golden_hashes_cover_every_encoding_of_writer_version_4() {
     check(4, &[]);
+}
+
+#[test]
+fn golden_hashes_cover_every_encoding_of_writer_version_5() {
+    check(5, &[]);
 }
 
 #[test]

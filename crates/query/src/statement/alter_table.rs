@@ -5,6 +5,7 @@
 
 use crate::parse::{MAIN, Names};
 use alluvium_state_machine::catalog;
+use alluvium_text_search::{TSQUERY, TSVECTOR};
 use alluvium_types::declared_length;
 use datafusion::sql::sqlparser::ast::ColumnDef;
 use datafusion::sql::sqlparser::ast::helpers::stmt_create_table::CreateTableBuilder;
@@ -170,6 +171,10 @@ impl Planner {
         let old =
             catalog::declared_types(scope.sources.view.as_ref(), &Object::Dataset(dataset.key()))?
                 .remove(&column);
+        // A generated column or a check may have other values for text.
+        if matches!(old.as_deref(), Some(TSQUERY | TSVECTOR)) {
+            return Ok(None);
+        }
         let new = (old.is_some() || scope.mode.is_postgresql())
             .then_some(new)
             .transpose()

@@ -118,7 +118,10 @@ impl Binder<'_> {
             _ if let Some(alias) = alias_of(value) => Some(CatalogType::OidAlias(alias)),
             (Kind::Cast { to, .. }, _) => CatalogType::of_array(to.data_type()),
             (Kind::Case { has_operand }, _) => {
-                self.catalog_type(value.args.get(1 + usize::from(*has_operand))?).filter(is_kept)
+                let arms = value.args.get(usize::from(*has_operand)..)?.chunks(2);
+                let mut results = arms.filter_map(<[_]>::last);
+                let first = self.catalog_type(results.next()?).filter(is_kept);
+                first.or_else(|| results.find_map(|it| self.text_search_type(it)))
             }
             (_, "nullif") => self.text_search_type(value.args.first()?),
             (_, "coalesce") => first().filter(is_kept),

@@ -178,7 +178,8 @@ impl Binder<'_> {
             }
             _ => return self.special_call(expr),
         };
-        Ok(kind.of(self.exprs(operands)?))
+        let bound = kind.of(self.exprs(operands)?);
+        Ok(self.on_text_search(bound))
     }
 
     fn in_subquery(

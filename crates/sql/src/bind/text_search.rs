@@ -84,7 +84,11 @@ impl Binder<'_> {
                     (_, None) => return expr,
                 }
             }
-            (_, "coalesce" | "nullif") if let Some(own) = own() => (None, own),
+            (Kind::InList { .. } | Kind::IsDistinct { .. }, _) | (_, "coalesce" | "nullif")
+                if let Some(own) = own() =>
+            {
+                (None, own)
+            }
             (_, "length") if own() == Some(TsVector) => (Some("tsvector_length"), TsVector),
             (_, "pg_typeof") if let Some(own) = own() => {
                 return Expr::text(input_function(own).trim_end_matches("in"));

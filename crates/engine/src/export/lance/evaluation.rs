@@ -75,6 +75,9 @@ pub(super) async fn queries(
             }
         }
     }
-    let found = Queries::labelled(index, positions.start, labelled);
+    let mut live = RoaringBitmap::from_iter(0..positions.start);
+    version.version().files.get(&file).into_iter().for_each(|twin| live -= &twin.hidden);
+    labelled.iter_mut().for_each(|(_, expected)| *expected &= &live);
+    let found = Queries::labelled(index, live, labelled);
     found.map(Some).ok_or_else(|| unusable(&set, "expects no row of the table's largest data file"))
 }

@@ -312,6 +312,11 @@ impl Indexer {
     /// Records the recall of an index. Returns `false` if it has too few vectors.
     async fn measure(&self, table: &IndexedTable, index: &StoredIndex) -> Result<bool, Error> {
         let Some(segment) = table.sample(index) else { return Ok(false) };
+        let set = || {
+            catalog::tuning(self.lance.cx.view(), table.record.dataset, &index.record.name)
+                .map(|it| it.evaluation)
+        };
+        let used = set()?;
         let queries = evaluation::queries(
             (&self.lance.cx, &self.query),
             (&table.record, index),
@@ -322,7 +327,9 @@ impl Indexer {
         let (clock, contender) =
             (self.lance.cx.clock.as_ref(), (segment, &index.record.options.params));
         let [measured] = queries.measure(table.version.as_ref(), [contender], clock).await?;
-        self.change(table, index, IndexChange::Measured(measured)).await?;
+        if set()? == used {
+            self.change(table, index, IndexChange::Measured(measured)).await?;
+        }
         Ok(true)
     }
 

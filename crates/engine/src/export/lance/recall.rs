@@ -73,17 +73,21 @@ impl Queries {
     /// Takes the vectors that expect some of the rows of a file; `None` if there is none.
     pub(super) fn labelled(
         index: &StoredIndex,
-        rows: u32,
+        rows: RoaringBitmap,
         all: Vec<(Vec<f32>, RoaringBitmap)>,
     ) -> Option<Self> {
         let (column, metric) = (column_of(index), index.record.method().metric()?);
         let usable = all
             .into_iter()
             .filter(|(it, expected)| !expected.is_empty() && distance(metric, it, it).is_finite());
-        let query =
-            |(vector, expected)| Query { position: rows, vector, expected, nearest: Vec::new() };
-        let (queries, vectors) = (Vec::from_iter(usable.map(query)), rows.into());
-        let rows = Arc::new((0..rows).collect());
+        let query = |(vector, expected)| Query {
+            position: u32::MAX,
+            vector,
+            expected,
+            nearest: Vec::new(),
+        };
+        let (queries, vectors) = (Vec::from_iter(usable.map(query)), rows.len());
+        let rows = Arc::new(rows);
         (!queries.is_empty()).then_some(Self { column, metric, rows, queries, vectors })
     }
 

@@ -105,9 +105,13 @@ fn key(sql: &str, words: &mut Cursor<'_>) -> Result<(Expr, Option<&'static str>)
 /// Removes parentheses, and the casts that PostgreSQL prints in a call of `to_tsvector`.
 fn bare(value: &Expr) -> &Expr {
     match value {
-        Expr::Nested(inner)
-        | Expr::Cast { expr: inner, data_type: SqlType::Text | SqlType::Custom(..), .. } => {
+        Expr::Nested(inner) | Expr::Cast { expr: inner, data_type: SqlType::Text, .. } => {
             bare(inner)
+        }
+        Expr::Cast { expr, data_type, .. }
+            if data_type.to_string().eq_ignore_ascii_case("regconfig") =>
+        {
+            bare(expr)
         }
         _ => value,
     }
