@@ -212,4 +212,9 @@ def expanded(lines):
 
 SCALAR_CALLS = list(expanded(TEXT + BYTES + PATTERNS + NUMBERS + DATES + ARRAYS + JSON))
 SCALAR_CALLS += expanded(TEXT_SEARCH)
+SCALAR_CALLS += [
+    "<small> = ANY(ARRAY[[1, 2], [<small>, 4]])",
+    "<small> <> ALL(coalesce(ARRAY[[1, 2], [3, 4]], NULL))",
+    "<jsonb> ?| ARRAY[['a'], ['cc']]",
+]
 AGGREGATE_CALLS = list(expanded(AGGREGATES))

@@ -155,8 +155,11 @@ impl Binder<'_> {
         }
         let mut array = self.expr(set)?;
         as_array(&mut array);
-        // An array of arrays that is written out is compared with an array.
-        if dimensions(&array) <= 1 {
+        // An array of arrays is compared with an array, and its innermost elements with a scalar.
+        let is_flattened = 1 < self.depth_of(&array)
+            && !self.catalog.type_of(&value, &self.columns).is_nested()
+            && !matches!(value.kind, Kind::Parameter(_));
+        if dimensions(&array) <= 1 || is_flattened {
             expand_literal(&mut array)?;
             if let Some(comparisons) = compare_each(&value, &op, &array, is_all) {
                 self.copies.count_expr(&comparisons)?;
@@ -168,6 +171,9 @@ impl Binder<'_> {
                     .into_iter()
                     .fold(comparisons, |it, name| Kind::Named(name).of([it])));
             }
+        }
+        if is_flattened {
+            self.flatten(&mut array);
         }
         // What follows evaluates each operand several times.
         self.copies.count_expr(&array)?;

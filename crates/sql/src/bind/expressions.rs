@@ -128,6 +128,9 @@ impl Binder<'_> {
         {
             sides.iter_mut().for_each(as_array);
         }
+        if matches!(op, BinaryOperator::QuestionAnd | BinaryOperator::QuestionPipe) {
+            self.flatten(&mut sides[1]);
+        }
         Ok(self.on_catalog_types(Kind::Binary(op).of(sides)))
     }
 

@@ -28,9 +28,14 @@ impl Binder<'_> {
     /// In the PostgreSQL dialect, `unnest` returns the innermost elements of an array.
     pub(super) fn flatten_for(&self, function: &str, args: &mut [Expr]) {
         for array in args.iter_mut().filter(|_| function == "unnest" && self.is_postgresql()) {
-            for _ in 1..self.depth_of(array) {
-                *array = Expr::call("flatten", [array.take()]);
-            }
+            self.flatten(array);
+        }
+    }
+
+    /// Replaces an array by one of its innermost elements.
+    pub(super) fn flatten(&self, array: &mut Expr) {
+        for _ in 1..self.depth_of(array) {
+            *array = Expr::call("flatten", [array.take()]);
         }
     }
 
