@@ -281,3 +281,15 @@ async fn a_merge_keeps_the_lengths_of_columns() {
     run(node, "MERGE BRANCH dev").await;
     assert_eq!(refusal(node, "UPDATE t SET kind = code").await.sqlstate(), Some("22001"));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_merge_computes_generated_columns_and_overwrites_no_value() {
+    const GENERATED: &str = "ALTER TABLE t ADD g TEXT GENERATED ALWAYS AS (upper(a)) STORED";
+    const PLAIN: &str = "ALTER TABLE t ADD g TEXT; INSERT INTO t VALUES (3, 'a', 'b', 'own')";
+    check(&[
+        ("INSERT INTO t VALUES (3, 'a3', 'b3')", GENERATED, "SELECT g FROM t WHERE k = 3 => A3"),
+        (GENERATED, "", "UPDATE t SET a = 'new'; SELECT DISTINCT g FROM t => NEW"),
+        (PLAIN, GENERATED, "t(): generated columns differ"),
+    ])
+    .await;
+}

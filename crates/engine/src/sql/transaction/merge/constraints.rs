@@ -63,6 +63,26 @@ impl Planner<'_> {
             base.map_or_else(Vec::new, |it| merged(&it.properties, &columns.base, &columns.merged));
         let ours = merged(&branch.properties, &columns.branch, &columns.merged);
         let theirs = merged(&main.properties, &columns.main, &columns.merged);
+        // Of a column that both sides have added, one side's values would be overwritten.
+        for column in
+            BTreeSet::from_iter(ours.iter().chain(&theirs).filter_map(Constraint::generated_column))
+        {
+            let [ours, theirs] = [&ours, &theirs]
+                .map(|all| all.iter().find(|it| it.generated_column() == Some(column)));
+            let id = columns.merged.field(column).map(|it| it.id);
+            let has_it = |side| id.is_some_and(|id| field_of(side, id).is_some());
+            if ours != theirs
+                && has_it(&columns.branch)
+                && has_it(&columns.main)
+                && !has_it(&columns.base)
+            {
+                settings.takes(
+                    Resolution::Conflict,
+                    report,
+                    ("generated columns differ", Some(column)),
+                );
+            }
+        }
         let view = self.executor.cx.view();
         let (is_written, mut is_limited) =
             (self.start.index < catalog::counters(view, main.dataset)?.changed_at, false);
