@@ -3,6 +3,7 @@
 //! It must not be called in production: it panics when a promise is broken, which is how a search finds that. Invariant:
 //! each function says whether it took the bytes, and what it took is written as the same again.
 
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::OnceLock;
 
@@ -111,7 +112,7 @@ pub fn record(bytes: &[u8]) -> bool {
         Table::SessionOwner => is_record::<UserName>(table, value),
         Table::Bucket => is_record::<BucketRecord>(table, value),
         Table::Keep => is_record::<KeepRecord>(table, value),
-        Table::Rescue => is_record::<String>(table, value),
+        Table::Rescue | Table::BranchOf => is_record::<String>(table, value),
         Table::Blob => is_record::<BlobRecord>(table, value),
         Table::Format => is_record::<u16>(table, value),
         Table::Load => is_record::<LoadRecord>(table, value),
@@ -143,13 +144,10 @@ pub fn record(bytes: &[u8]) -> bool {
         Table::RowLock => is_record::<crate::record::RecentLocks>(table, value),
         Table::ResultPage => is_record::<crate::record::ResultPage>(table, value),
         Table::Dialect => is_record::<alluvium_types::Dialect>(table, value),
-        Table::DeclaredTypes => {
-            is_record::<std::collections::BTreeMap<String, String>>(table, value)
-        }
+        Table::DeclaredTypes => is_record::<BTreeMap<String, String>>(table, value),
         Table::Branch => is_record::<crate::record::BranchRecord>(table, value),
         Table::BranchNamespace => is_record::<crate::record::BranchNamespace>(table, value),
         Table::BranchBase => is_record::<crate::record::BaseRecord>(table, value),
-        Table::BranchOf => is_record::<String>(table, value),
         Table::Erasure => is_record::<crate::record::ErasureRecord>(table, value),
         Table::Rewritten | Table::BackupLocation => is_record::<u64>(table, value),
         Table::ErasurePart | Table::ErasureQueue => true,

@@ -55,7 +55,14 @@ const HASHES: [[&str; 6]; WRITER_VERSION_MAX as usize] = [
         "e5dfac2e8e760dc6631562926c3016cd",
         "18fb7f8d580c6e7742c38cd8f8e381e0",
     ],
-    ["H0", "H1", "H2", "H3", "H4", "H5"],
+    [
+        "8937b91c1371c3fd42558cb66768c236",
+        "44400622815d38d69326b8f711dac3ac",
+        "4b51d19152f9f77288b945ab34c690b7",
+        "dfb4d1de47470ba80a66e210c239c79b",
+        "187f961218aed2ae341a6a1a9472a2c3",
+        "ade8b4e5dcf3653964e0e700fb4b26cf",
+    ],
 ];
 /// A file of writer version 3 with copied row groups.
 const COPIED_HASH: &str = "a5543336ea3e18dd1b08dada00271946";

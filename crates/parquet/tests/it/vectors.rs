@@ -109,3 +109,14 @@ fn the_row_hash_covers_every_element() {
     let hashed = row_hashes(&column(vec![Some(1.0), None].into(), 2, None));
     assert!(matches!(hashed, Err(Error::NullInRequired { .. })), "{hashed:?}");
 }
+
+/// polars refuses a fixed-size list in a file of a Delta table.
+#[test]
+fn version_5_has_plain_lists_for_other_readers_and_vectors_for_ours() {
+    let rows = vectors(20, 3, Some(0.0));
+    let file = write(std::slice::from_ref(&rows), 5);
+    let other = ParquetRecordBatchReaderBuilder::try_new(file.clone()).expect("opens");
+    assert_eq!(*other.schema().field(0).data_type(), DataType::new_list(DataType::Float32, true));
+    assert_eq!(read_file(file.clone(), &Projection::All).expect("reads"), [rows]);
+    assert_eq!(format!("{:032x}", xxh3_128(&file)), "b462703312ad0879d6fc291efe5210b5");
+}
