@@ -47,9 +47,7 @@ pub(super) const FUNCTIONS: Scalars = &[
     ("ts_match_vq(text, text) boolean", |call| {
         Ok(query(call, 1)?.matches(&vector(&call[0])?).into())
     }),
-    ("ts_match_tq(text, text) boolean", |call| {
-        Ok(query(call, 1)?.matches(&document(call)?).into())
-    }),
+    ("ts_match_tq(text, text) boolean", |call| match_document(call, &*query(call, 1)?)),
     ("ts_match_tt(text, text) boolean", match_texts),
     // `length` and `||` of vectors; `&&`, `||`, `<->` and `!!` of queries.
     ("tsvector_length(text) int", |call| Ok(vector(&call[0])?.lexemes().count().into())),
@@ -83,10 +81,22 @@ fn as_vector(value: &Value<'_>) -> Option<Vector> {
     Vector::parse(value.text(), true).ok().filter(|_| value.text().contains("':"))
 }
 
-/// Returns the first operand of `@@`, which is text.
-fn document(call: &Call<'_>) -> Result<Vector> {
-    let configuration = Configuration::named(DEFAULT_CONFIGURATION)?;
-    Ok(as_vector(&call[0]).unwrap_or_else(|| Vector::of(call[0].text(), configuration)))
+/// Matches the first operand of `@@`, which is text. Quoted words can also be a `tsvector` without
+/// positions, and are refused if that would have another result.
+fn match_document<'a>(call: &Call<'_>, wanted: &Query) -> Result<Value<'a>> {
+    if let Some(vector) = as_vector(&call[0]) {
+        return Ok(wanted.matches(&vector).into());
+    }
+    let text = call[0].text();
+    let is_match = wanted.matches(&Vector::of(text, Configuration::named(DEFAULT_CONFIGURATION)?));
+    if text.starts_with('\'')
+        && let Ok(vector) = Vector::parse(text, true)
+        && query(call, 1).is_ok_and(|it| it.matches(&vector) != is_match)
+    {
+        let message = "the operand of @@ can be text or a tsvector; cast it, or use to_tsvector";
+        return Err(with_state("42725", message));
+    }
+    Ok(is_match.into())
 }
 
 fn match_texts<'a>(call: &Call<'a>) -> Result<Value<'a>> {
@@ -97,7 +107,7 @@ fn match_texts<'a>(call: &Call<'a>) -> Result<Value<'a>> {
         true => query(call, 1)?,
         false => Query::of_words(text, Configuration::named(DEFAULT_CONFIGURATION)?)?.into(),
     };
-    Ok(query.matches(&document(call)?).into())
+    match_document(call, &query)
 }
 
 fn configuration(call: &Call<'_>) -> Result<&'static Configuration> {

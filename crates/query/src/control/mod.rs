@@ -313,9 +313,13 @@ fn of_statement(text: &str, statement: Statement, query: &str) -> Result<Control
             }
         },
         Statement::ShowVariable { variable } => {
-            // The parser drops the dot in the names of our own settings.
-            let name = joined(&variable, " ").to_lowercase().replace("alluvium ", "alluvium.");
-            Ok(Control::Show { name })
+            // The parser drops the dot in the name of a setting.
+            let words = joined(&variable, " ").to_lowercase();
+            let is_phrase = matches!(
+                words.as_str(),
+                "session authorization" | "time zone" | "transaction isolation level"
+            );
+            Ok(Control::Show { name: if is_phrase { words } else { words.replace(' ', ".") } })
         }
         Statement::Deallocate { name, .. } => {
             let is_all = name.quote_style.is_none() && name.value.eq_ignore_ascii_case("all");

@@ -171,7 +171,6 @@ impl Planner {
         let old =
             catalog::declared_types(scope.sources.view.as_ref(), &Object::Dataset(dataset.key()))?
                 .remove(&column);
-        // A generated column or a check may have other values for text.
         if matches!(old.as_deref(), Some(TSQUERY | TSVECTOR)) {
             return Ok(None);
         }

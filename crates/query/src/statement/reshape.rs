@@ -4,10 +4,12 @@
 use std::sync::Arc;
 
 use datafusion::sql::sqlparser::ast::{
-    AlterColumnOperation, AlterTableOperation, ColumnDef, DropBehavior, Expr, Query,
+    AlterColumnOperation, AlterTableOperation, ColumnDef, DataType as SqlType, DropBehavior, Expr,
+    Query,
 };
 
 use alluvium_state_machine::catalog;
+use alluvium_text_search::{TSQUERY, TSVECTOR};
 use alluvium_types::{ColumnChange, Object, SequenceDefault};
 
 use super::column_clauses::{self, altering};
@@ -111,6 +113,7 @@ impl Planner {
                 reshaping(table, ColumnChange::Nullable(column, true))
             }
             AlterColumnOperation::SetDataType { data_type, using, .. } => {
+                check_text_search((table, &column), &data_type, scope)?;
                 let altered =
                     ColumnDef { name: build::name(&column), data_type, options: Vec::new() };
                 let (field, properties) = self.field(altered, within).await?;
@@ -129,6 +132,24 @@ impl Planner {
             other => return Err(unsupported(format!("ALTER COLUMN ... {other}"))),
         };
         Ok(vec![DdlAction::Reshape(change)])
+    }
+}
+
+/// These types are stored as text, and a declared type has no history. After such a change, `AS OF`
+/// and `RESTORE` would give the earlier values the new type.
+fn check_text_search(
+    (table, column): (&DatasetAt, &str),
+    to: &SqlType,
+    scope: &QueryScope,
+) -> Result<(), Error> {
+    let declared =
+        catalog::declared_types(scope.sources.view.as_ref(), &Object::Dataset(table.key()))?;
+    let (old, new) = (declared.get(column).map(String::as_str), to.to_string().to_lowercase());
+    match [TSQUERY, TSVECTOR].into_iter().find(|it| (old == Some(*it)) != (new == *it)) {
+        Some(name) => Err(unsupported(format!(
+            "changing a column to or from {name}; add a new column instead"
+        ))),
+        None => Ok(()),
     }
 }
 

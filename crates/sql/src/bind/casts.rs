@@ -80,6 +80,9 @@ impl Binder<'_> {
             _ => {}
         }
         let (element, declared) = element_type(name);
+        if matches!(element, Name::TsVector | Name::TsQuery) {
+            return unsupported(format!("an array of {element}"));
+        }
         let mut actual = declared;
         if 0 < declared {
             as_array(&mut value);

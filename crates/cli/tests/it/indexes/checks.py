@@ -84,6 +84,9 @@ def nearest_rows(db, method="hnsw", operator_class="vector_l2_ops", operator="<-
     assert "method=" not in plan(db, f"SELECT id FROM docs {first_five}")
     db.execute("RESET enable_indexscan")
     refused(db, "SET hnsw.ef_search = 'many'", "whole number")
+    with db.transaction():
+        db.execute("SET LOCAL hnsw.ef_search = 77")
+        assert column(db, "SHOW hnsw.ef_search") == ["77"]
 
 
 def other_methods_and_metrics(db):

@@ -4,8 +4,9 @@ use datafusion::sql::sqlparser::ast::Ident;
 
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::IndexRecord;
-use alluvium_types::{Definition, NewIndex};
+use alluvium_types::{Definition, IndexChange, NewIndex};
 
+use super::IndexStatement;
 use crate::catalog::postgres::relations::table_of_index;
 use crate::error::{Error, unsupported};
 use crate::parse::cursor::Cursor;
@@ -43,14 +44,15 @@ pub(in crate::statement) fn copy_of(index: &IndexRecord, table: &DatasetAt) -> N
 }
 
 impl Planner {
-    /// Returns the table that has an index.
+    /// Returns the table that has an index, if the user can see one.
     pub(super) fn indexed_table(
         &self,
         index: &str,
         scope: &QueryScope,
-    ) -> Result<DatasetAt, Error> {
-        let missing = || Error::refused("42704", format!("index {index:?} does not exist"));
-        self.dataset(&exact_name(&table_of_index(index, scope)?.ok_or_else(missing)?).into(), scope)
+    ) -> Result<Option<DatasetAt>, Error> {
+        table_of_index(index, scope)?
+            .map(|it| self.dataset(&exact_name(&it).into(), scope))
+            .transpose()
     }
 
     /// The index of a key or a unique constraint has no files, and needs no step.
@@ -61,10 +63,19 @@ impl Planner {
     ) -> Result<Change, Error> {
         let own = name.last().map(normalized).unwrap_or_default();
         let table = if is_table {
-            self.dataset(&name.into(), scope)
+            self.dataset(&name.into(), scope).map(Some)
         } else {
             self.indexed_table(&own, scope)
         }?;
+        let Some(table) = table else {
+            // Fails as `ALTER INDEX` does: for the privilege first, and then for the name.
+            let change = IndexChange::Set(Vec::new());
+            return Ok(Change::Index(IndexStatement::Alter {
+                name: own,
+                change,
+                if_exists: false,
+            }));
+        };
         let mut actions = Vec::new();
         for index in catalog::indexes(scope.sources.view.as_ref(), table.key())? {
             if is_table || index.name == own {

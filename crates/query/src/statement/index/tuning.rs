@@ -78,7 +78,7 @@ impl Planner {
         scope: &QueryScope,
     ) -> Result<TuningChange, Error> {
         let set = self.dataset(&set.into(), scope)?;
-        if let Ok(table) = self.indexed_table(index, scope) {
+        if let Some(table) = self.indexed_table(index, scope)? {
             let all = catalog::indexes(scope.sources.view.as_ref(), table.key())?;
             let own = all.iter().find(|it| it.name == index && it.method().metric().is_some());
             if let Some(column) = own.and_then(|it| it.column(&table.schema)) {
