@@ -32,6 +32,20 @@ pub struct Ranking {
     pub normalization: i64,
 }
 
+/// The term that a lexeme matches, and whether no later lexeme does.
+#[derive(Clone, Copy)]
+struct Origin {
+    term: usize,
+    is_last: bool,
+}
+
+impl Origin {
+    /// Of the lexemes with a prefix, PostgreSQL pairs only the last one with the later terms.
+    fn pairs_with(self, other: Self) -> bool {
+        (self.term < other.term && self.is_last) || (other.term < self.term && other.is_last)
+    }
+}
+
 fn length(document: &Vector) -> f64 {
     document.0.values().map(|it| it.len().max(1)).sum::<usize>() as f64
 }
@@ -51,12 +65,17 @@ impl Ranking {
         };
         let terms = BTreeMap::from_iter(root.terms().into_iter().map(|it| (&it.lexeme, it)));
         let entries = terms.values().enumerate().flat_map(|(nth, term)| {
-            term.entries(document)
-                .map(move |(_, all)| (nth, if all.is_empty() { &UNPLACED } else { &all[..] }))
+            let count = term.entries(document).count();
+            (1..).zip(term.entries(document)).map(move |(place, (_, all))| {
+                (
+                    Origin { term: nth, is_last: place == count },
+                    if all.is_empty() { &UNPLACED } else { &all[..] },
+                )
+            })
         });
         let score = match root.connective() {
             Some(Connective::And | Connective::FollowedBy(_)) if 1 < terms.len() => {
-                let all = entries.flat_map(|(nth, all)| all.iter().map(move |it| (nth, it)));
+                let all = entries.flat_map(|(origin, all)| all.iter().map(move |it| (origin, it)));
                 match Vec::from_iter(all.take(PAIRED_MAX + 1)) {
                     all if PAIRED_MAX < all.len() => return Err(Error::TooManyMatches),
                     all => self.proximity(all),
@@ -79,13 +98,15 @@ impl Ranking {
     }
 
     /// Combines the pairs of occurrences of different terms as independent probabilities.
-    fn proximity(&self, mut all: Vec<(usize, &Occurrence)>) -> f64 {
-        let has_pair = all.iter().any(|it| it.0 != all[0].0);
+    fn proximity(&self, mut all: Vec<(Origin, &Occurrence)>) -> f64 {
+        let has_pair = all.iter().any(|it| it.0.term != all[0].0.term);
         all.sort_by_key(|it| it.1.position);
         let mut score: f64 = 0.0;
-        for (nth, (term, one)) in all.iter().enumerate() {
+        for (nth, (origin, one)) in all.iter().enumerate() {
             let near = all[nth..].iter().take_while(|it| it.1.position - one.position <= NEAR);
-            for (_, other) in near.filter(|it| it.0 != *term && it.1.position != one.position) {
+            for (_, other) in
+                near.filter(|it| origin.pairs_with(it.0) && it.1.position != one.position)
+            {
                 let decay =
                     1.005 + 0.05 * (f64::from(other.position - one.position) / 1.5 - 2.0).exp();
                 score += (1.0 - score) * (self.weight(one) * self.weight(other) / decay).sqrt();
