@@ -53,12 +53,13 @@ const RAG_PINS: [(&str, &str); 7] = [
     ("pymysql", "1.2.4"),
 ];
 
-const PGVECTOR: conda::Program = conda::Program {
+pub(crate) const PGVECTOR: conda::Program = conda::Program {
     name: "pgvector",
     binary: "postgres",
     version: "0.8.1",
     build: "*",
-    reason: "the results of the RAG libraries are compared with its results",
+    companions: &["postgresql=18.6"],
+    reason: "searches are compared with its results",
     variable: "ALLUVIUM_TEST_PGVECTOR",
 };
 
@@ -67,6 +68,7 @@ const POSTGRESQL: conda::Program = conda::Program {
     binary: "postgres",
     version: "18.6",
     build: "*",
+    companions: &[],
     reason: "the tests exchange dumps with it, and connect from its postgres_fdw",
     variable: "ALLUVIUM_TEST_POSTGRES",
 };

@@ -14,6 +14,8 @@ pub(crate) struct Program {
     pub(crate) version: &'static str,
     /// A pattern for the package's build string.
     pub(crate) build: &'static str,
+    /// Further packages, which it needs and does not depend on.
+    pub(crate) companions: &'static [&'static str],
     pub(crate) reason: &'static str,
     /// The environment variable that names a binary to use instead.
     pub(crate) variable: &'static str,
@@ -22,16 +24,18 @@ pub(crate) struct Program {
 impl Program {
     /// Installs the program if it is missing, and returns its path.
     pub(crate) fn install(&self) -> Result<PathBuf> {
-        let Self { name, binary, version, build, reason, variable } = self;
+        let Self { name, binary, version, build, companions, reason, variable } = self;
         if let Some(given) = std::env::var_os(variable) {
             return Ok(given.into());
         }
         let prefix = child::cache_dir()?.join(name);
+        let program = prefix.join("bin").join(binary);
         // Not `--version`, for which Ollama contacts a server.
         let is_installed = || {
             let records = std::fs::read_dir(prefix.join("conda-meta")).into_iter().flatten();
             let mut names = records.flatten().map(|record| record.file_name());
-            names.any(|it| it.to_string_lossy().starts_with(&format!("{name}-{version}-")))
+            program.exists()
+                && names.any(|it| it.to_string_lossy().starts_with(&format!("{name}-{version}-")))
         };
         if !is_installed() {
             ui::warn(&format!("missing: {name} {version} in {} ({reason})", prefix.display()));
@@ -43,9 +47,9 @@ impl Program {
             let mut create = Command::new("micromamba");
             create.args(["create", "--quiet", "--yes", "--override-channels"]);
             create.args(["--channel", "conda-forge", "--prefix"]).arg(&prefix);
-            child::run(create.arg(format!("{name}={version}={build}")))?;
+            child::run(create.arg(format!("{name}={version}={build}")).args(*companions))?;
             ensure!(is_installed(), "micromamba succeeded but {} has no {name}", prefix.display());
         }
-        Ok(prefix.join("bin").join(binary))
+        Ok(program)
     }
 }

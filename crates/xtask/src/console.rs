@@ -23,6 +23,7 @@ const GRPCURL: conda::Program = conda::Program {
     binary: "grpcurl",
     version: "1.9.3",
     build: "*",
+    companions: &[],
     reason: "the tests call every service through reflection",
     variable: "ALLUVIUM_TEST_GRPCURL",
 };

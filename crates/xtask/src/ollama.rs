@@ -12,6 +12,7 @@ const OLLAMA: conda::Program = conda::Program {
     binary: "ollama",
     version: "0.24.0",
     build: "cpu*",
+    companions: &[],
     reason: "the tests embed texts",
     variable: "ALLUVIUM_TEST_OLLAMA",
 };
