@@ -35,6 +35,16 @@ def postgres_programs() -> Path:
     return max(found, key=lambda path: float(path.parent.name))
 
 
+def installed(path: str, variable: str = "") -> Path:
+    """Returns a path in xtask's cache directory, or the one that an environment variable has."""
+    cache = Path(os.environ.get("ALLUVIUM_CACHE") or Path.home() / ".cache/alluvium")
+    found = Path(os.environ.get(variable, cache / path))
+    if not found.exists():
+        print(path.partition("/")[0], file=sys.stderr)
+        sys.exit(ABSENT)
+    return found
+
+
 def attempt(*line: str | Path) -> subprocess.CompletedProcess[str]:
     return subprocess.run(line, env=ENVIRONMENT, capture_output=True, text=True, check=False)
 
@@ -100,9 +110,11 @@ class Servers(ExitStack):
         wait_until("all voters", lambda: f"healthy: {nodes} of {nodes} voters" in command("status"))
         return first["postgres"].replace("//", "//bench@") + "/alluvium", command
 
-    def postgres(self, name: str, *settings: str, standby_of: str | None = None) -> str:
+    def postgres(
+        self, name: str, *settings: str, standby_of: str | None = None, programs: Path | None = None
+    ) -> str:
         """Returns the URL of a server, without its password."""
-        programs, data, port = postgres_programs(), SCRATCH / name, free_port()
+        programs, data, port = programs or postgres_programs(), SCRATCH / name, free_port()
         if standby_of is None:
             secret = ["--auth=password", f"--pwfile={PASSWORD_FILE}"]
             run(*UNPRIVILEGED, programs / "initdb", "-D", data, "-U", "bench", "-EUTF8", *secret)

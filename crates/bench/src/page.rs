@@ -20,7 +20,7 @@ const FIRST_SHARED_COLUMN: usize = 4;
 /// The soak test ignores `--rounds`.
 const SOAK: &str = "bench-cluster soak";
 /// The benchmarks that have a part each. The others share the part of their suite.
-const OWN_PARTS: [&str; 18] = [
+const OWN_PARTS: [&str; 19] = [
     "bench sql",
     "bench tpch",
     "bench tpch-1",
@@ -32,6 +32,7 @@ const OWN_PARTS: [&str; 18] = [
     "bench large",
     "bench scale-out",
     "bench search",
+    "bench recall",
     "bench pgbench",
     "bench ingest",
     "bench backup",

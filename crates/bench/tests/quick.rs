@@ -62,6 +62,11 @@ mod slow {
     }
 
     #[test]
+    fn recall_is_measured_on_both_sides_for_each_set() {
+        check("recall", 4, &["Alluvium", "pgvector"]);
+    }
+
+    #[test]
     fn pgbench_has_a_verdict_for_each_goal_or_says_what_is_not_installed() {
         let text = quick("pgbench");
         let verdicts = text.matches("x, reached |").count() + text.matches("x, missed |").count();

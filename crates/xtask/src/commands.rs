@@ -108,6 +108,9 @@ pub(crate) fn load(args: &[String]) -> Result<()> {
 pub(crate) fn bench(args: &[String]) -> Result<()> {
     ensure!(child::root()?.join(BENCH).exists(), "{BENCH} does not exist");
     let python = setup::bench_tools()?;
+    if args.iter().any(|arg| arg == "recall") {
+        setup::bench_recall_tools()?;
+    }
     for peer in BENCH_PEERS {
         child::run(binary::release_cargo(&[])?.args(["--manifest-path", peer]))?;
     }

@@ -235,6 +235,13 @@ pub(crate) fn bench_tools() -> Result<PathBuf> {
     Ok(interpreter)
 }
 
+/// Makes sure that the recall benchmark has its data and its peer.
+pub(crate) fn bench_recall_tools() -> Result<()> {
+    system_packages(&[WORDNET])?;
+    crate::client_tools::PGVECTOR.install()?;
+    ollama::install()
+}
+
 /// Makes sure that the peers of the cluster benchmarks can run.
 pub(crate) fn bench_cluster_tools() -> Result<()> {
     system_packages(&[ETCD])

@@ -12,6 +12,7 @@ mod large;
 mod pgbench;
 mod planning;
 mod points;
+mod recall;
 mod reopen;
 mod rescue;
 mod restart;
@@ -64,6 +65,7 @@ pub(crate) enum Benchmark {
     Large,
     ScaleOut,
     Search,
+    Recall,
     Pgbench,
     Ingest,
     Backup,
@@ -110,6 +112,7 @@ impl Benchmark {
             Self::Large => "large",
             Self::ScaleOut => "scale-out",
             Self::Search => "search",
+            Self::Recall => "recall",
             Self::Pgbench => "pgbench",
             Self::Ingest => "ingest",
             Self::Backup => "backup",
@@ -126,6 +129,7 @@ impl Benchmark {
             Self::Large,
             Self::ScaleOut,
             Self::Search,
+            Self::Recall,
             Self::Pgbench,
             Self::Ingest,
             Self::Backup,
@@ -156,6 +160,7 @@ impl Benchmark {
             Self::Large => large::run(harness),
             Self::ScaleOut => scale_out::run(harness),
             Self::Search => search::run(harness),
+            Self::Recall => recall::run(harness),
             Self::Pgbench => pgbench::run(harness),
             Self::Ingest => ingest::run(harness),
             Self::Backup => backup::run(harness),
