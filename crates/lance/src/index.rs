@@ -30,6 +30,7 @@ mod build;
 mod gin;
 mod mask;
 pub(crate) mod name;
+pub(crate) mod pool;
 mod rows;
 mod text;
 mod vector;
@@ -39,6 +40,7 @@ pub(crate) use analyzer::tokenizer;
 /// A segment with what Lance needs to open it.
 struct Located<'a> {
     dataset: &'a Dataset,
+    pools: &'a pool::Pools,
     column: &'a str,
     id: Uuid,
     fragment: u32,
@@ -63,7 +65,7 @@ impl Snapshot {
             let rows = self.describe().files.get(&segment.file)?.twin.rows;
             let (fragment, (_, form)) =
                 (self.fragment_of(segment.file)?, name::split(&metadata.name));
-            Some(Located { dataset, column, id, fragment, rows, form })
+            Some(Located { dataset, pools: &self.pools, column, id, fragment, rows, form })
         };
         found().ok_or_else(|| invalid(format!("segment {id} is not in this version")))
     }

@@ -25,6 +25,7 @@ use crate::error::{Error, Result};
 use crate::local_read;
 use crate::local_root::{Publish, Published, Root, Step, StepHook};
 use crate::local_upload::LocalUpload;
+use crate::page_cache::PageCache;
 
 /// A local bucket's object store.
 #[derive(Debug, Clone)]
@@ -32,6 +33,7 @@ pub struct DurableLocal {
     root: Arc<Root>,
     /// Of operations on a shared directory that are under way.
     places: Arc<Semaphore>,
+    page_cache: Arc<PageCache>,
 }
 
 /// How long an operation on a shared directory may take.
@@ -80,7 +82,11 @@ impl DurableLocal {
     }
 
     fn over(root: Root) -> Self {
-        Self { root: Arc::new(root), places: Arc::new(Semaphore::new(PLACES)) }
+        Self {
+            root: Arc::new(root),
+            places: Arc::new(Semaphore::new(PLACES)),
+            page_cache: Arc::default(),
+        }
     }
 
     /// Returns the directory below which all objects lie, free of links.
@@ -240,6 +246,10 @@ impl ObjectStore for DurableLocal {
         location: &Path,
         ranges: &[Range<u64>],
     ) -> object_store::Result<Vec<Bytes>> {
+        let path = self.root.direct_path(location);
+        if let Some(cached) = path.and_then(|path| self.page_cache.read(&path, ranges)) {
+            return Ok(cached);
+        }
         let (key, ranges) = (location.clone(), ranges.to_vec());
         self.run(move |root| local_read::get_ranges(root, &key, &ranges)).await
     }

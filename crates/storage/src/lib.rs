@@ -49,6 +49,7 @@ mod key_file;
 mod local_read;
 mod local_root;
 mod local_upload;
+mod page_cache;
 mod time;
 mod watched;
 

@@ -182,6 +182,12 @@ impl Root {
         Ok(path)
     }
 
+    /// Returns the path of a valid key, which may have links, unless reads need a timeout or a hook.
+    pub(crate) fn direct_path(&self, key: &Path) -> Option<PathBuf> {
+        let is_direct = !self.is_shared() && self.hook.is_none() && check_key(key).is_ok();
+        is_direct.then(|| self.dir.join(key.as_ref()))
+    }
+
     /// Makes the directories above `path`, each durable in its parent when this returns.
     pub(crate) fn make_parents(&self, path: &FsPath) -> Result<()> {
         let _kept = self.keep_lance_dirs(path);

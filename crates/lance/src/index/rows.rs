@@ -19,11 +19,20 @@ use crate::table::Snapshot;
 const BATCH_ROWS: u32 = 16 * 1024;
 /// For vectors and other nested columns.
 const WIDE_BATCH_ROWS: u32 = 1024;
+/// Up to so many rows, a task for each read costs more than the reads.
+const SERIAL_ROWS_MAX: usize = 256;
+
+/// What a reader is opened for.
+#[derive(Debug, PartialEq)]
+pub(super) struct ReaderKey {
+    file: FileId,
+    columns: SchemaRef,
+    is_serial: bool,
+}
 
 async fn open(
     snapshot: &Snapshot,
-    file: FileId,
-    columns: &SchemaRef,
+    &ReaderKey { file, ref columns, is_serial }: &ReaderKey,
 ) -> Result<FragmentReader, LanceError> {
     let dataset = snapshot.all_rows().await?;
     let missing = || invalid(format!("data file {file} has no twin with these columns"));
@@ -33,7 +42,9 @@ async fn open(
     fields.retain(|field| columns.column_with_name(&field.name).is_some());
     let projection = Schema { fields, metadata: Default::default() };
     let fragment = FileFragment::new(Arc::clone(dataset), fragment);
-    Box::pin(fragment.open(&projection, FragReadConfig::default())).await.map_err(library)
+    let scan_scheduler = is_serial.then(|| snapshot.serial_scheduler()).flatten();
+    let config = FragReadConfig { scan_scheduler, ..FragReadConfig::default() };
+    Box::pin(fragment.open(&projection, config)).await.map_err(library)
 }
 
 /// Returns rows with the order, metadata and nullability of `columns`.
@@ -51,8 +62,15 @@ pub(super) async fn take(
     positions: &[u32],
     columns: &SchemaRef,
 ) -> Result<RecordBatch, LanceError> {
-    let reader = open(snapshot, file, columns).await?;
-    conform(&reader.take_as_batch(positions, None).await.map_err(library)?, columns)
+    let is_serial = positions.len() <= SERIAL_ROWS_MAX;
+    let key = ReaderKey { file, columns: Arc::clone(columns), is_serial };
+    let reader = match snapshot.pools.readers.take(&key) {
+        Some(reader) => reader,
+        None => Box::new(open(snapshot, &key).await?),
+    };
+    let rows = reader.take_as_batch(positions, None).await.map_err(library)?;
+    snapshot.pools.readers.put(key, reader);
+    conform(&rows, columns)
 }
 
 pub(super) struct Columns {
@@ -69,7 +87,8 @@ impl Columns {
         columns: &SchemaRef,
     ) -> Result<Self, LanceError> {
         let is_wide = columns.fields().iter().any(|field| field.data_type().is_nested());
-        let reader = open(snapshot, file, columns).await?;
+        let key = ReaderKey { file, columns: Arc::clone(columns), is_serial: false };
+        let reader = open(snapshot, &key).await?;
         let batches = reader.read_all(if is_wide { WIDE_BATCH_ROWS } else { BATCH_ROWS }).await;
         Ok(Self {
             columns: Arc::clone(columns),

@@ -28,8 +28,24 @@ impl Located<'_> {
         params: SearchParams,
         rows: &Arc<RoaringBitmap>,
     ) -> Result<RoaringBitmap, LanceError> {
-        let index = self.dataset.open_vector_index(self.column, &self.id, &NoOpMetricsCollector);
-        let index = index.await.map_err(library)?;
+        let open = || self.dataset.open_vector_index(self.column, &self.id, &NoOpMetricsCollector);
+        let index = match self.pools.segments.take(&self.id) {
+            Some(index) => index,
+            None => open().await.map_err(library)?,
+        };
+        let found = self.nearest_in(&*index, query, count, params, rows).await?;
+        self.pools.segments.put(self.id, index);
+        Ok(found)
+    }
+
+    async fn nearest_in(
+        &self,
+        index: &dyn VectorIndex,
+        query: &[f32],
+        count: usize,
+        params: SearchParams,
+        rows: &Arc<RoaringBitmap>,
+    ) -> Result<RoaringBitmap, LanceError> {
         // What `wanted` of the allowed rows are spread over.
         let diluted = |wanted: u64| {
             usize::try_from(wanted.saturating_mul(self.rows).div_ceil(rows.len().max(1)))
@@ -41,20 +57,15 @@ impl Located<'_> {
         // find some more, and to leave the others out afterwards.
         if self.rows * 2 <= rows.len() * 3 {
             let more = if rows.len() == self.rows { count } else { diluted(count as u64 + 4) };
-            let query = self.query(index.as_ref(), query, more, (ef, probes))?;
-            let mut found =
-                search(index.as_ref(), query, Arc::new(NoFilter)).await.map_err(library)?;
+            let query = self.query(index, query, more, (ef, probes))?;
+            let mut found = search(index, query, Arc::new(NoFilter)).await.map_err(library)?;
             found.retain(|position| rows.contains(*position));
             if count <= found.len() || rows.len() == self.rows {
                 return Ok(found.into_iter().take(count).collect());
             }
         }
-        let query = self.query(index.as_ref(), query, count, (ef, probes))?;
-        Ok(search(index.as_ref(), query, self.mask(rows))
-            .await
-            .map_err(library)?
-            .into_iter()
-            .collect())
+        let query = self.query(index, query, count, (ef, probes))?;
+        Ok(search(index, query, self.mask(rows)).await.map_err(library)?.into_iter().collect())
     }
 
     fn query(

@@ -4,12 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use alluvium_materialize::lance::backend::{LanceError, TableFile, TableVersion};
+use alluvium_storage::BucketKind;
 use alluvium_types::FileId;
 use async_trait::async_trait;
 use lance::Dataset;
 use lance::dataset::builder::DatasetBuilder;
 use lance::session::Session;
 use lance_io::object_store::ObjectStore;
+use lance_io::scheduler::{ScanScheduler, SchedulerConfig};
 use lance_table::format::{Fragment, IndexMetadata, Manifest, Transaction};
 use lance_table::io::commit::{
     CommitError, CommitHandler, ManifestLocation, ManifestNamingScheme, ManifestWriter,
@@ -21,6 +23,7 @@ use tokio::sync::OnceCell;
 
 use super::manifest::{StoredManifest, deletion_key, index_files};
 use crate::error::{catch_panic, library};
+use crate::index::pool::Pools;
 use crate::store::{self, TableStore};
 
 /// While a snapshot lives, this node's garbage collection keeps its version.
@@ -36,6 +39,7 @@ pub struct Snapshot {
     source: Source,
     dataset: OnceCell<Dataset>,
     all_rows: OnceCell<Arc<Dataset>>,
+    pub(crate) pools: Pools,
 }
 
 /// What a snapshot reads through.
@@ -74,8 +78,8 @@ impl Snapshot {
             schema_version: stored.schema_version,
             files: twins,
         });
-        let (dataset, all_rows) = (OnceCell::new(), OnceCell::new());
-        Ok(Self { stored, unreadable, version, positions, files, source, dataset, all_rows })
+        let (dataset, all_rows, pools) = Default::default();
+        Ok(Self { stored, unreadable, version, positions, files, source, dataset, all_rows, pools })
     }
 
     fn known_hidden(&self, file: FileId, fragment: &Fragment) -> Option<&RoaringBitmap> {
@@ -116,6 +120,19 @@ impl Snapshot {
     pub(crate) fn is_intact(&self, segment: &IndexMetadata) -> bool {
         let store = &self.source.store;
         index_files(&store.name, segment).iter().all(|file| !store.is_corrupt(&file.key))
+    }
+
+    /// Returns a scheduler that reads one range after another on its caller's task, if the table
+    /// is on a local disk.
+    pub(crate) fn serial_scheduler(&self) -> Option<Arc<ScanScheduler>> {
+        let store = &self.source.store;
+        (store.bucket.kind() == BucketKind::PerNode).then(|| {
+            // No limit on the buffered bytes, which are those of a few rows.
+            ScanScheduler::new(
+                store::for_lance(store),
+                SchedulerConfig::new(0).with_lite_scheduler(),
+            )
+        })
     }
 
     /// Returns the version as a Lance dataset, which refuses commits.

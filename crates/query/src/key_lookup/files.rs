@@ -15,7 +15,7 @@ use futures::TryStreamExt as _;
 
 use alluvium_rows::{INDEX_COLUMN, KeyEncoder, adapt};
 use alluvium_stdx::memory::scaled;
-use alluvium_types::{LogIndex, Schema};
+use alluvium_types::{DataType, LogIndex, Schema};
 
 use super::key_index::KeyIndex;
 use super::layout::{Layout, OVERLAP_MAX};
@@ -164,6 +164,19 @@ impl OpenFile<'_> {
                 None => missing.push(column),
             }
         }
+        let is_vector = |column: &usize| {
+            let field = self.layout.schema.fields.get(*column);
+            field.is_some_and(|it| matches!(it.data_type, DataType::Vector(_)))
+        };
+        let vectors = Vec::from_iter(missing.iter().copied().filter(is_vector));
+        if !vectors.is_empty() {
+            self.lookup.allow_blocking()?;
+            let position = self.layout.starts[group] + row;
+            if let Some(found) = Box::pin(self.take_from_twin(&vectors, position)).await {
+                missing.retain(|column| !vectors.contains(column));
+                values.extend(vectors.into_iter().zip(found.columns().iter().cloned()));
+            }
+        }
         // Chunks of equal length take one request together.
         missing.sort_by_key(|column| (layout.chunk_rows[*column], *column));
         while let Some(count) = missing.first().map(|column| layout.chunk_rows[*column]) {
@@ -184,6 +197,22 @@ impl OpenFile<'_> {
         }
         values.sort_by_key(|(column, _)| *column);
         Ok(values)
+    }
+
+    /// Reads one row from the Lance file, which unlike Parquet needs no whole page for a vector.
+    async fn take_from_twin(&self, columns: &[usize], position: usize) -> Option<RecordBatch> {
+        let (record, table) = (&self.file.record, self.lookup.dataset);
+        let lance = self.lookup.sources.system.indexed_version(&table.record)?;
+        let version = lance.version();
+        version
+            .twin_of(record)
+            .filter(|_| version.schema_version == table.record.schema_version)?;
+        let current = |column: &usize| {
+            table.schema.fields.iter().position(|it| *it == self.layout.schema.fields[*column])
+        };
+        let columns: Vec<usize> = columns.iter().map(current).collect::<Option<_>>()?;
+        let columns = Arc::new(table.arrow.project(&columns).ok()?);
+        lance.take(record.file, &[u32::try_from(position).ok()?], &columns).await.ok()
     }
 
     /// Reads ascending columns of some rows of a group, in the types of the file's schema.
