@@ -17,23 +17,20 @@ use datafusion::execution::context::SessionState;
 use datafusion::logical_expr::{Expr, Volatility};
 use datafusion::sql::sqlparser::ast;
 
-use alluvium_types::TextFormat;
-
 use crate::error::{Error, PredicateFault};
 use crate::parse::{Names, has_subquery, precedence, unsupported};
-use crate::semantics::formats::{coerce_condition, with_marks};
+use crate::semantics::formats::coerce_condition;
 use crate::semantics::typed_expr;
 
 /// Plans a condition over columns. It is the same for a row whoever evaluates it, and whenever.
 ///
-/// Errors of ours are inside those of DataFusion.
+/// `marked` has them with their formats and declared types. Errors of ours are inside those of DataFusion.
 pub(crate) fn condition(
     (state, mode): (&SessionState, &SqlMode),
     columns: &SchemaRef,
-    format_of: &dyn Fn(&str) -> Option<TextFormat>,
+    marked: Schema,
     written: &Statement,
 ) -> Result<Expr, DataFusionError> {
-    let marked = with_marks(columns, format_of);
     row_value((state, mode), (columns, marked), written.condition()?, |data_type| {
         let data_type = (!matches!(data_type, DataType::Boolean | DataType::Null))
             .then(|| alluvium_rows::schema::type_name(data_type))?;

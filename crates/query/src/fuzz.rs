@@ -44,8 +44,13 @@ pub fn predicate(bytes: &[u8]) -> bool {
     let Ok(text) = str::from_utf8(bytes) else { return false };
     planned(text, |text| {
         check_clauses(&text.into()).is_ok()
-            && condition((state(), &SqlMode::default()), &columns(), &|_| None, &text.into())
-                .is_ok()
+            && condition(
+                (state(), &SqlMode::default()),
+                &columns(),
+                Arc::unwrap_or_clone(columns()),
+                &text.into(),
+            )
+            .is_ok()
     })
 }
 

@@ -3,7 +3,7 @@
 use crate::cache::file_statistics::FileStatistics;
 use crate::mode::SqlMode;
 use crate::parse::statement::Statement;
-use alluvium_types::Schema;
+use crate::snapshot::uncommitted::BoundColumns;
 use datafusion::sql::sqlparser::ast::Query;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -105,9 +105,9 @@ impl QueryScope {
     }
 
     /// Returns the same scope with an empty table that only this statement has.
-    pub(crate) fn with_table(&self, name: &str, schema: Schema) -> Arc<Self> {
+    pub(crate) fn with_table(&self, name: &str, columns: BoundColumns) -> Arc<Self> {
         let mut pending = Pending::clone(&self.pending);
-        pending.bind(name, schema, self.at, Spool::default());
+        pending.bind(name, columns, self.at, Spool::default());
         Arc::new(Self { pending: Arc::new(pending), ..self.clone() })
     }
 

@@ -6,6 +6,7 @@ use std::fmt::Display;
 use std::str::FromStr;
 use std::sync::Arc;
 
+use alluvium_query::BoundColumns;
 use alluvium_query::Error as QueryError;
 use alluvium_state_machine::{View, catalog};
 use alluvium_text_search::{Query, TSQUERY, TSVECTOR, Vector};
@@ -16,6 +17,12 @@ use crate::error::Error;
 use crate::log::targets::Target;
 
 impl Target {
+    /// Returns its columns, for rows that a query reads before they are written.
+    pub(crate) fn bound_columns(&self, view: &dyn View) -> Result<BoundColumns, Error> {
+        let declared_types = catalog::declared_types(view, &Object::Dataset(self.record.dataset))?;
+        Ok(BoundColumns { schema: self.schema.clone(), declared_types })
+    }
+
     /// Fits rows with the table's schema to its declared types.
     pub(crate) fn fit(&self, view: &dyn View, rows: RecordBatch) -> Result<RecordBatch, Error> {
         fit(&catalog::declared_types(view, &Object::Dataset(self.record.dataset))?, rows)

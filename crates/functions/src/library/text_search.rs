@@ -76,7 +76,7 @@ fn query(call: &Call<'_>, nth: usize) -> Result<Rc<Query>> {
     call.cached([call[nth].text(), ""], || Ok(call[nth].text().parse()?))
 }
 
-/// Recognizes a `tsvector` with positions that has become text, as in a view.
+/// Recognizes a `tsvector` with positions that has become text, as in an array.
 fn as_vector(value: &Value<'_>) -> Option<Vector> {
     Vector::parse(value.text(), true).ok().filter(|_| value.text().contains("':"))
 }

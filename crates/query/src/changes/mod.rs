@@ -187,7 +187,7 @@ pub(crate) struct ChangesTable {
     name: String,
     after: Option<LogIndex>,
     schema: SchemaRef,
-    scope: Arc<QueryScope>,
+    pub(crate) scope: Arc<QueryScope>,
 }
 
 impl ChangesTable {

@@ -47,6 +47,8 @@ pub(crate) struct Lowered {
     pub(crate) plan: LogicalPlan,
     pub(crate) referenced: BTreeSet<String>,
     pub(crate) stars: Vec<StarExpansion>,
+    /// For each column.
+    pub(crate) declared_types: Vec<Option<&'static str>>,
 }
 
 /// The extension of a session that returns the columns of a table, marked with their formats.
@@ -56,17 +58,22 @@ fn options(mode: &SqlMode, reading: Reading) -> Options {
     Options { reading, dialect: mode.dialect, has_zone: mode.zone.is_some() }
 }
 
+/// Lowers the query of a statement, or with a [`Reading`] that of a view.
 pub(crate) fn query(
     query: &ast::Query,
-    reading: Reading,
+    view: Option<Reading>,
     state: &SessionState,
 ) -> PlanResult<Lowered> {
+    let reading = view.unwrap_or(Reading::AsWritten);
     let mut catalog = SessionCatalog::new(state);
     let bound =
         alluvium_sql::bind_query(query, &mut catalog, options(&SqlMode::of(state), reading))
             .map_err(from_binder)?;
-    let plan = Relations::new(&bound, &catalog).result(&bound.rel)?;
-    Ok(Lowered { plan, referenced: bound.referenced, stars: bound.stars })
+    let plan = Relations::new(&bound, &catalog).result(&bound.rel, view.is_some())?;
+    let columns = bound.rel.columns().into_iter();
+    let declared_types =
+        columns.map(|id| bound.columns[id].catalog_type?.declared_name()).collect();
+    Ok(Lowered { plan, referenced: bound.referenced, stars: bound.stars, declared_types })
 }
 
 /// Lowers an expression over one row, without subqueries.

@@ -22,7 +22,7 @@ use datafusion::logical_expr::{
     LogicalPlanBuilder as Builder, Projection, Sort, Union, Window, cast,
 };
 
-use alluvium_sql::{Bound, ColumnId, Columns, Computed, JoinKind, Kind, Op, Rel};
+use alluvium_sql::{Bound, CatalogType, ColumnId, Columns, Computed, JoinKind, Kind, Op, Rel};
 
 use super::catalog::SessionCatalog;
 use super::expressions::{Exprs, Purpose, sort_key};
@@ -132,7 +132,7 @@ impl<'a> Relations<'a> {
     }
 
     /// Lowers the projection at the root, with the names of the result.
-    pub(super) fn result(&self, root: &Rel) -> PlanResult<LogicalPlan> {
+    pub(super) fn result(&self, root: &Rel, is_view: bool) -> PlanResult<LogicalPlan> {
         let (input, mut taken, mut list) =
             (self.lower(&root.inputs[0])?, BTreeSet::new(), Vec::new());
         for (id, value) in root.columns().into_iter().zip(root.op.exprs()) {
@@ -142,7 +142,9 @@ impl<'a> Relations<'a> {
                 (true, Some(column)) if column.name == *name => value,
                 (true, _) => value.alias(name),
             };
-            list.push(with_catalog_type(item, self.columns[id].catalog_type));
+            // The metadata of a view would survive a cast in the query that reads it.
+            let is_marked = |it: &CatalogType| !is_view || it.declared_name().is_none();
+            list.push(with_catalog_type(item, self.columns[id].catalog_type.filter(is_marked)));
         }
         project(input, list)
     }

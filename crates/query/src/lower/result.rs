@@ -15,13 +15,22 @@ use datafusion::physical_plan::stream::RecordBatchStreamAdapter;
 use futures::StreamExt as _;
 
 use alluvium_rows::formatted::{format_of, marked};
-use alluvium_sql::CatalogType;
+use alluvium_sql::{CatalogType, DECLARED_TYPE};
 
 /// Begins the suffix.
 pub(super) const MARK: char = '\u{2}';
 
 /// The metadata of a result column that has a type of `pg_catalog`.
 const TYPE_OID: &str = "alluvium.pg_type";
+const TYPE_KEYS: [&str; 2] = [TYPE_OID, DECLARED_TYPE];
+
+/// Returns the types of those columns of a result that are a `tsvector` or a `tsquery`.
+pub(crate) fn declared_types(result: &Schema) -> BTreeMap<String, String> {
+    let columns = result.fields().iter();
+    columns
+        .filter_map(|it| Some((it.name().clone(), it.metadata().get(DECLARED_TYPE)?.clone())))
+        .collect()
+}
 
 /// Returns the OID of a result column's type, if that is `"char"` or `oid[]`.
 pub(crate) fn type_oid(column: &Field) -> Option<u32> {
@@ -35,13 +44,14 @@ pub(crate) fn is_oid_array(parameter: &DataType) -> bool {
 
 /// Records the catalog type of an item of the final projection.
 pub(super) fn with_catalog_type(item: Expr, catalog_type: Option<CatalogType>) -> Expr {
-    let oid = match catalog_type {
-        Some(CatalogType::Char) => "18",
-        Some(CatalogType::OidArray) => "1028",
+    let (key, value) = match (catalog_type, catalog_type.and_then(CatalogType::declared_name)) {
+        (_, Some(name)) => (DECLARED_TYPE, name),
+        (Some(CatalogType::Char), _) => (TYPE_OID, "18"),
+        (Some(CatalogType::OidArray), _) => (TYPE_OID, "1028"),
         _ => return item,
     };
     let (_, name) = item.qualified_name();
-    let metadata = BTreeMap::from([(TYPE_OID.to_owned(), oid.to_owned())]);
+    let metadata = BTreeMap::from([(key.to_owned(), value.to_owned())]);
     item.unalias().alias_with_metadata(name, Some(metadata.into()))
 }
 
@@ -51,10 +61,12 @@ pub(crate) fn restore_type(mut column: Field, planned: &Field) -> Field {
         DataType::List(element) => *element.data_type() == DataType::Int32,
         other => other.is_string(),
     };
-    match planned.metadata().get(TYPE_OID).filter(|_| fits) {
-        Some(oid) => column.metadata_mut().insert(TYPE_OID.to_owned(), oid.clone()),
-        None => column.metadata_mut().remove(TYPE_OID),
-    };
+    for key in TYPE_KEYS {
+        match planned.metadata().get(key).filter(|_| fits) {
+            Some(value) => column.metadata_mut().insert(key.to_owned(), value.clone()),
+            None => column.metadata_mut().remove(key),
+        };
+    }
     column
 }
 
@@ -73,8 +85,8 @@ pub(crate) fn with_output_names(schema: &SchemaRef) -> SchemaRef {
 /// Gives the columns of a result their names in the statement, and the text formats in `planned`.
 pub(crate) fn restored_schema(computed: &SchemaRef, planned: &Schema) -> SchemaRef {
     let mut schema = with_output_names(computed);
-    if planned.fields().iter().any(|field| format_of(field).is_some() || type_oid(field).is_some())
-    {
+    let has_type = |field: &Field| TYPE_KEYS.iter().any(|key| field.metadata().contains_key(*key));
+    if planned.fields().iter().any(|field| format_of(field).is_some() || has_type(field)) {
         let fields = schema.fields().iter().zip(planned.fields()).map(|(field, planned)| {
             format_of(planned)
                 .into_iter()

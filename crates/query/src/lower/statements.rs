@@ -40,8 +40,7 @@ const FUNCTIONS: &str = "
     FROM signatures JOIN information_schema.routines ON routine_name = function_name";
 
 pub(crate) fn statement(whole: &Statement, state: &SessionState) -> PlanResult<LogicalPlan> {
-    let query =
-        |query| super::query(query, alluvium_sql::Reading::AsWritten, state).map(|it| it.plan);
+    let query = |query| super::query(query, None, state).map(|it| it.plan);
     let inner = match whole {
         Statement::Statement(inner) => inner.as_ref(),
         Statement::Explain(explain) => return explained(explain, state),

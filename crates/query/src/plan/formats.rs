@@ -12,8 +12,7 @@ use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::{Expr, LogicalPlan, TableScan};
 
 use alluvium_rows::formatted::marked;
-use alluvium_state_machine::catalog;
-use alluvium_types::{Object, TextFormat};
+use alluvium_types::TextFormat;
 
 use crate::changes::ChangesTable;
 use crate::error::Error;
@@ -52,18 +51,26 @@ pub(crate) fn of_table(table: &Arc<dyn TableProvider>) -> PlanResult<SchemaRef> 
     Ok(with_declared_types(&marked, &declared_types(table)?).into())
 }
 
-/// Returns the declared types of a table, or of a view that selects its columns.
-fn declared_types(table: &Arc<dyn TableProvider>) -> Result<BTreeMap<String, String>, Error> {
+/// Returns the declared types of the columns of any relation.
+pub(crate) fn declared_types(
+    table: &Arc<dyn TableProvider>,
+) -> Result<BTreeMap<String, String>, Error> {
     if let Some(view) = table.downcast_ref::<ViewTable>() {
         let (base, schema) = (declared_types(view.base())?, table.schema());
         let own = |name: &String| Some((name.clone(), base.get(view.source_of(name)?)?.clone()));
         return Ok(schema.fields().iter().filter_map(|it| own(it.name())).collect());
     }
-    let Some(table) = table.downcast_ref::<DatasetTable>() else {
-        return whole_table(table).map_or(Ok(BTreeMap::new()), |whole| declared_types(&whole));
-    };
-    let object = Object::Dataset(table.dataset().key());
-    Ok(catalog::declared_types(table.scope().sources.view.as_ref(), &object)?)
+    if let Some(view) = table.downcast_ref::<QueryViewTable>() {
+        Ok(view.declared_types.clone())
+    } else if let Some(search) = table.downcast_ref::<SearchTable>() {
+        declared_types(&search.table)
+    } else if let Some(changes) = table.downcast_ref::<ChangesTable>() {
+        changes.dataset.declared_types(&changes.scope)
+    } else if let Some(table) = table.downcast_ref::<DatasetTable>() {
+        table.dataset().declared_types(table.scope())
+    } else {
+        whole_table(table).map_or(Ok(BTreeMap::new()), |whole| declared_types(&whole))
+    }
 }
 
 /// Coerces the expressions of a plan: see `semantics::formats`.

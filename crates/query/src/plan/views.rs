@@ -82,8 +82,8 @@ impl Planner {
         if current != record {
             return Box::pin(self.view_table((name, current), (scope, at), budget)).await;
         }
-        let plan = match plan {
-            Ok(lowered) => lowered.plan,
+        let Lowered { plan, declared_types, .. } = match plan {
+            Ok(lowered) => lowered,
             Err(Error::NotPermitted { .. } | Error::RoleRequired { .. }) => {
                 return Err(broken("its owner may no longer read what it reads".to_owned()));
             }
@@ -105,7 +105,10 @@ impl Planner {
         let plan =
             inline(plan).and_then(|plan| LogicalPlanBuilder::from(plan).project(named)?.build());
         let plan = plan.map_err(|error| from_datafusion(error, &scope.stats, budget.0))?;
-        Ok(Arc::new(QueryViewTable { name, plan, is_open }))
+        let types = record.view.columns.iter().zip(declared_types);
+        let declared_types =
+            types.filter_map(|(field, it)| Some((field.name.clone(), it?.to_owned()))).collect();
+        Ok(Arc::new(QueryViewTable { name, plan, declared_types, is_open }))
     }
 
     async fn plan_query(
@@ -128,7 +131,7 @@ impl Planner {
         let state = self.state(&scope, memory_bytes)?;
         let query = query_of_view(&mut statement)?;
         let plan_as = |reading| {
-            let lowered = lower::query(query, reading, &state)?;
+            let lowered = lower::query(query, Some(reading), &state)?;
             super::formats::coerce(lowered.plan)
                 .and_then(|plan| super::formats::compare_documents(plan, scope.mode.dialect))
                 .and_then(|plan| typed_plan(plan, &typing))

@@ -2,6 +2,7 @@
 //!
 //! A read that an expiry overtakes fails; see [`RetentionGuard`].
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arrow::array::{RecordBatch, RecordBatchOptions};
@@ -13,10 +14,12 @@ use alluvium_state_machine::catalog::FileList;
 use alluvium_state_machine::record::{DatasetRecord, DeltaRecord, FileRecord};
 use alluvium_state_machine::{Table, View, ViewError, catalog};
 use alluvium_types::{
-    DataType, DatasetKey, DatasetName, FileId, Footing, LogIndex, Schema, SchemaVersion, TextFormat,
+    DataType, DatasetKey, DatasetName, FileId, Footing, LogIndex, Object, Schema, SchemaVersion,
+    TextFormat,
 };
 
 use crate::error::Error;
+use crate::scope::QueryScope;
 
 pub(crate) mod effects;
 pub(crate) mod not_hidden;
@@ -91,6 +94,32 @@ impl DatasetAt {
     pub(crate) fn format_of(&self, column: &str) -> Option<TextFormat> {
         let DataType::Formatted(format) = self.schema.field(column)?.data_type else { return None };
         Some(format)
+    }
+
+    /// Returns the declared types of its columns. The catalog has them under today's names.
+    pub(crate) fn declared_types(
+        &self,
+        scope: &QueryScope,
+    ) -> Result<BTreeMap<String, String>, Error> {
+        let (view, key) = (scope.sources.view.as_ref(), self.key());
+        if let Some(bound) = scope.pending.declared_types.get(&key) {
+            return Ok(bound.clone());
+        }
+        let declared = catalog::declared_types(view, &Object::Dataset(key))?;
+        if declared.is_empty() {
+            return Ok(declared);
+        }
+        let is_newer =
+            |it: &DatasetRecord| !it.dropped && self.record.schema_version < it.schema_version;
+        let Some(newest) = catalog::dataset(view, key, LogIndex::MAX)?.filter(is_newer) else {
+            return Ok(declared);
+        };
+        let newest = catalog::schema(view, key, newest.schema_version, LogIndex::MAX)?;
+        let renamed = |(name, declared): (String, String)| {
+            let id = newest.field(&name)?.id;
+            Some((self.schema.fields.iter().find(|it| it.id == id)?.name.clone(), declared))
+        };
+        Ok(declared.into_iter().filter_map(renamed).collect())
     }
 
     /// Returns the dataset's identity.

@@ -30,6 +30,8 @@ use crate::spill::spool::Spool;
 pub struct Pending {
     /// Tables that exist only here, such as the source rows of a `MERGE`.
     made: BTreeMap<String, DatasetAt>,
+    /// The declared types of their columns.
+    pub(super) declared_types: BTreeMap<DatasetKey, BTreeMap<String, String>>,
     dropped: BTreeSet<DatasetKey>,
     changed: BTreeMap<DatasetKey, ChangedRows>,
     /// What is scanned of one table, or without one of all.
@@ -50,6 +52,15 @@ pub struct Pending {
     pub effects: Option<Arc<dyn Effects>>,
     /// Whether the rows are those of a `COPY`, which may have values for identity columns.
     pub is_copy: bool,
+}
+
+/// The columns of an intermediate result: see [`Pending::bind`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BoundColumns {
+    /// How its rows are stored.
+    pub schema: Schema,
+    /// By column name.
+    pub declared_types: BTreeMap<String, String>,
 }
 
 /// The settings of a session that decide what a table's name means.
@@ -205,13 +216,15 @@ impl Pending {
     ///
     /// # Panics
     /// If the name is not that of a table.
-    pub fn bind(&mut self, name: &str, schema: Schema, at: LogIndex, rows: Spool) {
+    pub fn bind(&mut self, name: &str, columns: BoundColumns, at: LogIndex, rows: Spool) {
+        let BoundColumns { schema, declared_types } = columns;
         let (name, bucket) =
             (name.parse().expect("a table's name"), "local".parse().expect("a bucket's name"));
         let schema = Schema { key_columns: Vec::new(), ..schema };
         let dataset =
             self.make(&Register { name, schema, bucket, options: DatasetOptions::standard() }, at);
         self.of_mut(dataset).rows = rows;
+        self.declared_types.insert(dataset, declared_types);
     }
 
     /// Replaces the changes of one table's rows by those that `other` has.

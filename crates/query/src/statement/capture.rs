@@ -4,6 +4,7 @@
 #![expect(clippy::wildcard_enum_match_arm, reason = "few nodes name a column or a table")]
 
 use crate::snapshot::DatasetAt;
+use crate::snapshot::uncommitted::BoundColumns;
 use alluvium_types::{Field, Schema};
 use datafusion::sql::sqlparser::ast::AccessExpr;
 use datafusion::sql::sqlparser::tokenizer::Span;
@@ -16,7 +17,7 @@ use datafusion::sql::sqlparser::ast::{
     SelectItemQualifiedWildcardKind as Qualified, TableFactor, TableWithJoins, VisitorMut,
 };
 
-use super::create_table::table_schema;
+use super::create_table::bound_columns;
 use super::modify::{Modification, RETURNED_TABLE, Target};
 use crate::error::{Error, unsupported};
 use crate::parse::build::{self, Rows};
@@ -141,8 +142,11 @@ impl Planner {
         let typed =
             rows.select(typed.enumerate().map(|(nth, it)| build::item(it, &captured_name(nth))));
         let captured =
-            table_schema(&self.plan(&target.query(typed), scope, memory_bytes).await?.columns)?;
-        change.returned = Some(appended(&target.dataset, captured));
+            bound_columns(&self.plan(&target.query(typed), scope, memory_bytes).await?.columns)?;
+        let mut declared_types = target.dataset.declared_types(scope)?;
+        declared_types.extend(captured.declared_types);
+        let schema = appended(&target.dataset, captured.schema);
+        change.returned = Some(BoundColumns { schema, declared_types });
         change.returning = Some(scope.derive(
             Rows::of(build::table(vec![build::name(RETURNED_TABLE)], Some(own))).select(list),
         ));

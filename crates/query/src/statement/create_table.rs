@@ -1,7 +1,9 @@
 //! `CREATE TABLE`: columns, defaults and constraints; or a query.
 
+use crate::lower::result::declared_types;
 use crate::parse::normalized;
 use crate::parse::writes::NOTHING;
+use crate::snapshot::uncommitted::BoundColumns;
 use alluvium_types::Dialect;
 use std::sync::Arc;
 
@@ -97,10 +99,17 @@ impl Planner {
             name_calls(&mut query);
             let rows = scope.derive(*query);
             let planned = self.plan(&rows, scope, memory_bytes).await?;
-            let schema =
-                storable(&super::create_as::columns(&planned, &create.columns, &scope.mode)?);
+            let columns = super::create_as::columns(&planned, &create.columns, &scope.mode)?;
+            let (schema, types) = (storable(&columns), declared_types(&columns).into_iter());
+            let properties =
+                types.map(|(name, it)| Property::DeclaredType(name, Some(it))).collect();
             let table = NewTable { name, schema, key_columns: Vec::new(), if_absent };
-            return Ok(TableDefinition { rows: Some(rows), ends_at_commit, ..table.into() });
+            return Ok(TableDefinition {
+                rows: Some(rows),
+                properties,
+                ends_at_commit,
+                ..table.into()
+            });
         }
         let likes = self.take_likes(&mut create, scope)?;
         let actions = take_actions(&mut create)?;
@@ -242,12 +251,14 @@ pub fn storable(result: &Schema) -> SchemaRef {
     Arc::new(Schema::new(result.fields().iter().map(column).collect::<Vec<_>>()))
 }
 
-/// Returns the schema in which a statement keeps an intermediate result.
+/// Returns the columns in which a statement keeps an intermediate result.
 ///
 /// # Errors
 /// If two columns have one name, or a type cannot be stored.
-pub fn table_schema(result: &Schema) -> Result<alluvium_types::Schema, Error> {
-    alluvium_rows::from_arrow(&storable(result), &[]).map_err(|error| invalid(error.to_string()))
+pub fn bound_columns(result: &Schema) -> Result<BoundColumns, Error> {
+    let schema = alluvium_rows::from_arrow(&storable(result), &[])
+        .map_err(|error| invalid(error.to_string()))?;
+    Ok(BoundColumns { schema, declared_types: declared_types(result) })
 }
 
 /// Names a column that is a call after its function, as PostgreSQL does.

@@ -5,14 +5,14 @@
 
 use crate::mode::SqlMode;
 use crate::parse::printed;
+use crate::semantics::formats::{with_declared_types, with_marks};
 use crate::semantics::guarded_filter;
-use alluvium_types::TextFormat;
 use datafusion::execution::SessionState;
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use datafusion::arrow::datatypes::SchemaRef;
+use datafusion::arrow::datatypes::{Schema as ArrowSchema, SchemaRef};
 use datafusion::sql::parser::Statement;
 use datafusion::sql::sqlparser::ast::{
     BinaryOperator, Distinct, Expr, GroupByExpr, Ident, Select, SelectItem, SetExpr,
@@ -276,8 +276,12 @@ impl Planner {
                 TableOrView::Dataset(table) => table.format_of(column),
                 TableOrView::View(_) => None,
             };
-            let planned = row_filter((&state, &scope.mode), &base, &formats, &predicate)
-                .map_err(recovered)?;
+            let mut marked = with_marks(&base, &formats);
+            if let TableOrView::Dataset(table) = &found {
+                marked = with_declared_types(&marked, &table.declared_types(scope)?);
+            }
+            let planned =
+                row_filter((&state, &scope.mode), &base, &marked, &predicate).map_err(recovered)?;
             let columns: BTreeSet<String> =
                 planned.column_refs().into_iter().map(|column| column.name.clone()).collect();
             Ok::<_, Error>(RowFilter {
@@ -294,10 +298,10 @@ impl Planner {
 fn row_filter(
     (state, mode): (&SessionState, &SqlMode),
     columns: &SchemaRef,
-    formats: &dyn Fn(&str) -> Option<TextFormat>,
+    marked: &ArrowSchema,
     text: &str,
 ) -> datafusion::error::Result<datafusion::logical_expr::Expr> {
-    let planned = |mode: &SqlMode| condition((state, mode), columns, formats, &text.into());
+    let planned = |mode: &SqlMode| condition((state, mode), columns, marked.clone(), &text.into());
     let evaluated = |mode: &SqlMode| {
         guarded_filter(planned(mode)?, Arc::clone(columns).try_into()?, state, mode)
     };

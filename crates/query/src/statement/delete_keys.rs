@@ -3,6 +3,7 @@
 //! The keys go into the log as a tombstone, so no replica evaluates the condition again.
 
 use crate::parse::statement::Statement;
+use crate::semantics::formats::{with_declared_types, with_marks};
 use futures::TryStreamExt as _;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -67,10 +68,11 @@ pub(crate) async fn plan(
     let encoder = KeyEncoder::new(&dataset.schema);
     let encoder = encoder.map_err(Error::rows)?;
     let recovered = |error| from_datafusion(error, &scope.stats, memory_bytes);
+    let marked = with_marks(&dataset.arrow, &|column| dataset.format_of(column));
     let predicate = condition(
         (state, &scope.mode),
         &dataset.arrow,
-        &|column| dataset.format_of(column),
+        with_declared_types(&marked, &dataset.declared_types(scope)?),
         written,
     )
     .map_err(recovered)?;

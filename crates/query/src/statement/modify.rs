@@ -6,7 +6,8 @@ use crate::name_lookup::prefer_lowercase;
 use crate::parse::MAIN;
 use crate::parse::build::{self, Rows};
 use crate::parse::statement::Statement;
-use alluvium_types::{Dialect, Schema};
+use crate::snapshot::uncommitted::BoundColumns;
+use alluvium_types::Dialect;
 use datafusion::sql::sqlparser::ast::{Query, TableFactor, Value};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -68,7 +69,7 @@ pub struct Modification {
     pub returning: Option<Statement>,
     /// The columns that it reads, if they are more than the table's. The query of each action ends
     /// with the further ones.
-    pub returned: Option<Schema>,
+    pub returned: Option<BoundColumns>,
 }
 
 /// The input of a [`Modification`].

@@ -6,6 +6,8 @@
 
 use crate::mode::SqlMode;
 use crate::parse::statement::Statement;
+use crate::plan::formats::declared_types;
+use crate::semantics::formats::{with_declared_types, with_marks};
 use alluvium_types::Dialect;
 use std::fmt;
 use std::sync::Arc;
@@ -376,10 +378,12 @@ impl ViewTable {
                 let planner = state.as_any().downcast_ref::<SessionState>();
                 let planner = planner.expect("queries are planned by DataFusion's own session");
                 let formats = |column: &str| stored_format(self.base.as_ref(), column);
+                let marked =
+                    with_declared_types(&with_marks(&base, &formats), &declared_types(&self.base)?);
                 // The time zone of a reader must not decide which rows they see.
                 let (dialect, text) = Dialect::of_stored(&filter.predicate);
                 let mode = SqlMode { dialect, zone: None };
-                let filter = condition((planner, &mode), &base, &formats, &Statement::from(text))?;
+                let filter = condition((planner, &mode), &base, marked, &Statement::from(text))?;
                 let filter = guarded_filter(filter, Arc::clone(&base).try_into()?, planner, &mode)?;
                 below.push(filter.clone());
                 Some(filter)

@@ -3,6 +3,7 @@
 //! For a user who may read everything, its plan becomes part of the outer one. For anyone else it
 //! is planned apart, so that their expressions are never evaluated on rows that it hides.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use datafusion::arrow::datatypes::SchemaRef;
@@ -29,6 +30,7 @@ use crate::scan::provider::delegate_scan;
 pub(crate) struct QueryViewTable {
     pub(crate) name: DatasetName,
     pub(crate) plan: LogicalPlan,
+    pub(crate) declared_types: BTreeMap<String, String>,
     /// Whether the user may see what it hides.
     pub(crate) is_open: bool,
 }

@@ -123,8 +123,14 @@ impl Binder<'_> {
                 let first = self.catalog_type(results.next()?).filter(is_kept);
                 first.or_else(|| results.find_map(|it| self.text_search_type(it)))
             }
-            (_, "nullif") => self.text_search_type(value.args.first()?),
-            (_, "coalesce") => first().filter(is_kept),
+            (
+                _,
+                "any_value" | "first_value" | "lag" | "last_value" | "lead" | "nth_value"
+                | "nullif",
+            ) => self.text_search_type(value.args.first()?),
+            (_, "coalesce") => first()
+                .filter(is_kept)
+                .or_else(|| value.args.iter().skip(1).find_map(|it| self.text_search_type(it))),
             (_, "array_agg") => (first()? == CatalogType::Oid).then_some(CatalogType::OidArray),
             (_, function) => super::text_search::of_result(function),
         }

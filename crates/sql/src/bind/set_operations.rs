@@ -56,6 +56,7 @@ impl Binder<'_> {
         }
         let [mut left, mut right] = sides;
         for (one, other) in left.items.iter_mut().zip(&mut right.items) {
+            self.unify_text_search(vec![&mut one.expr, &mut other.expr]);
             self.unify(vec![&mut one.expr, &mut other.expr], Role::Alternative);
         }
         let inputs = [self.operand(left), self.projected(right)];
@@ -127,8 +128,11 @@ impl Binder<'_> {
                 }
             }
 
+            let catalog_type =
+                self.unify_text_search(rows.iter_mut().map(|row| &mut row[nth]).collect());
             self.unify(rows.iter_mut().map(|row| &mut row[nth]).collect(), Role::Alternative);
             let id = self.column_for(&format!("column{}", nth + 1), &Expr::NULL);
+            self.columns[id].catalog_type = catalog_type;
             let mut cells = rows.iter().map(|row| &row[nth]);
             // A list may be long, and is mostly of one type.
             cells.by_ref().take(8).for_each(|cell| self.widen(id, cell));

@@ -11,11 +11,18 @@ use crate::expr::{Expr, Kind};
 /// The metadata key under which a field of a [`crate::Table`] has its declared type.
 pub const DECLARED_TYPE: &str = "alluvium.declared_type";
 
+const NAMES: [(&str, CatalogType); 2] = [("tsvector", TsVector), ("tsquery", TsQuery)];
+
+impl CatalogType {
+    /// Returns its name, if a text column can be declared with it.
+    #[must_use]
+    pub fn declared_name(self) -> Option<&'static str> {
+        NAMES.into_iter().find(|it| it.1 == self).map(|it| it.0)
+    }
+}
+
 fn type_named(name: &str) -> Option<CatalogType> {
-    [("tsvector", TsVector), ("tsquery", TsQuery)]
-        .into_iter()
-        .find(|it| it.0 == name)
-        .map(|it| it.1)
+    NAMES.into_iter().find(|it| it.0 == name).map(|it| it.1)
 }
 
 pub(super) fn of_field(field: &Field) -> Option<CatalogType> {
@@ -48,6 +55,15 @@ fn read_as<'a>(values: impl IntoIterator<Item = &'a mut Expr>, to: CatalogType) 
 impl Binder<'_> {
     pub(super) fn text_search_type(&self, value: &Expr) -> Option<CatalogType> {
         self.catalog_type(value).filter(|it| matches!(it, TsVector | TsQuery))
+    }
+
+    /// Gives the literals and NULLs in a column of `VALUES` or `UNION` the type of its other values.
+    pub(super) fn unify_text_search(&self, values: Vec<&mut Expr>) -> Option<CatalogType> {
+        let own = values.iter().find_map(|it| self.text_search_type(it))?;
+        for value in values.into_iter().filter(|it| is_untyped(it) || **it == Expr::NULL) {
+            *value = Expr::call(input_function(own), [value.take()]);
+        }
+        Some(own)
     }
 
     /// Binds a cast to `tsvector`, `tsquery` or, from a name, `regconfig`.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use alluvium_query::{
     Action, ActionKind, HashJoin, Hashes, Modification, Pairing, Pending, SOURCE_TABLE, Source,
-    Spool, SqlMode, TARGET_TABLE, storable,
+    Spool, SqlMode, TARGET_TABLE, bound_columns,
 };
 use alluvium_rows::conform;
 use alluvium_types::Schema;
@@ -100,9 +100,9 @@ impl Transaction {
             None => return Ok(Spool::default()),
             Some(Source::Query(query)) => {
                 let output = self.subquery(query, SqlOptions::default()).await?;
-                let schema = alluvium_rows::from_arrow(&storable(&output.schema()), &[])?;
-                let rows = self.collect(self.as_rows(output, &schema)?).await?;
-                seen.bind(SOURCE_TABLE, schema, self.at, rows);
+                let columns = bound_columns(&output.schema())?;
+                let rows = self.collect(self.as_rows(output, &columns.schema)?).await?;
+                seen.bind(SOURCE_TABLE, columns, self.at, rows);
                 return Ok(Spool::default());
             }
             Some(Source::Proposed(new)) => new,
@@ -117,13 +117,9 @@ impl Transaction {
         if has_repeat && change.refuses_repeats {
             return Err(StatementFault::ChangedTwice { table: change.name.clone() }.into());
         }
-        seen.bind(
-            SOURCE_TABLE,
-            target.schema.clone(),
-            self.at,
-            select(rows.clone(), is_taken).await?,
-        );
-        seen.bind(TARGET_TABLE, target.schema.clone(), self.at, existing);
+        let columns = target.bound_columns(&self.catalog())?;
+        seen.bind(SOURCE_TABLE, columns.clone(), self.at, select(rows.clone(), is_taken).await?);
+        seen.bind(TARGET_TABLE, columns, self.at, existing);
         select(rows, is_new).await
     }
 
@@ -288,7 +284,7 @@ impl<'a> Captured<'a> {
         mut result: RecordBatch,
         (target, change): (&Target, &'a Modification),
     ) -> (RecordBatch, Self) {
-        let schema = change.returned.as_ref();
+        let schema = change.returned.as_ref().map(|it| &it.schema);
         let count = schema.map_or(0, |it| it.fields.len() - target.schema.fields.len());
         let first = result.num_columns() - count;
         let values = (0..count).map(|_| result.remove_column(first)).collect();

@@ -50,11 +50,11 @@ impl Transaction {
         target: &Target,
         rows: Spool,
     ) -> Result<Option<Returned>, Error> {
-        let (Some(query), Some(schema)) = (&change.returning, &change.returned) else {
+        let (Some(query), Some(columns)) = (&change.returning, &change.returned) else {
             return self.returned(change.returning.as_ref(), target, rows).await;
         };
         let mut seen = Pending::clone(&self.pending);
-        seen.bind(RETURNED_TABLE, schema.clone(), self.at, rows);
+        seen.bind(RETURNED_TABLE, columns.clone(), self.at, rows);
         Box::pin(self.run_returning(query, &Arc::new(seen))).await.map(Some)
     }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use alluvium_query::{Pending, Spool, Statement, Steps, table_schema};
+use alluvium_query::{Pending, Spool, Statement, Steps, bound_columns};
 
 use super::modify::table_rows;
 use super::returning::Returned;
@@ -48,14 +48,14 @@ impl Transaction {
                 self.select(step, name.is_none()).await?
             };
             if let (Some(name), Some(rows)) = (name, &result.rows) {
-                let schema = table_schema(&rows.schema)?;
+                let columns = bound_columns(&rows.schema)?;
                 let mut rows = rows
                     .batches
                     .iter()
-                    .map(|it| table_rows(it, &schema, &[], &mode))
+                    .map(|it| table_rows(it, &columns.schema, &[], &mode))
                     .collect::<Result<Spool, _>>()?;
                 self.executor.tables.spill(&mut rows).await?;
-                Arc::make_mut(&mut before).bind(name, schema, self.at, rows);
+                Arc::make_mut(&mut before).bind(name, columns, self.at, rows);
             }
             done = Some(result);
         }

@@ -4,10 +4,12 @@
 //! The commit looks those up at one index. They then count as keys of the write, so the log rejects
 //! it if another write has had one since.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use alluvium_query::{CHECKED_TABLE, HashJoin, Pending, QueryRequest, Scan, violations};
+use alluvium_query::{
+    BoundColumns, CHECKED_TABLE, HashJoin, Pending, QueryRequest, Scan, violations,
+};
 use alluvium_rows::KeyEncoder;
 use alluvium_state_machine::{Preview, Previewed, View, catalog};
 use alluvium_types::{Constraint, ConstraintKind, LogIndex, Schema};
@@ -109,6 +111,8 @@ impl UniqueValues {
 pub(crate) struct Rules {
     checks: Vec<Constraint>,
     uniques: Vec<Unique>,
+    /// For the conditions of `checks`.
+    declared_types: BTreeMap<String, String>,
     /// The keys whose rows a write replaces or deletes.
     pub(super) replaced: Arc<BTreeSet<Vec<u8>>>,
 }
@@ -134,9 +138,14 @@ impl Rules {
     /// Returns a table's constraints at its schema version. A later constraint has another schema
     /// version, for which the log rejects the write.
     pub(crate) fn of(view: &dyn View, catalog: &Preview, table: &Target) -> Result<Self, Error> {
-        let mut all = catalog::constraints(&Previewed::new(view, catalog), table.record.dataset)?;
+        let view = Previewed::new(view, catalog);
+        let mut all = catalog::constraints(&view, table.record.dataset)?;
         all.retain(|it| it.since <= table.record.schema_version);
-        Self::new(all, &table.schema)
+        let mut rules = Self::new(all, &table.schema)?;
+        if !rules.checks.is_empty() {
+            rules.declared_types = table.bound_columns(&view)?.declared_types;
+        }
+        Ok(rules)
     }
 
     fn new(mut all: Vec<Constraint>, schema: &Schema) -> Result<Self, Error> {
@@ -146,7 +155,7 @@ impl Rules {
             matches!(it.kind, ConstraintKind::Check(_))
                 && it.columns.iter().all(|it| schema.field(it).is_some())
         });
-        Ok(Self { checks: all, uniques, replaced: Arc::default() })
+        Ok(Self { checks: all, uniques, declared_types: BTreeMap::new(), replaced: Arc::default() })
     }
 
     pub(crate) fn has_unique(&self) -> bool {
@@ -180,7 +189,11 @@ impl Tables {
     ) -> Result<(), Error> {
         if !rules.checks.is_empty() && rows.iter().any(|it| 0 < it.num_rows()) {
             let (at, mut pending) = (self.cx.applied(), Pending::default());
-            pending.bind(CHECKED_TABLE, table.schema.clone(), at, rows.iter().cloned().collect());
+            let columns = BoundColumns {
+                schema: table.schema.clone(),
+                declared_types: rules.declared_types.clone(),
+            };
+            pending.bind(CHECKED_TABLE, columns, at, rows.iter().cloned().collect());
             Box::pin(self.check_rows(
                 (table, CHECKED_TABLE),
                 &rules.checks,

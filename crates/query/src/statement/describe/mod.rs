@@ -1,7 +1,7 @@
 //! The parameter types and result columns of a prepared statement. No row is read.
 
 use super::Change;
-use super::create_table::table_schema;
+use super::create_table::bound_columns;
 use crate::parse::sql_statement_mut;
 use crate::parse::statement::Statement;
 use crate::parse::walk::WalkMut as _;
@@ -131,7 +131,7 @@ impl Planner {
                     Box::pin(self.plans((step, has_parameters), inference, (&scope, memory_bytes)))
                         .await?
                 {
-                    scope = scope.with_table(table, table_schema(&result.columns)?);
+                    scope = scope.with_table(table, bound_columns(&result.columns)?);
                 }
             }
             return Box::pin(self.plans(
