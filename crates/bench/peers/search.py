@@ -1,4 +1,4 @@
-"""The steps of the search benchmark, which are the same for Alluvium and pylance.
+"""The steps of the search benchmark, which are the same for Alluvium, pylance and pgvector.
 
 Each step is a process. `fill` writes the table `loaded`, `build` indexes a copy of it as `clean`,
 and `change` makes `changed` from that. `calibrate` finds the ef_search that `search` then times.

@@ -8,16 +8,14 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
 import psycopg
 from exchange import peak_bytes
 from pgvector.psycopg import register_vector
-from search import GIVEN, INPUT, REFINE, ROWS, K, Vector, main, require
+from search import GIVEN, INPUT, REFINE, ROWS, Vector, main, require
+from search_sql import COLUMNS, FETCH, GRAPH, INDEX, METHOD, SEARCH, SqlTable
 
-SEARCH = f"SELECT id, embedding <-> %b AS distance FROM items ORDER BY distance LIMIT {K}"
-FETCH = "SELECT id, embedding FROM items WHERE id = %b"
-INDEX, BTREE = "items_hnsw", "items_btree"
+BTREE = "items_btree"
 POLL_SECONDS = 0.1
 BUILD_SECONDS_MAX = 900
 
@@ -29,18 +27,14 @@ ENVIRONMENT = {
 
 
 @dataclass
-class ServedTable:
+class ServedTable(SqlTable):
     pid: int
     url: str
-    connection: psycopg.Connection[Any]
 
     def command(self, *words: str | Path) -> None:
         line = [GIVEN["binary"], *words, "--connect", self.url]
         ended = subprocess.run(line, check=False, env=ENVIRONMENT, capture_output=True, text=True)
         require(ended.returncode == 0, f"alluvium {words[0]}: {ended.stderr}")
-
-    def rows(self, query: str, *values: object) -> list[Any]:
-        return self.connection.execute(query, values, prepare=True, binary=True).fetchall()
 
     def create_index(self, name: str, definition: str) -> None:
         self.connection.execute(f"CREATE INDEX {name} ON items USING {definition}")
@@ -58,8 +52,7 @@ class ServedTable:
         # Every step restarts the server, which would scrub during the measurement.
         self.connection.execute("ALTER SYSTEM PAUSE JOB scrub")
         self.connection.execute(
-            f"CREATE TABLE items (id BIGINT PRIMARY KEY, embedding vector({GIVEN['dimensions']})) "
-            "WITH (seal_after = 'off', auto_compact = false)"
+            f"CREATE TABLE items {COLUMNS} WITH (seal_after = 'off', auto_compact = false)"
         )
         self.command("append", "items", INPUT / "rows.arrow")
         self.command("compact", "items")
@@ -68,12 +61,8 @@ class ServedTable:
         self.create_index(BTREE, "btree (id)")
 
     def build(self) -> None:
-        options = f"m = {GIVEN['m']}, ef_construction = {GIVEN['ef_construction']}"
-        # The benchmark finds the search effort itself, in the same way for both sides.
-        options += ", recall_floor = 0"
-        self.create_index(
-            INDEX, f"hnsw (embedding vector_l2_ops) WITH ({options}, refine = {REFINE})"
-        )
+        # The benchmark finds the search effort itself, in the same way for all sides.
+        self.create_index(INDEX, f"{METHOD} WITH ({GRAPH}, recall_floor = 0, refine = {REFINE})")
 
     def settle(self) -> None:
         # The server measures the recall of a new index, which must not overlap with timed searches.
@@ -82,21 +71,6 @@ class ServedTable:
     def change(self) -> None:
         self.command("tombstone", "items", "--keys-from", INPUT / "deleted.arrow")
         self.command("append", "items", INPUT / "added.arrow")
-
-    def set_ef_search(self, ef_search: int) -> None:
-        self.connection.execute(f"SET hnsw.ef_search = {ef_search}")
-
-    def search(self, query: Vector) -> list[int]:
-        return [key for key, _ in self.rows(SEARCH, query)]
-
-    def fetch(self, key: int) -> Vector:
-        ((_, embedding),) = self.rows(FETCH, key)
-        vector: Vector = embedding.to_numpy()
-        return vector
-
-    def check_plan(self, index: str, query: str, value: object) -> None:
-        plan = str(self.rows(f"EXPLAIN {query}", value))
-        require(index in plan, f"the query does not use {index}: {plan}")
 
     def check_search(self, query: Vector) -> None:
         self.check_plan(INDEX, SEARCH, query)
@@ -129,7 +103,7 @@ def serve(directory: Path) -> Iterator[ServedTable]:
             url = f"{addresses['postgres']}/alluvium"
             with psycopg.connect(url, user="bench", autocommit=True) as connection:
                 register_vector(connection)
-                yield ServedTable(server.pid, addresses["listening"], connection)
+                yield ServedTable(connection, server.pid, addresses["listening"])
         finally:
             server.terminate()
 

@@ -111,15 +111,20 @@ class Servers(ExitStack):
         return first["postgres"].replace("//", "//bench@") + "/alluvium", command
 
     def postgres(
-        self, name: str, *settings: str, standby_of: str | None = None, programs: Path | None = None
+        self,
+        name: str | Path,
+        *settings: str,
+        standby_of: str | None = None,
+        programs: Path | None = None,
     ) -> str:
-        """Returns the URL of a server, without its password."""
+        """Returns the URL of a server, without its password. An existing directory keeps its own."""
         programs, data, port = programs or postgres_programs(), SCRATCH / name, free_port()
-        if standby_of is None:
+        if standby_of is not None:
+            run(programs / "pg_basebackup", "-R", "-c", "fast", "-d", standby_of, "-D", data)
+        elif not data.exists():
             secret = ["--auth=password", f"--pwfile={PASSWORD_FILE}"]
             run(*UNPRIVILEGED, programs / "initdb", "-D", data, "-U", "bench", "-EUTF8", *secret)
-        else:
-            run(programs / "pg_basebackup", "-R", "-c", "fast", "-d", standby_of, "-D", data)
+            shutil.copy(PASSWORD_FILE, data)
         line = ["--listen_addresses=127.0.0.1", f"--port={port}", "--unix_socket_directories="]
         line += ["--log_min_messages=panic", *settings]
         self.start(programs / "postgres", "-D", data, *line, under=UNPRIVILEGED)

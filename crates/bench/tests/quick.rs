@@ -57,6 +57,7 @@ mod slow {
     #[test]
     fn search_has_a_verdict_for_each_goal_or_says_what_is_not_installed() {
         let text = quick("search");
+        assert!(text.contains("| pgvector |"), "{text}");
         let verdicts = text.matches("x, reached |").count() + text.matches("x, missed |").count();
         assert_eq!(verdicts, if text.contains("not installed: ") { 0 } else { 6 }, "{text}");
     }

@@ -111,6 +111,9 @@ pub(crate) fn bench(args: &[String]) -> Result<()> {
     if args.iter().any(|arg| arg == "recall") {
         setup::bench_recall_tools()?;
     }
+    if args.iter().any(|arg| arg == "search") {
+        crate::client_tools::PGVECTOR.install()?;
+    }
     for peer in BENCH_PEERS {
         child::run(binary::release_cargo(&[])?.args(["--manifest-path", peer]))?;
     }
