@@ -3,9 +3,9 @@
 from dataclasses import dataclass
 from random import Random
 
-from changes import alter, delete, update
+from changes import add_generated, alter, delete, update
 from queries import Queries
-from tables import Table, generate_tables
+from tables import Table, generate_tables, with_generated
 from tree import Node, some_of, sql
 
 STATEMENTS_PER_CASE = 50
@@ -28,10 +28,15 @@ class Case:
     statements: tuple[Statement, ...]
 
 
-def generate_case(seed: int, length: int = STATEMENTS_PER_CASE) -> Case:
+def generate_case(seed: int, length: int = STATEMENTS_PER_CASE, has_generated: bool = True) -> Case:
     """Returns the case of a seed. A shorter one is a prefix of the whole."""
     random = Random(seed)
     tables, alterations = generate_tables(random), Random(-seed)
+    generations = Random(f"{seed} generated")
+    if has_generated:
+        tables = tuple(
+            with_generated(generations, it) if generations.random() < 0.5 else it for it in tables
+        )
     statements = []
     for index in range(length):
         queries, table = Queries(random, tables), random.choice(tables)
@@ -46,6 +51,9 @@ def generate_case(seed: int, length: int = STATEMENTS_PER_CASE) -> Case:
             statements.append(Statement(queries.statement()))
         if progress >= 0.4 and alterations.random() < 0.1:
             statements[-1] = Statement(alter(Queries(alterations, tables), table), table.name)
+        elif has_generated and progress >= 0.4 and generations.random() < 0.06:
+            added = add_generated(Queries(generations, tables), table, index)
+            statements[-1] = Statement(added, table.name)
     return Case(seed, tables, tuple(statements))
 
 

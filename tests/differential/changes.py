@@ -1,4 +1,4 @@
-"""Generated statements that change a table's rows or constraints. Each keeps `id` unique."""
+"""Generated statements that change a table's rows or definition. Each keeps `id` unique."""
 
 import differences
 from expressions import Scope
@@ -54,6 +54,15 @@ def alter(queries: Queries, table: Table) -> Node:
     return Node((f"ALTER TABLE {table.name} ", action))
 
 
+def add_generated(queries: Queries, table: Table, position: int) -> Node:
+    """No statement names the new column, but it is compared after each later change."""
+    ordinary = [column for column in table.columns if not column.source]
+    scope = Scope(tuple(Node((it.name,), it.type.kind) for it in ordinary))
+    like = queries.random.choice([it for it in ordinary if _is_assignable(it)])
+    head = f"ALTER TABLE {table.name} ADD COLUMN added{position} {like.type.name}"
+    return sql(None, "{} GENERATED ALWAYS AS ({}) STORED", head, _assigned(queries, scope, like))
+
+
 def _merge(queries: Queries, table: Table, other: Table) -> Node:
     both = _joined(table, other)
     names = ", ".join(column.name for column in table.columns)
@@ -72,8 +81,9 @@ def _merge(queries: Queries, table: Table, other: Table) -> Node:
 
 
 def _upsert(queries: Queries, table: Table) -> Node:
-    names = ", ".join(column.name for column in table.columns[1:])
-    head = f"INSERT INTO {table.name} SELECT id + 1, {names} FROM {table.name} ON CONFLICT (id) "
+    names = ", ".join(column.name for column in table.columns[1:] if not column.source)
+    head = f"INSERT INTO {table.name} (id, {names})"
+    head += f" SELECT id + 1, {names} FROM {table.name} ON CONFLICT (id) "
     if queries.chance(0.3):
         return Node((head, "DO NOTHING"))
     scope = Scope(columns_of(table, table.name) + columns_of(table, "excluded"))
@@ -86,7 +96,7 @@ def _joined(table: Table, other: Table) -> Scope:
 
 
 def _is_assignable(column: Column) -> bool:
-    return column.type.name != differences.PLAIN_NUMERIC
+    return bool(column.source) or column.type.name != differences.PLAIN_NUMERIC
 
 
 def _assignments(queries: Queries, table: Table, scope: Scope) -> Node:
@@ -96,6 +106,8 @@ def _assignments(queries: Queries, table: Table, scope: Scope) -> Node:
 
 
 def _assigned(queries: Queries, scope: Scope, column: Column) -> Node:
+    if column.source:
+        return Node(("DEFAULT",))
     kind = column.type.kind
     if queries.chance(0.2):
         return queries.expressions.constant_beside(kind)

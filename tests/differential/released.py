@@ -58,7 +58,9 @@ def listed(options):
 
 def generated(options):
     with Alluvium(options.released) as old, Alluvium(options.binary) as new:
-        for case in map(generate_case, range(options.seed, options.seed + options.cases)):
+        for seed in range(options.seed, options.seed + options.cases):
+            # The release has no generated columns.
+            case = generate_case(seed, has_generated=False)
             for table in case.tables:
                 for server in (old, new):
                     server.execute(f"DROP TABLE IF EXISTS {table.name}")

@@ -114,10 +114,7 @@ def _only_named_columns(failure: Failure) -> Iterator[Failure]:
     text = " ".join(str(statement.tree) for statement in (*failure.history, failure.statement))
     words = {"id", *re.findall(r"\w+", text)}
     named = tuple(table for table in failure.tables if table.name in words)
-    narrow = tuple(
-        replace(table, columns=tuple(column for column in table.columns if column.name in words))
-        for table in named
-    )
+    narrow = tuple(table.with_only(words) for table in named)
     for tables in (narrow, named):
         if tables != failure.tables:
             yield replace(failure, tables=tables)
@@ -136,7 +133,7 @@ def _fewer_columns(failure: Failure) -> Iterator[Failure]:
     for table in failure.tables:
         key, *others = table.columns
         for column in others:
-            kept = (other for other in others if other is not column)
+            kept = (other for other in others if column.name not in (other.name, other.source))
             yield _with_table(failure, replace(table, columns=(key, *kept)))
 
 

@@ -1,6 +1,7 @@
 """Generated tables, and the statements that create and fill them."""
 
-from dataclasses import dataclass
+from collections.abc import Iterable
+from dataclasses import dataclass, replace
 from itertools import groupby
 from random import Random
 
@@ -9,6 +10,15 @@ from values import INT, TYPES, Type, is_numeral, quoted
 # PostgreSQL enforces every key, and has no keyword for it.
 ENFORCED = " ENFORCED"
 KEYS = ["PRIMARY KEY", "PRIMARY KEY", "PRIMARY KEY" + ENFORCED, "NOT NULL"]
+# Generation expressions by the kind of their source, whose type they fit. None can fail, because
+# the setup must succeed; `changes.add_generated` has arbitrary ones.
+GENERATIONS = {
+    "int": ["{} / 2", "coalesce({} % 7, 0)"],
+    "decimal": ["- {}", "trunc({}, 0)"],
+    "text": ["upper({})", "{} || 'x'"],
+    "boolean": ["NOT {}"],
+}
+ANY_GENERATION = "CASE WHEN id % 3 <> 0 THEN {} END"
 
 
 @dataclass(frozen=True)
@@ -16,6 +26,8 @@ class Column:
     name: str
     type: Type
     constraint: str = ""
+    # For a generated column, the column that it uses besides `id`.
+    source: str | None = None
 
 
 @dataclass(frozen=True)
@@ -38,6 +50,12 @@ class Table:
         columns = (f"{c.name} {c.type.name} {c.constraint}".strip() for c in self.columns)
         return f"CREATE TABLE {self.name} ({', '.join(columns)})"
 
+    def with_only(self, names: Iterable[str]) -> "Table":
+        """Returns the table with these columns, and those that they are generated from."""
+        kept = set(names)
+        kept |= {column.source for column in self.columns if column.name in kept and column.source}
+        return replace(self, columns=tuple(it for it in self.columns if it.name in kept))
+
     def writes(self) -> list[str]:
         writes = []
         for _, rows in groupby(self.rows, lambda row: row.batch):
@@ -56,6 +74,17 @@ def generate_tables(random: Random) -> tuple[Table, ...]:
         _table(random, f"t{index + 1}", [INT, *shuffled[index::count], *random.sample(TYPES, 2)])
         for index in range(count)
     )
+
+
+def with_generated(random: Random, table: Table) -> Table:
+    """Returns the table with a stored generated column anywhere after `id`."""
+    source, columns = random.choice(table.columns), list(table.columns)
+    template = random.choice([*GENERATIONS.get(source.type.kind, []), ANY_GENERATION])
+    clause = f"GENERATED ALWAYS AS ({template.format(source.name)}) STORED"
+    column = Column(f"c{len(columns)}", source.type, clause, source.name)
+    columns.insert(random.randint(1, len(columns)), column)
+    rows = (replace(row, literals=row.literals | {column.name: "DEFAULT"}) for row in table.rows)
+    return Table(table.name, tuple(columns), tuple(rows))
 
 
 def _table(random: Random, name: str, types: list[Type]) -> Table:

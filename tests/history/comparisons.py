@@ -70,16 +70,23 @@ def compare_rows(trial: Trial, table: Table) -> None:
 
 
 def compare_annotations(trial: Trial, table: Table) -> None:
-    """Compares defaults and comments."""
+    """Compares defaults, comments and generation expressions."""
     trial.counts["comparisons", "annotations"] += 1
     schema, _, name = table.name.rpartition(".")
     query = f"""SELECT column_default, col_description('{table.name}'::regclass, ordinal_position),
-        obj_description('{table.name}'::regclass, 'pg_class') FROM information_schema.columns
+        obj_description('{table.name}'::regclass, 'pg_class'), generation_expression
+        FROM information_schema.columns
         WHERE table_schema = '{schema or "public"}' AND table_name = '{name}'"""
     found = trial.lake.in_session(table.branch, [" ".join(query.split())])[1]
     state = table.now
     expected = [
-        (it.default and literal(it.default), it.comment, state.comment) for it in state.columns
+        (
+            it.default and literal(it.default),
+            it.comment,
+            state.comment,
+            state.expression(it) if it.is_generated else None,
+        )
+        for it in state.columns
     ]
     check_equal("annotations", found, expected)
 

@@ -8,7 +8,7 @@ from steps import COLUMNS, FORMS, KEYS, KINDS, TABLES, TAGS, TOPICS, USERS, VIEW
 # The factor on the weights of a seed's two topics.
 FAVOR = 4
 EDIT = "insert|update|delete|upsert|transaction|add_column|drop_column|rename_column|set_default"
-EDIT += "|comment|rename|exchange_names|rebuild|drop|create|expire|restore_table"
+EDIT += "|comment|rename|exchange_names|rebuild|drop|create|expire|restore_table|add_generated"
 MOVE = "rename|exchange_names|rebuild"
 
 # A weight, a topic, and steps that mostly use the same table, column, view, user and tag.
@@ -17,6 +17,8 @@ SCENARIOS = [
     (2, "branches", f"create_branch @{EDIT} {EDIT} merge_branch"),
     (1, "branches", f"create_branch @{EDIT} @{EDIT} {EDIT} @{EDIT} merge_branch"),
     (0.5, "columns", "create_branch @update|insert|add_column drop_column|insert merge_branch"),
+    (0.4, "columns", "create_branch @insert|add_generated add_generated|insert merge_branch"),
+    (0.4, "columns", "add_generated rename_column|drop_column restore_table|clone update"),
     (0.5, "users", f"create_user grant create_branch @{MOVE} merge_branch"),
     (0.5, "users", f"create_user grant_or_revoke_schema {MOVE} insert_as_user"),
     (0.5, "users", "create_user grant drop create_user undrop"),

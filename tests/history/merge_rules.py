@@ -61,6 +61,10 @@ def plan_pair(model: Model, ours: Table, theirs: Table, merge: Merge) -> None:
         if not theirs.is_live:
             raise Conflict(f"{ours.name} was changed on the branch, and dropped on main")
         merge.changed[theirs] = merge_states(base, ours.now, theirs.now, bool(ours.key))
+        if any(not by_id(base, it) and not theirs.now.column(it.name) for it in ours.now.generated):
+            if bag(theirs.now.rows, base.columns) != bag(base.rows, base.columns):
+                raise Conflict(f"{ours.name} got a generated column, and was written to on main")
+            merge.may_conflict |= theirs.writes != ours.writes_of_origin
         if model.breaks_view(theirs, theirs.now, merge.changed[theirs], is_merge=True):
             raise Conflict(f"a view uses a changed column of {theirs.name}")
 
@@ -86,7 +90,7 @@ def merge_states(base: State, ours: State, theirs: State, has_key: bool) -> Stat
 
 
 def shape(state: State) -> set[tuple]:
-    return {(it.id, it.name, it.type) for it in state.columns}
+    return {(it.id, it.name, it.type, it.source) for it in state.columns}
 
 
 def by_id(state: State, column: Column) -> Column | None:
@@ -100,7 +104,7 @@ def pair_added_columns(base: State, ours: State, theirs: State) -> State:
         twin = theirs.column(column.name)
         is_pair = twin and not by_id(base, column) and not by_id(base, twin)
         ids[column.id] = twin.id if is_pair else column.id
-    columns = tuple(replace(it, id=ids[it.id]) for it in ours.columns)
+    columns = tuple(replace(it, id=ids[it.id], source=ids.get(it.source)) for it in ours.columns)
     rows = tuple({ids[column]: value for column, value in row.items()} for row in ours.rows)
     paired = replace(ours, columns=columns, rows=rows)
     if shape(paired) != shape(theirs):

@@ -10,6 +10,8 @@ from dataclasses import dataclass, field, replace
 MAIN = "main"
 # The ID of a table's first column, which is its key if it has one.
 KEY = 0
+# What a generated number adds to its source. No step writes one so large.
+OFFSET = 1_000_000
 
 # Values by column ID, without NULLs. A row is never changed in place.
 Row = dict[int, int | str]
@@ -22,6 +24,18 @@ class Column:
     type: str
     default: int | str | None = None
     comment: str | None = None
+    # For a generated column, the ID of the column that it is computed from.
+    source: int | None = None
+
+    @property
+    def is_generated(self) -> bool:
+        return self.source is not None
+
+    def generate(self, row: Row) -> int | str | None:
+        value = row.get(self.source)
+        if value is None:
+            return None
+        return value.upper() if isinstance(value, str) else value + OFFSET
 
 
 def bag(rows: Iterable[Row], columns: Iterable[Column]) -> Counter:
@@ -48,12 +62,27 @@ class State:
 
     @property
     def is_annotated(self) -> bool:
-        return bool(self.comment or any(it.default or it.comment for it in self.columns))
+        has_any = any(it.default or it.comment or it.is_generated for it in self.columns)
+        return bool(self.comment or has_any)
+
+    @property
+    def generated(self) -> list[Column]:
+        return [it for it in self.columns if it.is_generated]
+
+    def expression(self, column: Column) -> str:
+        """Returns the SQL of `Column.generate`."""
+        name = next(it.name for it in self.columns if it.id == column.source)
+        return f"upper({name})" if column.type == "TEXT" else f"{name} + {OFFSET}"
+
+    def definition(self, column: Column) -> str:
+        """Returns the SQL that defines a generated column."""
+        return f"{column.name} {column.type} GENERATED ALWAYS AS ({self.expression(column)}) STORED"
 
     def column(self, name: str) -> Column | None:
         return next((it for it in self.columns if it.name == name), None)
 
     def with_rows(self, rows: Iterable[Row]) -> "State":
+        rows = (row | {it.id: it.generate(row) for it in self.generated} for row in rows)
         return replace(self, rows=tuple(project(row, self.columns) for row in rows))
 
     def with_columns(self, columns: Iterable[Column]) -> "State":

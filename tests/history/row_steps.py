@@ -37,11 +37,25 @@ def statement(weight: float, *topics: str):
 def is_allowed(trial: Trial, table: Table, before: State, after: State) -> bool:
     if table.key == "enforced" and len({row[KEY] for row in after.rows}) < len(after.rows):
         return False
-    return not trial.model.breaks_view(table, before, after)
+    return not (breaks_generated(before, after) or trial.model.breaks_view(table, before, after))
+
+
+def breaks_generated(before: State, after: State) -> bool:
+    """Returns whether a generated column gets a default, loses its source, or either is retyped."""
+    old, new = ({it.id: it.type for it in state.columns} for state in (before, after))
+    return any(
+        it.default or old[it.id] != it.type or old[it.source] != new.get(it.source)
+        for it in after.generated
+        if it.id in old
+    )
 
 
 def literal(value: int | str | None) -> str:
     return "NULL" if value is None else repr(value)
+
+
+def assigned(column: Column, text: str) -> str:
+    return "DEFAULT" if column.is_generated else text
 
 
 def value_of(column: Column, number: int) -> int | str | None:
@@ -60,7 +74,7 @@ def new_rows(state: State, s: Step, keys: Iterable[int]) -> list[Row]:
 
 
 def values(state: State, rows: list[Row]) -> str:
-    lists = (", ".join(literal(row[it.id]) for it in state.columns) for row in rows)
+    lists = (", ".join(assigned(it, literal(row[it.id])) for it in state.columns) for row in rows)
     return ", ".join(f"({it})" for it in lists)
 
 
@@ -91,9 +105,9 @@ def insert_defaults(_trial: Trial, _table: Table, state: State, s: Step):
 
 @statement(3)
 def upsert(_trial: Trial, table: Table, state: State, s: Step):
-    need(table.key and state.columns[1:])
+    others = need(table.key and [it for it in state.columns[1:] if not it.is_generated])
     rows = new_rows(state, s, sorted(set(s.keys)))
-    updates = ", ".join(f"{it.name} = EXCLUDED.{it.name}" for it in state.columns[1:])
+    updates = ", ".join(f"{it.name} = EXCLUDED.{it.name}" for it in others)
     text = f"INSERT INTO {state.name} VALUES {values(state, rows)}"
     text += f" ON CONFLICT ({state.key.name}) DO UPDATE SET {updates}"
     return text, state.with_rows([*state.without(s.keys).rows, *rows])
@@ -104,8 +118,8 @@ def update(_trial: Trial, _table: Table, state: State, s: Step):
     (where, keys), column = condition(state, s), s.choose(state.columns[1:])
     value = value_of(column, s.number * 100 + 99)
     rows = (row | {column.id: value} if row[KEY] in keys else row for row in state.rows)
-    text = f"UPDATE {state.name} SET {column.name} = {literal(value)} WHERE {where}"
-    return text, state.with_rows(rows)
+    text = f"UPDATE {state.name} SET {column.name} = {assigned(column, literal(value))}"
+    return f"{text} WHERE {where}", state.with_rows(rows)
 
 
 @statement(3)
@@ -146,6 +160,25 @@ def add_column(trial: Trial, _table: Table, state: State, s: Step):
         text += f" DEFAULT {literal(column.default)}"
     rows = [row | {column.id: column.default} for row in state.rows]
     return text, state.with_columns([*state.columns, column]).with_rows(rows)
+
+
+@statement(1.5, "columns")
+def add_generated(trial: Trial, _table: Table, state: State, s: Step):
+    name = s.choose([it for it in COLUMNS if not state.column(it)])
+    source = s.choose([it for it in state.columns if not it.is_generated])
+    column = Column(trial.model.new_id(), name, source.type, source=source.id)
+    text = f"ALTER TABLE {state.name} ADD COLUMN {state.definition(column)}"
+    return text, state.with_columns([*state.columns, column])
+
+
+@step(0.5, "columns")
+def assign_generated(trial: Trial, s: Step):
+    state = trial.table(s).now
+    column = s.choose(state.generated)
+    names, value = f"{state.key.name}, {column.name}", literal(value_of(column, 1))
+    inserts = f"INSERT INTO {state.name} ({names}) VALUES ({s.keys[0]}, {value})"
+    updates = f"UPDATE {state.name} SET {column.name} = {value}"
+    trial.execute(s.branch, inserts if s.flag else updates, allowed=False)
 
 
 @statement(1, "columns")

@@ -20,9 +20,14 @@ def build(trial: Trial, s: Step, name: str) -> Table:
     key_name, new_id = KEY_COLUMNS[s.one_in(4, "key name")], trial.model.new_id
     columns = Column(KEY, key_name, "INT"), Column(new_id(), "p", "INT")
     state = State(name, (*columns, Column(new_id(), "q", "TEXT")))
+    if s.one_in(4, "generated"):
+        source = s.choose(state.columns)
+        column = Column(new_id(), "r", source.type, source=source.id)
+        state = state.with_columns([*state.columns, column])
+    generated = "".join(f", {state.definition(it)}" for it in state.generated)
     has_lance = s.branch == MAIN and s.one_in(6, "lance")
     key_clause = KEY_CLAUSES[trial.model.dialect].get(key, "").format(key_name)
-    text = f"CREATE TABLE {name} ({key_name} INT, p INT, q VARCHAR(200){key_clause})"
+    text = f"CREATE TABLE {name} ({key_name} INT, p INT, q VARCHAR(200){generated}{key_clause})"
     text += f" CLUSTER BY (p, {key_name})" * s.one_in(2, "clustered")
     trial.execute(s.branch, text + trial.lake.with_clause(*["lance = 'on'"] * has_lance))
     rows = new_rows(state, s, sorted({1, *s.keys}))
@@ -56,7 +61,7 @@ def source_of(trial: Trial, s: Step) -> tuple[str, Found | None]:
 
 
 def without_annotations(state: State, name: str) -> State:
-    columns = tuple(replace(it, default=None, comment=None) for it in state.columns)
+    columns = tuple(replace(it, default=None, comment=None, source=None) for it in state.columns)
     return State(name, columns, state.rows)
 
 
@@ -74,11 +79,11 @@ def clone(trial: Trial, s: Step):
     if trial.execute(s.branch, f"CREATE TABLE {s.other} CLONE {source}", allowed(found)):
         now = found.table.now
         state = replace(found.state, name=s.other, is_dropped=False, comment=now.comment)
-        # Defaults and comments have no history.
+        # Defaults, comments and generation expressions have no history.
         for column in state.columns:
-            bare = replace(column, default=None, comment=None)
+            bare = replace(column, default=None, comment=None, source=None)
             own = next((it for it in now.columns if it.id == column.id), bare)
-            state = state.with_column(replace(column, default=own.default, comment=own.comment))
+            state = state.with_column(replace(own, name=column.name, type=column.type))
         trial.model.clone(found.table, s.branch, state)
 
 

@@ -87,3 +87,15 @@ fn large_writes_take_effect_whole_or_not_at_all() {
     assert!(0 < by_reference, "no file was written by reference");
     assert!(20 < commits && 0 < slices, "only {commits} commits and {slices} later slices");
 }
+
+#[test]
+fn nodes_agree_on_requested_trials_and_profile_options() {
+    let (mut tunings, mut profiles) = (0, 0);
+    for seed in [52, 68, 132, 148] {
+        let outcome = run(Plan::from_seed(seed), false);
+        assert_eq!(outcome.violation, None, "cargo xtask sim --seed {seed}");
+        tunings += outcome.counts["lake: tunings"];
+        profiles += outcome.counts["lake: profiles"];
+    }
+    assert!(5 < tunings && 0 < profiles, "only {tunings} tunings and {profiles} profiles");
+}

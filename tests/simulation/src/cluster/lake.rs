@@ -36,6 +36,7 @@ mod errands;
 mod keyed;
 mod large;
 mod reading;
+mod search;
 mod spoils;
 
 pub(super) use errands::Errand;
@@ -60,6 +61,7 @@ pub(super) struct Lake {
     is_keyed: bool,
     has_clones: bool,
     has_large_writes: bool,
+    has_search: bool,
     spoiled: Option<Spoiled>,
     /// Who reads now, as of which index, by numbers.
     reads: BTreeMap<u64, (Process, LogIndex)>,
@@ -134,6 +136,7 @@ impl Lake {
                 is_keyed: seed % 40 == 7,
                 has_clones: matches!(seed % 80, 46 | 54),
                 has_large_writes: seed % 40 == 30,
+                has_search: matches!(seed % 80, 52 | 68),
                 spoiled: None,
                 reads: BTreeMap::new(),
                 read: 0,
@@ -302,6 +305,7 @@ impl Cluster {
         lake.common.set_faults(rates, slow_one_in);
         lake.common.break_uploads(self.plan.is_worn);
         let (has_clones, has_large_writes) = (lake.has_clones, lake.has_large_writes);
+        let has_search = lake.has_search;
         for errand in [Errand::Write, Errand::Tend, Errand::Read, Errand::Spoil] {
             self.errand_within(500_000, errand);
         }
@@ -317,6 +321,9 @@ impl Cluster {
         }
         if has_clones {
             self.errand_within(200_000, Errand::Catalog);
+        }
+        if has_search {
+            self.errand_within(200_000, Errand::Search);
         }
     }
 
@@ -393,6 +400,8 @@ impl Cluster {
             ("lake: by reference", model.by_reference),
         ];
         self.trace.counts.extend(files.into_iter().filter(|_| lake.has_large_writes));
+        let search = [("lake: tunings", model.tunings), ("lake: profiles", model.profiles)];
+        self.trace.counts.extend(search.into_iter().filter(|_| lake.has_search));
         let injected = [
             ("bucket: call without effect", faults.without_effect),
             ("bucket: lost reply", faults.lost_replies),

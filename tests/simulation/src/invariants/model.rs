@@ -12,8 +12,8 @@ use alluvium_state_machine::{
 };
 use alluvium_types::{
     AttestIn, CatalogChange, Command, DatasetId, DatasetKey, DatasetName, Drop, Entry, EntryKind,
-    Envelope, ErasureChange, FileId, Incarnation, Keep, KeepChange, KeyBlock, KeySet, LogIndex,
-    Maintenance, NodeId, Outcome, RowSource, Stage, UploadId,
+    Envelope, ErasureChange, FileId, Incarnation, IndexChange, Keep, KeepChange, KeyBlock, KeySet,
+    LogIndex, Maintenance, NodeId, Outcome, ProfileChange, RowSource, Stage, UploadId,
 };
 use bytes::Bytes;
 
@@ -64,6 +64,10 @@ pub(crate) struct Model {
     pub(crate) by_reference: u64,
     /// Files that an erasure has replaced.
     pub(crate) rewritten: u64,
+    /// Accepted changes of requested trials and evaluation sets.
+    pub(crate) tunings: u64,
+    /// Accepted definitions of profiles with options.
+    pub(crate) profiles: u64,
     /// The keys of each erasure.
     erasures: BTreeMap<LogIndex, KeyBlock>,
 }
@@ -130,11 +134,22 @@ impl Model {
                 self.shares += keyed.shares.len() as u64;
                 command = keyed.write.command();
             }
+            self.count_search(&command);
             self.take(index, &command, &body);
             self.plan(index, &command);
             rewrite.iter().for_each(|(dataset, plan)| self.replace(*dataset, plan));
         }
         Ok(())
+    }
+
+    fn count_search(&mut self, command: &Command) {
+        let Command::Maintenance(command) = command else { return };
+        self.tunings += u64::from(matches!(
+            command,
+            Maintenance::AlterIndex { change: IndexChange::Tuning(_), .. }
+        ));
+        self.profiles +=
+            u64::from(matches!(command, Maintenance::Profile(ProfileChange::PutWith { .. })));
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "the others change no rows")]

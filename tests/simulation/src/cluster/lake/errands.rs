@@ -49,6 +49,8 @@ pub(in crate::cluster) enum Errand {
     Catalog,
     /// A write of several entries begins.
     Large,
+    /// A vector index is tuned, or a search profile changes.
+    Search,
 }
 
 impl Cluster {
@@ -63,11 +65,12 @@ impl Cluster {
             Errand::Move => self.move_somewhere(),
             Errand::Catalog => self.change_catalog(),
             Errand::Large => self.write_large(),
+            Errand::Search => self.change_search(),
         }
         let most_us = match errand {
             Errand::Write => 60_000,
             Errand::Large | Errand::Tend => 400_000,
-            Errand::Catalog => 200_000,
+            Errand::Catalog | Errand::Search => 200_000,
             Errand::Read => 600_000,
             Errand::Spoil | Errand::Move => 2_000_000,
         };
