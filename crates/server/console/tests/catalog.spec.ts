@@ -32,6 +32,15 @@ test("the schema tree leads to SQL types, comments and view definitions", async 
   await ui.inspect("view");
 });
 
+test("a generated column shows its expression", async ({ cluster, ui }) => {
+  await cluster.start(1);
+  await cluster.run(1, "sql", "CREATE TABLE t (amount int DEFAULT 1, price int, total int GENERATED ALWAYS AS (price * 2) STORED)");
+  await ui.open(1, "tables?name=t");
+  await expect(ui.row("Columns", "total")).toContainText(/generated.*price \* 2/);
+  await expect(ui.row("Columns", "amount")).not.toContainText("generated");
+  await ui.inspect("generated-column");
+});
+
 test("an aggregate view is changed from its own definition", async ({ cluster, ui }) => {
   await cluster.start(1);
   await cluster.run(1, "sql", SALES);

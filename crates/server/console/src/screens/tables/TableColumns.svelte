@@ -1,4 +1,4 @@
-<!-- The columns of a table or view, with their SQL types and comments. -->
+<!-- The columns of a table or view, with their SQL types, generation expressions and comments. -->
 <script lang="ts">
   import Grid from "../../components/Grid.svelte";
   import Loaded from "../../components/Loaded.svelte";
@@ -31,7 +31,8 @@
       const current = catalog.value?.columns.find((it) => it.name === name);
       const stored = details.columnTypes[offset + at];
       const type = (isPast ? undefined : current?.type) ?? preview?.columns[offset + at]?.sqlType ?? stored;
-      return { name, nullable, type, stored, comment: current?.comment ?? "" };
+      const generated = isPast ? undefined : current?.generated;
+      return { name, nullable, type, stored, generated, comment: current?.comment ?? "" };
     }),
   );
 </script>
@@ -39,12 +40,13 @@
 <Panel title="Columns">
   <Loaded resource={catalog}>
     <Grid label="Columns" columns={["Column", "Type", "Constraints", "Comment"]} {items} empty="No columns on this page.">
-      {#snippet row({ name, nullable, type, stored, comment })}
+      {#snippet row({ name, nullable, type, stored, generated, comment })}
         <th scope="row">{name}</th>
         <td><code title={stored}>{type}</code></td>
         <td>
           {#if keys.includes(name)}<span class="badge accent">key</span>{/if}
           {#if !nullable}<span class="badge">not null</span>{/if}
+          {#if generated}<span class="badge">generated</span> <LongText text={generated} />{/if}
         </td>
         <td class="detail"><LongText text={comment} /></td>
       {/snippet}
