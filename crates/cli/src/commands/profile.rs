@@ -13,8 +13,20 @@ use crate::config::Settings;
 use crate::failure::Failure;
 use crate::output::{Record, print_record, print_records};
 
-const FIELDS: [&str; 6] =
-    ["name", "active", "tables", "bucket", "embedding_model", "generation_model"];
+const FIELDS: [&str; 12] = [
+    "name",
+    "active",
+    "tables",
+    "bucket",
+    "embedding_model",
+    "generation_model",
+    "truncate",
+    "dimensions",
+    "num_ctx",
+    "query_prefix",
+    "document_prefix",
+    "bucket_url",
+];
 
 pub(super) async fn run(
     command: Profile,
@@ -77,6 +89,7 @@ pub(super) async fn run(
 
 fn profile_record(profile: v1::Profile) -> Record {
     let definition = profile.definition.unwrap_or_default();
+    let options = definition.options.unwrap_or_default();
     vec![
         ("name", json!(profile.name)),
         ("active", json!(profile.active)),
@@ -84,6 +97,12 @@ fn profile_record(profile: v1::Profile) -> Record {
         ("bucket", json!(definition.bucket)),
         ("embedding_model", json!(definition.embedding_model)),
         ("generation_model", json!(definition.generation_model)),
+        ("truncate", json!(options.truncate)),
+        ("dimensions", json!(options.dimensions)),
+        ("num_ctx", json!(options.num_ctx)),
+        ("query_prefix", json!(options.query_prefix)),
+        ("document_prefix", json!(options.document_prefix)),
+        ("bucket_url", json!(options.bucket_url)),
     ]
 }
 
