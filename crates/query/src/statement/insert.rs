@@ -18,6 +18,7 @@ use crate::plan::Planner;
 use crate::plan::assignment;
 use crate::scope::QueryScope;
 use crate::snapshot::DatasetAt;
+use alluvium_state_machine::catalog;
 use alluvium_types::{Constraint, ConstraintKind};
 
 impl Planner {
@@ -76,9 +77,11 @@ impl Planner {
         let mut change = Modification { refuses_repeats: update.is_some(), ..change };
         if let Some(DoUpdate { assignments, selection }) = update {
             let values = target.assignments(assignments)?;
+            let generated =
+                catalog::generated_columns(scope.sources.view.as_ref(), target.dataset.key())?;
             if is_on_key
                 && selection.is_none()
-                && is_whole_replacement(&target.dataset, &new.columns, &values)
+                && is_whole_replacement(&target.dataset, &generated, &new.columns, &values)
             {
                 return Ok(Change::Insert(NewRows { replaces: true, ..new }));
             }
@@ -208,6 +211,7 @@ fn conflicting_rows(target: &Target, columns: &[String], condition: Option<Expr>
 /// Returns whether `DO UPDATE` does what an upsert does: the new row replaces the old one.
 fn is_whole_replacement(
     dataset: &DatasetAt,
+    generated: &[String],
     inserted: &[String],
     values: &[(String, Expr)],
 ) -> bool {
@@ -217,9 +221,11 @@ fn is_whole_replacement(
         table.value.eq_ignore_ascii_case("excluded")
             && column(dataset, &ObjectName::from(vec![word.clone()])).is_ok_and(|it| it == *name)
     };
-    let all: Vec<String> = dataset.schema.fields.iter().map(|field| field.name.clone()).collect();
+    let mut all: Vec<String> =
+        dataset.schema.fields.iter().map(|field| field.name.clone()).collect();
+    all.retain(|name| !generated.contains(name));
     let assigned: Vec<String> = values.iter().map(|(name, _)| name.clone()).collect();
-    values.iter().all(is_new)
+    values.iter().filter(|it| !generated.contains(&it.0)).all(is_new)
         && replaces_whole_rows((&all, &dataset.schema.key_columns), inserted, None, &assigned)
 }
 
