@@ -24,7 +24,8 @@ use crate::semantics::typed_expr;
 
 /// Plans a condition over columns. It is the same for a row whoever evaluates it, and whenever.
 ///
-/// `marked` has them with their formats and declared types. Errors of ours are inside those of DataFusion.
+/// `marked` has the columns with their formats and declared types.
+/// Errors of ours are inside those of DataFusion.
 pub(crate) fn condition(
     (state, mode): (&SessionState, &SqlMode),
     columns: &SchemaRef,

@@ -19,7 +19,7 @@ use crate::table::Snapshot;
 const BATCH_ROWS: u32 = 16 * 1024;
 /// For vectors and other nested columns.
 const WIDE_BATCH_ROWS: u32 = 1024;
-/// Up to so many rows, a task for each read costs more than the reads.
+/// Up to this many rows, a task for each read costs more than the reads.
 const SERIAL_ROWS_MAX: usize = 256;
 
 /// What a reader is opened for.

@@ -3,8 +3,9 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, AsArray as _, RecordBatch};
-use arrow::datatypes::UInt64Type;
+use arrow::array::{ArrayRef, AsArray as _, RecordBatch, UInt32Array};
+use arrow::compute::take;
+use arrow::datatypes::{SchemaRef, UInt64Type};
 use datafusion::parquet::arrow::ProjectionMask;
 use datafusion::parquet::arrow::arrow_reader::{ArrowReaderOptions, RowSelection};
 use datafusion::parquet::arrow::async_reader::{
@@ -13,8 +14,10 @@ use datafusion::parquet::arrow::async_reader::{
 use datafusion::parquet::file::metadata::PageIndexPolicy;
 use futures::TryStreamExt as _;
 
+use alluvium_materialize::lance::index::IndexedVersion;
 use alluvium_rows::{INDEX_COLUMN, KeyEncoder, adapt};
 use alluvium_stdx::memory::scaled;
+use alluvium_storage::BucketKind;
 use alluvium_types::{DataType, LogIndex, Schema};
 
 use super::key_index::KeyIndex;
@@ -29,6 +32,8 @@ const INDEX_ROW_BYTES: usize = 13;
 const ORDERED_ROWS_MAX: usize = OVERLAP_MAX * alluvium_parquet::limits::PAGE_ROWS;
 /// The columns that are decoded at once. Each holds a page and a dictionary meanwhile.
 const DECODED_COLUMNS_MAX: usize = 8;
+/// The row group in the cache key of a single row, which has its position in the file.
+const SINGLE_ROWS: usize = usize::MAX;
 
 /// A file that a lookup reads.
 pub(super) struct OpenFile<'a> {
@@ -164,17 +169,10 @@ impl OpenFile<'_> {
                 None => missing.push(column),
             }
         }
-        let is_vector = |column: &usize| {
-            let field = self.layout.schema.fields.get(*column);
-            field.is_some_and(|it| matches!(it.data_type, DataType::Vector(_)))
-        };
-        let vectors = Vec::from_iter(missing.iter().copied().filter(is_vector));
-        if !vectors.is_empty() {
-            self.lookup.allow_blocking()?;
-            let position = self.layout.starts[group] + row;
-            if let Some(found) = Box::pin(self.take_from_twin(&vectors, position)).await {
-                missing.retain(|column| !vectors.contains(column));
-                values.extend(vectors.into_iter().zip(found.columns().iter().cloned()));
+        for column in std::mem::take(&mut missing) {
+            match self.vector(column, self.layout.starts[group] + row).await? {
+                Some(vector) => values.push((column, vector)),
+                None => missing.push(column),
             }
         }
         // Chunks of equal length take one request together.
@@ -199,20 +197,42 @@ impl OpenFile<'_> {
         Ok(values)
     }
 
-    /// Reads one row from the Lance file, which unlike Parquet needs no whole page for a vector.
-    async fn take_from_twin(&self, columns: &[usize], position: usize) -> Option<RecordBatch> {
-        let (record, table) = (&self.file.record, self.lookup.dataset);
-        let lance = self.lookup.sources.system.indexed_version(&table.record)?;
-        let version = lance.version();
-        version
-            .twin_of(record)
-            .filter(|_| version.schema_version == table.record.schema_version)?;
-        let current = |column: &usize| {
-            table.schema.fields.iter().position(|it| *it == self.layout.schema.fields[*column])
-        };
-        let columns: Vec<usize> = columns.iter().map(current).collect::<Option<_>>()?;
-        let columns = Arc::new(table.arrow.project(&columns).ok()?);
-        lance.take(record.file, &[u32::try_from(position).ok()?], &columns).await.ok()
+    /// Reads one vector from a local Lance file, which unlike Parquet needs no whole page for it.
+    /// Returns `None` for other columns, and if that fails.
+    async fn vector(&self, column: usize, position: usize) -> Result<Option<ArrayRef>, Miss> {
+        let (cache, id) = (&self.lookup.caches.columns, (self.key, SINGLE_ROWS, column, position));
+        if let Some(cached) = lock(cache).get(&id) {
+            return Ok(Some(ArrayRef::clone(&cached)));
+        }
+        self.lookup.allow_blocking()?;
+        let Some((lance, columns)) = self.twin_with(column) else { return Ok(None) };
+        let row = lance.take(self.file.record.file, &[u32::try_from(position)?], &columns).await;
+        let Ok(row) = row else { return Ok(None) };
+        // A copy, because the value may be a slice of all that was read.
+        let vector = take(row.column(0), &UInt32Array::from(vec![0]), None)?;
+        lock(cache).put(
+            id,
+            Arc::new(Arc::clone(&vector)),
+            ENTRY_BYTES + vector.get_array_memory_size(),
+        );
+        Ok(Some(vector))
+    }
+
+    /// In a shared bucket, a request for each row would cost more than one for a chunk.
+    fn twin_with(&self, column: usize) -> Option<(Arc<dyn IndexedVersion>, SchemaRef)> {
+        let (table, sources) = (self.lookup.dataset, self.lookup.sources);
+        let field = self
+            .layout
+            .schema
+            .fields
+            .get(column)
+            .filter(|it| matches!(it.data_type, DataType::Vector(_)))?;
+        let current = table.schema.fields.iter().position(|it| it == field)?;
+        let lance = sources.system.indexed_version(&table.record)?;
+        let is_usable = sources.buckets.bucket(&table.record.bucket)?.kind() == BucketKind::PerNode
+            && lance.version().schema_version == table.record.schema_version
+            && lance.version().twin_of(&self.file.record).is_some();
+        is_usable.then_some((lance, Arc::new(table.arrow.project(&[current]).ok()?)))
     }
 
     /// Reads ascending columns of some rows of a group, in the types of the file's schema.

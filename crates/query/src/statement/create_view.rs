@@ -5,6 +5,7 @@
 
 use crate::mode::SqlMode;
 use crate::parse::printed;
+use crate::plan::formats::declared_types;
 use crate::semantics::formats::{with_declared_types, with_marks};
 use crate::semantics::guarded_filter;
 use datafusion::execution::SessionState;
@@ -276,10 +277,10 @@ impl Planner {
                 TableOrView::Dataset(table) => table.format_of(column),
                 TableOrView::View(_) => None,
             };
-            let mut marked = with_marks(&base, &formats);
-            if let TableOrView::Dataset(table) = &found {
-                marked = with_declared_types(&marked, &table.declared_types(scope)?);
-            }
+            let table =
+                TableOrView::by_name(found.name(), scope.at, scope)?.map_or_else(missing, Ok)?;
+            let declared = declared_types(&table.into_provider(scope.at, scope))?;
+            let marked = with_declared_types(&with_marks(&base, &formats), &declared);
             let planned =
                 row_filter((&state, &scope.mode), &base, &marked, &predicate).map_err(recovered)?;
             let columns: BTreeSet<String> =

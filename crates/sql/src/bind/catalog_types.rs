@@ -128,9 +128,10 @@ impl Binder<'_> {
                 "any_value" | "first_value" | "lag" | "last_value" | "lead" | "nth_value"
                 | "nullif",
             ) => self.text_search_type(value.args.first()?),
-            (_, "coalesce") => first()
-                .filter(is_kept)
-                .or_else(|| value.args.iter().skip(1).find_map(|it| self.text_search_type(it))),
+            (_, "coalesce") if value.args.first() == Some(&Expr::NULL) => {
+                self.common_text_search_type(&value.args)
+            }
+            (_, "coalesce") => first().filter(is_kept),
             (_, "array_agg") => (first()? == CatalogType::Oid).then_some(CatalogType::OidArray),
             (_, function) => super::text_search::of_result(function),
         }

@@ -1,5 +1,7 @@
 //! `tsvector` and `tsquery`. Their values are text, so their casts and operators become calls.
 
+use std::borrow::Borrow;
+
 use alluvium_types::TextFormat;
 use arrow::datatypes::Field;
 use sqlparser::ast::{BinaryOperator, DataType as Name};
@@ -57,9 +59,22 @@ impl Binder<'_> {
         self.catalog_type(value).filter(|it| matches!(it, TsVector | TsQuery))
     }
 
-    /// Gives the literals and NULLs in a column of `VALUES` or `UNION` the type of its other values.
+    /// Returns the type of alternative values, unless one of them is plain text.
+    pub(super) fn common_text_search_type(
+        &self,
+        values: &[impl Borrow<Expr>],
+    ) -> Option<CatalogType> {
+        let mut typed = values
+            .iter()
+            .map(Borrow::<Expr>::borrow)
+            .filter(|it| !is_untyped(it) && **it != Expr::NULL);
+        let own = self.text_search_type(typed.next()?)?;
+        typed.all(|it| self.text_search_type(it) == Some(own)).then_some(own)
+    }
+
+    /// Gives the literals and NULLs among alternative values the type of the others.
     pub(super) fn unify_text_search(&self, values: Vec<&mut Expr>) -> Option<CatalogType> {
-        let own = values.iter().find_map(|it| self.text_search_type(it))?;
+        let own = self.common_text_search_type(&values)?;
         for value in values.into_iter().filter(|it| is_untyped(it) || **it == Expr::NULL) {
             *value = Expr::call(input_function(own), [value.take()]);
         }

@@ -170,6 +170,12 @@ impl Binder<'_> {
             }
         }
         let is_shift = ["lag", "lead"].contains(&call.name.as_str());
+        if is_shift
+            && call.arguments.len() == 3
+            && let [value, _, default, ..] = &mut args[..]
+        {
+            self.unify_text_search(vec![value, default]);
+        }
         let default = (is_shift && call.arguments.len() == 3 && !args[2].is_constant())
             .then(|| args.remove(2));
         if default.is_some() {

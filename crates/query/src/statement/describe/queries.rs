@@ -60,7 +60,7 @@ pub(super) fn of(
             let captured = change
                 .returned
                 .iter()
-                .flat_map(|it| &it.fields)
+                .flat_map(|it| &it.schema.fields)
                 .filter(|it| it.name.starts_with(CAPTURED));
             for action in change.actions {
                 let query = Query {
