@@ -92,7 +92,7 @@ impl Failure {
     pub(crate) fn report(&self, format: Format) -> ExitCode {
         let text = match format {
             Format::Json | Format::Jsonl => self.as_json(),
-            Format::Table | Format::Csv | Format::SpreadsheetCsv => self.as_text(),
+            Format::Table | Format::Csv | Format::SpreadsheetCsv | Format::Arrow => self.as_text(),
         };
         // There is nowhere to report that standard error is closed.
         drop(writeln!(io::stderr().lock(), "{}", crate::escape::message(&text)));

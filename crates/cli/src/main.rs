@@ -12,6 +12,7 @@ mod config;
 mod embedding_tests;
 mod escape;
 mod failure;
+mod local_files;
 mod logging;
 mod memory;
 mod output;
@@ -87,6 +88,7 @@ const STACK_BYTES: usize = 16 * 1024 * 1024;
 const FAILED_MAX: Duration = Duration::from_millis(500);
 
 fn run(arguments: Arguments, settings: Settings) -> Result<(), Failure> {
+    output::check_output(settings.output)?;
     memory::set_budget(&settings)?;
     let _flush = logging::start(&settings, &arguments.command)?;
     let mut runtime = tokio::runtime::Builder::new_multi_thread();

@@ -1,4 +1,4 @@
-//! Results on standard output as a table, JSON, JSON Lines or CSV. Only a table omits anything.
+//! Results on standard output as a table, JSON, JSON Lines, CSV or Arrow. Only a table omits data.
 
 use std::io::{self, Write};
 use std::sync::Arc;
@@ -16,11 +16,13 @@ use serde_json::{Map, Value};
 use crate::escape;
 use crate::failure::Failure;
 
+mod ipc;
 mod layout;
 mod plan;
 mod values;
 mod vectors;
 
+pub(crate) use ipc::check_output;
 pub(crate) use layout::Layout;
 
 /// How results are printed.
@@ -35,6 +37,8 @@ pub(crate) enum Format {
     Jsonl,
     /// Comma-separated values with a header
     Csv,
+    /// An Arrow IPC stream
+    Arrow,
     /// CSV with `--escape-formulas`.
     #[value(skip)]
     #[serde(skip)]
@@ -81,6 +85,7 @@ pub(crate) fn print_record(format: Format, record: &Record) -> Result<(), Failur
             }
             writeln!(out, "{table}")
         }
+        Format::Arrow => return ipc::print_records(&[], std::slice::from_ref(record)),
         Format::Json | Format::Jsonl => writeln!(out, "{}", object(record)),
         Format::Csv | Format::SpreadsheetCsv => {
             write_csv(&mut out, std::slice::from_ref(record), format.formulas())
@@ -109,6 +114,7 @@ pub(crate) fn print_records(
             let objects: Vec<Value> = records.iter().map(object).collect();
             writeln!(out, "{}", Value::Array(objects))
         }
+        Format::Arrow => return ipc::print_records(fields, records),
         Format::Jsonl => records.iter().try_for_each(|r| writeln!(out, "{}", object(r))),
         Format::Csv | Format::SpreadsheetCsv if records.is_empty() => {
             writeln!(out, "{}", fields.join(","))
@@ -177,6 +183,7 @@ pub(crate) async fn print_laid_out(
     match format {
         Format::Table if plan::is_plan(&result.schema) => print_plans(result).await,
         Format::Table => print_table(result, layout).await,
+        Format::Arrow => ipc::print_result(result).await,
         Format::Json => print_json(&mut io::stdout(), result).await,
         Format::Jsonl => {
             let mut rows = objects::<LineDelimited>();

@@ -88,6 +88,21 @@ impl Alignment {
         Ok(Self { schema: schema.clone(), arrow, sources, unnamed })
     }
 
+    /// As [`Self::new`], for Arrow columns. Each must have a column in the table.
+    pub(crate) fn of_columns(
+        file: &DataFile,
+        columns: &arrow::datatypes::Schema,
+        schema: &Schema,
+        defaulted: &[String],
+    ) -> Result<Self, Error> {
+        let names = Vec::from_iter(columns.fields().iter().map(|field| field.name().clone()));
+        let alignment = Self::new(file, &names, schema, defaulted)?;
+        match alignment.unnamed.first() {
+            Some(position) => Err(alignment.unnamed_error(*position)),
+            None => Ok(alignment),
+        }
+    }
+
     pub(crate) fn schema(&self) -> &Schema {
         &self.schema
     }

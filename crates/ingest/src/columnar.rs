@@ -267,12 +267,7 @@ impl ColumnarBatches {
         format: Format,
         (schema, defaulted): (&Schema, &[String]),
     ) -> Result<Self, Error> {
-        let names: Vec<String> =
-            decoder.schema().fields().iter().map(|field| field.name().clone()).collect();
-        let alignment = Alignment::new(file, &names, schema, defaulted)?;
-        if let Some(position) = alignment.unnamed().first() {
-            return Err(alignment.unnamed_error(*position));
-        }
+        let alignment = Alignment::of_columns(file, &decoder.schema(), schema, defaulted)?;
         Ok(Self { decoder, name: file.source.name(), format, alignment, rest: None, rows: 0 })
     }
 

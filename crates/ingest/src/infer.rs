@@ -127,19 +127,23 @@ pub(crate) fn sampled_types(
 }
 
 /// Returns the columns in which a table stores those of a Parquet or Arrow file.
-pub(crate) fn own_columnar_schema(name: &str, decoder: &Decoder) -> Result<Schema, Error> {
-    let wanted = Wanted { key_columns: &[], declared: &[], options: &Options::default() };
-    wanted.schema(name, &named(decoder))
+pub(crate) fn columnar_schema(
+    name: &str,
+    columns: &arrow::datatypes::Schema,
+    key_columns: &[String],
+) -> Result<Schema, Error> {
+    Wanted { key_columns, declared: &[], options: &Options::default() }
+        .schema(name, &named(columns))
 }
 
-fn named(decoder: &Decoder) -> Vec<FieldRef> {
+fn named(columns: &arrow::datatypes::Schema) -> Vec<FieldRef> {
     let name = |(position, field): (usize, &FieldRef)| {
         // Another file may have the values of a column of NULLs.
         let is_null = field.data_type().is_null();
         let field = if is_null { Arc::clone(field) } else { storable_field(field, false) };
         Arc::new(ArrowField::clone(&field).with_name(names::or_numbered(field.name(), position)))
     };
-    decoder.schema().fields().iter().enumerate().map(name).collect()
+    columns.fields().iter().enumerate().map(name).collect()
 }
 
 fn is_same(one: &str, other: &str) -> bool {
@@ -254,7 +258,7 @@ impl Wanted<'_> {
     ) -> Result<Vec<FieldRef>, Error> {
         let (name, format) = (opened.name.clone(), opened.format);
         let decoder = Decoder::open(source, opened, None)?;
-        let mut fields = named(&decoder);
+        let mut fields = named(&decoder.schema());
         let names = |is_wanted: &dyn Fn(&FieldRef) -> bool| -> Vec<String> {
             fields.iter().filter(|it| is_wanted(it)).map(|it| it.name().clone()).collect()
         };

@@ -10,7 +10,7 @@ use crate::columnar::{ColumnarBatches, Decoder};
 use crate::csv_batches::CsvBatches;
 use crate::encoding::Detected;
 use crate::files::DataFile;
-use crate::infer::{own_columnar_schema, own_text_schema};
+use crate::infer::{columnar_schema, own_text_schema};
 use crate::ndjson::JsonBatches;
 use crate::rejected::{Rejected, Rejects};
 use crate::source::Source;
@@ -82,8 +82,8 @@ impl Reader {
             }
             Format::Parquet | Format::ArrowFile | Format::ArrowStream => {
                 let decoder = Decoder::open(source, opened, target)?;
-                let schema =
-                    given.unwrap_or_else(|| own_columnar_schema(&source.name(), &decoder))?;
+                let schema = given
+                    .unwrap_or_else(|| columnar_schema(&source.name(), &decoder.schema(), &[]))?;
                 let batches =
                     ColumnarBatches::new(decoder, file, format, (&schema, &options.defaulted))?;
                 (batches.schema().clone(), Batches::Columnar(batches))

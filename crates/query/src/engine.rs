@@ -208,6 +208,7 @@ impl QueryEngine {
             session,
             hub: Arc::new(Hub::new(full)),
             formulas: Default::default(),
+            file_opener: Default::default(),
         });
         let queries = Arc::new(RunningQueries::new(Arc::clone(&planner.sources.clock)));
         Ok(Self {
@@ -318,6 +319,11 @@ impl QueryEngine {
     #[must_use]
     pub fn seconds(&self) -> Seconds {
         self.queries.seconds().clone()
+    }
+
+    /// Enables the functions that read local files. Only the first call has an effect.
+    pub fn allow_local_files(&self, open: crate::FileOpener) {
+        self.planner.file_opener.get_or_init(|| open);
     }
 
     /// Returns where writes spill to.

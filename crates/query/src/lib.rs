@@ -67,6 +67,7 @@ mod identity;
 mod condition;
 
 // Bound queries and expressions as DataFusion's.
+mod local_files;
 mod lower;
 
 // Table scans over Parquet files, indexes and the log.
@@ -153,6 +154,7 @@ pub use exec::statistics::StatementTimer;
 pub use exec::stream::QueryStream;
 pub use identity::table_reference;
 pub use key_lookup::LOOKUP_UNSEALED_ROWS_MAX;
+pub use local_files::{FileBatches, FileOpener, LocalFile};
 pub use metrics::{CacheBytes, CacheReads, Events, Seconds, Timings, seconds};
 pub use mode::{Distribution, SqlMode};
 pub use parse::parameters::{Literal, ParameterPlaces, bind, list_of, parameters};

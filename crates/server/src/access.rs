@@ -130,7 +130,7 @@ pub const TABLE: &[Line] = &[
     line("/alluvium.v1.Admin/DescribeTable", READER),
     line("/alluvium.v1.Admin/ListLog", GLOBAL_READER),
     line("/alluvium.v1.Admin/RunSql", Needs::User),
-    line("/alluvium.v1.Admin/RunTransaction", Needs::User),
+    line("/alluvium.v1.Admin/RunStatements", Needs::User),
     line("/alluvium.v1.Admin/GetDiagnostics", ADMIN),
     line("/alluvium.v1.Admin/ListBackups", ADMIN),
     line("/arrow.flight.protocol.FlightService/Handshake", Needs::User),

@@ -34,12 +34,12 @@ impl Admin for AdminService {
     type WatchStatusStream = BoxStream<'static, Result<v1::LiveStatus, Status>>;
     type RunSqlStream = BoxStream<'static, Result<v1::SqlResult, Status>>;
 
-    type RunTransactionStream = BoxStream<'static, Result<v1::TransactionResponse, Status>>;
+    type RunStatementsStream = BoxStream<'static, Result<v1::StatementResponse, Status>>;
 
-    async fn run_transaction(
+    async fn run_statements(
         &self,
-        request: Request<tonic::Streaming<v1::ExecuteRequest>>,
-    ) -> Result<Response<Self::RunTransactionStream>, Status> {
+        request: Request<tonic::Streaming<v1::StatementRequest>>,
+    ) -> Result<Response<Self::RunStatementsStream>, Status> {
         let ((_, limit), (metadata, _, requests)) = (admitted(&request)?, request.into_parts());
         let (gate, headers) = (self.gate.clone(), metadata.into_headers());
         // Credentials and privileges may change while the transaction is open.
@@ -47,7 +47,7 @@ impl Admin for AdminService {
             let (gate, headers) = (gate.clone(), headers.clone());
             async move { Ok((Calls::new(gate.admit(Needs::User, &headers).await?), request?)) }
         });
-        Ok(Response::new(Calls::run_transaction(requests.boxed(), limit)))
+        Ok(Response::new(Calls::run_statements(requests.boxed(), limit)))
     }
 
     async fn watch_status(

@@ -23,6 +23,7 @@ use crate::{convert, ingest, replies, returned};
 
 mod backups;
 mod erasure;
+mod frames;
 mod history;
 mod imports;
 mod indexes;
@@ -30,8 +31,8 @@ mod inspection;
 mod profiles;
 mod script;
 mod search;
+mod statements;
 mod storage;
-mod transaction;
 mod views;
 
 /// The calls that a client can make on a node.

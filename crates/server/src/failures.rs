@@ -33,6 +33,8 @@ pub const CAUSE: &str = "cause";
 pub const ANSWERED: &str = "answered";
 /// The key of the index that holds where another one was named: when the dataset last changed, or the newest that can be read.
 pub const INDEX: &str = "index";
+/// The key of the SQLSTATE, where it is more specific than that of the kind.
+pub const SQLSTATE: &str = "sqlstate";
 /// The keys of where in rows a fault is: a line of text, or a row of what has no lines, both from 1, and a column.
 pub const PLACE: [&str; 3] = ["line", "row", "column"];
 
@@ -234,7 +236,8 @@ pub fn engine_status(node: &alluvium_engine::Node, error: &alluvium_engine::Erro
     let leader = leader.map(|leader| (LEADER, leader.to_string())).into_iter().chain(leader_url);
     let hint = error.hint().map(|hint| (HINT, hint));
     let index = index_of(error).map(|index| (INDEX, index.to_string()));
-    let metadata = hint.into_iter().chain(leader).chain(remark(error)).chain(index);
+    let sqlstate = error.sqlstate().map(|code| (SQLSTATE, code.to_owned()));
+    let metadata = hint.into_iter().chain(leader).chain(remark(error)).chain(index).chain(sqlstate);
     status_with(kind, chain(error), metadata)
 }
 
@@ -331,6 +334,7 @@ appends, upserts and tombstones, and reports when it stops retrying with the out
 An error may have these details:
 
 - `hint`: what to do next.
+- `sqlstate`: in gRPC, a more specific SQLSTATE than that of the kind.
 - `leader`: with `UNAVAILABLE`, the leader's node ID, for a client that can reach the leader when
   this node cannot. gRPC adds `leader-url` if the leader's client URL is known.
 - `effect`: `none` if this attempt proposed nothing; `settled` if the log rejected the sequence

@@ -30,6 +30,7 @@ use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::failures::status;
+use crate::parameters::literals;
 use crate::{access, deadline};
 
 mod cancel;
@@ -47,7 +48,7 @@ use cancel::{ActiveQueries, CANCEL};
 use execute::without_session;
 use results::{as_sent, info, sent, sent_whole};
 pub(crate) use service::FlightSql;
-use statement::{Handle, literals};
+use statement::Handle;
 
 /// Who is written into the log when nobody says who they are.
 const ACTOR: &str = "flight-sql";

@@ -29,6 +29,7 @@ mod ingest;
 pub mod limits;
 mod origin;
 mod panics;
+mod parameters;
 mod pipeline;
 pub mod replies;
 pub mod returned;

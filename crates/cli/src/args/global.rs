@@ -19,7 +19,7 @@ pub(crate) struct Global {
     /// Read and write the tables of this branch [default: main]
     #[arg(long, global = true, value_name = "NAME")]
     pub(crate) branch: Option<String>,
-    /// Output format: table, json, jsonl or csv [default: table]
+    /// Output format: table, json, jsonl, csv or arrow [default: table]
     #[arg(short, long, global = true, value_enum, hide_possible_values = true)]
     pub(crate) output: Option<Format>,
     /// In CSV output, prefix text that a spreadsheet would run as a formula with an apostrophe

@@ -24,6 +24,10 @@ pub(crate) struct Serve {
     /// Without this flag, the cluster keeps its dialect
     #[arg(long, value_name = "DIALECT", value_parser = ["postgresql", "alluvium"])]
     pub(crate) dialect: Option<String>,
+    /// Serve local programs, as for the Python package: require authentication, accept the token
+    /// in run/server.json, and stop when no process locks run/clients in the data directory
+    #[arg(long, verbatim_doc_comment)]
+    pub(crate) embedded: bool,
 
     /// Require authentication. The first start writes an administrator's token to the file
     /// admin-token in the data directory

@@ -128,7 +128,7 @@ pub(super) async fn list(
     let listed = backend.read(request, Calls::list_datasets, LakeClient::list_datasets).await?;
     let datasets = listed.datasets;
     match format {
-        Format::Table | Format::Csv | Format::SpreadsheetCsv => {
+        Format::Table | Format::Csv | Format::SpreadsheetCsv | Format::Arrow => {
             let records: Vec<Record> = datasets.iter().map(row).collect();
             print_records(format, &LIST_FIELDS, &records)
         }
@@ -190,7 +190,7 @@ fn column_json(field: &Field) -> Value {
 pub(super) fn print_dataset(format: Format, dataset: &v1::Dataset) -> Result<(), Failure> {
     match format {
         Format::Json | Format::Jsonl => print_record(format, &whole(dataset)?),
-        Format::Table | Format::Csv | Format::SpreadsheetCsv => {
+        Format::Table | Format::Csv | Format::SpreadsheetCsv | Format::Arrow => {
             if format == Format::Table {
                 let mut record = row(dataset);
                 record.push(("bucket", json!(dataset.bucket)));

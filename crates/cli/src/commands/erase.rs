@@ -113,7 +113,7 @@ fn receipt_of(it: &v1::Erasure, format: Format) -> Record {
     let file = |it: &v1::ReplacedFile| json!({ "object": it.object, "blake3": it.blake3, "rows": it.rows });
     let files = match format {
         Format::Table => json!(counted(it.files.len() as u64, "file")),
-        Format::Json | Format::Jsonl | Format::Csv | Format::SpreadsheetCsv => {
+        Format::Json | Format::Jsonl | Format::Csv | Format::SpreadsheetCsv | Format::Arrow => {
             it.files.iter().map(file).collect()
         }
     };

@@ -23,11 +23,13 @@ pub(super) async fn run(
     backend: &Backend,
     format: Format,
 ) -> Result<(), Failure> {
-    if matches!(format, Format::Csv | Format::SpreadsheetCsv) {
+    if matches!(format, Format::Csv | Format::SpreadsheetCsv | Format::Arrow) {
         return Err(Failure::usage(
             "changes are printed as JSON lines, because their columns can change",
         )
-        .with_hint("for CSV, use `alluvium sql` with SELECT * FROM changes('table', INDEX)"));
+        .with_hint(
+            "for CSV or Arrow, use `alluvium sql` with SELECT * FROM changes('table', INDEX)",
+        ));
     }
     let newest = backend.sql("SELECT 1", ReadPoint::default()).await?.index;
     let followed = match backend {

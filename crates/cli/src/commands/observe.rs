@@ -55,7 +55,7 @@ fn log_record(record: &v1::LogRecord, format: Format) -> Record {
     let session = record.session.as_ref().map(|s| format!("{}/{}", s.id, s.sequence));
     let proposed_at = match format {
         Format::Table => json!(record.proposed_at_ms.map(utc)),
-        Format::Json | Format::Jsonl | Format::Csv | Format::SpreadsheetCsv => {
+        Format::Json | Format::Jsonl | Format::Csv | Format::SpreadsheetCsv | Format::Arrow => {
             json!(record.proposed_at_ms)
         }
     };

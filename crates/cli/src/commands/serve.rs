@@ -2,7 +2,7 @@
 
 use futures::FutureExt as _;
 use futures::future::{pending, select};
-use std::io::{self, Write};
+use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 use std::sync::Arc;
@@ -13,8 +13,6 @@ use alluvium_postgres::Server as Postgres;
 use alluvium_server::{Encryption, ServeOptions, Server, failures};
 use alluvium_stdx::memory::scaled;
 use alluvium_types::{Dialect, ErrorKind};
-use serde_json::json;
-use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::{oneshot, watch};
 
 use super::cluster::peer_config;
@@ -23,6 +21,11 @@ use crate::backend::node_config;
 use crate::config::{Settings, parse_address, parse_bytes, parse_duration};
 use crate::failure::Failure;
 use crate::traces::Collector;
+use announcer::Announcer;
+use signals::Signals;
+
+mod announcer;
+mod signals;
 
 pub(super) async fn run(arguments: &Serve, settings: &Settings) -> Result<(), Failure> {
     let mut listen = settings.listen(arguments.listen.as_deref())?;
@@ -40,17 +43,13 @@ pub(super) async fn run(arguments: &Serve, settings: &Settings) -> Result<(), Fa
     alluvium_stdx::allowance::raise_open_files()
         .map_err(|error| Failure::io("raise the open file limit", &error))?;
     // Signals are caught before the node opens: one that comes while it starts must not be lost.
-    let mut signals = Signals {
-        interrupt: caught(SignalKind::interrupt())?,
-        terminate: caught(SignalKind::terminate())?,
-    };
-    // Its default action ends the process. Certificates are reloaded without a signal.
-    let _hangup = caught(SignalKind::hangup())?;
+    let mut signals = Signals::catch(arguments.embedded.then_some(directory))?;
+    let announcer = Announcer::new(directory, arguments.embedded);
     let mut is_first = true;
     let mut dialect = arguments.dialect.as_deref().and_then(Dialect::named);
     loop {
         // The port is taken before the directory: a taken port is the cheaper failure.
-        let (insecure, auth) = (arguments.insecure, arguments.auth);
+        let (insecure, auth) = (arguments.insecure, arguments.auth || arguments.embedded);
         let options =
             |listen| ServeOptions { listen, insecure, auth, encryption: encryption.clone() };
         let mut server = Server::bind(options(listen))?.allow_hosts(arguments.allow_host.clone());
@@ -62,10 +61,13 @@ pub(super) async fn run(arguments: &Serve, settings: &Settings) -> Result<(), Fa
         if let Some(collector) = collector.take() {
             collector.begin(node.node_id());
         }
-        if let Some(url) = client_url(scheme, listen, node.peer_address()) {
+        if let Some(url) = client_url(scheme, listen, node.peer_address())
+            && !arguments.embedded
+        {
             node.serves_clients_at(url);
         }
         oidc.iter().for_each(|oidc| node.trust_issuer(Arc::clone(oidc)));
+        announcer.accept_token(&node).await?;
         storage.apply(&node).await?;
         node.set_distribution(Distribution::named(&arguments.distributed).unwrap_or_default());
         if let Some((place, every, keep)) = backups.clone() {
@@ -75,11 +77,11 @@ pub(super) async fn run(arguments: &Serve, settings: &Settings) -> Result<(), Fa
         // A node without a leader serves meanwhile, but is not ready.
         let _is_set = tokio::time::timeout(DIALECT_WAIT, &mut setting).await;
         if is_first {
-            announce((scheme, listen), postgres, &node)?;
+            announcer.announce((scheme, listen), postgres, &node)?;
             is_first = false;
         }
         tracing::info!(address = %listen, directory = %directory.display(), "serving");
-        let ports = Ports { server, sessions, auth };
+        let ports = Ports { server, sessions, needs_admin: arguments.auth };
         let served = Box::pin(serve(ports, node, signals));
         match select(served, setting.then(|()| pending())).await.factor_first().0? {
             Some(again) => signals = again,
@@ -221,12 +223,6 @@ pub(super) fn size_log(config: &mut Config, asked: &args::LogSize) -> Result<(),
     Ok(())
 }
 
-/// What tells the server to end.
-struct Signals {
-    interrupt: Signal,
-    terminate: Signal,
-}
-
 /// Opens the node; returns nothing when a signal came meanwhile. One whose log is damaged may wait for others as long as they are
 /// away, and says so at the port.
 async fn open(
@@ -250,8 +246,7 @@ async fn open(
         node = server.say_until(&stages, &mut opening) => {
             return node.map(Some).map_err(|error| Failure::from(error).of_read());
         }
-        _ = signals.interrupt.recv() => "SIGINT",
-        _ = signals.terminate.recv() => "SIGTERM",
+        signal = signals.next() => signal,
     };
     tracing::info!(signal, "shutting down before the node is open");
     if let Ok(node) = tokio::time::timeout(OPENING_GRACE, opening).await {
@@ -264,8 +259,8 @@ async fn open(
 struct Ports {
     server: Server,
     sessions: Option<Postgres>,
-    /// Whether everybody is asked who they are.
-    auth: bool,
+    /// Whether to create the first administrator.
+    needs_admin: bool,
 }
 
 /// Creates the initial administrator and its token file, retrying until that succeeds.
@@ -296,7 +291,7 @@ async fn bootstrap_admin(node: Node, mut stopping: watch::Receiver<bool>) {
 
 /// Serves until a signal or a fault; returns the signals when the node asks to be opened anew.
 async fn serve(
-    Ports { server, sessions, auth }: Ports,
+    Ports { server, sessions, needs_admin }: Ports,
     node: Node,
     signals: Signals,
 ) -> Result<Option<Signals>, Failure> {
@@ -306,12 +301,8 @@ async fn serve(
     let shutdown = async move {
         let mut signals = signals;
         let fault = tokio::select! {
-            _ = signals.interrupt.recv() => {
-                tracing::info!(signal = "SIGINT", "shutting down");
-                None
-            }
-            _ = signals.terminate.recv() => {
-                tracing::info!(signal = "SIGTERM", "shutting down");
+            signal = signals.next() => {
+                tracing::info!(signal, "shutting down");
                 None
             }
             fault = watched.stopped() => Some(fault),
@@ -332,7 +323,7 @@ async fn serve(
     };
     let bootstrap = bootstrap_admin(node.clone(), stopping.clone());
     let bootstrap = async {
-        if auth {
+        if needs_admin {
             bootstrap.await
         }
     };
@@ -409,40 +400,6 @@ fn stopped_by_itself(fault: Option<alluvium_engine::Error>) -> Failure {
     Failure::of_kind(kind, message, None).of_read().with_hint(
         "restart the server; it recovers from its data directory, unless files were deleted there",
     )
-}
-
-fn caught(kind: SignalKind) -> Result<Signal, Failure> {
-    signal(kind).map_err(|error| Failure::io("catch signals", &error))
-}
-
-/// Prints where the server is, for the one who started it: port 0 becomes a real one.
-fn announce(
-    (scheme, listen): (&str, SocketAddr),
-    postgres: Option<SocketAddr>,
-    node: &Node,
-) -> Result<(), Failure> {
-    let mut out = io::stdout().lock();
-    // A browser cannot open the unspecified address.
-    let reachable = match listen.ip().is_unspecified() {
-        true => node.client_url(node.node_id()),
-        false => Some(format!("{scheme}://{listen}")),
-    };
-    let reachable = reachable.unwrap_or_else(|| format!("{scheme}://localhost:{}", listen.port()));
-    let mut line = json!({
-        "listening": format!("{scheme}://{listen}"),
-        "console": format!("{reachable}/console/"),
-        "pid": std::process::id(),
-        "node_id": node.node_id(),
-    });
-    if let Some(peer) = node.peer_address() {
-        line["peer"] = json!(peer);
-    }
-    if let Some(address) = postgres {
-        line["postgres"] = json!(format!("postgresql://{address}"));
-    }
-    writeln!(out, "{line}")
-        .and_then(|()| out.flush())
-        .map_err(|error| Failure::io("write to standard output", &error))
 }
 
 #[cfg(test)]

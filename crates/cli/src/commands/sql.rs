@@ -10,7 +10,7 @@ use crate::args::Sql;
 use crate::backend::{Backend, ReadPoint};
 use crate::config::Settings;
 use crate::failure::Failure;
-use crate::statements;
+use crate::{local_files, statements};
 
 /// Bytes of a file of statements.
 const SCRIPT_BYTES_MAX: u64 = 64 * 1024 * 1024;
@@ -20,6 +20,9 @@ pub(super) async fn run(
     backend: &Backend,
     settings: &Settings,
 ) -> Result<(), Failure> {
+    if let Backend::Embedded(node) = backend {
+        node.allow_local_files(local_files::open);
+    }
     let at = ReadPoint { as_of: arguments.as_of.as_of, is_local: arguments.local };
     let mut session = Session::new(backend, settings, at);
     let text = match (&arguments.query, &arguments.file) {

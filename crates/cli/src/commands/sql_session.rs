@@ -5,7 +5,7 @@ use alluvium_engine::{Caller, Control, is_change, statements};
 use alluvium_proto::v1;
 use alluvium_proto::v1::admin_client::AdminClient;
 use alluvium_proto::v1::lake_client::LakeClient;
-use alluvium_proto::v1::transaction_response::Part;
+use alluvium_proto::v1::statement_response::Part;
 use alluvium_server::Calls;
 use alluvium_server::convert::caller_to;
 use alluvium_server::limits::DEADLINE_MAX;
@@ -41,8 +41,8 @@ enum State {
 }
 
 struct Transaction {
-    requests: mpsc::Sender<v1::ExecuteRequest>,
-    responses: BoxStream<'static, Result<v1::TransactionResponse, Status>>,
+    requests: mpsc::Sender<v1::StatementRequest>,
+    responses: BoxStream<'static, Result<v1::StatementResponse, Status>>,
 }
 
 impl<'a> Session<'a> {
@@ -67,8 +67,11 @@ impl<'a> Session<'a> {
         let what = statements(text).ok().and_then(|mut it| it.pop()).map(|it| it.what);
         let (commits, rolls_back) =
             (what == Some(Control::Commit), what == Some(Control::Rollback));
-        let request =
-            v1::ExecuteRequest { caller: Some(caller_to(&self.caller)), sql: text.to_owned() };
+        let request = v1::StatementRequest {
+            caller: Some(caller_to(&self.caller)),
+            sql: text.to_owned(),
+            ..Default::default()
+        };
         if !self.in_transaction() && !matches!(what, Some(Control::Begin(_))) {
             if commits || rolls_back {
                 return Err(Failure::of_kind(
@@ -77,7 +80,9 @@ impl<'a> Session<'a> {
                     None,
                 ));
             }
-            return self.autocommit(request).await;
+            return self
+                .autocommit(v1::ExecuteRequest { caller: request.caller, sql: request.sql })
+                .await;
         }
         // The state if this future fails or is dropped.
         let interrupted = if commits || rolls_back { State::Autocommit } else { State::Lost };
@@ -128,13 +133,13 @@ impl<'a> Session<'a> {
         let responses = match self.backend {
             Backend::Embedded(node) => {
                 let calls = Calls::new(node.clone());
-                Calls::run_transaction(
+                Calls::run_statements(
                     sent.map(move |it| Ok((calls.clone(), it))).boxed(),
                     DEADLINE_MAX,
                 )
             }
             Backend::Remote(server) => server
-                .call_admin(sent, AdminClient::run_transaction)
+                .call_admin(sent, AdminClient::run_statements)
                 .await
                 .map_err(Failure::of_call(server))
                 .map_err(Failure::of_read)?
@@ -170,7 +175,7 @@ impl Transaction {
     /// Returns the outcome of a statement with all its rows, or fails if the call has ended.
     async fn send(
         &mut self,
-        request: v1::ExecuteRequest,
+        request: v1::StatementRequest,
     ) -> Result<Result<v1::ExecuteResponse, Status>, Status> {
         // The responses have the reason why the call has ended.
         drop(self.requests.feed(request).await);
@@ -192,7 +197,9 @@ impl Transaction {
                 Some(Part::Error(it)) => {
                     return Ok(Err(Status::with_details(it.code.into(), it.message, it.details)));
                 }
-                None => return Err(Status::unavailable("the server has ended the transaction")),
+                Some(Part::IsWrite(_)) | None => {
+                    return Err(Status::unavailable("the server has ended the transaction"));
+                }
             }
         }
     }

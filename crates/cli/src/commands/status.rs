@@ -24,11 +24,13 @@ pub(super) async fn run(
         Format::Table => writeln!(io::stdout().lock(), "{}", summary(&health))
             .map_err(|error| Failure::io("write to standard output", &error))?,
         // After the other fields, so that the columns of CSV keep their positions.
-        Format::Json | Format::Jsonl | Format::Csv | Format::SpreadsheetCsv => record.extend([
-            ("verdict", json!(health.verdict)),
-            ("alarms", health.alarms.iter().map(alarm_object).collect()),
-            ("notices", health.notices.iter().map(notice_object).collect()),
-        ]),
+        Format::Json | Format::Jsonl | Format::Csv | Format::SpreadsheetCsv | Format::Arrow => {
+            record.extend([
+                ("verdict", json!(health.verdict)),
+                ("alarms", health.alarms.iter().map(alarm_object).collect()),
+                ("notices", health.notices.iter().map(notice_object).collect()),
+            ])
+        }
     }
     print_record(format, &record)?;
     match health.alarms.first() {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::UserRecord;
-use alluvium_types::UserName;
+use alluvium_types::{LogIndex, Secret, UserName};
 use futures::FutureExt as _;
 
 use super::oidc::Oidc;
@@ -36,6 +36,8 @@ pub(crate) struct Authenticator {
     pub(crate) sign_ins: SignInCache,
     pub(crate) throttle: Throttle,
     pub(crate) oidc: OnceLock<Arc<Oidc>>,
+    /// A user that only this node knows, and that acts as a client without authentication does.
+    private: OnceLock<(UserName, UserRecord)>,
     pub(crate) proposer: Proposer,
     pub(crate) cx: Arc<Context>,
 }
@@ -46,9 +48,24 @@ impl Authenticator {
             sign_ins: SignInCache::new(),
             throttle: Throttle::default(),
             oidc: OnceLock::new(),
+            private: OnceLock::new(),
             cx: Arc::clone(&proposer.cx),
             proposer,
         }
+    }
+
+    pub(crate) async fn accept_private(&self, name: UserName, secret: &str) {
+        let (salt, iterations) = secrets::salt_of(self.cx.cluster_id(), &name);
+        let (stored_key, server_key) = self.sign_ins.keys(secret, (salt, iterations)).await;
+        let secrets =
+            vec![Secret { name: "private".parse().expect("a valid name"), stored_key, server_key }];
+        let (grants, changed_at) = (Vec::new(), LogIndex(0));
+        let user = UserRecord { role: None, salt, iterations, secrets, grants, changed_at };
+        self.private.get_or_init(|| (name, user));
+    }
+
+    fn private_user(&self, name: &UserName) -> Option<&UserRecord> {
+        self.private.get().filter(|it| it.0 == *name).map(|it| &it.1)
     }
 
     pub(crate) fn identity_of(&self, proved: &Proved) -> Result<Option<Identity>, Error> {
@@ -61,6 +78,9 @@ impl Authenticator {
 
     /// Returns a user with the secrets that have not expired by this node's clock.
     fn user(&self, name: &UserName) -> Result<Option<UserRecord>, Error> {
+        if let Some(user) = self.private_user(name) {
+            return Ok(Some(user.clone()));
+        }
         let before = catalog::user_extension(self.cx.view(), name)?.expiries;
         let Some(mut user) = catalog::user(self.cx.view(), name)? else { return Ok(None) };
         // Read on both sides, so that a secret that is being added or dropped has its expiry.
@@ -73,6 +93,9 @@ impl Authenticator {
     }
 
     fn identity(&self, name: &UserName, user: &UserRecord) -> Result<Identity, Error> {
+        if self.private_user(name).is_some() {
+            return Ok(Identity::default());
+        }
         Ok(Identity {
             user: Some(name.clone()),
             rights: catalog::rights(self.cx.view(), name, user)?,

@@ -241,6 +241,12 @@ impl Node {
         awaits.store(false, Ordering::SeqCst);
     }
 
+    /// Lets every user of this node read files with `read_parquet`, `read_csv` and `read_json`. Never
+    /// call it on a node that serves clients. Only the first call has an effect.
+    pub fn allow_local_files(&self, open: alluvium_query::FileOpener) {
+        self.parts.query.allow_local_files(open);
+    }
+
     /// Defines a view as `CREATE VIEW` does.
     ///
     /// # Errors

@@ -110,6 +110,17 @@ impl Node {
         self.parts.authenticator.settle(client, (user, None), is_right)
     }
 
+    /// Gives full access, on this node alone, to a user that is not in the log. Only the first call
+    /// has an effect.
+    ///
+    /// # Errors
+    /// If the name or the secret is invalid.
+    pub async fn accept_private_user(&self, name: &str, secret: &str) -> Result<(), Error> {
+        crate::authentication::secrets::check(secret)?;
+        self.parts.authenticator.accept_private(name.parse()?, secret).await;
+        Ok(())
+    }
+
     /// Accepts the tokens of an issuer. Only the first call has an effect.
     pub fn trust_issuer(&self, oidc: Arc<Oidc>) {
         self.parts.authenticator.oidc.get_or_init(|| oidc);

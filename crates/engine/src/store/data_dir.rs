@@ -21,6 +21,8 @@ const IDENTITY_BYTES: usize = 44;
 /// The name of the file that holds the node's identity.
 pub const IDENTITY_FILE: &str = "node.alluvium";
 pub(crate) const LOCK_FILE: &str = "lock";
+/// The subdirectory through which programs on this machine find a server. It holds no data.
+pub const RUN_DIRECTORY: &str = "run";
 /// Exists once the log has files, so that a deleted log is not taken for a new one.
 const LOG_MARKER_FILE: &str = "log.created";
 const SUSPECT_FILE: &str = "meta.suspect";
@@ -429,6 +431,7 @@ fn refuse_foreign_content(root: &Path) -> Result<(), Error> {
         let name = entry.map_err(|source| unusable(root, source))?.file_name();
         let ours = name == LOCK_FILE
             || name == LOST_AND_FOUND
+            || name == RUN_DIRECTORY
             || name == *durable::temporary_name(Path::new(IDENTITY_FILE));
         if !ours {
             let path = root.to_owned();

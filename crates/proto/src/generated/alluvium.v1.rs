@@ -269,7 +269,7 @@ pub struct LoadTarget {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct LoadTablesRequest {
-    #[prost(oneof = "load_tables_request::Part", tags = "1, 2")]
+    #[prost(oneof = "load_tables_request::Part", tags = "1, 2, 3")]
     pub part: ::core::option::Option<load_tables_request::Part>,
 }
 /// Nested message and enum types in `LoadTablesRequest`.
@@ -282,7 +282,25 @@ pub mod load_tables_request {
         /// As in AppendRequest.
         #[prost(bytes, tag = "2")]
         ArrowStream(::prost::bytes::Bytes),
+        /// Instead of `table` in the first message. The load then has one table.
+        #[prost(message, tag = "3")]
+        Frame(super::LoadFrame),
     }
+}
+/// A load whose rows have columns of their own. They are matched by name and converted without loss,
+/// as those of an Arrow file are. A missing table is created from the schema of the first rows. The
+/// last message must have an empty `arrow_stream`.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LoadFrame {
+    /// Required.
+    #[prost(message, optional, tag = "1")]
+    pub target: ::core::option::Option<LoadTarget>,
+    /// The key of a new table. If there is one, an existing table must have the same.
+    #[prost(string, repeated, tag = "2")]
+    pub key_columns: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Enforce the key of a new table in any dialect, and refuse a table whose key is not enforced.
+    #[prost(bool, tag = "3")]
+    pub enforce_key: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct LoadTable {
@@ -6884,22 +6902,57 @@ pub struct BackupSchedule {
 }
 /// Each statement gets any number of `rows`, and then `done` or `error`.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct TransactionResponse {
-    #[prost(oneof = "transaction_response::Part", tags = "1, 2, 3")]
-    pub part: ::core::option::Option<transaction_response::Part>,
+pub struct StatementResponse {
+    #[prost(oneof = "statement_response::Part", tags = "1, 2, 3, 4")]
+    pub part: ::core::option::Option<statement_response::Part>,
 }
-/// Nested message and enum types in `TransactionResponse`.
-pub mod transaction_response {
+/// Nested message and enum types in `StatementResponse`.
+pub mod statement_response {
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
     pub enum Part {
         #[prost(message, tag = "1")]
         Rows(super::QueryResponse),
         #[prost(message, tag = "2")]
         Done(super::ExecuteResponse),
-        /// After it, only ROLLBACK, also to a savepoint, and COMMIT (which rolls back) are accepted.
+        /// A transaction then accepts only ROLLBACK, also to a savepoint, and COMMIT, which rolls back.
         #[prost(message, tag = "3")]
         Error(super::StatementError),
+        /// The statement was not run, because of `queries_only`.
+        #[prost(bool, tag = "4")]
+        IsWrite(bool),
     }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct StatementRequest {
+    /// In a transaction, that of BEGIN applies.
+    #[prost(message, optional, tag = "1")]
+    pub caller: ::core::option::Option<Caller>,
+    #[prost(string, tag = "2")]
+    pub sql: ::prost::alloc::string::String,
+    /// The values of $1, $2 and so on: a complete Arrow IPC stream with one row.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub parameters: ::prost::bytes::Bytes,
+    /// Only for a query outside a transaction.
+    #[prost(message, optional, tag = "4")]
+    pub read: ::core::option::Option<ReadOptions>,
+    /// Do not run a write outside a transaction, so that the client can resend it with a session.
+    #[prost(bool, tag = "5")]
+    pub queries_only: bool,
+    /// Instead of `sql`, in a transaction.
+    #[prost(message, optional, tag = "6")]
+    pub append: ::core::option::Option<AppendedRows>,
+    /// Refuse BEGIN, COMMIT and ROLLBACK, for a client library that sends them itself.
+    #[prost(bool, tag = "7")]
+    pub no_transaction_control: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AppendedRows {
+    /// An existing table.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// A complete Arrow IPC stream, which is converted as for LoadFrame.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub arrow_stream: ::prost::bytes::Bytes,
 }
 /// The parts of a gRPC status.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -7121,13 +7174,13 @@ pub mod admin_client {
             req.extensions_mut().insert(GrpcMethod::new("alluvium.v1.Admin", "RunSql"));
             self.inner.server_streaming(req, path, codec).await
         }
-        /// Runs one transaction, from BEGIN to COMMIT or ROLLBACK, with one statement in each request.
-        /// It is rolled back if the call ends earlier, or after 15 minutes without a request.
-        pub async fn run_transaction(
+        /// Runs one statement for each request. It commits by itself unless it follows BEGIN. A
+        /// transaction is rolled back if the call ends, or after 15 minutes without a request.
+        pub async fn run_statements(
             &mut self,
-            request: impl tonic::IntoStreamingRequest<Message = super::ExecuteRequest>,
+            request: impl tonic::IntoStreamingRequest<Message = super::StatementRequest>,
         ) -> std::result::Result<
-            tonic::Response<tonic::codec::Streaming<super::TransactionResponse>>,
+            tonic::Response<tonic::codec::Streaming<super::StatementResponse>>,
             tonic::Status,
         > {
             self.inner
@@ -7140,11 +7193,11 @@ pub mod admin_client {
                 })?;
             let codec = tonic_prost::ProstCodec::default();
             let path = http::uri::PathAndQuery::from_static(
-                "/alluvium.v1.Admin/RunTransaction",
+                "/alluvium.v1.Admin/RunStatements",
             );
             let mut req = request.into_streaming_request();
             req.extensions_mut()
-                .insert(GrpcMethod::new("alluvium.v1.Admin", "RunTransaction"));
+                .insert(GrpcMethod::new("alluvium.v1.Admin", "RunStatements"));
             self.inner.streaming(req, path, codec).await
         }
         /// Reports the node's metrics and settings, without secrets.
@@ -7250,19 +7303,19 @@ pub mod admin_server {
             &self,
             request: tonic::Request<super::RunSqlRequest>,
         ) -> std::result::Result<tonic::Response<Self::RunSqlStream>, tonic::Status>;
-        /// Server streaming response type for the RunTransaction method.
-        type RunTransactionStream: tonic::codegen::tokio_stream::Stream<
-                Item = std::result::Result<super::TransactionResponse, tonic::Status>,
+        /// Server streaming response type for the RunStatements method.
+        type RunStatementsStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::StatementResponse, tonic::Status>,
             >
             + std::marker::Send
             + 'static;
-        /// Runs one transaction, from BEGIN to COMMIT or ROLLBACK, with one statement in each request.
-        /// It is rolled back if the call ends earlier, or after 15 minutes without a request.
-        async fn run_transaction(
+        /// Runs one statement for each request. It commits by itself unless it follows BEGIN. A
+        /// transaction is rolled back if the call ends, or after 15 minutes without a request.
+        async fn run_statements(
             &self,
-            request: tonic::Request<tonic::Streaming<super::ExecuteRequest>>,
+            request: tonic::Request<tonic::Streaming<super::StatementRequest>>,
         ) -> std::result::Result<
-            tonic::Response<Self::RunTransactionStream>,
+            tonic::Response<Self::RunStatementsStream>,
             tonic::Status,
         >;
         /// Reports the node's metrics and settings, without secrets.
@@ -7576,12 +7629,14 @@ pub mod admin_server {
                     };
                     Box::pin(fut)
                 }
-                "/alluvium.v1.Admin/RunTransaction" => {
-                    struct RunTransactionSvc<T: Admin>(pub Arc<T>);
-                    impl<T: Admin> tonic::server::StreamingService<super::ExecuteRequest>
-                    for RunTransactionSvc<T> {
-                        type Response = super::TransactionResponse;
-                        type ResponseStream = T::RunTransactionStream;
+                "/alluvium.v1.Admin/RunStatements" => {
+                    struct RunStatementsSvc<T: Admin>(pub Arc<T>);
+                    impl<
+                        T: Admin,
+                    > tonic::server::StreamingService<super::StatementRequest>
+                    for RunStatementsSvc<T> {
+                        type Response = super::StatementResponse;
+                        type ResponseStream = T::RunStatementsStream;
                         type Future = BoxFuture<
                             tonic::Response<Self::ResponseStream>,
                             tonic::Status,
@@ -7589,12 +7644,12 @@ pub mod admin_server {
                         fn call(
                             &mut self,
                             request: tonic::Request<
-                                tonic::Streaming<super::ExecuteRequest>,
+                                tonic::Streaming<super::StatementRequest>,
                             >,
                         ) -> Self::Future {
                             let inner = Arc::clone(&self.0);
                             let fut = async move {
-                                <T as Admin>::run_transaction(&inner, request).await
+                                <T as Admin>::run_statements(&inner, request).await
                             };
                             Box::pin(fut)
                         }
@@ -7605,7 +7660,7 @@ pub mod admin_server {
                     let max_encoding_message_size = self.max_encoding_message_size;
                     let inner = self.inner.clone();
                     let fut = async move {
-                        let method = RunTransactionSvc(inner);
+                        let method = RunStatementsSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -3,12 +3,13 @@
 //! It recurses as deep as the statement nests, so it runs on `exec::planning_thread`.
 
 use crate::catalog::postgres::{PG_CATALOG, is_catalog_table};
+use crate::local_files::{self, FileOpener};
 use crate::mode::SqlMode;
 use crate::parse::locking::may_lock;
 use crate::parse::normalized;
 use crate::parse::statement::Statement;
 use crate::schemas;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use datafusion::arrow::datatypes::SchemaRef;
 use datafusion::error::Result as PlanResult;
@@ -62,6 +63,7 @@ pub(crate) struct Planner {
     pub(crate) session: SharedSession,
     pub(crate) hub: Arc<Hub>,
     pub(crate) formulas: formula::Formulas,
+    pub(crate) file_opener: OnceLock<FileOpener>,
 }
 
 impl Planner {
@@ -105,6 +107,8 @@ impl Planner {
         }
         search::functions::install(&mut state, scope);
         crate::changes::install(&mut state, scope);
+        let opener = self.file_opener.get().copied().filter(|_| scope.within.is_none());
+        local_files::install(&mut state, opener);
         Ok(state)
     }
 

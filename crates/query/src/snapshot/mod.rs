@@ -96,7 +96,7 @@ impl DatasetAt {
         Some(format)
     }
 
-    /// Returns the declared types of its columns. The catalog has them under today's names.
+    /// Returns the declared types of its columns. The catalog has them under the current names.
     pub(crate) fn declared_types(
         &self,
         scope: &QueryScope,
@@ -197,7 +197,7 @@ impl DatasetAt {
 }
 
 /// Returns columns without the ids that they have in files: two columns that differ in nothing else can be one of a `UNION`.
-fn without_ids(schema: &SchemaRef) -> SchemaRef {
+pub(crate) fn without_ids(schema: &SchemaRef) -> SchemaRef {
     let plain =
         |field: &FieldRef| Field::new(field.name(), field.data_type().clone(), field.is_nullable());
     Arc::new(ArrowSchema::new(schema.fields().iter().map(plain).collect::<Vec<_>>()))

@@ -53,16 +53,22 @@ impl Calls {
     /// Loads a stream of tables and their encoded rows atomically.
     pub(crate) async fn load_tables(
         &self,
-        requests: impl Stream<Item = Result<v1::LoadTablesRequest, Status>> + Unpin,
+        mut requests: tonic::Streaming<v1::LoadTablesRequest>,
     ) -> Result<v1::LoadResponse, Status> {
         use v1::load_tables_request::Part;
-        let decoded = requests.map(|request| {
+        let first = requests.message().await?;
+        if let Some(v1::LoadTablesRequest { part: Some(Part::Frame(frame)) }) = first {
+            return Box::pin(self.load_frame(frame, requests.boxed())).await;
+        }
+        let decoded = stream::iter(first.map(Ok)).chain(requests).map(|request| {
             let parts: Vec<Result<_, Status>> = match request?.part {
                 Some(Part::Table(table)) => vec![Ok(Either::Left(table))],
                 Some(Part::ArrowStream(bytes)) => {
                     ingest::decode(&bytes)?.into_iter().map(Either::Right).map(Ok).collect()
                 }
-                None => return Err(invalid("a message of a load must have a table or rows")),
+                Some(Part::Frame(_)) | None => {
+                    return Err(invalid("a message of a load must have a table or rows"));
+                }
             };
             Ok(stream::iter(parts))
         });
@@ -251,7 +257,7 @@ impl Calls {
     }
 }
 
-fn mode_from(mode: i32) -> Result<LoadMode, Status> {
+pub(super) fn mode_from(mode: i32) -> Result<LoadMode, Status> {
     match v1::LoadMode::try_from(mode) {
         Ok(v1::LoadMode::Append) => Ok(LoadMode::Append),
         Ok(v1::LoadMode::Upsert) => Ok(LoadMode::Upsert),
@@ -260,7 +266,9 @@ fn mode_from(mode: i32) -> Result<LoadMode, Status> {
     }
 }
 
-fn loaded_to(Loaded { index, rows, personal, suggested_view, .. }: Loaded) -> v1::LoadResponse {
+pub(super) fn loaded_to(
+    Loaded { index, rows, personal, suggested_view, .. }: Loaded,
+) -> v1::LoadResponse {
     let personal_columns = personal.into_iter().map(|(name, _)| name).collect();
     v1::LoadResponse { index: index.0, rows, personal_columns, suggested_view }
 }

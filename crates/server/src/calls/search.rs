@@ -65,7 +65,7 @@ impl Calls {
         Ok(answer)
     }
 
-    fn read_options(
+    pub(super) fn read_options(
         &self,
         read: Option<v1::ReadOptions>,
         limit: Duration,

@@ -33,7 +33,9 @@ impl Story {
                 let mut out = io::stdout().lock();
                 writeln!(out, "{line}").map_err(|error| Failure::io("print", &error))
             }
-            Format::Json | Format::Jsonl | Format::Csv | Format::SpreadsheetCsv => Ok(()),
+            Format::Json | Format::Jsonl | Format::Csv | Format::SpreadsheetCsv | Format::Arrow => {
+                Ok(())
+            }
         }
     }
 
@@ -91,7 +93,7 @@ impl Story {
         self.say(&format!("\nQuery the data yourself:\n  {command}"))?;
         match self.format {
             Format::Table => Ok(()),
-            Format::Json | Format::Jsonl | Format::Csv | Format::SpreadsheetCsv => {
+            Format::Json | Format::Jsonl | Format::Csv | Format::SpreadsheetCsv | Format::Arrow => {
                 print_records(self.format, &FIELDS, &self.records)
             }
         }

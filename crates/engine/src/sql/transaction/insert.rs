@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use alluvium_query::{NewRows, Spool};
-use alluvium_state_machine::Previewed;
+use alluvium_state_machine::{Previewed, catalog};
+use arrow::array::RecordBatch;
 use futures::{StreamExt, TryStreamExt};
 
 use super::StatementOutput;
@@ -18,6 +19,29 @@ use crate::tables::write::key_list::KeyList;
 use crate::tables::write::spilling::read_batches;
 
 impl Transaction {
+    /// Returns the columns of a table that [`Self::append_with_defaults`] can compute.
+    ///
+    /// # Errors
+    /// If the table does not exist, or the client may not write it.
+    pub fn defaulted_columns(&self, name: &str) -> Result<Vec<String>, Error> {
+        Ok(catalog::optional_columns(&self.catalog(), self.writable(name)?.record.dataset)?)
+    }
+
+    /// As [`Self::append`], for rows that may lack the columns with a default.
+    ///
+    /// # Errors
+    /// As [`Self::append`].
+    pub async fn append_with_defaults(
+        &mut self,
+        name: &str,
+        rows: &RecordBatch,
+    ) -> Result<(), Error> {
+        let (target, seen) = (self.writable(name)?, self.seen());
+        let (rows, _) = self.executor.tables.with_defaults((&target, &seen), rows).await?;
+        drop(seen);
+        self.append(name, &rows)
+    }
+
     pub(super) async fn insert(&mut self, new: &NewRows) -> Result<StatementOutput, Error> {
         let target = self.writable(&new.name)?;
         let output = self.subquery(&new.rows, SqlOptions::default()).await?;

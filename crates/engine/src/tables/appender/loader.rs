@@ -7,7 +7,7 @@ use alluvium_state_machine::{Preview, Previewed, catalog};
 use alluvium_types::codec::IDENTITY_FORMAT;
 use alluvium_types::{
     Definition, LogIndex, Object, Origin, OriginKind, Outcome, PersonalKind, Property, Register,
-    Rejection, Reservation, Role, SequenceChange, SequenceId, Step,
+    Rejection, Reservation, Role, Schema, SequenceChange, SequenceId, Step,
 };
 use arrow::datatypes::SchemaRef;
 use arrow::record_batch::RecordBatch;
@@ -61,6 +61,18 @@ pub struct Definitions {
     pub properties: Properties,
     /// The sequences that its defaults call.
     pub sequences: Vec<(SequenceId, SequenceRecord)>,
+}
+
+/// The table of a load.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct LoadedTable {
+    /// As [`Appender::schema`].
+    pub schema: Schema,
+    /// The columns that rows may lack.
+    pub defaulted: Vec<String>,
+    /// Whether a duplicate key is refused.
+    pub is_key_enforced: bool,
 }
 
 /// Collects batches that become visible atomically, with a row in `system.lineage`. Dropping it
@@ -168,6 +180,50 @@ impl Loader {
             found => return found.map(drop),
         }
         self.create(schema, options, Vec::new()).await
+    }
+
+    /// Describes the table, for a caller that creates it if it is missing, and converts the rows.
+    ///
+    /// # Errors
+    /// [`Error::DatasetNotFound`] if it neither exists nor is created by this load.
+    pub async fn describe(&mut self) -> Result<LoadedTable, Error> {
+        // The first attempt may have created it.
+        self.may_differ = true;
+        self.appender.target().await?;
+        let table = self.appender.table.as_ref().expect("it was just found");
+        let view = Previewed::new(self.appender.tables.cx.view(), table.catalog.as_ref());
+        Ok(LoadedTable {
+            schema: table.target.schema.clone(),
+            defaulted: catalog::optional_columns(&view, table.dataset())?,
+            is_key_enforced: table.target.is_key_enforced(&view)?,
+        })
+    }
+
+    /// Creates the table that [`Self::describe`] did not find. Unless `enforce_key` is set, the
+    /// cluster's default decides whether its key is enforced.
+    ///
+    /// # Errors
+    /// As [`Self::create_if_missing`].
+    pub async fn create_missing(
+        &mut self,
+        schema: SchemaRef,
+        options: RegisterOptions,
+        enforce_key: bool,
+    ) -> Result<(), Error> {
+        self.create(
+            schema,
+            options,
+            Vec::from_iter(enforce_key.then_some(Property::EnforcedKey(true))),
+        )
+        .await
+    }
+
+    /// As [`Appender::confirm_schema`].
+    ///
+    /// # Errors
+    /// If the schema was stale, or that cannot be determined.
+    pub async fn confirm_schema(&mut self) -> Result<(), Error> {
+        self.appender.confirm_schema().await
     }
 
     /// Creates the table with the properties that it had in a backup.
