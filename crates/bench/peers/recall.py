@@ -1,4 +1,4 @@
-"""The recall of a default hnsw index. Alluvium and pgvector get the same statements."""
+"""The recall of a default hnsw index. Alluvium and pgvector get the same SQL."""
 
 import sys
 from typing import Any

@@ -13,6 +13,7 @@ from search import GIVEN, INPUT, Vector, main
 from search_sql import COLUMNS, FETCH, GRAPH, INDEX, METHOD, SEARCH, SqlTable
 from servers import Servers, installed
 
+PROGRAMS = installed("pgvector/bin/postgres", "ALLUVIUM_TEST_PGVECTOR").parent
 SETTINGS = [
     "--shared_buffers=2GB",
     "--maintenance_work_mem=2GB",
@@ -69,9 +70,8 @@ class PostgresTable(SqlTable):
 
 @contextmanager
 def serve(directory: Path) -> Iterator[PostgresTable]:
-    programs = installed("pgvector/bin/postgres", "ALLUVIUM_TEST_PGVECTOR").parent
     with Servers() as servers:
-        url = servers.postgres(directory, *SETTINGS, programs=programs)
+        url = servers.postgres(directory, *SETTINGS, programs=PROGRAMS)
         password = (directory / "password").read_text()
         with psycopg.connect(url, password=password, autocommit=True) as connection:
             connection.execute("CREATE EXTENSION IF NOT EXISTS vector")

@@ -117,7 +117,7 @@ class Servers(ExitStack):
         standby_of: str | None = None,
         programs: Path | None = None,
     ) -> str:
-        """Returns the URL of a server, without its password. An existing directory keeps its own."""
+        """Returns the URL of a server, without the password, which is in `NAME/password`."""
         programs, data, port = programs or postgres_programs(), SCRATCH / name, free_port()
         if standby_of is not None:
             run(programs / "pg_basebackup", "-R", "-c", "fast", "-d", standby_of, "-D", data)

@@ -32,8 +32,9 @@ These take many minutes and run only when named; with `all` they write the whole
   scale-out    distributed queries, loads by reference, the disk cache, many files
   large        random keys and a clustered table, against small tables
   tpcds        the 99 queries of TPC-DS at scale 1 against DuckDB
-  search       vector search, fetch by id and index builds against pylance
+  search       vector search, fetch by id and index builds against pylance and pgvector
   recall       the recall of a default vector index against pgvector
+  python       the Python package against DuckDB
   pgbench      SELECT, UPDATE and INSERT of one row against PostgreSQL
   ingest       loading CSV against DuckDB; importing and following PostgreSQL and MariaDB
   backup       backup and restore against a file copy

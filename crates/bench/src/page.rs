@@ -20,7 +20,7 @@ const FIRST_SHARED_COLUMN: usize = 4;
 /// The soak test ignores `--rounds`.
 const SOAK: &str = "bench-cluster soak";
 /// The benchmarks that have a part each. The others share the part of their suite.
-const OWN_PARTS: [&str; 19] = [
+const OWN_PARTS: [&str; 20] = [
     "bench sql",
     "bench tpch",
     "bench tpch-1",
@@ -33,6 +33,7 @@ const OWN_PARTS: [&str; 19] = [
     "bench scale-out",
     "bench search",
     "bench recall",
+    "bench python",
     "bench pgbench",
     "bench ingest",
     "bench backup",

@@ -59,7 +59,14 @@ mod slow {
         let text = quick("search");
         assert!(text.contains("| pgvector |"), "{text}");
         let verdicts = text.matches("x, reached |").count() + text.matches("x, missed |").count();
-        assert_eq!(verdicts, if text.contains("not installed: ") { 0 } else { 6 }, "{text}");
+        let is_absent =
+            text.lines().any(|it| it.contains("| Alluvium |") && it.contains("not installed: "));
+        assert_eq!(verdicts, if is_absent { 0 } else { 6 }, "{text}");
+    }
+
+    #[test]
+    fn python_is_measured_on_both_sides() {
+        check("python", 2, &["Alluvium", "DuckDB"]);
     }
 
     #[test]

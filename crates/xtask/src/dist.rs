@@ -1,4 +1,4 @@
-//! Packages of the binary: a tarball and a Debian package, for this machine's architecture.
+//! Packages of the binary: a tarball, a Debian package and a wheel, for this architecture.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -7,7 +7,7 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
 
-use crate::{binary, checkouts, child, setup, ui};
+use crate::{binary, checkouts, child, setup, ui, wheel};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 const DOCUMENTS: [&str; 2] = ["README.md", "LICENSE"];
@@ -15,6 +15,7 @@ const DOCUMENTS: [&str; 2] = ["README.md", "LICENSE"];
 struct Packages {
     tarball: PathBuf,
     deb: PathBuf,
+    wheel: PathBuf,
 }
 
 /// Builds the release binary and packages it.
@@ -24,9 +25,11 @@ pub(crate) fn run(args: &[String]) -> Result<()> {
     let binary = binary::release()?;
     check_commit(&binary)?;
     let packages = package(&binary, &child::target_dir()?.join("dist"))?;
-    for path in [packages.tarball, packages.deb] {
+    for path in [&packages.tarball, &packages.deb, &packages.wheel] {
         ui::say(&format!("{} ({} MB)", path.display(), path.metadata()?.len() / 1_000_000));
     }
+    let fits = packages.wheel.metadata()?.len() < wheel::BYTES_MAX;
+    ensure!(fits, "the wheel is above PyPI's limit of {} bytes", wheel::BYTES_MAX);
     Ok(())
 }
 
@@ -46,7 +49,7 @@ fn check_commit(binary: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Packages the dev binary, unpacks both packages, and runs the demonstration from each.
+/// Packages the dev binary, and runs the demonstration or an example from each package.
 pub(crate) fn check() -> Result<()> {
     setup::dist_tools()?;
     let out = child::target_dir()?.join("dist-check");
@@ -59,6 +62,7 @@ pub(crate) fn check() -> Result<()> {
             Command::new(installed).arg("demo").env_clear().env("HOME", &out).current_dir(&out),
         )?;
     }
+    wheel::check(&packages.wheel, &out)?;
     fs::remove_dir_all(&out).with_context(|| format!("remove {}", out.display()))
 }
 
@@ -80,8 +84,9 @@ fn package(binary: &Path, out: &Path) -> Result<Packages> {
     tar.args(["--owner=0", "--group=0", "--sort=name", "-czf"]).arg(&tarball);
     child::run(tar.arg("-C").arg(&work).arg(tarball_name()))?;
     let deb = deb(&contents, &work, out)?;
+    let wheel = wheel::build(&stripped, &work, out)?;
     fs::remove_dir_all(&work).with_context(|| format!("remove {}", work.display()))?;
-    Ok(Packages { tarball, deb })
+    Ok(Packages { tarball, deb, wheel })
 }
 
 fn tarball_name() -> String {

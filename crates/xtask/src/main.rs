@@ -28,6 +28,7 @@ mod steps;
 mod tidy;
 mod tree;
 mod ui;
+mod wheel;
 
 use std::process::ExitCode;
 
@@ -42,7 +43,7 @@ usage: cargo xtask <command>
   tidy                        check the repository's own rules
   deny [args]                 run cargo-deny (default: bans, licenses, sources)
   fix                         format the code and refresh the hashes in docs/internals/formats
-  dist                        build a tarball and a .deb of the release binary
+  dist                        build a tarball, a .deb and a wheel of the release binary
   bench [-- args]             run the single-node benchmarks
   bench-cluster [-- args]     run the three-node benchmarks against etcd
   load [--minutes N]          write, snapshot and purge on three nodes (default: 5 minutes)

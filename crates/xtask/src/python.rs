@@ -7,6 +7,7 @@ use anyhow::Result;
 
 use crate::child;
 use crate::tree::Tree;
+use crate::wheel::PACKAGE;
 
 /// Files that predate these checks, and are exempt. The list does not grow.
 const EXEMPT: [&str; 13] = [
@@ -37,10 +38,13 @@ pub(crate) fn lint(interpreter: &Path) -> Result<()> {
     };
     let ruff = run(&["ruff", "check", "--no-cache", "--config", ".config/ruff.toml"], &all);
     let cache = format!("--cache-dir={}", child::target_dir()?.join("mypy").display());
+    let (package, scripts): (Vec<_>, Vec<_>) =
+        sources.into_iter().partition(|it| it.starts_with(PACKAGE));
     // One at a time: scripts in different directories may have the same module name.
-    let mypy = sources
-        .iter()
-        .map(|file| run(&["mypy", "--config-file=.config/mypy.ini", &cache], &[file]));
+    let mypy = scripts
+        .chunks(1)
+        .chain([&package[..]])
+        .map(|files| run(&["mypy", "--config-file=.config/mypy.ini", &cache], files));
     mypy.fold(ruff, Result::and)
 }
 

@@ -12,6 +12,7 @@ mod large;
 mod pgbench;
 mod planning;
 mod points;
+mod python;
 mod recall;
 mod reopen;
 mod rescue;
@@ -66,6 +67,7 @@ pub(crate) enum Benchmark {
     ScaleOut,
     Search,
     Recall,
+    Python,
     Pgbench,
     Ingest,
     Backup,
@@ -113,6 +115,7 @@ impl Benchmark {
             Self::ScaleOut => "scale-out",
             Self::Search => "search",
             Self::Recall => "recall",
+            Self::Python => "python",
             Self::Pgbench => "pgbench",
             Self::Ingest => "ingest",
             Self::Backup => "backup",
@@ -130,6 +133,7 @@ impl Benchmark {
             Self::ScaleOut,
             Self::Search,
             Self::Recall,
+            Self::Python,
             Self::Pgbench,
             Self::Ingest,
             Self::Backup,
@@ -161,6 +165,7 @@ impl Benchmark {
             Self::ScaleOut => scale_out::run(harness),
             Self::Search => search::run(harness),
             Self::Recall => recall::run(harness),
+            Self::Python => python::run(harness),
             Self::Pgbench => pgbench::run(harness),
             Self::Ingest => ingest::run(harness),
             Self::Backup => backup::run(harness),

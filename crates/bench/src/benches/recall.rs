@@ -48,6 +48,7 @@ pub(super) fn run(harness: &Harness) -> Result<Section> {
              three sets are seeded Gaussian vectors of 16 dimensions. The last has random noun \
              definitions of Princeton's WordNet, embedded by all-MiniLM-L6-v2 in 384 dimensions. \
              Each side has its own defaults: ef_search is 64 in Alluvium and 40 in pgvector. \
+             `optimize` builds Alluvium's index first. \
              Alluvium raises a segment's effort, up to an exact search, if its recall is too low, so \
              this does not compare speed. PostgreSQL's peak memory is that of its postmaster only."
         ),

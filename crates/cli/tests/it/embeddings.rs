@@ -314,6 +314,8 @@ fn the_options_of_a_profile_reach_ollama_whether_it_is_active_or_named() {
     let flags =
         "--truncate false --dimensions 3 --num-ctx 512 --query-prefix q: --document-prefix d:";
     setup.put("tuned", "small", &Vec::from_iter(flags.split(' ')));
+    let listed = setup.lake.json(&["profile", "list"]);
+    assert_eq!((&listed[0]["num_ctx"], &listed[0]["query_prefix"]), (&json!(512), &json!("q:")));
     setup.activate("tuned");
     setup.post(APPEND, &json!([{ "id": 1, "body": "a" }, { "id": 2, "body": "b" }]));
     assert_eq!(setup.ollama.last_body()["input"], json!(["d:a", "d:b"]));

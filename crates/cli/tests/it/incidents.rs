@@ -6,9 +6,14 @@ use std::process::Command;
 use crate::support::Ran;
 
 fn pytest(selection: &[&str]) {
+    pytest_in("../../tests/operations", selection);
+}
+
+/// Runs pytest with the binary, in a directory relative to this crate.
+pub(crate) fn pytest_in(directory: &str, selection: &[&str]) {
     let mut command =
         Command::new(std::env::var_os("ALLUVIUM_PYTHON").expect("`cargo xtask test` sets it"));
-    command.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/operations"));
+    command.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(directory));
     command.args(["-B", "-m", "pytest", "-q", "-p", "no:cacheprovider"]).args(selection);
     let ran = Ran::of(
         command.env("ALLUVIUM_BIN", env!("CARGO_BIN_EXE_alluvium")).output().expect("starts"),

@@ -29,6 +29,7 @@ mod locations;
 mod manual;
 mod operations;
 mod pipelined;
+mod python_package;
 mod released;
 mod repair;
 mod rolling;

@@ -1,0 +1,66 @@
+"""Alluvium for Python. Start with `connect`."""
+
+from importlib import import_module
+from typing import TYPE_CHECKING
+
+from ._connect import connect
+from ._errors import (
+    AuthenticationError,
+    ConflictError,
+    DataError,
+    Error,
+    IntegrityError,
+    NotFoundError,
+    OperationalError,
+    PermissionDeniedError,
+    ProgrammingError,
+    StaleVersionError,
+    UnavailableError,
+    UnknownOutcomeError,
+)
+
+# pyarrow and gRPC are imported while the node starts, which takes about as long.
+_LAZY = {
+    "Change": "._changes",
+    "ChangeFeed": "._changes",
+    "Lake": "._lake",
+    "Result": "._result",
+    "Table": "._table",
+    "Transaction": "._transaction",
+}
+
+if TYPE_CHECKING:
+    from ._changes import Change, ChangeFeed
+    from ._lake import Lake
+    from ._result import Result
+    from ._table import Table
+    from ._transaction import Transaction
+else:
+
+    def __getattr__(name: str) -> object:
+        if name not in _LAZY:
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        return getattr(import_module(_LAZY[name], __name__), name)
+
+
+__all__ = [
+    "AuthenticationError",
+    "Change",
+    "ChangeFeed",
+    "ConflictError",
+    "DataError",
+    "Error",
+    "IntegrityError",
+    "Lake",
+    "NotFoundError",
+    "OperationalError",
+    "PermissionDeniedError",
+    "ProgrammingError",
+    "Result",
+    "StaleVersionError",
+    "Table",
+    "Transaction",
+    "UnavailableError",
+    "UnknownOutcomeError",
+    "connect",
+]

@@ -1,0 +1,88 @@
+"""The change feed of a table."""
+
+from collections import deque
+from collections.abc import Iterator
+from dataclasses import dataclass
+from itertools import chain
+from typing import Any
+
+import pyarrow as pa
+
+from ._client import Client, Connection
+from ._errors import UnavailableError
+from ._protocol import Message, responses
+
+
+@dataclass(frozen=True)
+class Change:
+    """`kind` is `insert` or `delete`; or, with an empty `row`, `create`, `schema`, `truncate` or
+    `erase`. A feed that starts at `cursor` continues after this change."""
+
+    kind: str
+    index: int
+    cursor: str
+    row: dict[str, Any]
+
+
+class ChangeFeed(Iterator[Change]):
+    """Changes in log order. It reconnects by itself, without losing or repeating one.
+
+    Attributes:
+        cursor: The position after the last change that was returned. It also advances while the
+            table is idle.
+    """
+
+    def __init__(
+        self, client: Client, branch: str | None, table: str, cursor: str, end: int | None
+    ) -> None:
+        self._client, self._branch, self._table = client, branch, table
+        self.cursor, self._end = cursor, end
+        # The rest of the last message, and the cursor after it.
+        self._changes: deque[Change] = deque()
+        self._next_cursor, self._is_closed = cursor, False
+        self._messages = client.retry(self._open)
+
+    def __next__(self) -> Change:
+        while not self._changes:
+            self.cursor = self._next_cursor
+            if self._is_closed or self._is_at_end():
+                self.close()
+                raise StopIteration
+            self._receive()
+        change = self._changes.popleft()
+        self.cursor = change.cursor
+        return change
+
+    def close(self) -> None:
+        """Ends the feed, as dropping it does."""
+        self._changes.clear()
+        self._messages, self._next_cursor, self._is_closed = iter(()), self.cursor, True
+
+    def _open(self, connection: Connection) -> Iterator[Message]:
+        request = {"name": self._table, "cursor": self.cursor}
+        messages = responses(connection.start("Lake/FollowChanges", request, self._branch, None))
+        if (first := next(messages, None)) is None:
+            raise UnavailableError("the server is stopping")
+        return chain([first], messages)
+
+    def _receive(self) -> None:
+        # After an exception, such as Ctrl-C, the next call opens a new stream at the cursor.
+        messages, self._messages = self._messages, iter(())
+        try:
+            message = next(messages)
+        except (StopIteration, UnavailableError):
+            messages = self._client.retry(self._open)
+            message = next(messages)
+        changes = deque(changes_of(message.arrow_stream))
+        self._changes, self._next_cursor, self._messages = changes, message.cursor, messages
+
+    def _is_at_end(self) -> bool:
+        """A cursor is `index:skip@stamp`, and is between two writes if `skip` is zero."""
+        index, _, skip = self.cursor.partition("@")[0].partition(":")
+        return self._end is not None and self._end <= int(index) and not int(skip or 0)
+
+
+def changes_of(stream: bytes) -> Iterator[Change]:
+    for row in pa.ipc.open_stream(stream).read_all().to_pylist() if stream else ():
+        kind, index, cursor = row.pop("_change"), row.pop("_index"), row.pop("_cursor")
+        yield Change(kind, index, cursor, row if kind in ("insert", "delete") else {})

@@ -1,0 +1,154 @@
+"""`Lake`: statements, writes, transactions and branches."""
+
+from collections.abc import Iterator, Sequence
+from itertools import chain
+from typing import Literal, Self
+from urllib.parse import quote
+
+from ._client import STATEMENTS, Client, Connection, Fields
+from ._connect import as_list
+from ._errors import Error
+from ._frames import Frame, encode_parameters
+from ._protocol import Message, responses
+from ._result import Result, of_statement, statement_parts
+from ._table import Table, quoted
+from ._transaction import Transaction
+from ._upload import upload
+
+NOT_SUPPORTED = "0A000"
+
+
+class Lake:
+    """A connection to a lake, or to one of its branches. Threads can share it."""
+
+    def __init__(self, client: Client, branch: str | None = None) -> None:
+        self._client, self._branch = client, branch
+
+    def sql(
+        self,
+        statement: str,
+        parameters: Sequence[object] = (),
+        *,
+        as_of: int | None = None,
+        local: bool = False,
+    ) -> Result:
+        """Runs one statement, with values for `$1`, `$2` and so on. A write commits by itself.
+
+        Args:
+            as_of: The log index to read. By default, a query sees all acknowledged writes.
+            local: Reads this node's state, which may be stale, without contacting the leader.
+        """
+        request = {
+            "sql": statement,
+            "parameters": encode_parameters(parameters),
+            "read": {"as_of": as_of, "local": local} if as_of is not None or local else None,
+            "no_transaction_control": True,
+        }
+
+        def send(connection: Connection, more: Fields) -> Iterator[Message]:
+            call = connection.start(STATEMENTS, request | more, self._branch)
+            return statement_parts(responses(call))
+
+        def query(connection: Connection) -> Result | None:
+            parts = send(connection, {"queries_only": True})
+            first = next(parts)
+            return None if first.is_write else of_statement(chain([first], parts))
+
+        def write(connection: Connection, caller: Fields) -> Result:
+            return of_statement(send(connection, {"caller": caller}))
+
+        if result := self._client.retry(query):
+            return result
+        try:
+            return self._client.write(write, lambda index: Result(index, None, "COMMIT"))
+        except Error as error:
+            if error.sqlstate != NOT_SUPPORTED:
+                raise
+        # A session cannot repeat returned rows, so the server refuses such a write in one.
+        return self._client.write_without_session(write)
+
+    def write(
+        self,
+        table: str,
+        frame: Frame,
+        *,
+        key: str | Sequence[str] = (),
+        mode: Literal["append", "upsert", "replace"] = "append",
+        progress: bool | None = None,
+    ) -> int:
+        """Writes rows atomically and durably, and returns the log index. Creates a missing table.
+
+        Args:
+            key: The primary key of a new table. An existing table must have the same.
+            mode: Whether the existing rows stay, those with the same keys go, or all go.
+            progress: By default, a long write shows a bar in a terminal or notebook.
+        """
+        return upload(
+            self._client, self._branch, table, frame, mode=mode, key=as_list(key), progress=progress
+        )
+
+    def transaction(self, *, serializable: bool = False) -> Transaction:
+        """Begins a transaction, by default with snapshot isolation."""
+        return self._client.retry(lambda it: Transaction(it, self._branch, serializable))
+
+    def table(self, name: str) -> Table:
+        """Returns a handle to a table, by its exact name. The table need not exist yet."""
+        return Table(self, self._client, self._branch, name)
+
+    def tables(self) -> list[str]:
+        listed = self._client.retry(lambda it: it.call("Lake/ListDatasets", {}, self._branch))
+        return [table.name for table in listed.datasets]
+
+    def branch(self, name: str) -> "Lake":
+        """Returns a handle to an existing branch, which is valid until this lake is closed."""
+        if not (name and name.isascii() and name.isprintable()):
+            raise ValueError(f"invalid branch name {name!r}")
+        branch = Lake(self._client, name)
+        branch.sql("SELECT 1")
+        return branch
+
+    def create_branch(self, name: str) -> "Lake":
+        Lake(self._client).sql(f"CREATE BRANCH {quoted(name)}")
+        return self.branch(name)
+
+    def merge_branch(self, name: str) -> int:
+        """Merges a branch into `main`, and returns the log index."""
+        return Lake(self._client).sql(f"MERGE BRANCH {quoted(name)}").index
+
+    def drop_branch(self, name: str) -> None:
+        Lake(self._client).sql(f"DROP BRANCH {quoted(name)}")
+
+    @property
+    def url(self) -> str:
+        """The node's URL for gRPC, Flight SQL and HTTP."""
+        return self._client.connection.endpoint.url
+
+    @property
+    def token(self) -> str | None:
+        return self._client.connection.endpoint.token
+
+    @property
+    def console_url(self) -> str:
+        """The URL of the admin console. Sign in with `token`."""
+        return f"{self.url}/console/"
+
+    @property
+    def postgres_url(self) -> str | None:
+        """A URL for PostgreSQL drivers, with the password. It is known only for a directory."""
+        address = self._client.connection.endpoint.postgres
+        if address is None:
+            return None
+        login = ":".join(quote(it, safe="") for it in (self.token or "python").split(".", 1))
+        options = "?options=" + quote(f"-c alluvium.branch={self._branch}") if self._branch else ""
+        return f"{address.replace('//', f'//{login}@')}/alluvium{options}"
+
+    def close(self) -> None:
+        """Disconnects, and stops a node that has no other client. Does nothing on a branch."""
+        if self._branch is None:
+            self._client.close()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()

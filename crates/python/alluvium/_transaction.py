@@ -1,0 +1,84 @@
+"""Transactions. Each is one gRPC call, so the server rolls it back if the program ends."""
+
+import threading
+import weakref
+from collections.abc import Sequence
+from typing import Self
+
+from ._client import ACTOR, STATEMENTS, Connection, Fields
+from ._errors import Error, ProgrammingError, UnavailableError, unrepeatable
+from ._frames import Frame, chunks_of, encode_parameters, to_arrow
+from ._protocol import responses
+from ._result import Result, of_statement, statement_parts
+from ._upload import RequestStream
+
+
+class Transaction:
+    """Commits at the end of its `with` block, and rolls back if that raises an exception.
+
+    Attributes:
+        index: The log index of the commit; `None` until then.
+    """
+
+    def __init__(self, connection: Connection, branch: str | None, serializable: bool) -> None:
+        self.index: int | None = None
+        self._requests = RequestStream(connection, STATEMENTS, branch)
+        self._responses = responses(self._requests.call)
+        self._end = weakref.finalize(self, self._requests.close)
+        self._lock, self._is_rolled_back = threading.Lock(), False
+        begin = "BEGIN ISOLATION LEVEL SERIALIZABLE" if serializable else "BEGIN"
+        self._run({"sql": begin, "caller": {"actor": ACTOR}})
+
+    def _run(self, request: Fields) -> Result:
+        with self._lock:
+            if not self._end.alive:
+                raise ProgrammingError("the transaction has ended")
+            try:
+                self._requests.send(request)
+                parts = list(statement_parts(self._responses))
+            except BaseException as error:
+                if not isinstance(error, Error) or self._requests.call.done():
+                    self._end()
+                raise
+        return of_statement(iter(parts))
+
+    def sql(self, statement: str, parameters: Sequence[object] = ()) -> Result:
+        """As `Lake.sql`. The whole result is read before this returns."""
+        values = encode_parameters(parameters)
+        return self._run({"sql": statement, "parameters": values, "no_transaction_control": True})
+
+    def append(self, table: str, frame: Frame) -> None:
+        """Appends rows to an existing table. If that fails, the transaction is rolled back."""
+        try:
+            for stream, _ in chunks_of(to_arrow(frame)):
+                self._run({"append": {"name": table, "arrow_stream": stream}})
+        except BaseException:
+            self._end()
+            raise
+
+    def commit(self) -> int:
+        """Returns the log index of the commit."""
+        try:
+            if self._requests.call.done() and self._end.alive:
+                raise UnavailableError("the transaction lost its connection, and was rolled back")
+            with unrepeatable():
+                done = self._run({"sql": "COMMIT"})
+        finally:
+            self._end()
+        if done.statement != "COMMIT":
+            raise ProgrammingError("the transaction was rolled back, because a statement failed")
+        self.index = done.index
+        return done.index
+
+    def rollback(self) -> None:
+        self._is_rolled_back = True
+        self._end()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        if kind is not None:
+            self.rollback()
+        elif self.index is None and not self._is_rolled_back:
+            self.commit()
