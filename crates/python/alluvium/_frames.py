@@ -1,11 +1,11 @@
 """From data frames and parameters to Arrow IPC streams of bounded size."""
 
-import json
 from collections.abc import Iterator, Mapping, Sequence
 from typing import IO, Any, Protocol
-from uuid import UUID
 
 import pyarrow as pa
+
+from ._values import column_of, widened, without_extension
 
 CHUNK_BYTES = 2 << 20
 CHUNK_ROWS_MAX = 1 << 20
@@ -29,9 +29,7 @@ Chunk = tuple[bytes, int]
 def to_arrow(frame: Any) -> Any:
     """Returns a `pa.Table` for what is in memory, and otherwise a `pa.RecordBatchReader`."""
     if isinstance(frame, Mapping):
-        if any(isinstance(column, str | bytes) for column in frame.values()):
-            raise TypeError("a dict maps names to columns; put a single row in a list")
-        return pa.table({name: column_of(values) for name, values in frame.items()})
+        return pa.table({name: widened(column_of(name, it)) for name, it in frame.items()})
     if isinstance(frame, list | tuple) and all(isinstance(row, Mapping) for row in frame):
         names = dict.fromkeys(name for row in frame for name in row)
         return to_arrow({name: [row.get(name) for row in frame] for name in names})
@@ -46,18 +44,21 @@ def to_arrow(frame: Any) -> Any:
             frame.index.names == [None] and frame.index.dtype.kind not in "iu" and 0 < len(frame)
         )
         return pa.Table.from_pandas(frame.reset_index(drop=not is_data), preserve_index=False)
-    if isinstance(frame, pa.Table | pa.RecordBatch) or ("polars", "DataFrame") in classes:
+    if ("polars", "DataFrame") in classes:
+        # polars exports a Python object as its address.
+        return pa.table(
+            {
+                it.name: column_of(it.name, it)
+                if str(it.dtype) == "Object"
+                else pa.chunked_array(it)
+                for it in frame
+            }
+        )
+    if isinstance(frame, pa.Table | pa.RecordBatch):
         return pa.table(frame)
     if isinstance(frame, pa.RecordBatchReader):
         return frame
     return pa.RecordBatchReader.from_stream(frame)
-
-
-def column_of(values: Any) -> Any:
-    """Reads a two-dimensional numpy array as a column of vectors."""
-    if getattr(values, "ndim", 1) == 2:
-        return pa.FixedSizeListArray.from_arrays(values.ravel(), values.shape[1])
-    return values
 
 
 def sendable(of: Any, keep_dictionaries: bool, is_nested: bool = False) -> Any:
@@ -83,6 +84,9 @@ def sendable(of: Any, keep_dictionaries: bool, is_nested: bool = False) -> Any:
 
 
 def serialize(batch: Any) -> bytes:
+    for nth, field in enumerate(batch.schema):
+        if isinstance(field.type, pa.BaseExtensionType):
+            batch = batch.set_column(nth, field.name, without_extension(field.name, batch[nth]))
     # In two steps, because pyarrow cannot decode a dictionary of views.
     for keep in (True, False):
         schema = pa.schema([it.with_type(sendable(it.type, keep)) for it in batch.schema])
@@ -140,13 +144,5 @@ class Chunks:
 def encode_parameters(values: Sequence[object]) -> bytes:
     if not isinstance(values, list | tuple):
         raise TypeError("parameters are a list or tuple with the values of $1, $2 and so on")
-    columns = {f"${number}": pa.array([plain(it)]) for number, it in enumerate(values, 1)}
+    columns = {f"${n}": column_of(f"${n}", [it]) for n, it in enumerate(values, 1)}
     return serialize(pa.record_batch(columns)) if columns else b""
-
-
-def plain(value: object) -> object:
-    if isinstance(value, list | tuple):
-        return [plain(it) for it in value]
-    if isinstance(value, dict):
-        return json.dumps(value)
-    return str(value) if isinstance(value, UUID) else value

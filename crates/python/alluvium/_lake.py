@@ -9,9 +9,10 @@ from ._client import STATEMENTS, Client, Connection, Fields
 from ._connect import as_list
 from ._errors import Error
 from ._frames import Frame, encode_parameters
+from ._names import exact, quoted
 from ._protocol import Message, responses
 from ._result import Result, of_statement, statement_parts
-from ._table import Table, quoted
+from ._table import Table
 from ._transaction import Transaction
 from ._upload import upload
 
@@ -38,6 +39,8 @@ class Lake:
             as_of: The log index to read. By default, a query sees all acknowledged writes.
             local: Reads this node's state, which may be stale, without contacting the leader.
         """
+        if as_of is not None and not hasattr(as_of, "__index__"):
+            raise TypeError("as_of is a log index; for a time or a tag, use AS OF in the query")
         request = {
             "sql": statement,
             "parameters": encode_parameters(parameters),
@@ -83,6 +86,10 @@ class Lake:
             mode: Whether the existing rows stay, those with the same keys go, or all go.
             progress: By default, a long write shows a bar in a terminal or notebook.
         """
+        table = exact(table)
+        if isinstance(frame, list) and not frame:
+            # Without columns, no table can be created.
+            return self.sql(f"TRUNCATE {quoted(table)}" if mode == "replace" else "SELECT 1").index
         return upload(
             self._client, self._branch, table, frame, mode=mode, key=as_list(key), progress=progress
         )
@@ -93,7 +100,7 @@ class Lake:
 
     def table(self, name: str) -> Table:
         """Returns a handle to a table, by its exact name. The table need not exist yet."""
-        return Table(self, self._client, self._branch, name)
+        return Table(self, self._client, self._branch, exact(name))
 
     def tables(self) -> list[str]:
         listed = self._client.retry(lambda it: it.call("Lake/ListDatasets", {}, self._branch))

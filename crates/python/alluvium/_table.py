@@ -11,6 +11,7 @@ from ._client import ACTOR, Client
 from ._connect import as_list
 from ._errors import ConflictError, IntegrityError, NotFoundError, StaleVersionError
 from ._frames import Frame, to_arrow
+from ._names import quoted
 from ._protocol import Message, responses
 from ._result import Result, of_query
 from ._upload import upload
@@ -19,10 +20,6 @@ if TYPE_CHECKING:
     from ._lake import Lake
 
 EVENT_KEY = ["stream", "version"]
-
-
-def quoted(name: str) -> str:
-    return '"' + name.replace('"', '""') + '"'
 
 
 class Table:
@@ -85,6 +82,8 @@ class Table:
 
     def version(self, stream: str) -> int:
         """Returns the version of the last event of a stream, or 0 if it has none."""
+        if not isinstance(stream, str):
+            raise TypeError(f"the name of a stream is a str, not {type(stream).__name__}")
         query = f"SELECT max(version) FROM {quoted(self.name)} WHERE stream = $1"
         try:
             return int(self._lake.sql(query, [stream]).scalar() or 0)

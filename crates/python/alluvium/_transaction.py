@@ -8,6 +8,7 @@ from typing import Self
 from ._client import ACTOR, STATEMENTS, Connection, Fields
 from ._errors import Error, ProgrammingError, UnavailableError, unrepeatable
 from ._frames import Frame, chunks_of, encode_parameters, to_arrow
+from ._names import exact
 from ._protocol import responses
 from ._result import Result, of_statement, statement_parts
 from ._upload import RequestStream
@@ -32,7 +33,8 @@ class Transaction:
     def _run(self, request: Fields) -> Result:
         with self._lock:
             if not self._end.alive:
-                raise ProgrammingError("the transaction has ended")
+                outcome = "has failed or was rolled back" if self.index is None else "has committed"
+                raise ProgrammingError(f"the transaction {outcome}")
             try:
                 self._requests.send(request)
                 parts = list(statement_parts(self._responses))
@@ -49,9 +51,11 @@ class Transaction:
 
     def append(self, table: str, frame: Frame) -> None:
         """Appends rows to an existing table. If that fails, the transaction is rolled back."""
+        if isinstance(frame, list) and not frame:
+            return
         try:
             for stream, _ in chunks_of(to_arrow(frame)):
-                self._run({"append": {"name": table, "arrow_stream": stream}})
+                self._run({"append": {"name": exact(table), "arrow_stream": stream}})
         except BaseException:
             self._end()
             raise

@@ -3,6 +3,7 @@
 import datetime as dt
 import pickle
 import re
+import uuid
 from concurrent.futures import ThreadPoolExecutor
 from decimal import Decimal
 from pathlib import Path
@@ -50,6 +51,26 @@ def test_polars_types_round_trip(lake):
     )
     lake.write("typed", frame)
     assert lake.sql("SELECT * FROM typed ORDER BY tag").to_polars().rows() == frame.rows()
+
+
+def test_python_objects_keep_their_values_or_are_refused(lake):
+    key, at = uuid.UUID(int=7), pd.Timestamp("2024-01-01 00:00:00.123456789")
+    lake.sql("CREATE TABLE objects (id UUID, doc JSONB, n BIGINT)")
+    lake.write("objects", [{"id": key, "doc": {"a": [key]}, "n": 2**60 + 1}])
+    for frame in (pl.DataFrame({"id": [key]}), pd.DataFrame({"id": [key]}), []):
+        lake.write("public.objects", frame)
+    found = lake.sql("SELECT doc->'a'->>0, n FROM objects WHERE id = $1 ORDER BY n", [key])
+    assert found.to_pandas().shape == (3, 2)
+    assert found.to_pandas().iloc[0].tolist() == [str(key), 2**60 + 1]
+    for price in ("1.5", "123.5"):
+        lake.write("fine", [{"at": at, "price": Decimal(price)}])
+    assert lake.sql("SELECT at FROM fine WHERE price > 2").scalar() == at
+    assert lake.sql("SELECT count(*) FROM fine WHERE at = $1", [at]).scalar() == 2
+    for bad in ({"at": [at.date(), at]}, pd.DataFrame({"at": [pd.Period("2024-01")]})):
+        with pytest.raises(alluvium.DataError, match="'at'"):
+            lake.write("refused", bad)
+    with pytest.raises(alluvium.NotFoundError, match="3F000"):
+        lake.write("nowhere.t", {"n": [1]})
 
 
 def test_a_pandas_index_is_kept_only_if_it_is_data(lake):

@@ -4,7 +4,7 @@ use alluvium_engine::{Literal, Statement};
 use alluvium_rows::vector;
 use arrow::array::{Array, AsArray as _, RecordBatch};
 use arrow::compute::cast;
-use arrow::datatypes::{DataType, FieldRef, Int64Type};
+use arrow::datatypes::{DataType, FieldRef, Int64Type, TimeUnit};
 use arrow::util::display::{ArrayFormatter, DurationFormat, FormatOptions};
 use bytes::Bytes;
 use tonic::Status;
@@ -88,8 +88,10 @@ fn literal(values: &dyn Array, row: usize) -> Result<Literal, Status> {
         }
         DataType::Date32 | DataType::Date64 => of("DATE".to_owned()),
         DataType::Time32(_) | DataType::Time64(_) => of("TIME".to_owned()),
-        DataType::Timestamp(_, None) => of("TIMESTAMP".to_owned()),
-        DataType::Timestamp(_, Some(_)) => of("TIMESTAMP WITH TIME ZONE".to_owned()),
+        DataType::Timestamp(unit, zone) => {
+            let digits = if *unit == TimeUnit::Nanosecond { "(9)" } else { "" };
+            of(format!("TIMESTAMP{digits}{}", if zone.is_some() { " WITH TIME ZONE" } else { "" }))
+        }
         DataType::Duration(_) | DataType::Interval(_) => of("INTERVAL".to_owned()),
         DataType::List(_) => {
             let list = value.as_list::<i32>().value(0);

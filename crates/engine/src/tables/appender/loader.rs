@@ -203,13 +203,14 @@ impl Loader {
     /// cluster's default decides whether its key is enforced.
     ///
     /// # Errors
-    /// As [`Self::create_if_missing`].
+    /// As [`Self::create_if_missing`], and if the part of the name before a dot is not a schema.
     pub async fn create_missing(
         &mut self,
         schema: SchemaRef,
         options: RegisterOptions,
         enforce_key: bool,
     ) -> Result<(), Error> {
+        self.require_schema()?;
         self.create(
             schema,
             options,
@@ -245,11 +246,7 @@ impl Loader {
                 return Err(StatementFault::TableExists { name: self.appender.name.clone() }.into());
             }
         }
-        if let Some((schema, _)) = self.appender.name.split_once('.')
-            && !catalog::has_namespace(self.appender.tables.proposer.names(), schema)?
-        {
-            return Err(alluvium_query::Error::SchemaNotFound { name: schema.to_owned() }.into());
-        }
+        self.require_schema()?;
         let Properties {
             comment,
             comments,
@@ -277,6 +274,15 @@ impl Loader {
             let calls = |default: &String| SequenceId::all_in(default).any(|called| called == id);
             let column = callers.iter().find(|(_, default)| calls(default)).map(|it| it.0.clone());
             self.restore_sequence((id, sequence), column)?;
+        }
+        Ok(())
+    }
+
+    fn require_schema(&self) -> Result<(), Error> {
+        if let Some((schema, _)) = self.appender.name.split_once('.')
+            && !catalog::has_namespace(self.appender.tables.proposer.names(), schema)?
+        {
+            return Err(alluvium_query::Error::SchemaNotFound { name: schema.to_owned() }.into());
         }
         Ok(())
     }
