@@ -6,6 +6,7 @@
 use crate::parse::as_of::require_offsets;
 use crate::parse::locking::may_lock;
 use crate::parse::statement::Statement;
+use crate::scan::local_files::FileOpener;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -322,7 +323,7 @@ impl QueryEngine {
     }
 
     /// Enables the functions that read local files. Only the first call has an effect.
-    pub fn allow_local_files(&self, open: crate::FileOpener) {
+    pub fn allow_local_files(&self, open: FileOpener) {
         self.planner.file_opener.get_or_init(|| open);
     }
 

@@ -67,7 +67,6 @@ mod identity;
 mod condition;
 
 // Bound queries and expressions as DataFusion's.
-mod local_files;
 mod lower;
 
 // Table scans over Parquet files, indexes and the log.
@@ -154,7 +153,6 @@ pub use exec::statistics::StatementTimer;
 pub use exec::stream::QueryStream;
 pub use identity::table_reference;
 pub use key_lookup::LOOKUP_UNSEALED_ROWS_MAX;
-pub use local_files::{FileBatches, FileOpener, LocalFile};
 pub use metrics::{CacheBytes, CacheReads, Events, Seconds, Timings, seconds};
 pub use mode::{Distribution, SqlMode};
 pub use parse::parameters::{Literal, ParameterPlaces, bind, list_of, parameters};
@@ -162,6 +160,7 @@ pub use parse::statement::Statement;
 pub use parse::{check_condition, is_change};
 pub use plan::formula::Formula;
 pub use request::{CancelToken, Cancelled, QueryRequest};
+pub use scan::local_files::{FileBatches, FileOpener, LocalFile};
 pub use search::description::{IndexInfo, SearchTarget};
 pub use snapshot::effects::{Counter, Effects, LockCall};
 pub use snapshot::uncommitted::BoundColumns;

@@ -104,6 +104,13 @@ impl QueryScope {
         Statement::of_query(&self.text, query)
     }
 
+    pub(crate) fn declared_types(
+        &self,
+        table: &DatasetAt,
+    ) -> Result<BTreeMap<String, String>, Error> {
+        table.declared_types(&self.sources.view, &self.pending)
+    }
+
     /// Returns the same scope with an empty table that only this statement has.
     pub(crate) fn with_table(&self, name: &str, columns: BoundColumns) -> Arc<Self> {
         let mut pending = Pending::clone(&self.pending);

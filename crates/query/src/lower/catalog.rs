@@ -90,10 +90,9 @@ impl<'a> SessionCatalog<'a> {
         }
         let whole = whole_table(&provider);
         let stored = whole.as_ref().unwrap_or(&provider).downcast_ref::<DatasetTable>();
-        let marks = self.state.config().get_extension::<super::TableFormats>();
         let table = Table {
             id,
-            schema: marks.map_or_else(|| Ok(provider.schema()), |it| it.0(&provider))?,
+            schema: super::marked_columns(&provider, self.state)?,
             key: stored.map(|it| it.key_columns().to_vec()).unwrap_or_default(),
             is_repeatable: stored.is_some()
                 || provider.is::<MemTable>()

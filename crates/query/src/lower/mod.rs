@@ -54,6 +54,14 @@ pub(crate) struct Lowered {
 /// The extension of a session that returns the columns of a table, marked with their formats.
 pub(crate) struct TableFormats(pub(crate) fn(&Arc<dyn TableProvider>) -> PlanResult<SchemaRef>);
 
+pub(crate) fn marked_columns(
+    table: &Arc<dyn TableProvider>,
+    state: &SessionState,
+) -> PlanResult<SchemaRef> {
+    let marks = state.config().get_extension::<TableFormats>();
+    marks.map_or_else(|| Ok(table.schema()), |it| it.0(table))
+}
+
 fn options(mode: &SqlMode, reading: Reading) -> Options {
     Options { reading, dialect: mode.dialect, has_zone: mode.zone.is_some() }
 }

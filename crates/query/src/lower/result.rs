@@ -24,7 +24,7 @@ pub(super) const MARK: char = '\u{2}';
 const TYPE_OID: &str = "alluvium.pg_type";
 const TYPE_KEYS: [&str; 2] = [TYPE_OID, DECLARED_TYPE];
 
-/// Returns the types of those columns of a result that are a `tsvector` or a `tsquery`.
+/// Returns the declared types that columns are marked with.
 pub(crate) fn declared_types(result: &Schema) -> BTreeMap<String, String> {
     let columns = result.fields().iter();
     columns

@@ -65,9 +65,9 @@ pub(crate) fn declared_types(
     } else if let Some(search) = table.downcast_ref::<SearchTable>() {
         declared_types(&search.table)
     } else if let Some(changes) = table.downcast_ref::<ChangesTable>() {
-        changes.dataset.declared_types(&changes.scope)
+        changes.scope.declared_types(&changes.dataset)
     } else if let Some(table) = table.downcast_ref::<DatasetTable>() {
-        table.dataset().declared_types(table.scope())
+        table.scope().declared_types(table.dataset())
     } else {
         whole_table(table).map_or(Ok(BTreeMap::new()), |whole| declared_types(&whole))
     }

@@ -3,11 +3,11 @@
 //! It recurses as deep as the statement nests, so it runs on `exec::planning_thread`.
 
 use crate::catalog::postgres::{PG_CATALOG, is_catalog_table};
-use crate::local_files::{self, FileOpener};
 use crate::mode::SqlMode;
 use crate::parse::locking::may_lock;
 use crate::parse::normalized;
 use crate::parse::statement::Statement;
+use crate::scan::local_files::{self, FileOpener};
 use crate::schemas;
 use std::sync::{Arc, OnceLock};
 

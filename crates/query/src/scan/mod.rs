@@ -40,6 +40,7 @@ use views::comparing_views;
 
 mod by_key;
 pub(crate) mod index;
+pub(crate) mod local_files;
 mod log_rows;
 mod lookup;
 mod parquet;

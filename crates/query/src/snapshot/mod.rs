@@ -19,7 +19,7 @@ use alluvium_types::{
 };
 
 use crate::error::Error;
-use crate::scope::QueryScope;
+use uncommitted::Pending;
 
 pub(crate) mod effects;
 pub(crate) mod not_hidden;
@@ -99,10 +99,11 @@ impl DatasetAt {
     /// Returns the declared types of its columns. The catalog has them under the current names.
     pub(crate) fn declared_types(
         &self,
-        scope: &QueryScope,
+        view: &SharedView,
+        pending: &Pending,
     ) -> Result<BTreeMap<String, String>, Error> {
-        let (view, key) = (scope.sources.view.as_ref(), self.key());
-        if let Some(bound) = scope.pending.declared_types.get(&key) {
+        let (view, key) = (view.as_ref(), self.key());
+        if let Some(bound) = pending.declared_types.get(&key) {
             return Ok(bound.clone());
         }
         let declared = catalog::declared_types(view, &Object::Dataset(key))?;

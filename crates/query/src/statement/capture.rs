@@ -143,7 +143,7 @@ impl Planner {
             rows.select(typed.enumerate().map(|(nth, it)| build::item(it, &captured_name(nth))));
         let captured =
             bound_columns(&self.plan(&target.query(typed), scope, memory_bytes).await?.columns)?;
-        let mut declared_types = target.dataset.declared_types(scope)?;
+        let mut declared_types = scope.declared_types(&target.dataset)?;
         declared_types.extend(captured.declared_types);
         let schema = appended(&target.dataset, captured.schema);
         change.returned = Some(BoundColumns { schema, declared_types });

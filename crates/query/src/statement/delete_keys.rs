@@ -72,7 +72,7 @@ pub(crate) async fn plan(
     let predicate = condition(
         (state, &scope.mode),
         &dataset.arrow,
-        with_declared_types(&marked, &dataset.declared_types(scope)?),
+        with_declared_types(&marked, &scope.declared_types(&dataset)?),
         written,
     )
     .map_err(recovered)?;

@@ -4,9 +4,9 @@
 //! applies to `AS OF` queries, so that an older one cannot reveal what has been redacted since. It
 //! reads the same table at every index, and fails where that had other columns under their names.
 
+use crate::lower::{marked_columns, result::declared_types};
 use crate::mode::SqlMode;
 use crate::parse::statement::Statement;
-use crate::plan::formats::declared_types;
 use crate::semantics::formats::{with_declared_types, with_marks};
 use alluvium_types::Dialect;
 use std::fmt;
@@ -378,8 +378,8 @@ impl ViewTable {
                 let planner = state.as_any().downcast_ref::<SessionState>();
                 let planner = planner.expect("queries are planned by DataFusion's own session");
                 let formats = |column: &str| stored_format(self.base.as_ref(), column);
-                let marked =
-                    with_declared_types(&with_marks(&base, &formats), &declared_types(&self.base)?);
+                let declared = declared_types(&*marked_columns(&self.base, planner)?);
+                let marked = with_declared_types(&with_marks(&base, &formats), &declared);
                 // The time zone of a reader must not decide which rows they see.
                 let (dialect, text) = Dialect::of_stored(&filter.predicate);
                 let mode = SqlMode { dialect, zone: None };

@@ -67,7 +67,7 @@ const COLUMN_PROPERTIES: [ColumnProperty; 3] = [
     ColumnProperty {
         texts: |it| &it.declared_types,
         set: Property::DeclaredType,
-        reason: "lengths differ",
+        reason: "declared types or lengths differ",
         is_constraint: true,
     },
     ColumnProperty {
