@@ -5,6 +5,7 @@ import os
 import shutil
 import signal
 import subprocess
+import threading
 from pathlib import Path
 
 import pytest
@@ -113,3 +114,18 @@ def test_a_certificate_raises_an_alarm_until_it_is_renewed(stack):
     assert stack.enter_context(node).alarms() == {("certificate_expiring", "server certificate")}
     node.run(*issue.split(), "30")
     assert node.alarms() == set()
+
+
+def test_a_large_write_continues_if_the_leader_dies_with_a_part_in_flight(cluster):
+    # The slow heartbeat keeps a stopped leader in office until it is killed.
+    leader, writer, _ = cluster("--heartbeat", "1s")
+    leader.sql("CREATE TABLE t (text TEXT)")
+    rows = "".join(f"{os.urandom(512).hex()}\n" for _ in range(20_000))
+    staged = "SELECT count(*) > 0 FROM system.log WHERE kind = 'stage'"
+    with writer.connect() as db, db.cursor().copy("COPY t FROM STDIN") as copy:
+        copy.write(rows)
+        wait_for(lambda: leader.rows(staged), [(True,)])
+        leader.process.send_signal(signal.SIGSTOP)
+        threading.Timer(3, leader.process.kill).start()
+        copy.write(rows)
+    assert writer.rows("SELECT count(*) FROM t") == [(40_000,)]

@@ -302,7 +302,14 @@ impl Upload {
 
     async fn send(&mut self, command: Command, body: &[u8]) -> Result<(LogIndex, Outcome), Error> {
         self.active_ns = self.proposer.cx.clock.monotonic_ns();
-        match self.proposer.propose(&self.actor, command, body).boxed().await {
+        let mut sent = self.proposer.propose(&self.actor, command.clone(), body).boxed().await;
+        // The leader failed with the entry in flight. Only a reservation must not be applied twice.
+        let is_unknown = matches!(sent, Err(Error::Raft(alluvium_raft::Error::Ambiguous)));
+        let can_repeat = !matches!(command, Command::Maintenance(Maintenance::Reserve { .. }));
+        if is_unknown && can_repeat && !self.proposer.cx.is_stopping() {
+            sent = self.proposer.propose(&self.actor, command, body).boxed().await;
+        }
+        match sent {
             Ok(response) => Ok((response.index, response.outcome)),
             Err(Error::Rejected(Rejection::Upload { reason: UploadFault::NotFound, .. })) => {
                 Err(Error::UploadAborted)
