@@ -67,7 +67,7 @@ def first_result() -> None:
     begin = time.perf_counter()
     with connect() as db:
         result = db.sql("SELECT count(*) FROM flights")
-        count = result.scalar() if IS_OURS else result.fetchone()[0]
+        count = result.scalar() if IS_OURS else result.fetchall()[0][0]
         report(time.perf_counter() - begin)
     if count != ROWS:
         raise SystemExit(f"the table has {count} rows, not {ROWS}")
