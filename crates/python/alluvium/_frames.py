@@ -5,7 +5,7 @@ from typing import IO, Any, Protocol
 
 import pyarrow as pa
 
-from ._values import column_of, widened, without_extension
+from ._values import check_times, column_of, converting, widened, without_extension
 
 CHUNK_BYTES = 2 << 20
 CHUNK_ROWS_MAX = 1 << 20
@@ -43,7 +43,13 @@ def to_arrow(frame: Any) -> Any:
         is_data |= (
             frame.index.names == [None] and frame.index.dtype.kind not in "iu" and 0 < len(frame)
         )
-        return pa.Table.from_pandas(frame.reset_index(drop=not is_data), preserve_index=False)
+        frame = frame.reset_index(drop=not is_data)
+        table = pa.Table.from_pandas(frame, preserve_index=False)
+        for (name, values), column in zip(frame.items(), table.columns, strict=True):
+            if values.dtype == object:
+                with converting(name):
+                    check_times(values, column)
+        return table
     if ("polars", "DataFrame") in classes:
         # polars exports a Python object as its address.
         return pa.table(

@@ -9,7 +9,7 @@ from ._client import STATEMENTS, Client, Connection, Fields
 from ._connect import as_list
 from ._errors import Error
 from ._frames import Frame, encode_parameters
-from ._names import exact, quoted
+from ._names import exact, no_rows_of, quoted
 from ._protocol import Message, responses
 from ._result import Result, of_statement, statement_parts
 from ._table import Table
@@ -88,8 +88,7 @@ class Lake:
         """
         table = exact(table)
         if isinstance(frame, list) and not frame:
-            # Without columns, no table can be created.
-            return self.sql(f"TRUNCATE {quoted(table)}" if mode == "replace" else "SELECT 1").index
+            frame = self.sql(no_rows_of(table))
         return upload(
             self._client, self._branch, table, frame, mode=mode, key=as_list(key), progress=progress
         )

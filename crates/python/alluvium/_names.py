@@ -9,3 +9,8 @@ def exact(name: str) -> str:
 
 def quoted(name: str) -> str:
     return '"' + name.replace('"', '""') + '"'
+
+
+def no_rows_of(table: str) -> str:
+    """Returns the query whose result stands for an empty list, which has no columns of its own."""
+    return f"SELECT * FROM {quoted(table)} LIMIT 0"

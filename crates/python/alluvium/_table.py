@@ -125,6 +125,9 @@ class Table:
 
     def _expect(self, stream: str, expected: int) -> None:
         if (actual := self.version(stream)) != expected:
+            if actual == 0:
+                # Raises `NotFoundError` after a rename or a drop, where no retry would help.
+                self._call("Lake/GetDataset")
             error = StaleVersionError(f"stream {stream!r} is at version {actual}, not {expected}")
             error.actual_version = actual
             raise error from None

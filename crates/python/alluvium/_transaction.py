@@ -8,7 +8,7 @@ from typing import Self
 from ._client import ACTOR, STATEMENTS, Connection, Fields
 from ._errors import Error, ProgrammingError, UnavailableError, unrepeatable
 from ._frames import Frame, chunks_of, encode_parameters, to_arrow
-from ._names import exact
+from ._names import exact, no_rows_of
 from ._protocol import responses
 from ._result import Result, of_statement, statement_parts
 from ._upload import RequestStream
@@ -51,9 +51,9 @@ class Transaction:
 
     def append(self, table: str, frame: Frame) -> None:
         """Appends rows to an existing table. If that fails, the transaction is rolled back."""
-        if isinstance(frame, list) and not frame:
-            return
         try:
+            if isinstance(frame, list) and not frame:
+                frame = self.sql(no_rows_of(exact(table)))
             for stream, _ in chunks_of(to_arrow(frame)):
                 self._run({"append": {"name": exact(table), "arrow_stream": stream}})
         except BaseException:

@@ -2,7 +2,8 @@
 
 import datetime as dt
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from decimal import Decimal
 from typing import Any
 from uuid import UUID
@@ -17,28 +18,56 @@ DIGITS_MAX = 38
 def column_of(name: str, values: Any) -> Any:
     if isinstance(values, str | bytes | Mapping) or not isinstance(values, Iterable):
         raise TypeError("a dict maps names to columns; put a single row in a list")
-    try:
+    with converting(name):
         return infer(values)
+
+
+@contextmanager
+def converting(name: str) -> Iterator[None]:
+    try:
+        yield
     except (pa.ArrowException, OverflowError, TypeError, ValueError) as error:
         raise DataError(f"cannot convert {name!r}: {error}") from error
 
 
 def infer(values: Any) -> Any:
     if getattr(values, "ndim", 1) == 2:
-        return pa.FixedSizeListArray.from_arrays(values.astype("float32").ravel(), values.shape[1])
+        elements = values.astype("float32") if values.dtype.kind == "f" else values
+        return pa.FixedSizeListArray.from_arrays(elements.ravel(), values.shape[1])
     if isinstance(values, pa.Array | pa.ChunkedArray):
         return values
-    if hasattr(values, "dtype") and str(values.dtype) != "Object":
+    if hasattr(values, "dtype") and str(values.dtype).lower() != "object":
         return pa.array(values)
     values = [plain(it) for it in values]
-    # pyarrow would convert them all to the kind of the first.
-    dates = [it for it in values if isinstance(it, dt.date)]
-    if len({it.tzinfo is None if isinstance(it, dt.datetime) else None for it in dates}) > 1:
-        raise ValueError("it mixes dates, timestamps, and timestamps with a time zone")
     column = pa.array(values)
-    if any(getattr(it, "nanosecond", 0) for it in dates):
-        return pa.array(values, pa.timestamp("ns", column.type.tz))
+    if pa.types.is_timestamp(column.type) and any(getattr(it, "nanosecond", 0) for it in values):
+        column = pa.array(values, pa.timestamp("ns", column.type.tz))
+    check_times(values, column)
     return column
+
+
+def has_times(of: Any) -> bool:
+    fields = (of.field(nth).type for nth in range(of.num_fields))
+    return bool(pa.types.is_temporal(of)) or any(map(has_times, fields))
+
+
+def times_in(value: Any) -> Iterator[object]:
+    if isinstance(value, dt.datetime) and value.tzinfo:
+        # Local times of two zones never compare equal within a change of daylight saving time.
+        yield value.astimezone(dt.UTC)
+    elif isinstance(value, dt.date | dt.time | dt.timedelta):
+        yield from [value] if plain(value) is not None else []
+    elif isinstance(value, Iterable) and not isinstance(value, str | bytes):
+        for part in value.values() if isinstance(value, dict) else value:
+            yield from times_in(part)
+
+
+def check_times(objects: Iterable[object], column: Any) -> None:
+    """pyarrow silently drops the time, zone or nanoseconds that its inferred type lacks."""
+    if has_times(column.type):
+        for given, stored in zip(objects, column.to_pylist(), strict=True):
+            if not set(times_in(given)) <= set(times_in(stored)):
+                raise ValueError(f"{given!r} would become {stored!r}")
 
 
 def widened(column: Any) -> Any:

@@ -73,6 +73,32 @@ def test_python_objects_keep_their_values_or_are_refused(lake):
         lake.write("nowhere.t", {"n": [1]})
 
 
+def test_inference_loses_no_part_of_a_value(lake):
+    mixed = [dt.date(2024, 1, 1), pd.Timestamp("2024-01-01 12:00")]
+    columns = [[mixed], [dt.time(1, tzinfo=dt.UTC)], [pd.Timedelta(1001)]]
+    for frame in [pd.DataFrame({"x": mixed}), *({"x": it} for it in columns)]:
+        with pytest.raises(alluvium.DataError, match="would become"):
+            lake.write("lossy", frame)
+    lake.write("days", pd.DataFrame({"x": [mixed[0], None, pd.NaT]}))
+    assert rows(lake, "days") == [(mixed[0],), (None,), (None,)]
+    lake.write("integers", {"x": np.array([[2**24 + 1, 1]])})
+    assert rows(lake, "integers") == [([2**24 + 1, 1],)]
+
+
+def test_an_empty_list_is_checked_as_any_frame_is(lake):
+    lake.write("kept", {"id": [1], "n": [1]}, key="id")
+    with pytest.raises(alluvium.DataError, match="has the key"):
+        lake.write("kept", [], key="n", mode="replace")
+    with pytest.raises(alluvium.NotFoundError):
+        lake.write("missing", [])
+    lake.write("kept", [], mode="upsert")
+    with lake.transaction() as tx:
+        tx.append("kept", [])
+    assert rows(lake, "kept") == [(1, 1)]
+    lake.write("kept", [], mode="replace")
+    assert rows(lake, "kept") == []
+
+
 def test_a_pandas_index_is_kept_only_if_it_is_data(lake):
     frame = pd.DataFrame({"id": [1, 2, 3, 4], "v": list("abcd")}).iloc[[0, 1, 3]]
     for name, given in [("filtered", frame), ("indexed", frame.set_index("id"))]:
@@ -226,6 +252,9 @@ def test_one_of_several_writers_of_a_stream_wins(lake):
         assert sorted(pool.map(append, "aaaa", [2] * 4)) == [-4, -4, -4, 4]
     assert append("a", 9) == -4
     assert len(rows(lake, "events")) == 8
+    lake.sql("ALTER TABLE events RENAME TO old_events")
+    with pytest.raises(alluvium.NotFoundError):
+        append("a", 4)
     lake.sql(
         "CREATE TABLE lax (stream TEXT, version INT, PRIMARY KEY (stream, version) NOT ENFORCED)"
     )
