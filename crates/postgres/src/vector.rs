@@ -50,8 +50,15 @@ pub(crate) fn text_of(mut bytes: &[u8]) -> Option<String> {
         return None;
     };
     let (elements, []) = bytes.as_chunks::<4>() else { return None };
-    let elements: Vec<f32> = elements.iter().copied().map(f32::from_be_bytes).collect();
-    (elements.len() == usize::from(dimensions)).then(|| format(&elements))
+    // The text is only parsed again, and `ryu` is faster than `format`.
+    let (mut text, mut buffer) = (String::from("["), ryu::Buffer::new());
+    for (position, element) in elements.iter().enumerate() {
+        let number = buffer.format(f32::from_be_bytes(*element));
+        text.push_str(if position == 0 { "" } else { "," });
+        text.push_str(number.strip_suffix(".0").unwrap_or(number));
+    }
+    text.push(']');
+    (elements.len() == usize::from(dimensions)).then_some(text)
 }
 
 #[cfg(test)]

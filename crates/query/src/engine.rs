@@ -209,6 +209,7 @@ impl QueryEngine {
             session,
             hub: Arc::new(Hub::new(full)),
             formulas: Default::default(),
+            generic_plans: ByShape::default(),
             file_opener: Default::default(),
         });
         let queries = Arc::new(RunningQueries::new(Arc::clone(&planner.sources.clock)));

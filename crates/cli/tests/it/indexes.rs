@@ -28,6 +28,7 @@ fn indexed_queries_give_the_results_of_a_scan() {
     check(&[
         "nearest_rows",
         "ties_and_subqueries",
+        "repeated_searches",
         "lookups",
         "uuid_lookups",
         "text_and_hybrid",

@@ -61,6 +61,10 @@ pub(crate) fn without(sql: &Statement, conditions: &[Range<usize>]) -> Statement
     sql.with_tokens(tokens.collect())
 }
 
+fn text_of(value: &Literal) -> Option<&String> {
+    if let Literal::Text(text) | Literal::Of { text, .. } = value { Some(text) } else { None }
+}
+
 impl Shape {
     pub(crate) fn new(
         sql: &Statement,
@@ -68,7 +72,7 @@ impl Shape {
         table: &DatasetAt,
         mode: &SqlMode,
     ) -> Self {
-        Self::recorded(sql, conditions, (table, mode), true)
+        Self::recorded(sql, conditions, (table, mode), true, &[])
     }
 
     /// The same for all parameter values that are not NULL.
@@ -78,7 +82,17 @@ impl Shape {
         table: &DatasetAt,
         mode: &SqlMode,
     ) -> Self {
-        Self::recorded(sql, conditions, (table, mode), false)
+        Self::recorded(sql, conditions, (table, mode), false, &[])
+    }
+
+    /// The same whatever stands in the place of these strings, as a literal or as a parameter.
+    pub(crate) fn without_strings(
+        sql: &Statement,
+        strings: &[&str],
+        table: &DatasetAt,
+        mode: &SqlMode,
+    ) -> Self {
+        Self::recorded(sql, &[], (table, mode), true, strings)
     }
 
     fn recorded(
@@ -86,14 +100,19 @@ impl Shape {
         conditions: &[Range<usize>],
         (table, mode): (&DatasetAt, &SqlMode),
         has_values: bool,
+        omitted: &[&str],
     ) -> Self {
+        let is_omitted = |text: &String| omitted.contains(&text.as_str());
         let (mut bytes, mut parameters) = (Recorder(Vec::with_capacity(512)), Vec::new());
         (table.key(), table.record.schema_version.0, table.name(), mode).hash(&mut bytes);
         for (token, is_replaced) in outside(sql, conditions) {
+            let is_replaced = is_replaced
+                || matches!(&token.token, Token::SingleQuotedString(it) if is_omitted(it));
             (!is_replaced).then_some(&token.token).hash(&mut bytes);
             if let Some(number) = number_at(token).filter(|it| !parameters.contains(it)) {
                 parameters.push(number);
                 sql.value(number)
+                    .filter(|it| !text_of(it).is_some_and(is_omitted))
                     .map(|it| {
                         (has_values || matches!(it, Literal::Null | Literal::NullOf { .. }))
                             .then_some(it)

@@ -53,6 +53,7 @@ impl QueryEngine {
         self.footers.evict_unused();
         self.key_caches.evict_unused();
         self.row_plans.evict_unused();
+        self.planner.generic_plans.evict_unused();
         self.descriptions.evict_unused();
         self.resolver.evict_unused();
         self.pins.release(view)?;
@@ -70,6 +71,7 @@ impl QueryEngine {
         self.key_caches.clear();
         self.sketches.clear();
         self.row_plans.clear();
+        self.planner.generic_plans.clear();
         self.descriptions.clear();
         self.resolver.clear();
         self.results.clear();

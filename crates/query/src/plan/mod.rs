@@ -19,6 +19,7 @@ use datafusion::logical_expr::LogicalPlan;
 use datafusion::sql::parser::Statement as Tree;
 
 use crate::cache::results::ResultLookup;
+use crate::cache::shapes::ByShape;
 use crate::catalog::QueryCatalog;
 use crate::catalog::postgres::{
     definitions, effect_functions, object_functions, privileges, scans_only_catalog, settings,
@@ -48,6 +49,7 @@ mod effects;
 pub(crate) mod execution;
 pub(crate) mod formats;
 pub(crate) mod formula;
+mod generic;
 mod point_lookup;
 mod row_locks;
 pub(crate) mod row_plan;
@@ -63,6 +65,7 @@ pub(crate) struct Planner {
     pub(crate) session: SharedSession,
     pub(crate) hub: Arc<Hub>,
     pub(crate) formulas: formula::Formulas,
+    pub(crate) generic_plans: ByShape<generic::Cached>,
     pub(crate) file_opener: OnceLock<FileOpener>,
 }
 
@@ -174,7 +177,9 @@ impl Planner {
         *lookup = lookup.take().filter(|lookup| {
             lookup.matches_plan(&scope.dependencies) && matches!(is_repeatable(&plan), Ok(true))
         });
-        let (plan, formats) = optimized(plan, &typing, scope, &state).map_err(recovered)?;
+        let (plan, formats) = self
+            .optimize_once((sql, plan), scope, |it| optimized(it, &typing, scope, &state))
+            .map_err(recovered)?;
         let plan = shared_filters::push_down(plan, &state).map_err(recovered)?;
         let plan = use_indexes(plan).map_err(recovered)?;
         // An approximate result depends on the index files and on the session's settings.

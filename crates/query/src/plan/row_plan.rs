@@ -74,7 +74,7 @@ impl Planner {
     }
 }
 
-fn is_column(expr: &Expr) -> bool {
+pub(super) fn is_column(expr: &Expr) -> bool {
     if let Expr::Alias(alias) = expr {
         is_column(&alias.expr)
     } else {

@@ -74,7 +74,7 @@ pub(crate) use guards::{GUARDS, guarded_filter};
 pub(crate) use kernels::with_kernels;
 pub(crate) use keys::{for_statistics, without_key};
 pub(crate) use literals::decimal_literal;
-pub(crate) use rewrite::is_comparison;
+pub(crate) use rewrite::{edit_expressions, edit_up, is_comparison};
 pub(crate) use subqueries::{internal_call, with_nullable_conditions};
 pub(crate) use times::provisional_date;
 pub(crate) use typing::{Typing, typed_expr, typed_plan};

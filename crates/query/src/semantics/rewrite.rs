@@ -9,7 +9,7 @@ use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::expr_rewriter::NamePreserver;
 use datafusion::logical_expr::{Expr, ExprSchemable as _, LogicalPlan, Operator, Projection};
 
-pub(super) type Edit<'a> = dyn FnMut(&mut Expr) -> PlanResult<bool> + 'a;
+pub(crate) type Edit<'a> = dyn FnMut(&mut Expr) -> PlanResult<bool> + 'a;
 
 pub(super) fn replace(expr: &mut Expr, with: impl FnOnce(Expr) -> Expr) {
     *expr = with(std::mem::take(expr));
@@ -29,7 +29,7 @@ pub(super) fn edit_children(expr: &mut Expr, edit: &mut Edit<'_>) -> PlanResult<
 }
 
 /// Edits every node of an expression, children first.
-pub(super) fn edit_up(expr: &mut Expr, edit: &mut Edit<'_>) -> PlanResult<bool> {
+pub(crate) fn edit_up(expr: &mut Expr, edit: &mut Edit<'_>) -> PlanResult<bool> {
     Ok(edit_children(expr, &mut |child| edit_up(child, edit))? | edit(expr)?)
 }
 
@@ -50,7 +50,7 @@ pub(super) fn edit_named(expr: &mut Expr, edit: &mut Edit<'_>) -> PlanResult<boo
 }
 
 /// Edits the expressions of one plan node, other than plain columns and literals.
-pub(super) fn edit_expressions(
+pub(crate) fn edit_expressions(
     plan: LogicalPlan,
     edit: &mut Edit<'_>,
 ) -> PlanResult<Transformed<LogicalPlan>> {

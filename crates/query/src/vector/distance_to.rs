@@ -7,18 +7,20 @@ use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use datafusion::arrow::array::Float64Array;
-use datafusion::arrow::datatypes::DataType;
+use datafusion::arrow::datatypes::{DataType, ToByteSlice as _};
 use datafusion::arrow::error::ArrowError;
-use datafusion::common::ScalarValue;
+use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result as PlanResult;
 use datafusion::logical_expr::{
-    ColumnarValue, Expr, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
+    ColumnarValue, Expr, ExprSchemable as _, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl,
+    Signature, Volatility,
 };
 
 use alluvium_types::Metric as IndexMetric;
 
 use super::column::Vectors;
 use super::functions::{Metric, check_dimensions, metric_of};
+use super::types::{any_type, dimensions};
 
 #[derive(Debug, PartialEq, Eq)]
 struct DistanceTo {
@@ -49,11 +51,65 @@ pub(super) fn bind(function: &str, metric: Metric, args: &[Expr]) -> Option<Expr
     };
     let array = constant.to_array().ok()?;
     let vector = Vectors::new(&array).ok()?.get(0).ok()??.to_vec();
-    let bytes: Vec<u8> = vector.iter().flat_map(|element| element.to_le_bytes()).collect();
-    let name = format!("{function}_to_{:016x}", xxhash_rust::xxh3::xxh3_64(&bytes));
-    let signature = Signature::any(1, Volatility::Immutable);
-    let bound = DistanceTo { name, metric, vector: Finite(vector), signature };
-    Some(ScalarUDF::from(bound).call(vec![column.clone()]))
+    Some(call_with(function, metric, vector, column))
+}
+
+fn call_with(function: &str, metric: Metric, vector: Vec<f32>, operand: &Expr) -> Expr {
+    let hash = xxhash_rust::xxh3::xxh3_64(vector.to_byte_slice());
+    DistanceTo::call(format!("{function}_to_{hash:016x}"), metric, vector, operand)
+}
+
+impl DistanceTo {
+    fn call(name: String, metric: Metric, vector: Vec<f32>, operand: &Expr) -> Expr {
+        let signature = Signature::any(1, Volatility::Immutable);
+        let function = Self { name, metric, vector: Finite(vector), signature };
+        ScalarUDF::from(function).call(vec![operand.clone()])
+    }
+}
+
+/// The distinct constant vectors that were taken out of a plan, with their texts.
+#[derive(Default)]
+pub(crate) struct VectorParameters(Vec<(String, Vec<f32>)>);
+
+impl VectorParameters {
+    pub(crate) fn texts(&self) -> Vec<&str> {
+        self.0.iter().map(|it| it.0.as_str()).collect()
+    }
+
+    /// Replaces the constant in an untyped distance from a column by its number, if it is a valid
+    /// vector for that column. The call cannot be evaluated before [`Self::bind`].
+    pub(crate) fn extract(&mut self, expr: &Expr, input: &DFSchema) -> Option<Expr> {
+        let Expr::ScalarFunction(call) = expr else { return None };
+        let metric = metric_of(call)?;
+        let ([column @ Expr::Column(_), constant] | [constant, column @ Expr::Column(_)]) =
+            call.args.as_slice()
+        else {
+            return None;
+        };
+        let (data_type, mut constant) = (column.get_type(input).ok()?, constant);
+        while let Expr::Cast(cast) = constant
+            && [&data_type, &any_type()].contains(&cast.field.data_type())
+        {
+            constant = &cast.expr;
+        }
+        let (text, length) = (constant.as_literal()?.try_as_str()??, dimensions(&data_type)?);
+        let number = self.0.iter().position(|it| it.0 == text).unwrap_or(self.0.len());
+        if number == self.0.len() {
+            self.0.push((text.to_owned(), alluvium_rows::vector::parse(text).ok()?));
+        }
+        let name = format!("{}${number}", call.name());
+        (self.0[number].1.len() == usize::from(length))
+            .then(|| DistanceTo::call(name, metric, Vec::new(), column))
+    }
+
+    /// Returns a call from [`Self::extract`] with its vector.
+    pub(crate) fn bind(&self, expr: &Expr) -> Option<Expr> {
+        let Expr::ScalarFunction(call) = expr else { return None };
+        let to = call.func.inner().downcast_ref::<DistanceTo>()?;
+        let (function, number) = to.name.split_once('$')?;
+        let (_, vector) = self.0.get(number.parse::<usize>().ok()?)?;
+        Some(call_with(function, to.metric, vector.clone(), call.args.first()?))
+    }
 }
 
 /// The vector that a search measures from.

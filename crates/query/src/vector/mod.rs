@@ -27,7 +27,7 @@ pub use alluvium_rows::vector::format;
 pub(crate) use casts::{cast, is_cast, narrowest_type};
 pub use column::Vectors;
 pub(crate) use column::without_negative_zeros;
-pub(crate) use distance_to::{QueryVector, as_distance};
+pub(crate) use distance_to::{QueryVector, VectorParameters, as_distance};
 pub use functions::distance;
 pub(crate) use functions::{distance_call, takes_vectors};
 pub use types::{ARRAY_OID, OID, is_vector};

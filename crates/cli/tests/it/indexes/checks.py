@@ -95,6 +95,33 @@ def other_methods_and_metrics(db):
     nearest_rows(db, "ivfpq", "vector_cosine_ops", "<=>")
 
 
+def repeated_searches(db):
+    """A generic plan keeps neither the values nor the table of an earlier run."""
+    db.execute("CREATE TABLE points (id int PRIMARY KEY, a vector(2), b vector(2))")
+    db.execute("INSERT INTO points VALUES (1, '[0,0]', '[9,0]'), (2, '[4,0]', '[5,0]')")
+    for x, y in [(1, 1), (1, 7), (7, 1), (3, 3)]:
+        one, other, first = f"[{x},0]", f"[{y},0]", "FROM points WHERE id < 2"
+        for query, values, expected in [
+            (f"SELECT a <-> %s, %s::vector(2) <+> a {first}", (one, other), [(x, y)]),
+            (f"SELECT a <-> '{one}' AS d, '{one}' AS t {first}", (), [(x, one)]),
+            (f"SELECT (a <-> %s) * (a <-> %s) + %s AS d {first}", (one, other, y), [(x * y + y,)]),
+            (f"SELECT c <-> %s FROM (SELECT '[0,0]'::vector(2) c {first}) s", (one,), [(x,)]),
+            ("SELECT id FROM points WHERE a <-> %s < 2", (one,), {1: [(1,)], 3: [(2,)], 7: []}[x]),
+        ]:
+            assert db.execute(query, values).fetchall() == expected, (query, values)
+    nearest = "SELECT id FROM points ORDER BY a <-> '{}' LIMIT 1".format
+    assert column(db, nearest("[1,0]")) == [1]
+    refused(db, nearest("[1,0,0]"), "different vector dimensions")
+    refused(db, nearest("[NaN,0]"), "NaN")
+    for old, new in ["ac", "ba"]:
+        db.execute(f"ALTER TABLE points RENAME COLUMN {old} TO {new}")
+    assert column(db, nearest("[1,0]")) == [2]
+    db.execute("DELETE FROM points WHERE id = 2")
+    assert column(db, nearest("[1,0]")) == [1]
+    db.execute("DROP TABLE points")
+    refused(db, nearest("[1,0]"), "points")
+
+
 def ties_and_subqueries(db):
     docs = indexed_docs(db, f"hnsw (e) WITH ({THOROUGH['hnsw']})", rows=600)
     db.execute("UPDATE docs SET e = %s WHERE id %% 12 = 1", (docs.vector(),))
