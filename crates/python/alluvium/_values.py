@@ -13,6 +13,9 @@ import pyarrow as pa
 from ._errors import DataError
 
 DIGITS_MAX = 38
+MISSING = ("NoneType", "NAType", "NaTType")
+# Each type, with whether its values have a time zone.
+EXACT_TIMES = {(dt.date, False), (dt.time, False), (dt.datetime, False), (dt.datetime, True)}
 
 
 def column_of(name: str, values: Any) -> Any:
@@ -38,10 +41,12 @@ def infer(values: Any) -> Any:
         return values
     if hasattr(values, "dtype") and str(values.dtype).lower() != "object":
         return pa.array(values)
+    # In pandas, a NaN among objects is a missing value.
+    from_pandas = hasattr(values, "isna")
     values = [plain(it) for it in values]
-    column = pa.array(values)
+    column = pa.array(values, from_pandas=from_pandas)
     if pa.types.is_timestamp(column.type) and any(getattr(it, "nanosecond", 0) for it in values):
-        column = pa.array(values, pa.timestamp("ns", column.type.tz))
+        column = pa.array(values, pa.timestamp("ns", column.type.tz), from_pandas=from_pandas)
     check_times(values, column)
     return column
 
@@ -55,16 +60,24 @@ def times_in(value: Any) -> Iterator[object]:
     if isinstance(value, dt.datetime) and value.tzinfo:
         # Local times of two zones never compare equal within a change of daylight saving time.
         yield value.astimezone(dt.UTC)
-    elif isinstance(value, dt.date | dt.time | dt.timedelta):
+    elif isinstance(value, dt.date | dt.time | dt.timedelta | int):
+        # An integer among times would be taken for one.
         yield from [value] if plain(value) is not None else []
     elif isinstance(value, Iterable) and not isinstance(value, str | bytes):
         for part in value.values() if isinstance(value, dict) else value:
             yield from times_in(part)
 
 
+def is_uniform(objects: Iterable[object]) -> bool:
+    """Returns whether all have the same standard type, which Arrow has too."""
+    kinds = {(type(it), getattr(it, "tzinfo", None) is not None) for it in objects}
+    kinds = {it for it in kinds if it[0].__name__ not in MISSING}
+    return len(kinds) == 1 and kinds <= EXACT_TIMES
+
+
 def check_times(objects: Iterable[object], column: Any) -> None:
     """pyarrow silently drops the time, zone or nanoseconds that its inferred type lacks."""
-    if has_times(column.type):
+    if has_times(column.type) and not is_uniform(objects):
         for given, stored in zip(objects, column.to_pylist(), strict=True):
             if not set(times_in(given)) <= set(times_in(stored)):
                 raise ValueError(f"{given!r} would become {stored!r}")
@@ -81,7 +94,7 @@ def plain(value: object) -> object:
         return [plain(it) for it in value]
     if isinstance(value, dict):
         return json.dumps(value, default=json_text)
-    if type(value).__name__ in ("NAType", "NaTType"):
+    if type(value).__name__ in MISSING:
         return None
     return str(value) if isinstance(value, UUID) else value
 

@@ -75,7 +75,7 @@ def test_python_objects_keep_their_values_or_are_refused(lake):
 
 def test_inference_loses_no_part_of_a_value(lake):
     mixed = [dt.date(2024, 1, 1), pd.Timestamp("2024-01-01 12:00")]
-    columns = [[mixed], [dt.time(1, tzinfo=dt.UTC)], [pd.Timedelta(1001)]]
+    columns = [[mixed], [dt.time(1, tzinfo=dt.UTC)], [pd.Timedelta(1001)], [mixed[0], 5]]
     for frame in [pd.DataFrame({"x": mixed}), *({"x": it} for it in columns)]:
         with pytest.raises(alluvium.DataError, match="would become"):
             lake.write("lossy", frame)
@@ -83,6 +83,19 @@ def test_inference_loses_no_part_of_a_value(lake):
     assert rows(lake, "days") == [(mixed[0],), (None,), (None,)]
     lake.write("integers", {"x": np.array([[2**24 + 1, 1]])})
     assert rows(lake, "integers") == [([2**24 + 1, 1],)]
+
+
+def test_nan_among_pandas_objects_is_null(lake):
+    values = {"n": 1, "s": "a", "d": dt.date(2024, 1, 1)}
+    lake.write("gaps", {k: pd.Series([v, np.nan], dtype=object) for k, v in values.items()})
+    assert rows(lake, "gaps") == [tuple(values.values()), (None, None, None)]
+
+
+def test_the_last_instant_can_follow_one_in_another_zone(lake):
+    east = dt.datetime(2024, 1, 1, tzinfo=dt.timezone(dt.timedelta(hours=1)))
+    last = dt.datetime.max.replace(tzinfo=dt.UTC)
+    lake.write("periods", {"until": [east, last]})
+    assert lake.sql("SELECT count(*) FROM periods WHERE until = $1", [last]).scalar() == 1
 
 
 def test_an_empty_list_is_checked_as_any_frame_is(lake):
