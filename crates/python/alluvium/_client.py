@@ -46,6 +46,10 @@ class Connection:
             "grpc.keepalive_time_ms": 10_000,
             "grpc.http2.ping_timeout_ms": 20_000,
             "grpc.http2.max_pings_without_data": 0,
+            # A fixed window: the adaptive one starts small, which slows the first large result.
+            "grpc.http2.bdp_probe": 0,
+            "grpc.http2.lookahead_bytes": 8 << 20,
+            "grpc.http2.max_frame_size": 4 << 20,
         }
         self.endpoint = endpoint
         if url.scheme == "https":

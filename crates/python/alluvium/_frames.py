@@ -7,7 +7,8 @@ import pyarrow as pa
 
 from ._values import check_times, column_of, converting, widened, without_extension
 
-CHUNK_BYTES = 2 << 20
+# Enough for one log entry, so that the server need not join chunks.
+CHUNK_BYTES = 4 << 20
 CHUNK_ROWS_MAX = 1 << 20
 REPLACEMENTS = {
     pa.null().id: pa.string(),
