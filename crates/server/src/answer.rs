@@ -1,31 +1,27 @@
 //! The answer of a query on its way out, in the format that its reader asked for.
 //!
-//! It reads at most one batch ahead, so a slow receiver slows the query. Invariant: the pieces of an answer are one
+//! It must not read ahead of who takes it: a slow receiver slows the query. Invariant: the pieces of an answer are one
 //! document, and it is whole only if the last of them came.
 
 use alluvium_engine::{Node, QueryStream};
 use alluvium_proto::v1;
-use alluvium_rows::slice_bytes;
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use bytes::Bytes;
+use futures::StreamExt;
 use futures::stream::{self, BoxStream};
-use futures::{FutureExt as _, StreamExt};
 use tonic::Status;
 
 use crate::failures::engine_status;
 use crate::formats::{Format, Writer};
 use crate::limits::RESPONSE_CHUNK_BYTES;
 
-/// The estimated header and padding of one column of an encoded batch.
-const COLUMN_BYTES: usize = 256;
-
 /// A query that was begun.
 pub(crate) struct Answer {
     node: Node,
     query: QueryStream,
-    /// The next result of the query, if it was read already.
-    peeked: Option<Result<Option<RecordBatch>, Status>>,
+    /// The first rows, if [`Answer::has_rows`] has read them.
+    peeked: Option<RecordBatch>,
 }
 
 impl Answer {
@@ -46,7 +42,7 @@ impl Answer {
     pub(crate) async fn has_rows(&mut self) -> Result<bool, Status> {
         while let Some(batch) = self.next().await? {
             if 0 < batch.num_rows() {
-                self.peeked = Some(Ok(Some(batch)));
+                self.peeked = Some(batch);
                 return Ok(true);
             }
         }
@@ -54,40 +50,14 @@ impl Answer {
     }
 
     async fn next(&mut self) -> Result<Option<RecordBatch>, Status> {
-        if let Some(next) = self.peeked.take() {
-            return next;
+        if let Some(batch) = self.peeked.take() {
+            return Ok(Some(batch));
         }
         let next = self.query.next().await.transpose();
         next.map_err(|error| engine_status(&self.node, &error))
     }
 
-    /// Writes a batch, and those after it that are ready, up to `bytes_max` in all.
-    fn write_ready(
-        &mut self,
-        first: RecordBatch,
-        bytes_max: usize,
-        writer: &mut Writer,
-    ) -> Result<(), Status> {
-        let size = |batch: &RecordBatch| {
-            let bytes = usize::try_from(slice_bytes(batch)).expect("it is in memory");
-            bytes + COLUMN_BYTES * (1 + batch.num_columns())
-        };
-        let (mut bytes, mut batches) = (size(&first), vec![first]);
-        while bytes < bytes_max && self.peeked.is_none() {
-            match self.next().now_or_never() {
-                Some(Ok(Some(batch))) if bytes + size(&batch) <= bytes_max => {
-                    bytes += size(&batch);
-                    batches.push(batch);
-                }
-                Some(next) => self.peeked = Some(next),
-                None => break,
-            }
-        }
-        writer.reserve(bytes);
-        batches.iter().try_for_each(|batch| writer.write(batch))
-    }
-
-    /// Returns the document as it is made: its head, pieces of whole batches, its end.
+    /// Returns the document as it is made: its head, a piece for each batch, its end.
     pub(crate) fn pieces(
         self,
         format: Format,
@@ -95,14 +65,11 @@ impl Answer {
         let mut writer = Writer::begin(format, &self.schema(), self.index())?;
         let head = writer.take()?;
         let start = Some((self, writer));
-        // A gRPC client pays for each message.
-        let bytes_max =
-            if format == Format::ArrowStream { RESPONSE_CHUNK_BYTES / 8 * 7 } else { 0 };
-        let rest = stream::try_unfold(start, move |state| async move {
+        let rest = stream::try_unfold(start, |state| async move {
             let Some((mut answer, mut writer)) = state else { return Ok(None) };
             match answer.next().await? {
                 Some(batch) => {
-                    answer.write_ready(batch, bytes_max, &mut writer)?;
+                    writer.write(&batch)?;
                     Ok(Some((writer.take()?, Some((answer, writer)))))
                 }
                 None => Ok::<_, Status>(Some((writer.end()?, None))),

@@ -106,14 +106,6 @@ impl Writer {
         Ok(writer)
     }
 
-    /// Makes room for batches of this size, so that none is copied again as the buffer grows.
-    pub(crate) fn reserve(&mut self, batch_bytes: usize) {
-        if let Encoder::Arrow(writer) = &mut self.encoder {
-            // The rest is for headers, padding and validity bitmaps.
-            writer.get_mut().reserve(batch_bytes + batch_bytes / 8);
-        }
-    }
-
     /// Adds rows.
     pub(crate) fn write(&mut self, batch: &RecordBatch) -> Result<(), Status> {
         let written = match &mut self.encoder {
