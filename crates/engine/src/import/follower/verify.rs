@@ -193,14 +193,7 @@ impl Verifier<'_> {
         if is_unconfirmed && 0 < differing_ranges && !repairs {
             return self.pause(table, TableProgress::Paused { reason: UNLOGGED.to_owned() }).await;
         }
-        let result = Verification { begun, index, rows, differing_ranges };
-        follower
-            .importer
-            .propose(
-                &table.caller(),
-                vec![Step::Follow(FollowChange::Verified { dataset, result, repairs })],
-            )
-            .await?;
+        // First, because an entry that starts a repair can cancel this task before its response.
         if 0 < differing_ranges {
             tracing::warn!(
                 table = follower.cx().name_of(dataset),
@@ -209,6 +202,14 @@ impl Verifier<'_> {
                 "a table differs from its source"
             );
         }
+        let result = Verification { begun, index, rows, differing_ranges };
+        follower
+            .importer
+            .propose(
+                &table.caller(),
+                vec![Step::Follow(FollowChange::Verified { dataset, result, repairs })],
+            )
+            .await?;
         Ok(())
     }
 
