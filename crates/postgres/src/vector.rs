@@ -50,15 +50,8 @@ pub(crate) fn text_of(mut bytes: &[u8]) -> Option<String> {
         return None;
     };
     let (elements, []) = bytes.as_chunks::<4>() else { return None };
-    // The text is only parsed again, and `ryu` is faster than `format`.
-    let (mut text, mut buffer) = (String::from("["), ryu::Buffer::new());
-    for (position, element) in elements.iter().enumerate() {
-        let number = buffer.format(f32::from_be_bytes(*element));
-        text.push_str(if position == 0 { "" } else { "," });
-        text.push_str(number.strip_suffix(".0").unwrap_or(number));
-    }
-    text.push(']');
-    (elements.len() == usize::from(dimensions)).then_some(text)
+    let elements: Vec<f32> = elements.iter().copied().map(f32::from_be_bytes).collect();
+    (elements.len() == usize::from(dimensions)).then(|| format(&elements))
 }
 
 #[cfg(test)]
@@ -81,6 +74,13 @@ mod tests {
             write(&vectors, 1, format, &mut out).expect("it is a vector");
             assert_eq!(out, expected);
         }
+    }
+
+    /// The text can become part of a column's name.
+    #[test]
+    fn a_binary_vector_has_the_text_that_results_have() {
+        let bytes = [[0, 2, 0, 0], 1e6_f32.to_be_bytes(), 1e-5_f32.to_be_bytes()];
+        assert_eq!(text_of(bytes.as_flattened()).as_deref(), Some("[1e+06,1e-05]"));
     }
 
     #[test]
