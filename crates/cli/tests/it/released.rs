@@ -12,6 +12,7 @@ use futures::future::join;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
+use crate::lance::eventually;
 use crate::support::{Ran, USER, parse, program};
 
 const LOG: [&str; 4] = ["--segment-bytes", "64KiB", "--log-bytes", "512KiB"];
@@ -236,6 +237,28 @@ fn a_single_node_of_the_second_release_opens_and_answers_before_and_after_its_fo
 #[test]
 fn a_cluster_of_the_second_release_takes_newer_commands_once_every_member_has_reported() {
     SECOND.check_cluster(|_| {}, || {});
+}
+
+#[test]
+fn lance_readers_keep_the_full_text_segments_of_the_second_release() {
+    let root = SECOND.unpack("single.tar.gz");
+    let segments = || {
+        let script = "import glob, lance; (path,) = glob.glob('**/docs.lance', recursive=True); \
+            print([s['uuid'] for s in lance.dataset(path).list_indices() if s['name'][-4:] == '/fts'])";
+        let mut python = Command::new(std::env::var("ALLUVIUM_PYTHON").expect("xtask sets it"));
+        let output = python.env_clear().args(["-c", script]).current_dir(root.path()).output();
+        Ran::of(output.expect("Python starts")).ok()
+    };
+    let released = segments();
+    assert_ne!(released, "[]\n");
+    let server = Server::start(root.path(), "single", &[]);
+    eventually(|| {
+        let built =
+            server.sql("SELECT 1 FROM system.indexes WHERE name = 'words' AND segments > 0");
+        (built.json()["rows"] != json!([])).then_some(()).ok_or_else(|| "not built".to_owned())
+    });
+    drop(server);
+    assert_eq!(segments(), released);
 }
 
 #[tokio::test]

@@ -1,6 +1,6 @@
 //! The facade's methods for Lance tables and indexes.
 
-use alluvium_materialize::lance::index::Segment;
+use alluvium_materialize::lance::index::{Segment, is_export_label};
 use alluvium_query::IndexInfo;
 use alluvium_state_machine::catalog;
 use alluvium_types::{LogIndex, Role};
@@ -77,7 +77,8 @@ impl Node {
             lance.sync(Some(table.dataset)).await?;
             self.parts.indexer.sync(table.dataset).await?;
         }
-        let segments_built = segments().iter().filter(|it| !before.contains(it)).count() as u64;
+        let is_new = |it: &&Segment| !before.contains(it) && !is_export_label(&it.label);
+        let segments_built = segments().iter().filter(is_new).count() as u64;
         Ok(Optimized { index, files_in, files_out, rows_hidden, segments_built })
     }
 

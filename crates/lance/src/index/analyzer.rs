@@ -23,7 +23,8 @@ fn usual_width(character: char) -> char {
     }
 }
 
-fn of_language(language: &str) -> Result<InvertedIndexParams, LanceError> {
+/// Returns Lance's own analysis, which export segments have. Released readers depend on it.
+pub(super) fn standard_params(language: &str) -> Result<InvertedIndexParams, LanceError> {
     let params = InvertedIndexParams::default().with_position(false);
     if language == "simple" {
         return Ok(params.stem(false).remove_stop_words(false));
@@ -34,7 +35,7 @@ fn of_language(language: &str) -> Result<InvertedIndexParams, LanceError> {
 
 /// Returns the second stage. ICU has dictionaries for the scripts that are written without spaces.
 pub(super) fn segment_params(language: &str) -> Result<InvertedIndexParams, LanceError> {
-    Ok(of_language(language)?.base_tokenizer("icu".to_owned()).remove_stop_words(false))
+    Ok(standard_params(language)?.base_tokenizer("icu".to_owned()).remove_stop_words(false))
 }
 
 pub(crate) fn tokenizer(language: &str) -> Result<Box<dyn Tokenizer>, LanceError> {
@@ -49,7 +50,7 @@ pub(super) struct Analyzer {
 
 impl Analyzer {
     pub(super) fn new(language: &str) -> Result<Self, LanceError> {
-        let params = of_language(language)?.base_tokenizer("whitespace".to_owned());
+        let params = standard_params(language)?.base_tokenizer("whitespace".to_owned());
         let folder = params.stem(false).max_token_length(None).build().map_err(library)?;
         Ok(Self { folder, stemmer: segment_params(language)?.build().map_err(library)? })
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use alluvium_materialize::lance::backend::LanceError;
 use alluvium_materialize::lance::index::{
-    IndexFiles, IndexedVersion, NewSegment, Segment, VectorForm,
+    IndexFiles, IndexedVersion, NewSegment, Segment, VectorForm, is_export_label,
 };
 use alluvium_types::{IndexMethod, Metric};
 use arrow::array::{Array as _, AsArray as _};
@@ -23,7 +23,7 @@ use lance_linalg::distance::DistanceType;
 use lance_table::format::IndexMetadata;
 use uuid::Uuid;
 
-use super::analyzer::{Analyzer, segment_params};
+use super::analyzer::{Analyzer, segment_params, standard_params};
 use super::{gin, name, text};
 use crate::error::{catch_panic, invalid, library};
 use crate::table::{Snapshot, Table};
@@ -59,6 +59,10 @@ impl IndexFiles for Table {
             let _protected = self.protect_index_builds();
             let mut dataset = snapshot.all_rows_of(|it| it.id == u64::from(fragment)).await?;
             let built = match &new.method {
+                IndexMethod::Fts { language } if is_export_label(&new.label) => {
+                    let params = standard_params(language)?;
+                    write_segment(&mut dataset, new, IndexType::Inverted, &params).await?
+                }
                 IndexMethod::Fts { language } => {
                     let (mut analyzer, params) =
                         (Analyzer::new(language)?, segment_params(language)?);

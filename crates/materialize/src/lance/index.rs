@@ -152,7 +152,7 @@ pub enum VectorForm {
 /// A segment to build.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NewSegment {
-    /// See [`label`].
+    /// See [`label`] and [`export_label`].
     pub label: String,
     /// The data file of the twin.
     pub file: FileId,
@@ -175,7 +175,24 @@ pub fn label(index: &IndexRecord, method: &IndexMethod) -> String {
         IndexMethod::Fts { .. } => "/v2".to_owned(),
         IndexMethod::BTree | IndexMethod::Gin { .. } | IndexMethod::Unused { .. } => String::new(),
     };
-    format!("{}@{}/{}{params}", index.name, index.created_at, method.name())
+    base_label(index, method) + &params
+}
+
+fn base_label(index: &IndexRecord, method: &IndexMethod) -> String {
+    format!("{}@{}/{}", index.name, index.created_at, method.name())
+}
+
+/// Returns the name for the export segments of a full-text index. Other Lance readers search
+/// these, because they cannot analyze a query as its own segments require (ADR 0085).
+#[must_use]
+pub fn export_label(index: &IndexRecord) -> Option<String> {
+    matches!(index.method(), IndexMethod::Fts { .. }).then(|| base_label(index, index.method()))
+}
+
+/// Returns whether a name is an [`export_label`].
+#[must_use]
+pub fn is_export_label(label: &str) -> bool {
+    label.ends_with("/fts")
 }
 
 /// Returns the column of an index that gets segments while its table has Lance on.
@@ -192,11 +209,11 @@ pub fn segment_column<'a>(index: &IndexRecord, schema: &'a Schema) -> Option<&'a
 }
 
 impl Segment {
-    /// Returns whether it belongs to an index, whichever parameters it was built with.
+    /// Returns whether it can serve the queries of an index, whichever parameters it has.
     #[must_use]
     pub fn is_of(&self, index: &IndexRecord) -> bool {
         if let IndexMethod::Fts { .. } = index.method() {
-            // Another version has other words.
+            // An export segment has other words.
             return self.label == label(index, index.method());
         }
         let owner = self.label.rsplit_once('/').and_then(|(owner, _)| owner.rsplit_once('@'));
@@ -210,6 +227,17 @@ impl Segment {
         let current = label(index, index.method());
         let usable = segments.iter().filter(|segment| segment.file == file && segment.is_of(index));
         usable.filter(|it| it.effort.is_some()).min_by_key(|it| it.label != current)
+    }
+
+    /// Returns the export segment of an index for a file.
+    #[must_use]
+    pub fn find_export<'a>(
+        segments: &'a [Self],
+        index: &IndexRecord,
+        file: FileId,
+    ) -> Option<&'a Self> {
+        let label = export_label(index)?;
+        segments.iter().find(|segment| segment.file == file && segment.label == label)
     }
 
     /// Returns the parameters to search it with, given those of its index.

@@ -173,6 +173,7 @@ pub(crate) fn indexes(sources: &Sources, dataset: &DatasetAt) -> Result<Vec<Inde
             .iter()
             .filter_map(|file| Some((file, Segment::find(&segments, index, file.file)?)));
         let rows_indexed = covered.clone().map(|(file, _)| rows_of(file)).sum();
+        let exports = files.iter().filter_map(|it| Segment::find_export(&segments, index, it.file));
         let tuning = catalog::tuning(sources.view.as_ref(), dataset.key(), &index.name)?;
         let set =
             tuning.evaluation.map(|it| catalog::dataset(sources.view.as_ref(), it, LogIndex::MAX));
@@ -193,7 +194,7 @@ pub(crate) fn indexes(sources: &Sources, dataset: &DatasetAt) -> Result<Vec<Inde
             rows_indexed,
             coverage: if rows == 0 { 1.0 } else { rows_indexed as f64 / rows as f64 },
             segments: covered.clone().count() as u64,
-            bytes: covered.map(|(_, segment)| segment.bytes).sum(),
+            bytes: covered.map(|(_, it)| it).chain(exports).map(|it| it.bytes).sum(),
             recall: index.measured.as_ref().map(|measured| measured.recall.fraction()),
             autotune: index.options.autotune.is_on,
             definition: definition(index, dataset, (MAIN, dataset.name()))?,

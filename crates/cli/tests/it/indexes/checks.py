@@ -116,8 +116,12 @@ def repeated_searches(db):
     for old, new in ["ac", "ba"]:
         db.execute(f"ALTER TABLE points RENAME COLUMN {old} TO {new}")
     assert column(db, nearest("[1,0]")) == [2]
+    db.execute("CREATE BRANCH earlier")
     db.execute("DELETE FROM points WHERE id = 2")
     assert column(db, nearest("[1,0]")) == [1]
+    with connect(POSTGRES, options="-c alluvium.branch=earlier") as branch:
+        assert column(branch, nearest("[1,0]")) == [2]
+    db.execute("DROP BRANCH earlier")
     db.execute("DROP TABLE points")
     refused(db, nearest("[1,0]"), "points")
 

@@ -118,7 +118,10 @@ fn pinned_and_recent_lance_readers_search_a_small_file_beside_a_large_one() {
     for statement in CREATE.split(';') {
         lake.json(&["sql", statement]);
     }
-    lake.json(&["sql", "INSERT INTO docs VALUES (-1, 'Rivers', '[0,0,0,0,0,0,0,0]')"]);
+    // Its name makes it the first to be built, but readers must not search it.
+    lake.json(&["sql", "CREATE INDEX a ON docs USING gin (to_tsvector('english', body))"]);
+    let body = "Rivers are very wide: example.com max_depth 3.14 北京烤鸭 résumé";
+    lake.json(&["sql", &format!("INSERT INTO docs VALUES (-1, '{body}', '[0,0,0,0,0,0,0,0]')")]);
     lake.json(&["optimize", "docs"]);
     insert(&|args| lake.json(args), &mut prng, 0);
     lake.json(&["seal", "docs"]);
@@ -195,6 +198,35 @@ fn corrupt_segments_change_no_result_and_erased_ones_leave_no_file() {
     lake.json(&["expire", "docs"]);
     await_removal(&files);
     assert!(!index_files(&lake).is_empty());
+}
+
+#[test]
+fn a_repeated_search_follows_an_erasure_and_a_restore() {
+    let (lake, mut prng) = (Lake::served(), Prng::from_seed(34));
+    let nearest = "SELECT id FROM docs ORDER BY e <-> '[0,0,0,0,0,0,0,0]' LIMIT 1";
+    let (backups, added) =
+        (lake.root().join("backups").display().to_string(), json!([{"id": 999}]));
+    create(&|args| lake.json(args), &mut prng);
+    let without = lake.rows(nearest);
+    lake.json(&["sql", "INSERT INTO docs VALUES (999, 'wills', '[0,0,0,0,0,0,0,0]')"]);
+    lake.json(&["optimize", "docs"]);
+    assert_eq!(lake.rows(nearest), added);
+    lake.json(&["backup", "create", &backups]);
+
+    let files = index_files(&lake);
+    lake.json(&["erase", "docs", "--key", "999"]);
+    assert_eq!(lake.rows(nearest), without);
+    await_removal(&files);
+    lake.json(&["sql", "DROP TABLE docs"]);
+    lake.json(&["backup", "restore", &backups, "--table", "docs"]);
+    assert_eq!(lake.rows(nearest), added);
+
+    let mut restored = Lake::embedded();
+    restored.json(&["backup", "restore", &backups]);
+    restored.start_server();
+    await_coverage(&|args| restored.json(args));
+    compare(&|args| restored.json(args), &mut prng);
+    assert_eq!(restored.rows("SELECT id FROM text_search('docs', 'body', 'wills')"), added);
 }
 
 #[test]

@@ -3,7 +3,9 @@
 use std::cmp::Reverse;
 use std::sync::Arc;
 
-use alluvium_materialize::lance::index::{IndexedVersion, NewSegment, Segment, VectorForm, label};
+use alluvium_materialize::lance::index::{
+    IndexedVersion, NewSegment, Segment, VectorForm, export_label, label,
+};
 use alluvium_state_machine::record::{DatasetRecord, IndexRecord};
 use alluvium_types::{Field, FileId, IndexMethod};
 
@@ -27,6 +29,8 @@ pub(super) struct StoredIndex {
 /// One step of the `index` job, for one index and one data file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Step {
+    /// Builds the segment that other Lance readers search.
+    Export,
     Build,
     Measure,
 }
@@ -35,6 +39,11 @@ impl StoredIndex {
     pub(super) fn new_segment(&self, method: &IndexMethod, file: FileId) -> NewSegment {
         let (label, column) = (label(&self.record, method), self.column.name.clone());
         NewSegment { label, file, column, method: method.clone(), form: VectorForm::Exact }
+    }
+
+    pub(super) fn new_export(&self, file: FileId) -> Option<NewSegment> {
+        let label = export_label(&self.record)?;
+        Some(NewSegment { label, ..self.new_segment(self.record.method(), file) })
     }
 }
 
@@ -45,12 +54,14 @@ impl IndexedTable {
         found.filter(|segment| segment.label == label(&index.record, index.record.method()))
     }
 
-    /// Returns the segments that no query uses: those of dropped indexes, finished trials and
+    /// Returns the segments that no reader uses: those of dropped indexes, finished trials and
     /// interrupted builds.
     pub(super) fn unused(&self) -> Vec<Segment> {
         let is_used = |segment: &Segment| {
-            let used = |it: &StoredIndex| Segment::find(&self.segments, &it.record, segment.file);
-            self.indexes.iter().any(|index| used(index) == Some(segment))
+            self.indexes.iter().any(|StoredIndex { record, .. }| {
+                Segment::find(&self.segments, record, segment.file) == Some(segment)
+                    || Segment::find_export(&self.segments, record, segment.file) == Some(segment)
+            })
         };
         self.segments.iter().filter(|segment| !is_used(segment)).cloned().collect()
     }
@@ -70,9 +81,18 @@ impl IndexedTable {
     pub(super) fn steps(&self) -> Vec<(Step, &StoredIndex, FileId)> {
         let mut steps = Vec::new();
         for index in &self.indexes {
-            let files = self.version.version().files.keys().copied();
-            let missing = files.filter(|file| self.current(index, *file).is_none());
-            steps.extend(missing.map(|file| (Step::Build, index, file)));
+            let is_exported = export_label(&index.record).is_some();
+            for file in self.version.version().files.keys().copied() {
+                // First, because other readers would search any full-text segment in its place.
+                if is_exported
+                    && Segment::find_export(&self.segments, &index.record, file).is_none()
+                {
+                    steps.push((Step::Export, index, file));
+                }
+                if self.current(index, file).is_none() {
+                    steps.push((Step::Build, index, file));
+                }
+            }
             let measured = index.record.measured.as_ref().map(|measured| measured.file);
             let sample = self.sample(index).map(|segment| segment.file);
             let unmeasured = sample.filter(|file| measured != Some(*file));
@@ -80,7 +100,7 @@ impl IndexedTable {
         }
         // A file that is scanned comes before one that an older segment serves.
         steps.sort_by_cached_key(|(step, index, file)| {
-            (*step, Segment::find(&self.segments, &index.record, *file).is_some())
+            (*step == Step::Measure, Segment::find(&self.segments, &index.record, *file).is_some())
         });
         steps
     }

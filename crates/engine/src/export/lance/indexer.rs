@@ -195,7 +195,8 @@ impl Indexer {
         let key = |(step, index, file): &(Step, &StoredIndex, FileId)| {
             (*step, label(&index.record, index.record.method()), *file)
         };
-        let steps = table.steps().into_iter().filter(|(step, ..)| measures || *step == Step::Build);
+        let steps =
+            table.steps().into_iter().filter(|(step, ..)| measures || *step != Step::Measure);
         let steps: Vec<_> = steps.map(|step| (key(&step), step.1)).collect();
         attempts.retain(|key, _| steps.iter().any(|(listed, _)| listed == key));
         let is_due =
@@ -206,6 +207,10 @@ impl Indexer {
         let (name, left) = (&index.record.name, steps.len());
         self.lance.runner.note_progress(Job::Index, format!("index {name}: {left} steps left"));
         let outcome = match *key {
+            (Step::Export, _, file) => {
+                let new = index.new_export(file).expect("the step is one of a full-text index");
+                self.build(table, index, &new, &[]).await
+            }
             (Step::Build, _, file) => self.build_current(table, index, file, measures).await,
             (Step::Measure, ..) => self.measure(table, index).await,
         };
