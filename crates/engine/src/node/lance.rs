@@ -23,7 +23,7 @@ pub struct Optimized {
     pub files_out: u64,
     /// Deleted rows that the new files leave out.
     pub rows_hidden: u64,
-    /// Index segments that this node built.
+    /// Index segments that this node built for its own queries.
     pub segments_built: u64,
 }
 

@@ -95,6 +95,12 @@ fn index_files(lake: &Lake) -> Vec<PathBuf> {
     objects(&Path::new(rows[0]["lance_location"].as_str().expect("a path")).join("_indices"))
 }
 
+/// Returns whether a file belongs to a segment that only other Lance readers search.
+fn is_exported(file: &Path) -> bool {
+    let metadata = std::fs::read(file.with_file_name("metadata.lance")).unwrap_or_default();
+    String::from_utf8_lossy(&metadata).contains(r#""base_tokenizer":"simple""#)
+}
+
 #[track_caller]
 fn await_removal(files: &[PathBuf]) {
     eventually(|| {
@@ -115,14 +121,15 @@ fn default_indexes_reach_the_recall_floor_on_skewed_vectors() {
 #[test]
 fn pinned_and_recent_lance_readers_search_a_small_file_beside_a_large_one() {
     let (lake, mut prng) = (Lake::served(), Prng::from_seed(33));
-    for statement in CREATE.split(';') {
-        lake.json(&["sql", statement]);
-    }
-    // Its name makes it the first to be built, but readers must not search it.
-    lake.json(&["sql", "CREATE INDEX a ON docs USING gin (to_tsvector('english', body))"]);
+    let (table, indexes) = CREATE.split_once(';').expect("it has indexes");
     let body = "Rivers are very wide: example.com max_depth 3.14 北京烤鸭 résumé";
+    lake.json(&["sql", table]);
     lake.json(&["sql", &format!("INSERT INTO docs VALUES (-1, '{body}', '[0,0,0,0,0,0,0,0]')")]);
-    lake.json(&["optimize", "docs"]);
+    // Readers must not search the gin index, although it is built first.
+    for statements in ["CREATE INDEX ON docs USING gin (to_tsvector('english', body))", indexes] {
+        lake.run(&["sql", statements]).ok();
+        lake.json(&["optimize", "docs"]);
+    }
     insert(&|args| lake.json(args), &mut prng, 0);
     lake.json(&["seal", "docs"]);
     await_coverage(&|args| lake.json(args));
@@ -174,9 +181,11 @@ fn searches_match_scans_while_writes_compactions_and_kills_interleave() {
 fn corrupt_segments_change_no_result_and_erased_ones_leave_no_file() {
     let (mut lake, mut prng) = (Lake::served(), Prng::from_seed(28));
     create(&|args| lake.json(args), &mut prng);
-    for is_removed in [false, true] {
+    for (is_export, is_removed) in [(false, false), (false, true), (true, false), (true, true)] {
         lake.json(&["optimize", "docs"]);
-        let files = index_files(&lake);
+        let mut files = index_files(&lake);
+        files.retain(|file| is_exported(file) == is_export);
+        assert!(!files.is_empty());
         assert_eq!(lake.server().terminate().0, Some(0));
         for path in files.iter().filter(|path| path.exists()) {
             let flipped: Vec<u8> =
@@ -187,9 +196,14 @@ fn corrupt_segments_change_no_result_and_erased_ones_leave_no_file() {
         }
         lake.start_server();
         compare(&|args| lake.json(args), &mut prng);
+        if is_export {
+            // No query reads it. This finds the corruption, unless the check at startup has.
+            lake.run(&["verify"]);
+        }
         lake.json(&["optimize", "docs"]);
         await_coverage(&|args| lake.json(args));
         assert_eq!(lake.json(&["verify"])["damage"], json!([]));
+        assert!(index_files(&lake).iter().any(|file| is_exported(file)));
     }
 
     let files = index_files(&lake);

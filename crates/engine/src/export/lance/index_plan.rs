@@ -29,7 +29,8 @@ pub(super) struct StoredIndex {
 /// One step of the `index` job, for one index and one data file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Step {
-    /// Builds the segment that other Lance readers search.
+    /// Builds the segment that other Lance readers search. It comes first, because they would search
+    /// any full-text segment in its place.
     Export,
     Build,
     Measure,
@@ -83,7 +84,6 @@ impl IndexedTable {
         for index in &self.indexes {
             let is_exported = export_label(&index.record).is_some();
             for file in self.version.version().files.keys().copied() {
-                // First, because other readers would search any full-text segment in its place.
                 if is_exported
                     && Segment::find_export(&self.segments, &index.record, file).is_none()
                 {
@@ -100,7 +100,7 @@ impl IndexedTable {
         }
         // A file that is scanned comes before one that an older segment serves.
         steps.sort_by_cached_key(|(step, index, file)| {
-            (*step == Step::Measure, Segment::find(&self.segments, &index.record, *file).is_some())
+            (*step, Segment::find(&self.segments, &index.record, *file).is_some())
         });
         steps
     }
