@@ -1,9 +1,9 @@
-//! The names and order of segments in a manifest. A name is the label, and a vector's form.
+//! The names of vector segments in a manifest: the label, and a suffix for the form.
 //!
 //! Lance's readers take the segments of one name for one index, and refuse it if their types
 //! differ. They search with the first index of a column, and scan the fragments that it lacks.
 
-use alluvium_materialize::lance::index::{NewSegment, VectorForm, is_export_label};
+use alluvium_materialize::lance::index::{NewSegment, VectorForm};
 
 const SUFFIXES: [(VectorForm, &str); 3] = [
     (VectorForm::Quantized, "+quantized"),
@@ -21,10 +21,4 @@ pub(crate) fn split(name: &str) -> (&str, Option<VectorForm>) {
     let mut all = SUFFIXES.iter();
     all.find_map(|(form, suffix)| Some((name.strip_suffix(suffix)?, Some(*form))))
         .unwrap_or((name, None))
-}
-
-/// Returns the sort key of a segment. The first index of a column must be neither that of small
-/// files nor one of words that were analyzed here.
-pub(crate) fn rank(name: &str) -> (Option<VectorForm>, bool) {
-    (split(name).1, !is_export_label(name))
 }

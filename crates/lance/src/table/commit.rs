@@ -110,7 +110,8 @@ impl Table {
                     indices.push(segment);
                 }
             }
-            indices.sort_by_key(|segment| name::rank(&segment.name));
+            // Other readers use the first index of a column, which must not be that of small files.
+            indices.sort_by_key(|segment| name::split(&segment.name).1);
             let StoredManifest { manifest, log_index, schema_version, .. } = &base.stored;
             let draft = Draft {
                 log_index: *log_index,

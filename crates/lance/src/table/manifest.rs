@@ -1,12 +1,14 @@
 //! The manifest of one version: Lance's own encoding, behind a header with a checksum.
 //!
-//! Lance finds the parts of a manifest by their offsets, so its readers skip the header.
+//! Lance finds the parts of a manifest by their offsets, so its readers skip the header, and the
+//! second index section that also lists the private segments (ADR 0085).
 
 use std::collections::BTreeMap;
 use std::num::NonZero;
 use std::sync::Arc;
 
 use alluvium_materialize::lance::backend::Twin;
+use alluvium_materialize::lance::index::is_private_label;
 use alluvium_storage::layout::lance::{LanceTableName, TwinName};
 use alluvium_types::{FileId, LogIndex, SchemaVersion};
 use bytes::Bytes;
@@ -15,7 +17,7 @@ use lance_file::format::{MAGIC, MAJOR_VERSION, MINOR_VERSION};
 use lance_io::object_store::ObjectStore;
 use lance_io::traits::{WriteExt as _, Writer};
 use lance_table::feature_flags::apply_feature_flags;
-use lance_table::format::{DataFile, DataStorageFormat, Fragment, IndexMetadata, Manifest};
+use lance_table::format::{DataFile, DataStorageFormat, Fragment, IndexMetadata, Manifest, pb};
 use lance_table::io::commit::{ManifestLocation, ManifestNamingScheme};
 use lance_table::io::manifest::{read_manifest, read_manifest_indexes, write_manifest};
 use object_store::ObjectStoreExt as _;
@@ -29,6 +31,8 @@ use crate::twin::recipe::FILE_VERSION;
 
 const LOG_INDEX_KEY: &str = "alluvium.log_index";
 const SCHEMA_VERSION_KEY: &str = "alluvium.schema_version";
+/// The offset of the index section with all segments, if some are private.
+const INDEX_SECTION_KEY: &str = "alluvium.index_section";
 /// Followed by the UUID of a segment.
 const EFFORT_KEY: &str = "alluvium.effort.";
 /// A writer feature that Lance does not know, so that it refuses to append to the table. The next
@@ -95,7 +99,14 @@ impl Draft {
         let memory = ObjectStore::memory();
         let mut writer = memory.create(key).await?;
         writer.write_all(&[0; HEADER_BYTES]).await?;
-        let indices = (!self.indices.is_empty()).then_some(self.indices);
+        let mut indices = self.indices;
+        if indices.iter().any(|segment| is_private_label(&segment.name)) {
+            let all = pb::IndexSection { indices: indices.iter().map(Into::into).collect() };
+            let offset = writer.write_protobuf(&all).await?;
+            manifest.table_metadata.insert(INDEX_SECTION_KEY.to_owned(), offset.to_string());
+            indices.retain(|segment| !is_private_label(&segment.name));
+        }
+        let indices = (!indices.is_empty()).then_some(indices);
         let position = write_manifest(writer.as_mut(), &mut manifest, indices, None).await?;
         writer.write_magics(position, MAJOR_VERSION, MINOR_VERSION, MAGIC).await?;
         Writer::shutdown(writer.as_mut()).await?;
@@ -112,9 +123,12 @@ impl StoredManifest {
         let location = ManifestLocation { version, path, size, naming_scheme, e_tag: None };
         let memory = ObjectStore::memory();
         memory.inner.put(key, object.into()).await.ok()?;
-        let manifest = read_manifest(&memory, key, size).await.ok()?;
+        let mut manifest = read_manifest(&memory, key, size).await.ok()?;
         if manifest.version != version {
             return None;
+        }
+        if let Some(offset) = manifest.table_metadata.get(INDEX_SECTION_KEY) {
+            manifest.index_section = Some(offset.parse().ok()?);
         }
         let indices = read_manifest_indexes(&memory, &location, &manifest).await.ok()?;
         let metadata = &manifest.table_metadata;

@@ -195,6 +195,12 @@ pub fn is_export_label(label: &str) -> bool {
     label.ends_with("/fts")
 }
 
+/// Returns whether a [`label`] is that of words which other Lance readers would search wrongly.
+#[must_use]
+pub fn is_private_label(label: &str) -> bool {
+    label.ends_with("/fts/v2") || label.ends_with("/gin")
+}
+
 /// Returns the column of an index that gets segments while its table has Lance on.
 ///
 /// [`IndexRecord::stored_column`] lacks UUIDs, and cannot change: it decides how released log

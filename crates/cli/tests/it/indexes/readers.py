@@ -15,6 +15,8 @@ assert "+quantized" in table.scanner(nearest=nearest).explain_plan(), "the large
 found = table.to_table(nearest=nearest)["id"].to_pylist()
 assert len(found) == 3 and found[0] == -1, found
 assert table.to_table(full_text_query="The rivers!")["id"].to_pylist() == [-1]
+inverted = {each["name"] for each in table.list_indices() if each["type"] == "Inverted"}
+assert [name.partition("/")[2] for name in inverted] == ["fts"], inverted
 
 # Release 356b83f5 built full-text segments with these parameters.
 reference = lance.write_dataset(table.to_table(), "memory://reference")

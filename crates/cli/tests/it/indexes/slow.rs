@@ -125,7 +125,7 @@ fn pinned_and_recent_lance_readers_search_a_small_file_beside_a_large_one() {
     let body = "Rivers are very wide: example.com max_depth 3.14 北京烤鸭 résumé";
     lake.json(&["sql", table]);
     lake.json(&["sql", &format!("INSERT INTO docs VALUES (-1, '{body}', '[0,0,0,0,0,0,0,0]')")]);
-    // Readers must not search the gin index, although it is built first.
+    // Readers would search the gin index if they saw it, because it is built first.
     for statements in ["CREATE INDEX ON docs USING gin (to_tsvector('english', body))", indexes] {
         lake.run(&["sql", statements]).ok();
         lake.json(&["optimize", "docs"]);

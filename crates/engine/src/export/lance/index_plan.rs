@@ -29,8 +29,8 @@ pub(super) struct StoredIndex {
 /// One step of the `index` job, for one index and one data file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Step {
-    /// Builds the segment that other Lance readers search. It comes first, because they would search
-    /// any full-text segment in its place.
+    /// Builds the segment that other Lance readers search. It comes first, because their queries can
+    /// fail while a table has none.
     Export,
     Build,
     Measure,
