@@ -23,7 +23,7 @@ fn usual_width(character: char) -> char {
     }
 }
 
-/// Returns Lance's own analysis, which export segments have. Released readers depend on it.
+/// Returns the parameters of export segments, which must stay those of release 356b83f5.
 pub(super) fn standard_params(language: &str) -> Result<InvertedIndexParams, LanceError> {
     let params = InvertedIndexParams::default().with_position(false);
     if language == "simple" {

@@ -183,7 +183,7 @@ fn base_label(index: &IndexRecord, method: &IndexMethod) -> String {
 }
 
 /// Returns the name for the export segments of a full-text index. Other Lance readers search
-/// these, because they cannot analyze a query as its own segments require (ADR 0085).
+/// these, because they lack Alluvium's text analyzer (ADR 0085).
 #[must_use]
 pub fn export_label(index: &IndexRecord) -> Option<String> {
     matches!(index.method(), IndexMethod::Fts { .. }).then(|| base_label(index, index.method()))
@@ -195,7 +195,7 @@ pub fn is_export_label(label: &str) -> bool {
     label.ends_with("/fts")
 }
 
-/// Returns whether a [`label`] is that of words which other Lance readers would search wrongly.
+/// Returns whether a [`label`] names a segment that is hidden from other Lance readers.
 #[must_use]
 pub fn is_private_label(label: &str) -> bool {
     label.ends_with("/fts/v2") || label.ends_with("/gin")
@@ -219,7 +219,7 @@ impl Segment {
     #[must_use]
     pub fn is_of(&self, index: &IndexRecord) -> bool {
         if let IndexMethod::Fts { .. } = index.method() {
-            // An export segment has other words.
+            // An export segment was built with a different analyzer.
             return self.label == label(index, index.method());
         }
         let owner = self.label.rsplit_once('/').and_then(|(owner, _)| owner.rsplit_once('@'));
