@@ -32,8 +32,8 @@ mod reads;
 const FILE_GONE: &str = "No such file or directory";
 /// How RocksDB says that a sync failed.
 const SYNCS: [&str; 3] = ["While fsync", "While fdatasync", "While sync_file_range"];
-/// The newest format that this binary reads. A store gets it with cluster format 14.
-const FORMAT: u32 = 8;
+/// The newest format that this binary reads. A store gets it with cluster format 15.
+const FORMAT: u32 = 9;
 /// The format of a new store, which every release reads.
 const FIRST_FORMAT: u32 = 1;
 
@@ -316,6 +316,7 @@ fn format_for(cluster_format: &[u8]) -> u32 {
         Ok(11) => 5,
         Ok(12) => 6,
         Ok(13) => 7,
+        Ok(14) => 8,
         _ => FORMAT,
     }
 }

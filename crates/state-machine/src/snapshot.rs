@@ -15,8 +15,8 @@ use crate::record::{AppliedEntry, RaftRecord};
 use crate::store::VersionKey;
 use crate::{Key, SnapshotError, StateDigest, StoreError, Table};
 
-/// The newest snapshot format that this binary reads. It is written from cluster format 14 on.
-pub const SNAPSHOT_VERSION: u16 = 8;
+/// The newest snapshot format that this binary reads. It is written from cluster format 15 on.
+pub const SNAPSHOT_VERSION: u16 = 9;
 const MAGIC: [u8; 4] = *b"ALVS";
 const HEADER_BYTES: usize = 32;
 const ROW_BYTES: usize = 18;
@@ -83,6 +83,7 @@ impl<'a> SnapshotWriter<'a> {
             11 => 5,
             12 => 6,
             13 => 7,
+            14 => 8,
             _ => SNAPSHOT_VERSION,
         };
         let mut header = [0; HEADER_BYTES];

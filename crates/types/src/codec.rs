@@ -35,7 +35,7 @@ mod writers;
 
 /// The newest format this program reads. An entry has the oldest format that knows what is in it, so that a program which
 /// does not know it says that, and not that the entry is damaged.
-pub const FORMAT_VERSION: u16 = 14;
+pub const FORMAT_VERSION: u16 = 15;
 /// The format of a cluster whose state records none, and of a member that reports none.
 pub const BASE_FORMAT: u16 = 7;
 /// The first format with [`Command::Keyed`].
@@ -50,6 +50,8 @@ pub const CLONE_FORMAT: u16 = 12;
 pub const DEFINITION_FORMAT: u16 = 13;
 /// The first format with erasures that follow renames, and with schemas on branches.
 pub const IDENTITY_FORMAT: u16 = 14;
+/// The first format that records the history of definitions, and the types that dependents rely on.
+pub const DEPENDENCY_FORMAT: u16 = 15;
 /// Bodies start at multiples of this many bytes.
 pub const ALIGNMENT: usize = 64;
 const MAGIC: [u8; 4] = *b"ALVE";
