@@ -11,9 +11,10 @@ use std::time::Duration;
 
 use alluvium_state_machine::catalog;
 use alluvium_types::codec::{
-    BASE_FORMAT, CLONE_FORMAT, FORMAT_VERSION, IDENTITY_FORMAT, KEYED_FORMAT, LINEAGE_FORMAT,
+    BASE_FORMAT, CLONE_FORMAT, DEPENDENCY_FORMAT, FORMAT_VERSION, IDENTITY_FORMAT, KEYED_FORMAT,
+    LINEAGE_FORMAT,
 };
-use alluvium_types::{Command, Maintenance, Recipe};
+use alluvium_types::{Command, Definition, KeyedWrite, Maintenance, Recipe, RowWrite, Step};
 use futures::future::join_all;
 
 use crate::error::Error;
@@ -137,6 +138,19 @@ impl Proposer {
         Ok(())
     }
 
+    /// Raises a single node from format 14 before a change of which format 15 records more. One
+    /// below 14 has no sequence, constraint or grant on a schema, and keeps its way back.
+    pub(crate) async fn raise_before(&self, command: &Command) -> Result<(), Error> {
+        if self.cx.is_single_node()
+            && alters_catalog(command)
+            && self.cluster_format()? == IDENTITY_FORMAT
+        {
+            self.who.check_permitted(command)?;
+            Box::pin(self.require_format(DEPENDENCY_FORMAT)).await?;
+        }
+        Ok(())
+    }
+
     /// Makes sure that the cluster format here is as high as it can be now.
     pub(crate) async fn refresh_format(&self) -> Result<(), Error> {
         if self.usable_format()? < FORMAT_VERSION {
@@ -180,5 +194,25 @@ impl Proposer {
         let others = self.cx.other_members().into_iter();
         let reported = self.shared.formats.reported();
         others.map(|member| (member.node, reported.get(&member.node).copied())).collect()
+    }
+}
+
+/// Returns whether a command may alter or drop what the catalog has.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the others change rows, or only add objects")]
+fn alters_catalog(command: &Command) -> bool {
+    let alters = |step: &Step| match step {
+        Step::Define(Definition::ExpectSchema(_)) => false,
+        Step::Define(_) | Step::Evolve(_) | Step::Reshape(_) | Step::Drop(_) | Step::Catalog(_) => {
+            true
+        }
+        _ => false,
+    };
+    match command {
+        Command::Evolve(_) | Command::Drop(_) | Command::Catalog(_) => true,
+        Command::Transaction(transaction)
+        | Command::Keyed(KeyedWrite { write: RowWrite::Transaction(transaction), .. }) => {
+            transaction.steps.iter().any(alters)
+        }
+        _ => false,
     }
 }
