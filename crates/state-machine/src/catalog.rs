@@ -36,6 +36,7 @@ mod locks;
 mod maintenance;
 mod merge;
 mod names;
+mod namespace_identity;
 mod privileges;
 mod results;
 mod search;
@@ -50,8 +51,8 @@ pub(crate) use clones::{relatives, uses_object};
 pub use clustering::{FileRange, cluster_columns, compaction_outputs, file_ranges, layout};
 pub use conflicts::{KeyCheck, check_keys};
 pub use constraints::{
-    constraints, find_constraints, generated_columns, optional_columns, references_to, sequence,
-    sequence_named, sequence_users, sequences,
+    constraints, find_constraints, generated_columns, is_retired, optional_columns, references_to,
+    sequence, sequence_named, sequence_users, sequences,
 };
 pub use current::{current_files, deltas, deltas_beside, files_from, first_delta, tombstone_sizes};
 pub(crate) use definitions::{branch_namespace, namespace};
@@ -80,6 +81,8 @@ pub use maintenance::{format, is_paused, lance, lance_tables, load, policies, po
 pub use merge::{MergeState, TableState, base_of, is_written_since_base, merge_state};
 pub(crate) use names::name_key;
 pub use names::{all_names, find, key_of, list, live, names, stored};
+pub use namespace_identity::{NamespaceId, is_granted, undrop_fault};
+pub(crate) use namespace_identity::{namespace_id, namespace_id_key};
 pub use privileges::{PUBLIC_SCHEMA, UserExtension, rights, user_extension};
 pub use results::session_result;
 pub use search::{

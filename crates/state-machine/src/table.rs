@@ -151,11 +151,19 @@ pub enum Table {
     Tuning = 70,
     /// [`alluvium_types::ProfileOptions`] by name; absent without any. Latest only.
     ProfileOptions = 71,
+    /// [`crate::catalog::NamespaceId`] by branch and schema; absent for one from before format 15.
+    /// Latest only.
+    NamespaceId = 72,
+    /// The [`crate::catalog::NamespaceId`] of a dropped table's schema, or none for `public`, by
+    /// dataset; only for a name with a dot. Latest only.
+    TrashNamespace = 73,
+    /// The last [`crate::record::SequenceRecord`] of a deleted sequence, by id. Latest only.
+    RetiredSequence = 74,
 }
 
 impl Table {
     /// All tables, in the order of their bytes.
-    pub const ALL: [Self; 71] = [
+    pub const ALL: [Self; 74] = [
         Self::Clock,
         Self::Session,
         Self::SessionResult,
@@ -227,6 +235,9 @@ impl Table {
         Self::InheritedIndex,
         Self::Tuning,
         Self::ProfileOptions,
+        Self::NamespaceId,
+        Self::TrashNamespace,
+        Self::RetiredSequence,
     ];
 
     /// Returns the byte that stands for the table in stored keys.
@@ -261,6 +272,6 @@ mod tests {
             assert_eq!(Table::from_byte(table.byte()), Some(table));
         }
         assert_eq!(Table::from_byte(0), None);
-        assert_eq!(Table::from_byte(72), None);
+        assert_eq!(Table::from_byte(Table::ALL[Table::ALL.len() - 1].byte() + 1), None);
     }
 }

@@ -186,6 +186,10 @@ pub enum DefinitionFault {
     LockHeld,
     #[error("the advisory locks of this connection have expired")]
     LocksExpired,
+    #[error(
+        "table {0:?} would come under the grants on schema {1:?}, which is not the schema that it was in; revoke them first"
+    )]
+    OtherSchema(String, String),
 }
 
 impl DefinitionFault {
@@ -201,9 +205,11 @@ impl DefinitionFault {
                 ErrorKind::NotFound
             }
             Self::SchemaName(_) | Self::SequenceRange(..) => ErrorKind::InvalidArgument,
-            Self::SchemaNotEmpty(..) | Self::Depended(..) | Self::LockHeld | Self::LocksExpired => {
-                ErrorKind::Precondition
-            }
+            Self::SchemaNotEmpty(..)
+            | Self::Depended(..)
+            | Self::LockHeld
+            | Self::LocksExpired
+            | Self::OtherSchema(..) => ErrorKind::Precondition,
         }
     }
 }

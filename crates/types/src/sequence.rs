@@ -120,6 +120,16 @@ impl SequenceOptions {
         (-max - 1, max)
     }
 
+    /// Returns them for another type. A bound that was the limit of the old type becomes that of
+    /// the new one.
+    #[must_use]
+    pub fn with_bits(self, bits: u8) -> Self {
+        let (old, new) = (Self::range_of(self.bits), Self::range_of(bits));
+        let min = if self.min == old.0 { new.0 } else { self.min };
+        let max = if self.max == old.1 { new.1 } else { self.max };
+        Self { bits, min, max, ..self }
+    }
+
     /// Returns what is wrong with them, or with a position.
     #[must_use]
     pub fn fault(&self, position: SequencePosition) -> Option<String> {
@@ -134,6 +144,14 @@ impl SequenceOptions {
         } else {
             format!("value {} is out of bounds ({min}..{max})", outside?)
         })
+    }
+
+    /// Returns whether a sequence has got further at one position than at another.
+    #[must_use]
+    pub fn is_past(&self, position: SequencePosition, other: SequencePosition) -> bool {
+        let direction = i128::from(self.increment.signum());
+        let progress = |it: SequencePosition| (i128::from(it.value) * direction, it.is_called);
+        progress(other) < progress(position)
     }
 
     /// Returns the first and the last of up to `count` values that follow a position without a wrap
@@ -168,6 +186,8 @@ pub enum SequenceChange {
     Drop,
     /// Sets its position, unless it is already past that one.
     Advance(SequencePosition),
+    /// Holds unless it is past this position. It needs entry format 15.
+    ExpectNotPast(SequencePosition),
 }
 
 /// Allocates a block of values to the proposer, if the sequence is still as that has read it.

@@ -80,6 +80,13 @@ impl Tables {
             return Ok(Written { index: first.index, count: 1 });
         }
         let (_, dataset) = *self.dropped(name).await?.last().expect("there is at least one");
+        // Below format 15, apply does not check this.
+        if let Some(table) = catalog::dataset(self.cx.view(), dataset, LogIndex::MAX)?
+            && let Some(trashed) = catalog::trashed(self.cx.view(), dataset)?
+            && let Some(fault) = catalog::undrop_fault(self.cx.view(), &table, &trashed)?
+        {
+            return Err(Error::Rejected(Rejection::Definition(fault)));
+        }
         let index =
             self.change_catalog(caller, condition, CatalogChange::Undrop { dataset }).await?;
         Ok(Written { index, count: 1 })

@@ -105,22 +105,15 @@ impl Clauses {
         Ok(clauses)
     }
 
-    /// Returns the options of a new sequence, or the next ones of another. A bound that was the
-    /// limit of the old type becomes that of the new one.
+    /// Returns the options of a new sequence, or the next ones of another.
     pub(super) fn options(&self, old: Option<SequenceOptions>) -> SequenceOptions {
         let bits = self.bits.or(old.map(|it| it.bits)).unwrap_or(64);
         let increment = self.increment.or(old.map(|it| it.increment)).unwrap_or(1);
         let (low, high) = SequenceOptions::range_of(bits);
         let (min, max) = if increment < 0 { (low, -1) } else { (1, high) };
-        let kept = old.map(|old| {
-            let limits = SequenceOptions::range_of(old.bits);
-            (
-                if old.min == limits.0 { low } else { old.min },
-                if old.max == limits.1 { high } else { old.max },
-            )
-        });
-        let min = self.min.unwrap_or(kept.map(|it| it.0)).unwrap_or(min);
-        let max = self.max.unwrap_or(kept.map(|it| it.1)).unwrap_or(max);
+        let kept = old.map(|old| old.with_bits(bits));
+        let min = self.min.unwrap_or(kept.map(|it| it.min)).unwrap_or(min);
+        let max = self.max.unwrap_or(kept.map(|it| it.max)).unwrap_or(max);
         let start =
             self.start.or(old.map(|it| it.start)).unwrap_or(if increment < 0 { max } else { min });
         let cache = self.cache.map(|it| u32::try_from(it.max(0)).unwrap_or(u32::MAX));

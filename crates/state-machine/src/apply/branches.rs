@@ -155,7 +155,7 @@ pub(super) fn delete(
         drop_dataset::release(draft, &table)?;
         drop_dataset::end(draft, &table)?;
     }
-    for table in [Table::BranchNamespace, Table::BranchBase] {
+    for table in [Table::BranchNamespace, Table::BranchBase, Table::NamespaceId] {
         for key in catalog::keys(draft.view(), table, &Key::branch_name(name, ""))? {
             draft.delete(table, key);
         }

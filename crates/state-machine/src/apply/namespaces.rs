@@ -2,6 +2,7 @@
 //!
 //! Invariant: creating or dropping a schema never moves a table into or out of it, on any branch.
 
+use alluvium_types::codec::DEPENDENCY_FORMAT;
 use alluvium_types::limits::VIEWS_MAX;
 use alluvium_types::{DefinitionFault, LogIndex, NamespaceChange, Rejection, is_schema_name};
 
@@ -35,6 +36,14 @@ pub(super) fn apply(
         },
         NamespaceChange::Comment(comment) => Some(comment.clone()),
     };
+    if DEPENDENCY_FORMAT <= catalog::format(draft.view())? {
+        let (table, key) = (Table::NamespaceId, catalog::namespace_id_key(branch, name));
+        if before.is_none() {
+            draft.put(table, key, &catalog::NamespaceId(draft.index))?;
+        } else if current.is_none() && draft.view().get(table, &key)?.is_some() {
+            draft.delete(table, key);
+        }
+    }
     let Some(branch) = branch else {
         match current {
             Some(comment) => draft.put(Table::Namespace, Key::namespace(name), &comment)?,

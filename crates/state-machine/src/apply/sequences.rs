@@ -3,10 +3,12 @@
 //! Invariant: an owned sequence exists while a default calls it, on any branch or in a dropped
 //! table. So a clone, a branch and an undropped table go on counting with the same one.
 
+use alluvium_types::codec::DEPENDENCY_FORMAT;
 use alluvium_types::limits::VIEWS_MAX;
 use alluvium_types::{
-    Allocation, DatasetKey, DatasetName, DefinitionFault, FieldId, LogIndex, Outcome, Rejection,
-    SequenceChange, SequenceId, SequenceOptions, SequencePosition,
+    Allocation, DataType, DatasetKey, DatasetName, DefinitionFault, Field, FieldId, LogIndex,
+    Outcome, Rejection, SequenceChange, SequenceDefault, SequenceId, SequenceOptions,
+    SequencePosition,
 };
 
 use super::draft::{Draft, Stop};
@@ -39,9 +41,14 @@ pub(super) fn apply(
         }
         SequenceChange::Advance(to) => {
             let old = existing(draft, id)?;
-            let direction = i128::from(old.options.increment.signum());
-            let progress = |it: &SequencePosition| (i128::from(it.value) * direction, it.is_called);
-            SequenceRecord { position: std::cmp::max_by_key(old.position, *to, progress), ..old }
+            let position = if old.options.is_past(old.position, *to) { old.position } else { *to };
+            SequenceRecord { position, ..old }
+        }
+        SequenceChange::ExpectNotPast(limit) => {
+            let old = existing(draft, id)?;
+            let moved = Rejection::ExpectedIndex { expected: old.changed_at, actual: draft.index };
+            let is_past = old.options.is_past(old.position, *limit);
+            return if is_past { Err(moved.into()) } else { Ok(()) };
         }
         SequenceChange::Rename(name) => {
             check_name(draft, name)?;
@@ -81,10 +88,14 @@ fn create(
             draft.illegal("a cluster can have at most 4,096 sequences, each with its own id")
         );
     }
+    // The restore of a table brings back its sequence, which goes on where it ended.
+    let last: Option<SequenceRecord> = draft.record(Table::RetiredSequence, &Key::sequence(id))?;
+    let start = SequencePosition { value: options.start, is_called: false };
+    let (options, position) = last.map_or((options, start), |it| (it.options, it.position));
     Ok(SequenceRecord {
         name: name.clone(),
         options,
-        position: SequencePosition { value: options.start, is_called: false },
+        position,
         owner: None,
         is_dropped: false,
         changed_at: draft.index,
@@ -162,12 +173,34 @@ pub(super) fn settle(draft: &mut Draft<'_>, dataset: DatasetKey) -> Result<(), S
     let defaults =
         catalog::properties(draft.view(), &alluvium_types::Object::Dataset(dataset))?.defaults;
     let called = Vec::from_iter(defaults.values().flat_map(|it| SequenceId::all_in(it)));
-    for (id, record) in all {
+    if DEPENDENCY_FORMAT <= catalog::format(draft.view())? {
+        for field in &fields {
+            defaults.get(&field.name).map_or(Ok(()), |default| widen(draft, field, default))?;
+        }
+    }
+    for (id, _) in all {
+        let record = existing(draft, id)?;
         let own = record.owner.filter(|(table, _)| *table == dataset);
         let is_orphan = own.is_some_and(|(_, column)| fields.iter().all(|it| it.id != column));
         if is_orphan || (record.is_dropped && called.contains(&id)) {
             settle_one(draft, id, record)?;
         }
+    }
+    Ok(())
+}
+
+/// Gives the sequence of an identity column the range of the column's type. It is never narrowed,
+/// because clones share it.
+fn widen(draft: &mut Draft<'_>, field: &Field, default: &str) -> Result<(), Stop> {
+    let bits = [(DataType::Int32, 32), (DataType::Int64, 64)];
+    let bits = bits.into_iter().find(|it| it.0 == field.data_type).map_or(0, |it| it.1);
+    let identity = SequenceDefault::of_stored(default).filter(|it| it.identity.is_some());
+    if let Some(SequenceDefault { sequence, .. }) = identity
+        && let Some(old) = catalog::sequence(draft.view(), sequence)?
+        && old.options.bits < bits
+    {
+        let record = SequenceRecord { options: old.options.with_bits(bits), ..old };
+        draft.put(Table::Sequence, Key::sequence(sequence), &record)?;
     }
     Ok(())
 }
@@ -185,6 +218,9 @@ fn settle_one(
     }
     let Some((_, table, column)) = users.into_iter().min_by_key(|user| user.0) else {
         draft.delete(Table::Sequence, Key::sequence(id));
+        if record.position.is_called && DEPENDENCY_FORMAT <= catalog::format(draft.view())? {
+            draft.put(Table::RetiredSequence, Key::sequence(id), &record)?;
+        }
         return Ok(());
     };
     if record.is_dropped && !table.dropped && is_taken(draft, &record.name)? {

@@ -1,5 +1,6 @@
 //! Drops that can be undone: a dataset leaves the catalog, and keeps its rows until it is purged.
 
+use alluvium_types::codec::DEPENDENCY_FORMAT;
 use alluvium_types::{CatalogFault, DatasetKey, Drop, LogIndex, Object, Outcome, Rejection};
 
 use super::draft::{Draft, Stop};
@@ -35,6 +36,12 @@ pub(super) fn trash(
     if kept.is_pinned {
         draft.put(Table::Keep, key.clone(), &KeepRecord { is_pinned: false, ..kept })?;
     }
+    if let Some((schema, _)) = table.name.as_str().split_once('.')
+        && DEPENDENCY_FORMAT <= catalog::format(draft.view())?
+    {
+        let id = catalog::namespace_id(draft.view(), schema)?;
+        draft.put(Table::TrashNamespace, key.clone(), &id)?;
+    }
     draft.put(Table::Trash, key, &record)?;
     drop_dataset::end(draft, &table)?;
     Ok(Outcome::Dropped)
@@ -43,6 +50,12 @@ pub(super) fn trash(
 pub(super) fn undrop(draft: &mut Draft<'_>, dataset: DatasetKey) -> Result<Outcome, Stop> {
     let (table, trashed) = take(draft, dataset, None)?;
     clone::check_free(draft, None, &table.name)?;
+    if DEPENDENCY_FORMAT <= catalog::format(draft.view())?
+        && let Some(fault) = catalog::undrop_fault(draft.view(), &table, &trashed)?
+    {
+        return Err(Rejection::Definition(fault).into());
+    }
+    forget_schema(draft, dataset)?;
     let (table, key) =
         (DatasetRecord { dropped: false, floor: trashed.floor, ..table }, Key::dataset(dataset));
     draft.put_dataset(None, &table)?;
@@ -65,11 +78,19 @@ pub(super) fn purge(
     dropped_at: LogIndex,
 ) -> Result<Outcome, Stop> {
     let (table, _) = take(draft, dataset, Some(dropped_at))?;
+    forget_schema(draft, dataset)?;
     drop_dataset::release(draft, &table)?;
     let floor = draft.index;
     draft.put(Table::Dataset, Key::dataset(dataset), &DatasetRecord { floor, ..table })?;
     super::sequences::settle(draft, dataset)?;
     Ok(Outcome::Dropped)
+}
+
+fn forget_schema(draft: &mut Draft<'_>, dataset: DatasetKey) -> Result<(), Stop> {
+    if draft.view().get(Table::TrashNamespace, &Key::dataset(dataset))?.is_some() {
+        draft.delete(Table::TrashNamespace, Key::dataset(dataset));
+    }
+    Ok(())
 }
 
 /// Takes a table out of the trash, if it was dropped at the given index.

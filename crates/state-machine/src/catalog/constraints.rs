@@ -84,6 +84,14 @@ pub fn sequence(view: &dyn View, id: SequenceId) -> Result<Option<SequenceRecord
     record_at(view, Table::Sequence, &Key::sequence(id), LogIndex::MAX)
 }
 
+/// Returns whether a sequence was deleted, and would go on where it ended if it were restored.
+///
+/// # Errors
+/// A local fault.
+pub fn is_retired(view: &dyn View, id: SequenceId) -> Result<bool, ViewError> {
+    Ok(view.get(Table::RetiredSequence, &Key::sequence(id))?.is_some())
+}
+
 /// Returns all sequences, also those that only dropped tables need.
 ///
 /// # Errors

@@ -11,6 +11,7 @@ use alluvium_types::{
 use xxhash_rust::xxh3::Xxh3;
 
 use super::definitions::branch_namespaces;
+use super::namespace_identity::{NamespaceId, namespace_ids};
 use crate::record::{BaseRecord, BranchNamespace, BranchRecord, IndexRecord, Properties};
 use crate::view::{View, ViewError, record_at};
 use crate::{Key, OnBranch, Table, catalog};
@@ -26,6 +27,10 @@ pub struct MergeState {
     pub branch_namespaces: BTreeMap<String, BranchNamespace>,
     /// The schemas of the main branch, with their comments.
     pub main_namespaces: BTreeMap<String, Option<String>>,
+    /// The schemas that the branch has created, from format 15 on.
+    pub branch_namespace_ids: BTreeMap<String, NamespaceId>,
+    /// The same for the main branch.
+    pub main_namespace_ids: BTreeMap<String, NamespaceId>,
 }
 
 /// The definition of a table.
@@ -71,6 +76,9 @@ impl MergeState {
             add(&mut hasher, name);
             add(&mut hasher, comment);
         }
+        for id in self.branch_namespace_ids.iter().chain(&self.main_namespace_ids) {
+            add(&mut hasher, &id);
+        }
         hasher.digest128()
     }
 }
@@ -90,6 +98,8 @@ pub fn merge_state(view: &dyn View, branch: &str, at: LogIndex) -> Result<MergeS
         main_tables: tables(&main, at)?,
         branch_namespaces: branch_namespaces(view, branch)?.into_iter().collect(),
         main_namespaces: catalog::namespaces(&main)?.into_iter().collect(),
+        branch_namespace_ids: namespace_ids(view, Some(branch))?,
+        main_namespace_ids: namespace_ids(view, None)?,
     })
 }
 

@@ -53,6 +53,9 @@ pub(super) fn definition(change: &Definition, name_of: TableNames<'_>) -> String
             format!("create sequence {name}")
         }
         Definition::Sequence(id, SequenceChange::Drop) => format!("drop sequence {}", id.0),
+        Definition::Sequence(id, SequenceChange::ExpectNotPast(position)) => {
+            format!("require sequence {} not past {}", id.0, position.value)
+        }
         Definition::Sequence(id, _) => format!("alter sequence {}", id.0),
         Definition::SetProperty(object, Property::AddConstraint(new)) => {
             format!("add constraint {} to {}", new.name, named(object))

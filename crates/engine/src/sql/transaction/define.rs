@@ -258,7 +258,7 @@ impl Transaction {
         if let Some(rejection) = preview.apply(self.executor.proposer.names(), &step)? {
             return Err(Error::Rejected(rejection));
         }
-        self.start_counter(&step);
+        self.start_counter(&step)?;
         self.steps.push(CatalogStep { step, is_temporary, ends_at_commit: false });
         Ok(())
     }

@@ -54,8 +54,8 @@ impl Transaction {
     }
 
     /// Begins to count a sequence here if a step gives it a position.
-    pub(super) fn start_counter(&mut self, step: &Step) {
-        let Some((id, change)) = sequence_of(step) else { return };
+    pub(super) fn start_counter(&mut self, step: &Step) -> Result<(), Error> {
+        let Some((id, change)) = sequence_of(step) else { return Ok(()) };
         let position = match *change {
             SequenceChange::Create(_, options) => {
                 SequencePosition { value: options.start, is_called: false }
@@ -63,11 +63,23 @@ impl Transaction {
             SequenceChange::Set(position) | SequenceChange::Alter(_, Some(position)) => position,
             SequenceChange::Alter(_, None)
             | SequenceChange::Advance(_)
+            | SequenceChange::ExpectNotPast(_)
             | SequenceChange::Rename(_)
             | SequenceChange::Own(_)
-            | SequenceChange::Drop => return,
+            | SequenceChange::Drop => return Ok(()),
         };
+        // Others draw from the old position until the commit. If this moves the sequence forward,
+        // they must not have reached the new one by then. A lone statement is ordered at its commit.
+        if self.alone.is_none()
+            && let Some(old) = catalog::sequence(self.executor.cx.view(), id)?
+            && !old.options.is_past(old.position, position)
+        {
+            let condition = Definition::Sequence(id, SequenceChange::ExpectNotPast(position));
+            let step = Step::Define(condition);
+            self.steps.insert(0, CatalogStep { step, is_temporary: false, ends_at_commit: false });
+        }
         Arc::make_mut(&mut self.pending).counters.insert(id, Counter::new(position));
+        Ok(())
     }
 
     /// Adds the positions of the counters to the steps, each after the last one of its sequence.

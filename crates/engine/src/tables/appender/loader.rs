@@ -311,9 +311,10 @@ impl Loader {
             changes.push(SequenceChange::Own(column.map(|column| (table.dataset, column))));
         }
         // Other clients can take values until the commit, so the log compares the positions.
-        changes.push(match own {
-            Some(_) => SequenceChange::Advance(old.position),
-            None => SequenceChange::Set(old.position),
+        let is_known = own.is_some() || catalog::is_retired(view, id)?;
+        changes.push(match is_known {
+            true => SequenceChange::Advance(old.position),
+            false => SequenceChange::Set(old.position),
         });
         self.write
             .first_steps

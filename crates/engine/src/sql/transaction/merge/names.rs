@@ -27,7 +27,9 @@ impl Planner<'_> {
     ) -> Result<(), Error> {
         let (state, renames) = (self.state, std::mem::take(&mut self.renames));
         let mut reports = std::mem::take(&mut self.reports);
-        let schemas = state.branch_namespaces.iter().filter(|(_, it)| it.base != it.current);
+        let schemas = state.branch_namespaces.iter().filter(|(name, it)| {
+            it.base != it.current || state.branch_namespace_ids.contains_key(*name)
+        });
         for (nth, Rename { dataset, from, report, .. }) in renames.iter().enumerate() {
             let schema = from.as_str().split_once('.').map(|(schema, _)| schema);
             let is_in_the_way = renames.iter().any(|other| other.to == *from)
@@ -61,17 +63,42 @@ impl Planner<'_> {
         Ok(())
     }
 
+    /// Returns whether the main branch has dropped a schema that this one copied, and created another.
+    fn is_replaced_on_main(&self, name: &str) -> bool {
+        let copied = self.state.branch_namespaces.get(name).is_some_and(|it| it.base.is_some());
+        copied && self.state.main_namespace_ids.get(name).is_some_and(|id| self.start.index < id.0)
+    }
+
     fn merge_schema(&mut self, name: &str, schema: &BranchNamespace) -> Result<Report, Error> {
         let BranchNamespace { base, current } = schema;
+        let is_replaced = base.is_some() && self.state.branch_namespace_ids.contains_key(name);
+        let is_same_on_main = !self.is_replaced_on_main(name);
         let change = match (base, current) {
             (None, _) => "schema created",
+            _ if is_replaced => "schema replaced",
             (_, None) => "schema dropped",
             (Some(_), Some(_)) => "schema altered",
         };
         let (mut report, name) = (Report::new(name, change), name.to_owned());
         let definitions = match (current, self.state.main_namespaces.get(&name)) {
             (None, None) => Vec::new(),
-            (None, Some(main)) if base.as_ref() == Some(main) => vec![Definition::DropSchema(name)],
+            (None, Some(main)) if base.as_ref() == Some(main) && is_same_on_main => {
+                vec![Definition::DropSchema(name)]
+            }
+            // The drop takes the grants along.
+            (Some(comment), Some(main))
+                if is_replaced && base.as_ref() == Some(main) && is_same_on_main =>
+            {
+                vec![
+                    Definition::DropSchema(name.clone()),
+                    Definition::CreateSchema(name.clone()),
+                    Definition::CommentSchema(name, comment.clone()),
+                ]
+            }
+            (Some(_), Some(_)) if is_replaced => {
+                report.conflict("replaced on the branch, changed on main", None);
+                Vec::new()
+            }
             (None, Some(_)) => {
                 report.conflict("dropped on the branch, changed on main", None);
                 Vec::new()
@@ -127,6 +154,11 @@ impl Planner<'_> {
                     true => "main does not have its schema",
                     false => "its name begins with that of a schema of main",
                 };
+                report.conflict(reason, Some(schema.to_owned()));
+                return Ok(false);
+            }
+            if self.is_replaced_on_main(schema) && catalog::is_granted(&self.merged(), schema)? {
+                let reason = "main has replaced its schema, and granted a role on the new one";
                 report.conflict(reason, Some(schema.to_owned()));
                 return Ok(false);
             }
