@@ -14,7 +14,9 @@ use datafusion::catalog::{SchemaProvider, TableProvider};
 
 use alluvium_state_machine::catalog;
 use alluvium_state_machine::record::FileRecord;
-use alluvium_types::{DatasetKey, Incarnation, LogIndex, Rights, Role, UserName, ViewSource};
+use alluvium_types::{
+    DatasetKey, Incarnation, LogIndex, Rights, Role, TEMPORARY_SCHEMA, UserName, ViewSource,
+};
 
 use crate::cache::footers::Footers;
 use crate::cache::log_rows::DeltaRows;
@@ -102,6 +104,17 @@ impl QueryScope {
     /// Returns a query as a part of the write that is being analyzed.
     pub(crate) fn derive(&self, query: Query) -> Statement {
         Statement::of_query(&self.text, query)
+    }
+
+    /// Refuses a change of a permanent table's or view's definition to a user who may not know all
+    /// that depends on it. The change needs the writer role anyway, but its errors name those.
+    pub(crate) fn check_may_redefine(&self, name: &str) -> Result<(), Error> {
+        let is_temporary = name.split_once('.').is_some_and(|it| it.0 == TEMPORARY_SCHEMA);
+        if is_temporary || self.rights.everywhere(Role::Reader) {
+            return Ok(());
+        }
+        let action = "altering or dropping a table or view".to_owned();
+        Err(Error::RoleRequired { action, role: Role::Writer })
     }
 
     pub(crate) fn declared_types(

@@ -49,6 +49,7 @@ impl Planner {
             }
             found => found?,
         };
+        scope.check_may_redefine(dataset.name())?;
         let (name, mut steps, mut properties) = (dataset.name().to_owned(), Vec::new(), Vec::new());
         let (within, mut is_plain) =
             ((scope, memory_bytes), alter.operations.iter().all(may_be_plain));

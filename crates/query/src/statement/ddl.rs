@@ -8,7 +8,7 @@ use datafusion::sql::sqlparser::ast::{Ident, ObjectName};
 use alluvium_state_machine::catalog;
 use alluvium_types::{
     ColumnChange, Constraint, DatasetKey, DatasetName, Definition, Generated, NewIndex, Object,
-    PolicySetting, Property, SchemaChange, SequenceChange, SequenceOptions,
+    PolicySetting, Property, Role, SchemaChange, SequenceChange, SequenceOptions,
 };
 
 use super::create_clauses::check_permanent;
@@ -222,6 +222,12 @@ impl Planner {
             }
             let others = catalog::references_to(scope.sources.view.as_ref(), &table.name)?;
             for (other, _) in others.into_iter().filter(|_| parsed.cascades) {
+                if !scope.rights.on_dataset(other.dataset, Role::Reader)
+                    && !schemas::is_temporary(other.name.as_str())
+                {
+                    let what = format!("a table that refers to \"{}\"", table.name);
+                    return Err(Error::NotPermitted { what });
+                }
                 if tables.iter().all(|it| it.dataset != other.dataset) {
                     tables.push(other);
                 }

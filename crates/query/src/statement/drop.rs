@@ -67,6 +67,7 @@ pub(super) fn actions(
 ) -> Result<Vec<DdlAction>, Error> {
     let mut ordered = Vec::new();
     for name in names {
+        scope.check_may_redefine(name.as_str())?;
         add(name, &|view| options.cascade || names.contains(view), &mut ordered, scope)?;
     }
     let mut keys = Vec::new();
