@@ -17,6 +17,7 @@ mod compact;
 mod connector;
 mod constraints;
 mod define;
+mod definition_change;
 mod draft;
 mod drop_dataset;
 mod erasure;
@@ -228,14 +229,22 @@ fn is_stale(entry: &EntryRef<'_>, response: &Response) -> bool {
 /// Runs the command on a draft of its own, which is thrown away if it is rejected.
 fn execute(draft: &mut Draft<'_>, entry: &EntryRef<'_>) -> Result<Outcome, ViewError> {
     let mut attempt = draft.attempt();
-    let outcome = match check_expected(&attempt, entry).and_then(|()| dispatch(&mut attempt, entry))
-    {
+    let outcome = match run(&mut attempt, draft.view(), entry) {
         Ok(outcome) => outcome,
         Err(Stop::Rejected(rejection)) => return Ok(Outcome::Rejected(*rejection)),
         Err(Stop::Fault(fault)) => return Err(fault),
     };
     let done = attempt.into_done();
     draft.absorb(done);
+    Ok(outcome)
+}
+
+fn run(draft: &mut Draft<'_>, before: &dyn View, entry: &EntryRef<'_>) -> Result<Outcome, Stop> {
+    check_expected(draft, entry)?;
+    let outcome = dispatch(draft, entry)?;
+    let Envelope { command, expected_index, .. } = entry.envelope;
+    let is_conditional = expected_index.is_some() || !matches!(command, Command::Evolve(_));
+    definition_change::finish(draft, before, is_conditional)?;
     Ok(outcome)
 }
 

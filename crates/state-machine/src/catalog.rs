@@ -25,6 +25,7 @@ mod clustering;
 mod conflicts;
 mod constraints;
 mod current;
+mod definition_history;
 mod definitions;
 mod erasure;
 mod erasure_scope;
@@ -55,6 +56,8 @@ pub use constraints::{
     sequence, sequence_named, sequence_users, sequences,
 };
 pub use current::{current_files, deltas, deltas_beside, files_from, first_delta, tombstone_sizes};
+pub(crate) use definition_history::FormerDefinition;
+pub use definition_history::{DatasetDefinition, RowRule, definition};
 pub(crate) use definitions::{branch_namespace, namespace};
 pub use definitions::{
     declared_types, defaults, dependents, dialect, enforces_keys, has_namespace, namespaces,

@@ -56,6 +56,12 @@ impl<'a> Overlay<'a> {
         }
     }
 
+    /// Returns the keys of a table that have changes.
+    pub(crate) fn changed_keys(&self, table: Table) -> impl Iterator<Item = &Key> {
+        let changed = self.changes.range((table, Key::empty())..).map(|(at, _)| at);
+        changed.take_while(move |(own, _)| *own == table).map(|(_, key)| key)
+    }
+
     /// Returns the changes, to be recorded elsewhere.
     pub(crate) fn into_changes(self) -> Changes {
         self.changes

@@ -159,11 +159,14 @@ pub enum Table {
     TrashNamespace = 73,
     /// The last [`crate::record::SequenceRecord`] of a deleted sequence, by id. Latest only.
     RetiredSequence = 74,
+    /// The schema version and the [`crate::record::Properties`] that an entry has replaced, by
+    /// dataset and index. Latest only.
+    FormerDefinition = 75,
 }
 
 impl Table {
     /// All tables, in the order of their bytes.
-    pub const ALL: [Self; 74] = [
+    pub const ALL: [Self; 75] = [
         Self::Clock,
         Self::Session,
         Self::SessionResult,
@@ -238,6 +241,7 @@ impl Table {
         Self::NamespaceId,
         Self::TrashNamespace,
         Self::RetiredSequence,
+        Self::FormerDefinition,
     ];
 
     /// Returns the byte that stands for the table in stored keys.

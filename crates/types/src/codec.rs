@@ -351,6 +351,9 @@ fn version_of_step(step: &Step) -> u16 {
         Step::Create(register) => version_of_register(register),
         Step::CreateWith(with) => version_of_register(&with.register).max(9),
         Step::CreateIndex(_, index) => index.format(),
+        Step::Reshape(crate::Reshape {
+            change: Some(crate::ColumnChange::Enforced(_)), ..
+        }) => DEPENDENCY_FORMAT,
         Step::Define(Definition::Sequence(_, crate::SequenceChange::ExpectNotPast(_))) => {
             DEPENDENCY_FORMAT
         }

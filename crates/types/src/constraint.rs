@@ -116,6 +116,9 @@ pub enum ColumnChange {
         /// The new query or row filter of each view whose SQL names the column.
         texts: Vec<(DatasetName, String)>,
     },
+    /// Sets whether writes must keep the key unique. The proposer has checked the rows. It needs
+    /// entry format 15.
+    Enforced(bool),
 }
 
 impl Reshape {

@@ -11,10 +11,12 @@ use std::time::Duration;
 
 use alluvium_state_machine::catalog;
 use alluvium_types::codec::{
-    BASE_FORMAT, CLONE_FORMAT, DEPENDENCY_FORMAT, FORMAT_VERSION, IDENTITY_FORMAT, KEYED_FORMAT,
-    LINEAGE_FORMAT,
+    BASE_FORMAT, CLONE_FORMAT, DEFINITION_FORMAT, DEPENDENCY_FORMAT, FORMAT_VERSION,
+    IDENTITY_FORMAT, KEYED_FORMAT, LINEAGE_FORMAT,
 };
-use alluvium_types::{Command, Definition, KeyedWrite, Maintenance, Recipe, RowWrite, Step};
+use alluvium_types::{
+    Command, Definition, Incarnation, KeyedWrite, Maintenance, Object, Recipe, RowWrite, Step,
+};
 use futures::future::join_all;
 
 use crate::error::Error;
@@ -138,13 +140,14 @@ impl Proposer {
         Ok(())
     }
 
-    /// Raises a single node from format 14 before a change of which format 15 records more. One
-    /// below 14 has no sequence, constraint or grant on a schema, and keeps its way back.
+    /// Raises a single node to format 15 before a change of which that records more. One below 14
+    /// keeps its way back, unless the command ends that or replaces the properties of a table.
     pub(crate) async fn raise_before(&self, command: &Command) -> Result<(), Error> {
-        if self.cx.is_single_node()
-            && alters_catalog(command)
-            && self.cluster_format()? == IDENTITY_FORMAT
-        {
+        if !self.cx.is_single_node() || !alters_catalog(command) {
+            return Ok(());
+        }
+        let format = self.cluster_format()?.max(command.format());
+        if format == IDENTITY_FORMAT || (format == DEFINITION_FORMAT && alters_table(command)) {
             self.who.check_permitted(command)?;
             Box::pin(self.require_format(DEPENDENCY_FORMAT)).await?;
         }
@@ -195,6 +198,21 @@ impl Proposer {
         let reported = self.shared.formats.reported();
         others.map(|member| (member.node, reported.get(&member.node).copied())).collect()
     }
+}
+
+/// Returns whether a command changes the columns or the properties of an existing table.
+fn alters_table(command: &Command) -> bool {
+    let alters = |step: &Step| {
+        matches!(step, Step::Evolve(_))
+            || matches!(step, Step::Define(Definition::SetProperty(Object::Dataset(table), _))
+                if table.incarnation != Incarnation::UNMADE)
+    };
+    let (Command::Transaction(transaction)
+    | Command::Keyed(KeyedWrite { write: RowWrite::Transaction(transaction), .. })) = command
+    else {
+        return matches!(command, Command::Evolve(_));
+    };
+    transaction.steps.iter().any(alters)
 }
 
 /// Returns whether a command may alter or drop what the catalog has.

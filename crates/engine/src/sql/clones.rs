@@ -4,8 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use alluvium_query::{CatalogStatement, NewClone, Pending, Scan};
+use alluvium_state_machine::catalog::RowRule;
 use alluvium_state_machine::record::DatasetRecord;
 use alluvium_state_machine::{OnBranch, catalog};
+use alluvium_types::codec::DEPENDENCY_FORMAT;
 use alluvium_types::{
     CatalogChange, DatasetId, DatasetKey, DatasetName, Definition, Incarnation, LogIndex, Outcome,
     Rejection, Role, Step,
@@ -129,6 +131,23 @@ impl SqlExecutor {
         }
     }
 
+    /// Before format 15 a clone gets the present properties of its source, so it needs that format
+    /// if the rows of an earlier index may not satisfy them.
+    async fn require_history(&self, source: DatasetKey, at: LogIndex) -> Result<(), Error> {
+        let read = |at| catalog::definition(self.cx.view(), source, at);
+        let Some((then, now)) = read(at)?.zip(read(LogIndex::MAX)?) else { return Ok(()) };
+        let is_misapplied = |rule: &RowRule| match rule {
+            RowRule::UniqueKey(_) => now.schema.has_key_of(&then.schema),
+            RowRule::Length(column, _) => then.schema.fields.iter().any(|it| it.id == *column),
+            // A constraint has the first schema version for which it holds.
+            RowRule::Unique(_) | RowRule::Check(..) | RowRule::Generated(..) => false,
+        };
+        match now.rules_beyond(&then).iter().any(is_misapplied) {
+            true => Box::pin(self.proposer.require_format(DEPENDENCY_FORMAT)).await,
+            false => Ok(()),
+        }
+    }
+
     /// A clone of an earlier index gets a copy of the rows that were unsealed there: the file that
     /// has them by now has later rows, too.
     async fn propose_clone(
@@ -145,6 +164,7 @@ impl SqlExecutor {
             return self.tables.change_catalog(caller, condition, change).await;
         };
         let guard = self.guard_against_erasure((*source, source_name), at)?;
+        self.require_history(*source, at).await?;
         let (query, unsealed) =
             (Scan::as_of(*source, at).all(), Arc::new(Pending::without_files()));
         let mut rows =

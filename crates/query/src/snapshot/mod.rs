@@ -96,7 +96,7 @@ impl DatasetAt {
         Some(format)
     }
 
-    /// Returns the declared types of its columns. The catalog has them under the current names.
+    /// Returns the declared types of its columns.
     pub(crate) fn declared_types(
         &self,
         view: &SharedView,
@@ -107,20 +107,13 @@ impl DatasetAt {
             return Ok(bound.clone());
         }
         let declared = catalog::declared_types(view, &Object::Dataset(key))?;
-        if declared.is_empty() {
-            return Ok(declared);
-        }
         let is_newer =
             |it: &DatasetRecord| !it.dropped && self.record.schema_version < it.schema_version;
-        let Some(newest) = catalog::dataset(view, key, LogIndex::MAX)?.filter(is_newer) else {
+        if !catalog::dataset(view, key, LogIndex::MAX)?.is_some_and(|it| is_newer(&it)) {
             return Ok(declared);
-        };
-        let newest = catalog::schema(view, key, newest.schema_version, LogIndex::MAX)?;
-        let renamed = |(name, declared): (String, String)| {
-            let id = newest.field(&name)?.id;
-            Some((self.schema.fields.iter().find(|it| it.id == id)?.name.clone(), declared))
-        };
-        Ok(declared.into_iter().filter_map(renamed).collect())
+        }
+        let then = catalog::definition(view, key, self.at)?;
+        Ok(then.map_or(declared, |it| it.properties.declared_types))
     }
 
     /// Returns the dataset's identity.

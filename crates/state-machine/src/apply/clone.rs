@@ -4,16 +4,18 @@
 //! datasets have nothing in common but objects, which `attest::release_files` keeps
 //! until the last record of each is gone.
 
+use alluvium_types::codec::DEPENDENCY_FORMAT;
 use alluvium_types::{
     CatalogFault, DatasetId, DatasetKey, DatasetName, Incarnation, LogIndex, Object, Outcome,
-    Rejection,
+    Rejection, Schema, SequenceId,
 };
 
 use super::draft::{Draft, Stop};
 use super::{history, properties, views};
+use crate::catalog::DatasetDefinition;
 use crate::record::{
     CloneRecord, DatasetCounters, DatasetRecord, FileContent, FileRecord, KeepRecord, Layout,
-    PolicyRecord,
+    PolicyRecord, Properties,
 };
 use crate::view::ViewError;
 use crate::{Key, Table, catalog};
@@ -48,23 +50,14 @@ pub(super) fn create(
     }
     let counters = copy_rows(draft, (source, read_at), dataset, at.is_none())?;
     draft.put_small(Table::Counters, Key::dataset(dataset), &counters);
-    let now = catalog::schema(draft.view(), source, newest.schema_version, LogIndex::MAX)?;
     let own = catalog::schema(draft.view(), dataset, then.schema_version, LogIndex::MAX)?;
-    let (from, to) = (Object::Dataset(source), Object::Dataset(dataset));
-    properties::copy(draft, (&from, &now.fields), (&to, &own.fields))?;
-    if !now.can_read(&own) {
-        // The key or the types of that time were others, and its rows were not checked against these.
-        let mut kept = catalog::properties(draft.view(), &to)?;
-        kept.is_key_enforced &= now.has_key_of(&own);
-        let is_same = |column: &String| {
-            let id = own.field(column).map(|it| (it.id, &it.data_type));
-            now.fields.iter().any(|it| id == Some((it.id, &it.data_type)))
-        };
-        kept.defaults.retain(|column, _| is_same(column));
-        kept.declared_types.retain(|column, _| is_same(column));
-        kept.constraints.retain(|it| it.columns.iter().all(is_same));
-        kept.layout = Layout::default();
-        properties::put(draft, &to, &kept)?;
+    let to = Object::Dataset(dataset);
+    match DEPENDENCY_FORMAT <= catalog::format(draft.view())? {
+        true => {
+            let copied = properties_at(draft, source, read_at)?;
+            properties::put(draft, &to, &copied)?;
+        }
+        false => copy_properties_of_format_14(draft, &newest, (&to, &own))?,
     }
     // A clone may be meant to keep the rows. The tables of a new branch need the TTL for a merge.
     if branch.is_none() || *name != newest.name {
@@ -82,6 +75,64 @@ pub(super) fn create(
     draft.put_small(Table::Clone, Key::dataset(dataset), &origin);
     draft.put_bytes(Table::Family, Key::family(root, dataset), Vec::new());
     Ok(Outcome::Registered { dataset, schema_version: record.schema_version, existing: false })
+}
+
+/// Returns the properties that a table had at an index. What they refer to outside the table has no
+/// history, so a foreign key must still be there, and the sequence of a default too.
+fn properties_at(draft: &Draft<'_>, source: DatasetKey, at: LogIndex) -> Result<Properties, Stop> {
+    let read = |at| -> Result<_, Stop> {
+        let found = catalog::definition(draft.view(), source, at)?;
+        Ok(found.ok_or(Rejection::DatasetNotFound { dataset: source })?)
+    };
+    let (DatasetDefinition { schema, properties: mut then, .. }, now) =
+        (read(at)?, read(LogIndex::MAX)?);
+    if then == now.properties {
+        return Ok(then);
+    }
+    then.constraints.retain_mut(|old| {
+        if old.foreign_key().is_none() {
+            return true;
+        }
+        let renamed = |it: &String| properties::renamed(it, &schema.fields, &now.schema.fields);
+        let columns = Vec::from_iter(old.columns.iter().map(renamed));
+        let same = now.properties.constraints.iter().filter(|it| {
+            it.foreign_key().is_some() && it.columns.iter().cloned().map(Some).eq(columns.clone())
+        });
+        let present = same.min_by_key(|it| it.name != old.name);
+        present.map(|it| old.kind.clone_from(&it.kind)).is_some()
+    });
+    for (column, default) in then.defaults.clone() {
+        for id in SequenceId::all_in(&default) {
+            if catalog::sequence(draft.view(), id)?.is_none_or(|it| it.is_dropped) {
+                then.defaults.remove(&column);
+            }
+        }
+    }
+    Ok(then)
+}
+
+/// Gives a clone the present properties of its source, as entries before format 15 must be applied.
+fn copy_properties_of_format_14(
+    draft: &mut Draft<'_>,
+    source: &DatasetRecord,
+    (to, own): (&Object, &Schema),
+) -> Result<(), Stop> {
+    let now = catalog::schema(draft.view(), source.dataset, source.schema_version, LogIndex::MAX)?;
+    properties::copy(draft, (&Object::Dataset(source.dataset), &now.fields), (to, &own.fields))?;
+    if now.can_read(own) {
+        return Ok(());
+    }
+    let mut kept = catalog::properties(draft.view(), to)?;
+    kept.is_key_enforced &= now.has_key_of(own);
+    let is_same = |column: &String| {
+        let id = own.field(column).map(|it| (it.id, &it.data_type));
+        now.fields.iter().any(|it| id == Some((it.id, &it.data_type)))
+    };
+    kept.defaults.retain(|column, _| is_same(column));
+    kept.declared_types.retain(|column, _| is_same(column));
+    kept.constraints.retain(|it| it.columns.iter().all(is_same));
+    kept.layout = Layout::default();
+    properties::put(draft, to, &kept)
 }
 
 /// Gives a clone on the main branch its name and columns, for a [`super::Preview`].

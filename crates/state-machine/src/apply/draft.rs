@@ -126,6 +126,11 @@ impl<'a> Draft<'a> {
         &self.overlay
     }
 
+    /// Returns the keys of a table that this draft has changed.
+    pub(super) fn changed_keys(&self, table: Table) -> impl Iterator<Item = &Key> {
+        self.overlay.changed_keys(table)
+    }
+
     /// Returns a record as this entry sees it.
     pub(super) fn record<T: bincode::Decode<()>>(
         &self,

@@ -65,6 +65,7 @@ pub(super) fn release(draft: &mut Draft<'_>, record: &DatasetRecord) -> Result<(
         Table::Schema,
         Table::Lineage,
         Table::CopyOnWrite,
+        Table::FormerDefinition,
     ] {
         for key in catalog::keys(draft.view(), table, &prefix)? {
             draft.delete(table, key);

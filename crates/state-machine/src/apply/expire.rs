@@ -75,9 +75,11 @@ pub(super) fn move_floor(
     let has_times = super::history::prune_times(draft, &record, floor)?;
     if !record.dropped {
         release_replaced(draft, &record, floor)?;
-        let mut copies = catalog::keys(draft.view(), Table::CopyOnWrite, &key)?;
-        copies.retain(|copy| *copy <= Key::delta(record.dataset, floor));
-        copies.into_iter().for_each(|copy| draft.delete(Table::CopyOnWrite, copy));
+        for table in [Table::CopyOnWrite, Table::FormerDefinition] {
+            let mut expired = catalog::keys(draft.view(), table, &key)?;
+            expired.retain(|it| *it <= Key::delta(record.dataset, floor));
+            expired.into_iter().for_each(|it| draft.delete(table, it));
+        }
     }
     if floor > record.floor {
         draft.put(Table::Dataset, key, &DatasetRecord { floor, ..record })?;

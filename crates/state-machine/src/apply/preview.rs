@@ -81,7 +81,8 @@ impl Preview {
     ) -> Result<Option<Rejection>, ViewError> {
         let view = Previewed { base, preview: &*self, newest: self.at };
         let mut draft = Draft::preview(&view);
-        match change(&mut draft) {
+        match change(&mut draft).and_then(|()| super::definition_change::check_step(&draft, &view))
+        {
             Ok(()) => {}
             Err(Stop::Rejected(rejection)) => return Ok(Some(*rejection)),
             Err(Stop::Fault(fault)) => return Err(fault),

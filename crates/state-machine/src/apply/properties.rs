@@ -93,7 +93,11 @@ fn type_of<'a>(fields: &'a [Field], column: &str) -> Result<&'a DataType, Reject
     Ok(&field.ok_or_else(|| Rejection::ColumnNotFound { column: column.to_owned() })?.data_type)
 }
 
-fn check_clustering(draft: &Draft<'_>, fields: &[Field], columns: &[String]) -> Result<(), Stop> {
+pub(super) fn check_clustering(
+    draft: &Draft<'_>,
+    fields: &[Field],
+    columns: &[String],
+) -> Result<(), Stop> {
     if CLUSTER_COLUMNS_MAX < columns.len() {
         return Err(
             draft.illegal(&format!("CLUSTER BY takes at most {CLUSTER_COLUMNS_MAX} columns"))
@@ -114,7 +118,7 @@ fn check_clustering(draft: &Draft<'_>, fields: &[Field], columns: &[String]) -> 
     Ok(())
 }
 
-fn check_ttl(
+pub(super) fn check_ttl(
     draft: &Draft<'_>,
     fields: &[Field],
     Ttl { column, age_ms }: &Ttl,

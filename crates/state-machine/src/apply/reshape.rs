@@ -54,6 +54,7 @@ pub(super) fn put_schema(draft: &mut Draft<'_>, command: &Reshape) -> Result<(),
             check_retyped(draft, &table, field)?;
             own.declared_types.remove(column);
         }
+        Some(ColumnChange::Enforced(is_enforced)) => own.is_key_enforced = *is_enforced,
         Some(ColumnChange::Key { columns, is_enforced }) => {
             for column in columns {
                 field_of(&mut schema, column)?.nullable = false;

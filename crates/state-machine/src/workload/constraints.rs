@@ -33,7 +33,10 @@ impl Workload {
             }
             (1, _) => vec![set(Property::DropConstraint("one".to_owned()))],
             (2, _) => {
-                let change = Some(ColumnChange::Nullable(column(), self.prng.one_in(2)));
+                let change = Some(match self.prng.one_in(2) {
+                    is_on if index.0.is_multiple_of(3) => ColumnChange::Enforced(is_on),
+                    is_on => ColumnChange::Nullable(column(), is_on),
+                });
                 vec![Step::Reshape(Reshape { dataset, change })]
             }
             (3, _) => {

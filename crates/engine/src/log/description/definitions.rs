@@ -20,6 +20,8 @@ pub(super) fn reshape(Reshape { dataset, change }: &Reshape, name_of: TableNames
         Some(ColumnChange::Key { columns, .. }) => {
             format!("{table}: set key ({})", columns.join(", "))
         }
+        Some(ColumnChange::Enforced(true)) => format!("{table}: enforce the key"),
+        Some(ColumnChange::Enforced(false)) => format!("{table}: stop enforcing the key"),
         Some(ColumnChange::Rename { column, to, .. }) => {
             format!("{table}: rename {column:?} to {to:?}")
         }
