@@ -1,7 +1,7 @@
 //! `ALTER TABLE`: adds, drops, renames and widens columns, and sets their defaults, in one atomic change.
 //!
 //! Each action names a column as it was before the first action. If one of them is more than that,
-//! they run one after the other instead, and `reshape` has the others.
+//! they run one after the other instead, and `reshape` and `retype` have the others.
 
 use crate::parse::{MAIN, Names};
 use alluvium_state_machine::catalog;
@@ -17,11 +17,12 @@ use datafusion::sql::sqlparser::ast::{
 
 use alluvium_types::{ConstraintKind, Definition, Field, Object, Property, SchemaChange};
 
-use super::column_clauses::{self, altering};
+use super::column_clauses;
 use super::ddl::{Ddl, DdlAction, TableDefinition};
 use super::defaults::stored;
 use super::rename_column::is_read_by_view;
 use super::reshape::is_identity;
+use super::retype::{Retype, in_order};
 use super::{Change, column};
 use crate::error::{Error, invalid, unsupported};
 use crate::parse::markers::{IDENTITY, clause_of};
@@ -62,10 +63,12 @@ impl Planner {
             steps.extend(found.into_iter().flatten());
         }
         if !is_plain {
-            let actions = match <[_; 1]>::try_from(alter.operations) {
-                Ok([only]) => Box::pin(self.redefine(&dataset, only, within)).await?,
-                Err(all) => all.into_iter().map(|it| altering(&name, it, scope)).collect(),
-            };
+            let actions =
+                match (Retype::all(&alter.operations), <[_; 1]>::try_from(alter.operations)) {
+                    (Some(all), _) => vec![Box::pin(self.convert(&dataset, all, within)).await?],
+                    (None, Ok([only])) => Box::pin(self.redefine(&dataset, only, within)).await?,
+                    (None, Err(all)) => in_order(&name, all, scope)?,
+                };
             return Ok(Change::Define(Ddl { statement: "ALTER TABLE", actions }));
         }
         if properties.is_empty() {
@@ -184,11 +187,15 @@ impl Planner {
             |name: &Option<String>| name.as_deref().and_then(declared_length).unwrap_or(usize::MAX);
         let from = &dataset.schema.field(&column).expect("it is a column").data_type;
         let is_same = from.to_string() == to.to_string();
-        // A condition can have another result for a wider type.
+        let is_padded =
+            |it: &Option<String>| it.as_ref().is_some_and(|it| it.starts_with("character("));
+        // A condition can have another result for a wider type, or where trailing spaces count.
         let is_checked = catalog::constraints(scope.sources.view.as_ref(), dataset.key())?
             .iter()
             .any(|it| matches!(it.kind, ConstraintKind::Check(_)) && it.columns.contains(&column));
-        if limit(&new) < limit(&old) || !(is_same || (from.widens_to(&to) && !is_checked)) {
+        let compares_alike = is_same && is_padded(&old) == is_padded(&new);
+        let fits = limit(&old) <= limit(&new) && (is_same || from.widens_to(&to));
+        if !fits || (is_checked && !compares_alike) {
             return Ok(None);
         }
         if old.is_some() || new.is_some() {

@@ -31,11 +31,20 @@ pub(super) fn altering(
     operation: AlterTableOperation,
     scope: &QueryScope,
 ) -> DdlAction {
+    altering_together(table, vec![operation], scope)
+}
+
+/// As [`altering`], for actions that are analyzed as one statement.
+pub(super) fn altering_together(
+    table: &str,
+    operations: Vec<AlterTableOperation>,
+    scope: &QueryScope,
+) -> DdlAction {
     let alter = AlterTable {
         name: exact_name(table).into(),
         if_exists: false,
         only: false,
-        operations: vec![operation],
+        operations,
         location: None,
         on_cluster: None,
         table_type: None,

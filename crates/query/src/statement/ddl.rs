@@ -78,6 +78,8 @@ pub struct Reshaping {
     pub table: String,
     /// The change.
     pub change: ColumnChange,
+    /// More changes of types, for which the rows are converted in the same pass.
+    pub further: Vec<ColumnChange>,
     /// The query for the converted rows, unless they only need an assignment cast.
     pub rows: Option<Statement>,
     /// What to set before those are added.

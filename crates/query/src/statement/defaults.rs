@@ -14,7 +14,7 @@ use alluvium_sql::IN_DIALECT;
 use alluvium_types::Dialect;
 use arrow::array::{AsArray as _, StringArray};
 use arrow::datatypes::{DataType, Field};
-use datafusion::sql::sqlparser::ast::TypedString;
+use datafusion::sql::sqlparser::ast::{CastKind, DataType as SqlType, TimezoneInfo, TypedString};
 
 use datafusion::sql::sqlparser::ast::{Expr, Value, VisitorMut};
 
@@ -197,6 +197,52 @@ pub(super) fn stored(
     }
     let is_null = matches!(value, Expr::Value(literal) if literal.value == Value::Null);
     Ok((!is_null).then(|| mode.dialect.stored(&printed(value))))
+}
+
+/// Returns the text to store for a default whose column gets another type, if it has to change.
+///
+/// A quoted literal has no type of its own, and would be parsed again as the new one. As in
+/// PostgreSQL, it remains a value of the old type, which each write then converts.
+pub(super) fn retyped(
+    stored: &str,
+    (from, to): (&DataType, &DataType),
+    scope: &QueryScope,
+) -> Result<Option<String>, Error> {
+    if from == to || SequenceId::all_in(stored).next().is_some() {
+        return Ok(None);
+    }
+    let (dialect, text) = Dialect::of_stored(stored);
+    let old = parse_predicate(text)?.expr;
+    let mut value = old.clone();
+    add_offset(&mut value, from, "UTC");
+    let mut inner = &value;
+    while let Expr::Nested(nested) = inner {
+        inner = nested;
+    }
+    let is_quoted = matches!(inner, Expr::Value(it) if it.value.clone().into_string().is_some());
+    match (literal_type(from).filter(|_| is_quoted), &scope.mode.zone) {
+        (Some(data_type), _) => {
+            let (kind, expr) = (CastKind::Cast, Box::new(value));
+            value = Expr::Cast { kind, expr, data_type, array: false, format: None };
+        }
+        (None, Some(zone)) => add_offset(&mut value, to, zone),
+        (None, None) => {}
+    }
+    Ok((value != old).then(|| dialect.stored(&printed(&value))))
+}
+
+/// Returns the SQL type of a column whose literals can mean something else in another type.
+#[expect(clippy::wildcard_enum_match_arm, reason = "the others keep their meaning, or are refused")]
+fn literal_type(column: &DataType) -> Option<SqlType> {
+    match column {
+        DataType::Boolean => Some(SqlType::Boolean),
+        DataType::Date32 => Some(SqlType::Date),
+        DataType::Time64(_) => Some(SqlType::Time(None, TimezoneInfo::None)),
+        DataType::Timestamp(_, None) => Some(SqlType::Timestamp(None, TimezoneInfo::None)),
+        DataType::Timestamp(_, Some(_)) => Some(SqlType::Timestamp(None, TimezoneInfo::Tz)),
+        DataType::Float64 => Some(SqlType::DoublePrecision),
+        other => other.is_signed_integer().then_some(SqlType::BigInt(None)),
+    }
 }
 
 /// Gives a `timestamptz` literal the offset that it has in a zone, so that it is the same instant

@@ -65,6 +65,7 @@ mod query_view;
 mod rename_column;
 mod reshape;
 mod returning;
+mod retype;
 pub(crate) mod scans;
 mod sequence;
 mod target;

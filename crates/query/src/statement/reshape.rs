@@ -1,32 +1,30 @@
 //! The actions of `ALTER TABLE` that are more than a change of the schema: those on constraints and
-//! identities, and those for which rows are converted or views rewritten (ADR 0078).
+//! identities, and those for which rows are checked or views rewritten (ADR 0078).
 
 use std::sync::Arc;
 
 use datafusion::sql::sqlparser::ast::{
-    AlterColumnOperation, AlterTableOperation, ColumnDef, DataType as SqlType, DropBehavior, Expr,
-    Query,
+    AlterColumnOperation, AlterTableOperation, ColumnDef, DropBehavior,
 };
 
 use alluvium_state_machine::catalog;
-use alluvium_text_search::{TSQUERY, TSVECTOR};
 use alluvium_types::{ColumnChange, Object, SequenceDefault};
 
 use super::column_clauses::{self, altering};
 use super::ddl::{DdlAction, Reshaping};
 use super::rename_column::view_texts;
-use super::{constraints, exact_name, identity, spelled};
-use crate::error::{Error, invalid, unsupported};
-use crate::parse::build::{self, Rows};
+use super::{constraints, identity, spelled};
+use crate::error::{Error, unsupported};
+use crate::parse::build;
 use crate::parse::markers::{IDENTITY, clause_of};
-use crate::parse::{has_subquery, normalized};
+use crate::parse::normalized;
 use crate::plan::Planner;
-use crate::plan::assignment::mark_single;
 use crate::scope::QueryScope;
 use crate::snapshot::DatasetAt;
 
 pub(super) fn reshaping(table: &DatasetAt, change: ColumnChange) -> Reshaping {
-    Reshaping { table: table.name().to_owned(), change, rows: None, properties: Vec::new() }
+    let table = table.name().to_owned();
+    Reshaping { table, change, further: Vec::new(), rows: None, properties: Vec::new() }
 }
 
 impl Planner {
@@ -81,19 +79,17 @@ impl Planner {
                 ))])
             }
             Op::AlterColumn { column_name, op } => {
-                self.redefine_column((table, spelled(&table.arrow, &column_name)?), op, within)
-                    .await
+                Self::redefine_column((table, spelled(&table.arrow, &column_name)?), op, scope)
             }
             other => Err(unsupported(format!("ALTER TABLE ... {other}"))),
         }
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "the others change only the schema")]
-    async fn redefine_column(
-        &self,
+    fn redefine_column(
         (table, column): (&DatasetAt, String),
         operation: AlterColumnOperation,
-        within @ (scope, _): (&Arc<QueryScope>, usize),
+        scope: &QueryScope,
     ) -> Result<Vec<DdlAction>, Error> {
         let is_nullable = table.schema.field(&column).is_some_and(|field| field.nullable);
         let change = match operation {
@@ -112,16 +108,6 @@ impl Planner {
                 }
                 reshaping(table, ColumnChange::Nullable(column, true))
             }
-            AlterColumnOperation::SetDataType { data_type, using, .. } => {
-                check_text_search((table, &column), &data_type, scope)?;
-                let altered =
-                    ColumnDef { name: build::name(&column), data_type, options: Vec::new() };
-                let (field, properties) = self.field(altered, within).await?;
-                let rows =
-                    using.map(|value| converted(table, (&column, &field), value)).transpose()?;
-                let change = reshaping(table, ColumnChange::Type(column, field.data_type));
-                Reshaping { rows: rows.map(|query| scope.derive(query)), properties, ..change }
-            }
             AlterColumnOperation::SetDefault { value } => {
                 return identity::actions(
                     (table, column),
@@ -135,24 +121,6 @@ impl Planner {
     }
 }
 
-/// These types are stored as text, and a declared type has no history. After such a change, `AS OF`
-/// and `RESTORE` would give the earlier values the new type.
-fn check_text_search(
-    (table, column): (&DatasetAt, &str),
-    to: &SqlType,
-    scope: &QueryScope,
-) -> Result<(), Error> {
-    let declared =
-        catalog::declared_types(scope.sources.view.as_ref(), &Object::Dataset(table.key()))?;
-    let (old, new) = (declared.get(column).map(String::as_str), to.to_string().to_lowercase());
-    match [TSQUERY, TSVECTOR].into_iter().find(|it| (old == Some(*it)) != (new == *it)) {
-        Some(name) => Err(unsupported(format!(
-            "changing a column to or from {name}; add a new column instead"
-        ))),
-        None => Ok(()),
-    }
-}
-
 pub(super) fn is_identity(
     table: &DatasetAt,
     column: &str,
@@ -161,25 +129,6 @@ pub(super) fn is_identity(
     let defaults =
         catalog::properties(scope.sources.view.as_ref(), &Object::Dataset(table.key()))?.defaults;
     Ok(defaults.get(column).and_then(|it| SequenceDefault::of_stored(it)?.identity).is_some())
-}
-
-/// Returns the query for the rows of a table with the value of `USING` in one column.
-fn converted(
-    table: &DatasetAt,
-    (column, to): (&str, &alluvium_types::Field),
-    mut value: Expr,
-) -> Result<Query, Error> {
-    if has_subquery(&value) {
-        return Err(invalid("USING cannot have a subquery"));
-    }
-    let alone = alluvium_types::Schema { fields: vec![to.clone()], key_columns: Vec::new() };
-    mark_single(&mut value, alluvium_rows::to_arrow(&alone).field(0));
-    let items = (0..).zip(&table.schema.fields).map(|(nth, field)| {
-        let value =
-            if field.name == column { value.clone() } else { build::column(&[], &field.name) };
-        build::item(value, &format!("_alluvium_{nth}"))
-    });
-    Ok(Rows::of(build::table(exact_name(table.name()), None)).select(items))
 }
 
 /// Adds a plain column, and then gives it its identity and its constraints.

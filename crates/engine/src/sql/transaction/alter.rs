@@ -48,7 +48,7 @@ impl Transaction {
     }
 
     pub(super) async fn reshape(&mut self, reshaping: Reshaping) -> Result<(), Error> {
-        let Reshaping { table, change, rows, properties, .. } = reshaping;
+        let Reshaping { table, change, further, rows, properties, .. } = reshaping;
         let (before, seen) = (self.writable(&table)?, Arc::clone(&self.pending));
         let (dataset, is_retyped) =
             (before.record.dataset, matches!(change, ColumnChange::Type(..)));
@@ -59,6 +59,9 @@ impl Transaction {
         let step = Reshape { dataset, change: Some(change) };
         let rewrites = step.rewrites();
         self.push(Step::Reshape(step))?;
+        for change in further {
+            self.push(Step::Reshape(Reshape { dataset, change: Some(change) }))?;
+        }
         for property in properties {
             self.push(Step::Define(Definition::SetProperty(Object::Dataset(dataset), property)))?;
         }

@@ -1,0 +1,162 @@
+//! `ALTER COLUMN .. TYPE` where the rows are converted (ADR 0078).
+
+use std::sync::Arc;
+
+use datafusion::sql::sqlparser::ast::{
+    AlterColumnOperation, AlterTableOperation, ColumnDef, DataType as SqlType, Expr, Ident, Query,
+};
+
+use alluvium_state_machine::catalog;
+use alluvium_text_search::{TSQUERY, TSVECTOR};
+use alluvium_types::{ColumnChange, Field, Object, Property};
+
+use super::column_clauses::altering_together;
+use super::ddl::{DdlAction, Reshaping};
+use super::{defaults, exact_name, spelled};
+use crate::error::{Error, invalid, unsupported};
+use crate::parse::build::{self, Rows};
+use crate::parse::{has_subquery, normalized};
+use crate::plan::Planner;
+use crate::plan::assignment::mark_single;
+use crate::scope::QueryScope;
+use crate::snapshot::DatasetAt;
+
+/// One `ALTER COLUMN .. TYPE`.
+pub(super) struct Retype {
+    column: Ident,
+    to: SqlType,
+    using: Option<Expr>,
+}
+
+impl Retype {
+    pub(super) fn of(operation: &AlterTableOperation) -> Option<Self> {
+        let AlterTableOperation::AlterColumn {
+            column_name,
+            op: AlterColumnOperation::SetDataType { data_type, using, .. },
+        } = operation
+        else {
+            return None;
+        };
+        Some(Self { column: column_name.clone(), to: data_type.clone(), using: using.clone() })
+    }
+
+    /// Returns the actions of a statement, if they are converted in one pass over the rows.
+    pub(super) fn all(operations: &[AlterTableOperation]) -> Option<Vec<Self>> {
+        let is_alone = operations.len() == 1;
+        operations
+            .iter()
+            .map(|it| Self::of(it).filter(|it| is_alone || it.using.is_some()))
+            .collect()
+    }
+}
+
+/// Returns the steps for several actions. They run in order, except that every `USING` must read
+/// the rows as they were: those run together, in place of the first change of a type.
+pub(super) fn in_order(
+    table: &str,
+    mut actions: Vec<AlterTableOperation>,
+    scope: &QueryScope,
+) -> Result<Vec<DdlAction>, Error> {
+    let has_using = |it: &AlterTableOperation| Retype::of(it).is_some_and(|it| it.using.is_some());
+    let first = actions.iter().position(|it| Retype::of(it).is_some());
+    let alone = |action| altering_together(table, vec![action], scope);
+    let Some((first, last)) = first.zip(actions.iter().rposition(has_using)) else {
+        return Ok(actions.into_iter().map(alone).collect());
+    };
+    let retypes = actions[first..=last].iter().filter_map(Retype::of);
+    check_once(&Vec::from_iter(retypes.map(|it| normalized(&it.column))))?;
+    let later = actions.split_off(last + 1);
+    let (converted, between): (Vec<_>, Vec<_>) =
+        actions.split_off(first).into_iter().partition(has_using);
+    let (removals, between): (Vec<_>, Vec<_>) = between.into_iter().partition(is_removal);
+    let before = actions.into_iter().chain(removals).map(alone);
+    let after = between.into_iter().chain(later).map(alone);
+    Ok(before.chain([altering_together(table, converted, scope)]).chain(after).collect())
+}
+
+/// Returns whether an action removes something that could refuse a conversion.
+fn is_removal(action: &AlterTableOperation) -> bool {
+    use AlterColumnOperation::{DropDefault, DropNotNull};
+    matches!(
+        action,
+        AlterTableOperation::DropConstraint { .. }
+            | AlterTableOperation::AlterColumn { op: DropDefault | DropNotNull, .. }
+    )
+}
+
+fn check_once(columns: &[String]) -> Result<(), Error> {
+    match columns.iter().enumerate().find(|(nth, it)| columns[..*nth].contains(it)) {
+        Some((_, column)) => Err(Error::refused(
+            "0A000",
+            format!("cannot alter the type of column {column:?} twice"),
+        )),
+        None => Ok(()),
+    }
+}
+
+impl Planner {
+    /// Returns the step that gives some columns other types, from the rows as they are now.
+    pub(super) async fn convert(
+        &self,
+        table: &DatasetAt,
+        retypes: Vec<Retype>,
+        within @ (scope, _): (&Arc<QueryScope>, usize),
+    ) -> Result<DdlAction, Error> {
+        let old = catalog::properties(scope.sources.view.as_ref(), &Object::Dataset(table.key()))?;
+        let (mut changes, mut properties, mut values) = (Vec::new(), Vec::new(), Vec::new());
+        let columns = retypes.iter().map(|it| spelled(&table.arrow, &it.column));
+        let columns = columns.collect::<Result<Vec<_>, _>>()?;
+        check_once(&columns)?;
+        for (column, Retype { to, using, .. }) in columns.into_iter().zip(retypes) {
+            check_text_search(old.declared_types.get(&column), &to)?;
+            let altered =
+                ColumnDef { name: build::name(&column), data_type: to, options: Vec::new() };
+            let (field, own) = self.field(altered, within).await?;
+            let new = arrow_field(&field);
+            properties.extend(own);
+            if let Some(default) = old.defaults.get(&column) {
+                let from = table.arrow.field_with_name(&column).expect("it is a column");
+                let kept = defaults::retyped(default, (from.data_type(), new.data_type()), scope)?;
+                properties.extend(kept.map(|it| Property::Default(column.clone(), Some(it))));
+            }
+            if let Some(mut value) = using {
+                if has_subquery(&value) {
+                    return Err(invalid("USING cannot have a subquery"));
+                }
+                mark_single(&mut value, &new);
+                values.push((column.clone(), value));
+            }
+            changes.push(ColumnChange::Type(column, field.data_type));
+        }
+        let rows = (!values.is_empty()).then(|| scope.derive(converted(table, &values)));
+        let (table, change) = (table.name().to_owned(), changes.remove(0));
+        Ok(DdlAction::Reshape(Reshaping { table, change, further: changes, rows, properties }))
+    }
+}
+
+fn arrow_field(field: &Field) -> arrow::datatypes::Field {
+    let alone = alluvium_types::Schema { fields: vec![field.clone()], key_columns: Vec::new() };
+    alluvium_rows::to_arrow(&alone).field(0).clone()
+}
+
+/// These types are stored as text, so after such a change `RESTORE` and a merge would take the
+/// earlier values for those of the new type.
+fn check_text_search(declared: Option<&String>, to: &SqlType) -> Result<(), Error> {
+    let (old, new) = (declared.map(String::as_str), to.to_string().to_lowercase());
+    match [TSQUERY, TSVECTOR].into_iter().find(|it| (old == Some(*it)) != (new == *it)) {
+        Some(name) => Err(unsupported(format!(
+            "changing a column to or from {name}; add a new column instead"
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// Returns the query for the rows of a table with other values in some columns.
+fn converted(table: &DatasetAt, values: &[(String, Expr)]) -> Query {
+    let items = (0..).zip(&table.schema.fields).map(|(nth, field)| {
+        let value = values.iter().find(|it| it.0 == field.name).map(|it| it.1.clone());
+        let value = value.unwrap_or_else(|| build::column(&[], &field.name));
+        build::item(value, &format!("_alluvium_{nth}"))
+    });
+    Rows::of(build::table(exact_name(table.name()), None)).select(items)
+}
