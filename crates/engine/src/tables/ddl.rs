@@ -1,11 +1,11 @@
-//! Creating, altering and expiring tables.
+//! Creating, configuring and expiring tables.
 
 use std::sync::Arc;
 
 use alluvium_query::QueryEngine;
 use alluvium_types::{
-    CatalogChange, Command, DatasetKey, DatasetName, Evolve, Expire, Keep, KeepChange, LogIndex,
-    Maintenance, Outcome, PolicySetting, Register, RegisterWith, SchemaChange, Step,
+    CatalogChange, Command, DatasetKey, DatasetName, Expire, Keep, KeepChange, LogIndex,
+    Maintenance, Outcome, PolicySetting, Register, RegisterWith, Step,
 };
 use arrow::datatypes::SchemaRef;
 
@@ -98,19 +98,6 @@ impl Tables {
             None => Command::Catalog(change),
         };
         Ok(self.proposer.propose(caller, command, &[]).await?.index)
-    }
-
-    pub(crate) async fn evolve(
-        &self,
-        caller: &Caller,
-        name: &str,
-        changes: Vec<SchemaChange>,
-    ) -> Result<Written, Error> {
-        let dataset = self.proposer.target(name).await?.record.dataset;
-        let count = changes.len() as u64;
-        let command = Command::Evolve(Evolve { dataset, changes });
-        let index = self.proposer.propose(caller, command, &[]).await?.index;
-        Ok(Written { index, count })
     }
 
     pub(crate) async fn expire(

@@ -9,6 +9,7 @@ mod declared_types;
 pub(crate) mod defaults;
 pub(crate) mod delete;
 pub(crate) mod drops;
+mod evolve;
 pub(crate) mod generated;
 pub(crate) mod key_locks;
 pub(crate) mod keys;

@@ -30,6 +30,7 @@ mod names;
 mod plan;
 mod rows;
 mod settings;
+mod validation;
 
 impl SqlExecutor {
     /// Must be called on the main branch.

@@ -2,15 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use alluvium_state_machine::catalog::{self, TableState};
+use alluvium_state_machine::catalog::{self, DatasetDefinition, TableState};
 use alluvium_state_machine::record::Properties;
-use alluvium_types::{Constraint, Property, Reshape, Schema, Step};
+use alluvium_types::{ColumnChange, Constraint, Object, Property, Reshape, Schema, Step};
 
 use super::columns::field_of;
 use super::diff::Report;
 use super::plan::{Pair, Planner};
 use super::settings::{Resolution, Settings, Versions, resolve};
 use crate::error::Error;
+use crate::log::targets::Target;
 
 /// Returns whether a side has changed a table in a way that an `Evolve` cannot repeat.
 pub(super) fn is_reshaped(base: &Schema, side: &Schema) -> bool {
@@ -51,18 +52,22 @@ impl Planner<'_> {
         Ok(is_touched.then_some(report))
     }
 
-    /// Adds the branch's changes of constraints to the settings. Returns whether it adds one that
-    /// limits rows: main must then have no rows that the branch has not checked.
+    /// Merges the enforcement of the key, and adds the branch's changes of constraints to the
+    /// settings.
     pub(super) fn merge_constraints(
         &mut self,
-        Versions { base, branch, main, columns }: &Versions<'_>,
+        versions: &Versions<'_>,
         settings: &mut Settings,
         report: &mut Report,
-    ) -> Result<bool, Error> {
+    ) -> Result<(), Error> {
+        let Versions { base, branch, main, columns } = versions;
+        self.merge_enforcement(versions, settings, report)?;
+        check_dropped_columns(versions, settings, report);
         let old =
             base.map_or_else(Vec::new, |it| merged(&it.properties, &columns.base, &columns.merged));
         let ours = merged(&branch.properties, &columns.branch, &columns.merged);
         let theirs = merged(&main.properties, &columns.main, &columns.merged);
+        check_renamed(&old, [&ours, &theirs], settings, report);
         // Of a column that both sides have added, one side's values would be overwritten.
         for column in
             BTreeSet::from_iter(ours.iter().chain(&theirs).filter_map(Constraint::generated_column))
@@ -105,7 +110,88 @@ impl Planner<'_> {
             settings.properties.extend(theirs.map(|_| Property::DropConstraint(name.clone())));
             settings.properties.extend(ours.cloned().map(Property::AddConstraint));
         }
-        Ok(is_limited
-            && self.push(Step::Reshape(Reshape { dataset: main.dataset, change: None }), report)?)
+        if is_limited {
+            self.push(Step::Reshape(Reshape { dataset: main.dataset, change: None }), report)?;
+        }
+        Ok(())
+    }
+
+    fn merge_enforcement(
+        &mut self,
+        Versions { base, branch, main, .. }: &Versions<'_>,
+        settings: &mut Settings,
+        report: &mut Report,
+    ) -> Result<(), Error> {
+        let (old, ours) =
+            (base.map(|it| &it.properties.is_key_enforced), branch.properties.is_key_enforced);
+        let resolution = resolve(old, &ours, &main.properties.is_key_enforced);
+        if settings.takes(resolution, report, ("the enforcement of the key differs", None)) {
+            let change = Some(ColumnChange::Enforced(ours));
+            self.push(Step::Reshape(Reshape { dataset: main.dataset, change }), report)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the merged definition, and whether it limits the rows of main more than before. It
+    /// then has a new schema version, so that no write of main escapes the check.
+    pub(super) fn fence(
+        &mut self,
+        versions: &Versions<'_>,
+        report: &mut Report,
+    ) -> Result<(DatasetDefinition, bool), Error> {
+        let (dataset, [_, main]) = (versions.main.dataset, versions.definitions());
+        let read = |this: &Self| -> Result<_, Error> {
+            let Target { record, schema } = this.target(dataset, this.at)?;
+            let properties = catalog::properties(&this.merged(), &Object::Dataset(dataset))?;
+            Ok(DatasetDefinition { schema_version: record.schema_version, schema, properties })
+        };
+        let merged = read(self)?;
+        let is_limited = !merged.rules_beyond(&main).is_empty();
+        if is_limited && merged.schema_version == main.schema_version {
+            self.push(Step::Reshape(Reshape { dataset, change: None }), report)?;
+            return Ok((read(self)?, true));
+        }
+        Ok((merged, is_limited))
+    }
+}
+
+/// Reports a new constraint of one side that would go with a column that the other has dropped.
+fn check_dropped_columns(
+    Versions { base, branch, main, columns }: &Versions<'_>,
+    settings: &mut Settings,
+    report: &mut Report,
+) {
+    let old = base.map_or_else(Vec::new, |it| merged(&it.properties, &columns.base, &columns.base));
+    for (side, schema) in [(branch, &columns.branch), (main, &columns.main)] {
+        let kept = merged(&side.properties, schema, &columns.merged);
+        let in_base = merged(&side.properties, schema, &columns.base);
+        for Constraint { name, .. } in &side.properties.constraints {
+            let is_old = in_base.iter().any(|it| it.name == *name && old.contains(it));
+            if !is_old && kept.iter().all(|it| it.name != *name) {
+                let reason =
+                    "a column was dropped on one side, and the other's new constraint uses it";
+                settings.takes(Resolution::Conflict, report, (reason, Some(name)));
+            }
+        }
+    }
+}
+
+/// Reports a constraint that one side has dropped and the other has renamed. By their names, both
+/// seem to have dropped it.
+fn check_renamed(
+    old: &[Constraint],
+    sides: [&[Constraint]; 2],
+    settings: &mut Settings,
+    report: &mut Report,
+) {
+    for gone in old.iter().filter(|it| sides.iter().all(|side| !side.contains(it))) {
+        let is_renamed = |it: &Constraint| {
+            it.columns == gone.columns && it.kind == gone.kind && !old.contains(it)
+        };
+        let [ours, theirs] = sides.map(|side| side.iter().any(is_renamed));
+        if ours != theirs {
+            let reason = "a constraint was dropped on one side and renamed on the other";
+            settings.takes(Resolution::Conflict, report, (reason, Some(&gone.name)));
+        }
     }
 }

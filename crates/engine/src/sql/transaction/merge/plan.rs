@@ -22,6 +22,7 @@ use super::constraints::is_reshaped;
 use super::diff::{BranchDiff, Report};
 use super::rows::{Comparison, RowChanges, Writes};
 use super::settings::{Settings, Versions};
+use super::validation::passes;
 use super::{keyed, keyless};
 use crate::error::Error;
 use crate::log::targets::Target;
@@ -74,7 +75,7 @@ pub(super) struct Planner<'a> {
     pub(super) start: BranchRecord,
     pub(super) at: LogIndex,
     pub(super) state: &'a MergeState,
-    preview: Preview,
+    pub(super) preview: Preview,
     pub(super) reports: Vec<Report>,
     pub(super) renames: Vec<Rename>,
     dropped: Vec<DatasetKey>,
@@ -270,9 +271,10 @@ impl<'a> Planner<'a> {
         let versions = Versions { base: pair.base.as_ref(), branch, main, columns: &columns };
         let mut settings = Settings::merged(&versions, &mut report);
         settings.add_indexes(&versions, &own, &mut report);
-        let is_limited = self.merge_constraints(&versions, &mut settings, &mut report)?;
+        self.merge_constraints(&versions, &mut settings, &mut report)?;
         let is_altered = is_altered || settings.is_changed;
         self.configure(dataset, settings, &mut report)?;
+        let (definition, is_limited) = self.fence(&versions, &mut report)?;
         let merged = self.target(dataset, self.at)?;
         let tables = (branch.dataset, Some(dataset));
         let mut changes = self.compare_rows(tables, &columns, &mut report).await?;
@@ -283,8 +285,15 @@ impl<'a> Planner<'a> {
             _ if changes.is_changed || report.has_conflict() => "changed",
             _ => return Ok(None),
         };
-        self.complete_rows(&merged, &columns, &mut changes).await?;
-        self.regenerate(&merged, &mut changes).await?;
+        let completed = async {
+            self.complete_rows(&merged, &columns, &mut changes).await?;
+            self.regenerate(&merged, &mut changes).await
+        };
+        // With another conflict, it is not known which rows the table would have.
+        if passes(Box::pin(completed).await, &mut report)? && !report.has_conflict() {
+            Box::pin(self.validate(&versions, (&merged, &definition), &changes, &mut report))
+                .await?;
+        }
         // Any write of the main branch may need a new default, or lose a value.
         changes.keys_read.take_if(|_| is_evolved || is_limited);
         self.rows.push(TableRows { target: merged, changes });
