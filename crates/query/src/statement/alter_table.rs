@@ -187,15 +187,11 @@ impl Planner {
             |name: &Option<String>| name.as_deref().and_then(declared_length).unwrap_or(usize::MAX);
         let from = &dataset.schema.field(&column).expect("it is a column").data_type;
         let is_same = from.to_string() == to.to_string();
-        let is_padded =
-            |it: &Option<String>| it.as_ref().is_some_and(|it| it.starts_with("character("));
-        // A condition can have another result for a wider type, or where trailing spaces count.
+        // A condition can have another result for a wider type.
         let is_checked = catalog::constraints(scope.sources.view.as_ref(), dataset.key())?
             .iter()
             .any(|it| matches!(it.kind, ConstraintKind::Check(_)) && it.columns.contains(&column));
-        let compares_alike = is_same && is_padded(&old) == is_padded(&new);
-        let fits = limit(&old) <= limit(&new) && (is_same || from.widens_to(&to));
-        if !fits || (is_checked && !compares_alike) {
+        if limit(&new) < limit(&old) || !(is_same || (from.widens_to(&to) && !is_checked)) {
             return Ok(None);
         }
         if old.is_some() || new.is_some() {

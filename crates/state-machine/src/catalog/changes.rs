@@ -169,7 +169,7 @@ fn schema_changes(
 }
 
 /// Returns the files that a truncation removed, and whether it has left no rows.
-fn removed(
+pub(super) fn removed(
     view: &dyn View,
     key: DatasetKey,
     at: LogIndex,

@@ -36,8 +36,8 @@ pub enum RowRule {
     Length(FieldId, usize),
     /// No two rows have the same values.
     Unique(Vec<FieldId>),
-    /// A condition holds. Its result depends on the types, and on the declared ones.
-    Check(String, Vec<(FieldId, DataType, Option<String>)>),
+    /// A condition holds. Its result depends on the types of its columns.
+    Check(String, Vec<(FieldId, DataType)>),
     /// The first column has the value of an expression.
     Generated(String, Vec<FieldId>),
 }
@@ -78,13 +78,7 @@ impl DatasetDefinition {
             ConstraintKind::Unique { .. } => Some(RowRule::Unique(ids)),
             ConstraintKind::Generated(text) => Some(RowRule::Generated(text.clone(), ids)),
             ConstraintKind::Check(text) => {
-                let typed = fields.map(|field| {
-                    // `varchar(n)` compares as `text` does, but `char(n)` does not.
-                    let declared = self.properties.declared_types.get(&field.name);
-                    let declared = declared.filter(|it| !it.starts_with("character varying"));
-                    let declared = declared.and_then(|it| it.split('(').next());
-                    (field.id, field.data_type.clone(), declared.map(str::to_owned))
-                });
+                let typed = fields.map(|field| (field.id, field.data_type.clone()));
                 Some(RowRule::Check(text.clone(), typed.collect()))
             }
         }
@@ -115,6 +109,10 @@ pub fn definition(
         for number in (schema_version.0..version.0).rev() {
             let read = |it| catalog::schema(view, dataset, SchemaVersion(it), LogIndex::MAX);
             let (before, after) = (read(number)?, later.map_or_else(|| read(number + 1), Ok)?);
+            // A length is reduced by a rewrite that leaves the schema as it is.
+            if before == after && may_be_rewrite(view, dataset, SchemaVersion(number + 1))? {
+                properties.declared_types.retain(|_, it| declared_length(it).is_none());
+            }
             properties = before_change(properties, (&before, &after), SchemaVersion(number));
             later = Some(before);
         }
@@ -133,6 +131,18 @@ fn first_after(
     let range = ScanRange { table, prefix: &prefix, from: Some(&from), limit: 1 };
     let found = view.scan_at(&range, LogIndex::MAX)?;
     found.first().map(|(_, value)| decode_record(table, value)).transpose()
+}
+
+/// Returns whether no row has outlasted the entry that made a version of the schema.
+fn may_be_rewrite(
+    view: &dyn View,
+    dataset: DatasetKey,
+    version: SchemaVersion,
+) -> Result<bool, ViewError> {
+    match view.versions(Table::Schema, &Key::schema(dataset, version))?.first() {
+        Some(made) => Ok(super::changes::removed(view, dataset, made.index)?.1),
+        None => Ok(true),
+    }
 }
 
 /// Returns the properties that must have held before an unrecorded change of the schema. `version`
@@ -160,8 +170,6 @@ fn before_change(
     } = &mut properties;
     // Enforcement has changed only together with the columns of the key.
     *is_key_enforced &= before.key_ids() == after.key_ids();
-    // A length is reduced by a rewrite that leaves the schema as it is.
-    declared_types.retain(|_, declared| before != after || declared_length(declared).is_none());
     for texts in [defaults, declared_types] {
         let old = std::mem::take(texts).into_iter();
         texts.extend(old.filter_map(|(column, text)| Some((name_if_same_type(&column)?, text))));
@@ -208,7 +216,6 @@ mod tests {
         let unlimited = Properties { is_key_enforced: true, ..Properties::default() };
         let cases = [
             (schema(("old", DataType::Utf8), &["id"]), properties("old", 4)),
-            (after.clone(), unlimited.clone()),
             (schema(("code", DataType::Int32), &["id"]), unlimited),
             (
                 schema(("code", DataType::Utf8), &[]),

@@ -22,7 +22,7 @@ pub(super) fn is_reshaped(base: &Schema, side: &Schema) -> bool {
 }
 
 /// Returns the constraints of a side under the merged names of their columns. One with a dropped
-/// column is gone.
+/// column is gone. Foreign keys are merged separately.
 fn merged(properties: &Properties, own: &Schema, merged: &Schema) -> Vec<Constraint> {
     let name = |column: &String| Some(field_of(merged, own.field(column)?.id)?.name.clone());
     let renamed = |it: &Constraint| {
@@ -32,7 +32,12 @@ fn merged(properties: &Properties, own: &Schema, merged: &Schema) -> Vec<Constra
             it.kind.clone(),
         ))
     };
-    properties.constraints.iter().filter_map(renamed).collect()
+    properties
+        .constraints
+        .iter()
+        .filter(|it| it.foreign_key().is_none())
+        .filter_map(renamed)
+        .collect()
 }
 
 impl Planner<'_> {
@@ -165,7 +170,8 @@ fn check_dropped_columns(
     for (side, schema) in [(branch, &columns.branch), (main, &columns.main)] {
         let kept = merged(&side.properties, schema, &columns.merged);
         let in_base = merged(&side.properties, schema, &columns.base);
-        for Constraint { name, .. } in &side.properties.constraints {
+        let own = side.properties.constraints.iter().filter(|it| it.foreign_key().is_none());
+        for Constraint { name, .. } in own {
             let is_old = in_base.iter().any(|it| it.name == *name && old.contains(it));
             if !is_old && kept.iter().all(|it| it.name != *name) {
                 let reason =
